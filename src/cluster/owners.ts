@@ -23,7 +23,7 @@ export function sameOwners(a: Owners, b: Owners): boolean {
   return sameList(a.current, b.current) && sameList(a.incoming, b.incoming);
 }
 
-function sameList(a: readonly MemberId[], b: readonly MemberId[]): boolean {
+export function sameList(a: readonly MemberId[], b: readonly MemberId[]): boolean {
   return a.length === b.length && a.every((id, i) => id === b[i]);
 }
 

@@ -39,14 +39,33 @@ export type SlotTable = readonly (readonly MemberId[])[];
 
 /** Returns the next table for these members. `previous` is the current table, or empty for a new cluster. */
 export function planTable(members: readonly Member[], replicas: number, previous: SlotTable): MemberId[][] {
+  const steps = planTableInSteps(members, replicas, previous);
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+  }
+}
+
+/** A computation that yields every few milliseconds, so that a node can serve its clients in between. */
+export type Steps<T = void> = Generator<void, T, void>;
+
+export function* planTableInSteps(
+  members: readonly Member[],
+  replicas: number,
+  previous: SlotTable,
+): Steps<MemberId[][]> {
   assert(replicas >= 1, 'at least one replica');
-  const plan = new Plan(members, replicas, previous);
-  plan.fill();
-  plan.pull();
-  plan.push();
-  plan.order();
+  const plan = new Plan(members, replicas);
+  yield* plan.keepAll(previous);
+  yield* plan.fill();
+  yield* plan.pull();
+  yield* plan.push();
+  yield* plan.order();
   return plan.table;
 }
+
+/** How many slots a plan looks at in one step. */
+const STEP_SLOTS = 512;
 
 /** A member with its limits and its load, while a plan is computed. */
 interface Place {
@@ -66,8 +85,9 @@ class Plan {
   private readonly shares: Shares;
   private readonly places = new Map<MemberId, Place>();
   private readonly ring: Ring;
+  private visited = 0;
 
-  constructor(members: readonly Member[], replicas: number, previous: SlotTable) {
+  constructor(members: readonly Member[], replicas: number) {
     this.shares = fairShares(members, replicas);
     this.ring = new Ring(members);
     for (const member of members) {
@@ -85,7 +105,18 @@ class Plan {
       });
     }
     this.table = Array.from({ length: SLOT_COUNT }, () => []);
-    for (let slot = 0; slot < SLOT_COUNT; slot++) this.keep(slot, previous[slot] ?? []);
+  }
+
+  /** Counts one more slot that was looked at, and returns whether it ends a step. */
+  private isStepOver(): boolean {
+    return ++this.visited % STEP_SLOTS === 0;
+  }
+
+  *keepAll(previous: SlotTable): Steps {
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      if (this.isStepOver()) yield;
+      this.keep(slot, previous[slot] ?? []);
+    }
   }
 
   private keep(slot: number, owners: readonly MemberId[]): void {
@@ -119,8 +150,9 @@ class Plan {
     return must(this.places.get(id), 'owners are members with weight');
   }
 
-  fill(): void {
+  *fill(): Steps {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      if (this.isStepOver()) yield;
       const row = this.table[slot] as MemberId[];
       while (row.length < this.shares.n) {
         const place = this.candidate(slot) ?? this.makeRoom(slot);
@@ -166,7 +198,7 @@ class Plan {
     throw new Error(`no member fits slot ${slot}`);
   }
 
-  pull(): void {
+  *pull(): Steps {
     const poor = [...this.places.values()].filter((place) => place.load < place.share * PULL_BELOW - 1);
     poor.sort((a, b) => fullness(a) - fullness(b) || a.member.id - b.member.id);
     for (const place of poor) {
@@ -176,6 +208,7 @@ class Plan {
       const turns = new Map(givers.map((giver, turn) => [giver.member.id, turn]));
       for (const slot of slotsNearest(place.member)) {
         if (place.load >= Math.floor(place.share)) break;
+        if (this.isStepOver()) yield;
         const from = this.giverOf(slot, place, turns);
         if (from !== undefined) this.replace(slot, from, place);
       }
@@ -196,12 +229,13 @@ class Plan {
     return giver;
   }
 
-  push(): void {
+  *push(): Steps {
     const rich = [...this.places.values()].filter((place) => isOver(place));
     rich.sort((a, b) => fullness(b) - fullness(a) || a.member.id - b.member.id);
     for (const place of rich) {
       for (const throughOther of [false, true]) {
         for (let slot = 0; slot < SLOT_COUNT && isOver(place); slot++) {
+          if (this.isStepOver()) yield;
           if ((this.table[slot] as MemberId[]).includes(place.member.id)) this.give(slot, place, throughOther);
         }
       }
@@ -251,11 +285,12 @@ class Plan {
    * Balances the role of first replica over the members. A new first replica gets as many consecutive slots as
    * possible, because longer ranges make the slot map for cluster-aware clients smaller.
    */
-  order(): void {
+  *order(): Steps {
     for (const row of this.table) if (row[0] !== undefined) this.placeOf(row[0]).firsts++;
     for (let round = 0; round < ORDER_ROUNDS; round++) {
       let last: Place | undefined;
       for (const row of this.table) {
+        if (this.isStepOver()) yield;
         const first = this.placeOf(row[0] as MemberId);
         if (this.leadership(first) <= PUSH_ABOVE) continue;
         let next = first;

@@ -17,8 +17,16 @@
 import { assert, unreachable } from '../util/assert.ts';
 import type { Feature } from './capabilities.ts';
 import type { Member, MemberId } from './member.ts';
-import { distinctOwners, hasQuorumWithout, isSafeToShrink, sameMembers, sameOwners, type Owners } from './owners.ts';
-import { planTable, type SlotTable } from './placement.ts';
+import {
+  distinctOwners,
+  hasQuorumWithout,
+  isSafeToShrink,
+  sameList,
+  sameMembers,
+  sameOwners,
+  type Owners,
+} from './owners.ts';
+import { planTable, planTableInSteps, type SlotTable, type Steps } from './placement.ts';
 import type { Policy } from './policy.ts';
 import { rackName } from './share.ts';
 import { SLOT_COUNT } from './slot.ts';
@@ -217,6 +225,7 @@ function replicasAfterLoss({ current, incoming }: Owners, isLost: (id: MemberId)
 
 /** If only the order of a slot's replicas changes, no data moves, so neither its quorums nor `since` change. */
 function startMoves(topology: Topology, moves: readonly Move[]): SlotEntry[] {
+  assert(!topology.steering.isPaused, 'no move starts while rebalancing is paused');
   const slots = [...topology.slots];
   const shared = new Map<string, Owners>();
   for (const { slot, to } of moves) {
@@ -260,11 +269,18 @@ export function tableOf(topology: Topology): SlotTable {
 
 /** Returns the moves that give each member its share. Slots that are already moving are left alone. */
 export function planMoves(topology: Topology): Move[] {
-  const table = planTable(topology.members, topology.replicas, tableOf(topology));
+  return movesTo(planTable(topology.members, topology.replicas, tableOf(topology)), topology);
+}
+
+export function* planMovesInSteps(topology: Topology): Steps<Move[]> {
+  return movesTo(yield* planTableInSteps(topology.members, topology.replicas, tableOf(topology)), topology);
+}
+
+function movesTo(table: SlotTable, topology: Topology): Move[] {
   const moves: Move[] = [];
   for (const [slot, to] of table.entries()) {
     const { owners } = topology.slots[slot] as SlotEntry;
-    if (owners.incoming.length === 0 && owners.current.join() !== to.join()) moves.push({ slot, to });
+    if (owners.incoming.length === 0 && !sameList(owners.current, to)) moves.push({ slot, to });
   }
   return moves;
 }

@@ -86,11 +86,11 @@ function parseMaster([host = '', port = '', ...more]: readonly string[]): '' {
   );
 }
 
-function shortText(word: string): void {
+export function shortText(word: string): void {
   if (Buffer.byteLength(word) > MAX_TEXT_BYTES) throw new OptionError(`at most ${MAX_TEXT_BYTES} bytes are allowed`);
 }
 
-function parseWeight(word: string): number {
+export function parseWeight(word: string): number {
   const weight = Number(word);
   if (!/^\d+(\.\d+)?$/.test(word) || weight > MAX_WEIGHT) {
     throw new OptionError(`argument must be between 0 and ${MAX_WEIGHT} inclusive`);

@@ -12,22 +12,27 @@ import type { Bus } from '../cluster/bus.ts';
 import { busMethod } from '../cluster/bus-method.ts';
 import type { Policy } from '../cluster/policy.ts';
 import type { Engine } from '../engine/engine.ts';
+import { SlotSizes } from '../repl/moves/slot-sizes.ts';
 import { SlotMoves } from '../repl/moves/slot-moves.ts';
 import type { Version } from '../keyspace/versions/version.ts';
 import { CentreForget } from '../repl/topology/centre-forget.ts';
 import type { LostMembers } from '../repl/topology/lost-members.ts';
+import { RebalanceControl } from '../repl/topology/rebalance-control.ts';
+import { RebalanceProgress } from '../repl/topology/rebalance-progress.ts';
 import { Rebalancer } from '../repl/topology/rebalancer.ts';
 import { TopologyFeatures } from '../repl/topology/topology-features.ts';
 import { type Entry, RESTORED_POLICIES, TopologyJoin } from '../repl/topology/topology-join.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import { TopologyRegister } from '../repl/topology/topology-register.ts';
 import { TopologyVoter } from '../repl/topology/topology-voter.ts';
+import type { MemberCalls } from './cluster-calls.ts';
 import type { ClusterRows, NodeStorage } from './cluster-rows.ts';
 import { moveDeps } from './move-deps.ts';
 import { OwnRows } from './own-rows.ts';
 
 export interface ClusterTopologyOptions extends NodeStorage {
   readonly bus: Bus;
+  readonly calls: MemberCalls;
   readonly keeper: TopologyKeeper;
   readonly lostMembers: LostMembers;
   /** The entry that this node wants to have in the topology. */
@@ -40,15 +45,20 @@ export class ClusterTopology {
   readonly register: TopologyRegister;
   readonly joining: TopologyJoin;
   readonly centres: CentreForget;
+  readonly rebalance: RebalanceControl;
+  private readonly calls: MemberCalls;
+  private readonly progress: RebalanceProgress;
+  private readonly sizes: SlotSizes;
   private readonly keeper: TopologyKeeper;
   private readonly voter: TopologyVoter;
   private readonly moves: SlotMoves;
   private readonly rebalancer: Rebalancer;
 
   constructor(options: ClusterTopologyOptions) {
-    const { env, config, engine, identity, bus, keeper, lostMembers, entry, rows, promisedBefore } = options;
+    const { env, config, engine, identity, bus, calls, keeper, lostMembers, entry, rows, promisedBefore } = options;
     const { hlc, actor } = identity;
     this.keeper = keeper;
+    this.calls = calls;
     // Fenced voters never answer the roll call, and a survivor that has restarted must be able to vote them out.
     const mayVote = (): boolean =>
       rows.rollCall.mayVote(keeper.topology && lostMembers.surviving(keeper.topology.voters));
@@ -65,6 +75,7 @@ export class ClusterTopology {
     const register = new TopologyRegister({ env, keeper, voter, bus, hlc, actor: () => actor });
     this.register = register;
     this.centres = new CentreForget({ env, keeper, register, lostMembers, bus, hlc });
+    const progress = (this.progress = new RebalanceProgress({ env, keeper, calls }));
     const deps = moveDeps({
       env,
       keeper,
@@ -72,10 +83,29 @@ export class ClusterTopology {
       owner: rows.owner,
       repair: rows.repair,
       ask: (to, request, answered) => rows.ask(to, request, answered),
+      copied: (slot, bytes) => progress.copied(slot, bytes),
     });
     this.moves = new SlotMoves({ env, view: keeper, deps });
-    this.rebalancer = new Rebalancer({ env, keeper, register, runMove: (slot) => this.moves.run(slot) });
+    const { timers } = env;
+    this.sizes = new SlotSizes({
+      timers,
+      store: engine,
+      state: options.state,
+      view: keeper,
+      owner: rows.owner,
+      ask: (to, request, answered) => rows.ask(to, request, answered),
+    });
+    const measure = (): Promise<Float64Array> => this.sizes.measure();
+    this.rebalancer = new Rebalancer({
+      env,
+      keeper,
+      register,
+      runMove: (slot) => this.moves.run(slot),
+      measure,
+      looked: (outlook) => progress.looked(outlook),
+    });
     const { features } = options.server.keyspace;
+    this.rebalance = new RebalanceControl({ env, keeper, register, features, progress, planning: { timers, measure } });
     features.agreement = new TopologyFeatures({ env, keeper, register, bus });
     // Each member also lists the cluster's features in its own manifest, from which checkpoints and backups take them.
     keeper.onTopology((next) => {
@@ -104,6 +134,11 @@ export class ClusterTopology {
     bus.onRequest(busMethod.JOIN, this.joining.onJoin);
     bus.onRequest(busMethod.TOPOLOGY_GET, this.keeper.onGet);
     bus.onRequest(busMethod.TOPOLOGY_ASK, this.voter.onAsk);
+    this.calls.serve(busMethod.REBALANCE, this.progress.onRequest);
+    this.calls.hear(busMethod.REBALANCE, this.progress.onNotice);
+    this.calls.serve(busMethod.SLOT_SIZES, ({ message }, answer) => {
+      void this.sizes.answer(message.payload).then((sizes) => answer(sizes));
+    });
   }
 
   stopMoves(): void {

@@ -208,6 +208,7 @@ export class NodeCluster {
     this.topology = new ClusterTopology({
       ...options,
       bus,
+      calls: this.calls,
       keeper,
       lostMembers,
       entry,
@@ -221,6 +222,7 @@ export class NodeCluster {
       joining: this.topology.joining,
       register: this.topology.register,
       centres: this.topology.centres,
+      rebalance: this.topology.rebalance,
       bus,
       version: server.version,
       ports: () => this.reach.told(),

@@ -2,7 +2,8 @@
 
 import type { Env } from '../env/env.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
-import { ChosenCopies } from '../repl/moves/chosen-copies.ts';
+import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
+import { ChosenCopies, movedBytes } from '../repl/moves/chosen-copies.ts';
 import { MovePace } from '../repl/moves/move-pace.ts';
 import type { Owner } from '../repl/owner/owner.ts';
 import type { SlotMoveDeps } from '../repl/moves/slot-move.ts';
@@ -18,12 +19,19 @@ export function moveDeps(options: {
   owner: Owner;
   ask: SlotMoveDeps['ask'];
   repair: Pick<SlotMoveDeps, 'askTrees'>;
+  /** Called with the bytes that were sent to the new replicas of a slot. */
+  copied(slot: number, bytes: number): void;
 }): SlotMoveDeps {
-  const { env, keeper, coordinator, ask } = options;
-  const copies = new ChosenCopies(options);
+  const { env, keeper, coordinator, owner, ask } = options;
+  const pace = new MovePace(env, () => keeper.topology?.steering.limit ?? 0);
+  const sent = (row: RowName, bytes: number): void => {
+    pace.spend(bytes);
+    options.copied(slotOfRow(row), bytes);
+  };
+  const copies = new ChosenCopies({ view: keeper, coordinator, owner, sent });
   return {
     env,
-    pace: new MovePace(env),
+    pace,
     ask,
     askTrees: (owner, request) => options.repair.askTrees(owner, request),
     copy: (row, copy, epoch, done) => {
@@ -37,11 +45,15 @@ export function moveDeps(options: {
       }
       // A no-op write, which brings the row to a majority of the incoming replicas.
       const deadlineMs = coordinator.nowMs() + SETTLE_TIMEOUT_MS;
-      const same = (state: Uint8Array | undefined): { state: typeof state; reply: undefined } => ({
+      const same = (state: Uint8Array | undefined): { state: typeof state; reply: number } => ({
         state,
-        reply: undefined,
+        reply: movedBytes(row, state),
       });
-      coordinator.changeHead(row, same, deadlineMs, (outcome) => done(outcome.kind === 'done'));
+      const { current, incoming } = keeper.owners(slotOfRow(row));
+      coordinator.changeHead(row, same, deadlineMs, (outcome) => {
+        if (outcome.kind === 'done') sent(row, outcome.reply * incoming.filter((id) => !current.includes(id)).length);
+        done(outcome.kind === 'done');
+      });
     },
   };
 }

@@ -21,6 +21,8 @@ export type CommandLine =
   | { readonly kind: 'demo'; readonly argv: readonly string[] }
   /** The state of a running cluster: the arguments of `status`. */
   | { readonly kind: 'status'; readonly argv: readonly string[] }
+  /** Adds, drains or removes nodes: the arguments of `cluster`. */
+  | { readonly kind: 'cluster'; readonly argv: readonly string[] }
   /** The command line is invalid; `message` says how to correct it. */
   | { readonly kind: 'mistake'; readonly message: string };
 
@@ -32,6 +34,7 @@ export function parseCommandLine(argv: readonly string[]): CommandLine {
   if (isTransferName(first)) return { kind: 'transfer', argv };
   if (first === 'demo') return { kind: 'demo', argv: argv.slice(1) };
   if (first === 'status') return { kind: 'status', argv: argv.slice(1) };
+  if (first === 'cluster') return { kind: 'cluster', argv: argv.slice(1) };
   if (first === '-h' || argv.includes('--help')) return { kind: 'help' };
   if (first === '-v' || argv.includes('--version')) return { kind: 'version' };
   const hasPath = first !== undefined && !first.startsWith('--');
@@ -49,6 +52,7 @@ Flags override the file. By default it serves 127.0.0.1:6379, with its data in .
 $0 ${toolNames.join('|')} DIR  inspects or repairs the data of a stopped server.
 $0 backup ... TARGET, $0 restore SOURCE --dir DIR: see $0 backup --help.
 $0 status [host:port]  shows a running cluster, what is wrong with it, and what to do.
+$0 cluster add|remove|replace|drain ...  changes the nodes of a cluster: see $0 cluster --help.
 $0 import dump.rdb  imports the data of Redis or Valkey: see $0 import --help.
 $0 compare SOURCE TARGET, $0 cutover SOURCE TARGET  verify and complete a migration; each has --help.
 $0 demo --nodes 3  starts a cluster on this machine and suggests commands to try.`;

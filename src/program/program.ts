@@ -31,6 +31,9 @@ async function main(argv: readonly string[]): Promise<void> {
   } else if (line.kind === 'status') {
     const { runStatusHere } = await import('./status-command.ts');
     process.exitCode = await runStatusHere(line.argv);
+  } else if (line.kind === 'cluster') {
+    const { runClusterHere } = await import('./status-command.ts');
+    process.exitCode = await runClusterHere(line.argv);
   } else if (line.kind === 'transfer') {
     const { runTransferHere } = await import('./transfer-command.ts');
     process.exitCode = await runTransferHere(line.argv);

@@ -1,13 +1,23 @@
-/** Runs `kvorum status` on the real network. */
+/** Runs `kvorum status` and `kvorum cluster` on the real network. */
 
 import { createNodeEnv } from '../env/node-env.ts';
 import { silentLog } from '../env/env.ts';
-import { runStatus } from '../tools/status/run-status.ts';
+import { runCluster } from '../tools/cluster/run-cluster.ts';
+import { runStatus, type StatusParts } from '../tools/status/run-status.ts';
 
 /** Returns the exit code of `kvorum status <argv>`. */
 export function runStatusHere(argv: readonly string[]): Promise<number> {
+  return runStatus(argv, realParts());
+}
+
+/** Returns the exit code of `kvorum cluster <argv>`. */
+export function runClusterHere(argv: readonly string[]): Promise<number> {
+  return runCluster(argv, realParts());
+}
+
+function realParts(): StatusParts {
   const { network, timers, clock, disk } = createNodeEnv({ log: silentLog });
-  return runStatus(argv, {
+  return {
     network,
     timers,
     clock,
@@ -16,5 +26,5 @@ export function runStatusHere(argv: readonly string[]): Promise<number> {
     printError: (text) => console.error(text),
     password: process.env['KVORUM_AUTH'],
     isTerminal: process.stdout.isTTY,
-  });
+  };
 }

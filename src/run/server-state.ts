@@ -175,8 +175,8 @@ export class Server {
       nodeId: this.nodeId,
       machine: this.machine,
       hasAll: () => {
-        const topology = this.cluster?.topology;
-        return topology === undefined || topology.members.length <= topology.replicas;
+        const { topology, self = 0 } = this.cluster ?? {};
+        return topology === undefined || topology.slots.every(({ owners }) => owners.current.includes(self));
       },
     });
     this.backups = new Backups({

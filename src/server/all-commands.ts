@@ -27,6 +27,7 @@ import { listCommands } from '../commands/collections/list.ts';
 import { memoryCommands } from './memory.ts';
 import { monitorCommands } from './monitor.ts';
 import { pubsubCommands } from './pubsub.ts';
+import { rebalanceCommand } from './rebalance.ts';
 import { repairCommands } from './repair.ts';
 import { scriptCommands } from './script.ts';
 import { searchCommands } from './search/search-commands.ts';
@@ -77,7 +78,7 @@ export function allCommands(server: Server): readonly AnyCommand[] {
     ...about(siblingCommands),
     ...about(monitorCommands),
     ...about(commandCommands),
-    ...about([...clusterCommands, centreCommand]),
+    ...about([...clusterCommands, centreCommand, rebalanceCommand]),
     ...about(aclCommands),
     ...about(debugCommands),
   ];

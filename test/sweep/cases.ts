@@ -262,6 +262,7 @@ const server = [
   '{KV.WITH ONE} GET one',
   '! {KV.EXPLAIN} GET one',
   '! KV.REPAIR START {1}',
+  ...each('PLAN APPLY', '! KV.REBALANCE $ {WEIGHT n# 1}'),
   '! KV.FORGETCENTRE DRYRUN {c#}',
   ...each('ADDSLOTS DELSLOTS ADDSLOTSRANGE DELSLOTSRANGE', '! CLUSTER $ {1 1}'),
   'ACL SETUSER wide {~k#} {&c#} ; ACL GETUSER wide ; ACL DELUSER wide',

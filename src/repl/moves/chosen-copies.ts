@@ -1,17 +1,19 @@
 /**
- * During a slot move, sends this node's copy of a row to the replicas that lack it. This is done only for a version
- * that is known to be chosen (move-core.ts), so it needs no PREPARE.
+ * During a slot move, sends a row to the replicas that lack it. This is done only for a version that is known to be
+ * chosen (move-core.ts), so it needs no PREPARE, and does not compete with the writes of clients.
  */
 
+import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
-import { isInSystem, type RowName } from '../../keyspace/rows/row-name.ts';
+import { isInSystem, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest } from '../register/owner-message.ts';
-import { compareVersions, equalVersions } from '../../keyspace/versions/version.ts';
+import type { Held } from '../register/register-deps.ts';
+import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { ChosenCopy } from './move-core.ts';
 import type { Owner } from '../owner/owner.ts';
-import { isDelta } from '../../keyspace/state/row-state.ts';
+import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 
 /**
  * Rows up to this size are batched with client requests. Larger rows would delay the client requests, so they are sent
@@ -20,8 +22,11 @@ import { isDelta } from '../../keyspace/state/row-state.ts';
 const BATCHED_BYTES = 4_096;
 
 export interface ChosenCopiesOptions {
+  readonly view: Pick<ClusterView, 'self' | 'owners' | 'isHealthy'>;
   readonly coordinator: Pick<Coordinator, 'deliver'>;
   readonly owner: Pick<Owner, 'held' | 'load'>;
+  /** Called with the bytes that were sent for a row, to all its recipients together. */
+  sent(row: RowName, bytes: number): void;
 }
 
 export class ChosenCopies {
@@ -32,9 +37,8 @@ export class ChosenCopies {
   }
 
   /**
-   * Sends this node's copy of the row to the replicas in `copy.to`, and calls `done` once. `done` gets false if one of
-   * those replicas has not accepted the row and has no newer version. It also gets false if this node cannot send the
-   * row: the local version is not `copy.version`, the row is a large collection, or the row is in the system database.
+   * Sends the row to the replicas in `copy.to`, and calls `done` once. `done` gets true if each of them now has
+   * `copy.version` or a newer version. Large collections and rows of the system database are not sent.
    */
   send(row: RowName, copy: ChosenCopy, done: (isThere: boolean) => void): void {
     this.copy(row, copy).then(done, () => done(false));
@@ -42,17 +46,38 @@ export class ChosenCopies {
 
   /** Rejects with an `EngineError`. */
   private async copy(row: RowName, { version, to }: ChosenCopy): Promise<boolean> {
-    const { owner } = this.options;
     if (isInSystem(row)) return false;
-    let held = owner.held(row);
-    if (held === undefined) {
-      await owner.load(row);
-      held = owner.held(row);
-    }
-    if (held === undefined || !equalVersions(held.version, version) || isDelta(held.value)) return false;
+    const held = await this.readFromSource(row, to);
+    const order = held === undefined ? -1 : compareVersions(held.version, version);
+    // A client has written the row since it was listed. That write went to the incoming replicas too.
+    if (order > 0) return await this.haveReached(row, version, to);
+    if (held === undefined || order < 0 || isDelta(held.value)) return false;
     const request = { kind: 'accept', row, ballot: version, value: held.value, next: version } as const;
+    this.options.sent(row, to.length * movedBytes(row, held.value));
     const answers = await Promise.all(to.map((member) => this.deliver(member, request)));
     return answers.every(Boolean);
+  }
+
+  /** Reads this node's copy or, if it is no replica of the row, that of a replica which is not known to lack it. */
+  private readFromSource(row: RowName, lacking: readonly MemberId[]): Promise<Held<Uint8Array> | undefined> {
+    const { view, owner } = this.options;
+    const sources = view.owners(slotOfRow(row)).current.filter((id) => !lacking.includes(id) && view.isHealthy(id));
+    if (sources.includes(view.self)) return heldAfterLoad(owner, row);
+    return sources[0] === undefined ? Promise.resolve(undefined) : this.read(sources[0], row, false);
+  }
+
+  private async haveReached(row: RowName, version: Version, members: readonly MemberId[]): Promise<boolean> {
+    const answers = await Promise.all(members.map((member) => this.read(member, row, true)));
+    return answers.every((held) => held !== undefined && compareVersions(held.version, version) >= 0);
+  }
+
+  private read(from: MemberId, row: RowName, digest: boolean): Promise<Held<Uint8Array> | undefined> {
+    return new Promise((answered) => {
+      const request = { kind: 'read', row, digest, byReference: !digest } as const;
+      this.options.coordinator.deliver(from, request, priority.CLIENT, (answer) => {
+        answered(answer.kind === 'held' ? answer : undefined);
+      });
+    });
   }
 
   private deliver(to: MemberId, request: AcceptRequest<Uint8Array>): Promise<boolean> {
@@ -64,4 +89,21 @@ export class ChosenCopies {
       });
     });
   }
+}
+
+/** Returns this node's copy of a row, or undefined if it does not serve the row. Rejects with an `EngineError`. */
+export async function heldAfterLoad(
+  owner: ChosenCopiesOptions['owner'],
+  row: RowName,
+): Promise<Held<Uint8Array> | undefined> {
+  const held = owner.held(row);
+  if (held !== undefined) return held;
+  await owner.load(row);
+  return owner.held(row);
+}
+
+/** Returns the bytes that a new replica of the row receives, including the elements to which the state only refers. */
+export function movedBytes(row: RowName, state: Uint8Array | undefined): number {
+  const elements = isDelta(state) ? (decodeRowState(state).cells?.size ?? 0) : 0;
+  return row.length + (state?.length ?? 0) + elements;
 }

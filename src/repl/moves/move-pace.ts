@@ -1,15 +1,16 @@
 /**
  * Throttles all moves that a node drives. Short bursts of work alternate with pauses, so that clients never wait long
  * behind a move, either here or at the replicas that it reads from.
+ *
+ * The operator's limit on bytes per second is a token bucket. The size of a row is known only once it has been read, so
+ * a copy is paid for afterwards, and further copies wait while the bucket is in debt. Lists do not wait for tokens,
+ * because their requests would time out.
  */
 
 import { monotonicMs, type Env } from '../../env/env.ts';
 
-/**
- * The throttle lets a move work in bursts of about half a millisecond. These are the costs of copying one row and of
- * listing one page of rows, as fractions of a burst.
- */
-export const stepCost = { COPY: 1 / 12, PAGE: 1 } as const;
+/** A burst takes about half a millisecond. It lists one page of rows, or copies up to this many rows. */
+export const BURST_COPIES = 12;
 
 /**
  * The throttle pauses after each burst of work. This is the length of the pause as a fraction of the burst's duration.
@@ -17,41 +18,74 @@ export const stepCost = { COPY: 1 / 12, PAGE: 1 } as const;
 const PAUSE_SHARE = 0.5;
 const MIN_PAUSE_MS = 1;
 
-interface Step {
-  readonly cost: number;
-  readonly begin: () => void;
-}
+/** The bucket holds the tokens of this long, which makes up for the gap between two batches of moves. */
+const BUCKET_MS = 300;
+
+/** The longest wait for tokens, after which the throttle checks whether the limit has changed. */
+const MAX_WAIT_MS = 100;
 
 export class MovePace {
   private readonly env: Pick<Env, 'clock' | 'timers'>;
-  private readonly waiting: Step[] = [];
+  private readonly limit: () => number;
+  private readonly pages: (() => void)[] = [];
+  private readonly copies: (() => void)[] = [];
   private isPaused = false;
+  private wasPage = false;
+  private tokens = 0;
+  private refilledMs = 0;
+  /** The size of the latest copy, from which the throttle guesses how many more the tokens will cover. */
+  private lastBytes = 1;
 
-  constructor(env: Pick<Env, 'clock' | 'timers'>) {
+  /** `limit` returns the bytes per second that may be copied, or 0 for no limit. */
+  constructor(env: Pick<Env, 'clock' | 'timers'>, limit: () => number = () => 0) {
     this.env = env;
+    this.limit = limit;
   }
 
-  /**
-   * Calls `begin` once all steps that were added earlier have begun and the throttle allows it, which may be
-   * immediately.
-   */
-  add(cost: number, begin: () => void): void {
-    this.waiting.push({ cost, begin });
+  /** Calls `begin`, which lists a page of rows, when the throttle allows it. That may be immediately. */
+  list(begin: () => void): void {
+    this.pages.push(begin);
     this.proceed();
   }
 
+  /** The same for copying a row. The bytes must be reported with `spend`. */
+  copy(begin: () => void): void {
+    this.copies.push(begin);
+    this.proceed();
+  }
+
+  spend(bytes: number): void {
+    this.tokens -= bytes;
+    this.lastBytes = Math.max(1, bytes);
+  }
+
   private proceed(): void {
-    const { waiting } = this;
-    if (this.isPaused || waiting.length === 0) return;
+    const { pages, copies } = this;
+    if (this.isPaused || pages.length + copies.length === 0) return;
     const { clock, timers } = this.env;
     const beganMs = monotonicMs(clock);
     this.isPaused = true;
-    let count = 0;
-    for (let spent = 0; spent < 1 && count < waiting.length;) spent += (waiting[count++] as Step).cost;
-    for (const { begin } of waiting.splice(0, count)) begin();
-    timers.after(Math.max(MIN_PAUSE_MS, PAUSE_SHARE * (monotonicMs(clock) - beganMs)), () => {
+    const allowed = Math.min(copies.length, this.allowedCopies(beganMs));
+    // Pages and copies take turns.
+    this.wasPage = pages.length > 0 && (allowed === 0 || !this.wasPage);
+    const burst = this.wasPage ? pages.splice(0, 1) : copies.splice(0, allowed);
+    for (const begin of burst) begin();
+    const pauseMs =
+      burst.length > 0
+        ? PAUSE_SHARE * (monotonicMs(clock) - beganMs)
+        : Math.min(MAX_WAIT_MS, (-1000 * this.tokens) / this.limit());
+    timers.after(Math.max(MIN_PAUSE_MS, pauseMs), () => {
       this.isPaused = false;
       this.proceed();
     });
+  }
+
+  /** Refills the bucket, and returns how many copies the next burst may begin. */
+  private allowedCopies(nowMs: number): number {
+    const perMs = this.limit() / 1000;
+    this.tokens = perMs === 0 ? 0 : Math.min(perMs * BUCKET_MS, this.tokens + perMs * (nowMs - this.refilledMs));
+    this.refilledMs = nowMs;
+    if (perMs === 0) return BURST_COPIES;
+    return this.tokens < 0 ? 0 : Math.min(BURST_COPIES, 1 + Math.floor(this.tokens / this.lastBytes));
   }
 }

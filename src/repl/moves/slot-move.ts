@@ -44,7 +44,7 @@ import {
 } from './move-core.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { encodeMoveRequest, YES } from '../owner/move-message.ts';
-import { MovePace, stepCost } from './move-pace.ts';
+import type { MovePace } from './move-pace.ts';
 import { ANY_DATABASE, listOf, encodeListRequest, slotRanges, type SlotRange } from '../owner/slot-list.ts';
 import { maxVersion, readVersion, VERSION_BYTES, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 
@@ -78,7 +78,7 @@ export interface SlotBatch {
 
 export interface SlotMoveDeps {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
-  readonly pace: Pick<MovePace, 'add'>;
+  readonly pace: Pick<MovePace, 'list' | 'copy'>;
   /**
    * Sends a request to a member, which may be this node. `answered` gets undefined after a failure or a timeout. Its
    * payload is valid only during the call.
@@ -156,7 +156,7 @@ export class SlotMove {
         // The first page of a row list is not throttled, so that empty slots move at once.
         if (effect.request.kind === 'fence' || effect.request.after === undefined) this.ask(effect);
         else {
-          this.inPace(stepCost.PAGE, () => {
+          this.inPace('list', () => {
             this.noteLongList(effect.to);
             this.ask(effect);
           });
@@ -175,15 +175,14 @@ export class SlotMove {
     const { deps, batch } = this;
     const end = (done: boolean): void => this.step({ kind: 'settled', row, done });
     const change = (): void => deps.settle(row, batch.epoch, end);
-    if (copy === undefined) change();
-    else
-      this.inPace(stepCost.COPY, () =>
-        deps.copy(row, copy, batch.epoch, (isThere) => (isThere ? end(true) : change())),
-      );
+    this.inPace('copy', () => {
+      if (copy === undefined) change();
+      else deps.copy(row, copy, batch.epoch, (isThere) => (isThere ? end(true) : change()));
+    });
   }
 
-  private inPace(cost: number, begin: () => void): void {
-    this.deps.pace.add(cost, () => {
+  private inPace(step: 'list' | 'copy', begin: () => void): void {
+    this.deps.pace[step](() => {
       if (!this.over) begin();
     });
   }

@@ -18,11 +18,14 @@
  *   topology document at a time.
  * - A slot starts to move only while all its new replicas are healthy, because during a move every write needs a
  *   majority of the incoming replicas.
+ * - A move starts only in a document with the layout for which it was planned, and never while rebalancing is paused.
  */
 
 import { minOf, pushAll } from '../../util/arrays.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
+import { sameList, sameMembers } from '../../cluster/owners.ts';
 import { planMoves, planVoters, type Move, type Topology, type TopologyChange } from '../../cluster/topology.ts';
+import { concluding } from './steering-plans.ts';
 import type { TopologyPlan } from './topology-register.ts';
 
 export interface RebalancerLimits {
@@ -74,6 +77,13 @@ export interface RebalancerView {
   readonly topology: Topology;
   readonly self: MemberId;
   readonly isHealthy: (id: MemberId) => boolean;
+  /**
+   * Returns the moves for a document, or undefined while they are being computed. The core then asks for the same
+   * document again at later events. By default it computes them itself, at once.
+   */
+  readonly movesFor?: (topology: Topology) => readonly Move[] | undefined;
+  /** A further bound on the slots that move at the same time, for slots that hold much data. */
+  readonly mostSlots?: number;
 }
 
 export type RebalancerEvent =
@@ -112,10 +122,12 @@ export class RebalancerCore {
   /** For each slot whose move failed, the time of the next attempt. */
   private readonly failed = new Map<number, number>();
   /** The moves that are planned but not yet in the topology document; undefined if no plan has been made. */
-  private planned: Move[] | undefined = undefined;
+  private planned: readonly Move[] | undefined = undefined;
   private plannedFor = '';
-  /** The epoch of the topology document for which the moves in `planned` were computed. */
-  private plannedIn = 0;
+  /** The topology document for which the moves in `planned` were computed, or a later one with the same replicas. */
+  private plannedIn: Topology | undefined = undefined;
+  /** The topology document whose moves are being computed. */
+  private planning: Topology | undefined = undefined;
   private membersSeen = '';
   /** The topology document from which `membersSeen`, a fingerprint of the members and their weights, was computed. */
   private membersIn: Topology | undefined = undefined;
@@ -137,6 +149,16 @@ export class RebalancerCore {
   /** How many slots are moving, and how many are planned to move. */
   get progress(): { readonly moving: number; readonly planned: number } {
     return { moving: this.moving, planned: this.planned?.length ?? 0 };
+  }
+
+  /** The moves that have yet to start, and perhaps some that have. Undefined if there is no plan for the layout. */
+  get plannedMoves(): readonly Move[] | undefined {
+    return this.planned;
+  }
+
+  /** Whether a plan for exactly the current replicas has found nothing to move. */
+  get isBalanced(): boolean {
+    return this.moving === 0 && this.planned?.length === 0 && this.plannedIn === this.seen;
   }
 
   /** Handles one event, and returns the effects that the caller must carry out. `nowMs` is on the monotonic clock. */
@@ -168,20 +190,22 @@ export class RebalancerCore {
     const { topology, self } = view;
     this.noteHealth(view, nowMs);
     if (rebalancerOf(topology, (id) => view.isHealthy(id)) !== self) {
-      this.planned = undefined;
+      this.planned = this.planning = undefined;
       this.plannedFor = '';
       this.finished.clear();
       this.seen = undefined;
       return;
     }
     if (this.seen !== topology) this.read(topology);
-    this.plan(topology, nowMs);
+    this.plan(view, nowMs);
     this.run(nowMs);
     if (!this.changing) this.change(view, isMoved, nowMs);
   }
 
   /** Rebuilds the queue from the moves that the topology document lists. */
   private read(topology: Topology): void {
+    const { plannedIn } = this;
+    if (plannedIn?.slots.every((entry, slot) => entry === topology.slots[slot]) === true) this.plannedIn = topology;
     this.seen = topology;
     for (const moves of [this.finished, this.running]) {
       for (const [slot, since] of moves) {
@@ -222,26 +246,32 @@ export class RebalancerCore {
 
   /**
    * Plans the slot moves. Planning takes a tenth of a second, so it normally runs only once for each set of members. It
-   * runs again if all planned moves are done and the topology document has changed, because another rebalancer may have
+   * runs again if all planned moves are done and the slots' replicas have changed, because another rebalancer may have
    * cancelled some of the moves.
    */
-  private plan(topology: Topology, nowMs: number): void {
+  private plan({ topology, movesFor = planMoves }: RebalancerView, nowMs: number): void {
     const members = this.membersIn === topology ? this.membersSeen : fingerprintOf(topology);
     this.membersIn = topology;
     if (members !== this.membersSeen) {
       const isBalanced = this.membersSeen === '' && isInPlace(topology);
       this.membersSeen = members;
+      this.planned = this.planning = undefined;
+      this.plannedFor = '';
       // In a cluster of one member, plan at once. Otherwise wait, because more members are likely to join.
       const delayMs = isBalanced ? this.limits.balancedDelayMs : this.limits.planDelayMs;
       this.planAtMs = topology.members.length === 1 ? nowMs : nowMs + delayMs;
     }
     const isIdle = this.moving === 0 && this.planned?.length === 0 && !this.changing;
-    const isPlanned = this.plannedFor === members && !(isIdle && this.plannedIn !== topology.epoch);
+    const isPlanned = this.plannedFor === members && !(isIdle && this.plannedIn !== topology);
     if (isPlanned || nowMs < this.planAtMs) return;
-    this.plannedFor = members;
-    this.plannedIn = topology.epoch;
+    this.planning ??= topology;
     const isSplit = topology.members.length > 1 && topology.members.some((member) => member.weight > 0);
-    this.planned = isSplit ? planMoves(topology) : [];
+    const moves = isSplit ? movesFor(this.planning) : [];
+    if (moves === undefined) return;
+    this.planned = moves;
+    this.plannedFor = members;
+    this.plannedIn = this.planning;
+    this.planning = undefined;
   }
 
   /**
@@ -250,19 +280,22 @@ export class RebalancerCore {
    */
   private change(view: RebalancerView, isMoved: boolean, nowMs: number): void {
     const isEnded = this.running.size === 0 && this.queue.length === 0;
-    const finishes = isEnded || 2 * this.finished.size >= this.batch;
+    const batch = Math.min(this.batch, view.mostSlots ?? this.batch);
+    const finishes = isEnded || 2 * this.finished.size >= batch;
     const finish = finishes ? new Map(this.finished) : new Map<number, number>();
     if (isMoved && !finishes) return;
     if (finish.size > 0) this.pace(nowMs - this.begunMs);
-    const room = this.batch - this.moving + finish.size;
+    const room = batch - this.moving + finish.size;
     // Start new moves only when there is room for half a batch, because each start costs a new topology document.
-    const start = finishes || 2 * room >= this.batch ? this.nextMoves(view, room) : [];
+    const start = finishes || 2 * room >= batch ? this.nextMoves(view, room) : [];
     if (start.length > 0) this.begunMs = nowMs;
     const cancel = this.movesToCancel(view, nowMs);
     const voters = this.nextVoters(view);
-    if (finish.size + start.length + cancel.size === 0 && voters === undefined) return;
+    const isOver = finish.size + start.length + cancel.size === 0 && voters === undefined;
+    if (isOver && !(this.isBalanced && view.topology.steering.earlier !== undefined)) return;
     this.changing = true;
-    this.effects.push({ kind: 'change', plan: changing({ finish, start, cancel, voters }) });
+    const plan = isOver ? concluding(view.topology) : changing({ finish, start, cancel, voters }, this.membersSeen);
+    this.effects.push({ kind: 'change', plan });
     this.cancelling = cancel.size > 0;
   }
 
@@ -272,28 +305,26 @@ export class RebalancerCore {
     else if (tookMs > 4 * batchTimeMs) this.batch = Math.max(Math.min(firstSlots, movingSlots), this.batch >>> 1);
   }
 
-  /** Returns up to `room` planned moves that can start now. */
+  /** Returns up to `room` planned moves that can start now, and all that only reorder a slot's replicas. */
   private nextMoves(view: RebalancerView, room: number): Move[] {
     const { planned } = this;
-    if (planned === undefined || planned.length === 0 || room <= 0) return [];
+    if (planned === undefined || planned.length === 0 || room <= 0 || view.topology.steering.isPaused) return [];
     const taken: Move[] = [];
     const left: Move[] = [];
+    let transfers = 0;
     for (const move of planned) {
       const entry = view.topology.slots[move.slot];
       const owners = entry?.owners;
       if (owners === undefined) continue;
       // Skip a move that the topology document already lists, or that has become unnecessary.
-      if (
-        owners.incoming.length > 0
-          ? owners.incoming.join() === move.to.join()
-          : owners.current.join() === move.to.join()
-      )
-        continue;
+      if (sameList(owners.incoming.length > 0 ? owners.incoming : owners.current, move.to)) continue;
+      const reorders = sameMembers(owners.current, move.to);
       const canBegin =
-        taken.length < room &&
+        (reorders || transfers < room) &&
         owners.incoming.length === 0 &&
         move.to.every((id) => owners.current.includes(id) || view.isHealthy(id));
       if (canBegin) taken.push(move);
+      if (canBegin && !reorders) transfers++;
       left.push(move);
     }
     // Moves that are about to start stay in `planned` until the topology document lists them, because the change that
@@ -392,23 +423,27 @@ export function rebalancerOf(topology: Topology, isHealthy: (id: MemberId) => bo
 
 /**
  * Returns a fingerprint of everything that the planning of moves depends on, apart from the slots' current replicas.
+ * It includes the pause, because pausing gives up moves that then have to be planned again.
  */
 function fingerprintOf(topology: Topology): string {
   const members = topology.members.map(({ id, weight, rack, dataCentre }) => [id, weight, rack, dataCentre]);
-  return JSON.stringify([topology.replicas, members]);
+  return JSON.stringify([topology.replicas, members, topology.steering.isPaused]);
 }
 
 /**
  * Returns a function that, given a topology document, lists the changes to make to it. The document may be newer than
  * the one from which `wanted` was derived, so the function keeps only the changes that are still possible and
- * necessary.
+ * necessary. `plannedFor` is the fingerprint of the document for which the new moves were planned.
  */
-function changing(wanted: {
-  readonly finish: ReadonlyMap<number, number>;
-  readonly start: readonly Move[];
-  readonly cancel: ReadonlyMap<number, number>;
-  readonly voters: VoterStep | undefined;
-}): TopologyPlan {
+function changing(
+  wanted: {
+    readonly finish: ReadonlyMap<number, number>;
+    readonly start: readonly Move[];
+    readonly cancel: ReadonlyMap<number, number>;
+    readonly voters: VoterStep | undefined;
+  },
+  plannedFor: string,
+): TopologyPlan {
   return (topology) => {
     const changes: TopologyChange[] = [];
     const isMove = ([slot, since]: readonly [number, number]): boolean => {
@@ -419,13 +454,11 @@ function changing(wanted: {
     const cancel = [...wanted.cancel].filter(([slot]) => !wanted.finish.has(slot)).filter(isMove);
     if (finish.length > 0) changes.push({ kind: 'finish-moves', slots: finish });
     if (cancel.length > 0) changes.push({ kind: 'cancel-moves', slots: cancel.map(([slot]) => slot) });
-    const members = new Set(topology.members.map((member) => member.id));
     const start = wanted.start.filter(({ slot, to }) => {
       const owners = topology.slots[slot]?.owners;
-      const isStill = owners !== undefined && owners.incoming.length === 0 && owners.current.join() !== to.join();
-      return isStill && to.every((id) => members.has(id));
+      return owners !== undefined && owners.incoming.length === 0 && !sameList(owners.current, to);
     });
-    if (start.length > 0) changes.push({ kind: 'start-moves', moves: start });
+    if (start.length > 0 && fingerprintOf(topology) === plannedFor) changes.push({ kind: 'start-moves', moves: start });
     const { voters } = wanted;
     if (voters === 'finish') {
       if (topology.voters.incoming.length > 0) changes.push({ kind: 'finish-voters' });

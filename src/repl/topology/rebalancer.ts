@@ -5,8 +5,11 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
+import type { Move, Topology } from '../../cluster/topology.ts';
 import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
-import { type RebalancerEffect, RebalancerCore, type RebalancerLimits } from './rebalancer-core.ts';
+import type { Outlook } from './progress-core.ts';
+import { bytesToCopy, planRebalance, type SlotBytes, transfersLeft } from './rebalance-plan.ts';
+import { type RebalancerEffect, RebalancerCore, type RebalancerLimits, rebalancerOf } from './rebalancer-core.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyRegister } from './topology-register.ts';
 
@@ -19,6 +22,14 @@ const CHANGE_RETRY_MS = 500;
 /** How long one change of the topology document may take. */
 const CHANGE_TIMEOUT_MS = 10_000;
 
+/**
+ * A move stores no progress, so a pause or a failure loses the work of the current batch. A batch therefore holds only
+ * as many slots as can be copied in `BATCH_SECONDS`, at the operator's limit or else at the assumed rate.
+ */
+const BATCH_SECONDS = 4;
+const ASSUMED_BYTES_PER_SECOND = 16 * 1024 * 1024;
+const MIN_BATCH_SLOTS = 4;
+
 export interface RebalancerOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly keeper: TopologyKeeper;
@@ -29,6 +40,10 @@ export interface RebalancerOptions {
    * rebalancer retries a failed move.
    */
   runMove(slot: number): Promise<void>;
+  /** Estimates the size of each slot. Never rejects. By default the slots count as empty. */
+  measure?(): Promise<SlotBytes>;
+  /** Called after each look at the cluster, with undefined if another member is the rebalancer. */
+  looked?(outlook: Outlook | undefined): void;
   readonly limits?: Partial<RebalancerLimits>;
 }
 
@@ -37,7 +52,14 @@ export class Rebalancer {
   private readonly keeper: TopologyKeeper;
   private readonly register: RebalancerOptions['register'];
   private readonly runMove: (slot: number) => Promise<void>;
+  private readonly measure: () => Promise<SlotBytes>;
+  private readonly looked: (outlook: Outlook | undefined) => void;
   private readonly core: RebalancerCore;
+  /** The document that the core last wanted a plan for. `moves` is undefined until that plan is ready. */
+  private latest: { readonly topology: Topology; moves: readonly Move[] | undefined } | undefined = undefined;
+  private slotBytes: SlotBytes = [];
+  /** The bytes that an average move of the plan reads, and those that it sends to new replicas. */
+  private perMove = { read: 0, sent: 0 };
   private readonly timer: Timer;
   private readonly stopListening: () => void;
   private retry: Timer | undefined = undefined;
@@ -48,6 +70,8 @@ export class Rebalancer {
     this.keeper = options.keeper;
     this.register = options.register;
     this.runMove = (slot) => options.runMove(slot);
+    this.measure = () => options.measure?.() ?? Promise.resolve([]);
+    this.looked = (outlook) => options.looked?.(outlook);
     this.core = new RebalancerCore(options.limits);
     this.stopListening = this.keeper.onTopology(() => this.look());
     this.timer = this.env.timers.every(LOOK_INTERVAL_MS, () => this.look());
@@ -70,9 +94,42 @@ export class Rebalancer {
 
   private look(): void {
     const { topology, self } = this.keeper;
-    if (topology === undefined || self === 0 || this.isClosed) return;
+    if (topology === undefined || self === 0 || this.isClosed) {
+      this.looked(undefined);
+      return;
+    }
+    const { core, slotBytes } = this;
     const isHealthy = (id: MemberId): boolean => this.keeper.isHealthy(id);
-    this.carryOut(this.core.step({ kind: 'look', view: { topology, self, isHealthy } }, this.nowMs()));
+    const view = { topology, self, isHealthy, movesFor: this.movesFor, mostSlots: this.mostSlots(topology) };
+    this.carryOut(core.step({ kind: 'look', view }, this.nowMs()));
+    const plan = core.plannedMoves && { moves: core.plannedMoves, slotBytes };
+    const isRebalancer = rebalancerOf(topology, isHealthy) === self;
+    this.looked(isRebalancer ? { topology, isHealthy, plan, isBalanced: core.isBalanced } : undefined);
+  }
+
+  private readonly movesFor = (topology: Topology): readonly Move[] | undefined => {
+    if (this.latest?.topology !== topology) void this.plan(topology);
+    return this.latest?.moves;
+  };
+
+  private async plan(topology: Topology): Promise<void> {
+    const wanted: Rebalancer['latest'] = { topology, moves: undefined };
+    this.latest = wanted;
+    const { moves, slotBytes } = await planRebalance(topology, { timers: this.env.timers, measure: this.measure });
+    if (this.latest !== wanted) return;
+    wanted.moves = moves;
+    this.slotBytes = slotBytes;
+    const transfers = transfersLeft(topology, moves);
+    const read = transfers.reduce((sum, { slot }) => sum + (slotBytes[slot] ?? 0), 0);
+    const count = Math.max(1, transfers.length);
+    this.perMove = { read: read / count, sent: bytesToCopy(transfers, slotBytes) / count };
+    this.look();
+  }
+
+  private mostSlots({ steering }: Topology): number {
+    const { read, sent } = this.perMove;
+    const secondsPerMove = Math.max(read / ASSUMED_BYTES_PER_SECOND, sent / (steering.limit || Infinity));
+    return Math.max(MIN_BATCH_SLOTS, Math.floor(BATCH_SECONDS / secondsPerMove));
   }
 
   private carryOut(effects: readonly RebalancerEffect[]): void {

@@ -40,6 +40,9 @@ export async function forgetMember(options: ForgetOptions): Promise<void> {
         `the node is running and owns ${owned} slots: stop it permanently, or restart it with weight 0 and wait until it owns none`,
       );
     }
+    if (keeper.topology.steering.isPaused) {
+      throw new TopologyError('refused', `the node owns ${owned} slots, which cannot move until KV.REBALANCE RESUME`);
+    }
     await register.change(draining(name), deadlineMs);
     await Promise.race([drained(keeper, member.id), options.timeUp()]);
     const left = keeper.topology === undefined ? 0 : slotsOf(keeper.topology, member.id);

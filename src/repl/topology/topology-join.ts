@@ -30,6 +30,7 @@ import { foundTopology, MAX_MEMBERS, type Topology, type TopologyChange } from '
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { monotonicMs, type Env, type Timer, messageOf } from '../../env/env.ts';
+import { afterRestart } from './steering-plans.ts';
 import { busAddress, type TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyPlan, type TopologyRegister } from './topology-register.ts';
 import type { TopologyVoter } from './topology-voter.ts';
@@ -116,16 +117,17 @@ function entering(entry: Entry, capabilities: CapabilitySet | undefined): Topolo
 }
 
 /**
- * Returns a topology change that updates a member's entry, such as its address. If the member's weight is 0 in the
- * topology, it stays 0, because the member's slots are being moved away.
+ * Returns a topology change that updates a member's entry, such as its address. `afterRestart` decides its weight
+ * and rack.
  */
 function updating(entry: Entry): (topology: Topology) => TopologyChange[] {
   return (topology) => {
     const known = topology.members.find((member) => member.identity === entry.identity);
     if (known === undefined) return [];
-    const member: Member = { ...entry, id: known.id, weight: known.weight === 0 ? 0 : entry.weight };
+    const { position, changes } = afterRestart(topology, known, entry);
+    const member: Member = { ...entry, ...position };
     const isSame = (Object.keys(member) as (keyof Member)[]).every((field) => member[field] === known[field]);
-    return isSame ? [] : [{ kind: 'change-member', member }];
+    return isSame ? changes : [{ kind: 'change-member', member }, ...changes];
   };
 }
 
@@ -238,7 +240,7 @@ export class TopologyJoin {
     const own = members.find(({ id }) => id === this.keeper.self);
     if (own?.weight !== 0 || this.options.entry.weight === 0) return;
     this.env.log.warn(
-      'this node was drained and keeps weight 0; to use it again, CLUSTER FORGET it and let it join with an empty dir',
+      'this node was drained and keeps weight 0; to use it again, give it a weight with kvorum cluster add',
     );
   }
 

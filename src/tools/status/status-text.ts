@@ -92,7 +92,7 @@ function stateOf(node: NodeFacts): string {
   return linkStateOf(node.info) ?? 'ok';
 }
 
-function table(rows: readonly (readonly string[])[]): string[] {
+export function table(rows: readonly (readonly string[])[]): string[] {
   const widths = COLUMNS.map((_, column) => maxOf(rows.map((row) => (row[column] ?? '').length)));
   return rows.map((row) =>
     row

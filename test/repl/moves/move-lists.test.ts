@@ -7,7 +7,7 @@ import { busMethod } from '../../../src/cluster/bus-method.ts';
 import type { MemberId } from '../../../src/cluster/member.ts';
 import type { Owners } from '../../../src/cluster/owners.ts';
 import { silentLog } from '../../../src/env/env.ts';
-import { MovePace, stepCost } from '../../../src/repl/moves/move-pace.ts';
+import { BURST_COPIES, MovePace } from '../../../src/repl/moves/move-pace.ts';
 import { decodeListRequest, encodeList, type ListedRow, type ListRequest } from '../../../src/repl/owner/slot-list.ts';
 import { SlotMove, type SlotMoveDeps } from '../../../src/repl/moves/slot-move.ts';
 import { type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
@@ -83,5 +83,5 @@ void test('owners without trees list everything', async () => {
 void test('a newcomer gets every row, whatever the trees say, a few at a time', async () => {
   const { changed, copied, tookMs } = await move({ current: [1, 2, 3], incoming: [1, 2, 4] }, true);
   assert.deepEqual([copied, changed], [ROWS.length - 1, [ODD]]);
-  assert.ok(tookMs >= copied * stepCost.COPY, `${tookMs} ms`);
+  assert.ok(tookMs >= copied / BURST_COPIES, `${tookMs} ms`);
 });

@@ -10,6 +10,7 @@ import type { PortKind } from '../../client-connection.ts';
 import { formatHostPort } from '../../../config/cluster-options.ts';
 import { monotonicMs, type Env } from '../../../env/env.ts';
 import type { CentreForget } from '../../../repl/topology/centre-forget.ts';
+import type { RebalanceControl } from '../../../repl/topology/rebalance-control.ts';
 import { forgetMember } from '../../../repl/topology/topology-forget.ts';
 import type { TopologyJoin } from '../../../repl/topology/topology-join.ts';
 import type { TopologyKeeper } from '../../../repl/topology/topology-keeper.ts';
@@ -41,6 +42,7 @@ export interface ClusterFacadeOptions {
   readonly joining: TopologyJoin;
   readonly register: TopologyRegister;
   readonly centres: Pick<CentreForget, 'dryRun' | 'forget'>;
+  readonly rebalance: RebalanceControl;
   readonly bus: Pick<Bus, 'metrics' | 'onHealth'>;
   readonly version: string;
   /** Where clients reach this node. */
@@ -52,6 +54,8 @@ export interface ClusterFacadeOptions {
 export class ClusterFacade {
   /** Implements KV.FORGETCENTRE. */
   readonly centres: ClusterFacadeOptions['centres'];
+  /** Implements KV.REBALANCE. */
+  readonly rebalance: RebalanceControl;
   private readonly env: ClusterFacadeOptions['env'];
   private readonly keeper: TopologyKeeper;
   private readonly membership: Membership;
@@ -71,6 +75,7 @@ export class ClusterFacade {
     this.joining = options.joining;
     this.register = options.register;
     this.centres = options.centres;
+    this.rebalance = options.rebalance;
     this.bus = options.bus;
     this.version = options.version;
     this.ownPorts = () => options.ports();

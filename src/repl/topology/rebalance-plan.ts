@@ -1,0 +1,55 @@
+/** Plans the moves for a topology document without holding up clients, and estimates how much they will copy. */
+
+import type { MemberId } from '../../cluster/member.ts';
+import { sameMembers } from '../../cluster/owners.ts';
+import { type Move, planMovesInSteps, type SlotEntry, type Topology } from '../../cluster/topology.ts';
+import { type Timers, turnEnd } from '../../env/env.ts';
+
+/** The estimated bytes of one replica of each slot. */
+export type SlotBytes = ArrayLike<number>;
+
+export interface RebalancePlan {
+  /** The moves that are needed besides those that the document lists. */
+  readonly moves: readonly Move[];
+  /** Empty if nothing has to move. */
+  readonly slotBytes: SlotBytes;
+}
+
+export interface PlanDeps {
+  readonly timers: Pick<Timers, 'atTurnEnd'>;
+  /** Asks the replicas for the sizes of their slots. Never rejects. */
+  measure(): Promise<SlotBytes>;
+}
+
+/** A move that changes the set of a slot's replicas. `gaining` are the members that receive a copy. */
+export interface Transfer extends Move {
+  readonly gaining: readonly MemberId[];
+}
+
+export async function planRebalance(topology: Topology, deps: PlanDeps): Promise<RebalancePlan> {
+  const steps = planMovesInSteps(topology);
+  let step = steps.next();
+  for (; step.done !== true; step = steps.next()) await turnEnd(deps.timers);
+  const moves = step.value;
+  return { moves, slotBytes: transfersLeft(topology, moves).length > 0 ? await deps.measure() : [] };
+}
+
+/** Returns the moves that the document lists, and those of `planned` that have not begun and are no mere reordering. */
+export function transfersLeft({ slots }: Topology, planned: readonly Move[]): Transfer[] {
+  const transfers: Transfer[] = [];
+  const add = (slot: number, from: readonly MemberId[], to: readonly MemberId[]): void => {
+    transfers.push({ slot, to, gaining: to.filter((id) => !from.includes(id)) });
+  };
+  slots.forEach(({ owners }, slot) => {
+    if (owners.incoming.length > 0) add(slot, owners.current, owners.incoming);
+  });
+  for (const { slot, to } of planned) {
+    const { current, incoming } = (slots[slot] as SlotEntry).owners;
+    if (incoming.length === 0 && !sameMembers(current, to)) add(slot, current, to);
+  }
+  return transfers;
+}
+
+export function bytesToCopy(transfers: readonly Transfer[], slotBytes: SlotBytes): number {
+  return transfers.reduce((sum, { slot, gaining }) => sum + gaining.length * (slotBytes[slot] ?? 0), 0);
+}

@@ -1,0 +1,135 @@
+/**
+ * The changes that KV.REBALANCE makes to the topology document. They only set goals: the rebalancer then moves the slots
+ * by its ordinary protocol. Each function is a plan (topology-register.ts), so it changes nothing when it runs again.
+ *
+ * Requires: the feature `steering` is on.
+ */
+
+import type { Member } from '../../cluster/member.ts';
+import { layoutText, type Position, positionOf, type Steering } from '../../cluster/steering.ts';
+import type { Topology, TopologyChange } from '../../cluster/topology.ts';
+import { TopologyError, type TopologyPlan } from './topology-register.ts';
+
+/** The changes of the layout that an operator asks for in one step. */
+export interface LayoutChange {
+  readonly replicas: number | undefined;
+  readonly members: readonly (Pick<Position, 'id'> & Partial<Position>)[];
+}
+
+/** Pausing gives up the moves in progress, so that no slot needs a joint quorum for as long as the pause lasts. */
+export const pausing: TopologyPlan = (topology) =>
+  topology.steering.isPaused ? [] : [...abandonMoves(topology), steer({ isPaused: true })];
+
+export const resuming: TopologyPlan = ({ steering }) => (steering.isPaused ? [steer({ isPaused: false })] : []);
+
+export function limiting(limit: number): TopologyPlan {
+  return ({ steering }) => (steering.limit === limit ? [] : [steer({ limit })]);
+}
+
+/** Refuses a change that would leave the slots with fewer replicas than the replication factor. */
+export function rearranging(change: LayoutChange): TopologyPlan {
+  return (topology) => {
+    if (!change.members.every(({ id }) => topology.members.some((member) => member.id === id))) {
+      throw new TopologyError('refused', 'one of the nodes is no longer a member');
+    }
+    const members = topology.members.map((member) => ({
+      ...member,
+      ...change.members.find(({ id }) => id === member.id),
+    }));
+    const lost = members.find((member) => member.weight > 0 && isLost(topology, member));
+    if (lost !== undefined)
+      throw new TopologyError('refused', `the data centre of member ${lost.id} was declared lost`);
+    const { replicas = topology.replicas } = change;
+    const storing = countStoring(members);
+    if (storing < replicas && (replicas > topology.replicas || storing < countStoring(topology.members))) {
+      throw new TopologyError(
+        'refused',
+        `a replication factor of ${replicas} needs as many nodes with a weight, and there would be ${storing}`,
+      );
+    }
+    return changesTo(topology, replicas, members);
+  };
+}
+
+/**
+ * Cancels the rebalance that is going on in `seen`, and ends a pause. The cluster returns to its earlier layout, in
+ * which members that have joined since have no weight. If no such layout is recorded, the cluster is only paused.
+ */
+export function cancelling(seen: Topology): TopologyPlan {
+  if (seen.steering.earlier === undefined) return pausing;
+  return (topology) => {
+    const { earlier } = topology.steering;
+    if (earlier === undefined) return [];
+    const members = topology.members.map((member) => {
+      const position = earlier.members.find(({ id }) => id === member.id) ?? { weight: 0 };
+      return isLost(topology, member) ? member : { ...member, ...position };
+    });
+    if (
+      countStoring(members) < Math.min(earlier.replicas, countStoring(earlier.members), countStoring(topology.members))
+    ) {
+      throw new TopologyError('refused', 'too many nodes of the earlier layout have been removed to return to it');
+    }
+    const back = changesTo(topology, earlier.replicas, members);
+    return [...abandonMoves(topology), ...back, steer({ isPaused: false, earlier: undefined })];
+  };
+}
+
+/** Forgets the earlier layout, because the rebalancer has found the cluster balanced in the document `balanced`. */
+export function concluding(balanced: Topology): TopologyPlan {
+  return (topology) => {
+    const isDue = topology.steering.earlier !== undefined && layoutText(topology) === layoutText(balanced);
+    return isDue ? [steer({ earlier: undefined })] : [];
+  };
+}
+
+/**
+ * Returns the position of a member that has restarted with this configuration, and the change that records it. A weight
+ * or rack that an operator has set stays until the configuration of that property changes. Weight 0 always stays,
+ * because the member may be about to be removed.
+ */
+export function afterRestart(
+  { steering }: Topology,
+  known: Member,
+  { weight, rack }: Omit<Position, 'id'>,
+): { position: Position; changes: TopologyChange[] } {
+  const { id } = known;
+  const before = steering.configured.find((each) => each.id === id);
+  const position = {
+    id,
+    weight: known.weight === 0 || before?.weight === weight ? known.weight : weight,
+    rack: before?.rack === rack ? known.rack : rack,
+  };
+  if (before === undefined || (before.weight === weight && before.rack === rack)) return { position, changes: [] };
+  const configured = steering.configured.map((each) => (each === before ? { id, weight, rack } : each));
+  return { position, changes: [steer({ configured })] };
+}
+
+/** `members` has the new entry of each member of the document, in the same order. */
+function changesTo(topology: Topology, replicas: number, members: readonly Member[]): TopologyChange[] {
+  const changes: TopologyChange[] = replicas === topology.replicas ? [] : [{ kind: 'set-replicas', replicas }];
+  const configured = topology.steering.configured.filter(({ id }) => members.some((member) => member.id === id));
+  for (const [i, member] of members.entries()) {
+    const before = topology.members[i] as Member;
+    if (member.weight === before.weight && member.rack === before.rack) continue;
+    changes.push({ kind: 'change-member', member });
+    if (!configured.some(({ id }) => id === member.id)) configured.push(positionOf(before));
+  }
+  return changes.length === 0 ? [] : [...changes, steer({ configured })];
+}
+
+function abandonMoves(topology: Topology): TopologyChange[] {
+  const slots = topology.slots.flatMap(({ owners }, slot) => (owners.incoming.length > 0 ? [slot] : []));
+  return slots.length === 0 ? [] : [{ kind: 'cancel-moves', slots }];
+}
+
+function steer(settings: Partial<Steering>): TopologyChange {
+  return { kind: 'steer', settings };
+}
+
+function countStoring(members: readonly Position[]): number {
+  return members.filter(({ weight }) => weight > 0).length;
+}
+
+function isLost({ lost }: Topology, member: Member): boolean {
+  return lost.some(({ identity }) => identity === member.identity);
+}

@@ -1,0 +1,85 @@
+/** Parses the changes that KV.REBALANCE PLAN and APPLY take. */
+
+import type { Member, MemberId } from '../cluster/member.ts';
+import { applyChanges, MAX_MEMBERS, MAX_REPLICAS, type Topology } from '../cluster/topology.ts';
+import type { Args } from '../commands/args.ts';
+import { CommandError } from '../commands/errors.ts';
+import { formatHostPort, parseWeight, shortText } from '../config/cluster-options.ts';
+import { OptionError } from '../config/option.ts';
+import type { LayoutChange } from '../repl/topology/steering-plans.ts';
+import { integerOf, syntaxError } from './server-row.ts';
+
+const WRONG_REPLICAS = `ERR the replication factor is a number from 1 to ${MAX_REPLICAS}`;
+
+/**
+ * Parses the arguments after the subcommand. The returned topology is `current` plus the nodes of any ADD, which is
+ * good only for planning. Throws `CommandError`.
+ */
+export function parseLayoutChange(
+  args: Args,
+  current: Topology,
+  { mayAdd }: { readonly mayAdd: boolean },
+): { readonly topology: Topology; readonly change: LayoutChange } {
+  let { members } = current;
+  let replicas: number | undefined;
+  const changed = new Map<MemberId, LayoutChange['members'][number]>();
+  for (let at = 2; at < args.count;) {
+    const word = args.upper(at);
+    const left = args.count - at - 1;
+    if (word === 'REPLICAS' && left >= 1) {
+      replicas = integerOf(args, at + 1, WRONG_REPLICAS, 1, MAX_REPLICAS);
+      at += 2;
+    } else if ((word === 'WEIGHT' || word === 'RACK') && left >= 2) {
+      const { id } = memberNamed(members, args.text(at + 1));
+      const value = word === 'RACK' ? { rack: nameAt(args, at + 2) } : { weight: weightAt(args, at + 2) };
+      changed.set(id, { ...changed.get(id), id, ...value });
+      at += 3;
+    } else if (word === 'ADD' && left >= 1) {
+      if (!mayAdd) throw new CommandError('ERR ADD is only for PLAN: use kvorum cluster add, or CLUSTER MEET');
+      if (members.length >= MAX_MEMBERS) throw new CommandError(`ERR a cluster has at most ${MAX_MEMBERS} members`);
+      const hasCentre = left >= 3 && args.upper(at + 2) === 'CENTRE';
+      const id = current.nextId + members.length - current.members.length;
+      members = [...members, plannedMember(id, args.text(at + 1), hasCentre ? nameAt(args, at + 3) : '')];
+      at += hasCentre ? 4 : 2;
+    } else throw syntaxError();
+  }
+  const added = members.slice(current.members.length).map((member) => ({ kind: 'add-member', member }) as const);
+  return { topology: applyChanges(current, added), change: { replicas, members: [...changed.values()] } };
+}
+
+/** A node that replaces a dead member may have the same address, which then means the newer of the two. */
+function memberNamed(members: readonly Member[], name: string): Member {
+  const member = members.findLast((each) => each.identity === name.toLowerCase() || formatHostPort(each) === name);
+  if (member === undefined) throw new CommandError(`ERR Unknown node ${name.slice(0, MAX_QUOTED)}`);
+  return member;
+}
+
+const MAX_QUOTED = 128;
+
+function plannedMember(id: MemberId, address: string, dataCentre: string): Member {
+  const [, bracketed, plain, port] = /^(?:\[(.{1,255})\]|([^:]{1,255})):(\d{1,5})$/.exec(address) ?? [];
+  const host = bracketed ?? plain;
+  if (host === undefined) throw new CommandError('ERR the address of a new node is host:port');
+  const identity = String(id).padStart(40, '0');
+  return { id, identity, host, port: Number(port), busPort: 0, weight: 1, rack: '', dataCentre };
+}
+
+function weightAt(args: Args, at: number): number {
+  return checked('weight', () => parseWeight(args.text(at)));
+}
+
+function nameAt(args: Args, at: number): string {
+  const name = Buffer.from(args.text(at), 'latin1').toString();
+  checked('name', () => shortText(name));
+  return name;
+}
+
+/** Applies the check of a directive to an argument. */
+function checked<T>(what: string, parse: () => T): T {
+  try {
+    return parse();
+  } catch (error) {
+    if (error instanceof OptionError) throw new CommandError(`ERR invalid ${what}: ${error.message}`);
+    throw error;
+  }
+}

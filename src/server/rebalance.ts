@@ -1,0 +1,147 @@
+/** KV.REBALANCE, with which an operator watches and steers the moves of slots (repl/topology/rebalance-control.ts). */
+
+import type { Topology } from '../cluster/topology.ts';
+import type { Args } from '../commands/args.ts';
+import { CommandError } from '../commands/errors.ts';
+import { DoubleReply, MapReply, OK, type Reply } from '../commands/reply.ts';
+import { formatHostPort } from '../config/cluster-options.ts';
+import { memoryBytes } from '../config/option.ts';
+import type { View } from '../keyspace/rows/view.ts';
+import type { Preview, RebalanceControl } from '../repl/topology/rebalance-control.ts';
+import { facadeOf, topologyErrorReply } from './cluster.ts';
+import { parseLayoutChange } from './rebalance-words.ts';
+import type { ServerCommand, ServerContext } from './server-command.ts';
+import { ADMIN, container, plainRow, type PlainRow } from './server-row.ts';
+
+function topologyOf(context: ServerContext): Topology {
+  const { topology } = facadeOf(context);
+  if (topology === undefined) throw new CommandError('ERR this node has not joined a cluster yet');
+  return topology;
+}
+
+function status(_view: View, _args: Args, context: ServerContext): Promise<Reply> {
+  const { members, replicas, steering } = topologyOf(context);
+  const addressesOf = (ids: readonly number[]): string[] =>
+    members.filter(({ id }) => ids.includes(id)).map((member) => formatHostPort(member));
+  return facadeOf(context)
+    .rebalance.progress.fetch()
+    .then(
+      ({ rebalancer, report }) =>
+        new MapReply([
+          ['state', report.state],
+          ['rebalancer', addressesOf([rebalancer])[0] ?? ''],
+          ['replicas', replicas],
+          ['slots-total', report.slotsFinished + report.slotsLeft],
+          ['slots-left', report.slotsLeft],
+          ['bytes-total', report.bytesMoved + report.bytesLeft],
+          ['bytes-moved', report.bytesMoved],
+          ['bytes-per-second', report.bytesPerSecond],
+          ['seconds-left', report.secondsLeft ?? null],
+          ['limit', steering.limit],
+          ['waits-for', addressesOf(report.waitsFor)],
+        ]),
+      topologyErrorReply,
+    );
+}
+
+function plan(_view: View, args: Args, context: ServerContext): Promise<Reply> {
+  const { topology, change } = parseLayoutChange(args, topologyOf(context), { mayAdd: true });
+  return facadeOf(context).rebalance.preview(topology, change).then(planReply, topologyErrorReply);
+}
+
+function planReply({ topology, slots, bytes, members }: Preview): Reply {
+  const { limit } = topology.steering;
+  const nodes = members.map(
+    ({ member, slotsNow, slotsAfter, bytesIn }) =>
+      new MapReply([
+        ['address', formatHostPort(member)],
+        ['weight', new DoubleReply(member.weight)],
+        ['rack', member.rack],
+        ['slots-now', slotsNow],
+        ['slots-after', slotsAfter],
+        ['bytes-in', Math.round(bytesIn)],
+      ]),
+  );
+  return new MapReply([
+    ['replicas', topology.replicas],
+    ['slots', slots],
+    ['bytes', Math.round(bytes)],
+    ['seconds', limit === 0 ? null : Math.ceil(bytes / limit)],
+    ['nodes', nodes],
+  ]);
+}
+
+function steering(
+  steer: (control: RebalanceControl, args: Args, topology: Topology) => Promise<void>,
+): PlainRow['run'] {
+  return (_view, args, context) =>
+    steer(facadeOf(context).rebalance, args, topologyOf(context)).then(() => OK, topologyErrorReply);
+}
+
+function limitIn(args: Args): number {
+  const limit = memoryBytes(args.text(2));
+  if (limit === undefined) throw new CommandError('ERR the limit is in bytes per second, such as 50mb, or 0 for none');
+  return limit;
+}
+
+const CHANGES = 'REPLICAS replicas:i|{WEIGHT node weight:d}|{RACK node rack}';
+
+const ROWS: readonly Omit<PlainRow, 'flags' | 'since'>[] = [
+  { name: 'status', arity: 2, summary: 'Returns the progress of rebalancing.', run: status },
+  {
+    name: 'plan',
+    arity: -2,
+    syntax: `[${CHANGES}|{ADD address [CENTRE centre]}]...`,
+    summary: 'Returns what would move after the given changes, and changes nothing.',
+    complexity: 'O(N) for N slots',
+    run: plan,
+  },
+  {
+    name: 'apply',
+    arity: -4,
+    syntax: `(${CHANGES})...`,
+    summary: 'Changes the replication factor, weights and racks in one step.',
+    run: steering((control, args, topology) =>
+      control.apply(parseLayoutChange(args, topology, { mayAdd: false }).change),
+    ),
+  },
+  { name: 'pause', arity: 2, summary: 'Stops all moves of slots.', run: steering((control) => control.pause()) },
+  { name: 'resume', arity: 2, summary: 'Lets slots move again.', run: steering((control) => control.resume()) },
+  {
+    name: 'cancel',
+    arity: 2,
+    summary: 'Undoes the changes that started the current rebalance.',
+    run: steering((control) => control.cancel()),
+  },
+  {
+    name: 'limit',
+    arity: 3,
+    syntax: 'bytes-per-second',
+    summary: 'Limits the rate at which the cluster moves data.',
+    run: steering((control, args) => control.limit(limitIn(args))),
+  },
+];
+
+export const rebalanceCommand: ServerCommand = container({
+  name: 'kv.rebalance',
+  group: 'cluster',
+  since: '1.0.0',
+  summary: 'Shows and steers the moves of slots between nodes.',
+  subcommands: ROWS.map((row) => plainRow('cluster', { ...row, flags: ADMIN, since: '1.0.0' })),
+  help: [
+    'STATUS',
+    '    Returns the slots and bytes that have moved and are left, the rate and the time left.',
+    'PLAN [REPLICAS <n>] [WEIGHT <node> <weight>] [RACK <node> <rack>] [ADD <host:port> [CENTRE <name>]] ...',
+    '    Returns what would move after these changes, and changes nothing.',
+    'APPLY [REPLICAS <n>] [WEIGHT <node> <weight>] [RACK <node> <rack>] ...',
+    '    Makes these changes in one step. A node is given by its id or its address.',
+    'PAUSE',
+    '    Stops all moves until RESUME.',
+    'RESUME',
+    '    Lets slots move again.',
+    'CANCEL',
+    '    Returns to the replication factor, weights and racks from before the current rebalance.',
+    'LIMIT <bytes-per-second>',
+    '    Limits all moves together, for example to 50mb. 0 removes the limit.',
+  ],
+});

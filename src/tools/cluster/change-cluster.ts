@@ -1,0 +1,177 @@
+/**
+ * The steps of `kvorum cluster`. The tool keeps no state of its own, and each step may be repeated.
+ *
+ * ```
+ * PLAN ─▶ PAUSE, CLUSTER MEET for each new node ─▶ APPLY ─▶ RESUME ─▶ STATUS until idle ─▶ CLUSTER FORGET
+ * ```
+ */
+
+import { messageOf, sleep } from '../../env/env.ts';
+import { RemoteError } from '../../transfer/remote-server.ts';
+import { addressIn } from '../address.ts';
+import type { Login } from '../ask-server.ts';
+import type { StatusParts } from '../status/run-status.ts';
+import { ClusterClient, type ClusterMember } from './cluster-client.ts';
+import { planIn, planText, ProgressDisplay, type RebalanceStatus, statusIn } from './rebalance-text.ts';
+
+const POLL_MS = 500;
+
+export interface ClusterRequest {
+  readonly via: string;
+  readonly login: Login;
+  /** The nodes to add, to drain, and to give `weight` and `rack`, as the operator has named them. */
+  readonly adding: readonly string[];
+  readonly draining: readonly string[];
+  readonly changing: readonly string[];
+  /** Whether the drained nodes are removed afterwards. */
+  readonly removes: boolean;
+  /** The server checks these three. */
+  readonly replicas: string | undefined;
+  readonly weight: string | undefined;
+  readonly rack: string | undefined;
+  readonly limit: number | undefined;
+  readonly onlyWaits: boolean;
+  readonly isDryRun: boolean;
+  readonly waits: boolean;
+}
+
+interface Nodes {
+  /** The added nodes, as they describe themselves. `joining` are those that are not members yet. */
+  readonly added: readonly ClusterMember[];
+  readonly joining: readonly ClusterMember[];
+  readonly drained: readonly ClusterMember[];
+  readonly changed: readonly ClusterMember[];
+}
+
+/** Rejects with an error for the operator. */
+export async function changeCluster(request: ClusterRequest, parts: StatusParts): Promise<void> {
+  const cluster = new ClusterClient(parts, request.login);
+  const members = await cluster.membersAt(request.via);
+  const nodes = await findNodes(cluster, members, request);
+  const staying = members.filter((member) => !nodes.drained.includes(member));
+  // The first member is asked at the address that the operator gave, which may differ from the one that it announces.
+  const [self, others] = [staying.filter(({ isSelf }) => isSelf), staying.filter(({ isSelf }) => !isSelf)];
+  cluster.contacts = [...self.map(() => request.via), ...others.map(({ contact }) => contact)];
+  if (cluster.contacts.length === 0) cluster.contacts = [request.via];
+  if (request.onlyWaits) {
+    await untilBalanced(cluster, parts);
+    return;
+  }
+
+  const additions = nodes.joining.flatMap(({ address, dataCentre }) => ['ADD', address, 'CENTRE', dataCentre]);
+  const planned = changeWords(request, nodes, (node) => (nodes.joining.includes(node) ? node.address : node.id));
+  const plan = planIn(await cluster.call(['KV.REBALANCE', 'PLAN', ...additions, ...planned]));
+  parts.print(planText(plan, request.limit ?? (await statusOf(cluster)).limit));
+  if (request.isDryRun) {
+    parts.print('this was a dry run: nothing has changed');
+    return;
+  }
+
+  const changes = changeWords(request, nodes, ({ id }) => id);
+  if (request.limit !== undefined) await cluster.call(['KV.REBALANCE', 'LIMIT', String(request.limit)]);
+  await order(cluster, nodes.joining, changes);
+  if (!request.waits) return;
+  await untilBalanced(cluster, parts);
+  if (planIn(await cluster.call(['KV.REBALANCE', 'PLAN', ...changes])).slots > 0) {
+    throw new Error('the change was cancelled or overridden while the slots were moving');
+  }
+  if (!request.removes) return;
+  if (staying.length === 0) cluster.contacts = request.adding;
+  for (const node of nodes.drained) {
+    await forget(cluster, node);
+    parts.print(`removed ${node.address} from the cluster; stop it if it is still running`);
+  }
+}
+
+async function findNodes(
+  cluster: ClusterClient,
+  members: readonly ClusterMember[],
+  { adding, draining, changing }: ClusterRequest,
+): Promise<Nodes> {
+  const added: ClusterMember[] = [];
+  const isMember = (node: ClusterMember): boolean => members.some(({ id }) => id === node.id);
+  for (const address of adding) {
+    const known = await cluster.membersAt(address);
+    const node = known.find(({ isSelf }) => isSelf);
+    if (node === undefined) throw new Error(`${address} was removed from a cluster: start it with an empty dir`);
+    if (!isMember(node) && known.length > 1) throw new Error(`${address} is a member of another cluster`);
+    added.push(node);
+  }
+  // A new node may have taken over the address of the node that it replaces.
+  const old = members.filter(({ id }) => !added.some((node) => node.id === id));
+  const named = (name: string): ClusterMember => {
+    const [member, ...more] = old.filter(({ id, address, contact }) => [id, address, contact].includes(name));
+    if (member === undefined) throw new Error(`${name} is not a member; KV.MEMBERS lists their addresses and ids`);
+    if (more.length > 0) throw new Error(`several members have the address ${name}: name the node by its id`);
+    return member;
+  };
+  const joining = added.filter((node) => !isMember(node));
+  return { added, joining, drained: draining.map(named), changed: changing.map(named) };
+}
+
+/** Returns the arguments of KV.REBALANCE APPLY. */
+function changeWords(
+  { replicas, weight, rack }: ClusterRequest,
+  { added, drained, changed }: Nodes,
+  nameOf: (node: ClusterMember) => string,
+): string[] {
+  const words = replicas === undefined ? [] : ['REPLICAS', replicas];
+  for (const node of added) {
+    // A replacement takes the weight of the old node, unless an earlier run of the command has drained that already.
+    const inherited = drained[0]?.weight || node.weight || 1;
+    words.push('WEIGHT', nameOf(node), weight ?? String(inherited), 'RACK', nameOf(node), rack ?? node.rack);
+  }
+  for (const node of changed) {
+    if (weight !== undefined) words.push('WEIGHT', nameOf(node), weight);
+    if (rack !== undefined) words.push('RACK', nameOf(node), rack);
+  }
+  for (const node of drained) words.push('WEIGHT', nameOf(node), '0');
+  return words;
+}
+
+/** Rebalancing is paused while nodes join, so that one plan covers them all. */
+async function order(
+  cluster: ClusterClient,
+  joining: readonly ClusterMember[],
+  changes: readonly string[],
+): Promise<void> {
+  if (joining.length > 0) await cluster.call(['KV.REBALANCE', 'PAUSE']);
+  try {
+    for (const { address, busAddress } of joining) {
+      const { host, port } = addressIn(address);
+      await cluster.call(['CLUSTER', 'MEET', host, String(port), String(addressIn(busAddress).port)]);
+    }
+    if (changes.length > 0) await cluster.call(['KV.REBALANCE', 'APPLY', ...changes]);
+  } catch (error) {
+    if (joining.length === 0) throw error;
+    const advice = 'rebalancing is paused until you repeat the command or run KV.REBALANCE RESUME';
+    throw new Error(`${messageOf(error)}; ${advice}`, { cause: error });
+  }
+  if (changes.length > 0) await cluster.call(['KV.REBALANCE', 'RESUME']);
+}
+
+async function untilBalanced(cluster: ClusterClient, parts: StatusParts): Promise<void> {
+  const display = new ProgressDisplay(parts);
+  try {
+    for (let status = await statusOf(cluster); status.state !== 'idle'; status = await statusOf(cluster)) {
+      display.show(status);
+      await sleep(parts.timers, POLL_MS);
+    }
+  } finally {
+    display.end();
+  }
+  parts.print('the cluster is balanced');
+}
+
+async function statusOf(cluster: ClusterClient): Promise<RebalanceStatus> {
+  return statusIn(await cluster.call(['KV.REBALANCE', 'STATUS']));
+}
+
+async function forget(cluster: ClusterClient, { id }: ClusterMember): Promise<void> {
+  try {
+    await cluster.call(['CLUSTER', 'FORGET', id]);
+  } catch (error) {
+    // An attempt whose answer was lost may have removed the node.
+    if (!(error instanceof RemoteError && error.message.startsWith('ERR Unknown node'))) throw error;
+  }
+}

@@ -1,0 +1,93 @@
+/** Sends the commands of `kvorum cluster` to any member that answers, so that the tool outlasts the loss of a node. */
+
+import { messageOf, monotonicMs, sleep } from '../../env/env.ts';
+import { RemoteError } from '../../transfer/remote-server.ts';
+import { addressIn } from '../address.ts';
+import { type Answer, inTime, type Login, ServerClient } from '../ask-server.ts';
+import type { AskParts } from '../status/ask-cluster.ts';
+import { mapsIn } from '../status/node-facts.ts';
+
+const CONNECT_TIMEOUT_MS = 3_000;
+
+/** Longer than CLUSTER FORGET and CLUSTER MEET take before they give up by themselves. */
+const ANSWER_TIMEOUT_MS = 30_000;
+
+/** How long a command is repeated while no member answers it, or all reply TRYAGAIN. */
+const PATIENCE_MS = 60_000;
+const RETRY_MS = 250;
+
+/** An entry of KV.MEMBERS. */
+export interface ClusterMember {
+  readonly id: string;
+  readonly address: string;
+  /** The address at which this tool reaches the member. */
+  readonly contact: string;
+  readonly busAddress: string;
+  readonly weight: number;
+  readonly rack: string;
+  readonly dataCentre: string;
+  readonly isSelf: boolean;
+}
+
+export class ClusterClient {
+  private readonly parts: AskParts;
+  private readonly login: Login;
+  /** The members to ask. The first one is asked until it fails. */
+  contacts: readonly string[] = [];
+
+  constructor(parts: AskParts, login: Login) {
+    this.parts = parts;
+    this.login = login;
+  }
+
+  /** Returns the members that the node at this address knows. Rejects with an error that names the address. */
+  async membersAt(address: string): Promise<ClusterMember[]> {
+    const reply = await this.callAt(address, ['KV.MEMBERS']).catch((error: unknown) => {
+      throw new Error(`${address}: ${messageOf(error)}`, { cause: error });
+    });
+    return mapsIn(reply).map((fields) => {
+      const text = (name: string): string => fields.get(name) ?? '';
+      return {
+        id: text('id'),
+        address: text('address'),
+        contact: (this.login.tls !== undefined && text('tls-address')) || text('address'),
+        busAddress: text('bus-address'),
+        weight: Number(text('weight')),
+        rack: text('rack'),
+        dataCentre: text('data-centre'),
+        isSelf: text('self') === '1',
+      };
+    });
+  }
+
+  /** Requires: the command may be repeated. Rejects with a `RemoteError` if a member refuses it. */
+  async call(words: readonly string[]): Promise<Answer> {
+    const { clock, timers } = this.parts;
+    const deadlineMs = monotonicMs(clock) + PATIENCE_MS;
+    for (;;) {
+      const [contact = '', ...others] = this.contacts;
+      try {
+        return await this.callAt(contact, words);
+      } catch (error) {
+        const isRefused = error instanceof RemoteError && !/^(?:TRYAGAIN|LOADING)/.test(error.message);
+        if (isRefused || monotonicMs(clock) > deadlineMs) throw error;
+      }
+      this.contacts = [...others, contact];
+      await sleep(timers, RETRY_MS);
+    }
+  }
+
+  private async callAt(address: string, words: readonly string[]): Promise<Answer> {
+    const { network, timers } = this.parts;
+    const at = { ...addressIn(address), connectMs: CONNECT_TIMEOUT_MS, tls: this.login.tls };
+    const server = await ServerClient.connect(network, at);
+    try {
+      return await inTime(timers, ANSWER_TIMEOUT_MS, async () => {
+        await server.login(this.login);
+        return await server.call(...words);
+      });
+    } finally {
+      server.close();
+    }
+  }
+}
