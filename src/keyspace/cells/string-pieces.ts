@@ -67,6 +67,11 @@ export function piecesMeta(length: number, pieceBytes: number): Uint8Array {
   return meta;
 }
 
+/** Returns an upper bound of the bytes in `count` pieces of the string with these meta bytes. */
+export function storedPieceBytes(count: number, meta: Bytes): number {
+  return Math.min(readStamp(meta, 0), count * 2 ** (meta[META_BYTES - 1] as number));
+}
+
 export function pieceKey(index: number): Uint8Array {
   const key = new Uint8Array(KEY_BYTES);
   writeU32(key, 0, index);

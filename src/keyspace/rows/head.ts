@@ -84,6 +84,9 @@ export const MAX_INLINE_BYTES = 1024;
 
 const FIXED_LENGTH = 15;
 
+/** The offset of the flag byte, which is the same in every format. */
+export const FLAGS_AT = 2;
+
 /** Length of the version that precedes an element's value: u64 stamp, u32 actor. */
 export const ELEMENT_HEADER = 12;
 

@@ -10,6 +10,7 @@ import type { Batch, Store } from '../../engine/store.ts';
 import { CellGarbage } from '../cells/cell-garbage.ts';
 import { CellMemory } from '../cells/cell-memory.ts';
 import { CellsAhead } from '../cells/cells-ahead.ts';
+import { estimateSize, withEstimate } from '../cells/collection-size.ts';
 import { CellElements } from '../cells/element-cells.ts';
 import { collectionHeadLength, packCollection, writeCollectionHead } from '../cells/element-pack.ts';
 import type { Elements } from '../cells/elements.ts';
@@ -19,7 +20,7 @@ import { INDEXED_DATABASE, LocalIndexes } from '../indexes/local-indexes.ts';
 import { Centre } from './centre.ts';
 import { ExpectedRows } from './expected-rows.ts';
 import { Features } from './features.ts';
-import { Head, headFlag, MAX_INLINE_BYTES } from './head.ts';
+import { Head, headFlag, MAX_INLINE_BYTES, rowType } from './head.ts';
 import type { Hlc } from '../versions/hlc.ts';
 import { DATABASES_KEY, FLUSH_KEY, type KeyspaceState } from './keyspace-state.ts';
 import type { LongRun } from '../cells/long-change.ts';
@@ -42,7 +43,7 @@ export class Keyspace {
   /** Strings that are in pieces already keep their piece size. */
   pieceSizes = DEFAULT_PIECE_SIZES;
   readonly pieceLoader = new PieceLoader();
-  private readonly state: KeyspaceState;
+  readonly state: KeyspaceState;
   private readonly hlc: Hlc;
   private readonly actor: number;
   readonly indexes: LocalIndexes;
@@ -270,8 +271,11 @@ export class Keyspace {
       }
       writer.putCells(stamp, { staged: elements.whole() });
     }
+    const needsSize = this.state.counts.sizes !== undefined && writer.after.type !== rowType.PIECED_STRING;
+    const size = needsSize ? estimateSize(elements, writer.before) : undefined;
+    if (size !== undefined) writer.putInHead(withEstimate(packCollection(count, meta, []), size));
     // With elements in cells, meta bytes are limited only by the batch.
-    if (collectionHeadLength(count, meta) > inline.length) writer.putInHead(packCollection(count, meta, []));
+    else if (collectionHeadLength(count, meta) > inline.length) writer.putInHead(packCollection(count, meta, []));
     else writer.putInHead(inline, writeCollectionHead(inline, count, meta));
   }
 

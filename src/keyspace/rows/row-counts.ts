@@ -13,6 +13,7 @@ import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import { ExpiringCounts } from './expiring-counts.ts';
 import { headFlag } from './head.ts';
 import { SYSTEM_DATABASE } from './row-key.ts';
+import type { RowSizes } from './row-sizes.ts';
 
 const ENTRY_LENGTH = 7;
 
@@ -74,6 +75,8 @@ export class RowCounts implements CountedRows {
   private readonly clearedInReplay = new Set<number>();
   /** The counts of rows that have a deadline. */
   readonly expiring = new ExpiringCounts();
+  /** The bytes of the rows. It is set only with `eviction yes`. */
+  sizes: RowSizes | undefined = undefined;
 
   add(database: number, slot: number, change: number): void {
     const slots = (this.bySlot[database] ??= new Int32Array(SLOT_COUNT));
@@ -85,6 +88,7 @@ export class RowCounts implements CountedRows {
     this.totals[database] = 0;
     this.bySlot[database] = undefined;
     this.expiring.keepPart(database, 0);
+    this.sizes?.forgetDatabase(database);
     this.flushedInReplay.add(database);
   }
 
@@ -107,6 +111,7 @@ export class RowCounts implements CountedRows {
   private shrink(database: number, slot: number, change: number): void {
     const before = this.total(database);
     this.add(database, slot, change);
+    this.sizes?.forget(database, slot);
     if (before > 0) this.expiring.keepPart(database, this.total(database) / before);
   }
 

@@ -33,6 +33,7 @@ import {
   writeHead,
 } from './head.ts';
 import { elementKey, writeStamp } from './row-key.ts';
+import type { RowSizes } from './row-sizes.ts';
 
 /** Flags of a head that describe its value. */
 const VALUE_FLAGS = headFlag.SIBLINGS | headFlag.APART | headFlag.CELLS;
@@ -75,6 +76,7 @@ export interface IndexHook {
 /** The part of the keyspace's state that the writer uses. */
 export interface WriterState {
   readonly firstDue: FirstDue;
+  readonly counts: { readonly sizes: RowSizes | undefined };
   /** Undefined while the node has no secondary index. */
   readonly indexes: IndexHook | undefined;
 }
@@ -102,6 +104,7 @@ export class RowWriter implements WrittenRow {
   /** Starts a new batch. */
   clear(): void {
     this.batch.clear();
+    this.state.counts.sizes?.beginBatch();
     const { indexes } = this.state;
     if (indexes === undefined) return;
     indexes.beginBatch();
@@ -110,8 +113,10 @@ export class RowWriter implements WrittenRow {
 
   /** Writes the batch, like `Store.write`. */
   write(frees = false): number {
-    const { indexes } = this.state;
-    return indexes === undefined ? this.store.write(this.batch, frees) : indexes.write(this.batch, frees);
+    const { indexes, counts } = this.state;
+    const sequence = indexes === undefined ? this.store.write(this.batch, frees) : indexes.write(this.batch, frees);
+    counts.sizes?.commit();
+    return sequence;
   }
 
   /**
@@ -204,6 +209,7 @@ export class RowWriter implements WrittenRow {
     if (isLive !== wasLive) flags |= isLive ? headFlag.BORN : headFlag.DIED;
     after.flags = flags;
     this.putHead();
+    this.state.counts.sizes?.stage(key, keyLength, wasLive ? before : undefined, after);
     // WAL replay must see every head that changes the counts.
     const isCounted = ((flags | before.flags) & (headFlag.BORN | headFlag.DIED)) !== 0;
     if (mayReplace && !isCounted) batch.replaceLast();

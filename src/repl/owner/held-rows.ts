@@ -20,9 +20,10 @@ import type { RowRecords } from '../register/row-records.ts';
 
 /**
  * The offsets of this cache's fields in a row's record in the promise table. `TYPE` holds the row's type plus 1, or 0
- * if the row is not cached.
+ * if the row is not cached. Its bits above TYPE_BITS hold the length of the value, which eviction counts.
  */
 const heldField = { STAMP: HELD_FIELD, ACTOR: HELD_FIELD + 1, SEQUENCE: HELD_FIELD + 2, TYPE: HELD_FIELD + 3 } as const;
+const TYPE_BITS = 8;
 
 const NEEDS_MORE_THAN_HEAD = headFlag.EXPIRES | headFlag.APART | headFlag.CELLS | headFlag.LOCKED;
 
@@ -58,8 +59,8 @@ export class HeldRows {
   private otherWritesAt = 0;
 
   /**
-   * `recall` puts its results in `head` and `sequence`. `head` gets the cached row's type and version. Its modification
-   * version is not cached and is set to the row's version, which is usually the same. `sequence` is the WAL sequence
+   * `recall` puts its results in `head` and `sequence`. `head` gets the cached row's type, version and length. Its
+   * modification version is not cached and is set to the row's version, which is usually the same. `sequence` is the WAL sequence
    * number that must be durable before the replica may reveal that version.
    */
   readonly head = new Head();
@@ -83,7 +84,8 @@ export class HeldRows {
     const sequence = numbers[at + heldField.SEQUENCE] as number;
     if (type === 0 || sequence <= this.otherWritesAt) return false;
     const { head } = this;
-    head.type = (type - 1) as RowType;
+    head.type = ((type & ((1 << TYPE_BITS) - 1)) - 1) as RowType;
+    head.valueEnd = type >> TYPE_BITS;
     head.stamp = head.modifiedStamp = numbers[at + heldField.STAMP] as number;
     head.actor = head.modifiedActor = numbers[at + heldField.ACTOR] as number;
     this.sequence = sequence;
@@ -122,6 +124,7 @@ export class HeldRows {
     numbers[at + heldField.STAMP] = head.stamp;
     numbers[at + heldField.ACTOR] = head.actor;
     numbers[at + heldField.SEQUENCE] = sequence;
-    numbers[at + heldField.TYPE] = isSelfContained(head) && !needsModification(head) ? head.type + 1 : 0;
+    const type = (head.type + 1) | ((head.valueEnd - head.valueStart) << TYPE_BITS);
+    numbers[at + heldField.TYPE] = isSelfContained(head) && !needsModification(head) ? type : 0;
   }
 }

@@ -220,6 +220,7 @@ export class OwnerRows {
     const { head } = remembered;
     before.reset();
     before.type = head.type;
+    before.valueEnd = head.valueEnd;
     before.stamp = before.modifiedStamp = head.stamp;
     before.actor = before.modifiedActor = head.actor;
     return true;

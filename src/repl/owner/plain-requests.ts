@@ -180,6 +180,7 @@ export class PlainRequests {
     head.modifiedActor = modified.actor;
     head.flags = before.type === rowType.DELETED ? headFlag.BORN : 0;
     if (!equalVersions(modified, ballot)) head.flags |= headFlag.MODIFIED;
+    head.valueEnd = end - valueStart;
     this.putHead(bytes, nameStart, nameEnd, valueStart, end);
     remembered.noteOtherWrites();
     try {
@@ -188,6 +189,7 @@ export class PlainRequests {
       if (!(thrown instanceof EngineError)) throw thrown;
       return false;
     }
+    state.counts.sizes?.replace(bytes[nameStart + 2] as number, slot, nameEnd - nameStart, before, head);
     remembered.remember(at, head, this.sequence);
     state.wrote(bytes, nameStart, nameEnd, before.stamp === 0 ? undefined : before, head);
     return true;
