@@ -196,6 +196,8 @@ export interface CommandRow {
    * The command that does the same with these arguments, and only reads (SORT: SORT_RO). Undefined if there is none.
    */
   readonly readOnlyForm?: (args: Args) => string | undefined;
+  /** What it does with siblings (KV.GET, KV.SET, KV.DEL). At `one` and `available` it then needs no other node. */
+  readonly siblings?: 'get' | 'set' | 'del';
   /** Where no majority is asked for, this command may run for each key and value instead (MSET: SET). */
   readonly eachPairAs?: string;
   /**

@@ -10,6 +10,8 @@ export const NOT_JOINED = 'CLUSTERDOWN this node has not joined its cluster yet'
 /** For CLUSTER SLOTS, SHARDS and NODES; it lasts two seconds at most. */
 export const NOT_MET = 'CLUSTERDOWN this node has just started and has not heard from all other nodes yet';
 export const NO_QUORUM = 'NOQUORUM too few owners of this key could be reached in time; nothing was changed';
+export const NOT_STORED =
+  'NOQUORUM too few replicas of this key are reachable, and this node has no room to store the write until they are; nothing was changed';
 export const UNREAD = 'NOQUORUM too few owners of the key could be reached in time to read it';
 /** For DBSIZE, SCAN and similar commands. */
 export const UNLISTED = 'NOQUORUM too few replicas of some slots could be reached in time to list their keys';

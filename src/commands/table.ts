@@ -30,6 +30,7 @@ const EVERY_FIELD: Readonly<Record<keyof Command, undefined>> = {
   meetsOtherRows: undefined,
   looksAtOldValue: undefined,
   readOnlyForm: undefined,
+  siblings: undefined,
   eachPairAs: undefined,
   isPlainWithTwo: undefined,
   needsAllKeys: undefined,

@@ -50,6 +50,8 @@ export interface NodeRepairOptions {
   readonly state: KeyspaceState;
   readonly ask: AskMember;
   readonly ledger: Ledger;
+  /** Whether pending writes to keys with siblings hold back a purge of these slots up to `floor`. */
+  hasPendingWrites(floor: number, slots: readonly SlotRange[]): boolean;
   /** The topology epoch that a node last reported, or 0 if it has reported none. */
   epochOf(name: string): number;
   /** Called when these slots have lost records. This node must not vote on them until it has recovered them. */
@@ -133,7 +135,7 @@ export class NodeRepair implements RepairControl {
       floors: this.floors,
       trees,
       gone: this.gone,
-      hasHints: (floor, slots) => hints.hasUpTo(floor, slots),
+      hasHints: (floor, slots) => hints.hasUpTo(floor, slots) || options.hasPendingWrites(floor, slots),
       isBehind: () => this.owed.total > 0 || (coordinator.copies?.lacking ?? 0) > 0,
       flush: () => flushes.flush(),
     });

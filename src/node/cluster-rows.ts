@@ -39,6 +39,9 @@ import type { MemberCalls } from './cluster-calls.ts';
 import { newLostWrites } from './cluster-ledger.ts';
 import { newOutcomes } from './cluster-outcomes.ts';
 import { NodeRepair } from './cluster-repair.ts';
+import { newPendingRun, newPendingWrites } from './cluster-siblings.ts';
+import type { PendingWrites } from '../repl/handoff/pending-writes.ts';
+import type { PendingRun } from '../run/cluster/pending-run.ts';
 import { newRemoteStreams, newTransfers, newUploads } from './cluster-large-values.ts';
 import type { RemoteStreams } from '../run/cluster/remote-streams.ts';
 import type { Uploads } from '../repl/owner/uploads.ts';
@@ -93,6 +96,8 @@ export class ClusterRows {
   readonly endpoint: OwnerEndpoint;
   readonly expiry: ClusterExpiry;
   readonly levelRun: LevelRun;
+  readonly pending: PendingWrites;
+  readonly pendingRun: PendingRun;
   readonly forwarder: Forwarder;
   private readonly options: ClusterRowsOptions;
   private readonly ledger = new Ledger();
@@ -120,6 +125,8 @@ export class ClusterRows {
     this.serveClientLists();
     this.expiry = this.newExpiry();
     this.levelRun = this.newLevelRun();
+    this.pending = newPendingWrites(options, this);
+    this.pendingRun = newPendingRun(options, this);
     options.bus.onHealth((name, healthy) => {
       if (!healthy) return;
       // The peer may have coordinated rows of this node in the meantime.
@@ -354,6 +361,7 @@ export class ClusterRows {
       state,
       ask,
       ledger: this.ledger,
+      hasPendingWrites: (floor, slots) => this.pending.holdsBack(floor, slots),
       epochOf: (name) => this.options.epochOf(name),
       lost: (slots) => {
         owner.recall.markRecovering(slots);

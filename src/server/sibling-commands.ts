@@ -1,5 +1,6 @@
 /**
- * Commands on siblings, for keys with the policy `conflict siblings`: KV.GET, KV.SET, KV.DEL.
+ * Commands on siblings, for keys with the policy `conflict siblings`: KV.GET, KV.SET, KV.DEL and KV.DELIVER.
+ * At the levels `one` and `available`, KV.SET and KV.DEL do not run these handlers (run/cluster/pending-run.ts).
  *
  * A write replaces exactly the values that its context has seen; all others stay. A plain SET, DEL or INCR counts as
  * having seen everything at its coordinator. GET shows one of the values, the same at every node.
@@ -23,9 +24,12 @@ import type { Args } from '../commands/args.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError, WRONG_TYPE } from '../commands/errors.ts';
 import { FIRST_KEY, keyCommand, keyDoc, rowAt } from '../commands/key-row.ts';
-import { MapReply, type Reply } from '../commands/reply.ts';
+import { MapReply, OK, type Reply } from '../commands/reply.ts';
 import type { Server } from '../run/server-state.ts';
 import { stores } from '../commands/events.ts';
+import { DamagedError } from '../cluster/byte-cursor.ts';
+import { decodePending, mergePending, type PendingSiblings } from '../keyspace/versions/pending-siblings.ts';
+import { copyOf } from '../util/bytes.ts';
 import { requireFeature } from '../commands/features.ts';
 import type { Version } from '../keyspace/versions/version.ts';
 import { checkGrowth, contextArgument } from '../run/cluster/sibling-write.ts';
@@ -35,6 +39,7 @@ const NO_SIBLINGS = 'ERR the policy of this key does not keep siblings: see KV.P
 export const siblingCommands: readonly ServerCommand[] = [
   keyCommand({
     name: 'kv.get',
+    siblings: 'get',
     tellsMisses: false,
     arity: 2,
     syntax: 'key',
@@ -46,6 +51,7 @@ export const siblingCommands: readonly ServerCommand[] = [
   }),
   keyCommand({
     name: 'kv.set',
+    siblings: 'set',
     syntax: 'key context value',
     events: stores('$', 'set'),
     arity: 4,
@@ -57,6 +63,7 @@ export const siblingCommands: readonly ServerCommand[] = [
   }),
   keyCommand({
     name: 'kv.del',
+    siblings: 'del',
     syntax: 'key context',
     events: stores('g', 'del'),
     arity: 3,
@@ -65,6 +72,18 @@ export const siblingCommands: readonly ServerCommand[] = [
     access: 'update',
     doc: keyDoc('Removes the values that the causal context covers; returns how many remain.', '0.1.0'),
     run: remove,
+  }),
+  keyCommand({
+    name: 'kv.deliver',
+    syntax: 'key writes',
+    events: stores('$', 'set'),
+    arity: 3,
+    flags: ['write', 'admin', 'noscript'],
+    keys: FIRST_KEY,
+    access: 'update',
+    categories: ['keyspace', 'admin', 'dangerous'],
+    doc: keyDoc('An internal command that merges the writes which a node has accepted without a majority.', '0.1.0'),
+    run: deliver,
   }),
 ];
 
@@ -124,6 +143,22 @@ function remove(view: View, args: Args, { server }: ServerContext): Reply {
   const isNews = after.takesMerges && [...context.vector, ...context.dots].some((dot) => !hasSeen(before, dot));
   if (after.values.length < before.values.length || isNews) store(view, row, after);
   return after.values.length;
+}
+
+/** The key's policy is not checked, because the writes were acknowledged while it kept siblings. */
+function deliver(view: View, args: Args, { server }: ServerContext): Reply {
+  if (server.rows === undefined) throw new CommandError(NO_SIBLINGS);
+  const row = stringRow(view, args);
+  store(view, row, mergePending(view.siblings(row), pendingArgument(args)));
+  return OK;
+}
+
+function pendingArgument(args: Args): PendingSiblings {
+  try {
+    return decodePending(copyOf(args.at(2)));
+  } catch (error) {
+    throw error instanceof DamagedError ? new CommandError('ERR the pending writes are malformed') : error;
+  }
 }
 
 function store(view: View, row: Row, siblings: SiblingRow): void {

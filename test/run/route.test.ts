@@ -28,6 +28,7 @@ const HEALTHY: RouteView = {
   coordinatorOf: (slot) => must([2, 3, 1][slot], 'a slot of the test'),
   affinityOf: () => undefined,
   keepsSiblings: () => false,
+  takesPendingWrite: () => false,
   isLarge: () => false,
   mayNotify: () => false,
 };

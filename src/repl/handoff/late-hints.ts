@@ -40,7 +40,7 @@ export interface LateHintsOptions {
   readonly weakWrites: Pick<WeakWrites, 'announce' | 'passed'>;
   readonly ledger: Ledger;
   readonly ask: AskMember;
-  readonly view: Pick<ClusterView, 'topology' | 'self'>;
+  readonly view: Pick<ClusterView, 'topology' | 'self' | 'owners' | 'isHealthy'>;
   /** Returns the slot's purge watermark at this node: the timestamp at or below which tombstones count as absent. */
   floorOf(slot: number): number;
 }
@@ -57,7 +57,7 @@ export class LateHints {
    * false if the hint must be tried again.
    */
   bring(target: MemberId, hint: LateHint, done: (isDone: boolean) => void): void {
-    const { ask, view, floorOf, weakWrites } = this.options;
+    const { floorOf, weakWrites } = this.options;
     weakWrites.announce();
     const { passed } = weakWrites;
     if (passed === undefined) {
@@ -74,6 +74,29 @@ export class LateHints {
       else if (hint.version.stamp <= Math.max(floor, floorOf(slot))) done(true);
       else this.write(hint, passed, done);
     };
+    this.askFloor(target, slot, judge);
+  }
+
+  /**
+   * Resolves to the slot's purge watermark if that purge has waited for this node, and otherwise to 0. This node has
+   * delivered all writes up to the result, even if a restored copy of its data still contains them. Resolves to
+   * undefined if the watermark cannot be found out now.
+   */
+  async deliveredUpTo(slot: number): Promise<number | undefined> {
+    const { view, floorOf, weakWrites } = this.options;
+    weakWrites.announce();
+    const { passed } = weakWrites;
+    if (passed === undefined) return undefined;
+    const replica = view.owners(slot).current.find((id) => id !== view.self && view.isHealthy(id)) ?? view.self;
+    const told = await new Promise<number | undefined>((resolve) => this.askFloor(replica, slot, resolve));
+    if (told === undefined) return undefined;
+    const floor = Math.max(told, floorOf(slot));
+    return floor > passed ? floor : 0;
+  }
+
+  /** Asks another replica for the slot's purge watermark. If `target` is this node, the answer is 0. */
+  private askFloor(target: MemberId, slot: number, judge: (floor: number | undefined) => void): void {
+    const { ask, view } = this.options;
     if (target === view.self) {
       judge(0);
       return;

@@ -25,7 +25,7 @@ import type { Answered, Owner } from '../owner/owner.ts';
 import type { BallotClock } from '../register/acceptor.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest, OwnerRequest, ReadRequest } from '../register/owner-message.ts';
-import { tallyOf } from '../register/quorum.ts';
+import { hasHealthyMajority } from '../register/quorum.ts';
 import { compareVersions } from '../../keyspace/versions/version.ts';
 import type { Hints } from './hints.ts';
 import type { KeepHint } from '../coordinator/missed-writes.ts';
@@ -122,7 +122,7 @@ export class ParkedWrites {
    * lease's journal to close, calls `instead` and ignores the answer.
    */
   private askBriefly(request: OwnerRequest<Uint8Array>, epoch: number, instead: () => void, answered: Answered): void {
-    const { owner, timers } = this.options;
+    const { owner, timers, view } = this.options;
     const slot = slotOfRow(request.row);
     const asked = { isOver: false };
     owner.ask(request, epoch, (result) => {
@@ -131,18 +131,10 @@ export class ParkedWrites {
       answered(result);
     });
     if (asked.isOver || owner.journals.isFree(slot)) return;
-    timers.after(this.seesMajority(slot) ? JOURNAL_WAIT_MS : 0, () => {
+    timers.after(hasHealthyMajority(view, slot) ? JOURNAL_WAIT_MS : 0, () => {
       if (asked.isOver) return;
       asked.isOver = true;
       instead();
     });
-  }
-
-  private seesMajority(slot: number): boolean {
-    const { view } = this.options;
-    const tally = tallyOf(view.owners(slot));
-    let healthy = 0;
-    for (const member of tally.members) if (view.isHealthy(member)) healthy |= tally.bitOf(member);
-    return tally.isQuorum(healthy);
   }
 }

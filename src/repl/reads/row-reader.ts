@@ -3,7 +3,7 @@
  *
  * 1. Find the newest version at a quorum (row-reads.ts), or at as many replicas as the level asks for (level-run.ts).
  * 2. If the row is locked, look up what its transaction has decided (transactions/transaction.ts). Levels that accept
- *    any copy skip this step.
+ *    any copy skip this step, and show this node's pending writes instead.
  * 3. If the version is older than what the session has seen, ask a majority, and finally all replicas: the session's
  *    own write may have reached only one.
  * 4. The state of a large collection is only a reference to its elements. Use this node's copy if it has that version.
@@ -21,7 +21,7 @@ import type { CoordinatorView } from '../coordinator/coordinator-deps.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { type Level, levelOfCounts, QUORUM } from '../coordinator/level.ts';
 import type { LevelRun } from '../eventual/level-run.ts';
-import type { ElementsNeeded, ReadOutcome, SeriesRead } from '../coordinator/row-tasks.ts';
+import type { ElementsNeeded, ElementsSent, ReadDone, ReadOutcome, SeriesRead } from '../coordinator/row-tasks.ts';
 import type { Reach, SessionToken } from '../eventual/session-token.ts';
 
 export interface ReadOptions<E extends ElementsNeeded = ElementsNeeded> {
@@ -30,6 +30,15 @@ export interface ReadOptions<E extends ElementsNeeded = ElementsNeeded> {
   readonly deadlineMs: number;
   /** The versions that the connection has read and written so far. Only reads at level `session` use them. */
   readonly session?: SessionToken | undefined;
+  /** Whether, at a level that takes any copy, the row may count as absent if no replica is reachable. */
+  readonly needsNoReplica?: boolean;
+}
+
+/** Reads that include this node's pending writes to keys with siblings (handoff/pending-writes.ts). */
+export interface PendingReads {
+  has(row: RowName): boolean;
+  /** Like `LevelRun.read`, but succeeds even if no replica answers. */
+  read(row: RowName, options: ReadOptions, elements: ElementsSent, done: ReadDone): void;
 }
 
 /**
@@ -49,6 +58,7 @@ export interface RowReaderOptions {
   readonly coordinator: Pick<Coordinator, 'read' | 'held' | 'isCopied'>;
   readonly levelRun: Pick<LevelRun, 'read'>;
   readonly transactions: Pick<Transactions, 'readLocked'>;
+  readonly pending?: PendingReads | undefined;
 }
 
 export class RowReader {
@@ -67,7 +77,7 @@ export class RowReader {
    * order. If it cannot join, this method does nothing and returns false.
    */
   read(row: RowName, options: ReadOptions, done: (read: RowRead) => void, task?: SeriesRead): boolean {
-    const { coordinator, levelRun, transactions } = this.options;
+    const { coordinator, levelRun, transactions, pending } = this.options;
     const { level, elements, deadlineMs, session } = options;
     const sent = elements === 'whole' ? 'whole' : 'none';
     const found = (outcome: ReadOutcome): void => {
@@ -83,7 +93,9 @@ export class RowReader {
       } else done(elements === 'here' ? this.withOwnCopy(row, outcome) : outcome);
     };
     if (level === QUORUM) return coordinator.read(row, sent, deadlineMs, found, task);
-    levelRun.read(row, level, sent, deadlineMs, found);
+    if (level.takesAnyCopy === true && pending !== undefined && (options.needsNoReplica === true || pending.has(row)))
+      pending.read(row, options, sent, found);
+    else levelRun.read(row, level, sent, deadlineMs, found);
     return true;
   }
 

@@ -6,6 +6,7 @@
  */
 
 import { assert } from '../../util/assert.ts';
+import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctOwners, type Owners } from '../../cluster/owners.ts';
 
@@ -106,4 +107,12 @@ export function bitCount(mask: number): number {
   let count = 0;
   for (let rest = mask; rest !== 0; rest &= rest - 1) count++;
   return count;
+}
+
+/** Whether a majority of the slot's replicas is healthy. This node always counts as healthy. */
+export function hasHealthyMajority(view: Pick<ClusterView, 'owners' | 'isHealthy'>, slot: number): boolean {
+  const tally = tallyOf(view.owners(slot));
+  let healthy = 0;
+  for (const member of tally.members) if (view.isHealthy(member)) healthy |= tally.bitOf(member);
+  return tally.isQuorum(healthy);
 }

@@ -35,7 +35,13 @@ import { isStandIn } from '../no-connection.ts';
 import { type CommandObserver, TOLD } from '../observe/observer.ts';
 import type { ClusterLevels } from './cluster-levels.ts';
 import type { ClusterTransactions } from './cluster-transactions.ts';
-import { failureText, notEverywhere, readFailureText, type Failure } from '../../commands/errors-cluster.ts';
+import {
+  failureText,
+  NOT_STORED,
+  notEverywhere,
+  readFailureText,
+  type Failure,
+} from '../../commands/errors-cluster.ts';
 import { encodeForward, outcomeOf } from './codecs/forward-codec.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { PendingReply } from '../pending-reply.ts';
@@ -45,6 +51,7 @@ import type { TransferDeps } from './value-transfers.ts';
 import { discardStreams } from '../../commands/streamed-bulk.ts';
 import { readInSlices } from './long-read.ts';
 import { findOwnOutcome, type RowResult } from './own-outcome.ts';
+import type { PendingRun } from './pending-run.ts';
 import { mayBeOvertaken, type Order, type OrderedCommand } from './pipeline-order.ts';
 import { DamagedCopy, errorOf, plainState, type RowCommand, type RowHandler } from './row-handler.ts';
 import { type CommandWrite, type Route, route, type RouteView } from './route.ts';
@@ -60,6 +67,7 @@ export interface RunDeps {
   readonly handler: RowHandler;
   readonly reader: RowReader;
   readonly levelRun: LevelRun;
+  readonly pending: PendingRun | undefined;
   readonly transactions: ClusterTransactions;
   readonly levels: ClusterLevels;
   readonly routeView: RouteView;
@@ -238,6 +246,10 @@ export class ClientCommand
     return this.client.cluster.sessionAt(this.level);
   }
 
+  get needsNoReplica(): boolean {
+    return this.command.siblings !== undefined && this.deps.levels.keepsSiblings(this.row);
+  }
+
   read(): void {
     this.deps.reader.read(this.row, this, (read) => this.found(read), this);
   }
@@ -265,6 +277,22 @@ export class ClientCommand
     else deps.levelRun.write(this.row, this.level, this, this.deadlineMs);
   }
 
+  /** Stores a KV.SET or KV.DEL at this node, which merges it into the key's register as soon as it can. */
+  private async writePending(): Promise<void> {
+    const { deps, row } = this;
+    const stored = await (deps.pending as PendingRun).write(this).catch((thrown: unknown) => {
+      const error = errorOf(thrown);
+      if (error === undefined) throw thrown;
+      return error;
+    });
+    if (stored instanceof ErrorReply) this.finish(stored);
+    else if (stored !== undefined) {
+      deps.noteChange(this.client, row, stored.version, !stored.isMerged);
+      this.finish(stored.reply);
+    } else if (deps.hasMajority(row)) this.fallBack();
+    else this.finish(new ErrorReply(NOT_STORED));
+  }
+
   /**
    * Starts the command as a write, and allows the fast path again. A read also calls this, for example to delete an
    * expired key.
@@ -284,6 +312,9 @@ export class ClientCommand
     switch (path) {
       case 'eventual':
         this.overwrite();
+        return;
+      case 'pending':
+        void this.writePending();
         return;
       case 'fast-path':
         if (!coordinator.changeDirectly(this.row, this, this.deadlineMs, nowMs)) this.fallBack();

@@ -33,9 +33,10 @@ export async function explainOneKey(deps: ExplainDeps, run: ClientCommand): Prom
   run.start();
   const reply = await whenSettled(run);
   const tookUs = clock.monotonicUs() - startUs;
+  const path = run.lastRoute?.path;
   return new MapReply([
     ['command', command.name],
-    ['path', isRead ? 'read' : run.lastRoute?.path === 'eventual' ? 'write without asking' : 'change'],
+    ['path', isRead ? 'read' : path === 'eventual' || path === 'pending' ? 'write without asking' : 'change'],
     ['level', levelText(run.level)],
     ['slot', slotOfRow(row)],
     ['coordinator', coordinator],

@@ -30,7 +30,7 @@ import { levelText, QUORUM } from '../../repl/coordinator/level.ts';
 import type { LevelRun } from '../../repl/eventual/level-run.ts';
 import { RowReader } from '../../repl/reads/row-reader.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import { tallyOf } from '../../repl/register/quorum.ts';
+import { hasHealthyMajority } from '../../repl/register/quorum.ts';
 import type { RowLists } from '../../repl/reads/row-lists.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { loneRowNameOf, rowNameOf } from '../../keyspace/rows/row-namer.ts';
@@ -60,6 +60,7 @@ import { unknownCommand } from '../refusals.ts';
 import { ErrorReply, MapReply, OK, type Reply } from '../../commands/reply.ts';
 import { TOLD } from '../observe/observer.ts';
 import { type Order, orderOf } from './pipeline-order.ts';
+import type { PendingRun } from './pending-run.ts';
 import { isPipelined, PipelinedScripts } from './pipelined-scripts.ts';
 import { type RowCommand, RowHandler } from './row-handler.ts';
 import { ClientCommand } from './client-command.ts';
@@ -88,6 +89,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   readonly handler: RowHandler;
   readonly reader: RowReader;
   readonly levelRun: LevelRun;
+  readonly pending: PendingRun | undefined;
   readonly transactions: ClusterTransactions;
   readonly routeView: RouteView;
   readonly transfers: TransferDeps;
@@ -127,6 +129,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     /** Lists and counts the keys of the whole cluster. */
     lists: RowLists;
     levelRun: LevelRun;
+    pending?: PendingRun;
     transfers: TransferDeps;
     streams: RemoteStreams;
     changePolicies: ChangePolicies;
@@ -143,14 +146,24 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     const { lists, coordinator, requestTimeoutMs } = options;
     this.levelRun = options.levelRun;
     const { view, levelRun: runs, changePolicies } = options;
-    const { forwarder } = options;
+    const { forwarder, pending } = options;
+    this.pending = pending;
     this.levels = new ClusterLevels({ view, runs, config: server.config, changePolicies });
     const affinity = new RowAffinity();
     this.transfers = options.transfers;
     this.streams = options.streams;
     this.handler = new RowHandler(server, () => options.transfers.limit());
     const { large } = this.handler;
-    const routeView = new NodeRouteView({ view, coordinator, forwarder, affinity, levels: this.levels, large, server });
+    const routeView = new NodeRouteView({
+      view,
+      coordinator,
+      forwarder,
+      affinity,
+      levels: this.levels,
+      large,
+      pending,
+      server,
+    });
     this.routeView = routeView;
     const transactions = new ClusterTransactions({
       env: server.env,
@@ -162,7 +175,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     });
     this.transactions = transactions;
     lists.locks = transactions;
-    const reader = new RowReader({ view, coordinator, levelRun: runs, transactions: transactions.protocol });
+    const reader = new RowReader({ view, coordinator, levelRun: runs, transactions: transactions.protocol, pending });
     this.reader = reader;
     this.keyspace = new ClusterKeyspace({ server, coordinator, reader, lists, requestTimeoutMs });
     this.systemRows = new SystemRows({ server, coordinator, reader, deadlineMs: () => this.deadlineMs() });
@@ -303,12 +316,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   }
 
   hasMajority(row: RowName): boolean {
-    const { view } = this;
-    const tally = tallyOf(view.owners(slotOfRow(row)));
-    let healthy = 0;
-    for (const member of tally.members)
-      if (member === view.self || view.isHealthy(member)) healthy |= tally.bitOf(member);
-    return tally.isQuorum(healthy);
+    return hasHealthyMajority(this.view, slotOfRow(row));
   }
 
   async runInParts(run: ClientCommand): Promise<Reply> {
@@ -464,6 +472,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
       ...forwarder.counts,
       ...forwarder.outcomes?.counts,
       ...levelRun.counts,
+      ...this.pending?.metrics(),
       ...coordinator.copies?.counts,
       rowsToCopy: coordinator.copies?.lacking ?? 0,
       ...coordinator.repairMetrics?.(),

@@ -11,6 +11,7 @@ import type { Forwarder } from '../../repl/forwarding/forward.ts';
 import type { RowAffinity } from '../../repl/transactions/row-affinity.ts';
 import type { ClusterLevels } from './cluster-levels.ts';
 import type { LargeValues } from './large-values.ts';
+import type { PendingRun } from './pending-run.ts';
 import type { CommandWrite, RouteView } from './route.ts';
 import type { HandlingServer } from './row-handler.ts';
 
@@ -21,6 +22,7 @@ export interface RouteViewDeps {
   readonly affinity: RowAffinity;
   readonly levels: ClusterLevels;
   readonly large: LargeValues;
+  readonly pending: PendingRun | undefined;
   readonly server: Pick<HandlingServer, 'notify' | 'env'>;
 }
 
@@ -57,6 +59,10 @@ export class NodeRouteView implements RouteView {
 
   keepsSiblings(row: RowName): boolean {
     return this.deps.levels.keepsSiblings(row);
+  }
+
+  takesPendingWrite(row: RowName): boolean {
+    return this.keepsSiblings(row) && this.deps.pending?.accepts(row) === true;
   }
 
   isLarge(write: CommandWrite): boolean {

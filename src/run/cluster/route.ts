@@ -7,6 +7,7 @@
  *
  * ```
  * the fast path declines, or collides    routed again with `isFastPathDeclined`    ClientCommand.fallBack
+ * a pending write cannot be stored       likewise, if a majority is reachable      ClientCommand.writePending
  * the chosen node does not start it      sent to the next healthy replica          Forwarder.declined
  * the lease has ended on arrival         two-phase commit at that node             Transactions.run
  * ```
@@ -35,7 +36,7 @@ const MAX_FAST_PATH_REPLICAS = 3;
 export interface CommandWrite {
   readonly kind: 'command';
   readonly row: RowName;
-  readonly command: Pick<CommandRow, 'access' | 'looksAtOldValue'>;
+  readonly command: Pick<CommandRow, 'access' | 'looksAtOldValue' | 'siblings'>;
   readonly args: Args;
   readonly level: Level;
   readonly isFastPathDeclined: boolean;
@@ -75,6 +76,8 @@ export interface RouteView {
    */
   affinityOf(rows: readonly RowName[]): MemberId | undefined;
   keepsSiblings(row: RowName): boolean;
+  /** Whether this node may store a KV.SET or KV.DEL of the key and merge it later (pending-run.ts). */
+  takesPendingWrite(row: RowName): boolean;
   /**
    * Whether the command's arguments are so large that its value must be sent to the replicas in several messages
    * (large-values.ts).
@@ -84,7 +87,7 @@ export interface RouteView {
   mayNotify(row: RowName): boolean;
 }
 
-export type Path = 'eventual' | 'fast-path' | 'coordinator' | 'lease' | 'two-phase-commit';
+export type Path = 'eventual' | 'pending' | 'fast-path' | 'coordinator' | 'lease' | 'two-phase-commit';
 
 export interface Route {
   readonly path: Path;
@@ -94,8 +97,9 @@ export interface Route {
   readonly reason: string;
 }
 
-// These two routes are constants, so that routing a SET allocates nothing.
+// These routes are constants, so that routing a SET allocates nothing.
 const EVENTUAL: Route = { path: 'eventual', forwardTo: undefined, reason: 'an overwrite at a level below quorum' };
+const PENDING: Route = { path: 'pending', forwardTo: undefined, reason: 'a write of siblings that needs no majority' };
 const FAST_PATH: Route = { path: 'fast-path', forwardTo: undefined, reason: 'a short write at a replica of the key' };
 
 export function route(write: Write, view: RouteView): Route {
@@ -122,6 +126,7 @@ export function route(write: Write, view: RouteView): Route {
   const slot = slotOfRow(write.row);
   const replicas = view.replicasOf(slot);
   if (write.kind === 'command' && isWeakOverwrite(write, replicas.length, view)) return EVENTUAL;
+  if (write.kind === 'command' && isPendingWrite(write, view)) return PENDING;
   if (write.kind === 'command' && spanOf(write.args) > MAX_FAST_PATH_BYTES && view.isLarge(write))
     return twoPhase(view, view.self, 'its value is sent to the replicas in parts');
   const leaseholder = view.leaseholderOf(slot);
@@ -160,6 +165,11 @@ function isWeakOverwrite({ level, command, args, row }: CommandWrite, replicas: 
   // If the key's policy keeps concurrent values (siblings), the write must read the key first. A blind overwrite would
   // remove values that its client has not seen.
   return ignoresOldValue(command, args) && !view.keepsSiblings(row);
+}
+
+function isPendingWrite({ level, command, row, isFastPathDeclined }: CommandWrite, view: RouteView): boolean {
+  if (level.takesAnyCopy !== true || isFastPathDeclined) return false;
+  return (command.siblings === 'set' || command.siblings === 'del') && view.takesPendingWrite(row);
 }
 
 function ignoresOldValue(command: CommandWrite['command'], args: Args): boolean {

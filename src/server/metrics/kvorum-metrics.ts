@@ -21,6 +21,18 @@ const FIELDS: Readonly<Record<string, Described>> = {
   rows_to_copy: { type: 'gauge', help: 'keys that this node still has to copy from other replicas' },
   slots_to_compare: { type: 'gauge', help: 'slots that still have to be compared with other replicas' },
   hints_waiting: { type: 'gauge', help: 'hints stored on this node for unreachable replicas' },
+  pending_sibling_keys: { type: 'gauge', help: 'keys with siblings whose writes this node has yet to deliver' },
+  pending_sibling_bytes: { type: 'gauge', help: 'size of the writes of siblings that this node has yet to deliver' },
+  sibling_writes_stored: {
+    name: 'sibling_writes_stored_total',
+    type: 'counter',
+    help: 'writes of siblings that this node accepted without asking a majority',
+  },
+  sibling_deliveries: {
+    name: 'sibling_deliveries_total',
+    type: 'counter',
+    help: 'merges of such writes into their keys',
+  },
   rows_purged: { name: 'rows_purged_total', type: 'counter', help: 'tombstones purged' },
   purge_waits_for_member: {
     type: 'gauge',

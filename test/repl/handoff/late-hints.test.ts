@@ -42,7 +42,7 @@ function bring(
     ledger,
     coordinator,
     ask,
-    view: { topology: undefined, self: 1 },
+    view: { topology: undefined, owners: () => assert.fail('no owners are needed'), isHealthy: () => true, self: 1 },
     floorOf: () => 0,
   });
   late.bring(2, hint, (isDone) => (seen.isDone = isDone));

@@ -1,0 +1,61 @@
+/** Connects the pending writes to keys with siblings (docs/design/siblings.md) to the rest of the node. */
+
+import type { Bus } from '../cluster/bus.ts';
+import type { Engine } from '../engine/engine.ts';
+import type { Env } from '../env/env.ts';
+import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
+import { PendingWrites } from '../repl/handoff/pending-writes.ts';
+import { hasHealthyMajority } from '../repl/register/quorum.ts';
+import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
+import { PendingDelivery } from '../run/cluster/pending-delivery.ts';
+import { PendingRun } from '../run/cluster/pending-run.ts';
+import { standInFor } from '../run/no-connection.ts';
+import type { Server } from '../run/server-state.ts';
+import { must } from '../util/assert.ts';
+import type { ClusterRows } from './cluster-rows.ts';
+
+interface SiblingOptions {
+  readonly env: Env;
+  readonly engine: Engine;
+  readonly server: Server;
+  readonly keeper: TopologyKeeper;
+  readonly bus: Bus;
+}
+
+export function newPendingWrites({ env, engine, server, keeper }: SiblingOptions, rows: ClusterRows): PendingWrites {
+  const delivery = new PendingDelivery({
+    env,
+    coordinator: rows.coordinator,
+    ledger: rows.levelRun.ledger,
+    deliveredUpTo: (slot) => rows.repair.late.deliveredUpTo(slot),
+    // SWAPDB is refused in a cluster, so the physical database is the logical one.
+    newClient: (database) => standInFor(server, { isResp3: false, database }),
+    run: (client, words) =>
+      must(server.rows, 'a cluster runs its commands through replication').runUncounted(client, words),
+  });
+  return new PendingWrites({
+    env,
+    store: engine,
+    write: (batch) => rows.owner.remembered.writeLocalRecords(batch),
+    hasMajority: (row) => hasMajority(keeper, row),
+    onWrite: () => rows.repair.weakWrites.announce(),
+    deliver: (due) => delivery.deliver(due),
+  });
+}
+
+export function newPendingRun({ env, server, keeper, bus }: SiblingOptions, rows: ClusterRows): PendingRun {
+  const isEarlier = (identity: string): boolean => bus.lastCapabilitiesOf(identity)?.has('sibling-merges') === false;
+  return new PendingRun({
+    timers: env.timers,
+    view: keeper,
+    features: server.keyspace.features,
+    levelRun: rows.levelRun,
+    writes: rows.pending,
+    hasMajority: (row) => hasMajority(keeper, row),
+    hasEarlierRelease: () => keeper.topology?.members.some(({ identity }) => isEarlier(identity)) === true,
+  });
+}
+
+function hasMajority(keeper: TopologyKeeper, row: RowName): boolean {
+  return keeper.topology !== undefined && hasHealthyMajority(keeper, slotOfRow(row));
+}
