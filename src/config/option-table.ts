@@ -189,6 +189,13 @@ export const options = {
     max: INT_MAX,
     summary: 'seconds after which an idle client is closed; 0: never',
   }),
+  'max-queue-wait': integer({
+    initial: 0,
+    min: 0,
+    max: 60_000,
+    summary:
+      'milliseconds that a command may wait to start before it is refused; 0: an overloaded node slows its clients',
+  }),
   maxclients: integer({ initial: 10_000, min: 1, max: 2 ** 32 - 1, summary: 'maximum number of client connections' }),
   'protected-mode': yesNo({ initial: true, summary: 'serve only loopback clients while no password is set' }),
   requirepass: text({ initial: '', summary: 'password of the user "default"' }),
@@ -469,6 +476,7 @@ export const optionGroups: Readonly<Record<string, readonly OptionName[]>> = {
     'aclfile',
     'maxclients',
     'timeout',
+    'max-queue-wait',
     'tcp-backlog',
     'tcp-keepalive',
     'unixsocket',

@@ -163,11 +163,20 @@ export class Node {
     this.dispatcher = dispatcher;
     this.front = new RespServer<Client>({
       env,
-      limits: followLimits(config),
+      limits: followLimits(server),
+      peers: {
+        remoteRttMs: () => this.cluster?.keeper.remoteRttMs() ?? 0,
+        areAllHealthy: () => {
+          const keeper = this.cluster?.keeper;
+          return keeper?.topology?.members.every(({ id }) => keeper.isHealthy(id)) ?? true;
+        },
+      },
       port: {
         open: (connection) => admit(server, connection),
         expect: (client, keys) => keyspace.expected.expect(keyspace.physicalDatabase(client.database), keys),
         onRequest: (client, args, follows) => transfer.refusal(args) ?? dispatcher.execute(client, args, follows),
+        isLoad: (client, args) => dispatcher.isLoad(client, args),
+        refuse: (client, args) => dispatcher.refuse(client, args),
         sequenceToAwait: () => dispatcher.sequenceToAwait(),
         leaving: (client) => silence(server, client),
         closed: (client) => dismiss(server, client),
@@ -281,8 +290,12 @@ export class Node {
 }
 
 /** The limits of the RESP server, updated when the configuration changes. */
-function followLimits(config: Config): SessionLimits {
+function followLimits({ config, memoryPlan }: Server): SessionLimits {
   const limits = defaultSessionLimits();
+  limits.memoryBytes = memoryPlan.requestBytes;
+  config.follow('max-queue-wait', (ms) => {
+    limits.maxQueueWaitMs = ms;
+  });
   config.follow('proto-max-bulk-len', (bytes) => {
     limits.protoMaxBulkBytes = bytes;
   });

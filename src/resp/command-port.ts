@@ -23,6 +23,13 @@ export interface CommandPort<Client> {
    */
   onRequest(client: Client, args: Args, follows: boolean): Reply | Promise<Reply> | PendingReply | AfterPending;
   /**
+   * Whether the command is load, which admission control may refuse. Other commands, such as PING and INFO, are never
+   * refused and rarely wait. Called only while the node is overloaded.
+   */
+  isLoad(client: Client, args: Args): boolean;
+  /** Returns the error for a command that is not run because the node is overloaded. Requires: `isLoad`. */
+  refuse(client: Client, args: Args): ErrorReply;
+  /**
    * The highest sequence of the store that the last command has read or written; 0 for none. Called right after
    * `onRequest`, and for a promised reply when it has settled. Other commands may have run by then, so the result must
    * cover all of them (the highest of all does).

@@ -17,6 +17,16 @@ export const SCOUTED_MAX_KEYS = 512;
 
 /** Input kept for a session that may not run commands now; above it the session stops reading. */
 export const HELD_INPUT_MAX_BYTES = 64 * 1024;
+/**
+ * With `max-queue-wait` a session keeps up to this much, if the memory for requests allows it. The node can refuse only
+ * what it has read, so a backlog in the operating system's buffers would outlast the overload.
+ */
+export const READ_AHEAD_MAX_BYTES = 1024 * 1024;
+
+/** A session that waits for admission with no more input than this behind its command is a light client. */
+export const LIGHT_INPUT_BYTES = 1024;
+/** This many commands in a row that are no load, such as PING and INFO, run without waiting for admission. */
+export const EXEMPT_COMMANDS = 16;
 
 /** A command of at least this size keeps the buffer in which it was received. */
 export const LARGE_REQUEST_BYTES = 1024 * 1024;
@@ -46,9 +56,10 @@ export const OWN_CHUNK_BULK_BYTES = 32 * 1024;
 export const OUTPUT_HIGH_WATER_BYTES = 128 * 1024 * 1024;
 /**
  * When the output of all sessions together exceeds this, the lower limit applies to each, so that the total stays
- * bounded.
+ * bounded. With a small memory budget, the total is a multiple of the memory for requests instead.
  */
 export const OUTPUT_TOTAL_HIGH_WATER_BYTES = 256 * 1024 * 1024;
+export const OUTPUT_TOTAL_MEMORY_FACTOR = 3;
 export const OUTPUT_CROWDED_HIGH_WATER_BYTES = 256 * 1024;
 /**
  * A client that is not read from, and has received nothing for this long, is closed: an error instead of an endless
@@ -85,6 +96,10 @@ export interface SessionLimits {
   output: Readonly<Record<OutputClass, OutputLimit>>;
   /** `timeout`; 0 is never. */
   idleTimeoutSeconds: number;
+  /** `max-queue-wait`; 0 is no limit. */
+  maxQueueWaitMs: number;
+  /** The part of `memory-budget` for requests and replies. */
+  memoryBytes: number;
 }
 
 /** Redis's defaults. */
@@ -97,5 +112,7 @@ export function defaultSessionLimits(): SessionLimits {
       pubsub: { hardBytes: 32 * 1024 * 1024, softBytes: 8 * 1024 * 1024, softSeconds: 60 },
     },
     idleTimeoutSeconds: 0,
+    maxQueueWaitMs: 0,
+    memoryBytes: Infinity,
   };
 }

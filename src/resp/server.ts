@@ -7,14 +7,26 @@
  */
 
 import { ErrorReply } from '../commands/reply.ts';
-import type { Connection, ConnectionEvents, Env, Listener, Network } from '../env/env.ts';
+import {
+  type Connection,
+  type ConnectionEvents,
+  type Env,
+  type Listener,
+  monotonicMs,
+  type Network,
+} from '../env/env.ts';
+import { Admission, NO_PEERS, type Peers } from './admission.ts';
 import { BufferPool } from './buffer-pool.ts';
 import { type ClientConnection, ClientTraffic, type PortKind } from '../run/client-connection.ts';
 import type { CommandPort, Release } from './command-port.ts';
 import {
+  HELD_INPUT_MAX_BYTES,
   OUTPUT_CROWDED_HIGH_WATER_BYTES,
   OUTPUT_HIGH_WATER_BYTES,
   OUTPUT_TOTAL_HIGH_WATER_BYTES,
+  OUTPUT_TOTAL_MEMORY_FACTOR,
+  POOL_MAX_BYTES,
+  READ_AHEAD_MAX_BYTES,
   SWEEP_INTERVAL_MS,
   type SessionLimits,
 } from './limits.ts';
@@ -24,15 +36,17 @@ import { Session, type AnySession, type SessionHost } from './session.ts';
 const MAX_REFUSED = 64;
 
 export interface ServerOptions<Client> {
-  readonly env: Pick<Env, 'network' | 'timers' | 'log'>;
+  readonly env: Pick<Env, 'network' | 'clock' | 'timers' | 'log'>;
   readonly port: CommandPort<Client>;
   readonly release: Release;
   readonly limits: SessionLimits;
+  readonly peers?: Peers;
 }
 
 export class RespServer<Client> implements SessionHost {
   readonly stats = new ClientTraffic();
-  readonly pool = new BufferPool();
+  readonly pool: BufferPool;
+  readonly admission: Admission;
   readonly limits: SessionLimits;
   nowSeconds = 0;
   private readonly env: ServerOptions<Client>['env'];
@@ -56,6 +70,10 @@ export class RespServer<Client> implements SessionHost {
     this.port = options.port;
     this.release = options.release;
     this.limits = options.limits;
+    this.pool = new BufferPool(Math.min(POOL_MAX_BYTES, this.limits.memoryBytes / 3));
+    const { clock, timers } = this.env;
+    this.admission = new Admission({ clock, timers, peers: options.peers ?? NO_PEERS, onQueueServed: this.onTurnEnd });
+    this.stats.admission = this.admission;
     const sweep = this.env.timers.every(SWEEP_INTERVAL_MS, () => this.sweep());
     this.stops.push(
       () => sweep.cancel(),
@@ -105,8 +123,19 @@ export class RespServer<Client> implements SessionHost {
     for (const stop of this.stops) stop();
   }
 
+  nowMs(): number {
+    return monotonicMs(this.env.clock);
+  }
+
+  heldInputBytes(): number {
+    const { maxQueueWaitMs, memoryBytes } = this.limits;
+    const shareBytes = maxQueueWaitMs === 0 ? 0 : memoryBytes / 2 / this.sessions.size;
+    return Math.max(HELD_INPUT_MAX_BYTES, Math.min(READ_AHEAD_MAX_BYTES, shareBytes));
+  }
+
   highWaterBytes(): number {
-    return this.sealedBytes > OUTPUT_TOTAL_HIGH_WATER_BYTES ? OUTPUT_CROWDED_HIGH_WATER_BYTES : OUTPUT_HIGH_WATER_BYTES;
+    const totalBytes = Math.min(OUTPUT_TOTAL_HIGH_WATER_BYTES, OUTPUT_TOTAL_MEMORY_FACTOR * this.limits.memoryBytes);
+    return this.sealedBytes > totalBytes ? OUTPUT_CROWDED_HIGH_WATER_BYTES : OUTPUT_HIGH_WATER_BYTES;
   }
 
   outputGrew(bytes: number): void {

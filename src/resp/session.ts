@@ -5,8 +5,10 @@
  * - Commands start one after another and are answered in order: none starts while `halted` is not 0, and a command
  *   whose reply is a promise halts the session until it has settled. Commands after a `PendingReply` start before it
  *   has settled; one that must not returns `AfterPending`, and is run again when all before it are answered.
+ * - A command starts only when admission control allows it (admission.ts). One that has waited too long is refused
+ *   instead, and has had no effect.
  * - Nothing is sent within a tick: the server flushes the output at its end.
- * - Memory is bounded: input is kept only up to HELD_INPUT_MAX_BYTES, or as much as one command takes within the
+ * - Memory is bounded: input is kept only up to `heldInputBytes`, or as much as one command takes within the
  *   query buffer's limit; no command starts while there is more unsent output than the high-water mark.
  * - Every streamed reply that the session is given is sent to its end or closed. If its source fails, the connection
  *   is closed, because the reply's length has already been sent.
@@ -20,12 +22,22 @@ import { ErrorReply, ownBytes, PushReply, QUEUED, Replies, type Reply } from '..
 import { discardStreams, type StreamedBulk } from '../commands/streamed-bulk.ts';
 import { assert } from '../util/assert.ts';
 import { type Connection, type ConnectionEvents, messageOf } from '../env/env.ts';
+import type { Admission, Flow, FlowEvents } from './admission.ts';
 import type { BufferPool } from './buffer-pool.ts';
-import type { ClientConnection, ConnectionCounters, PortKind, ReplyMode } from '../run/client-connection.ts';
+import type {
+  ClientConnection,
+  ClientTraffic,
+  ConnectionCounters,
+  PortKind,
+  ReplyMode,
+} from '../run/client-connection.ts';
 import type { CommandPort } from './command-port.ts';
+import { InputAges } from './input-ages.ts';
 import {
   CLOSE_GRACE_SECONDS,
+  EXEMPT_COMMANDS,
   HELD_INPUT_MAX_BYTES,
+  LIGHT_INPUT_BYTES,
   OUTPUT_STALL_SECONDS,
   QUERY_BUFFER_CEILING_BYTES,
   SCOUTED_MIN_BYTES,
@@ -50,8 +62,10 @@ const halt = {
   CLOSING: 8,
   /** Closed, or about to be; nothing more is sent. */
   CLOSED: 16,
-  /** The maximum number of replies is pending. */
+  /** The maximum number of replies is pending, or the session's share of the admission window. */
   FULL: 32,
+  /** Waits in the queue of admission control. */
+  NOT_ADMITTED: 64,
 } as const;
 
 const OK_BYTES = '+OK\r\n'.length;
@@ -64,9 +78,14 @@ const expectedKeys = new Args();
 export interface SessionHost {
   readonly pool: BufferPool;
   readonly limits: SessionLimits;
-  readonly stats: { bytesIn: number; bytesOut: number; reads: number; writes: number };
+  readonly admission: Admission;
+  readonly stats: ClientTraffic;
   /** Seconds since the server started, in whole sweeps. */
   readonly nowSeconds: number;
+  /** Milliseconds on the monotonic clock. */
+  nowMs(): number;
+  /** Input above which a halted session stops reading. */
+  heldInputBytes(): number;
   /** Unsent output above which a session is throttled. */
   highWaterBytes(): number;
   /** Unsent output has changed by so many bytes. */
@@ -95,7 +114,7 @@ export interface AnySession {
   counters(): ConnectionCounters;
 }
 
-export class Session<Client> implements AnySession, ConnectionEvents, ClientConnection {
+export class Session<Client> implements AnySession, ConnectionEvents, ClientConnection, FlowEvents {
   readonly portKind: PortKind;
   readonly peer: string;
   readonly local: string;
@@ -105,7 +124,6 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   replyMode: ReplyMode = 'on';
   outputClass: OutputClass = 'normal';
   idleExempt = false;
-  isBlocked = false;
   isListed = false;
   isWaiting = false;
   /** How many of the last replies were QUEUED. */
@@ -143,8 +161,24 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   private readonly behind: Reply[] = [];
   /** A command that waits for the replies in progress. */
   private deferred: Args | undefined = undefined;
+  private readonly flow: Flow;
+  /** A command that waits for admission. It comes before the parser's input. */
+  private unstarted: Args | undefined = undefined;
+  /** Kept only while `max-queue-wait` is set. */
+  private ages: InputAges | undefined = undefined;
+  /** Commands that end within this many bytes of the connection's input have waited too long. */
+  private lateBytes = 0;
+  private blocked = false;
+  /**
+   * The command whose reply the session awaits: `in-flight` if admission control counts it, and `parked` if it waits for
+   * other clients or for time.
+   */
+  private awaited: 'none' | 'in-flight' | 'parked' = 'none';
   private readonly onReply = (reply: Reply): void => this.answerAwaited(reply);
-  private readonly onPendingSettled = (): void => this.answerSettled();
+  private readonly onPendingSettled = (): void => {
+    this.host.admission.ended(this.flow);
+    this.answerSettled();
+  };
   private readonly writeReady = (reply: Reply, sequence: number): void => this.putReply(reply, sequence);
 
   constructor(connection: Connection, portKind: PortKind, port: CommandPort<Client>, host: SessionHost) {
@@ -157,6 +191,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     this.host = host;
     this.parser = new RequestParser(host.limits, host.pool);
     this.output = new Output(host.pool);
+    this.flow = host.admission.open(this);
     this.lastActiveSeconds = this.lastProgressSeconds = host.nowSeconds;
   }
 
@@ -171,6 +206,20 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
 
   set authenticated(value: boolean) {
     this.parser.authenticated = value;
+  }
+
+  get isBlocked(): boolean {
+    return this.blocked;
+  }
+
+  set isBlocked(value: boolean) {
+    this.blocked = value;
+    if (value) this.park();
+  }
+
+  park(): void {
+    if (this.awaited === 'in-flight') this.host.admission.ended(this.flow);
+    this.awaited = 'parked';
   }
 
   get isOpen(): boolean {
@@ -247,6 +296,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     this.host.stats.reads++;
     this.lastActiveSeconds = this.host.nowSeconds;
     this.parser.feed(bytes, end);
+    if (this.host.limits.maxQueueWaitMs > 0) (this.ages ??= new InputAges()).received(this.bytesIn, this.host.nowMs());
     if (end >= SCOUTED_MIN_BYTES && this.halted === 0) this.expectKeys();
     this.advance();
   }
@@ -281,10 +331,20 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     this.output.letGo();
     this.underWay.discardReady();
     this.parser.letGo();
+    this.host.admission.close(this.flow);
     const { client } = this;
     this.client = undefined;
     if (client !== undefined) this.port.closed(client);
     this.host.ended(this);
+  }
+
+  onTurn(): void {
+    this.unhalt(halt.NOT_ADMITTED);
+  }
+
+  onTimeout(): void {
+    this.lateBytes = this.bytesIn;
+    this.unhalt(halt.NOT_ADMITTED);
   }
 
   /** The layer above has refused the connection. */
@@ -330,7 +390,8 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
       return;
     }
     const timeout = this.host.limits.idleTimeoutSeconds;
-    const isWaiting = (this.halted & halt.AWAITING) !== 0 || this.underWay.length > 0 || this.output.hasStream;
+    const isWaiting =
+      (this.halted & (halt.AWAITING | halt.NOT_ADMITTED)) !== 0 || this.underWay.length > 0 || this.output.hasStream;
     if (timeout > 0 && !isWaiting && !this.idleExempt && nowSeconds - this.lastActiveSeconds > timeout)
       this.closeByLimit('idle for longer than timeout');
     else this.checkOutputLimit();
@@ -341,16 +402,16 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     if (this.isRunning) return;
     this.isRunning = true;
     const { parser } = this;
-    let follows = false;
-    while (this.halted === 0) {
-      const state = parser.next();
-      if (state === parsed.COMMAND) {
-        this.dispatchRequest(parser.args, follows);
-        follows = true;
-      } else {
-        if (state === parsed.BROKEN) this.breakOff();
-        break;
-      }
+    if (this.ages !== undefined) this.findLateInput(this.ages);
+    for (let started = 0; this.halted === 0;) {
+      const args = this.nextCommand();
+      if (args === undefined) break;
+      const isLate = this.lateBytes > 0 && this.bytesIn - parser.heldBytes <= this.lateBytes;
+      // A client that has switched its replies off would never learn of a refusal.
+      if (isLate && this.replyMode === 'on') this.shed(args);
+      else if (this.host.admission.admits(this.flow, started) || this.isExempt(args, started))
+        this.dispatchRequest(args, started++ > 0);
+      else this.awaitAdmission(args);
     }
     this.isRunning = false;
     if (this.isEnded) return;
@@ -359,16 +420,56 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     if (parser.heldBytes >= HELD_INPUT_MAX_BYTES) this.boundInput();
   }
 
+  private nextCommand(): Args | undefined {
+    const { unstarted, parser } = this;
+    if (unstarted !== undefined) {
+      this.unstarted = undefined;
+      return unstarted;
+    }
+    const state = parser.next();
+    if (state === parsed.COMMAND) return parser.args;
+    if (state === parsed.BROKEN) this.breakOff();
+    return undefined;
+  }
+
+  private findLateInput(ages: InputAges): void {
+    const { maxQueueWaitMs } = this.host.limits;
+    if (maxQueueWaitMs === 0) this.ages = undefined;
+    else this.lateBytes = Math.max(this.lateBytes, ages.takeBefore(this.host.nowMs() - maxQueueWaitMs));
+  }
+
+  private isExempt(args: Args, started: number): boolean {
+    return started < EXEMPT_COMMANDS && !this.port.isLoad(this.client as Client, args);
+  }
+
+  private awaitAdmission(args: Args): void {
+    this.unstarted = args === this.parser.args ? args.copy() : args;
+    this.halted |= halt.NOT_ADMITTED;
+    this.host.stats.admissionWaits++;
+    this.host.admission.enqueue(this.flow, this.parser.heldBytes > LIGHT_INPUT_BYTES);
+  }
+
+  /** Refuses a command that has waited too long, unless it is one that is never refused. */
+  private shed(args: Args): void {
+    const client = this.client as Client;
+    if (this.port.isLoad(client, args)) {
+      this.host.stats.commandsShed++;
+      this.answer(this.port.refuse(client, args));
+      if (this.underWay.isFull) this.halted |= halt.FULL;
+    } else this.dispatchRequest(args, false);
+  }
+
   private dispatchRequest(args: Args, follows: boolean): void {
+    this.awaited = 'none';
     this.modeBefore = this.replyMode;
     this.isModeNew = false;
     this.isExecuting = true;
     const reply = this.port.onRequest(this.client as Client, args, follows);
     this.isExecuting = false;
     if (reply instanceof Promise) {
-      this.halted |= halt.AWAITING;
+      this.awaitReply(args);
       void reply.then(this.onReply);
-    } else if (reply instanceof PendingReply) this.awaitPending(reply);
+    } else if (reply instanceof PendingReply) this.awaitPending(reply, args);
     else if (reply instanceof AfterPending) this.defer(args);
     else this.answer(reply);
     if (this.behind.length > 0) this.sendBehind();
@@ -378,7 +479,18 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     for (const push of this.behind.splice(0)) this.pushBehind(push);
   }
 
+  private awaitReply(args: Args): void {
+    this.halted |= halt.AWAITING;
+    if (this.awaited === 'parked') return;
+    this.awaited = 'in-flight';
+    this.host.admission.started(this.flow, args.byteLength);
+  }
+
   private answerAwaited(reply: Reply): void {
+    if (this.awaited === 'in-flight') this.host.admission.ended(this.flow);
+    // The commands behind a parked one have waited because the client asked for it.
+    else this.ages?.clear();
+    this.awaited = 'none';
     if (this.isEnded) {
       discardStreams(reply);
       return;
@@ -395,20 +507,26 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   }
 
   /** The next commands may run meanwhile, unless the order matters for the reply mode. */
-  private awaitPending(pending: PendingReply): void {
+  private awaitPending(pending: PendingReply, args: Args): void {
     if (this.replyMode !== 'on') {
       if (pending.reply !== undefined) {
         this.answer(pending.reply);
         return;
       }
-      this.halted |= halt.AWAITING;
+      this.awaitReply(args);
       pending.onSettled = (): void => this.answerAwaited(pending.reply as Reply);
       return;
     }
     this.underWay.addPending(pending);
-    pending.onSettled = this.onPendingSettled;
-    if (pending.reply !== undefined) this.underWay.sendReady(this.writeReady);
-    if (this.underWay.isFull) this.halted |= halt.FULL;
+    if (pending.reply === undefined) {
+      pending.onSettled = this.onPendingSettled;
+      this.host.admission.started(this.flow, args.byteLength);
+    } else this.underWay.sendReady(this.writeReady);
+    if (this.isFull) this.halted |= halt.FULL;
+  }
+
+  private get isFull(): boolean {
+    return this.underWay.isFull || this.host.admission.isFull(this.flow);
   }
 
   private defer(args: Args): void {
@@ -431,7 +549,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
       if (!this.isClosing()) this.dispatchRequest(deferred, false);
       this.isRunning = false;
       this.unhalt(halt.FULL);
-    } else if ((this.halted & halt.FULL) !== 0 && !this.underWay.isFull) this.unhalt(halt.FULL);
+    } else if ((this.halted & halt.FULL) !== 0 && !this.isFull) this.unhalt(halt.FULL);
     else if ((this.halted & halt.CLOSING) !== 0) this.host.hasOutput(this);
   }
 
@@ -590,17 +708,24 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     if (this.halted === 0) {
       this.advance();
       // Unless the kept input has halted the session again, what is left is an incomplete command, however long.
-      if (this.halted === 0) this.startReading();
+      // With `max-queue-wait`, input is read as early as possible, because its waiting time counts from then.
+      const readsAhead = this.ages !== undefined && this.parser.heldBytes < this.host.heldInputBytes() / 2;
+      if (this.halted === 0 || readsAhead) this.startReading();
     } else if ((this.halted & halt.CLOSING) !== 0) this.host.hasOutput(this);
   }
 
   private boundInput(): void {
     const limit = Math.min(this.host.limits.queryBufferBytes, QUERY_BUFFER_CEILING_BYTES);
     if (this.parser.heldBytes > limit) this.closeByLimit('query buffer limit');
-    else if (this.halted !== 0 && !this.isReadingStopped && !this.isClosing()) {
-      this.isReadingStopped = true;
-      this.connection.pause();
+    else if (this.halted !== 0 && !this.isClosing()) {
+      if (this.parser.heldBytes >= this.host.heldInputBytes()) this.stopReading();
     }
+  }
+
+  private stopReading(): void {
+    if (this.isReadingStopped) return;
+    this.isReadingStopped = true;
+    this.connection.pause();
   }
 
   private startReading(): void {

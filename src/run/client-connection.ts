@@ -36,10 +36,12 @@ export interface ClientConnection {
   /** Exempt from `timeout`: subscribers, MONITOR. */
   idleExempt: boolean;
   /**
-   * The running command waits for more than the disk: for other clients or for time (BLPOP, WAIT, a pause). If the
-   * client closes its sending side now, it counts as gone.
+   * The running command waits for more than the disk: for other clients or for time (BLPOP, WAITAOF). If the
+   * client closes its sending side now, it counts as gone. Setting this also calls `park`.
    */
   isBlocked: boolean;
+  /** Tells admission control that the running command waits for other clients or for time, and so is no load. */
+  park(): void;
   /** Neither closed nor about to be. */
   readonly isOpen: boolean;
   /**
@@ -87,4 +89,18 @@ export class ClientTraffic {
   /** Closed because of `timeout`, or a limit of the query or output buffer. */
   closedByLimit = 0;
   protocolErrors = 0;
+  /** Times that a connection was queued by admission control, and commands that it refused. */
+  admissionWaits = 0;
+  commandsShed = 0;
+  /** Set by the RESP server. It has no initial value, so a reset of the counters keeps it. */
+  admission?: AdmissionState;
+}
+
+/** The present state of admission control (resp/admission.ts). */
+export interface AdmissionState {
+  /** Connections that wait for their turn. */
+  readonly waiting: number;
+  /** Commands that wait for other nodes or for the disk, and how many of them the node admits. */
+  readonly inFlight: number;
+  readonly window: number;
 }

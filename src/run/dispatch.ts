@@ -32,10 +32,10 @@ import { countHits, endExpired } from './hits.ts';
 import { standInFor } from './no-connection.ts';
 import { Resting } from './scripts/lua-host.ts';
 import { CommandError } from '../commands/errors.ts';
-import { localOnly } from '../commands/errors-cluster.ts';
+import { localOnly, OVERLOADED } from '../commands/errors-cluster.ts';
 import { AFTER_PENDING, type AfterPending, PendingReply, whenSettled } from './pending-reply.ts';
 import { Refusals, unknownCommand } from './refusals.ts';
-import { type ErrorReply, ownBytes, type Reply, SimpleString } from '../commands/reply.ts';
+import { ErrorReply, ownBytes, type Reply, SimpleString } from '../commands/reply.ts';
 import { inOneGo, overTurns } from '../commands/sliced.ts';
 import type { Server } from './server-state.ts';
 import { WritePace } from './write-pace.ts';
@@ -57,6 +57,8 @@ const SLOW_ROUNDS = 32;
 
 /** Commands within this many microseconds share one reading of the wall clock, which counts milliseconds. */
 const WALL_CLOCK_STEP_US = 250;
+
+const OVERLOADED_REPLY = new ErrorReply(OVERLOADED);
 
 export class Dispatcher {
   readonly table: CommandTable<ClientContext>;
@@ -159,6 +161,42 @@ export class Dispatcher {
     if (delay !== undefined || this.waitsForScript(client, command))
       return this.runLater(client, command, args.copy(), delay);
     return this.route(client, command, args);
+  }
+
+  /**
+   * Whether admission control may refuse the command. A transaction is admitted or refused as a whole, at its EXEC.
+   * WATCH is never refused, because the EXEC in the same pipeline would then run unguarded.
+   */
+  isLoad(client: Client, args: Args): boolean {
+    const command = this.commandOf(client, args);
+    if (command === undefined || !client.authenticated) return false;
+    if (client.queue !== undefined) return command.runs === 'queue';
+    return (command.access !== 'none' || command.flags.includes('readonly')) && command.marksClient !== true;
+  }
+
+  /** Refuses a command because the node is overloaded. */
+  refuse(client: Client, args: Args): ErrorReply {
+    const command = this.commandOf(client, args);
+    const error = refuseQueued(client, command, OVERLOADED_REPLY);
+    this.sequence = 0;
+    this.server.observer.rejected(client, command, error);
+    return error;
+  }
+
+  /** The command that `execute` would run. Returns undefined if the request is invalid. */
+  private commandOf(client: Client, given: Args): AnyCommand | undefined {
+    const args = this.server.renamed?.withOwnName(given) ?? given;
+    const command = this.table.resolve(args);
+    if (command?.unwrap === undefined) return command;
+    if (args.count < -command.arity) return undefined;
+    try {
+      return this.commandOf(client, command.unwrap(args, client.context));
+    } catch (thrown) {
+      if (thrown instanceof CommandError) return undefined;
+      throw thrown;
+    } finally {
+      client.cluster.once = undefined;
+    }
   }
 
   private waitsForScript(client: Client, command: AnyCommand): boolean {

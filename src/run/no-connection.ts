@@ -23,6 +23,7 @@ export const NO_CONNECTION: ClientConnection = {
   pushBehind: nothing,
   closeAfterReply: nothing,
   close: nothing,
+  park: nothing,
   pauseReading: nothing,
   resumeReading: nothing,
   counters: () => ({

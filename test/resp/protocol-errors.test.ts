@@ -58,6 +58,8 @@ before(async () => {
       },
       onRequest: execute,
       expect() {},
+      isLoad: () => false,
+      refuse: () => assert.fail('nothing is load'),
       sequenceToAwait: () => 0,
       closed() {},
     },

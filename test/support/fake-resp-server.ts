@@ -118,6 +118,8 @@ export class FakeRespServer implements CommandPort<FakeClient>, Release, Network
   readonly warnings: string[] = [];
   /** What `open` answers when set. */
   refusal: ErrorReply | undefined;
+  /** The monotonic clock, which only a test advances. */
+  nowUs = 0;
   sequence = 0;
   durable = 0;
   /** The keys of each call of `expect`, a byte a character. */
@@ -137,7 +139,7 @@ export class FakeRespServer implements CommandPort<FakeClient>, Release, Network
     const note = (message: string): number => this.warnings.push(message);
     const log: Log = { debug() {}, info() {}, warn: note, error: note };
     this.server = new RespServer({
-      env: { network: this, timers: this, log },
+      env: { network: this, clock: { wallMs: () => 0, monotonicUs: () => this.nowUs }, timers: this, log },
       port: this,
       release: this,
       limits: this.limits,
@@ -146,6 +148,14 @@ export class FakeRespServer implements CommandPort<FakeClient>, Release, Network
 
   expect(_client: FakeClient, keys: Args): void {
     this.expected.push(Array.from({ length: keys.count }, (_, i) => keys.text(i)));
+  }
+
+  isLoad(_client: FakeClient, args: Args): boolean {
+    return args.text(0) !== 'ping';
+  }
+
+  refuse(): ErrorReply {
+    return new ErrorReply('ERR overloaded');
   }
 
   static async open(execute?: Execute): Promise<FakeRespServer> {
@@ -162,7 +172,11 @@ export class FakeRespServer implements CommandPort<FakeClient>, Release, Network
 
   /** Ends the turn, as often as something was asked for at its end. */
   endTurn(): void {
-    while (this.atEnd.length > 0) for (const callback of this.atEnd.splice(0)) callback();
+    while (this.atEnd.length > 0) this.endOneTurn();
+  }
+
+  endOneTurn(): void {
+    for (const callback of this.atEnd.splice(0)) callback();
   }
 
   /** Lets promises settle, then ends the turn. */
@@ -179,7 +193,7 @@ export class FakeRespServer implements CommandPort<FakeClient>, Release, Network
 
   /** Whatever was to happen later happens. */
   later(): void {
-    for (const run of this.delayed) {
+    for (const run of Array.from(this.delayed)) {
       this.delayed.delete(run);
       run();
     }

@@ -59,6 +59,7 @@ export class ServerObserver implements CommandObserver {
     client.lastCommand = command;
     client.commandsRun++;
     if (server.pause.mode !== 'none' && mustPause(server, client, command, args)) {
+      client.connection.park();
       return this.afterPause(client, command, args.copy());
     }
     const delayMs = server.keyspace.store.writeDelayMs;
