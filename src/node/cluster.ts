@@ -265,6 +265,7 @@ export class NodeCluster {
   async start(failed: (reason: unknown) => void): Promise<void> {
     await this.rows.copies.deltas.load(this.options.engine);
     await this.rows.hints.load();
+    await this.rows.pending.load();
     await this.rows.runs.load();
     await this.rows.repair.start();
     const { config, env } = this.options;
@@ -368,6 +369,7 @@ export class NodeCluster {
     this.membership.close();
     await this.rows.repair.close();
     this.rows.hints.close();
+    this.rows.pending.close();
     this.rows.levelRun.close();
     this.rows.forwarder.close();
     this.coordinator.close();
@@ -503,6 +505,7 @@ export class NodeCluster {
       coordinator,
       forwarder,
       levelRun,
+      pending: this.rows.pendingRun,
       transfers,
       streams,
       lists: new RowLists({

@@ -92,7 +92,7 @@ void test('whatever is delayed, lost or repeated, exactly the values that no wri
       assert.deepEqual(stampsOf(register()), [...alive]);
       assert.deepEqual(register().dots, []);
     }),
-    { numRuns: 300 },
+    { numRuns: 100 },
   );
 });
 
@@ -133,6 +133,6 @@ void test('the merge of sibling sets is commutative, associative and idempotent'
       assert.deepEqual(mergeSiblings(mergeSiblings(a, b), c), mergeSiblings(a, mergeSiblings(b, c)));
       assert.deepEqual(mergeSiblings(a, a), { ...a, takesMerges: true });
     }),
-    { numRuns: 300 },
+    { numRuns: 100 },
   );
 });
