@@ -59,6 +59,7 @@ async function build() {
     const isLeft = name.endsWith('.js') && !existsSync(join(root, 'src', name.replace(/\.js$/, '.ts')));
     if (isLeft) rmSync(join(root, 'dist/src', name));
   }
+  run(process.execPath, [join(root, 'scripts/build-web.js')]);
   const { currentBundle } = await import('../dist/src/env/bundle.js');
   if (currentBundle() === undefined) run(process.execPath, [join(root, 'scripts/bundle.js')]);
 }

@@ -34,7 +34,8 @@ const arrows: Readonly<Record<string, readonly string[]>> = {
   resp: ['run', 'commands'],
   transfer: SERVING,
   tools: ['transfer', 'rdb', 'config', ...DATA],
-  node: ['tools', 'env', 'resp', 'server', 'transfer', ...SERVING],
+  console: ['tools', 'server', ...SERVING],
+  node: ['console', 'tools', 'env', 'resp', 'server', 'transfer', ...SERVING],
   program: ['node', 'tools', 'env', 'resp', 'server', 'transfer', ...SERVING],
   '': ['program', 'env'],
 };

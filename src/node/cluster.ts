@@ -26,6 +26,8 @@ import { busPortOf, checkBinding, entryOf, seedsOf, secretOf } from './cluster-c
 import { ChangeNews } from './change-news.ts';
 import { MemberCalls } from './cluster-calls.ts';
 import { connectSearch } from './cluster-search.ts';
+import { connectConsole } from './cluster-console.ts';
+import type { AskMember } from '../console/other-members.ts';
 import { connectSyncs } from './cluster-syncs.ts';
 import { ClusterLog } from './cluster-log.ts';
 import { ClusterRows, type NodeStorage } from './cluster-rows.ts';
@@ -78,6 +80,8 @@ export class NodeCluster {
   private readonly endpoint: OwnerEndpoint;
   readonly rows: ClusterRows;
   readonly reach: ShardReach;
+  /** Sends a request of the web console to another member. */
+  readonly askForConsole: AskMember;
   readonly transactions: ClusterRun['transactions'];
   private readonly topology: ClusterTopology;
   private leases: Leases | undefined = undefined;
@@ -242,6 +246,7 @@ export class NodeCluster {
     });
     this.connect(run);
     this.listenTo(run);
+    this.askForConsole = connectConsole(options, this.calls, keeper);
   }
 
   get isShared(): boolean {

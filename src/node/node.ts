@@ -23,6 +23,7 @@ import { BootMark } from './boot.ts';
 import { NodeCluster } from './cluster.ts';
 import { metricsPage } from '../server/metrics/metrics-page.ts';
 import { ClientListeners } from './client-listeners.ts';
+import { type ConsoleListener, openConsole } from './console-listener.ts';
 import { type Background, startBackground } from './background.ts';
 import { type Identity, identify } from './identity.ts';
 import { applyMemoryPlan, engineMemory } from './memory.ts';
@@ -66,6 +67,7 @@ export class Node {
   private readonly front: RespServer<Client>;
   private readonly listeners: ClientListeners;
   private readonly background: Background;
+  private webConsole: ConsoleListener | undefined = undefined;
   private cluster: NodeCluster | undefined = undefined;
   private boot: BootMark | undefined = undefined;
   /** Runs commands as if a client had sent them. */
@@ -126,6 +128,8 @@ export class Node {
       await node.server.users.load();
       await node.server.functions.load(node.server.keyspace, node.server.env);
       await node.listeners.open();
+      const askMember = node.cluster?.askForConsole ?? (() => Promise.resolve(undefined));
+      node.webConsole = await openConsole({ server: node.server, dispatcher: node.dispatcher, askMember });
       node.cluster?.reach.start();
       node.transfer.resume();
       if (node.cluster !== undefined) node.switches = announceSwitches(node.server);
@@ -277,6 +281,7 @@ export class Node {
     this.server.busy.abandon();
     this.server.blocked.closeAll();
     this.listeners.close();
+    await this.webConsole?.close();
     await this.front.close(graceMs);
     await this.transfer.stop();
     await this.background.stop();
