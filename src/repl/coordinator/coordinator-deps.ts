@@ -129,7 +129,7 @@ export interface CoordinatorOptions {
    * Records which writes each proposal of this node contains, so that a node that lost the answer to a forwarded write
    * can find out whether it took effect.
    */
-  readonly links?: Pick<LinkRecorder, 'record' | 'needsNewStamp'>;
+  readonly links?: Pick<LinkRecorder, 'record' | 'needsNewStamp' | 'linksAll'>;
   /** Stores a hint for a replica that missed a write. */
   readonly keepHint?: KeepHint;
   /**

@@ -139,12 +139,14 @@ export class FastPath implements BatchListener {
     // writes it directly, which ends the reservation. Otherwise the row is contended: `baseFor` returns undefined, and
     // the write takes the full Paxos path, which reserves the row.
     const isReserved = learnersOf(task).length > 0;
-    const held = ballot && owner.baseFor(row, ballot, { isReserved, isBlind: task.isBlind === true });
+    // A link names the state that the write replaces, so even a blind write must then read it.
+    const isLinked = task.receipts !== undefined || this.options.links?.linksAll(nowMs) === true;
+    const held = ballot && owner.baseFor(row, ballot, { isReserved, isBlind: task.isBlind === true && !isLinked });
     if (ballot === undefined || held === undefined) return false;
     const proposal = new Proposal(row, ballot, change, deadlineMs, route);
     if (!this.runChange(proposal, held.value, ballot)) return false;
     if (!proposal.isShort || !register.reserve()) return false;
-    if (task.receipts !== undefined) this.recordLink(proposal, ballot, held.value);
+    if (isLinked) this.recordLink(proposal, ballot, held.value);
     proposal.direct = task;
     proposal.builtOn = held.version;
     owner.proposals.promise(row, ballot);

@@ -6,7 +6,10 @@
  * - The modification version of a key only rises.
  * - A proposal with a forwarded request has a modification version above the request's id, which is a timestamp.
  *
- * To keep the fast path cheap, a write on it gets no link unless another node has forwarded the write.
+ * To keep the fast path cheap, a write on it gets no link unless another node has forwarded the write, or the topology
+ * has just changed. A new epoch interrupts the ACCEPTs in flight, which some replicas have accepted and others refuse as
+ * stale, and it may give their keys another coordinator, which builds on them at once. The outcomes of these writes
+ * are then found only if no later write leaves a gap in the lineage.
  */
 
 import { type Bytes, pooledCopy } from '../../util/bytes.ts';
@@ -22,6 +25,9 @@ import type { Head } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { NO_RECEIPTS, type Receipt, writeLink } from './link.ts';
 import { LinkLog } from './link-log.ts';
+
+/** How long after a change of the topology all writes get links. That is ample time for the searches that it causes. */
+const LINK_ALL_MS = 3_000;
 
 export interface RunReceipt extends Receipt {
   /**
@@ -60,7 +66,7 @@ export interface ProposedRun {
 }
 
 export interface LinkRecorderDeps {
-  readonly view: Pick<ClusterView, 'owners' | 'self'>;
+  readonly view: Pick<ClusterView, 'owners' | 'self' | 'onTopology'>;
   readonly hlc: Pick<Hlc, 'observe'>;
   nowMs(): number;
   /**
@@ -85,9 +91,16 @@ export class LinkRecorder implements RowListener {
    * logical clock.
    */
   private newestRequest = 0;
+  private linksAllUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: LinkRecorderDeps) {
     this.deps = deps;
+    deps.view.onTopology(() => (this.linksAllUntilMs = deps.nowMs() + LINK_ALL_MS));
+  }
+
+  /** Whether a write on the fast path needs a link even if it was not forwarded. `nowMs` is on the monotonic clock. */
+  linksAll(nowMs: number): boolean {
+    return nowMs < this.linksAllUntilMs;
   }
 
   /**
