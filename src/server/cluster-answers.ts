@@ -113,6 +113,7 @@ export function sharedInfo(
     ['cluster_voters_changing', Number(topology.voters.incoming.length > 0)],
     ['cluster_slots_moving', Math.max(moving, cluster.rebalance.progress.slotsLeft)],
     ['cluster_slots_short_of_replicas', shortOfReplicas],
+    ['cluster_rebalance_paused', Number(topology.steering.isPaused)],
     ['cluster_centres', centreNames(topology).length],
     ['cluster_centres_critical_for_slots', namesOf(critical.filter(({ slotsStopped }) => slotsStopped > 0))],
     ['cluster_centres_critical_for_topology', namesOf(critical.filter(({ stopsTopology }) => stopsTopology))],

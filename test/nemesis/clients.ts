@@ -22,6 +22,12 @@ export interface Timed {
   readonly error: string;
 }
 
+/** The latency in ms that this fraction of the operations did not exceed. */
+export function percentile(timeline: readonly Timed[], part: number): number {
+  const sorted = timeline.map((each) => each.tookMs).sort((a, b) => a - b);
+  return sorted[Math.floor(sorted.length * part)] ?? 0;
+}
+
 export class Clients {
   readonly history = new History();
   readonly timeline: Timed[] = [];

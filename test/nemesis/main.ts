@@ -5,7 +5,7 @@
  */
 
 import { SeededRandom } from '../crash/seeded-random.ts';
-import { Clients, type Timed } from './clients.ts';
+import { Clients, percentile, type Timed } from './clients.ts';
 import { canCut, World } from './world.ts';
 import { commandLine } from '../support/command-line.ts';
 
@@ -167,11 +167,6 @@ function report(clients: Clients, done: readonly Done[], slowMs: number): number
       `${slowMs.toFixed(0)} ms; ${violations.length} violations, ${undecided} rows undecided`,
   );
   return violations.length > 0 ? 1 : 0;
-}
-
-function percentile(timeline: readonly Timed[], part: number): number {
-  const sorted = timeline.map((each) => each.tookMs).sort((a, b) => a - b);
-  return sorted[Math.floor(sorted.length * part)] ?? 0;
 }
 
 process.exitCode = await main();

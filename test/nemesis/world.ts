@@ -65,6 +65,13 @@ export class World {
     return world;
   }
 
+  /** Starts one more node, which founds a cluster of its own and can then be added to this one. */
+  async addAlone(): Promise<void> {
+    const i = this.places.length;
+    this.places.push(await this.makePlace(i));
+    await this.restart(i, i);
+  }
+
   private async makePlace(i: number): Promise<Place> {
     const directory = join(this.directory, String(i));
     if (this.bridge === undefined) {

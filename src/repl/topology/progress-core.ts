@@ -10,7 +10,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import { sameMembers } from '../../cluster/owners.ts';
 import { layoutText } from '../../cluster/steering.ts';
 import type { SlotEntry, Topology } from '../../cluster/topology.ts';
-import { bytesToCopy, type RebalancePlan, type SlotBytes, type Transfer, transfersLeft } from './rebalance-plan.ts';
+import { bytesToCopy, obstaclesTo, type RebalancePlan, type SlotBytes, transfersLeft } from './rebalance-plan.ts';
 import type { RebalanceReport, RebalanceState } from './rebalance-report.ts';
 
 /** The rate is the mean over this long, which spans several batches of moves. */
@@ -87,10 +87,11 @@ export class ProgressCore {
       this.checked = { real: 0, estimated: 0 };
     }
     const left = transfersLeft(topology, plan?.moves ?? []);
-    const waitsFor = topology.members
-      .map(({ id }) => id)
-      .filter((id) => !isHealthy(id) && left.some(({ gaining }) => gaining.includes(id)));
-    const state = stateOf(outlook, left, waitsFor);
+    const obstacles = topology.members.every(({ id }) => isHealthy(id))
+      ? []
+      : left.map(({ from, to }) => obstaclesTo(from, to, isHealthy));
+    const waitsFor = [...new Set(obstacles.flat())];
+    const state = stateOf(outlook, left.length, obstacles.filter((down) => down.length > 0).length);
     let underWay = 0;
     for (const bytes of this.moving.values()) underWay += bytes;
     const bytesLeft = Math.max(0, Math.round(this.corrected(bytesToCopy(left, this.slotBytes)) - underWay));
@@ -141,11 +142,11 @@ export class ProgressCore {
 
 type Rate = Omit<Reading, 'atMs'>;
 
-function stateOf(outlook: Outlook, left: readonly Transfer[], down: readonly MemberId[]): RebalanceState {
+function stateOf(outlook: Outlook, slotsLeft: number, slotsBlocked: number): RebalanceState {
   if (outlook.plan !== undefined && outlook.topology.steering.isPaused) return 'paused';
   if (outlook.isBalanced) return 'idle';
-  if (outlook.plan === undefined || left.length === 0) return 'planning';
-  return left.every(({ gaining }) => gaining.some((id) => down.includes(id))) ? 'waiting' : 'moving';
+  if (outlook.plan === undefined || slotsLeft === 0) return 'planning';
+  return slotsBlocked === slotsLeft ? 'waiting' : 'moving';
 }
 
 /** Moves that copy nothing, as when the replication factor falls, are timed by their slots. */

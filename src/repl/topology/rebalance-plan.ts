@@ -1,7 +1,7 @@
 /** Plans the moves for a topology document without holding up clients, and estimates how much they will copy. */
 
 import type { MemberId } from '../../cluster/member.ts';
-import { sameMembers } from '../../cluster/owners.ts';
+import { hasQuorumWithout, sameMembers } from '../../cluster/owners.ts';
 import { type Move, planMovesInSteps, type SlotEntry, type Topology } from '../../cluster/topology.ts';
 import { type Timers, turnEnd } from '../../env/env.ts';
 
@@ -23,6 +23,7 @@ export interface PlanDeps {
 
 /** A move that changes the set of a slot's replicas. `gaining` are the members that receive a copy. */
 export interface Transfer extends Move {
+  readonly from: readonly MemberId[];
   readonly gaining: readonly MemberId[];
 }
 
@@ -38,7 +39,7 @@ export async function planRebalance(topology: Topology, deps: PlanDeps): Promise
 export function transfersLeft({ slots }: Topology, planned: readonly Move[]): Transfer[] {
   const transfers: Transfer[] = [];
   const add = (slot: number, from: readonly MemberId[], to: readonly MemberId[]): void => {
-    transfers.push({ slot, to, gaining: to.filter((id) => !from.includes(id)) });
+    transfers.push({ slot, from, to, gaining: to.filter((id) => !from.includes(id)) });
   };
   slots.forEach(({ owners }, slot) => {
     if (owners.incoming.length > 0) add(slot, owners.current, owners.incoming);
@@ -48,6 +49,19 @@ export function transfersLeft({ slots }: Topology, planned: readonly Move[]): Tr
     if (incoming.length === 0 && !sameMembers(current, to)) add(slot, current, to);
   }
   return transfers;
+}
+
+/**
+ * Returns the members that are down and keep a move from starting. During a move every write needs a majority of the
+ * incoming replicas, so that majority must be healthy, and so must every replica that is to receive a copy.
+ */
+export function obstaclesTo(
+  current: readonly MemberId[],
+  to: readonly MemberId[],
+  isHealthy: (id: MemberId) => boolean,
+): MemberId[] {
+  const down = to.filter((id) => !isHealthy(id));
+  return hasQuorumWithout(to, (id) => down.includes(id)) ? down.filter((id) => !current.includes(id)) : down;
 }
 
 export function bytesToCopy(transfers: readonly Transfer[], slotBytes: SlotBytes): number {

@@ -16,8 +16,8 @@
  * Invariants:
  * - At most `movingSlots` slots move, and this node runs at most `concurrency` moves. This node makes one change of the
  *   topology document at a time.
- * - A slot starts to move only while all its new replicas are healthy, because during a move every write needs a
- *   majority of the incoming replicas.
+ * - A slot starts to move only while all its new replicas and a majority of its incoming replicas are healthy, because
+ *   during a move every write needs that majority.
  * - A move starts only in a document with the layout for which it was planned, and never while rebalancing is paused.
  */
 
@@ -25,6 +25,7 @@ import { minOf, pushAll } from '../../util/arrays.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
 import { sameList, sameMembers } from '../../cluster/owners.ts';
 import { planMoves, planVoters, type Move, type Topology, type TopologyChange } from '../../cluster/topology.ts';
+import { obstaclesTo } from './rebalance-plan.ts';
 import { concluding } from './steering-plans.ts';
 import type { TopologyPlan } from './topology-register.ts';
 
@@ -319,10 +320,9 @@ export class RebalancerCore {
       // Skip a move that the topology document already lists, or that has become unnecessary.
       if (sameList(owners.incoming.length > 0 ? owners.incoming : owners.current, move.to)) continue;
       const reorders = sameMembers(owners.current, move.to);
-      const canBegin =
-        (reorders || transfers < room) &&
-        owners.incoming.length === 0 &&
-        move.to.every((id) => owners.current.includes(id) || view.isHealthy(id));
+      const hasRoom = (): boolean =>
+        transfers < room && obstaclesTo(owners.current, move.to, view.isHealthy).length === 0;
+      const canBegin = owners.incoming.length === 0 && (reorders || hasRoom());
       if (canBegin) taken.push(move);
       if (canBegin && !reorders) transfers++;
       left.push(move);

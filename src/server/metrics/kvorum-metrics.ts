@@ -111,7 +111,8 @@ const FIELDS: Readonly<Record<string, Described>> = {
     help: 'SSTable blocks found in the block cache',
   },
   block_cache_misses: { name: 'block_cache_misses_total', type: 'counter', help: 'SSTable blocks read from disk' },
-  cluster_slots_moving: { type: 'gauge', help: 'slots that are moving between nodes' },
+  cluster_slots_moving: { type: 'gauge', help: 'slots that have yet to move between nodes' },
+  cluster_rebalance_paused: { type: 'gauge', help: '1 while an operator has paused rebalancing' },
   cluster_slots_short_of_replicas: {
     type: 'gauge',
     help: 'slots with fewer reachable replicas than the replication factor',

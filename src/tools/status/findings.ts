@@ -80,7 +80,12 @@ function ofCluster({ cluster, nodes, outsider }: ClusterFacts): Finding[] {
   const short = numberIn(cluster, 'cluster_slots_short_of_replicas');
   const moving = numberIn(cluster, 'cluster_slots_moving');
   const areAllThere = nodes.every(isThere);
-  if (short > 0 && moving === 0 && areAllThere) {
+  const isPaused = numberIn(cluster, 'cluster_rebalance_paused') > 0;
+  if (isPaused) {
+    const what =
+      short > 0 ? `rebalancing is paused, and ${counted(short, 'slot')} lack copies` : 'rebalancing is paused';
+    found.push((short > 0 ? problem : notice)(what, 'run KV.REBALANCE RESUME to let slots move again'));
+  } else if (short > 0 && moving === 0 && areAllThere) {
     found.push(
       problem(
         `${counted(short, 'slot')} have fewer copies than the ${cluster.get('cluster_replicas')} they should have`,

@@ -8,6 +8,7 @@ import type { Patch } from './mutant-loader.ts';
 import { calmNetwork } from './network-faults.ts';
 import { largeValueMutants } from './large-value-mutants.ts';
 import { pipelineMutants } from './pipeline-mutants.ts';
+import { rebalanceMutants } from './rebalance-mutants.ts';
 import { recoveryMutants } from './recovery-mutants.ts';
 import type { ScheduleName } from './schedules.ts';
 import type { Swarm } from './swarm.ts';
@@ -573,6 +574,7 @@ export const mutants = {
   ...recoveryMutants,
   ...pipelineMutants,
   ...largeValueMutants,
+  ...rebalanceMutants,
 } as const satisfies Readonly<Record<string, Mutant>>;
 
 export type MutantName = keyof typeof mutants;

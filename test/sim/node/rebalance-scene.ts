@@ -16,9 +16,8 @@ export function addressOf(index: number): string {
 
 export class RebalanceScene {
   readonly stage: Stage;
-  /** The error replies that the counting clients have got, and the longest time that one waited for a reply. */
-  readonly errors: string[] = [];
-  longestMs = 0;
+  /** The error replies that the counting clients have got. */
+  private readonly errors: string[] = [];
   private readonly random: Prng;
   private readonly keys: readonly string[];
   /** The replies to the increments of each counter. */
@@ -36,7 +35,10 @@ export class RebalanceScene {
     const stage = await Stage.open({ ...options, appendfsync: 'everysec', requestTimeoutMs: 5_000 });
     const scene = new RebalanceScene(stage.withFastDisks(), options.seed, options.keys);
     for (const keys of scene.keyGroups()) {
-      await stage.askAll(0, keys.map((key) => ['SET', key, VALUE]));
+      await stage.askAll(
+        0,
+        keys.map((key) => ['SET', key, VALUE]),
+      );
     }
     return scene;
   }
@@ -45,10 +47,10 @@ export class RebalanceScene {
     return must(this.stage.machines[index], 'a machine');
   }
 
-  /** Starts machines, and waits until the machine of index `seen` counts `members`. */
-  async join(indices: readonly number[], members: number, seen = 0): Promise<void> {
+  /** Starts machines, and waits until the first machine counts `members`. */
+  async join(indices: readonly number[], members: number): Promise<void> {
     for (const index of indices) this.machine(index).start();
-    await this.stage.until(() => this.stage.members(seen) === members, 'the nodes join', 10);
+    await this.stage.until(() => this.stage.members(0) === members, 'the nodes join', 10);
   }
 
   /** Sends KV.REBALANCE with these words to a machine. Throws unless the reply is OK. */
@@ -64,7 +66,10 @@ export class RebalanceScene {
   }
 
   /** Lets time pass until the status at a machine satisfies `isSo`, and returns that status. */
-  async untilStatus(index: number, isSo: (field: (name: string) => string) => boolean): Promise<(name: string) => string> {
+  async untilStatus(
+    index: number,
+    isSo: (field: (name: string) => string) => boolean,
+  ): Promise<(name: string) => string> {
     for (let tries = 0; tries < 600; tries++) {
       const field = await this.fields(index, 'STATUS');
       if (isSo(field)) return field;
@@ -82,7 +87,6 @@ export class RebalanceScene {
     const { stage, random } = this;
     const client = new Promise<void>((resolve) => {
       let key = '';
-      let sentUs = 0;
       const next = (): void => {
         if (this.isOver) {
           connection.drop();
@@ -90,13 +94,11 @@ export class RebalanceScene {
           return;
         }
         key = random.pick(counters);
-        sentUs = stage.loop.nowUs;
         connection.send([['INCR', key]]);
       };
       const connection = stage.connect(index, {
         onOpen: next,
         onReply: (reply) => {
-          this.longestMs = Math.max(this.longestMs, (stage.loop.nowUs - sentUs) / 1000);
           if (reply.startsWith(':')) this.repliesOf(key).push(Number(reply.slice(1)));
           else this.errors.push(`${key} at ${index}: ${reply}`);
           stage.loop.post(Math.ceil(2_000 * pauseMs * random.next()), next);
@@ -122,11 +124,15 @@ export class RebalanceScene {
       const value = await stage.ask(index, 'GET', key);
       if (value !== `$${replies.length}`) return `${replies.length} increments of ${key} made ${value}`;
     }
+    return (await this.findMissingKeys(index)) ?? stage.violations[0];
+  }
+
+  async findMissingKeys(index: number): Promise<string | undefined> {
     for (const keys of this.keyGroups()) {
-      const found = await stage.ask(index, 'EXISTS', ...keys);
+      const found = await this.stage.ask(index, 'EXISTS', ...keys);
       if (found !== `:${keys.length}`) return `EXISTS of ${keys.length} keys was answered with ${found}`;
     }
-    return stage.violations[0];
+    return undefined;
   }
 
   private repliesOf(key: string): number[] {

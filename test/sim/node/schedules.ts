@@ -39,6 +39,7 @@ import {
   writtenOutside,
 } from './repair-schedules.ts';
 import { machineName } from './setting.ts';
+import { overwrittenAfterNewEpoch, raisedReplicationFactor } from './rebalance-schedules.ts';
 import { recoverySchedules } from './recovery-schedules.ts';
 import { Stage } from './stage.ts';
 import { crashBeforeInstall } from './upload-schedules.ts';
@@ -592,6 +593,8 @@ export const schedules = {
   lostDirectAnswers,
   forgottenOwnPromise,
   journalAmongDirect,
+  overwrittenAfterNewEpoch,
+  raisedReplicationFactor,
   ...recoverySchedules,
   ...pipelineSchedules,
 } as const satisfies Readonly<Record<string, Schedule>>;

@@ -1,0 +1,92 @@
+/** KV.REBALANCE on whole nodes under load. These scenarios take a minute, and run with `npm run sim:rebalance`. */
+
+import assert from 'node:assert/strict';
+import { addressOf, RebalanceScene, VALUE_BYTES } from './rebalance-scene.ts';
+import { scenario } from './scenario.ts';
+
+const longScenario: typeof scenario = process.env['KVORUM_SIM_REBALANCE'] === 'all' ? scenario : () => undefined;
+
+const KEYS = 1_000;
+
+function counters(count: number): string[] {
+  return Array.from({ length: count }, (_, i) => `counter:${i}`);
+}
+
+function assertNear(value: number, expected: number, share: number): void {
+  assert.ok(Math.abs(value - expected) <= share * expected, `${value} is not within ${share} of ${expected}`);
+}
+
+function hasMoved(share: number): (field: (name: string) => string) => boolean {
+  return (field) => field('state') === 'moving' && Number(field('bytes-moved')) >= share * Number(field('bytes-total'));
+}
+
+longScenario(
+  'nodes that join during a pause are filled by one plan, at the limit and in the time foreseen',
+  async (seed) => {
+    const scene = await RebalanceScene.open({ seed, nodes: 3, later: 3, keys: KEYS });
+    const { stage } = scene;
+    const limit = 50_000;
+    await scene.steer(1, 'LIMIT', String(limit));
+    await scene.steer(1, 'PAUSE');
+    await scene.join([3, 4, 5], 6);
+    await stage.loop.advance(1_000);
+    assert.equal(stage.movingSlots(0), 0);
+    const planned = Number((await scene.fields(4, 'PLAN'))('bytes'));
+    assertNear(planned, 1.5 * KEYS * VALUE_BYTES, 0.2);
+    for (const index of [0, 1, 5]) scene.count(index, counters(10), 200);
+    await scene.steer(2, 'RESUME');
+    await scene.untilStatus(2, hasMoved(0));
+    const beganUs = stage.loop.nowUs;
+    const half = await scene.untilStatus(2, hasMoved(0.5));
+    const halfUs = stage.loop.nowUs;
+    const moving = Number(/cluster_slots_moving:(\d+)/.exec((await stage.ask(3, 'CLUSTER', 'INFO')) ?? '')?.[1]);
+    assert.ok(moving > 0 && moving < 0.8 * Number(half('slots-total')), `${moving} slots are moving`);
+    const moved = Number((await scene.untilIdle(2))('bytes-moved'));
+    assertNear(moved, planned, 0.1);
+    assertNear(moved / ((stage.loop.nowUs - beganUs) / 1e6), limit, 0.1);
+    assertNear(Number(half('seconds-left')), (stage.loop.nowUs - halfUs) / 1e6, 0.3);
+    assert.equal(await scene.judge(5), undefined);
+  },
+);
+
+longScenario('the limit, the progress and the way back survive the loss of the rebalancer', async (seed) => {
+  const scene = await RebalanceScene.open({ seed, nodes: 3, later: 1, keys: KEYS });
+  await scene.steer(0, 'LIMIT', '25000');
+  await scene.join([3], 4);
+  const before = await scene.untilStatus(1, hasMoved(0.6));
+  assert.equal(before('rebalancer'), addressOf(0));
+  scene.machine(0).end('killed');
+  const after = await scene.untilStatus(
+    1,
+    (field) => field('state') === 'moving' && field('rebalancer') !== addressOf(0),
+  );
+  assert.equal(after('limit'), '25000');
+  assertNear(Number(after('slots-total')), Number(before('slots-total')), 0.1);
+  assertNear(Number(after('bytes-total')), Number(before('bytes-total')), 0.2);
+  await scene.steer(2, 'CANCEL');
+  const waiting = await scene.untilStatus(2, (field) => field('state') === 'waiting');
+  assert.equal(waiting('waits-for'), `[$${addressOf(0)}`);
+  await scene.steer(2, 'LIMIT', '0');
+  scene.machine(0).start();
+  await scene.untilIdle(2);
+  assert.match((await scene.stage.ask(2, 'CLUSTER', 'INFO')) ?? '', /cluster_size:3/);
+  assert.equal(await scene.stage.ask(2, 'KV.REBALANCE', 'CANCEL'), '-ERR no rebalance is in progress');
+  assert.equal(await scene.judge(3), undefined);
+});
+
+longScenario('moves cause no error, however often they interrupt writes of shared keys', async (seed) => {
+  const scene = await RebalanceScene.open({ seed, nodes: 3, later: 1, keys: 0 });
+  await scene.join([3], 4);
+  await scene.untilIdle(1);
+  // Slow disks and a slow network make the nodes adopt each epoch at different moments.
+  for (const { disk } of scene.stage.machines) disk.faults.slowness = 1;
+  scene.stage.network.faults.jitterUs = 4_000;
+  for (let client = 0; client < 16; client++) scene.count(client % 4, counters(30), 2);
+  for (const index of [0, 1, 2, 3]) {
+    for (const weight of ['0', '1']) {
+      await scene.steer(1, 'APPLY', 'WEIGHT', addressOf(index), weight);
+      await scene.untilIdle(1);
+    }
+  }
+  assert.equal(await scene.judge(1), undefined);
+});
