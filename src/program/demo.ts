@@ -14,7 +14,8 @@ export const demoHelp = `kvorum demo [--nodes N] [--port PORT] [--dir DIR] [-- -
     cluster and prints commands to try. Ctrl-C stops them all.
 
 --nodes N    1 to 9
---port PORT  port of the first node; the others follow. The cluster bus uses each port + 10000
+--port PORT  port of the first node; the others follow. The web console uses each port + 1000,
+             and the cluster bus each port + 10000
 --dir DIR    keeps the data in DIR; by default it is in a temporary directory that is removed on exit
 --           passes the remaining arguments to every node: -- --appendfsync always
 
@@ -23,6 +24,7 @@ Exit codes: 0 stopped by Ctrl-C, 1 the cluster did not come up, 2 wrong command 
 const MAX_DEMO_NODES = 9;
 const DEFAULT_NODES = 3;
 const DEFAULT_PORT = 7001;
+const CONSOLE_PORT_OFFSET = 1000;
 
 /** Copies of the data: one per node, up to the default of a cluster. */
 const REPLICAS = 3;
@@ -94,7 +96,8 @@ export function demoNodes({ nodes, port, extra }: DemoLine, dir: string): DemoNo
     const logfile = join(dir, `node-${number}.log`);
     const cluster = i === 0 ? ['--cluster-enabled', 'yes'] : ['--join', `127.0.0.1:${port}`];
     const args = ['--port', String(port + i), '--bind', '127.0.0.1', '--dir', home, '--logfile', logfile, ...cluster];
-    return { number, port: port + i, dir: home, logfile, args: [...args, ...extra] };
+    const webConsole = ['--console-port', String(port + i + CONSOLE_PORT_OFFSET)];
+    return { number, port: port + i, dir: home, logfile, args: [...webConsole, ...args, ...extra] };
   });
 }
 
@@ -145,6 +148,8 @@ export function readyText(
       `${seconds.toFixed(1)} s; each key is stored ${copies === 1 ? 'once' : `${copies} times`}:`,
     '',
     ...lines,
+    '',
+    `Web console: http://127.0.0.1:${first.args[first.args.lastIndexOf('--console-port') + 1]}/`,
     '',
     'Try:',
     '',

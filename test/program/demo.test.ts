@@ -59,6 +59,7 @@ test('it asks its nodes with the password that they are given', () => {
 test('what it says', () => {
   const nodes = demoNodes(parseDemo(['--port', '7101']), '/d').map((node) => ({ ...node, processId: node.number }));
   const text = readyText(nodes, 1.25, false);
+  assert.match(text, /Web console: http:\/\/127\.0\.0\.1:8101\//);
   assert.match(text, /^3 nodes are one cluster after 1\.[23] s; each key is stored 3 times:/);
   assert.match(text, /kill -9 2 /);
   assert.match(readyText(nodes.slice(0, 1), 1, true), /^one node is one cluster .* stored once/);
