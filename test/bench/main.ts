@@ -22,6 +22,7 @@
  *     mixed              1 kB values and 80 % reads at a fixed rate: p99 warm and cold, the sustainable rate, overload
  *     repair             how copies heal: equal and differing owners, a damaged table, a lost disk
  *     trees              what keeping the hash trees costs a SET
+ *     console            how soon the web console opens, and what an open page costs a node
  *     bus                what a request between two nodes costs
  *
  * Each mode has its own options: `-- single --help`.
@@ -51,6 +52,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   growth: () => import('./growth.ts'),
   repair: () => import('./repair.ts'),
   trees: () => import('./trees.ts'),
+  console: () => import('./console.ts'),
   bus: () => import('./bus.ts'),
 };
 
@@ -76,6 +78,7 @@ const HELP = `npm run bench -- [MODE] [options]
   growth             cost, memory and open time as the data grows
   repair             how copies heal at three nodes
   trees              what keeping the hash trees costs a SET
+  console            how soon the web console opens, and what an open page costs a node
   bus                what a request between two nodes costs
 Each mode has options of its own: -- single --help
 `;

@@ -51,7 +51,10 @@ function hottestIn(replies: readonly NodeReply[]): HotKey[] {
     const id = JSON.stringify(name);
     keys.set(id, { ...name, perSecond: (keys.get(id)?.perSecond ?? 0) + map.number('per-second') });
   }
-  return [...keys.values()].sort((a, b) => b.perSecond - a.perSecond).slice(0, SHOWN_HOT_KEYS);
+  return [...keys.values()]
+    .filter(({ perSecond }) => perSecond > 0)
+    .sort((a, b) => b.perSecond - a.perSecond)
+    .slice(0, SHOWN_HOT_KEYS);
 }
 
 function HotKeys({ cluster }: Props): VNode {

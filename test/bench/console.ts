@@ -1,0 +1,103 @@
+/** How soon the web console opens in Chromium, and what an open page costs each node. */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Browser, Page } from 'playwright-core';
+import { startChromium } from '../console/chromium.ts';
+import { ClusterProcess } from '../support/cluster-process.ts';
+import { commandLine } from '../support/command-line.ts';
+import { freePort } from '../support/free-port.ts';
+import { RawClient } from '../support/raw-client.ts';
+import { startKvorum } from '../support/server-process.ts';
+import { cpuUs } from './process-cpu.ts';
+import { fixed, machine, markdownTable, median } from './statistics.ts';
+
+const HELP = `npm run bench -- console [options]
+  --nodes N      size of the cluster (default 5)
+  --keys N       keys of 100 bytes that are loaded first (default 1000000)
+  --seconds N    how long the processor time is measured for each page (default 30)
+  --settle N     seconds to wait after loading, for compaction and repair to end (default 30)
+  --only LIST    pages, as overview,keys (default all)
+It needs Chromium, on PATH or in CHROMIUM.
+`;
+
+const OPENINGS = 3;
+const LOADED_AT_ONCE = 1_000;
+
+/** The pages by their names in the address, each with an element that appears once its data has arrived. */
+const PAGES: Readonly<Record<string, string>> = {
+  overview: '.ring',
+  ring: '.ring',
+  tasks: '[aria-label=Repair] table',
+  activity: '[aria-label=Clients] table',
+  keys: '.key-list a',
+};
+
+export async function run(words: readonly string[]): Promise<void> {
+  const options = {
+    nodes: { type: 'string', default: '5' },
+    keys: { type: 'string', default: '1000000' },
+    seconds: { type: 'string', default: '30' },
+    settle: { type: 'string', default: '30' },
+    only: { type: 'string', default: Object.keys(PAGES).join(',') },
+  } as const;
+  const { values } = commandLine(HELP, { args: words, options }, ['nodes', 'keys', 'seconds', 'settle']);
+  console.log(`${await machine()}; ${values.nodes} nodes, ${values.keys} keys\n`);
+  const browser = await startChromium();
+  const port = await freePort();
+  const flags = ['--cluster-enabled', 'yes', '--console-port', `${port}`];
+  const cluster = new ClusterProcess([await startKvorum({ flags })]);
+  try {
+    while (cluster.nodes.length < Number(values.nodes)) await cluster.add();
+    await cluster.settle(cluster.nodes.length);
+    const redis = await RawClient.connect({ port: cluster.node(0).port });
+    await load(redis, Number(values.keys));
+    await sleep(1000 * Number(values.settle));
+    const cost = (): Promise<string[]> => cpuPercents(cluster, Number(values.seconds));
+    const lines = [['none', '', '', ...(await cost())]];
+    for (const [name, selector] of Object.entries(PAGES).filter(([name]) => values.only.split(',').includes(name))) {
+      const timesMs: number[] = [];
+      let page: Page | undefined;
+      while (timesMs.length < OPENINGS) {
+        await page?.close();
+        page = await open(browser, `http://127.0.0.1:${port}/#/${name}`, selector, timesMs);
+      }
+      lines.push([name, fixed(timesMs[0] ?? 0, 0), fixed(median(timesMs), 0), ...(await cost())]);
+      await page?.close();
+    }
+    lines.push(['none', '', '', ...(await cost())]);
+    const titles = ['open page', 'first opening, ms', 'median, ms', 'serving node, % of a core', 'mean of the others'];
+    console.log(markdownTable(titles, lines));
+    await redis.close();
+  } finally {
+    await browser.close();
+    await cluster.stop();
+  }
+}
+
+async function load(redis: RawClient, keys: number): Promise<void> {
+  const value = 'v'.repeat(100);
+  await redis.call('KV.ORDER', 'SLOT');
+  for (let first = 0; first < keys; first += LOADED_AT_ONCE) {
+    const length = Math.min(LOADED_AT_ONCE, keys - first);
+    await redis.pipeline(Array.from({ length }, (_, i) => ['SET', `key:${first + i}`, value]));
+  }
+  console.log(`DBSIZE is ${String(await redis.call('DBSIZE'))}\n`);
+}
+
+/** Opens a page with an empty cache, and adds the time until its data is shown to `timesMs`. */
+async function open(browser: Browser, address: string, selector: string, timesMs: number[]): Promise<Page> {
+  const page = await browser.newPage();
+  const startMs = performance.now();
+  await page.goto(address, { waitUntil: 'commit' });
+  await page.waitForSelector(selector);
+  timesMs.push(performance.now() - startMs);
+  return page;
+}
+
+/** The processor time of the node that serves the console, and the mean of the others. */
+async function cpuPercents({ nodes }: ClusterProcess, seconds: number): Promise<string[]> {
+  const before = nodes.map(({ pid }) => cpuUs(pid));
+  await sleep(1000 * seconds);
+  const [serving = 0, ...others] = nodes.map(({ pid }, i) => (cpuUs(pid) - (before[i] ?? 0)) / (seconds * 10_000));
+  return [serving, others.reduce((sum, percent) => sum + percent, 0) / (others.length || 1)].map((n) => fixed(n, 2));
+}
