@@ -1,6 +1,6 @@
 /** What handlers for keys of any type share. */
 
-import { rowType, type RowType } from '../keyspace/rows/head.ts';
+import { rowType, type RowType, shownType } from '../keyspace/rows/head.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { Row } from '../keyspace/rows/row.ts';
 import type { Args } from './args.ts';
@@ -44,7 +44,7 @@ export function databaseAt(args: Args, i: number, databases: number): number {
   return Number(index);
 }
 
-const TYPE_NAMES: Readonly<Record<RowType, string>> = {
+const TYPE_NAMES: Readonly<Partial<Record<RowType, string>>> = {
   [rowType.DELETED]: 'none',
   [rowType.STRING]: 'string',
   [rowType.HASH]: 'hash',
@@ -52,11 +52,10 @@ const TYPE_NAMES: Readonly<Record<RowType, string>> = {
   [rowType.SET]: 'set',
   [rowType.SORTED_SET]: 'zset',
   [rowType.STREAM]: 'stream',
-  [rowType.PIECED_STRING]: 'string',
   [rowType.JSON]: 'ReJSON-RL',
 };
 
 /** The name of a type as in the reply of TYPE. */
 export function typeName(type: RowType): string {
-  return TYPE_NAMES[type];
+  return TYPE_NAMES[shownType(type)] as string;
 }

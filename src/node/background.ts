@@ -1,5 +1,5 @@
 /**
- * Periodic work of a node: deletes expired rows and garbage of large collections, persists the clock's ceiling ahead
+ * Periodic work of a node: deletes expired rows and the garbage of large collections and linked rows, persists the clock's ceiling ahead
  * of use, and samples rates.
  */
 
@@ -110,7 +110,8 @@ class Ticker implements Background {
       const mayBeMore = await (shared ?? keyspace.sweepExpired(clock.wallMs(), this.mayWrite));
       const mayBeMoreFields = shared === undefined && (await keyspace.sweepFields(clock.wallMs(), this.mayWrite));
       keyspace.sweptUs += clock.monotonicUs() - beganUs;
-      if (!mayBeMore && !mayBeMoreFields && !(await keyspace.collectGarbage())) return;
+      const mayBeMoreCuts = await this.server.linkedRows.sweeper.sweep();
+      if (!mayBeMore && !mayBeMoreFields && !mayBeMoreCuts && !(await keyspace.collectGarbage())) return;
       if (clock.monotonicUs() - startUs > SWEEP_BUDGET_US) return;
       await turnEnd(timers);
     }

@@ -45,6 +45,7 @@ import { LostMembers } from '../repl/topology/lost-members.ts';
 import type { Entry } from '../repl/topology/topology-join.ts';
 import { busAddress, TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import { ceilingVersion } from '../keyspace/versions/version.ts';
+import { spreadTopology } from '../repl/topology/topology-spread.ts';
 
 /** How long a stopping node may take to finish the changes that it coordinates, and how often it checks. */
 const FINISH_TIMEOUT_MS = 1_000;
@@ -503,7 +504,8 @@ export class NodeCluster {
     const { keeper } = this;
     const { register } = this.topology;
     const { coordinator, forwarder, levelRun, transfers, streams } = this.rows;
-    const { config, env } = this.options;
+    const { config, env, server } = this.options;
+    server.linkedRows.sweeper.sweeps = (slot) => this.rows.expiry.sweeps(slot);
     return new ClusterRun({
       host,
       view: keeper,
@@ -519,8 +521,13 @@ export class NodeCluster {
         coordinator: this.rows.coordinator,
         ask: (to, request, answered) => this.rows.ask(to, request, answered),
       }),
-      changePolicies: (change, deadlineMs) =>
-        register.change((topology) => [{ kind: 'set-policies', policies: change(topology.policies) }], deadlineMs),
+      changePolicies: async (change, deadlineMs) => {
+        const changed = await register.change(
+          (topology) => [{ kind: 'set-policies', policies: change(topology.policies) }],
+          deadlineMs,
+        );
+        await spreadTopology({ env, bus: this.bus, view: keeper }, changed, deadlineMs);
+      },
       requestTimeoutMs: () => config.get('request-timeout'),
     });
   }

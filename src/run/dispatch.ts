@@ -101,6 +101,8 @@ export class Dispatcher {
       standIn.isSource = client.isSource;
       return this.runLater(standIn, this.table.get('del') as AnyCommand, Args.ofList(['del', ...keys]));
     };
+    server.linkedRows.runAlone = (client, words) =>
+      this.runLater(client, this.table.resolve(words) as AnyCommand, words);
     server.blocked.attach({
       errorReplyOf: (thrown) => errorReplyOf(thrown, this.server.env.log),
       whenDurable: (sequence) => whenDurable(this.store, sequence),

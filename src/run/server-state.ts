@@ -42,6 +42,8 @@ import { ServerObserver } from './observe/server-observer.ts';
 import { Slowlog } from './observe/slowlog-ring.ts';
 import type { TransferControl } from './transfer-control.ts';
 import { TrackingFeed } from './pubsub/tracking-feed.ts';
+import { LinkedRows } from './linked/linked-rows.ts';
+import { LocalPolicies } from './linked/local-policies.ts';
 
 /** The version of Redis that replies are compatible with. */
 export const REDIS_VERSION = '7.0.15';
@@ -132,6 +134,10 @@ export class Server {
   keyspaceMisses = 0;
   /** DEBUG SET-ACTIVE-EXPIRE 0 stops the sweeper. */
   sweepsExpired = true;
+  /** The rows of linked keys, for the links to other centres. */
+  readonly linkedRows: LinkedRows;
+  /** Used only without a cluster. The policies in force are in `keyspace.linking` either way. */
+  readonly localPolicies: LocalPolicies;
   readonly saves: Saves;
   readonly backups: Backups;
   front = new ClientTraffic();
@@ -179,11 +185,14 @@ export class Server {
         return topology === undefined || topology.slots.every(({ owners }) => owners.current.includes(self));
       },
     });
+    const values = options.values ?? new PassingValues();
+    this.linkedRows = new LinkedRows(this);
+    this.localPolicies = new LocalPolicies(this.keyspace, values);
     this.backups = new Backups({
       env,
       store: this.keyspace.store,
       pause: this.pause,
-      values: options.values ?? new PassingValues(),
+      values,
       sharedWrites: () => (this.rows?.isShared === true ? this.rows.writes : undefined),
     });
     this.scanTokens = new ScanTokens(env.random.next());

@@ -41,10 +41,12 @@ import { sortedSetCommands } from '../commands/sorted-sets/sorted-set.ts';
 import { streamCommands } from '../commands/streams/stream.ts';
 import { stringCommands } from '../commands/strings/string.ts';
 import { suggestionCommands } from '../commands/sorted-sets/suggestions.ts';
+import { linkRowCommands } from '../commands/linked/link-commands.ts';
+import { refusingLinkedKeys } from '../commands/linked/refusals.ts';
 
 export function allCommands(server: Server): readonly AnyCommand[] {
   const about = (rows: readonly ServerCommand[]): readonly AnyCommand[] => commandsOf(server, rows);
-  return [
+  const rows: readonly AnyCommand[] = [
     ...stringCommands,
     ...hashCommands,
     ...listCommands,
@@ -63,6 +65,7 @@ export function allCommands(server: Server): readonly AnyCommand[] {
     ...about(scriptCommands),
     ...about(functionCommands),
     ...keyCommands,
+    ...linkRowCommands,
     ...about(connectionCommands),
     ...about(clientCommands),
     ...about(configCommands),
@@ -82,4 +85,5 @@ export function allCommands(server: Server): readonly AnyCommand[] {
     ...about(aclCommands),
     ...about(debugCommands),
   ];
+  return rows.map((row) => refusingLinkedKeys(row));
 }

@@ -5,7 +5,7 @@
  * levels that ask for more replicas.
  */
 
-import { compareBytes } from '../util/bytes.ts';
+import { bytesOf, compareBytes } from '../util/bytes.ts';
 import { levelText, ONE, QUORUM } from '../repl/coordinator/level.ts';
 import { MAX_LEDGER_ENTRIES } from '../repl/eventual/ledger.ts';
 import { versionText } from '../keyspace/versions/version.ts';
@@ -26,6 +26,9 @@ import { policyAt, policyReply } from './policy-words.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
 import { container, FAST, integerOf, plainRow, type PlainRow } from './server-row.ts';
 import { LEVEL, OWNERS } from '../commands/syntax-words.ts';
+import type { Policy } from '../cluster/policy.ts';
+import { featureError } from '../commands/features.ts';
+import type { Server } from '../run/server-state.ts';
 
 const NO_CLUSTER = 'ERR this node is not in a cluster';
 
@@ -83,25 +86,28 @@ function token(_view: View, args: Args, { client }: ServerContext): Reply {
 
 /** KV.LEDGER [COUNT n | RESET] */
 function ledger(_view: View, args: Args, { server }: ServerContext): Reply {
-  const kept = server.rows?.ledger;
+  const kept = server.linkedRows.ledger;
   if (args.count === 2 && optionName(args, 1) === 'RESET') {
-    kept?.clear();
+    kept.clear();
     return OK;
   }
   if (args.count !== 1 && (args.count !== 3 || optionName(args, 1) !== 'COUNT')) throw syntaxError();
   const limit = args.count === 3 ? integerOf(args, 2, 'ERR COUNT must be a number', 0, MAX_LEDGER_ENTRIES) : 10;
-  return (kept?.entries(limit) ?? []).map(
-    (entry) =>
-      new MapReply([
-        ['key', keyOfHead(Buffer.from(entry.row, 'latin1'))],
-        ['database', entry.row.charCodeAt(2)],
-        ['time', entry.atMs],
-        ['level', entry.level],
-        ['version', versionText(entry.version)],
-        ['newer', versionText(entry.newer)],
-        ['value', valueOf(entry.state)],
-      ]),
-  );
+  return kept
+    .entries(limit)
+    .map(
+      (entry) =>
+        new MapReply([
+          ['key', keyOfHead(Buffer.from(entry.row, 'latin1'))],
+          ['database', entry.row.charCodeAt(2)],
+          ['time', entry.atMs],
+          ['level', entry.level],
+          ['version', versionText(entry.version)],
+          ['newer', entry.newer === undefined ? null : versionText(entry.newer)],
+          ['value', valueOf(entry.state)],
+          ...(entry.field === undefined ? [] : [['field', bytesOf(entry.field)] as const]),
+        ]),
+    );
 }
 
 function valueOf(state: Uint8Array | undefined): Reply {
@@ -117,20 +123,30 @@ function valueOf(state: Uint8Array | undefined): Reply {
 
 // --- KV.POLICY -------------------------------------------------------------------------------------------------------
 
+async function changePolicies(
+  server: Server,
+  change: (before: readonly Policy[]) => readonly Policy[],
+): Promise<Reply> {
+  if (server.rows !== undefined) return await server.rows.changePolicies(change);
+  await server.localPolicies.change(change);
+  return OK;
+}
+
 async function setPolicy(_view: View, args: Args, { server }: ServerContext): Promise<Reply> {
   const policy = policyAt(args, 2);
-  if (server.rows === undefined) throw new CommandError(NO_CLUSTER);
-  return await server.rows.changePolicies((before) => [
-    ...before.filter((each) => each.prefix !== policy.prefix),
-    policy,
-  ]);
+  const { conflict, prefix: _prefix, ...others } = policy;
+  const isStandalone = server.rows === undefined;
+  // Without replicas, a policy can only link keys with other centres, or exempt a longer prefix from that.
+  if (isStandalone && (conflict === undefined || Object.keys(others).length > 0)) throw new CommandError(NO_CLUSTER);
+  const reason = conflict === 'crdt' || isStandalone ? await server.keyspace.features.enable('linked') : undefined;
+  if (reason !== undefined) throw featureError('linked', reason);
+  return await changePolicies(server, (before) => [...before.filter((each) => each.prefix !== policy.prefix), policy]);
 }
 
 async function deletePolicy(_view: View, args: Args, { server }: ServerContext): Promise<Reply> {
   const prefix = args.text(2);
-  if (server.rows === undefined) throw new CommandError(NO_CLUSTER);
   let removed = 0;
-  const reply = await server.rows.changePolicies((before) => {
+  const reply = await changePolicies(server, (before) => {
     const after = before.filter((each) => each.prefix !== prefix);
     removed = before.length - after.length;
     return after;
@@ -139,12 +155,12 @@ async function deletePolicy(_view: View, args: Args, { server }: ServerContext):
 }
 
 function getPolicy(_view: View, args: Args, { server }: ServerContext): Reply {
-  const policy = server.rows?.levels.policies.find((each) => each.prefix === args.text(2));
+  const policy = server.keyspace.linking.policies.find((each) => each.prefix === args.text(2));
   return policy === undefined ? null : policyReply(policy);
 }
 
 function listPolicies(_view: View, _args: Args, { server }: ServerContext): Reply {
-  const policies = [...(server.rows?.levels.policies ?? [])];
+  const policies = [...server.keyspace.linking.policies];
   policies.sort((a, b) => compareBytes(Buffer.from(a.prefix, 'latin1'), Buffer.from(b.prefix, 'latin1')));
   return policies.map(policyReply);
 }
@@ -160,7 +176,7 @@ const POLICY_ROWS: readonly PlainRow[] = [
   {
     name: 'set',
     arity: -4,
-    syntax: `prefix [LEVEL (${LEVEL})] ${OWNERS} [CONFLICT (REGISTER|SIBLINGS)] [TTL milliseconds:i]`,
+    syntax: `prefix [LEVEL (${LEVEL})] ${OWNERS} [CONFLICT (REGISTER|SIBLINGS|CRDT)] [TTL milliseconds:i]`,
     flags: ['admin'],
     since: '0.1.0',
     summary: 'Sets the policy of the keys with a prefix: LEVEL, R, W, CONFLICT, TTL.',
@@ -263,7 +279,7 @@ export const levelCommands: readonly ServerCommand[] = [
     summary: 'Manages the policies of key prefixes.',
     subcommands: POLICY_ROWS.map((row) => plainRow('server', row)),
     help: [
-      'SET <prefix> [LEVEL <level>] [R <owners>] [W <owners>] [CONFLICT register|siblings] [TTL <ms>]',
+      'SET <prefix> [LEVEL <level>] [R <owners>] [W <owners>] [CONFLICT register|siblings|crdt] [TTL <ms>]',
       '    Sets the policy of the keys with this prefix; the longest matching prefix applies.',
       'GET <prefix>',
       '    Returns the policy of a prefix.',

@@ -41,8 +41,7 @@ function optionAt(args: Args, i: number, policy: Writable<Policy>): number {
     }
     case 'CONFLICT': {
       const conflict = args.text(i + 1).toLowerCase();
-      if (conflict === 'crdt') throw new CommandError('ERR the policy crdt is not available yet');
-      if (conflict !== 'register' && conflict !== 'siblings') throw syntaxError();
+      if (conflict !== 'register' && conflict !== 'siblings' && conflict !== 'crdt') throw syntaxError();
       policy.conflict = conflict;
       return i + 2;
     }

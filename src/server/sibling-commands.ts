@@ -100,7 +100,8 @@ function stringRow(view: View, args: Args): Row {
 /** The row of a key whose policy keeps siblings, and the context in argument 2. Throws `CommandError`. */
 function siblingRow(view: View, args: Args, server: Server): { row: Row; context: CausalContext } {
   const row = stringRow(view, args);
-  if (server.rows?.keepsSiblings(nameOf(row)) !== true) throw new CommandError(NO_SIBLINGS);
+  const isLinked = row.link !== undefined && view.keyspace.linking.conflictOf(row.head, row.headLength) === 'siblings';
+  if (!isLinked && server.rows?.keepsSiblings(nameOf(row)) !== true) throw new CommandError(NO_SIBLINGS);
   return { row, context: contextArgument(args, nameOf(row)) };
 }
 
@@ -115,7 +116,7 @@ function getAll(view: View, args: Args): Reply {
 
 function set(view: View, args: Args, { server }: ServerContext): Reply {
   const { row, context } = siblingRow(view, args, server);
-  const dot = (server.rows as NonNullable<Server['rows']>).levelRun.newVersion();
+  const dot = server.rows?.levelRun.newVersion() ?? view.keyspace.newVersion(view.nowMs);
   const before = view.siblings(row);
   const after = writeSibling(before, context, { dot, value: args.at(3).slice(), expiresAtMs: 0 });
   checkGrowth(before, after);
@@ -162,6 +163,6 @@ function pendingArgument(args: Args): PendingSiblings {
 }
 
 function store(view: View, row: Row, siblings: SiblingRow): void {
-  if (siblings.takesMerges) requireFeature(view, 'sibling-merges');
+  if (siblings.takesMerges && row.link === undefined) requireFeature(view, 'sibling-merges');
   view.setSiblings(row, siblings);
 }

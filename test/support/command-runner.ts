@@ -55,13 +55,14 @@ export class CommandRunner {
   private readonly table: CommandTable<ClientContext>;
   private readonly state = new KeyspaceState();
 
-  constructor(extra: readonly AnyCommand[] = []) {
+  /** `extra` adds to the commands on strings and keys. A function gives the whole table instead. */
+  constructor(extra: readonly AnyCommand[] | ((server: Server) => readonly AnyCommand[]) = [], actor = 1) {
     const wallMs = (): number => this.nowMs;
     this.keyspace = new Keyspace({
       store: this.store,
       state: this.state,
       hlc: new Hlc({ wallMs, ceiling: 0, persist: () => {} }),
-      actor: 1,
+      actor,
     });
     this.server = new Server({ env: this.env(), keyspace: this.keyspace });
     this.client = new Client({
@@ -71,7 +72,9 @@ export class CommandRunner {
       nowMs: this.nowMs,
       authenticated: true,
     });
-    this.table = new CommandTable([...stringCommands, ...keyCommands, ...extra]);
+    this.table = new CommandTable(
+      typeof extra === 'function' ? extra(this.server) : [...stringCommands, ...keyCommands, ...extra],
+    );
   }
 
   /** Runs one command and returns its reply as plain values. */

@@ -261,6 +261,8 @@ const server = [
   'KV.WITH ALL SADD new {#}',
   '{KV.WITH ONE} GET one',
   '! {KV.EXPLAIN} GET one',
+  '! KV.LINKREAD one {1}',
+  '! KV.LINKWRITE one MERGE 1 0 {nonsense}',
   '! KV.REPAIR START {1}',
   ...each('PLAN APPLY', '! KV.REBALANCE $ {WEIGHT n# 1}'),
   '! KV.FORGETCENTRE DRYRUN {c#}',

@@ -45,6 +45,7 @@ function add(view: View, args: Args): Reply {
   const sum = addInt64(current, increment);
   if (sum === undefined) throw new CommandError(OVERFLOW);
   fields.change(key, integerBytes(sum));
+  fields.elements.wasAddition(key);
   return sum;
 }
 
@@ -61,5 +62,6 @@ function addFloat(view: View, args: Args): Reply {
   if (sum === undefined || !isFinite(sum)) throw new CommandError('ERR increment would produce NaN or Infinity');
   const text = formatLongDouble(sum);
   fields.change(key, Buffer.from(text, 'latin1'));
+  fields.elements.wasAddition(key);
   return text;
 }

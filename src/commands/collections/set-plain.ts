@@ -122,9 +122,11 @@ function add(view: View, args: Args): Reply {
   let added = 0;
   for (let i = 2; i < args.count; i++) {
     const key = memberKeyAt(args, i);
-    if (members.has(ELEMENT, key)) continue;
-    members.add(ELEMENT, key, EMPTY);
-    added++;
+    if (members.has(ELEMENT, key)) members.confirm(key);
+    else {
+      members.add(ELEMENT, key, EMPTY);
+      added++;
+    }
   }
   return added;
 }
@@ -170,7 +172,8 @@ function move(view: View, args: Args): Reply {
   view.removeIfEmpty(from);
   const target = to.live ? view.elements(to) : view.create(to, rowType.SET);
   // A target that has the member already does not change.
-  if (!target.has(ELEMENT, key)) target.add(ELEMENT, key, EMPTY);
+  if (target.has(ELEMENT, key)) target.confirm(key);
+  else target.add(ELEMENT, key, EMPTY);
   return 1;
 }
 

@@ -207,13 +207,13 @@ function addTo(set: SortedSet, member: Uint8Array, by: number, options: AddOptio
   const before = set.score(member);
   if (before === undefined) {
     if (options.only === 'present') return undefined;
-    set.add(member, by);
+    set.putSum(member, by);
     return by;
   }
   if (options.only === 'absent') return undefined;
   const score = before + by;
   if (Number.isNaN(score)) throw new CommandError('ERR resulting score is not a number (NaN)');
   if (!mayChange(before, score, options)) return undefined;
-  set.put(member, score);
+  set.putSum(member, score);
   return score;
 }

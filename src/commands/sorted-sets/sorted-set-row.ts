@@ -82,11 +82,20 @@ export class SortedSet {
       return 'added';
     }
     const before = scoreOf(value);
-    if (before === score) return 'same';
+    if (before === score) {
+      elements.confirm(key);
+      return 'same';
+    }
     elements.drop(ORDER, orderKey(before, member));
     elements.replace(ELEMENT, key, scoreBytes(score));
     elements.add(ORDER, orderKey(score, member), EMPTY);
     return 'changed';
+  }
+
+  /** Like `put`, for the result of an increment. On a linked key, concurrent increments add up. */
+  putSum(member: Uint8Array, score: number): void {
+    this.put(member, score);
+    this.elements.wasAddition(memberKey(member));
   }
 
   /** Like `put`, for a member that the caller knows to be absent. */
@@ -253,7 +262,7 @@ export function addScored(cells: CellsAhead, member: Uint8Array, score: number):
   cells.add(ORDER, orderKey(score, member), EMPTY);
 }
 
-function scoreBytes(score: number): Uint8Array {
+export function scoreBytes(score: number): Uint8Array {
   double.setFloat64(0, score === 0 ? 0 : score);
   return doubleBytes.slice();
 }

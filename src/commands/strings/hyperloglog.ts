@@ -143,7 +143,8 @@ export const CACHE_COUNT = 'KV.CACHE';
 export function cacheCount(view: View, args: Args): Reply {
   const row = stringRowAt(view, args, 2);
   const sketch = sketchOf(view, row);
-  if (sketch === undefined || sketch.cached() !== undefined) return OK;
+  // On a linked key this would count as a write, and undo a concurrent DEL in another centre.
+  if (sketch === undefined || sketch.cached() !== undefined || row.link !== undefined) return OK;
   sketch.cache(cardinalityOf(sketch));
   view.setString(row, sketch.bytes, row.expiresAtMs);
   return OK;

@@ -73,7 +73,7 @@ function add(view: View, args: Args, increment: number | bigint): Reply {
   }
   const sum = addInt64(current, increment);
   if (sum === undefined) throw new CommandError(OVERFLOW);
-  view.setString(row, integerBytes(sum), row.expiresAtMs);
+  view.setSum(row, integerBytes(sum), row.expiresAtMs);
   return sum;
 }
 
@@ -90,7 +90,7 @@ function addFloat(view: View, args: Args): Reply {
   const sum = current === undefined ? undefined : addLongDouble(current, increment);
   if (sum === undefined || !isFinite(sum)) throw new CommandError('ERR increment would produce NaN or Infinity');
   const text = formatLongDouble(sum);
-  view.setString(row, Buffer.from(text, 'latin1'), row.expiresAtMs);
+  view.setSum(row, Buffer.from(text, 'latin1'), row.expiresAtMs);
   return text;
 }
 

@@ -163,7 +163,7 @@ function increment<T>(arithmetic: Arithmetic<T>, view: View, args: Args, options
 
   const currentMs = row.live ? row.expiresAtMs : 0;
   const deadlineMs = wantedMs === undefined || (options.ENX !== undefined && currentMs !== 0) ? currentMs : wantedMs;
-  if (deadlineMs === 0 || deadlineMs > view.expiryMs) view.setString(row, bytesOf(arithmetic.text(value)), deadlineMs);
+  if (deadlineMs === 0 || deadlineMs > view.expiryMs) view.setSum(row, bytesOf(arithmetic.text(value)), deadlineMs);
   else if (row.live) view.remove(row);
   return [arithmetic.reply(value), arithmetic.reply(applied)];
 }

@@ -78,7 +78,7 @@ const LINEAR_CHANGES = 12;
 const LINEAR_SEARCHES = 16;
 
 /** The flags of a row that a change of its elements sets. */
-interface TouchedRow {
+export interface TouchedRow {
   dirty: boolean;
   replaced: boolean;
   isSeen: boolean;
@@ -203,6 +203,12 @@ export class Elements {
     else staged.value = value;
     this.touch();
   }
+
+  /** Says that a command has added an element with tag ELEMENT that existed already. Only a linked row records that. */
+  confirm(_key: Uint8Array): void {}
+
+  /** Says that the last change was an increment of this element with tag ELEMENT. Only a linked row records that. */
+  wasAddition(_key: Uint8Array): void {}
 
   /** Deletes an element. Returns true if it existed. Throws `Miss`. */
   delete(tag: number, key: Uint8Array): boolean {

@@ -5,7 +5,7 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Cursor } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import type { FlushMarks } from '../rows/deadline-index.ts';
-import { Head, headFlag, readHead } from '../rows/head.ts';
+import { Head, headFlag, readHead, shownType } from '../rows/head.ts';
 import { databaseStart, headEnd, headKey, rowEnd, slotOfHead } from '../rows/row-key.ts';
 import { type CoveredRows, hasPrefix, KEY_AT, keyText } from './covered-rows.ts';
 import { cost, type Reading } from './reading.ts';
@@ -57,7 +57,8 @@ export class DocumentReader {
     this.missed = undefined;
     if (stored === undefined) head.reset();
     else readHead(head, stored, 0, stored.length);
-    this.isLive = head.type === rows.type && !marks.isFlushed(database, slotOfHead(key), head.stamp, head.actor);
+    this.isLive =
+      shownType(head.type) === rows.type && !marks.isFlushed(database, slotOfHead(key), head.stamp, head.actor);
     this.dueMs = this.isLive ? firstDeadline(head) : 0;
     if (!this.isLive) return false;
     const mayMiss = (head.flags & (headFlag.CELLS | headFlag.APART)) !== 0;

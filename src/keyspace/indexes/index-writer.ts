@@ -10,7 +10,7 @@ import { isCorruption } from '../../engine/engine-error.ts';
 import type { Batch, Store } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { IndexingFailure } from '../../search/document.ts';
-import type { Head } from '../rows/head.ts';
+import { type Head, shownType } from '../rows/head.ts';
 import { Miss } from '../rows/miss.ts';
 import { databaseOfHead, slotOfHead } from '../rows/row-key.ts';
 import type { WrittenRow } from '../rows/row-writer.ts';
@@ -73,7 +73,11 @@ export class IndexWriter {
     let key: ByteText | undefined;
     for (const index of indexes) {
       const { rows } = index;
-      if ((after.type !== rows.type && before.type !== rows.type) || !rows.covers(head, keyLength)) continue;
+      if (
+        (shownType(after.type) !== rows.type && shownType(before.type) !== rows.type) ||
+        !rows.covers(head, keyLength)
+      )
+        continue;
       key ??= keyText(head, keyLength);
       const slot = slotOfHead(head);
       let change: TermsChange | undefined;
@@ -91,9 +95,9 @@ export class IndexWriter {
   private changeOf(index: StoredIndex, slot: number, key: ByteText, row: WrittenRow): TermsChange | undefined {
     const { rows, pending } = index;
     const { before, after } = row;
-    const dueMs = after.type === rows.type ? firstDeadline(after) : 0;
+    const dueMs = shownType(after.type) === rows.type ? firstDeadline(after) : 0;
     const isInStep = index.isBuilt(slot) && (pending.size === 0 || !pending.has(key));
-    const wasCovered = row.wasLive && before.type === rows.type;
+    const wasCovered = row.wasLive && shownType(before.type) === rows.type;
     this.after.open(rows, row.key, row.keyLength, after, BEFORE_ALL_DEADLINES, row);
     const isSame = isInStep && wasCovered && this.isSameDocument(index, row, before);
     if (isSame && dueMs === firstDeadline(before)) return undefined;

@@ -12,7 +12,7 @@ import { PackedElements, readCollectionHead } from '../cells/element-pack.ts';
 import { ELEMENT } from '../cells/elements.ts';
 import { fieldDeadlines } from '../rows/deadline-index.ts';
 import { DEADLINE } from '../rows/field-deadlines.ts';
-import { ELEMENT_HEADER, type Head, headFlag, rowType } from '../rows/head.ts';
+import { ELEMENT_HEADER, hasElements, type Head, headFlag, rowType, shownType } from '../rows/head.ts';
 import { elementKey, readStamp } from '../rows/row-key.ts';
 import type { UnwrittenValue } from '../rows/row-writer.ts';
 import { type CoveredRows, keyText } from './covered-rows.ts';
@@ -46,6 +46,8 @@ export class RowDocument {
   private nowMs = 0;
   private unwritten = NOTHING_UNWRITTEN;
   private isDocument = false;
+  /** True for a hash, and for a linked JSON document, whose text is its only element. */
+  private hasElements = false;
   /** The value if it is in the head. */
   private inline: Bytes | undefined = undefined;
   private packed: PackedElements | undefined = undefined;
@@ -73,12 +75,14 @@ export class RowDocument {
     this.nowMs = nowMs;
     this.unwritten = unwritten;
     this.bytesRead = 0;
+    this.hasElements = false;
     this.inline = this.packed = this.cells = undefined;
-    this.isDocument = head.type === rows.type && (head.expiresAtMs === 0 || head.expiresAtMs > nowMs);
+    this.isDocument = shownType(head.type) === rows.type && (head.expiresAtMs === 0 || head.expiresAtMs > nowMs);
     if (!this.isDocument || (head.flags & headFlag.APART) !== 0) return;
     const { valueStart, valueEnd } = head;
     const bytes = head.bytes as Bytes;
-    if (head.type !== rowType.HASH) {
+    this.hasElements = hasElements(head.type);
+    if (!this.hasElements) {
       this.inline = bytes.subarray(valueStart, valueEnd);
       return;
     }
@@ -143,7 +147,7 @@ export class RowDocument {
   }
 
   private text(): Bytes {
-    const known = this.inline ?? this.unwritten.string;
+    const known = this.hasElements ? this.element(ELEMENT, EMPTY) : (this.inline ?? this.unwritten.string);
     if (known !== undefined) return known;
     const key = elementKey(this.head, this.headLength);
     const stored = this.records.get(key, key.length);

@@ -27,6 +27,8 @@ import { databaseOfHead, EXPIRY_PREFIX, localKey, readStamp, slotOfHead, writeSt
 export interface FirstDue {
   rows: number;
   fields: number;
+  /** For the index of linked rows with garbage (linked/link-index.ts). */
+  garbage: number;
 }
 
 export interface FlushMarks {
@@ -101,18 +103,26 @@ export function indexRow(
   const old = before === undefined ? 0 : before.expiresAtMs;
   const due = after.expiresAtMs;
   if (old !== due) {
-    move(batch, rowDeadlines, old, due, key, keyLength);
+    moveEntry(batch, rowDeadlines, old, due, key, keyLength);
     if (due !== 0 && due < first.rows) first.rows = due;
   }
   const oldFields = before === undefined ? 0 : fieldDeadlines.dueMs(before);
   const fields = fieldDeadlines.dueMs(after);
   if (oldFields !== fields) {
-    move(batch, fieldDeadlines, oldFields, fields, key, keyLength);
+    moveEntry(batch, fieldDeadlines, oldFields, fields, key, keyLength);
     if (fields !== 0 && fields < first.fields) first.fields = fields;
   }
 }
 
-function move(batch: Batch, index: DeadlineIndex, old: number, now: number, key: Bytes, keyLength: number): void {
+/** Moves a row's entry from the time `old` to `now`. A time of 0 means that it has no entry. */
+export function moveEntry(
+  batch: Batch,
+  index: DeadlineIndex,
+  old: number,
+  now: number,
+  key: Bytes,
+  keyLength: number,
+): void {
   const length = entryLength(index, keyLength);
   if (old !== 0) {
     const offset = batch.reserveDelete(length);

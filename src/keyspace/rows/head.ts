@@ -3,7 +3,8 @@
  *
  * ```
  * u8   format: 1, or 2 for the types after stream
- * u8   type: 0 deleted, 1 string, 2 hash, 3 list, 4 set, 5 sorted set, 6 stream, 7 string in pieces, 8 JSON
+ * u8   type: 0 deleted, 1 string, 2 hash, 3 list, 4 set, 5 sorted set, 6 stream, 7 string in pieces, 8 JSON;
+ *      16 plus the type that commands see: a linked row (linked/link-header.ts), which is stored as a collection
  * u8   flags
  * u64  version: stamp      u32  version: actor
  * [u64 deadline in ms]                          flag EXPIRES
@@ -41,12 +42,35 @@ export const rowType = {
   STREAM: 6,
   PIECED_STRING: 7,
   JSON: 8,
+  /** A linked key that does not exist, but whose row still has entries or unsent changes. */
+  LINKED_ABSENT: 16,
+  LINKED_STRING: 17,
+  LINKED_HASH: 18,
+  LINKED_SET: 20,
+  LINKED_SORTED_SET: 21,
+  LINKED_JSON: 24,
 } as const;
 export type RowType = (typeof rowType)[keyof typeof rowType];
 
+const LINKED = rowType.LINKED_ABSENT;
+
+export function isLinkedType(stored: number): boolean {
+  return stored >= LINKED;
+}
+
+/** Requires: neither a list nor a stream. */
+export function linkedType(shown: RowType): RowType {
+  return (shown | LINKED) as RowType;
+}
+
+/** Whether commands see no key. Only a row of type DELETED is a tombstone, which may be purged. */
+export function isAbsentType(stored: number): boolean {
+  return (stored & ~LINKED) === rowType.DELETED;
+}
+
 /** The type that commands see. To them a string in pieces is a string. */
 export function shownType(stored: RowType): RowType {
-  return stored === rowType.PIECED_STRING ? rowType.STRING : stored;
+  return stored === rowType.PIECED_STRING ? rowType.STRING : ((stored & ~LINKED) as RowType);
 }
 
 /** Bit n is set if n is a type. */

@@ -39,6 +39,7 @@ export class KeptRow {
     const { valueStart } = head;
     const length = head.valueEnd - valueStart;
     if ((head.flags & ~headFlag.MODIFIED) !== headFlag.CELLS || !row.live || length > MAX_VALUE_BYTES) return;
+    if (row.link !== undefined) return;
     this.row = row;
     // If the collection has just moved into cells, its base is still the packed form.
     this.elements = row.elements?.base instanceof CellElements ? row.elements : undefined;

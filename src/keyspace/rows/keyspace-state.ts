@@ -11,6 +11,7 @@
  * "mark…"      flush markers of a slot: see slot-marks.ts
  * "cells…"     cells that no head refers to any more: see cell-garbage.ts
  * "fields…"    hashes whose fields have deadlines: see deadline-index.ts
+ * "unsent…"    linked rows that a peer lacks, and "cuts…", those with garbage: see linked/link-index.ts
  * "dropped"    u16 BE each: slots whose rows the same batch has removed from this node
  * ```
  */
@@ -45,6 +46,7 @@ import {
   slotMarkKey,
   slotOfMarkKey,
 } from '../state/slot-marks.ts';
+import type { UnsentListener } from '../linked/link-index.ts';
 
 export const FLUSH_KEY: Uint8Array = localKey('flush');
 export const DATABASES_KEY: Uint8Array = localKey('databases');
@@ -85,7 +87,9 @@ export class KeyspaceState {
    */
   readonly lateMarks = new Set<number>();
   readonly databases = Uint8Array.from({ length: 256 }, (_, i) => i);
-  readonly firstDue: FirstDue = { rows: 0, fields: 0 };
+  readonly firstDue: FirstDue = { rows: 0, fields: 0, garbage: 0 };
+  /** Is called after each write that changes an unsent mark of a linked row. */
+  onUnsent: UnsentListener | undefined = undefined;
   /** Undefined while the node has no secondary index. */
   indexes: IndexHook | undefined = undefined;
   private readonly listeners: RowListener[] = [];

@@ -6,6 +6,7 @@
  * head with a deadline has its entry in the expiry index.
  */
 
+import { assert } from '../../util/assert.ts';
 import type { Batch, Store } from '../../engine/store.ts';
 import { CellGarbage } from '../cells/cell-garbage.ts';
 import { CellMemory } from '../cells/cell-memory.ts';
@@ -20,7 +21,7 @@ import { INDEXED_DATABASE, LocalIndexes } from '../indexes/local-indexes.ts';
 import { Centre } from './centre.ts';
 import { ExpectedRows } from './expected-rows.ts';
 import { Features } from './features.ts';
-import { Head, headFlag, MAX_INLINE_BYTES, rowType } from './head.ts';
+import { Head, headFlag, isLinkedType, MAX_INLINE_BYTES, rowType } from './head.ts';
 import type { Hlc } from '../versions/hlc.ts';
 import { DATABASES_KEY, FLUSH_KEY, type KeyspaceState } from './keyspace-state.ts';
 import type { LongRun } from '../cells/long-change.ts';
@@ -32,6 +33,7 @@ import type { PausedView } from './paused-view.ts';
 import { RowWriter } from './row-writer.ts';
 import { View } from './view.ts';
 import type { Row } from './row.ts';
+import { Linking } from '../linked/linking.ts';
 
 /** Physical databases are one byte; number 255 is for Kvorum's own rows. */
 export const DATABASE_LIMIT = 255;
@@ -40,6 +42,12 @@ export class Keyspace {
   readonly store: Store;
   readonly features: Features;
   readonly centre = new Centre();
+  readonly linking = new Linking(this.centre);
+  /**
+   * Turns what a view has staged in a linked row into entries. It depends on the rules of Redis's types, so the server
+   * sets it (commands/linked/local-changes.ts). Throws `Miss`, and an error for the client if the change is refused.
+   */
+  sealLinked: (view: View, row: Row) => void = () => assert(false, 'only a server can change a linked key');
   /** Strings that are in pieces already keep their piece size. */
   pieceSizes = DEFAULT_PIECE_SIZES;
   readonly pieceLoader = new PieceLoader();
@@ -87,6 +95,11 @@ export class Keyspace {
 
   newView(): View {
     return new View(this, this.store);
+  }
+
+  /** Throws `EngineError` if the clock cannot issue a stamp. */
+  newVersion(nowMs: number): Version {
+    return { stamp: this.hlc.next(nowMs), actor: this.actor };
   }
 
   physicalDatabase(logical: number): number {
@@ -146,7 +159,8 @@ export class Keyspace {
   /**
    * Atomically writes what the view has staged. Returns the sequence number to wait for, or 0 if nothing was staged.
    * The in-memory state is updated after the write, because `write` may first freeze the memtable, and the counts at
-   * the end of the frozen memtable must not include this batch.
+   * the end of the frozen memtable must not include this batch. For a linked row it throws like `sealLinked`, before
+   * it has written anything.
    */
   commit(view: View): number {
     const { writer } = this;
@@ -161,6 +175,7 @@ export class Keyspace {
     let frees = view.databases === undefined;
     for (let i = 0; i < rowCount; i++) {
       const row = rows[i] as Row;
+      if (row.link !== undefined) this.sealLinked(view, row);
       if (!row.dirty) continue;
       if (row.live) frees = false;
       if (stamp === 0) stamp = this.hlc.next(view.nowMs);
@@ -198,6 +213,11 @@ export class Keyspace {
     // Expiry is not a change by a user: the modification version stays, so WATCH does not see it, as in Redis.
     after.modifiedStamp = before.modifiedStamp;
     after.modifiedActor = before.modifiedActor;
+    // A linked row keeps its elements, because another centre may have extended its deadline in time.
+    if (isLinkedType(before.type)) {
+      after.type = rowType.LINKED_ABSENT;
+      writer.keepValue();
+    }
     writer.end();
     writer.write();
     this.state.wrote(key, 0, key.length, before, after);
@@ -239,13 +259,13 @@ export class Keyspace {
 
   private putRow(row: Row, stamp: number, showsBytes: boolean): void {
     const { writer, actor } = this;
-    const { before, live, elements, value } = row;
-    if (!live && !row.counted) return;
+    const { before, elements, value } = row;
+    if (isNeverStored(row)) return;
     const after = writer.begin(row.head, row.headLength, before, row.counted);
     after.stamp = stamp;
     after.actor = actor;
     describe(after, row);
-    if (live) {
+    if (after.type !== rowType.DELETED) {
       if (elements !== undefined && row.replaced) this.putElements(elements, stamp);
       else if (value !== undefined) writer.putString(value);
       else writer.keepValue();
@@ -285,8 +305,7 @@ export class Keyspace {
     const { head, headLength, before } = row;
     if ((before.flags & headFlag.CELLS) !== 0 && row.replaced) this.remember(row);
     if (row.expired) this.expiredRows++;
-    // The row was created and deleted in the same view.
-    if (!row.live && !row.counted) return;
+    if (isNeverStored(row)) return;
     const isFlushed = row.flushed || (flushes.size > 0 && flushes.has(databaseOfHead(head)));
     // Reuse the last head that was written: all rows of a commit have the same version.
     const { after } = this.writer;
@@ -330,6 +349,11 @@ export class Keyspace {
       this.state.flushMarks[database] = stamp;
     }
   }
+}
+
+/** Whether the row was created and deleted in the same view. A linked row is stored even if its key does not exist. */
+function isNeverStored({ live, counted, elements, before }: Row): boolean {
+  return !live && !counted && elements === undefined && !isLinkedType(before.type);
 }
 
 /** A cheap test that saves packing a collection which is far too large, such as a string in pieces. */

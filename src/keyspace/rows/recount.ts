@@ -8,7 +8,7 @@
 
 import { lookup, type Store } from '../../engine/store.ts';
 import { indexRow } from './deadline-index.ts';
-import { Head, readHead, rowType } from './head.ts';
+import { Head, isAbsentType, readHead } from './head.ts';
 import type { Keyspace } from './keyspace.ts';
 import type { KeyspaceState } from './keyspace-state.ts';
 import { databaseOfHead, EXPIRY_PREFIX, headEnd, slotOfHead, SYSTEM_DATABASE } from './row-key.ts';
@@ -51,7 +51,7 @@ export async function recountRows(store: Store, state: KeyspaceState, keyspace: 
       const database = databaseOfHead(key);
       const slot = slotOfHead(key);
       if (database === SYSTEM_DATABASE && !state.countsAll) continue;
-      if (head.type === rowType.DELETED || keyspace.isFlushed(database, slot, head.stamp, head.actor)) continue;
+      if (isAbsentType(head.type) || keyspace.isFlushed(database, slot, head.stamp, head.actor)) continue;
       counts.add(database, slot, 1);
       rows++;
       if (head.expiresAtMs !== 0) counts.expiring.note(database, 0, head.expiresAtMs);

@@ -11,7 +11,7 @@
 import { compareBytes, compareRanges, copyOf } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { type Cursor, lookup, type Store } from '../../engine/store.ts';
-import { Head, readHead, rowType, type RowType } from './head.ts';
+import { Head, isAbsentType, readHead, rowType, type RowType, shownType } from './head.ts';
 import {
   databaseEnd,
   databaseOfHead,
@@ -209,7 +209,7 @@ export class StoredRows implements RowScan {
     if (!this.ahead) return scanStep.ABSENT;
     this.ahead = false;
     this.row = this.cursor.key;
-    this.type = this.head.type;
+    this.type = shownType(this.head.type);
     return scanStep.FOUND;
   }
 
@@ -291,7 +291,7 @@ export class StoredRows implements RowScan {
     const { head, view } = this;
     const value = this.cursor.value;
     readHead(head, value, 0, value.length);
-    if (head.type === rowType.DELETED) return false;
+    if (isAbsentType(head.type)) return false;
     if (view.keyspace.isFlushed(this.physical, this.current, head.stamp, head.actor)) return false;
     return head.expiresAtMs === 0 || head.expiresAtMs > view.expiryMs;
   }

@@ -15,7 +15,7 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { storedSize } from '../cells/collection-size.ts';
 import { readCollectionHead } from '../cells/element-pack.ts';
 import { storedPieceBytes } from '../cells/string-pieces.ts';
-import { type Head, headFlag, rowType } from './head.ts';
+import { type Head, headFlag, isAbsentType, rowType } from './head.ts';
 import { databaseOfHead, slotOfHead, SYSTEM_DATABASE } from './row-key.ts';
 
 /** The bytes of a head record besides its key and the value: the fixed fields, and room for an expiry time. */
@@ -86,7 +86,7 @@ export class RowSizes {
     const database = databaseOfHead(key);
     if (database === SYSTEM_DATABASE) return;
     const slot = slotOfHead(key);
-    const isLive = after.type !== rowType.DELETED;
+    const isLive = !isAbsentType(after.type);
     // A scan may have given the stored head its size since `before` was read.
     if ((isLive && lacksSize(after)) || (before !== undefined && lacksSize(before))) this.rescan(slot);
     const { staged } = this;

@@ -9,13 +9,14 @@
  * old value    its element is deleted, and the cells become garbage, unless the row still has them
  * head         BORN or DIED records the change in the number of rows
  * indexes      the expiry index entries are updated (deadline-index.ts), and so are the secondary indexes (`IndexHook`)
+ *              and those of linked rows (linked/link-index.ts)
  * ```
  *
  * Usage: call `clear`. For each row call `begin`, set the fields of `after`, call at most one method for the value, and
  * call `end`. Then call `write`.
  */
 
-import { type Bytes, copyInto, EMPTY } from '../../util/bytes.ts';
+import { type Bytes, copyInto, EMPTY, pooledCopy } from '../../util/bytes.ts';
 import { writeU32 } from '../../cluster/big-endian.ts';
 import type { Batch, Store } from '../../engine/store.ts';
 import { endCells, garbageKey } from '../cells/cell-garbage.ts';
@@ -27,20 +28,24 @@ import {
   Head,
   headFlag,
   headLength,
+  isAbsentType,
+  isLinkedType,
   MAX_INLINE_BYTES,
   rowType,
   type RowType,
+  shownType,
   writeHead,
 } from './head.ts';
 import { elementKey, writeStamp } from './row-key.ts';
 import type { RowSizes } from './row-sizes.ts';
+import { indexLinkedRow, type MarkChange, type UnsentListener } from '../linked/link-index.ts';
 
 /** Flags of a head that describe its value. */
 const VALUE_FLAGS = headFlag.SIBLINGS | headFlag.APART | headFlag.CELLS;
 
 /** Whether a row of this type may have entries in secondary indexes. */
 export function isIndexable(type: RowType): boolean {
-  return type === rowType.HASH || type === rowType.JSON;
+  return shownType(type) === rowType.HASH || shownType(type) === rowType.JSON;
 }
 
 /** The parts of a row's new value that are outside its head, and that the store does not have yet. */
@@ -79,6 +84,7 @@ export interface WriterState {
   readonly counts: { readonly sizes: RowSizes | undefined };
   /** Undefined while the node has no secondary index. */
   readonly indexes: IndexHook | undefined;
+  readonly onUnsent: UnsentListener | undefined;
 }
 
 export class RowWriter implements WrittenRow {
@@ -92,6 +98,8 @@ export class RowWriter implements WrittenRow {
   /** These two are set only for the secondary indexes. */
   string: Bytes | undefined = undefined;
   changes: CellChanges[] = [];
+  /** How the batch changes the unsent marks of linked rows. */
+  private markChanges: MarkChange[] = [];
   private readonly store: Store;
   private readonly state: WriterState;
 
@@ -104,6 +112,7 @@ export class RowWriter implements WrittenRow {
   /** Starts a new batch. */
   clear(): void {
     this.batch.clear();
+    if (this.markChanges.length > 0) this.markChanges = [];
     this.state.counts.sizes?.beginBatch();
     const { indexes } = this.state;
     if (indexes === undefined) return;
@@ -116,6 +125,7 @@ export class RowWriter implements WrittenRow {
     const { indexes, counts } = this.state;
     const sequence = indexes === undefined ? this.store.write(this.batch, frees) : indexes.write(this.batch, frees);
     counts.sizes?.commit();
+    if (this.markChanges.length > 0) this.reportMarks();
     return sequence;
   }
 
@@ -202,7 +212,7 @@ export class RowWriter implements WrittenRow {
     if ((before.flags & headFlag.CELLS) !== 0 && after.generation !== before.generation) {
       endCells(batch, before, key, keyLength, emptied);
     }
-    const isLive = after.type !== rowType.DELETED;
+    const isLive = !isAbsentType(after.type);
     if (after.expiresAtMs !== 0) flags |= headFlag.EXPIRES;
     if (after.modifiedStamp !== after.stamp || after.modifiedActor !== after.actor) flags |= headFlag.MODIFIED;
     if (after.lock !== undefined) flags |= headFlag.LOCKED;
@@ -215,9 +225,16 @@ export class RowWriter implements WrittenRow {
     if (mayReplace && !isCounted) batch.replaceLast();
     const { firstDue, indexes } = this.state;
     indexRow(batch, firstDue, key, keyLength, before, after);
+    if (isLinkedType(before.type) || isLinkedType(after.type))
+      indexLinkedRow(batch, firstDue, { head: pooledCopy(key, 0, keyLength), before, after }, this.markChanges);
     if (indexes === undefined) return;
     indexes.putRow(batch, this);
     this.forgetValue();
+  }
+
+  private reportMarks(): void {
+    for (const { peer, head, oldSince, newSince } of this.markChanges.splice(0))
+      this.state.onUnsent?.(peer, head, oldSince, newSince);
   }
 
   private forgetValue(): void {

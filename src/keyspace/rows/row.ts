@@ -1,8 +1,9 @@
 /** A row as a view sees it. */
 
 import type { Elements } from '../cells/elements.ts';
-import { Head, LARGE, rowType, type RowType } from './head.ts';
+import { Head, LARGE, linkedType, rowType, type RowType } from './head.ts';
 import type { SiblingRow } from '../versions/siblings.ts';
+import type { RowJournal } from '../linked/row-journal.ts';
 
 /** What WATCH remembers of a row: whether it was live, and its modification version. */
 export interface RowMark {
@@ -56,6 +57,8 @@ export class Row {
   isSeen = false;
   /** The row's cells are already in the store (cells-ahead.ts), under a generation that no head refers to yet. */
   isWrittenAhead = false;
+  /** Set if the row is linked with other centres, or will be once it is written. */
+  link: RowJournal | undefined = undefined;
 
   constructor(capacity: number) {
     this.head = new Uint8Array(capacity);
@@ -81,6 +84,7 @@ export class Row {
     this.replaced = false;
     this.isSeen = false;
     this.isWrittenAhead = false;
+    this.link = undefined;
   }
 
   /** Whether the row is a string whose bytes are in its `elements` (string-pieces.ts). */
@@ -91,6 +95,7 @@ export class Row {
 
   /** The type for the row's head or state. */
   get storedType(): RowType {
+    if (this.link?.isSealed === true && this.elements !== undefined) return linkedType(this.type);
     return this.isInPieces ? rowType.PIECED_STRING : this.type;
   }
 

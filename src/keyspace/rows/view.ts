@@ -17,13 +17,23 @@ import type { CellsAhead } from '../cells/cells-ahead.ts';
 import type { CellMemory } from '../cells/cell-memory.ts';
 import { CellElements } from '../cells/element-cells.ts';
 import { PackedElements, readCollectionHead } from '../cells/element-pack.ts';
-import { Elements } from '../cells/elements.ts';
+import { ELEMENT, Elements } from '../cells/elements.ts';
 import type { PieceLoader } from '../cells/piece-loader.ts';
 import { PieceStream } from '../cells/piece-stream.ts';
 import { cutIntoPieces, type PieceSizes, StringPieces } from '../cells/string-pieces.ts';
 import type { ExpectedRows, Ranges } from './expected-rows.ts';
 import type { Features } from './features.ts';
-import { ELEMENT_HEADER, Head, headFlag, readHead, rowType, type RowType, shownType } from './head.ts';
+import {
+  ELEMENT_HEADER,
+  Head,
+  headFlag,
+  isAbsentType,
+  isLinkedType,
+  readHead,
+  rowType,
+  type RowType,
+  shownType,
+} from './head.ts';
 import { heapGuard } from './heap-guard.ts';
 import { isHeadOf, KeptRow } from './kept-row.ts';
 import type { CountedRows } from './row-counts.ts';
@@ -46,11 +56,18 @@ import { type RowScan, type ScannedKeyspace, type ScanOptions, StoredRows } from
 import { type RowSource, WholeDatabase } from './row-source.ts';
 import { decodeSiblings, visibleSibling } from '../versions/sibling-codec.ts';
 import { EMPTY_ROW, type SiblingRow, soleSibling, withoutValues } from '../versions/siblings.ts';
+import type { Version } from '../versions/version.ts';
+import { linkHeaderOf, RECORD, siblingsOfHeader } from '../linked/link-header.ts';
+import type { Linking } from '../linked/linking.ts';
+import { JournaledElements, RowJournal } from '../linked/row-journal.ts';
+import type { Centre } from './centre.ts';
 
 /** The part of the keyspace that a view uses. */
 interface ViewedKeyspace extends ScannedKeyspace {
   readonly counts: CountedRows;
   readonly features: Features;
+  readonly centre: Centre;
+  readonly linking: Linking;
   readonly pieceSizes: PieceSizes;
   readonly pieceLoader: PieceLoader;
   /** The rows that long changes hold, by the text of their head keys. */
@@ -62,6 +79,8 @@ interface ViewedKeyspace extends ScannedKeyspace {
   logicalDatabase(physical: number): number;
   /** The physical database of each logical one. */
   copyDatabases(): Uint8Array;
+  /** Throws `EngineError` if the clock cannot issue a stamp. */
+  newVersion(nowMs: number): Version;
 }
 
 /** The error for a long value whose record is missing or does not match its head, because `kvorum repair` lost it. */
@@ -209,6 +228,7 @@ export class View {
     const known = isNew ? undefined : this.known(row);
     if (known !== undefined) return known;
     this.lookUp(row);
+    if (row.link === undefined && this.keyspace.linking.covers(row.head, row.headLength)) this.link(row, false);
     this.keyspace.paused?.checkRow(row, this);
     this.add(row);
     this.byHead?.set(headText(row), row);
@@ -229,7 +249,8 @@ export class View {
     const { kept } = this;
     const row = kept.take(this.store.writeCount, physical, bytes, start, end);
     if (row === undefined) return undefined;
-    if (this.flushes.size > 0 || this.keyspace.held.size > 0 || this.keyspace.paused !== undefined) {
+    const { held, paused, linking } = this.keyspace;
+    if (this.flushes.size > 0 || held.size > 0 || paused !== undefined || linking.covers(row.head, row.headLength)) {
       row.reset();
       return undefined;
     }
@@ -250,7 +271,7 @@ export class View {
     if (row.value !== undefined) return row.value.length;
     if (row.isInPieces) return this.pieces(row).length;
     const before = row.before;
-    if ((before.flags & headFlag.SIBLINGS) !== 0) return this.string(row).length;
+    if ((before.flags & headFlag.SIBLINGS) !== 0 || isLinkedType(before.type)) return this.string(row).length;
     return (before.flags & headFlag.APART) !== 0 ? before.apartLength : before.valueEnd - before.valueStart;
   }
 
@@ -258,6 +279,7 @@ export class View {
   string(row: Row): Bytes {
     if (row.value !== undefined) return row.value;
     if (row.isInPieces) return this.stringPart(row, 0, this.stringLength(row));
+    if (isLinkedType(row.before.type)) return this.storedElements(row).get(ELEMENT, EMPTY) as Bytes;
     const bytes = this.stored(row);
     return (row.before.flags & headFlag.SIBLINGS) === 0 ? bytes : visibleSibling(bytes);
   }
@@ -304,8 +326,9 @@ export class View {
    * Whether a string may be written to this row in pieces. While that feature is being switched on, it throws `Miss` if
    * the caller `mayWait`, and otherwise returns false.
    */
-  mayHavePieces({ head, headLength }: Row, mayWait = true): boolean {
+  mayHavePieces({ head, headLength, link }: Row, mayWait = true): boolean {
     const { features } = this.keyspace;
+    if (link !== undefined) return false;
     if (databaseOfHead(head) === SYSTEM_DATABASE || this.source?.keepsSiblings?.(head, headLength) === true)
       return false;
     if (features.isOn('string-pieces')) return true;
@@ -319,9 +342,17 @@ export class View {
    * but may have a causal context. Throws `Miss`.
    */
   siblings(row: Row): SiblingRow {
+    const siblings = this.siblingsIn(row);
+    // Any write of a linked key may be overtaken by a merge from another centre.
+    return row.link === undefined ? siblings : { ...siblings, takesMerges: true };
+  }
+
+  private siblingsIn(row: Row): SiblingRow {
     const { before } = row;
     const isStored = (before.flags & headFlag.SIBLINGS) !== 0 && !row.flushed;
-    const siblings = row.siblings ?? (isStored ? decodeSiblings(this.stored(row)) : undefined);
+    const linked = row.link?.isStoredLinked === true ? linkHeaderOf(before) : undefined;
+    const stored = isStored ? decodeSiblings(this.stored(row)) : linked && siblingsOfHeader(linked, row.live);
+    const siblings = row.siblings ?? stored;
     if (!row.live) return withoutValues(siblings ?? EMPTY_ROW);
     return siblings ?? soleSibling({ stamp: before.modifiedStamp, actor: before.modifiedActor }, this.string(row));
   }
@@ -336,19 +367,23 @@ export class View {
 
   /** The elements of a collection. Requires: row.live, not a string in one record. Throws `Miss`. */
   elements(row: Row): Elements {
-    if (row.elements !== undefined) return row.elements;
+    return (row.elements ??= row.link === undefined ? this.openElements(row) : this.storedElements(row));
+  }
+
+  /** The elements that the store has of a linked row, even if the view has replaced its value. Throws `Miss`. */
+  storedElements(row: Row): JournaledElements {
+    const link = row.link as RowJournal;
+    return (link.stored ??= new JournaledElements(row, this.openElements(row), link.isStoredLinked));
+  }
+
+  protected openElements(row: Row): Elements {
     const { before } = row;
     const { flags, generation } = before;
     const stands = flags & (headFlag.CELLS | headFlag.APART);
     if (this.source === undefined && stands === headFlag.CELLS) return this.elementsInCells(row);
     if (stands === 0) {
       const { count, meta, end } = readCollectionHead(before.bytes as Bytes, before.valueStart, before.valueEnd);
-      return (row.elements = new Elements(
-        row,
-        new PackedElements(before.bytes as Bytes, end, before.valueEnd),
-        count,
-        meta,
-      ));
+      return new Elements(row, new PackedElements(before.bytes as Bytes, end, before.valueEnd), count, meta);
     }
     const value = this.stored(row);
     const { count, meta, end } = readCollectionHead(value);
@@ -358,8 +393,7 @@ export class View {
         : new CellElements(this.store, row.head, row.headLength, generation, this.saw, this.keyspace.cells);
     // A state from a `RowSource` may be a delta, with changes of earlier commands that are not in the cells yet.
     const isDelta = this.source !== undefined && base instanceof CellElements;
-    row.elements = new Elements(row, base, count, meta, isDelta ? resumeDelta(value, end) : undefined);
-    return row.elements;
+    return new Elements(row, base, count, meta, isDelta ? resumeDelta(value, end) : undefined);
   }
 
   /**
@@ -370,7 +404,7 @@ export class View {
     const { head, headLength, before } = row;
     const { count, meta } = readCollectionHead(before.bytes as Uint8Array, before.valueStart, before.valueEnd);
     const base = new CellElements(this.store, head, headLength, before.generation, this.saw, this.keyspace.cells);
-    return (row.elements = new Elements(row, base, count, copyOf(meta)));
+    return new Elements(row, base, count, copyOf(meta));
   }
 
   /**
@@ -389,8 +423,8 @@ export class View {
     this.setWhole(row, EMPTY, 0);
     row.type = type;
     row.value = undefined;
-    row.elements = new Elements(row, PackedElements.NONE, 0, EMPTY);
-    return row.elements;
+    const elements = new Elements(row, PackedElements.NONE, 0, EMPTY);
+    return (row.elements = row.link === undefined ? elements : new JournaledElements(row, elements, false));
   }
 
   /** The value as it is stored. Requires: the row's head has one. Throws `Miss`. */
@@ -420,6 +454,12 @@ export class View {
       this.mayHavePieces(row, this.source?.isReplicated !== true || length > MAX_STATE_BYTES);
     if (isCut) this.setInPieces(row, value, expiresAtMs);
     else this.setWhole(row, value, expiresAtMs);
+  }
+
+  /** Like `setString`, for the result of an increment. On a linked key, concurrent increments add up. Throws `Miss`. */
+  setSum(row: Row, sum: Uint8Array, expiresAtMs: number): void {
+    row.link?.addToString(row, row.live ? this.string(row) : undefined, sum);
+    this.setString(row, sum, expiresAtMs);
   }
 
   /** Like `setString`, but stores the value in pieces, whatever its length. Requires: `mayHavePieces`. */
@@ -462,7 +502,10 @@ export class View {
 
   /** Deletes the row. Returns true if it was live. */
   remove(row: Row): boolean {
-    if (!row.live) return false;
+    if (!row.live) {
+      if (row.link !== undefined) row.link.isDeletedAgain = true;
+      return false;
+    }
     row.live = false;
     row.type = rowType.DELETED;
     row.value = undefined;
@@ -512,7 +555,7 @@ export class View {
     const elements = source.merged();
     const target = this.create(to, from.type);
     target.meta = source.meta;
-    for (const { tag, key, value } of elements) target.add(tag, key, value);
+    for (const { tag, key, value } of elements) if (tag < RECORD) target.add(tag, key, value);
     to.expiresAtMs = from.expiresAtMs;
   }
 
@@ -720,12 +763,22 @@ export class View {
   /** Marks the row as existing. It is live unless its deadline has passed. */
   private show(row: Row): void {
     const before = row.before;
+    if (isLinkedType(before.type)) {
+      this.link(row, true);
+      if (isAbsentType(before.type)) return;
+    }
     row.counted = true;
     row.expired = before.expiresAtMs !== 0 && before.expiresAtMs <= this.expiryMs;
     if (row.expired) return;
     row.live = true;
     row.type = shownType(before.type);
     row.expiresAtMs = before.expiresAtMs;
+  }
+
+  private link(row: Row, isStoredLinked: boolean): void {
+    row.link = new RowJournal(isStoredLinked);
+    // A long change writes its cells ahead of the commit, which could not derive their entries.
+    this.mayTakeTurns = false;
   }
 
   private find(key: Uint8Array, length: number): void {

@@ -6,7 +6,7 @@
 
 import { recurringText } from '../../util/recurring-text.ts';
 import { CellElements } from '../cells/element-cells.ts';
-import { type Head, headFlag, rowType } from '../rows/head.ts';
+import { type Head, headFlag, isLinkedType, rowType } from '../rows/head.ts';
 import type { RowName } from '../rows/row-name.ts';
 import { deltaState } from './row-delta.ts';
 import {
@@ -129,8 +129,8 @@ export function stateAfter(
 ): Uint8Array | undefined {
   if (!row.dirty) return before;
   if (!row.live && row.siblings?.takesMerges === true) return stateOfSiblings(withoutValues(row.siblings), ballot);
-  if (!row.live) return before === undefined ? undefined : tombstoneAfter(before, ballot);
   const { storedType: type, expiresAtMs } = row;
+  if (type === rowType.DELETED) return before === undefined ? undefined : tombstoneAfter(before, ballot);
   const modified = row.isSeen || before === undefined ? ballot : modifiedOfState(before);
   const parts = { type, expiresAtMs, modified };
   const { elements } = row;
@@ -163,8 +163,13 @@ function seenIn(state: Uint8Array): SiblingRow {
   return siblings === true ? { ...decodeSiblings(value), values: [] } : { ...EMPTY_ROW, vector: [modified] };
 }
 
-/** Returns the tombstone of an expired state. It keeps the modification version. */
+/**
+ * Returns the tombstone of an expired state. It keeps the modification version. A linked row also keeps its elements,
+ * because another centre may have extended its deadline in time.
+ */
 export function tombstoneOf(state: Uint8Array): Uint8Array {
+  if (isLinkedType(state[1] as number))
+    return encodeRowState({ ...decodeRowState(state), type: rowType.LINKED_ABSENT, expiresAtMs: 0 });
   return tombstoneAfter(state, modifiedOfState(state));
 }
 

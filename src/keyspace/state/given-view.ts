@@ -37,11 +37,11 @@ export class GivenView extends View {
   }
 
   /** Also throws `CellsElsewhere`. */
-  override elements(row: Row): Elements {
+  protected override openElements(row: Row): Elements {
     const { before } = row;
-    if (row.elements === undefined && (before.flags & headFlag.CELLS) !== 0 && before.generation === NO_GENERATION)
+    if ((before.flags & headFlag.CELLS) !== 0 && before.generation === NO_GENERATION)
       throw new CellsElsewhere(latin1(row.head, 0, row.headLength));
-    return super.elements(row);
+    return super.openElements(row);
   }
 
   /** A long value is cut into pieces only when they are read, which for an upload is over many ticks. */
@@ -54,7 +54,7 @@ export class GivenView extends View {
 
   /** A copy of a row in cells reads no element: it refers to the cells of its source until `detach` or an upload. */
   override copyRow(from: Row, to: Row): void {
-    const source = hasElements(from.storedType) ? this.elements(from) : undefined;
+    const source = hasElements(from.storedType) && from.link === undefined ? this.elements(from) : undefined;
     if (!(source?.base instanceof CellElements) || (from.isInPieces && !this.mayHavePieces(to))) {
       super.copyRow(from, to);
       return;

@@ -28,7 +28,16 @@
 import { copyInto, EMPTY, pooledBytes, pooledCopy } from '../../util/bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
-import { hasElements, type Head, headFlag, isRowType, LARGE, rowType, type RowType } from '../rows/head.ts';
+import {
+  hasElements,
+  type Head,
+  headFlag,
+  isAbsentType,
+  isRowType,
+  LARGE,
+  rowType,
+  type RowType,
+} from '../rows/head.ts';
 import { readStamp, writeStamp } from '../rows/row-key.ts';
 import { LOCK_BYTES, readLock, type RowLock, writeLock } from './row-lock.ts';
 import { type Version, ZERO_VERSION } from '../versions/version.ts';
@@ -234,7 +243,7 @@ export function isPlainString(bytes: Uint8Array, start: number, end: number): bo
 }
 
 export function isDeletedState(state: Uint8Array): boolean {
-  return state[1] === rowType.DELETED;
+  return isAbsentType(state[1] as number);
 }
 
 /** Whether the row is locked by a transaction. */
@@ -317,6 +326,6 @@ export function modifiedOfState(bytes: Uint8Array): Version {
 
 /** Whether readers see the row at `nowMs`: written, not deleted, not expired. */
 export function isLiveState(state: RowState | undefined, nowMs: number): boolean {
-  if (state === undefined || state.type === rowType.DELETED) return false;
+  if (state === undefined || isAbsentType(state.type)) return false;
   return state.expiresAtMs === 0 || state.expiresAtMs > nowMs;
 }

@@ -1,6 +1,8 @@
 /** Converts between the state of a row (row-state.ts) and its siblings (versions/siblings.ts). */
 
-import { rowType } from '../rows/head.ts';
+import { readCollectionHead } from '../cells/element-pack.ts';
+import { decodeLinkHeader, siblingsOfHeader } from '../linked/link-header.ts';
+import { isLinkedType, rowType } from '../rows/head.ts';
 import { decodeSiblings, encodeSiblings } from '../versions/sibling-codec.ts';
 import { EMPTY_ROW, type SiblingRow, soleSibling, withoutValues } from '../versions/siblings.ts';
 import type { Version } from '../versions/version.ts';
@@ -16,6 +18,8 @@ export function stateOfSiblings(siblings: SiblingRow, modified: Version, expires
 
 /** Like `View.siblings`, for a state. Returns undefined if the row exists and is not a string in one record. */
 export function siblingsOfState(state: RowState, nowMs: number): SiblingRow | undefined {
+  if (isLinkedType(state.type))
+    return siblingsOfHeader(decodeLinkHeader(readCollectionHead(state.value).meta), isLiveState(state, nowMs));
   const stored = state.siblings === true ? decodeSiblings(state.value) : undefined;
   if (!isLiveState(state, nowMs)) return withoutValues(stored ?? EMPTY_ROW);
   return state.type === rowType.STRING ? (stored ?? soleSibling(state.modified, state.value)) : undefined;

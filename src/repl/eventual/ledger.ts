@@ -1,7 +1,7 @@
 /**
- * The ledger of discarded writes, which KV.LEDGER shows. It lists eventual writes that lost to a newer version, and
- * writes that lost to an eventual write after a partition (lost-writes.ts). Only the latest entries are kept, in
- * memory.
+ * The ledger of discarded writes, which KV.LEDGER shows. It lists eventual writes that lost to a newer version,
+ * writes that lost to an eventual write after a partition (lost-writes.ts), and writes of linked keys that lost to a
+ * concurrent one in another centre. Only the latest entries are kept, in memory.
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -15,8 +15,10 @@ export const MAX_LEDGER_BYTES = 1_024;
 export interface Discarded {
   readonly row: RowName;
   readonly version: Version;
-  /** The newer version to which this write lost. */
-  readonly newer: Version;
+  /** The newer version to which this write lost. Undefined if it lost in a merge between linked centres. */
+  readonly newer: Version | undefined;
+  /** The field or member of a linked key that was written, in latin1. */
+  readonly field?: string;
   readonly level: string;
   /** When the loss was recorded, in Unix milliseconds. */
   readonly atMs: number;

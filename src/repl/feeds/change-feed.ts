@@ -18,7 +18,7 @@ import { busMethod } from '../../cluster/bus-method.ts';
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { Timers } from '../../env/env.ts';
 import { isMarkRow, type RowName } from '../../keyspace/rows/row-name.ts';
-import { type Head, rowType } from '../../keyspace/rows/head.ts';
+import { type Head, isAbsentType, rowType, shownType } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
@@ -128,7 +128,7 @@ export class ChangeFeed implements RowListener {
  * the row's modification version unchanged, so they do not count as changes.
  */
 export function looksAsBefore(before: Head | undefined, after: Head): boolean {
-  if ((before?.type ?? rowType.DELETED) !== after.type) return false;
-  if (before === undefined || after.type === rowType.DELETED) return true;
+  if (shownType(before?.type ?? rowType.DELETED) !== shownType(after.type)) return false;
+  if (before === undefined || isAbsentType(after.type)) return true;
   return before.modifiedStamp === after.modifiedStamp && before.modifiedActor === after.modifiedActor;
 }

@@ -26,7 +26,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import { distinctOwners, type Owners } from '../../cluster/owners.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
-import { type Head, isRowType, rowType, type RowType } from '../../keyspace/rows/head.ts';
+import { type Head, isRowType, rowType, type RowType, shownType } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { isRowName, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { RunReceipt } from '../lineage/link-recorder.ts';
@@ -203,7 +203,7 @@ export class RowInterest implements RowListener {
    */
   noteChange(row: RowName, state: Uint8Array | undefined): void {
     if (this.wanted.size === 0 || !this.wanted.has(row)) return;
-    this.changed(row, state === undefined ? rowType.DELETED : decodeRowState(state).type);
+    this.changed(row, state === undefined ? rowType.DELETED : shownType(decodeRowState(state).type));
   }
 
   private note(listener: Listener, row: RowName, durationMs: number): void {
@@ -315,7 +315,7 @@ class WatchedTask implements RowTask {
   nextState(state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined {
     const after = this.task.nextState(state, ballot, whole);
     this.hasChanged = after !== state;
-    if (this.hasChanged) this.type = after === undefined ? rowType.DELETED : decodeRowState(after).type;
+    if (this.hasChanged) this.type = after === undefined ? rowType.DELETED : shownType(decodeRowState(after).type);
     return after;
   }
 

@@ -23,7 +23,7 @@ import { rowType } from '../../keyspace/rows/head.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { Row } from '../../keyspace/rows/row.ts';
 import { decodeRowState, deletedRowState, encodeRowState } from '../../keyspace/state/row-state.ts';
-import { tombstoneAfter } from '../../keyspace/state/sibling-state.ts';
+import { tombstoneOf } from '../../keyspace/state/given-rows.ts';
 
 /** How many entries one expiry sweep examines in each of the two expiry indexes (for keys and for hash fields). */
 const SWEPT_ROWS = 200;
@@ -101,6 +101,11 @@ export class ClusterExpiry {
     return more || moreFields;
   }
 
+  /** Whether this node is responsible for expiring the keys of the slot. */
+  sweeps(slot: number): boolean {
+    return isSweeper(this.options, slot);
+  }
+
   /** Starts to expire the row if this node is responsible for its slot. */
   private expire(row: RowName, change: Change, expired: Expire, ended: (row: RowName) => void): Ended {
     const { inFlight, options } = this;
@@ -119,7 +124,6 @@ export class ClusterExpiry {
   }
 }
 
-/** Whether this node is responsible for expiring the keys of the slot. */
 function isSweeper(options: ClusterExpiryOptions, slot: number): boolean {
   const { view } = options;
   if (view.topology === undefined) return false;
@@ -138,12 +142,12 @@ function isSweeper(options: ClusterExpiryOptions, slot: number): boolean {
  */
 function tombstoneIfExpired(state: Uint8Array | undefined, nowMs: number): Uint8Array | undefined {
   if (state === undefined) return undefined;
-  const { type, expiresAtMs, modified, lock } = decodeRowState(state);
+  const { type, expiresAtMs, lock } = decodeRowState(state);
   // A row that a transaction has locked is not expired now. Either the transaction overwrites the row, or a sweep or a
   // read expires it after the lock is released.
   if (lock !== undefined) return undefined;
   if (type === rowType.DELETED || expiresAtMs === 0 || expiresAtMs > nowMs) return undefined;
-  return tombstoneAfter(state, modified);
+  return tombstoneOf(state);
 }
 
 interface WithoutDueFields {

@@ -14,7 +14,7 @@
 
 import type { Batch, Store } from '../../engine/store.ts';
 import { fieldDeadlines } from '../../keyspace/rows/deadline-index.ts';
-import { Head, headFlag, rowType, type RowType } from '../../keyspace/rows/head.ts';
+import { Head, headFlag, isLinkedType, rowType, type RowType } from '../../keyspace/rows/head.ts';
 import { HELD_FIELD } from '../register/promise-table.ts';
 import type { RowRecords } from '../register/row-records.ts';
 
@@ -27,9 +27,9 @@ const TYPE_BITS = 8;
 
 const NEEDS_MORE_THAN_HEAD = headFlag.EXPIRES | headFlag.APART | headFlag.CELLS | headFlag.LOCKED;
 
-/** Whether the row can be overwritten by just writing a new head: it has no other records and no lock. */
+/** Whether the row can be overwritten by just writing a new head: it has no other records, index entries or lock. */
 export function isSelfContained(head: Head): boolean {
-  return (head.flags & NEEDS_MORE_THAN_HEAD) === 0 && fieldDeadlines.dueMs(head) === 0;
+  return (head.flags & NEEDS_MORE_THAN_HEAD) === 0 && fieldDeadlines.dueMs(head) === 0 && !isLinkedType(head.type);
 }
 
 /**

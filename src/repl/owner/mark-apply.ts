@@ -14,7 +14,7 @@
 import { assert } from '../../util/assert.ts';
 import { lookup, type Store } from '../../engine/store.ts';
 import type { Timers } from '../../env/env.ts';
-import { Head, readHead, rowType } from '../../keyspace/rows/head.ts';
+import { Head, isAbsentType, readHead } from '../../keyspace/rows/head.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { MarkReclaim } from './mark-reclaim.ts';
 import type { OwnerRows } from './owner-rows.ts';
@@ -152,7 +152,7 @@ export class MarkApply {
     if (headEnd(key) !== key.length) return false;
     const { head } = this;
     readHead(head, value, 0, value.length);
-    return head.type !== rowType.DELETED && compareVersions(head, mark) > 0;
+    return !isAbsentType(head.type) && compareVersions(head, mark) > 0;
   }
 }
 

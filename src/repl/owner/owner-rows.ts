@@ -35,6 +35,8 @@ import {
   hasElements,
   Head,
   headFlag,
+  isAbsentType,
+  isLinkedType,
   MAX_INLINE_BYTES,
   readHead,
   rowType,
@@ -168,9 +170,10 @@ export class OwnerRows {
   isLookedUp(row: RowName): boolean {
     const { before, isRemembered } = this;
     if (row !== this.lookedUp || this.store.writeCount !== this.lookedUpAt) return false;
-    // To overwrite a hash, a JSON document or a collection in cells, the row writer reads the value in the old head. The
-    // buffer that held it may have been reused, so such a row needs a new lookup.
+    // To overwrite a hash, a JSON document, a linked row or a collection in cells, the row writer reads the value in the
+    // old head. The buffer that held it may have been reused, so such a row needs a new lookup.
     if (!isRemembered && (isIndexable(before.type) || (before.flags & headFlag.CELLS) !== 0)) return false;
+    if (isLinkedType(before.type)) return false;
     // The lookup is also invalid if the slot's flush marker has changed since, as when it was loaded from disk.
     return this.state.slotMarks.of(this.slot, this.key[2] as number) === this.slotMark;
   }
@@ -247,7 +250,7 @@ export class OwnerRows {
       this.flushed = true;
       held = slotMark;
     }
-    this.counted = this.exists && before.type !== rowType.DELETED;
+    this.counted = this.exists && !isAbsentType(before.type);
     this.held = held;
     this.floor = flushMark === 0 || held.stamp > flushMark ? held : maxVersion(held, ceilingVersion(flushMark));
     this.lookedUp = row;

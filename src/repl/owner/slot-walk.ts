@@ -8,7 +8,7 @@
 import { latin1 } from '../../util/bytes.ts';
 import { lookup, type Cursor, type Store } from '../../engine/store.ts';
 import { turnEnd, type Timers } from '../../env/env.ts';
-import { Head, readHead, rowType } from '../../keyspace/rows/head.ts';
+import { Head, isAbsentType, readHead, shownType } from '../../keyspace/rows/head.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import {
   databaseOfHead,
@@ -156,7 +156,7 @@ class Walk {
     const value = this.cursor.value;
     this.stepped = 0;
     readHead(head, value, 0, value.length);
-    if (head.type === rowType.DELETED && !this.request.deleted) return;
+    if (isAbsentType(head.type) && !this.request.deleted) return;
     if (this.visit === undefined && this.deps.state.isGone(slot, head)) return;
     const database = databaseOfHead(key);
     const isFlushed =
@@ -168,7 +168,7 @@ class Walk {
     }
     this.rows.push({
       name: latin1(key),
-      type: head.type,
+      type: shownType(head.type),
       version: { stamp: head.stamp, actor: head.actor },
       expiresAtMs: head.expiresAtMs,
     });

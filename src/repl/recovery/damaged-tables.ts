@@ -29,10 +29,11 @@ import type { TableMeta } from '../../engine/table/format.ts';
 import type { Owner } from '../owner/owner.ts';
 import { visitRows } from '../owner/slot-walk.ts';
 import { indexRow } from '../../keyspace/rows/deadline-index.ts';
-import { rowType } from '../../keyspace/rows/head.ts';
+import { isAbsentType, rowType } from '../../keyspace/rows/head.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { RECOUNT } from '../../keyspace/rows/recount.ts';
 import { databaseOfHead, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
+import { indexLinkedRow } from '../../keyspace/linked/link-index.ts';
 
 /**
  * The name of a persistent flag in the engine. The flag is set while this node recovers the records that it lost with a
@@ -229,7 +230,8 @@ export class DamagedTables {
     await visitRows({ store, state, timers: env.timers }, slot, (key, head) => {
       const database = databaseOfHead(key);
       if (database === SYSTEM_DATABASE || head.type === rowType.DELETED) return true;
-      live.set(database, (live.get(database) ?? 0) + 1);
+      indexLinkedRow(batch, state.firstDue, { head: key, before: undefined, after: head });
+      if (!isAbsentType(head.type)) live.set(database, (live.get(database) ?? 0) + 1);
       indexRow(batch, state.firstDue, key, key.length, undefined, head);
       if (batch.count >= BATCH_ENTRIES) write();
       return true;

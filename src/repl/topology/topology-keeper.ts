@@ -302,6 +302,7 @@ export class TopologyKeeper implements ClusterView {
    */
   readonly onGet = (arrival: Arrival, answer: Answer): void => {
     const { payload } = arrival.message;
+    this.heard(arrival.from, arrival.message.epoch);
     const known = payload.length === 8 ? readU64(payload, 0) : 0;
     answer(this.topology !== undefined && this.topology.epoch > known ? this.bytesOf(this.topology) : EMPTY);
   };

@@ -27,6 +27,7 @@ import { INSTALLED } from '../../keyspace/state/row-lock.ts';
 import { packWhole } from '../../keyspace/state/row-whole.ts';
 import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
 import { Row } from '../../keyspace/rows/row.ts';
+import { isLinkedType } from '../../keyspace/rows/head.ts';
 
 /**
  * Returns the locked state `current` with its value replaced by the uploaded value in `write`. The row stays locked.
@@ -57,7 +58,8 @@ export function writtenState(current: Uint8Array, write: Uint8Array, ballot: Ver
   const { count, meta, end } = readCollectionHead(written.value);
   const now = decodeRowState(current);
   const front = readCollectionHead(now.value);
-  assert(now.type === written.type, 'a locked row must keep its type');
+  const isLinked = isLinkedType(now.type) || isLinkedType(written.type);
+  assert(now.type === written.type || isLinked, 'a locked row must keep its type');
   assert(front.count === countBefore(written.value, count, end), 'a locked row must keep its number of elements');
   // If an earlier write in the same ACCEPT has already made `current` a delta with changes of its own, expand it into
   // the complete state before applying `write`.

@@ -79,6 +79,7 @@ import { NO_MARKS } from './transaction-runner.ts';
 import type { RemoteStreams } from './remote-streams.ts';
 import type { TransferDeps } from './value-transfers.ts';
 import { RowAffinity } from '../../repl/transactions/row-affinity.ts';
+import type { Topology } from '../../cluster/topology.ts';
 
 /** A placeholder key in slot 0, for checks that depend only on the number of replicas. */
 const ANY_ROW: RowName = '\0\0\0';
@@ -190,6 +191,9 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     server.config.follow('cluster-pipeline-order', (order) => {
       this.order = order;
     });
+    const followPolicies = ({ policies, epoch }: Topology): void => server.keyspace.linking.follow(policies, epoch);
+    if (view.topology !== undefined) followPolicies(view.topology);
+    view.onTopology(followPolicies);
     server.rows = this;
     if (server.cluster !== undefined) followLayouts(server.cluster);
     this.several = new SeveralRows({ runs: this, host: this.host, keyspace: this.keyspace });

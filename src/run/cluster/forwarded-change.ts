@@ -30,6 +30,7 @@ import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
 import { replyBytes } from './codecs/reply-codec.ts';
 import type { RowCommand, RowHandler } from './row-handler.ts';
 import type { Answer } from '../../cluster/bus.ts';
+import { isLinkedType } from '../../keyspace/rows/head.ts';
 
 const NO_RECEIPTS: readonly RunReceipt[] = [];
 
@@ -242,5 +243,6 @@ export class ForwardedChange implements DirectTask {
  */
 function traceable(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
   if (state === undefined || isDeletedState(state) || equalVersions(modifiedOf(state), ballot)) return state;
-  return modifiedState(state, ballot);
+  // In a linked row only the link's bookkeeping leaves the version unchanged, and that is safe to repeat.
+  return isLinkedType(state[1] as number) ? state : modifiedState(state, ballot);
 }

@@ -14,6 +14,7 @@ import type { LargeValues } from './large-values.ts';
 import type { PendingRun } from './pending-run.ts';
 import type { CommandWrite, RouteView } from './route.ts';
 import type { HandlingServer } from './row-handler.ts';
+import { bytesOf } from '../../util/bytes.ts';
 
 export interface RouteViewDeps {
   readonly view: ClusterView;
@@ -23,7 +24,7 @@ export interface RouteViewDeps {
   readonly levels: ClusterLevels;
   readonly large: LargeValues;
   readonly pending: PendingRun | undefined;
-  readonly server: Pick<HandlingServer, 'notify' | 'env'>;
+  readonly server: Pick<HandlingServer, 'notify' | 'env' | 'keyspace'>;
 }
 
 export class NodeRouteView implements RouteView {
@@ -59,6 +60,11 @@ export class NodeRouteView implements RouteView {
 
   keepsSiblings(row: RowName): boolean {
     return this.deps.levels.keepsSiblings(row);
+  }
+
+  isLinked(row: RowName): boolean {
+    const { linking } = this.deps.server.keyspace;
+    return linking.isOn && linking.covers(bytesOf(row), row.length);
   }
 
   takesPendingWrite(row: RowName): boolean {

@@ -76,6 +76,8 @@ export interface RouteView {
    */
   affinityOf(rows: readonly RowName[]): MemberId | undefined;
   keepsSiblings(row: RowName): boolean;
+  /** Whether the key is linked with other centres. */
+  isLinked(row: RowName): boolean;
   /** Whether this node may store a KV.SET or KV.DEL of the key and merge it later (pending-run.ts). */
   takesPendingWrite(row: RowName): boolean;
   /**
@@ -163,8 +165,8 @@ function routeAt(view: RouteView, path: Path, node: MemberId, reason: string): R
 function isWeakOverwrite({ level, command, args, row }: CommandWrite, replicas: number, view: RouteView): boolean {
   if (level === QUORUM || level.writeNeeds(replicas) !== 'fewer') return false;
   // If the key's policy keeps concurrent values (siblings), the write must read the key first. A blind overwrite would
-  // remove values that its client has not seen.
-  return ignoresOldValue(command, args) && !view.keepsSiblings(row);
+  // remove values that its client has not seen. On a linked key, it would lose the entries of other centres.
+  return ignoresOldValue(command, args) && !view.keepsSiblings(row) && !view.isLinked(row);
 }
 
 function isPendingWrite({ level, command, row, isFastPathDeclined }: CommandWrite, view: RouteView): boolean {

@@ -312,6 +312,8 @@ export class RowHandler {
    */
   isPlainSet({ command, args }: RowCommand): boolean {
     if (command.isPlainWithTwo !== true || args.count !== 3 || args.length(2) > MAX_INLINE_BYTES) return false;
+    if (this.server.keyspace.linking.coversKey(args.bytes, args.starts[1] as number, args.ends[1] as number))
+      return false;
     return this.ttlMsOf === undefined && this.dotOf === undefined && !this.server.notify.isActive;
   }
 
@@ -331,7 +333,7 @@ export class RowHandler {
     reply: Reply,
     isEventual = false,
   ): Reply {
-    const large = this.large.toUpload(this.view, this.given, isEventual);
+    const large = this.sealLinkedRows() ?? this.large.toUpload(this.view, this.given, isEventual);
     if (large instanceof ErrorReply || large.length > 0) {
       this.notes = NO_NOTES;
       return large instanceof ErrorReply ? large : new ErrorReply(IN_PARTS);
@@ -435,7 +437,7 @@ export class RowHandler {
     }
     const writes = new Map<RowName, Uint8Array | undefined>();
     if (calls.length === 1 && this.threw) return { replies: replies.map(ownBytes), writes, uploads: NO_UPLOADS };
-    const large = this.large.toUpload(view, given);
+    const large = this.sealLinkedRows() ?? this.large.toUpload(view, given);
     if (large instanceof ErrorReply) return this.refused(calls, large);
     if (large.length > 0 && fetch === undefined) return this.refused(calls, new ErrorReply(IN_PARTS));
     const uploads = large.length === 0 ? NO_UPLOADS : uploadsOf(large, calls);
@@ -474,6 +476,32 @@ export class RowHandler {
     return reply;
   }
 
+  /** Derives the entries of the linked rows that the commands have changed. Returns an error if that is refused. */
+  private sealLinkedRows(): ErrorReply | undefined {
+    const { view } = this;
+    try {
+      for (let i = 0; i < view.rowCount; i++) {
+        const row = view.rows[i] as Row;
+        if (row.link === undefined) continue;
+        this.applyTtl(row);
+        this.server.keyspace.sealLinked(view, row);
+      }
+      return undefined;
+    } catch (thrown) {
+      const error = isWithoutStamps(thrown) ? new ErrorReply(NO_QUORUM) : errorOf(thrown);
+      if (error === undefined) throw this.missIfDamaged(thrown);
+      return error;
+    }
+  }
+
+  /** Gives a key that was written without a deadline that of its policy. */
+  private applyTtl(row: Row): void {
+    const { ttlMsOf } = this;
+    if (ttlMsOf === undefined || !row.live || !row.replaced || row.expiresAtMs !== 0) return;
+    const ttlMs = row.link?.isSealed === true ? 0 : ttlMsOf(recurringText(row.head, 0, row.headLength));
+    if (ttlMs > 0) row.expiresAtMs = this.view.nowMs + ttlMs;
+  }
+
   /** Returns the new state of the only given row. */
   private after(name: RowName, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     const { rows, rowCount } = this.view;
@@ -492,17 +520,14 @@ export class RowHandler {
     ballot: Version,
     isUploaded = false,
   ): Uint8Array | undefined {
-    const { view, ttlMsOf } = this;
+    const { view } = this;
     if (!row.dirty) {
       const { following, notify } = this.server;
       if (!row.expired || state === undefined || following.isOn) return state;
       if (notify.isActive) this.notes = [expiredNote(view, row), ...this.notes];
       return tombstoneOf(state);
     }
-    if (ttlMsOf !== undefined && row.live && row.replaced && row.expiresAtMs === 0) {
-      const ttlMs = ttlMsOf(name);
-      if (ttlMs > 0) row.expiresAtMs = view.nowMs + ttlMs;
-    }
+    this.applyTtl(row);
     if (isUploaded)
       return stateToUpload(
         { type: row.storedType, expiresAtMs: row.expiresAtMs, modified: ballot },

@@ -52,7 +52,7 @@ export class RestoredRows {
     const key = this.renamed(name);
     const { writer } = this;
     const { batch } = writer;
-    batch.clear();
+    writer.clear();
     const after = writer.begin(key, key.length, NOTHING, false);
     after.type = head.type;
     after.stamp = head.stamp;

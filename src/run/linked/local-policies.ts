@@ -1,0 +1,37 @@
+/**
+ * The policies of a standalone node. It has no topology document, so it keeps them in its manifest, where a cluster that
+ * it founds later picks them up. Only policies that link keys mean anything without replicas.
+ */
+
+import { textOf, utf8 } from '../../util/bytes.ts';
+import type { DurableValues } from '../../cluster/durable-values.ts';
+import type { Policy } from '../../cluster/policy.ts';
+import { NO_EPOCH } from '../../keyspace/linked/linking.ts';
+import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import { RESTORED_POLICIES } from '../../repl/topology/topology-join.ts';
+
+export class LocalPolicies {
+  private readonly keyspace: Keyspace;
+  private readonly values: DurableValues;
+  /** The last change. Each waits for the previous one, so that none is lost. */
+  private changing: Promise<unknown> = Promise.resolve();
+
+  constructor(keyspace: Keyspace, values: DurableValues) {
+    this.keyspace = keyspace;
+    this.values = values;
+    const stored = keyspace.features.isOn('linked') ? values.getValue(RESTORED_POLICIES) : undefined;
+    if (stored !== undefined) keyspace.linking.follow(JSON.parse(textOf(stored)) as Policy[], NO_EPOCH);
+  }
+
+  /** Resolves when the change is durable and in force. Rejects if the manifest cannot be written. */
+  change(change: (before: readonly Policy[]) => readonly Policy[]): Promise<void> {
+    const { linking } = this.keyspace;
+    const changed = this.changing.then(async () => {
+      const policies = change(linking.policies);
+      await this.values.setValue(RESTORED_POLICIES, utf8(JSON.stringify(policies)));
+      linking.follow(policies, NO_EPOCH);
+    });
+    this.changing = changed.catch(() => undefined);
+    return changed;
+  }
+}
