@@ -92,6 +92,12 @@ export const busMethod = {
   SLOT_SIZES: 105,
   /** Runs the commands of a user of the web console on another member. */
   CONSOLE: 112,
+  /** Exchanges what two members' configuration and data say about eviction. */
+  EVICTION_STATUS: 116,
+  /** Asks the coordinator of some keys to evict them. */
+  EVICT: 117,
+  /** Tells a replica which of its keys clients have used. */
+  KEY_USES: 118,
 } as const;
 
 /** The method of a successful answer. */

@@ -44,6 +44,10 @@ const FIRST_RELEASE = {
   linked: 'next',
   /** Merges sibling sets, and reads their explicit dots and the tombstones that keep their causal context. */
   'sibling-merges': 'next',
+  /** Answers EVICTION_STATUS and EVICT, and takes KEY_USES: run/eviction/. */
+  eviction: 'next',
+  /** Evicts only the keys under a policy with EVICTABLE: run/eviction/evictable.ts. */
+  'evictable-prefixes': 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
@@ -57,6 +61,7 @@ export const FEATURES = [
   'steering',
   'linked',
   'sibling-merges',
+  'evictable-prefixes',
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];
 

@@ -17,6 +17,8 @@ export interface Policy {
   readonly conflict?: 'register' | 'siblings' | 'crdt';
   /** Time to live of keys that are written without a deadline. */
   readonly ttlMs?: number;
+  /** Once a cluster has had such a policy, only the keys under one are evicted. */
+  readonly evictable?: boolean;
   readonly fsync?: 'always' | 'everysec' | 'no';
 }
 

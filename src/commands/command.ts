@@ -6,6 +6,7 @@
 import type { Config } from '../config/config.ts';
 import type { Random } from '../env/env.ts';
 import type { RowType } from '../keyspace/rows/head.ts';
+import type { Row } from '../keyspace/rows/row.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from './args.ts';
 import type { ErrorReply, Reply } from './reply.ts';
@@ -93,17 +94,19 @@ export interface Context {
   readonly random: Random;
   /** For what OBJECT ENCODING says. */
   readonly config: Config;
-  /** For OBJECT FREQ. */
-  readonly hotKeys: KeyFrequencies;
+  /** For OBJECT FREQ and IDLETIME. */
+  readonly keyUses: KeyUsage;
   /** For PFCOUNT: asks the server to store the count in this key's header later. May be called repeatedly. */
   cacheCount(key: Uint8Array): void;
   /** For KV.RANGE: whether the client's user may read a key that the command `name` has found. */
   mayRead(name: string, key: Uint8Array): boolean;
 }
 
-export interface KeyFrequencies {
-  /** 0 to 255. Returns undefined if it is not counted. */
-  frequencyOf(database: number, key: Uint8Array): number | undefined;
+export interface KeyUsage {
+  /** Returns a live row's LFU counter, from 0 to 255, or undefined unless an LFU policy is selected. */
+  frequencyOf(row: Row, wallMs: number): number | undefined;
+  /** Returns the time since a live row was used, or undefined if the node evicts by an LFU policy. */
+  idleMsOf(row: Row, wallMs: number): number | undefined;
 }
 
 /**

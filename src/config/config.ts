@@ -80,7 +80,9 @@ export class Config {
       noEffect: [],
       statements: new Statements(),
     };
-    for (const directive of directives) this.apply(directive, reading);
+    // Whether some options take effect depends on `eviction`, wherever it stands.
+    const isSwitch = ({ name }: Directive): number => Number(name === 'eviction');
+    for (const directive of directives.toSorted((a, b) => isSwitch(b) - isSwitch(a))) this.apply(directive, reading);
     this.renamedCommands = reading.statements.renamed;
     this.userLines = reading.statements.users;
     if (problems.length > 0) throw new ConfigError(problems);
@@ -174,7 +176,7 @@ export class Config {
     }
     return [...changes.keys()].flatMap((name) => {
       const option = ALL.get(name) as Option<unknown>;
-      const { instead } = option;
+      const instead = this.insteadOf(option);
       if (option.change === 'restart')
         return [`CONFIG SET ${name}: takes effect at the next start, if you save it with CONFIG REWRITE`];
       const holds = option.initialHolds === true && this.shown(name) === option.format(option.initial);
@@ -242,7 +244,7 @@ export class Config {
 
   private applyOption({ name, option }: NamedOption, directive: Directive, reading: Reading): void {
     const { place, name: given } = directive;
-    const { instead } = option;
+    const instead = this.insteadOf(option);
     let { words } = directive;
     try {
       const { value, used } = parseGiven(option, words, this.current.get(name), reading.seen.has(name));
@@ -267,6 +269,10 @@ export class Config {
     const isDefault = this.shown(name) === option.format(option.initial);
     if (isDefault && option.initialHolds === true) return;
     reading.noEffect.push({ place, name: given, words, instead, isDefault });
+  }
+
+  private insteadOf({ instead, effectiveWith }: Option<unknown>): string | undefined {
+    return effectiveWith !== undefined && this.get(effectiveWith) ? undefined : instead;
   }
 
   private shown(name: string): string {

@@ -5,7 +5,8 @@
 
 import { resolve } from 'node:path';
 import { clusterOptionNames, clusterOptions } from './cluster-options.ts';
-import { ALWAYS_LOGGED, NEVER_EVICTED } from './redis-options.ts';
+import { evictionOptionNames, evictionOptions } from './eviction-options.ts';
+import { ALWAYS_LOGGED } from './redis-options.ts';
 import { searchOptionNames, searchOptions } from './search-options.ts';
 import { serviceOptionNames, serviceOptions } from './service-options.ts';
 import { tlsOptionNames, tlsOptions } from './tls-options.ts';
@@ -143,17 +144,6 @@ function parseEvents(word: string): string {
 function formatEvents(letters: string): string {
   return letters.startsWith('A') ? letters.replace('n', '') : letters;
 }
-
-const EVICTION_POLICIES = [
-  'volatile-lru',
-  'volatile-lfu',
-  'volatile-random',
-  'volatile-ttl',
-  'allkeys-lru',
-  'allkeys-lfu',
-  'allkeys-random',
-  'noeviction',
-] as const;
 
 /** The one after them is the system's: SYSTEM_DATABASE of keyspace/rows/row-key.ts. */
 const MAX_DATABASES = 255;
@@ -317,20 +307,7 @@ export const options = {
     lines: (points) =>
       points.length === 0 ? [['']] : points.map((point) => [String(point.seconds), String(point.changes)]),
   }),
-  maxmemory: memory({
-    initial: 0,
-    instead: NEVER_EVICTED,
-    initialHolds: true,
-    summary: 'accepted but ignored: see memory-budget',
-  }),
-  'maxmemory-policy': choice({
-    initial: 'noeviction',
-    choices: EVICTION_POLICIES,
-    newer: ['allkeys-lrm', 'volatile-lrm'],
-    instead: NEVER_EVICTED,
-    initialHolds: true,
-    summary: 'accepted but ignored: keys are never evicted',
-  }),
+  ...evictionOptions,
   hz: bounded(
     integer({ initial: 10, min: 0, max: INT_MAX, summary: 'how often background tasks run per second, at most 500' }),
     MIN_HZ,
@@ -509,9 +486,8 @@ export const optionGroups: Readonly<Record<string, readonly OptionName[]>> = {
     'index-backfill-rate',
     'compaction-rate-limit',
     'compression',
-    'maxmemory',
-    'maxmemory-policy',
   ],
+  'Cache use:': evictionOptionNames,
   'Cluster:': clusterOptionNames,
   'Search:': searchOptionNames,
   'TLS:': tlsOptionNames,

@@ -26,6 +26,8 @@ export interface Option<T> {
   readonly instead?: string;
   /** Whether the initial value describes what Kvorum does anyway, so that it needs no warning. */
   readonly initialHolds?: boolean;
+  /** The option takes effect if this directive is `yes`. `instead` describes what happens otherwise. */
+  readonly effectiveWith?: 'eviction';
   /** A bad value in the file is ignored with a warning. Earlier releases started with it, when the option had no effect. */
   readonly ignoresBadValue?: boolean;
   /** Returns a remark for the log about an accepted value, or undefined if there is none. */

@@ -82,11 +82,9 @@ const files = withoutEffect(ALWAYS_LOGGED, {
   'stop-writes-on-bgsave-error': yes,
 });
 
-/** Also of `maxmemory` and `maxmemory-policy`. */
-export const NEVER_EVICTED =
-  'data lives on disk, and keys stay until they expire or are deleted; memory-budget bounds the memory';
+const DATA_ON_DISK = 'data lives on disk, and memory-budget bounds the memory';
 
-const eviction = withoutEffect(NEVER_EVICTED, {
+const eviction = withoutEffect(DATA_ON_DISK, {
   'active-defrag-cycle-max': whole(25, 1, 99),
   'active-defrag-cycle-min': whole(1, 1, 99),
   'active-defrag-cycle-us': whole(500, 0, 100_000),
@@ -104,11 +102,8 @@ const eviction = withoutEffect(NEVER_EVICTED, {
   'lazyfree-lazy-server-del': no,
   'lazyfree-lazy-user-del': no,
   'lazyfree-lazy-user-flush': no,
-  'lfu-decay-time': whole(1, 0, INT_MAX),
-  'lfu-log-factor': whole(10, 0, INT_MAX),
   'maxmemory-clients': memoryOrPercent({ initial: '0' }),
   'maxmemory-eviction-tenacity': whole(10, 0, 100),
-  'maxmemory-samples': whole(5, 1, INT_MAX),
 });
 
 const encodings = withoutEffect(

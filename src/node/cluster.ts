@@ -25,6 +25,7 @@ import { sleep, type Timer, type TlsIdentity, turnEnd } from '../env/env.ts';
 import { busPortOf, checkBinding, entryOf, seedsOf, secretOf } from './cluster-config.ts';
 import { ChangeNews } from './change-news.ts';
 import { MemberCalls } from './cluster-calls.ts';
+import { connectEviction } from './cluster-eviction.ts';
 import { connectSearch } from './cluster-search.ts';
 import { connectConsole } from './cluster-console.ts';
 import type { AskMember } from '../console/other-members.ts';
@@ -359,6 +360,8 @@ export class NodeCluster {
   async close(atOnce: boolean): Promise<void> {
     const { env, server } = this.options;
     server.blocked.shared?.close();
+    server.eviction.cluster?.close();
+    server.keyUses.feed?.close();
     this.reloads?.cancel();
     this.news.follower.stop();
     this.topology.stopMoves();
@@ -434,6 +437,7 @@ export class NodeCluster {
       isRecovering: () => this.isRecovering,
     });
     connectSearch({ run: rows, view: this.keeper, calls, owner: this.owner, locked: this.options.state.locked });
+    connectEviction({ server, view: this.keeper, bus: this.bus, calls, rows: this.rows });
     rows.systemRows.rereadElsewhere = () => calls.askAll(busMethod.REREAD, EMPTY);
   }
 

@@ -127,6 +127,7 @@ export class Node {
       );
       await node.server.users.load();
       await node.server.functions.load(node.server.keyspace, node.server.env);
+      await node.server.eviction.start();
       await node.listeners.open();
       const askMember = node.cluster?.askForConsole ?? (() => Promise.resolve(undefined));
       node.webConsole = await openConsole({ server: node.server, dispatcher: node.dispatcher, askMember });
@@ -285,6 +286,7 @@ export class Node {
     await this.front.close(graceMs);
     await this.transfer.stop();
     await this.background.stop();
+    await this.server.eviction.stop();
     await this.server.keyspace.indexes.stop();
     await this.cluster?.close(graceMs === 0);
     await this.server.saves.stop();

@@ -4,7 +4,7 @@ import type { Config } from '../config/config.ts';
 import type { Env, Random } from '../env/env.ts';
 import type { RowMark } from '../keyspace/rows/row.ts';
 import type { Args } from '../commands/args.ts';
-import type { Command, Context, KeyFrequencies } from '../commands/command.ts';
+import type { Command, Context, KeyUsage } from '../commands/command.ts';
 import type { ScanTokens } from '../commands/keys/scan-tokens.ts';
 import type { Reply } from '../commands/reply.ts';
 import type { AclUser } from './acl/acl-user.ts';
@@ -124,7 +124,7 @@ export interface DataServer {
   readonly scanTokens: ScanTokens;
   readonly env: Pick<Env, 'random'>;
   readonly config: Config;
-  readonly hotKeys: KeyFrequencies;
+  readonly keyUses: KeyUsage;
   readonly following: { readonly isOn: boolean };
   readonly countCache: { request(client: Client, key: Uint8Array): void };
 }
@@ -191,7 +191,7 @@ class PresentContext implements ClientContext {
     return this.server.config;
   }
 
-  get hotKeys(): KeyFrequencies {
-    return this.server.hotKeys;
+  get keyUses(): KeyUsage {
+    return this.server.keyUses;
   }
 }

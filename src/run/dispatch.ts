@@ -159,6 +159,7 @@ export class Dispatcher {
       server.observer.before(client, command, args) ??
       client.afterRead ??
       this.pace.untilWritable(command) ??
+      server.eviction.untilRoom(client, command) ??
       server.blocked.shared?.holdsBack(client, command, args);
     if (delay !== undefined || this.waitsForScript(client, command))
       return this.runLater(client, command, args.copy(), delay);
@@ -557,7 +558,9 @@ export class Dispatcher {
     await this.pace.untilWritable(command);
     const { busy, env } = this.server;
     while (this.waitsForScript(client, command) && !busy.isTold(env.clock.monotonicUs())) await busy.whenWoken();
-    const refused = this.refusals.ofWrite(client, command) ?? this.refusals.ofBusyScript(command);
+    const { refusals } = this;
+    const refused =
+      refusals.ofMemory(client, command, args) ?? refusals.ofWrite(client, command) ?? refusals.ofBusyScript(command);
     if (refused !== undefined) return refuseQueued(client, command, refused);
     client.cluster.once = once;
     this.endedUs = 0;

@@ -7,6 +7,7 @@ import type { Args } from '../commands/args.ts';
 import type { AnyCommand, Client, ClientContext } from './client.ts';
 import { NO_AUTH, onlySubscribing, wrongArity } from '../commands/errors.ts';
 import { ErrorReply } from '../commands/reply.ts';
+import { isRefusedWhenFull, OOM } from './eviction/oom.ts';
 import { READ_ONLY } from './following.ts';
 import type { Server } from './server-state.ts';
 import type { CommandTable } from '../commands/table.ts';
@@ -54,7 +55,12 @@ export class Refusals {
       return new ErrorReply('ERR Command not allowed inside a transaction');
     }
     if (isRefusedToSubscriber(client, command)) return new ErrorReply(onlySubscribing(this.fullName(command, args)));
-    return this.ofWrite(client, command) ?? this.ofBusyScript(command);
+    return this.ofMemory(client, command, args) ?? this.ofWrite(client, command) ?? this.ofBusyScript(command);
+  }
+
+  ofMemory(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined {
+    const { eviction, scripts } = this.server;
+    return eviction.isFull && isRefusedWhenFull(scripts, client, command, args) ? new ErrorReply(OOM) : undefined;
   }
 
   ofBusyScript(command: AnyCommand): ErrorReply | undefined {

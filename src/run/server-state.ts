@@ -18,6 +18,8 @@ import { AclLog } from './acl/acl-log.ts';
 import { AclUsers } from './acl/acl-users.ts';
 import type { SyncedCopies } from './cluster/synced-copies.ts';
 import { CountCache } from './count-cache.ts';
+import { Eviction } from './eviction/eviction.ts';
+import { UseTracker } from './eviction/use-tracker.ts';
 import { Following } from './following.ts';
 import { FunctionLibraries } from './scripts/function-libraries.ts';
 import { CommandStats, ErrorStats } from './observe/command-stats.ts';
@@ -80,6 +82,8 @@ export class Server {
   readonly slowlog = new Slowlog();
   readonly latency = new LatencyMonitor();
   readonly hotKeys: HotKeys;
+  readonly keyUses: UseTracker;
+  readonly eviction: Eviction;
   readonly monitors = new MonitorFeed();
   readonly pubsub = new PubSubFeed();
   /** Keyspace notifications. */
@@ -174,6 +178,9 @@ export class Server {
     this.cursors = new CursorTable(this.env);
     this.pause = new Pause(env);
     this.hotKeys = new HotKeys(env);
+    // The tracker follows the configuration first, because eviction needs its table.
+    this.keyUses = new UseTracker(this);
+    this.eviction = new Eviction(this);
     this.saves = new Saves({
       env,
       keyspace: this.keyspace,
@@ -203,9 +210,7 @@ export class Server {
     this.notify = new NotifyFeed({ pubsub: this.pubsub, traced });
     this.keyspace.onExpired = (head) => {
       this.notify.expiredRow(this.keyspace, head);
-      if (this.tracking.isActive) this.tracking.changed(keyOfHead(head), undefined);
-      // Wake clients that wait for this stream in XREADGROUP, so that they learn that it is gone.
-      if (this.blocked.count > 0) this.blocked.changed(latin1(head));
+      this.vanished(head);
     };
     this.keyspace.onExpiredFields = (head, isGone) => {
       this.notify.expiredFields(this.keyspace, head, isGone);
@@ -239,6 +244,19 @@ export class Server {
     this.users.follow(new Uint8Array(0), 0);
   }
 
+  /** Reports that this node has evicted the row with this physical key. */
+  evicted(head: Uint8Array): void {
+    this.notify.evictedRow(this.keyspace, head);
+    this.vanished(head);
+  }
+
+  /** Tells clients of a row that was deleted without a command. */
+  private vanished(head: Uint8Array): void {
+    if (this.tracking.isActive) this.tracking.changed(keyOfHead(head), undefined);
+    // Wake clients that wait for this stream in XREADGROUP, so that they learn that it is gone.
+    if (this.blocked.count > 0) this.blocked.changed(latin1(head));
+  }
+
   /** The highest memory use so far, including this one. */
   notePeakMemory(usedBytes: number): number {
     this.peakMemoryBytes = Math.max(this.peakMemoryBytes, usedBytes);
@@ -260,6 +278,7 @@ export class Server {
     for (const meter of [this.opsRate, this.inputRate, this.outputRate]) meter.restart();
     this.keyspace.expiredRows = 0;
     this.keyspace.expiredFields = 0;
+    this.eviction.resetStats();
   }
 
   private followConfig(): void {
@@ -278,7 +297,6 @@ export class Server {
     config.follow('latency-monitor-threshold', (ms) => {
       this.latency.thresholdMs = ms;
     });
-    config.follow('maxmemory-policy', (policy) => this.hotKeys.countUses(policy.endsWith('-lfu')));
     const watchKeys = (): void =>
       this.hotKeys.watch(
         config.get('hotkeys-top-k'),

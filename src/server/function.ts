@@ -158,7 +158,7 @@ function call(view: View, args: Args, context: ServerContext, isReadOnly: boolea
   const firstArgument = 3 + Number(count);
   const keys = luaTexts(args, 3, firstArgument);
   const words = luaTexts(args, firstArgument, args.count);
-  return scripts.runner.run(called, { view, context, isReadOnly: !isWriting, trace }, keys, words);
+  return scripts.runner.run(called, { view, context, isReadOnly: !isWriting, flags: called.flags, trace }, keys, words);
 }
 
 function load(view: View, args: Args, { server }: ServerContext): Reply {

@@ -69,19 +69,21 @@ export function clientFields(server: Server): InfoFields {
 }
 
 export function memoryFields(server: Server): InfoFields {
-  const { machine, config } = server;
+  const { machine, config, eviction } = server;
   const { residentBytes, heapBytes, heapTotalBytes, externalBytes } = machine.memory();
   const used = heapBytes + externalBytes;
-  const peak = server.notePeakMemory(used);
+  // Clients and dashboards compare `used_memory` with `maxmemory`.
+  const bounded = eviction.isOn ? eviction.storedBytes : used;
+  const peak = server.notePeakMemory(bounded);
   const maxmemory = config.get('maxmemory');
   return [
-    ['used_memory', used],
-    ['used_memory_human', humanBytes(used)],
+    ['used_memory', bounded],
+    ['used_memory_human', humanBytes(bounded)],
     ['used_memory_rss', residentBytes],
     ['used_memory_rss_human', humanBytes(residentBytes)],
     ['used_memory_peak', peak],
     ['used_memory_peak_human', humanBytes(peak)],
-    ['used_memory_peak_perc', percent(used, peak)],
+    ['used_memory_peak_perc', percent(bounded, peak)],
     ['used_memory_overhead', heapBytes],
     ['used_memory_startup', 0],
     ['used_memory_dataset', externalBytes],
@@ -127,6 +129,16 @@ export function memoryFields(server: Server): InfoFields {
     ['lazyfree_pending_objects', 0],
     ['lazyfreed_objects', 0],
     ...budgetFields(server),
+    ...evictionFields(server),
+  ];
+}
+
+export function evictionFields({ eviction }: Server): InfoFields {
+  return [
+    ['eviction_enabled', Number(eviction.isOn)],
+    ['eviction_stored_bytes', eviction.storedBytes],
+    ['eviction_counting', Number(eviction.isCounting)],
+    ['eviction_refusing_writes', Number(eviction.isFull)],
   ];
 }
 
@@ -218,10 +230,10 @@ export function statFields(server: Server): InfoFields {
     ['expired_stale_perc', '0.00'],
     ['expired_time_cap_reached_count', 0],
     ['expire_cycle_cpu_milliseconds', Math.round(keyspace.sweptUs / 1000)],
-    ['evicted_keys', 0],
+    ['evicted_keys', server.eviction.evictedKeys],
     ['evicted_clients', 0],
-    ['total_eviction_exceeded_time', 0],
-    ['current_eviction_exceeded_time', 0],
+    ['total_eviction_exceeded_time', server.eviction.exceededMs.total],
+    ['current_eviction_exceeded_time', server.eviction.exceededMs.current],
     ['keyspace_hits', server.keyspaceHits],
     ['keyspace_misses', server.keyspaceMisses],
     ['pubsub_channels', server.pubsub.topics.count(topicKind.CHANNEL)],

@@ -20,14 +20,15 @@ import { orderOf } from '../run/cluster/pipeline-order.ts';
 import type { Args } from '../commands/args.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError, wrongArity } from '../commands/errors.ts';
+import { featureError } from '../commands/features.ts';
 import { levelAt } from './level-words.ts';
 import { optionName, syntaxError } from '../commands/options.ts';
 import { policyAt, policyReply } from './policy-words.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
 import { container, FAST, integerOf, plainRow, type PlainRow } from './server-row.ts';
 import { LEVEL, OWNERS } from '../commands/syntax-words.ts';
+import type { Feature } from '../cluster/capabilities.ts';
 import type { Policy } from '../cluster/policy.ts';
-import { featureError } from '../commands/features.ts';
 import type { Server } from '../run/server-state.ts';
 
 const NO_CLUSTER = 'ERR this node is not in a cluster';
@@ -132,14 +133,19 @@ async function changePolicies(
   return OK;
 }
 
+async function enable({ keyspace }: Server, feature: Feature): Promise<void> {
+  const reason = await keyspace.features.enable(feature);
+  if (reason !== undefined) throw featureError(feature, reason);
+}
+
 async function setPolicy(_view: View, args: Args, { server }: ServerContext): Promise<Reply> {
   const policy = policyAt(args, 2);
-  const { conflict, prefix: _prefix, ...others } = policy;
+  const { conflict, evictable, prefix: _prefix, ...others } = policy;
   const isStandalone = server.rows === undefined;
-  // Without replicas, a policy can only link keys with other centres, or exempt a longer prefix from that.
-  if (isStandalone && (conflict === undefined || Object.keys(others).length > 0)) throw new CommandError(NO_CLUSTER);
-  const reason = conflict === 'crdt' || isStandalone ? await server.keyspace.features.enable('linked') : undefined;
-  if (reason !== undefined) throw featureError('linked', reason);
+  // Without replicas, a policy can only link keys with other centres, make them evictable, or exempt a longer prefix.
+  if (isStandalone && Object.keys(others).length > 0) throw new CommandError(NO_CLUSTER);
+  if (conflict === 'crdt' || isStandalone) await enable(server, 'linked');
+  if (evictable === true) await enable(server, 'evictable-prefixes');
   return await changePolicies(server, (before) => [...before.filter((each) => each.prefix !== policy.prefix), policy]);
 }
 
@@ -176,10 +182,10 @@ const POLICY_ROWS: readonly PlainRow[] = [
   {
     name: 'set',
     arity: -4,
-    syntax: `prefix [LEVEL (${LEVEL})] ${OWNERS} [CONFLICT (REGISTER|SIBLINGS|CRDT)] [TTL milliseconds:i]`,
+    syntax: `prefix [LEVEL (${LEVEL})] ${OWNERS} [CONFLICT (REGISTER|SIBLINGS|CRDT)] [TTL milliseconds:i] [EVICTABLE]`,
     flags: ['admin'],
     since: '0.1.0',
-    summary: 'Sets the policy of the keys with a prefix: LEVEL, R, W, CONFLICT, TTL.',
+    summary: 'Sets the policy of the keys with a prefix: LEVEL, R, W, CONFLICT, TTL, EVICTABLE.',
     run: setPolicy,
   },
   {
@@ -279,7 +285,7 @@ export const levelCommands: readonly ServerCommand[] = [
     summary: 'Manages the policies of key prefixes.',
     subcommands: POLICY_ROWS.map((row) => plainRow('server', row)),
     help: [
-      'SET <prefix> [LEVEL <level>] [R <owners>] [W <owners>] [CONFLICT register|siblings|crdt] [TTL <ms>]',
+      'SET <prefix> [LEVEL <level>] [R <owners>] [W <owners>] [CONFLICT register|siblings|crdt] [TTL <ms>] [EVICTABLE]',
       '    Sets the policy of the keys with this prefix; the longest matching prefix applies.',
       'GET <prefix>',
       '    Returns the policy of a prefix.',

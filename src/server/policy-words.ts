@@ -18,6 +18,9 @@ export function policyAt(args: Args, at: number): Policy {
   if (args.length(at) > MAX_PREFIX_BYTES) throw new CommandError(`ERR a prefix has at most ${MAX_PREFIX_BYTES} bytes`);
   const policy: Writable<Policy> = { prefix: args.text(at) };
   for (let i = at + 1; i < args.count;) i = optionAt(args, i, policy);
+  if (policy.evictable === true && (policy.conflict ?? 'register') !== 'register') {
+    throw new CommandError(`ERR keys under CONFLICT ${policy.conflict} cannot be EVICTABLE`);
+  }
   return policy;
 }
 
@@ -30,6 +33,10 @@ function optionAt(args: Args, i: number, policy: Writable<Policy>): number {
     if (r > 0) policy.r = r;
     if (w > 0) policy.w = w;
     return next;
+  }
+  if (name === 'EVICTABLE') {
+    policy.evictable = true;
+    return i + 1;
   }
   if (i + 1 >= args.count) throw syntaxError();
   switch (name) {
@@ -61,5 +68,6 @@ export function policyReply(policy: Policy): Reply {
   if (policy.w !== undefined) entries.push(['w', policy.w]);
   if (policy.conflict !== undefined) entries.push(['conflict', policy.conflict]);
   if (policy.ttlMs !== undefined) entries.push(['ttl', policy.ttlMs]);
+  if (policy.evictable === true) entries.push(['evictable', 1]);
   return new MapReply(entries);
 }

@@ -167,7 +167,8 @@ function evaluate(view: View, args: Args, context: ServerContext, isBySha: boole
   if (script === undefined) throw new CommandError('NOSCRIPT No matching script. Please use EVAL.');
   const keys = luaTexts(args, 3, 3 + keyCount);
   const argv = luaTexts(args, 3 + keyCount, args.count);
-  const call = { view, context, isReadOnly: isReadOnly || script.isReadOnly, trace };
+  const { flags = [] } = script;
+  const call = { view, context, isReadOnly: isReadOnly || flags.includes('no-writes'), flags, trace };
   return scripts.runner.run(script, call, keys, argv);
 }
 

@@ -145,36 +145,3 @@ void test('HOTKEYS GET is that of Valkey once hotkeys-top-k is set', () => {
   hotKeys.watch(0, 100, 3);
   assert.equal(hotKeys.watchedKeys(), undefined);
 });
-
-void test('a key has a frequency like that of Redis, which falls when it is not used', () => {
-  let nowUs = 0;
-  let seed = 1;
-  const next = (): number => (seed = (seed * 48_271) % 2_147_483_647) / 2_147_483_647;
-  const clock = { monotonicUs: () => nowUs, wallMs: () => nowUs / 1000 };
-  const hotKeys = new HotKeys({ clock, random: { next, bytes: () => new Uint8Array(0) } });
-  const of = (key: string, database = 0): number | undefined => hotKeys.frequencyOf(database, Buffer.from(key));
-  const use = (key: string, times: number): void => {
-    for (let i = 0; i < times; i++) hotKeys.after(get, Args.of('GET', key), 0, 5, null);
-  };
-  use('a', 1);
-  assert.equal(of('a'), undefined, 'nobody has asked for it');
-  hotKeys.countUses(true);
-  assert.equal(of('a'), 0);
-  use('a', 1);
-  assert.equal(of('a'), 5);
-  use('a', 1);
-  assert.equal(of('a'), 6);
-  assert.equal(of('a', 3), 0, 'another database');
-  for (let i = 0; i < 20_000; i++) use(`cold:${i}`, 1);
-  use('warm', 100);
-  use('hot', 100_000);
-  const [warm = 0, hot = 0] = [of('warm'), of('hot')];
-  // With the defaults of Redis a hundred uses come to some 10, and a hundred thousand to some 140.
-  assert.ok(warm >= 7 && warm <= 14, `warm ${warm}`);
-  assert.ok(hot >= 120 && hot <= 170, `hot ${hot}`);
-  assert.equal(of('cold:17'), 5);
-  nowUs += 180_000_000;
-  assert.deepEqual([of('hot'), of('cold:17')], [hot - 3, 2]);
-  hotKeys.countUses(false);
-  assert.equal(of('hot'), undefined);
-});

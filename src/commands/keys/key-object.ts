@@ -1,6 +1,5 @@
 /** OBJECT: internals of a key. */
 
-import { msOfStamp } from '../../keyspace/versions/hlc.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
@@ -20,14 +19,17 @@ const INTEGER_TEXT_MAX = 20;
 const SHARED_INTEGERS = 10_000;
 const SHARED_REFERENCES = 2_147_483_647;
 
+const SWITCHING_POLICIES =
+  'Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.';
+
 const HELP = [
   'OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:',
   'ENCODING <key>',
   '    Return how Redis would represent the value of <key>.',
   'FREQ <key>',
-  '    Return how often clients of this node use <key>, from 0 to 255, if maxmemory-policy is an LFU policy.',
+  '    Return how often <key> is used, from 0 to 255, if maxmemory-policy is an LFU policy.',
   'IDLETIME <key>',
-  '    Return the seconds since <key> was written; access times are not tracked.',
+  '    Return the seconds since <key> was used; without eviction, since it was written.',
   'REFCOUNT <key>',
   '    Return the number of references that Redis would hold to the value of <key>.',
   'HELP',
@@ -39,7 +41,7 @@ const objectSubcommands: readonly Command[] = [
     encodingOf(view, row, config),
   ),
   objectCommand('freq', 'Returns how often a key is used, from 0 to 255.', '4.0.0', frequency),
-  objectCommand('idletime', 'Returns the seconds since a key was written.', '2.2.3', idleSeconds),
+  objectCommand('idletime', 'Returns the seconds since a key was used.', '2.2.3', idleSeconds),
   objectCommand('refcount', 'Returns the references that Redis would hold to a value.', '2.2.3', references),
   keyCommand({
     name: 'help',
@@ -67,7 +69,7 @@ function objectCommand(
   name: string,
   summary: string,
   since: string,
-  show: (view: View, row: Row, context: Context, key: Uint8Array) => Reply,
+  show: (view: View, row: Row, context: Context) => Reply,
 ): Command {
   return keyCommand({
     name,
@@ -82,22 +84,23 @@ function objectCommand(
     doc: keyDoc(summary, since),
     run: (view, args, context) => {
       const row = rowAt(view, args, 2);
-      return row.live ? show(view, row, context, args.at(2)) : null;
+      return row.live ? show(view, row, context) : null;
     },
   });
 }
 
-function frequency(view: View, _row: Row, { hotKeys }: Context, key: Uint8Array): Reply {
-  const known = hotKeys.frequencyOf(view.database, key);
+function frequency(view: View, row: Row, { keyUses }: Context): Reply {
+  const known = keyUses.frequencyOf(row, view.nowMs);
   if (known !== undefined) return known;
   throw new CommandError(
-    'ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.',
+    `ERR An LFU maxmemory policy is not selected, access frequency not tracked. ${SWITCHING_POLICIES}`,
   );
 }
 
-function idleSeconds(view: View, row: Row): Reply {
-  if (row.dirty) return 0;
-  return Math.max(Math.floor((view.nowMs - msOfStamp(row.before.modifiedStamp)) / 1000), 0);
+function idleSeconds(view: View, row: Row, { keyUses }: Context): Reply {
+  const idleMs = keyUses.idleMsOf(row, view.nowMs);
+  if (idleMs !== undefined) return Math.floor(idleMs / 1000);
+  throw new CommandError(`ERR An LFU maxmemory policy is selected, idle time not tracked. ${SWITCHING_POLICIES}`);
 }
 
 function references(view: View, row: Row): Reply {

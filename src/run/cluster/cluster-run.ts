@@ -50,9 +50,11 @@ import {
   FLUSH_AT_MAJORITY,
   levelOfExec,
   NOT_JOINED,
+  POLICIES_NOT_SPREAD,
   WRITTEN_IN_PART,
 } from '../../commands/errors-cluster.ts';
 import { AFTERWARDS, planExec } from './exec-plan.ts';
+import { showsUses } from '../eviction/use-tracker.ts';
 import { countHits } from '../hits.ts';
 import { standInFor } from '../no-connection.ts';
 import { type PendingReply, whenSettled } from '../pending-reply.ts';
@@ -274,6 +276,11 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     switch (planned.kind) {
       case plan.ROW: {
         const row = this.namedFor === args ? this.named : this.loneRowOf(client, args);
+        if (this.server.eviction.isOn && showsUses(command) && !this.transactions.hasCopy(row)) {
+          return this.counted(client, command, args, startUs, (words) =>
+            this.readAtReplica(client, command, words, row),
+          );
+        }
         const run = new ClientCommand(this, client, command, args, row, startUs / 1_000 + this.requestTimeoutMs());
         run.startInOrder(startUs, orderOf(client, this.order));
         return run;
@@ -340,6 +347,12 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return this.several.forwardedReads.forward(client, run, lacked, deadlineMs);
   }
 
+  /** Runs a read at a replica of its key, or here if none is reachable. */
+  private async readAtReplica(client: Client, command: AnyCommand, args: Args, row: RowName): Promise<Reply> {
+    const forwarded = await this.readAtCoordinator(this.part(client, command, args, row));
+    return forwarded === undefined ? await this.runUncounted(client, args) : forwarded;
+  }
+
   /**
    * Returns the MOVED error for a client at a shard port, or undefined if the command runs here. Only the command's
    * first key is checked, because Redis Cluster clients also choose the node by the first key.
@@ -361,8 +374,12 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return this.levelRun.ledger;
   }
 
-  changePolicies(change: (before: readonly Policy[]) => readonly Policy[]): Promise<Reply> {
-    return this.levels.changePolicies(change, this.deadlineMs());
+  async changePolicies(change: (before: readonly Policy[]) => readonly Policy[]): Promise<Reply> {
+    const reply = await this.levels.changePolicies(change, this.deadlineMs());
+    // After the reply a client may write keys that it relies on to be durable.
+    return reply !== OK || (await this.server.eviction.untilPoliciesApply())
+      ? reply
+      : new ErrorReply(POLICIES_NOT_SPREAD);
   }
 
   keepsSiblings(name: Uint8Array): boolean {

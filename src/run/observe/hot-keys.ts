@@ -1,7 +1,7 @@
 /**
  * Which keys clients use most. Always: a sample of the commands, in windows of ten seconds, for KV.HOTKEYS, INFO and
  * metrics. On request as in Redis (HOTKEYS START): the time and the bytes that each key costs. On request as in Valkey
- * (`hotkeys-top-k`): a sample and windows of the size that was asked for. Under an LFU policy: how often each key is used.
+ * (`hotkeys-top-k`): a sample and windows of the size that was asked for.
  *
  * Only what clients ask of this node is counted, not what other nodes do here, so sums over all nodes are right.
  */
@@ -13,7 +13,6 @@ import { keyIndexes } from '../../commands/table.ts';
 import { HOT_PER_SECOND } from '../../config/hot-keys.ts';
 import type { Env } from '../../env/env.ts';
 import { type HotKey, KeyWindow, type KeyWindowOptions } from './key-window.ts';
-import { KeyUses } from './key-uses.ts';
 import { TopKeys } from './top-keys.ts';
 import { replyWireBytes, requestWireBytes } from './wire-bytes.ts';
 
@@ -65,7 +64,6 @@ export class HotKeys {
   private readonly env: Pick<Env, 'clock' | 'random'>;
   private readonly always: KeyWindow;
   private watched: Watched | undefined = undefined;
-  private uses: KeyUses | undefined = undefined;
   session: HotKeySession | undefined = undefined;
 
   constructor(env: Pick<Env, 'clock' | 'random'>) {
@@ -82,7 +80,6 @@ export class HotKeys {
   after(command: CommandRow, args: Args, database: number, us: number, reply: Reply): void {
     const { session } = this;
     if (session !== undefined && this.isRunning(session)) this.measure(session, command, args, database, us, reply);
-    this.uses?.after(command, args, database);
     this.watched?.window.after(command, args, database);
     this.always.after(command, args, database);
   }
@@ -96,16 +93,6 @@ export class HotKeys {
   watch(count: number, percentage: number, seconds: number): void {
     const options = { sampledOf: 100 / percentage, seconds, kept: WATCHED_SPARE + count };
     this.watched = count === 0 ? undefined : { count, options, window: new KeyWindow(this.env, options) };
-  }
-
-  /** Whether OBJECT FREQ answers: in Redis an LFU policy does so. */
-  countUses(isOn: boolean): void {
-    if (isOn) this.uses ??= new KeyUses(this.env);
-    else this.uses = undefined;
-  }
-
-  frequencyOf(database: number, key: Uint8Array): number | undefined {
-    return this.uses?.of(database, key);
   }
 
   /** HOTKEYS RESET. */

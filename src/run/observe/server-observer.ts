@@ -6,6 +6,7 @@
 import type { Config } from '../../config/config.ts';
 import { type Env, sleep } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import type { UseTracker } from '../eviction/use-tracker.ts';
 import type { CommandStats, ErrorStats } from './command-stats.ts';
 import type { HotKeys } from './hot-keys.ts';
 import type { LatencyMonitor } from './latency-monitor.ts';
@@ -38,6 +39,7 @@ interface ObservedServer {
   readonly slowlog: Slowlog;
   readonly latency: LatencyMonitor;
   readonly hotKeys: HotKeys;
+  readonly keyUses: UseTracker;
   readonly wallClockUs: { now(): number };
   readonly scripts: { isReadOnlyCall(command: AnyCommand, args: Args): boolean };
   commandsRun: number;
@@ -78,6 +80,7 @@ export class ServerObserver implements CommandObserver {
     server.commandStats.of(command).record(us, failed, this.isTracking);
     if (failed) server.errorStats.count(reply.message);
     server.hotKeys.after(command, args, client.database, us, reply);
+    server.keyUses.after(client, command, args, reply, endUs);
     if (client.tracking?.isNamed === true) this.forgetCaching(client, command);
     const { latency } = server;
     this.worked(client, command, args, workUs ?? us);

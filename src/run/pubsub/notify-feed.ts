@@ -164,6 +164,12 @@ export class NotifyFeed {
     this.tell({ letter: 'x', event: 'expired', key: keyOfHead(head), database });
   }
 
+  evictedRow(keyspace: Keyspace, head: Uint8Array): void {
+    if (!this.isActive) return;
+    const database = keyspace.logicalDatabase(databaseOfHead(head));
+    this.tell({ letter: 'e', event: 'evicted', key: keyOfHead(head), database });
+  }
+
   /** Fields of a hash were past their deadline and have been deleted; `isGone`: the hash has none left. */
   expiredFields(keyspace: Keyspace, head: Uint8Array, isGone: boolean): void {
     if (!this.isActive) return;

@@ -5,7 +5,7 @@
  * values into the text of a script send thousands that never run again. In a cluster the nodes exchange them
  * (script-exchange.ts).
  *
- * A script may begin with `#!lua flags=no-writes,…`, as in Redis 7; only the flag `no-writes` has an effect here.
+ * A script may begin with `#!lua flags=no-writes,…`, as in Redis 7; only `no-writes` and `allow-oom` have an effect here.
  */
 
 import { compareRanges, copyOf } from '../../util/bytes.ts';
@@ -28,7 +28,8 @@ const MAX_SCRIPTS = 10_000;
 const MAX_COMPILED = 1000;
 
 export interface CachedScript extends Script {
-  readonly isReadOnly: boolean;
+  /** Undefined if the script has no shebang. */
+  readonly flags: readonly string[] | undefined;
   readonly body: Uint8Array;
 }
 
@@ -105,15 +106,20 @@ export class ScriptCache {
   }
 
   /** Whether a command runs a script or function that says it writes nothing. */
-  isReadOnlyCall({ runs }: AnyCommand, args: Args): boolean {
-    if (args.count < 2) return false;
-    if (runs === 'function') return this.server.functions.find(args.text(1))?.flags.includes('no-writes') === true;
-    if (runs === 'digest') return this.scripts.get(args.text(1).toLowerCase())?.isReadOnly === true;
-    if (runs !== 'script') return false;
+  isReadOnlyCall(command: AnyCommand, args: Args): boolean {
+    return this.flagsOfCall(command, args)?.includes('no-writes') === true;
+  }
+
+  /** Returns the flags of the script or function that the command runs, or undefined if it declares none. */
+  flagsOfCall({ runs }: AnyCommand, args: Args): readonly string[] | undefined {
+    if (args.count < 2) return undefined;
+    if (runs === 'function') return this.server.functions.find(args.text(1))?.flags;
+    if (runs === 'digest') return this.scripts.get(args.text(1).toLowerCase())?.flags;
+    if (runs !== 'script') return undefined;
     try {
-      return withoutShebang(args.at(1)).isReadOnly;
+      return withoutShebang(args.at(1)).flags;
     } catch (thrown) {
-      if (thrown instanceof CommandError) return false;
+      if (thrown instanceof CommandError) return undefined;
       throw thrown;
     }
   }
@@ -136,8 +142,8 @@ export class ScriptCache {
     const sha = sha1(body);
     const known = this.find(sha);
     if (known !== undefined) return known;
-    const { text, isReadOnly } = withoutShebang(body);
-    const script = { ...this.lua.compile(text, sha), isReadOnly, body: copyOf(body) };
+    const { text, flags } = withoutShebang(body);
+    const script = { ...this.lua.compile(text, sha), flags, body: copyOf(body) };
     this.scripts.set(sha, script);
     this.keepCompiled(script);
     this.evictable.add(sha);
@@ -180,21 +186,21 @@ export class ScriptCache {
 }
 
 /** The line is replaced by an empty one, so that line numbers in errors are right. */
-function withoutShebang(body: Uint8Array): { readonly text: Uint8Array; readonly isReadOnly: boolean } {
-  if (body[0] !== 0x23 || body[1] !== 0x21) return { text: body, isReadOnly: false };
+function withoutShebang(body: Uint8Array): { readonly text: Uint8Array; readonly flags: string[] | undefined } {
+  if (body[0] !== 0x23 || body[1] !== 0x21) return { text: body, flags: undefined };
   const end = body.indexOf(0x0a);
   if (end < 0) throw new CommandError('ERR Invalid script shebang');
   const shebang = parseShebang(body, end);
   if (shebang === undefined) throw new CommandError('ERR Invalid engine in script shebang');
   const { engine, options: words } = shebang;
   if (engine !== 'lua') throw new CommandError(`ERR Unexpected engine in script shebang: #!${engine}`);
-  let isReadOnly = false;
+  const flags: string[] = [];
   for (const word of words) {
     if (!word.startsWith('flags=')) throw new CommandError(`ERR Unknown lua shebang option: ${word}`);
     for (const flag of word.slice(6).split(',').filter(Boolean)) {
       if (!SCRIPT_FLAGS.has(flag)) throw new CommandError(`ERR Unexpected flag in script shebang: ${flag}`);
-      if (flag === 'no-writes') isReadOnly = true;
+      flags.push(flag);
     }
   }
-  return { text: body.subarray(end), isReadOnly };
+  return { text: body.subarray(end), flags };
 }

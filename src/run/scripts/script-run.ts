@@ -20,6 +20,8 @@ import { type DenyingServer, denyScript } from '../acl/acl-deny.ts';
 import type { Args } from '../../commands/args.ts';
 import { type AnyCommand, Client, type DataServer } from '../client.ts';
 import { CommandError } from '../../commands/errors.ts';
+import { OOM } from '../eviction/oom.ts';
+import type { UseTracker } from '../eviction/use-tracker.ts';
 import { checkReply } from '../handler-faults.ts';
 import { type LibraryFunction, type LuaHost, Resting, type Script } from './lua-host.ts';
 import { RetryableMiss, type ScriptWorld } from './lua-redis.ts';
@@ -53,6 +55,8 @@ const LOG_LEVELS = ['debug', 'debug', 'info', 'warn'] as const;
 interface ScriptServer extends DataServer, DenyingServer, TableServer {
   readonly env: Env;
   readonly busy: BusyScript;
+  readonly eviction: { readonly isFull: boolean };
+  readonly keyUses: UseTracker;
   readonly monitors: MonitorFeed;
   readonly notify: NotifyFeed;
   readonly pubsub: PubSubFeed;
@@ -70,6 +74,8 @@ export interface ScriptCall {
   readonly view: View;
   readonly context: ScriptContext;
   readonly isReadOnly: boolean;
+  /** The flags that the script or function declares. */
+  readonly flags: readonly string[];
   readonly trace: ScriptTrace;
 }
 
@@ -101,6 +107,7 @@ export class ScriptRunner {
     this.client ??= new Client({ id: 0, server, connection: NO_CONNECTION, nowMs: 0, authenticated: true });
     this.client.isOfScript = true;
     this.client.database = view.database;
+    this.client.noTouch = context.client.noTouch;
     const isScript = 'sha' in what;
     // The variables of a library may be in use, and would keep what a run that has to start over has done to them.
     if (!isScript) giveWay(server.busy, view);
@@ -179,6 +186,8 @@ class CallingScript implements ScriptWorld {
   private readonly view: View;
   private readonly context: ScriptContext;
   private readonly isReadOnly: boolean;
+  /** Whether the script began above `maxmemory`, and may not add data there. */
+  private readonly lacksRoom: boolean;
   private readonly trace: ScriptTrace;
   private readonly commands: ScriptCommands;
   /** The keys that the caller declared. */
@@ -193,6 +202,7 @@ class CallingScript implements ScriptWorld {
     this.view = call.view;
     this.context = call.context;
     this.isReadOnly = call.isReadOnly;
+    this.lacksRoom = call.context.server.eviction.isFull && !call.flags.includes('allow-oom');
     this.trace = call.trace;
     const { busy } = call.context.server;
     this.mayRest = busy.mayRest(call.view);
@@ -203,7 +213,7 @@ class CallingScript implements ScriptWorld {
   call(given: Args, resp: 2 | 3, name: string): Reply {
     const known = this.commands.find(given, name);
     if (known === undefined) return UNKNOWN;
-    const { env, renamed } = this.context.server;
+    const { env, keyUses, renamed } = this.context.server;
     const args = renamed?.withOwnName(given) ?? given;
     const refused = this.refusal(known, args);
     if (refused !== undefined) {
@@ -215,6 +225,7 @@ class CallingScript implements ScriptWorld {
     const { pace } = known;
     const startUs = pace.isNextTimed() ? env.clock.monotonicUs() : -1;
     const reply = this.answer(known, args);
+    keyUses.after(this.client, known.command, args, reply);
     const bytes = Array.isArray(reply) ? checkReply(reply) : 0;
     if (bytes > LONG_REPLY_BYTES) heapGuard.check(bytes);
     if (startUs >= 0) pace.tookUs = env.clock.monotonicUs() - startUs;
@@ -232,6 +243,8 @@ class CallingScript implements ScriptWorld {
     // Without permissions of its own a client may do everything.
     const denied = client.permissions && denyScript(server, client, fullName, command, args);
     if (denied !== undefined) return denied;
+    // As in Redis, a script that has begun to write may finish.
+    if (this.lacksRoom && !this.hasWritten && command.flags.includes('denyoom')) return new ErrorReply(OOM);
     return known.mayWait && wouldWait(command, args)
       ? new ErrorReply(`ERR ${args.text(0)} command is not allowed with BLOCK option from scripts`)
       : undefined;

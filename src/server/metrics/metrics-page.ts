@@ -11,6 +11,7 @@ import {
   cpuFields,
   engineFields,
   errorStatFields,
+  evictionFields,
   keyspaceFields,
   kvorumFields,
   memoryFields,
@@ -40,6 +41,7 @@ const SECTIONS: readonly ((server: Server) => InfoFields)[] = [
 const OWN_SECTIONS: readonly ((server: Server) => InfoFields)[] = [
   kvorumFields,
   budgetFields,
+  evictionFields,
   coordinationFields,
   engineFields,
 ];

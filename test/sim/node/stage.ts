@@ -1,5 +1,6 @@
 /** A formed cluster on which nothing goes wrong by itself, for directed schedules. */
 
+import { pushAll } from '../../../src/util/arrays.ts';
 import { must } from '../../../src/util/assert.ts';
 import type { Node } from '../../../src/node/node.ts';
 import { EventLoop, type Life } from '../event-loop.ts';
@@ -58,6 +59,8 @@ export class Stage {
     requestTimeoutMs?: number;
     /** The data centre of each machine, the later ones included. */
     centres?: readonly string[];
+    /** Further words for every machine's command line. */
+    flags?: readonly string[];
   }): Promise<Stage> {
     const { nodes, seed, later = 0, replicas = Math.min(nodes, 3), requestTimeoutMs = 1_000, centres } = options;
     const stage = new Stage(seed);
@@ -74,6 +77,7 @@ export class Stage {
     const setting = { nodes, replicas, appendfsync, requestTimeoutMs, copyThreshold, isDirect, hasSmallPieces };
     for (let index = 0; index < nodes + later; index++) {
       const args = argumentsOf({ ...setting, centres, index, seeds: [machineName((index + 1) % nodes)] });
+      pushAll(args, options.flags ?? []);
       const name = machineName(index);
       stage.machines.push(new Machine(world, { name, args, skewMs: 0, drift: 0, image: formation?.images[index] }));
     }

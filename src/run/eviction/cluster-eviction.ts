@@ -1,0 +1,287 @@
+/**
+ * Eviction in a cluster. A node that is above its limit chooses victims among the rows that it stores, and hands each
+ * to the coordinator of its slot in the request EVICT. The coordinator deletes the key by an ordinary replicated write,
+ * on the condition that it is unchanged and still evictable, and publishes the `evicted` event.
+ *
+ * ```
+ * EVICT    for each victim: row name | modification version. The answer is empty, and comes when all writes have ended
+ * ```
+ *
+ * The members also exchange their status (member-statuses.ts), and the uses of keys (use-feed.ts).
+ */
+
+import { EMPTY } from '../../util/bytes.ts';
+import { busMethod } from '../../cluster/bus-method.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import type { NodeName } from '../../cluster/swim-message.ts';
+import { type Env, monotonicMs, sleep, type Timer } from '../../env/env.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { isRowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { decodeRowState, deletedRowState } from '../../keyspace/state/row-state.ts';
+import { equalVersions } from '../../keyspace/versions/version.ts';
+import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
+import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
+import type { RowChange } from '../../repl/coordinator/row-tasks.ts';
+import { type Scope, scope } from './evictable.ts';
+import type { RemovalHost } from './local-removal.ts';
+import { decodeStatus, encodeStatus, LEASE_MS, MemberStatuses, type Status, type Verdict } from './member-statuses.ts';
+import type { Room } from './pressure.ts';
+import type { Victim } from './victims.ts';
+
+/** The interval of EVICTION_STATUS. A node also sends it at once when its status changes. */
+const POLL_MS = 250;
+
+/** The deadline of the write that deletes a victim. */
+const DELETE_TIMEOUT_MS = 1_000;
+
+/** How often `untilObeyed` asks the members, and how long it waits for a majority of them. */
+const FENCE_POLL_MS = 20;
+const FENCE_TIMEOUT_MS = 5_000;
+
+/** What this class needs from the node's `Eviction`. */
+export interface ClusterEvictionHost extends RemovalHost {
+  readonly isOn: boolean;
+  /** What this node's own configuration and data say. */
+  readonly ownScope: Scope;
+  readonly roomForOthers: Room;
+  /** Called when the verdict may have changed. */
+  review(): void;
+}
+
+export interface ClusterEvictionDeps {
+  readonly env: Pick<Env, 'clock' | 'timers'>;
+  readonly view: ClusterView;
+  readonly host: ClusterEvictionHost;
+  readonly coordinator: Pick<Coordinator, 'changeHead'>;
+  coordinatorOf(slot: number): MemberId;
+  /** Whether the member, when it was last connected, ran a release without eviction. */
+  isEarlierRelease(member: NodeName): boolean;
+  /** Sends a request. `answered` gets undefined if it fails. */
+  ask(
+    to: NodeName,
+    request: { method: number; payload: Uint8Array },
+    answered: (answer: Uint8Array | undefined) => void,
+    timeoutMs: number,
+  ): void;
+}
+
+export class ClusterEviction {
+  readonly view: ClusterView;
+  verdict: Verdict;
+  private readonly deps: ClusterEvictionDeps;
+  private readonly statuses = new MemberStatuses();
+  /** The batches of evictions that this node coordinates, oldest first, each with the epoch at its start. */
+  private readonly inFlight = new Set<{ readonly epoch: number }>();
+  private announced: Status;
+  private timer: Timer | undefined = undefined;
+  private isClosed = false;
+
+  constructor(deps: ClusterEvictionDeps) {
+    this.deps = deps;
+    this.view = deps.view;
+    this.verdict = this.judge();
+    this.announced = this.status();
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.timer?.cancel();
+  }
+
+  get hasLease(): boolean {
+    return this.nowMs() < this.verdict.leaseEndsAtMs;
+  }
+
+  /** Whether this node is a replica of the slot, or is becoming one. */
+  owns(slot: number): boolean {
+    const { current, incoming } = this.view.owners(slot);
+    return current.includes(this.view.self) || incoming.includes(this.view.self);
+  }
+
+  // --- the status of the members -----------------------------------------------------------------------------------
+
+  /** Tells the members if this node's status has changed, and keeps asking for theirs while eviction is on. */
+  announce(): void {
+    if (this.isClosed) return;
+    const { host, env } = this.deps;
+    const mustStart = host.isOn && this.timer === undefined;
+    if (mustStart) this.timer = env.timers.every(POLL_MS, () => this.poll());
+    else if (!host.isOn) {
+      this.timer?.cancel();
+      this.timer = undefined;
+    }
+    if (mustStart || host.ownScope !== this.announced.scope || host.roomForOthers !== this.announced.room) this.poll();
+  }
+
+  /** Answers EVICTION_STATUS. Throws `DamagedError`. */
+  onStatus(from: NodeName, payload: Uint8Array): Uint8Array {
+    this.statuses.note(from, decodeStatus(payload), this.nowMs());
+    this.update();
+    return encodeStatus(this.status());
+  }
+
+  /** Renews the verdict, after a status or a topology has arrived or time has passed. */
+  update(): void {
+    this.verdict = this.judge();
+    this.deps.host.review();
+  }
+
+  /**
+   * Waits until no member evicts under the policies of an earlier topology. Resolves to false if too few members can
+   * be reached to be sure of that.
+   */
+  async untilObeyed(): Promise<boolean> {
+    const { statuses } = this;
+    const { epoch } = this;
+    let endsAtMs = this.nowMs() + FENCE_TIMEOUT_MS;
+    let isKnown = false;
+    while (this.nowMs() < endsAtMs && !this.isClosed) {
+      const others = this.others();
+      if (this.status().evictingEpoch >= epoch && statuses.isObeyedByAll(others, epoch)) return true;
+      if (!isKnown && statuses.isKnownToMajority(others, epoch)) {
+        isKnown = true;
+        // A member that does not answer can no longer renew its lease.
+        endsAtMs = this.nowMs() + LEASE_MS + DELETE_TIMEOUT_MS;
+      }
+      this.askAll();
+      await sleep(this.deps.env.timers, FENCE_POLL_MS);
+    }
+    return isKnown && !this.isClosed;
+  }
+
+  private poll(): void {
+    this.askAll();
+    this.update();
+  }
+
+  private askAll(): void {
+    const { view } = this;
+    this.announced = this.status();
+    const request = { method: busMethod.EVICTION_STATUS, payload: encodeStatus(this.announced) };
+    const askedAtMs = this.nowMs();
+    for (const { id, identity } of view.topology?.members ?? []) {
+      if (id === view.self || !view.supports(id, 'eviction')) continue;
+      const answered = (answer: Uint8Array | undefined): void => {
+        if (answer === undefined || this.isClosed) return;
+        const status = statusIn(answer);
+        if (status === undefined) return;
+        this.statuses.note(identity, status, this.nowMs(), askedAtMs);
+        view.learn(id, status.epoch);
+        this.update();
+      };
+      this.deps.ask(identity, request, answered, LEASE_MS);
+    }
+  }
+
+  private judge(): Verdict {
+    const others = this.others();
+    const verdict = this.statuses.verdict(others, this.epoch, this.nowMs());
+    return others.some((member) => this.deps.isEarlierRelease(member)) ? { ...verdict, scope: scope.NONE } : verdict;
+  }
+
+  private status(): Status {
+    const { host } = this.deps;
+    const { epoch } = this;
+    const [oldest] = this.inFlight;
+    return { scope: host.ownScope, room: host.roomForOthers, epoch, evictingEpoch: oldest?.epoch ?? epoch };
+  }
+
+  private others(): NodeName[] {
+    const { topology, self } = this.view;
+    return (topology?.members ?? []).flatMap(({ id, identity }) => (id === self ? [] : [identity]));
+  }
+
+  private get epoch(): number {
+    return this.view.topology?.epoch ?? 0;
+  }
+
+  private nowMs(): number {
+    return monotonicMs(this.deps.env.clock);
+  }
+
+  // --- deleting victims --------------------------------------------------------------------------------------------
+
+  /** Hands the victims to their coordinators. Calls `done` with those of each coordinator when it has answered. */
+  remove<V extends Victim>(victims: readonly V[], done: (victims: readonly V[]) => void): void {
+    const { deps, view } = this;
+    const byCoordinator = new Map<MemberId, V[]>();
+    for (const victim of victims) {
+      const member = deps.coordinatorOf(slotOfRow(victim.row));
+      const group = byCoordinator.get(member);
+      if (group === undefined) byCoordinator.set(member, [victim]);
+      else group.push(victim);
+    }
+    for (const [member, group] of byCoordinator) {
+      if (member === view.self || !view.supports(member, 'eviction')) this.deleteAll(group, () => done(group));
+      else {
+        const request = { method: busMethod.EVICT, payload: encodeVictims(group) };
+        deps.ask(view.nameOf(member), request, () => done(group), DELETE_TIMEOUT_MS + view.remoteRttMs());
+      }
+    }
+  }
+
+  /** Answers EVICT. Throws `DamagedError`. */
+  onEvict(payload: Uint8Array, answer: (payload: Uint8Array) => void): void {
+    const victims = decodeVictims(payload);
+    if (victims.length === 0 || this.view.topology === undefined) answer(EMPTY);
+    else this.deleteAll(victims, () => answer(EMPTY));
+  }
+
+  private deleteAll(victims: readonly Victim[], done: () => void): void {
+    const { coordinator, host } = this.deps;
+    const batch = { epoch: this.epoch };
+    this.inFlight.add(batch);
+    const deadlineMs = this.nowMs() + DELETE_TIMEOUT_MS + 4 * this.view.remoteRttMs();
+    let left = victims.length;
+    for (const victim of victims) {
+      const head = Buffer.from(victim.row, 'latin1');
+      coordinator.changeHead(victim.row, deletionOf(victim, head, host), deadlineMs, (outcome) => {
+        if (outcome.kind === 'done' && outcome.reply) host.evicted(head);
+        if (--left > 0) return;
+        this.inFlight.delete(batch);
+        done();
+      });
+    }
+  }
+}
+
+/**
+ * Returns the write that deletes a victim. Its tombstone has a new modification version, so WATCH and client-side
+ * caches see it. If the victim came from an outdated copy, the write changes nothing, and repairs that copy.
+ */
+function deletionOf(victim: Victim, head: Uint8Array, host: RemovalHost): RowChange<boolean> {
+  return (state, ballot) => {
+    const row = state === undefined ? undefined : decodeRowState(state);
+    const isUnchanged =
+      row !== undefined && row.type !== rowType.DELETED && equalVersions(row.modified, victim.modified);
+    const isEvicted = isUnchanged && host.mayEvict(head, row);
+    return { state: isEvicted ? deletedRowState(ballot) : state, reply: isEvicted };
+  };
+}
+
+function statusIn(answer: Uint8Array): Status | undefined {
+  try {
+    return decodeStatus(answer);
+  } catch (thrown) {
+    if (thrown instanceof DamagedError) return undefined;
+    throw thrown;
+  }
+}
+
+function encodeVictims(victims: readonly Victim[]): Uint8Array {
+  const writer = new ByteWriter();
+  for (const { row, modified } of victims) putVersion(writer.name(row), modified);
+  return writer.finish();
+}
+
+function decodeVictims(payload: Uint8Array): Victim[] {
+  const victims: Victim[] = [];
+  for (const reader = new ByteReader(payload); reader.left > 0;) {
+    const row = reader.name();
+    if (!isRowName(row)) throw new DamagedError('a victim of eviction has no valid name');
+    victims.push({ row, modified: takeVersion(reader) });
+  }
+  return victims;
+}
