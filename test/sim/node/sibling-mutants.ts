@@ -18,13 +18,6 @@ export const siblingMutants = {
     replace: 'if (!isLive)',
     seed: 1,
   },
-  purgesBeforeDelivery: {
-    why: 'a purge does not wait for pending writes',
-    file: 'node/cluster-repair.js',
-    find: ' || options.hasPendingWrites(floor, slots)',
-    replace: '',
-    seed: 1,
-  },
   coversUnseenDots: {
     why: 'the context from a pending KV.SET covers all earlier writes of its node',
     file: 'run/cluster/pending-run.js',

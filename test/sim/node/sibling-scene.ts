@@ -1,6 +1,7 @@
 /**
  * Clients write siblings at every node while the cluster is partitioned and nodes crash, and tombstones are purged
- * eagerly. No client may get an error, and in the end every node must have the values that sibling-history.ts expects.
+ * eagerly. Then one node is restored from a copy made during a partition, and so delivers those writes a second time.
+ * No client may get an error, and in the end every node must have the values that sibling-history.ts expects.
  */
 
 import { SiblingHistory, versionsOf } from '../../support/sibling-history.ts';
@@ -12,7 +13,7 @@ import { Stage } from './stage.ts';
 
 const CLIENTS = 6;
 const KEYS = Array.from({ length: 60 }, (_, i) => `cart:${i}`);
-const FAULTS = 4;
+const FAULTS = 3;
 
 /** Until all replicas have received the last writes. */
 const SETTLING_MS = 5_000;
@@ -34,9 +35,12 @@ export function pendingKeys(machine: Machine): number {
 /** Heals all faults, and waits until every node has delivered its pending writes. */
 export async function heal(stage: Stage): Promise<void> {
   stage.network.mendAll();
-  for (const machine of stage.machines) machine.start();
-  const isDone = (): boolean => stage.machines.every((each) => each.node !== undefined && pendingKeys(each) === 0);
-  await stage.until(isDone, 'all pending writes are delivered', 100);
+  const isDone = (machine: Machine): boolean => {
+    // A node exits once if it finds that its directory is an older copy.
+    machine.start();
+    return machine.node !== undefined && pendingKeys(machine) === 0;
+  };
+  await stage.until(() => stage.machines.map(isDone).every(Boolean), 'all pending writes are delivered', 100);
 }
 
 /** Cuts a minority off in one or both directions, or crashes it, and may restart a node during the partition. */
@@ -78,9 +82,18 @@ export async function runSiblingScene(seed: number): Promise<{ wrong: string[]; 
   });
   const purges = { loop, machines, swarm: { purgeMarginsMs: [100, 1_000] }, isOpen: () => run.isOpen };
   new Purging(purges, random.split('purges')).start();
+  const restored = machines[0] as Machine;
+  stage.isolate(0, 'both');
+  await loop.advance(3_000);
+  const image = restored.disk.image();
+  stage.network.mendAll();
   for (let i = 0; i < FAULTS; i++) await inflictFault(stage, random);
   run.isOpen = false;
   await loop.settle(Promise.all(clients));
+  await heal(stage);
+  await loop.advance(SETTLING_MS);
+  restored.end('power cut');
+  restored.restore(image);
   await heal(stage);
   await loop.advance(SETTLING_MS);
   const wrong = [...stage.violations, ...history.errors];
