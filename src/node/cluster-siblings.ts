@@ -4,6 +4,9 @@ import type { Bus } from '../cluster/bus.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { Env } from '../env/env.ts';
 import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
+import type { Coordinator } from '../repl/coordinator/coordinator.ts';
+import type { LevelRun } from '../repl/eventual/level-run.ts';
+import type { Owner } from '../repl/owner/owner.ts';
 import { PendingWrites } from '../repl/handoff/pending-writes.ts';
 import { hasHealthyMajority } from '../repl/register/quorum.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
@@ -12,7 +15,7 @@ import { PendingRun } from '../run/cluster/pending-run.ts';
 import { standInFor } from '../run/no-connection.ts';
 import type { Server } from '../run/server-state.ts';
 import { must } from '../util/assert.ts';
-import type { ClusterRows } from './cluster-rows.ts';
+import type { NodeRepair } from './cluster-repair.ts';
 
 interface SiblingOptions {
   readonly env: Env;
@@ -22,7 +25,16 @@ interface SiblingOptions {
   readonly bus: Bus;
 }
 
-export function newPendingWrites({ env, engine, server, keeper }: SiblingOptions, rows: ClusterRows): PendingWrites {
+/** The parts of the node's replication that pending writes use. */
+interface Parts {
+  readonly owner: Owner;
+  readonly coordinator: Coordinator;
+  readonly levelRun: LevelRun;
+  readonly repair: NodeRepair;
+  readonly pending: PendingWrites;
+}
+
+export function newPendingWrites({ env, engine, server, keeper }: SiblingOptions, rows: Parts): PendingWrites {
   const delivery = new PendingDelivery({
     env,
     coordinator: rows.coordinator,
@@ -43,7 +55,7 @@ export function newPendingWrites({ env, engine, server, keeper }: SiblingOptions
   });
 }
 
-export function newPendingRun({ env, server, keeper, bus }: SiblingOptions, rows: ClusterRows): PendingRun {
+export function newPendingRun({ env, server, keeper, bus }: SiblingOptions, rows: Parts): PendingRun {
   const isEarlier = (identity: string): boolean => bus.lastCapabilitiesOf(identity)?.has('sibling-merges') === false;
   return new PendingRun({
     timers: env.timers,
