@@ -56,6 +56,8 @@ class Pipe {
 
 export class SlowLinks {
   roundTripMs: number;
+  /** The bytes sent so far, in all directions. */
+  bytes = 0;
   private readonly cuts = new Set<string>();
   private readonly servers: Server[] = [];
   /** Each open socket, with the pipe that writes to it. */
@@ -98,6 +100,7 @@ export class SlowLinks {
   private join(from: Socket, to: Socket, direction: string): void {
     const link = { delayMs: () => this.roundTripMs / 2, isCut: () => this.cuts.has(direction) };
     this.pipes.set(to, new Pipe(from, to, link));
+    from.on('data', ({ length }) => (this.bytes += length));
     to.on('close', () => this.pipes.delete(to));
   }
 }
