@@ -16,14 +16,16 @@ import {
   passwordIn,
   readyText,
 } from './demo.ts';
+import { linkSteps } from './demo-centres.ts';
 import { createNodeEnv } from '../env/node-env.ts';
-import { type Env, removeTree, silentLog } from '../env/env.ts';
+import { type Env, messageOf, removeTree, silentLog } from '../env/env.ts';
 import { type Answer, ServerClient } from '../tools/ask-server.ts';
 
 const exitCode = { STOPPED: 0, FAILED: 1, MISTAKE: 2 } as const;
 
 /** A cluster that has not formed by then never will: an empty one takes a few seconds. */
 const FORM_TIMEOUT_MS = 180_000;
+const LINK_TIMEOUT_MS = 30_000;
 const POLL_MS = 100;
 
 /** Time that nodes get to stop before they are killed. */
@@ -114,7 +116,7 @@ class Demo {
     console.log(`starting ${this.nodes.length === 1 ? 'one node' : `${this.nodes.length} nodes`} ...`);
     this.running = this.nodes.map((node) => this.start(node));
     try {
-      const failure = await this.formed();
+      const failure = (await this.formed()) ?? (await this.linked());
       if (failure !== undefined) {
         console.error(`kvorum demo: ${failure}`);
         return exitCode.FAILED;
@@ -187,12 +189,13 @@ class Demo {
    */
   private async formed(): Promise<string | undefined> {
     const untilUs = this.env.clock.monotonicUs() + FORM_TIMEOUT_MS * 1000;
+    const size = this.nodes.filter(({ centre }) => centre === 0).length;
     while (!this.isStopping) {
       const gone = this.running.find((node) => node.how !== undefined);
       if (gone !== undefined) return `node ${gone.number} has exited (${gone.how}):\n${this.lastWords(gone)}`;
       const asked = Promise.all(this.running.map((node) => this.infoOf(node)));
       const said = await Promise.race([asked, ...this.running.map((node) => node.ended.then(() => undefined))]);
-      if (said?.every((info) => info !== undefined && isFormed(info, this.nodes.length)) === true) return undefined;
+      if (said?.every((info) => info !== undefined && isFormed(info, size)) === true) return undefined;
       if (this.env.clock.monotonicUs() > untilUs) {
         return (
           `the cluster did not form within ${FORM_TIMEOUT_MS / 1000} s; ` +
@@ -200,6 +203,22 @@ class Demo {
         );
       }
       await this.pause(POLL_MS);
+    }
+    return undefined;
+  }
+
+  /** Links the centres, if there are several. Returns the reason if that fails. */
+  private async linked(): Promise<string | undefined> {
+    const untilUs = this.env.clock.monotonicUs() + LINK_TIMEOUT_MS * 1000;
+    for (const { node, words } of linkSteps(this.nodes)) {
+      // A step may be refused until the previous ones have reached all nodes.
+      while (!this.isStopping) {
+        const answer = await this.ask(node, (client) => client.call(...words).catch(messageOf));
+        if (answer === 'OK') break;
+        if (this.env.clock.monotonicUs() > untilUs)
+          return `${words.join(' ')} failed: ${String(answer ?? 'no answer')}`;
+        await this.pause(POLL_MS);
+      }
     }
     return undefined;
   }

@@ -6,14 +6,17 @@
 import { maxOf } from '../util/arrays.ts';
 import { messageOf } from '../env/env.ts';
 import { BUS_PORT_OFFSET } from '../config/cluster-options.ts';
+import { CENTRE_NAMES, LINK_FLAGS, linkedTries } from './demo-centres.ts';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 
-export const demoHelp = `kvorum demo [--nodes N] [--port PORT] [--dir DIR] [-- --directive value ...]
+export const demoHelp = `kvorum demo [--nodes N] [--centres N] [--port PORT] [--dir DIR] [-- --directive value ...]
     Starts N nodes (3) as separate processes on this machine, on ports from PORT (7001) upwards, joins them into one
     cluster and prints commands to try. Ctrl-C stops them all.
 
 --nodes N    1 to 9
+--centres N  2 or 3: starts that many clusters of --nodes nodes each, and links them as data centres (active-active).
+             KV.LINK PAUSE cuts a link, and KV.LINK RESUME heals it
 --port PORT  port of the first node; the others follow. The web console uses each port + 1000,
              and the cluster bus each port + 10000
 --dir DIR    keeps the data in DIR; by default it is in a temporary directory that is removed on exit
@@ -36,7 +39,9 @@ export class DemoMistake extends Error {
 
 export interface DemoLine {
   readonly help: boolean;
+  /** The number of nodes in each centre. */
   readonly nodes: number;
+  readonly centres: number;
   readonly port: number;
   /** If undefined, a temporary directory is used. */
   readonly dir: string | undefined;
@@ -47,6 +52,8 @@ export interface DemoLine {
 export interface DemoNode {
   /** From 1. */
   readonly number: number;
+  /** The index of its centre, which is a cluster of its own. */
+  readonly centre: number;
   readonly port: number;
   readonly dir: string;
   readonly logfile: string;
@@ -66,6 +73,7 @@ export function parseDemo(argv: readonly string[]): DemoLine {
       options: {
         help: { type: 'boolean', short: 'h' },
         nodes: { type: 'string' },
+        centres: { type: 'string' },
         port: { type: 'string' },
         dir: { type: 'string' },
       },
@@ -75,9 +83,10 @@ export function parseDemo(argv: readonly string[]): DemoLine {
     throw new DemoMistake(messageOf(error), { cause: error });
   }
   const nodes = numberOf('--nodes', values.nodes, DEFAULT_NODES, MAX_DEMO_NODES);
-  const port = numberOf('--port', values.port, DEFAULT_PORT, 65_535 - BUS_PORT_OFFSET - nodes + 1);
+  const centres = numberOf('--centres', values.centres, 1, CENTRE_NAMES.length);
+  const port = numberOf('--port', values.port, DEFAULT_PORT, 65_535 - BUS_PORT_OFFSET - centres * nodes + 1);
   if (values.dir === '') throw new DemoMistake('--dir needs the name of a directory');
-  return { help: values.help === true, nodes, port, dir: values.dir, extra };
+  return { help: values.help === true, nodes, centres, port, dir: values.dir, extra };
 }
 
 function numberOf(name: string, word: string | undefined, initial: number, max: number): number {
@@ -88,16 +97,18 @@ function numberOf(name: string, word: string | undefined, initial: number, max: 
   return value;
 }
 
-/** The nodes to start, their data in `dir`. The first one founds the cluster, the others join it. */
-export function demoNodes({ nodes, port, extra }: DemoLine, dir: string): DemoNode[] {
-  return Array.from({ length: nodes }, (_, i) => {
+/** The nodes to start, their data in `dir`. The first one of each centre founds a cluster, and the others join it. */
+export function demoNodes({ nodes, centres, port, extra }: DemoLine, dir: string): DemoNode[] {
+  return Array.from({ length: centres * nodes }, (_, i) => {
     const number = i + 1;
     const home = join(dir, `node-${number}`);
     const logfile = join(dir, `node-${number}.log`);
-    const cluster = i === 0 ? ['--cluster-enabled', 'yes'] : ['--join', `127.0.0.1:${port}`];
+    const centre = Math.floor(i / nodes);
+    const cluster = i % nodes === 0 ? ['--cluster-enabled', 'yes'] : ['--join', `127.0.0.1:${port + centre * nodes}`];
+    if (centres > 1) cluster.push(...LINK_FLAGS);
     const args = ['--port', String(port + i), '--bind', '127.0.0.1', '--dir', home, '--logfile', logfile, ...cluster];
     const webConsole = ['--console-port', String(port + i + CONSOLE_PORT_OFFSET)];
-    return { number, port: port + i, dir: home, logfile, args: [...webConsole, ...args, ...extra] };
+    return { number, centre, port: port + i, dir: home, logfile, args: [...webConsole, ...args, ...extra] };
   });
 }
 
@@ -124,11 +135,14 @@ export function readyText(
 ): string {
   const [first, second, third] = [nodes[0], nodes[1] ?? nodes[0], nodes.at(-1)];
   if (first === undefined || second === undefined || third === undefined) return '';
-  const copies = Math.min(REPLICAS, nodes.length);
+  const centres = third.centre + 1;
+  const copies = Math.min(REPLICAS, nodes.length / centres);
+  const centreOf = ({ centre }: DemoNode): string => (centres > 1 ? `   ${CENTRE_NAMES[centre]}` : '');
   const lines = nodes.map(
-    (node) => `  node ${node.number}   port ${node.port}   process ${node.processId}   log ${node.logfile}`,
+    (node) =>
+      `  node ${node.number}${centreOf(node)}   port ${node.port}   process ${node.processId}   log ${node.logfile}`,
   );
-  const tries: readonly (readonly [string, string])[] = [
+  const inOneCluster: readonly (readonly [string, string])[] = [
     [`redis-cli -p ${first.port} set greeting hello`, 'write through one node'],
     [`redis-cli -p ${third.port} get greeting`, 'read through another: any node accepts any command'],
     [`redis-cli -p ${second.port} incr visits`, 'a majority of the replicas must agree'],
@@ -142,10 +156,12 @@ export function readyText(
         ] as const)),
     [`redis-benchmark -p ${first.port} -t set,get -n 100000 -q`, ''],
   ];
+  const tries = centres > 1 ? linkedTries(nodes) : inOneCluster;
   const width = maxOf(tries.map(([command]) => command.length)) + 3;
   return [
-    `${nodes.length === 1 ? 'one node is' : `${nodes.length} nodes are`} one cluster after ` +
-      `${seconds.toFixed(1)} s; each key is stored ${copies === 1 ? 'once' : `${copies} times`}:`,
+    `${nodes.length === 1 ? 'one node is' : `${nodes.length} nodes are`} ` +
+      `${centres > 1 ? `${centres} linked clusters` : 'one cluster'} after ` +
+      `${seconds.toFixed(1)} s; each key is stored ${copies === 1 ? 'once' : `${copies} times`}${centres > 1 ? ' in each' : ''}:`,
     '',
     ...lines,
     '',

@@ -14,6 +14,7 @@ import {
   passwordIn,
   readyText,
 } from '../../src/program/demo.ts';
+import { linkSteps } from '../../src/program/demo-centres.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { KVORUM_MAIN } from '../support/server-process.ts';
 
@@ -24,6 +25,7 @@ test('its command line: nodes, ports, flags for every node, and what makes no se
   assert.deepEqual(line, {
     help: false,
     nodes: 2,
+    centres: 1,
     port: 7101,
     dir: undefined,
     extra: ['--appendfsync', 'always'],
@@ -37,6 +39,26 @@ test('its command line: nodes, ports, flags for every node, and what makes no se
   for (const wrong of [['--nodes', '0'], ['--nodes', 'x'], ['--port', '55535', '--nodes', '3'], ['--what'], ['more']]) {
     assert.throws(() => parseDemo(wrong), DemoMistake, wrong.join(' '));
   }
+});
+
+test('with --centres, each centre forms a cluster of its own, and all are linked after their policies are set', () => {
+  const nodes = demoNodes(parseDemo(['--centres', '2', '--nodes', '2', '--port', '7101']), '/d');
+  const seeds = nodes.map(({ args }) => /--join (\S+)/.exec(args.join(' '))?.[1]);
+  assert.deepEqual(seeds, [undefined, '127.0.0.1:7101', undefined, '127.0.0.1:7103']);
+  const steps = linkSteps(nodes).map(({ node, words }) => `${node.port} ${words.join(' ')}`);
+  assert.deepEqual(steps.slice(-3), [
+    '7103 KV.POLICY SET note: CONFLICT siblings',
+    '7101 KV.LINK ADD west 127.0.0.1:7103 127.0.0.1:7104',
+    '7103 KV.LINK ADD east 127.0.0.1:7101 127.0.0.1:7102',
+  ]);
+  const text = readyText(
+    nodes.map((node) => ({ ...node, processId: 1 })),
+    1,
+    false,
+  );
+  assert.match(text, /^4 nodes are 2 linked clusters .* stored 2 times in each:[^]*-p 7101 kv\.link pause west/);
+  assert.deepEqual(linkSteps(demoNodes(parseDemo([]), '/d')), []);
+  assert.throws(() => parseDemo(['--centres', '4']), DemoMistake);
 });
 
 test('it is ready when all slots have come to all nodes', () => {
