@@ -1,5 +1,5 @@
 /**
- * A job queue: BullMQ adds jobs, 50 at a time, and then works them off with 50 workers. At redis-server without and with a log, one node, and three nodes with
+ * A job queue: BullMQ adds jobs, 50 at a time, and then works them off with 50 workers. At redis-server without and with a log, one node, and clusters with
  * and without a hash tag; they take turns, round by round, and medians are printed.
  */
 
@@ -13,6 +13,7 @@ import { fixed, machine, markdownTable, median, rate, ratios } from './statistic
 
 const HELP = `npm run bench -- queue [options]
   --jobs N         jobs of one round (default 5000)
+  --nodes LIST     sizes of the clusters, as 3,4,5,7 (default 3)
   --rounds N       rounds that count (default 5)
   --warm N         rounds before them, in which the nodes' code is compiled (default 1)
   --beside MAIN    beside another Kvorum, by the path of its main.js, instead of redis-server
@@ -60,6 +61,7 @@ export async function run(words: readonly string[]): Promise<void> {
     args: words,
     options: {
       jobs: { type: 'string', default: '5000' },
+      nodes: { type: 'string', default: '3' },
       rounds: { type: 'string', default: '5' },
       warm: { type: 'string', default: '1' },
       beside: { type: 'string' },
@@ -73,12 +75,13 @@ export async function run(words: readonly string[]): Promise<void> {
   console.log(`${await machine()}; ${values.jobs} jobs, ${values.rounds} rounds\n`);
   try {
     const kvorums = async (label: string, main?: string): Promise<Contender[]> => {
-      const cluster = async (): Promise<number> => kept(await startCluster({ nodes: 3, main })).node(0).port;
-      return [
-        { name: `${label}one node`, prefix: 'bull', port: kept(await startKvorum({ main })).port },
-        { name: `${label}three nodes`, prefix: 'bull', port: await cluster() },
-        { name: `${label}three nodes, one hash tag`, prefix: '{b}', port: await cluster() },
-      ];
+      const all = [{ name: `${label}one node`, prefix: 'bull', port: kept(await startKvorum({ main })).port }];
+      for (const nodes of values.nodes.split(',').map(Number)) {
+        const { port } = kept(await startCluster({ nodes, main })).node(0);
+        all.push({ name: `${label}${nodes} nodes`, prefix: 'bull', port });
+        all.push({ name: `${label}${nodes} nodes, one hash tag`, prefix: '{b}', port });
+      }
+      return all;
     };
     const redises = async (): Promise<Contender[]> => [
       { name: 'redis-server', prefix: 'bull', port: kept(await startRedis()).port },

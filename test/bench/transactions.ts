@@ -1,5 +1,5 @@
 /**
- * Transactions at three nodes beside the real redis-server, and beside another Kvorum if one is named: on rows that all clients
+ * Transactions in clusters of several sizes beside the real redis-server, and beside another Kvorum if one is named: on rows that all clients
  * share, and on rows that they do not. The servers take turns, round by round; medians are printed.
  */
 
@@ -14,6 +14,7 @@ import { measureTransactions } from './transaction-load.ts';
 
 const HELP = `npm run bench -- transactions [options]
   --beside PATH    main.js of another Kvorum, which is measured too
+  --nodes LIST     sizes of the clusters, as 3,4,5,7 (default 3)
   --rounds N       rounds of each line (default 3)
   --requests N     transactions of one round; a tenth of that for a client alone (default 5000)
   --seconds N      rounds of so many seconds instead: a fast server then gets as much time to warm up as a slow one
@@ -85,6 +86,7 @@ export async function run(words: readonly string[]): Promise<void> {
     args: words,
     options: {
       beside: { type: 'string' },
+      nodes: { type: 'string', default: '3' },
       rounds: { type: 'string', default: '3' },
       requests: { type: 'string', default: '5000' },
       seconds: { type: 'string', default: 'Infinity' },
@@ -110,9 +112,9 @@ export async function run(words: readonly string[]): Promise<void> {
   };
   const started: { stop(): Promise<unknown> }[] = [];
   const rows: string[][] = [];
-  console.log(`${await machine()}; three nodes, ${values.clients} clients, ${values.rounds} rounds\n`);
+  console.log(`${await machine()}; ${values.clients} clients, ${values.rounds} rounds\n`);
   try {
-    const contenders = await start(values.beside, started);
+    const contenders = await start(values.nodes.split(',').map(Number), values.beside, started);
     const wanted = values.only.toLowerCase().split(',');
     const lines = LINES.filter(({ name }) => wanted.some((word) => name.toLowerCase().includes(word)));
     // Those of a client alone are compared with each other, so they take turns too; and come first, before any journal is open.
@@ -137,6 +139,7 @@ export async function run(words: readonly string[]): Promise<void> {
 }
 
 async function start(
+  sizes: readonly number[],
   beside: string | undefined,
   started: { stop(): Promise<unknown> }[],
 ): Promise<readonly Contender[]> {
@@ -145,9 +148,11 @@ async function start(
   started.push(redis);
   const contenders: Contender[] = [{ name: 'redis', servers: [redis] }];
   for (const main of beside === undefined ? [undefined] : [beside, undefined]) {
-    const cluster = await startCluster({ nodes: 3, flags, main });
-    started.push(cluster);
-    contenders.push({ name: main === undefined ? 'kvorum' : 'beside', servers: cluster.nodes });
+    for (const nodes of sizes) {
+      const cluster = await startCluster({ nodes, flags, main });
+      started.push(cluster);
+      contenders.push({ name: `${main === undefined ? 'kvorum' : 'beside'}, ${nodes} nodes`, servers: cluster.nodes });
+    }
   }
   return contenders;
 }
