@@ -98,6 +98,8 @@ export const busMethod = {
   EVICT: 117,
   /** Tells a replica which of its keys clients have used. */
   KEY_USES: 118,
+  /** Tells the sender of a forwarded transaction which of its rows are contended or large. */
+  AFFINITY: 120,
 } as const;
 
 /** The method of a successful answer. */

@@ -425,6 +425,7 @@ export class NodeCluster {
     coordinator.watched = news.interest.watched;
     this.leases = this.newLeases();
     server.pubsub.tellOthers = (payload) => calls.tellAll(busMethod.PUBLISH, payload);
+    rows.transactions.tellAffinity = (to, notice) => calls.tell(this.keeper.nameOf(to), busMethod.AFFINITY, notice);
     server.pubsub.askOthers = (payload) => calls.askAll(busMethod.SURVEY, payload);
     server.scripts.exchange.askOthers = (payload) => calls.askAll(busMethod.SCRIPTS, payload);
     server.scanTokens.askOthers = (cursor) =>
@@ -470,6 +471,7 @@ export class NodeCluster {
     });
     this.calls.serve(busMethod.REACH, this.reach.serve);
     this.calls.hear(busMethod.PUBLISH, (payload) => this.options.server.pubsub.arrived(payload));
+    this.calls.hear(busMethod.AFFINITY, (notice) => this.transactions.redirected(notice));
     this.endpoint.serve(bus);
   }
 

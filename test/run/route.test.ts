@@ -100,15 +100,7 @@ const CASES: readonly Case[] = [
     /several/,
   ],
   ['MULTI on contended keys', multi([0, 1]), contendedAt(2), 'two-phase-commit', 2, /contend/],
-  [
-    'the same, if that node is down',
-    multi([0, 1]),
-    { ...contendedAt(2), isHealthy: () => false },
-    'two-phase-commit',
-    HERE,
-    /several/,
-  ],
-  ['the same, if that node is no replica', multi([0, 1]), contendedAt(4), 'two-phase-commit', HERE, /several/],
+  ['the same, if that node is no replica', multi([0, 1]), contendedAt(4), 'two-phase-commit', 4, /contend/],
   [
     "FCALL under another node's lease",
     multi([1, 1], PINNED),

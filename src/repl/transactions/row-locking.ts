@@ -3,7 +3,7 @@
  *
  * ```
  * request all locks at once, up to the first row that was recently found locked
- *   all locked     continue with the remaining rows
+ *   all locked     request all remaining locks at once; their holder has probably just released them too
  *   one is busy    release the locks after it; wait for it, resolving its lock if allowed; continue after it
  * ```
  *
@@ -33,6 +33,12 @@ const MAX_WAIT_MS = 8;
  */
 const CONTENDED_MS = 500;
 const MAX_CONTENDED = 10_000;
+
+/**
+ * How many transactions wait for a contended row at its coordinator before one tries it without waiting again. Only such
+ * an attempt learns which node holds the lock, and this node needs that to send its transactions there (row-affinity.ts).
+ */
+const WAITS_PER_PROBE = 3;
 
 /**
  * A replica normally reads a locked large collection from its own copy, which must carry the lock first. This is how
@@ -177,8 +183,8 @@ class LockedRows {
 export class RowLocking {
   private readonly deps: LockingDeps;
   private readonly resolveLock: (row: RowName, lock: RowLock, deadlineMs: number) => Promise<Resolution>;
-  /** When each row was last found locked. */
-  private readonly contended = new Map<RowName, number>();
+  /** When each row was last found locked, and how many transactions have waited for it since. */
+  private readonly contended = new Map<RowName, { readonly sinceMs: number; waits: number }>();
 
   /** `resolveLock` removes another transaction's lock from a row, if that is allowed. */
   constructor(deps: LockingDeps, resolveLock: RowLocking['resolveLock']) {
@@ -194,10 +200,9 @@ export class RowLocking {
     const locked = new LockedRows(wanted);
     let done = 0;
     while (done < names.length) {
-      const upTo = this.firstContended(names, done);
-      const batch = names.slice(done, upTo + 1);
-      const waits = this.isContended(names[upTo] as RowName);
-      const count = await this.lockBatch(batch, waits, wanted, locked);
+      const waitsAt = done === 0 ? this.rowToWaitFor(names) : -1;
+      const batch = waitsAt < 0 ? names.slice(done) : names.slice(0, waitsAt + 1);
+      const count = await this.lockBatch(batch, waitsAt >= 0, wanted, locked);
       if (typeof count !== 'number') return count;
       done += count;
     }
@@ -343,20 +348,20 @@ export class RowLocking {
     return kind === 'overloaded' ? kind : 'no-quorum';
   }
 
-  /** Returns the index of the first contended row at or after `from`, or the last index if there is none. */
-  private firstContended(names: readonly RowName[], from: number): number {
-    if (this.contended.size > 0)
-      for (let i = from; i < names.length; i++) if (this.isContended(names[i] as RowName)) return i;
-    return names.length - 1;
-  }
-
-  private isContended(row: RowName): boolean {
-    const sinceMs = this.contended.get(row);
-    return sinceMs !== undefined && sinceMs > this.deps.nowMs() - CONTENDED_MS;
+  /** Returns the index of the first contended row if the transaction should wait for it, and -1 otherwise. */
+  private rowToWaitFor(names: readonly RowName[]): number {
+    if (this.contended.size === 0) return -1;
+    const recentMs = this.deps.nowMs() - CONTENDED_MS;
+    for (const [i, row] of names.entries()) {
+      const contention = this.contended.get(row);
+      if (contention !== undefined && contention.sinceMs > recentMs)
+        return contention.waits++ < WAITS_PER_PROBE ? i : -1;
+    }
+    return -1;
   }
 
   private noteContended(row: RowName): void {
     if (this.contended.size >= MAX_CONTENDED) this.contended.clear();
-    this.contended.set(row, this.deps.nowMs());
+    this.contended.set(row, { sinceMs: this.deps.nowMs(), waits: 0 });
   }
 }

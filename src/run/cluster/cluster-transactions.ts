@@ -8,6 +8,7 @@ import type { Answer } from '../../cluster/bus.ts';
 import { METHOD_FAILED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { sleep, turnEnd, type Env } from '../../env/env.ts';
 import type { Coordinator, ReadOutcome } from '../../repl/coordinator/coordinator.ts';
@@ -56,6 +57,8 @@ export interface ClusterTransactionsOptions {
 export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, ListedLocks {
   readonly protocol: Transactions;
   readonly holders: LockHolders;
+  /** Sends the notice AFFINITY. It is set when the node connects its parts to the bus. */
+  tellAffinity: (to: MemberId, notice: Uint8Array) => void = () => undefined;
   private readonly waiters: LockWaiters;
   private readonly affinity: RowAffinity;
   private readonly routeView: RouteView;
@@ -89,7 +92,13 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
       const { waiters } = this;
       const passOn = (): void => void this.change(row, op, deadlineMs).then(resolve);
       const { clock } = this.env;
-      const task = new OpTask({ op, row, deadlineMs, coordinator, waiters, clock, ended: resolve, passOn });
+      const ended = (outcome: ChangeOutcome<RowOpResult>): void => {
+        if (op.kind === 'lock' && outcome.kind === 'done' && outcome.reply.kind === 'locked') {
+          this.affinity.locked(row, outcome.reply.state, this.nowMs());
+        }
+        resolve(outcome);
+      };
+      const task = new OpTask({ op, row, deadlineMs, coordinator, waiters, clock, ended, passOn });
       const { forwardTo } = route({ kind: 'step', row }, this.routeView);
       if (forwardTo === undefined) this.runSoon(task);
       else {
@@ -202,6 +211,21 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   }
 
   // --- for the bus -------------------------------------------------------------------------------------------------
+
+  /**
+   * Tells the node that has forwarded a transaction where it should send further ones on these rows, if this node is the
+   * wrong place. The sender cannot find that out itself, because it no longer locks the rows.
+   */
+  redirect(sender: MemberId, rows: readonly RowName[]): void {
+    const preferred = this.routeView.affinityOf(rows);
+    if (preferred === undefined || preferred === this.view.self) return;
+    this.tellAffinity(sender, this.affinity.encode(rows, this.nowMs()));
+  }
+
+  /** Handles a notice that `redirect` has sent at another node. Throws `DamagedError`. */
+  redirected(notice: Uint8Array): void {
+    this.affinity.hear(notice, this.nowMs());
+  }
 
   /** Serves a step of two-phase commit, such as locking a key, that another node has forwarded. */
   serve(payload: Uint8Array, answer: Answer): void {

@@ -55,7 +55,7 @@ export class NodeRouteView implements RouteView {
   }
 
   affinityOf(rows: readonly RowName[]): MemberId | undefined {
-    return this.deps.affinity.of(rows, this.deps.coordinator.nowMs());
+    return this.deps.affinity.of(rows, this, this.deps.coordinator.nowMs());
   }
 
   keepsSiblings(row: RowName): boolean {

@@ -71,8 +71,8 @@ export interface RouteView {
   /** Returns the slot's leaseholder, else its first healthy replica, else this node. */
   coordinatorOf(slot: number): MemberId;
   /**
-   * If transactions have recently contended for these keys, returns the node at which they should all run. Returns
-   * undefined otherwise.
+   * If these keys are contended or are large collections, returns the healthy node at which their transactions should
+   * run. Returns undefined otherwise.
    */
   affinityOf(rows: readonly RowName[]): MemberId | undefined;
   keepsSiblings(row: RowName): boolean;
@@ -120,8 +120,7 @@ export function route(write: Write, view: RouteView): Route {
     const slot = commonSlot(rows);
     if (slot !== undefined) return twoPhase(view, view.coordinatorOf(slot), 'all its keys are in one slot');
     const preferred = view.affinityOf(rows);
-    if (preferred !== undefined && view.isHealthy(preferred) && isReplicaOfAll(preferred, rows, view))
-      return twoPhase(view, preferred, 'transactions of several nodes contend for its keys');
+    if (preferred !== undefined) return twoPhase(view, preferred, 'its keys are contended, or are large collections');
     return twoPhase(view, view.self, 'its keys are in several slots');
   }
 
@@ -203,8 +202,4 @@ function commonLeaseholder(rows: readonly RowName[], view: RouteView): MemberId 
 function commonSlot(rows: readonly RowName[]): number | undefined {
   const slot = rows[0] === undefined ? undefined : slotOfRow(rows[0]);
   return rows.every((row) => slotOfRow(row) === slot) ? slot : undefined;
-}
-
-function isReplicaOfAll(member: MemberId, rows: readonly RowName[], view: RouteView): boolean {
-  return rows.every((row) => view.replicasOf(slotOfRow(row)).includes(member));
 }

@@ -269,7 +269,10 @@ export class TransactionRunner {
     const run = async (): Promise<void> => {
       // The client's node may have sent only a script's SHA1. That node has the source, so this node can fetch it.
       await this.server.scripts.exchange.bring(calls);
-      told.end(await this.transactHere(standIn, rows, calls, deadlineMs, { told }));
+      const done = await this.transactHere(standIn, rows, calls, deadlineMs, { told });
+      // The notice goes first, so that the sender has it before its client sends the next transaction.
+      if (told.usesLocks && tracked !== undefined) this.runs.transactions.redirect(tracked.origin, [...rows.keys()]);
+      told.end(done);
     };
     void run();
   }

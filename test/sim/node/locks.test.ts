@@ -89,9 +89,7 @@ for (const nodes of [3, 5]) {
         let served = 0;
         for (; stage.loop.nowUs < endUs; served++) {
           const reply = await stage.begin(index, 'EVAL', MOVE, '2', 'left', 'right');
-          // A known limit (docs/transactions.md): a transaction that began before its node noticed the contention is
-          // not moved to the node that runs the others, and may wait for its locks until it times out.
-          assert.match(reply ?? '', served === 0 && nodes > 3 ? /^:|^-NOQUORUM/ : /^:/);
+          assert.match(reply ?? '', /^:/);
         }
         return served;
       };
