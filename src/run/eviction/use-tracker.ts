@@ -83,7 +83,9 @@ export class UseTracker implements KeyUsage {
   frequencyOf(row: Row, wallMs: number): number | undefined {
     const { table } = this;
     if (table?.settings.isLfu !== true) return undefined;
-    return table.frequency(hashOfHead(row.head, 0, row.headLength), ageMs(row, wallMs), monotonicMs(this.env.clock));
+    // Only eviction needs to spare a new key. Otherwise a key that is not in the table shows 0.
+    const writtenAgo = this.isEvicting ? ageMs(row, wallMs) : Number.MAX_SAFE_INTEGER;
+    return table.frequency(hashOfHead(row.head, 0, row.headLength), writtenAgo, monotonicMs(this.env.clock));
   }
 
   idleMsOf(row: Row, wallMs: number): number | undefined {
