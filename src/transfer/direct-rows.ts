@@ -63,7 +63,9 @@ export class DirectRows implements RowSink {
   }
 
   row(row: RdbRow): Promise<void> | undefined {
-    if (!row.isFirst || !row.isLast) return this.byOthers(row);
+    // The commit of a linked key may have to wait or refuse, which only a command can handle.
+    const isLinked = this.keyspace.linking.coversKey(row.key, 0, row.key.length);
+    if (!row.isFirst || !row.isLast || isLinked) return this.byOthers(row);
     const [first] = this.rows;
     if (first !== undefined && first.database !== row.database) return this.afterOthers(row);
     if (!isTaken(row, this.nowMs, this.counts, this.options)) return undefined;

@@ -27,8 +27,8 @@ import { FIRST_KEY, keyDoc, rowAt } from '../key-row.ts';
 import { parseSafeInteger } from '../number.ts';
 import { syntaxError } from '../options.ts';
 import { OK, type Reply } from '../reply.ts';
+import { isReleased, openForLink, release } from './conversion.ts';
 import { tidy } from './garbage.ts';
-import { isReleased, openForLink, release } from './local-changes.ts';
 import { type Conflict, confirmPart, markWhole, mergePart, readPart } from './parts.ts';
 
 /** The reply of KV.LINKREAD for a row whose policy has been removed. Any write to it removes its marks. */

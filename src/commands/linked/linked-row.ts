@@ -26,7 +26,12 @@ import {
   RECORD,
   siblingsOfHeader,
 } from '../../keyspace/linked/link-header.ts';
-import type { RowJournal } from '../../keyspace/linked/row-journal.ts';
+import {
+  type Journal,
+  type JournaledElements,
+  NO_CHANGES,
+  type RowJournal,
+} from '../../keyspace/linked/row-journal.ts';
 import type { CentreFacts } from '../../keyspace/rows/centre.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
@@ -63,6 +68,8 @@ export class LinkedRow {
   readonly view: View;
   readonly row: Row;
   readonly elements: Elements;
+  /** What handlers have done to the stored elements. The entries do not reflect that yet. */
+  readonly journal: Journal;
   readonly header: LinkHeader;
   readonly centre: CentreFacts;
   /** Whether commands see a change. */
@@ -70,11 +77,12 @@ export class LinkedRow {
   private localStamp = 0;
 
   /** `elements` are the row's stored ones. Without them the row starts anew. */
-  constructor(view: View, row: Row, elements?: Elements, header = new LinkHeader()) {
+  constructor(view: View, row: Row, elements?: JournaledElements, header = new LinkHeader()) {
     this.view = view;
     this.row = row;
     this.centre = view.keyspace.centre.current();
     this.elements = elements ?? new Elements(row, PackedElements.NONE, 0, EMPTY);
+    this.journal = elements?.takeJournal() ?? NO_CHANGES;
     this.header = header;
   }
 
@@ -171,13 +179,13 @@ export class LinkedRow {
 
   /**
    * Cuts all entries of the row, as DEL does, at a cost that does not grow with a large collection. It skips the single
-   * elements for which `isKept` holds, because the caller is about to overwrite them.
+   * elements of the kinds `kept`, because the caller is about to overwrite them.
    */
-  clear(isKept: (kind: Kind) => boolean = () => false): void {
+  clear(kept: readonly Kind[] = []): void {
     const { header } = this;
     const live = header.kinds.filter(({ count }) => count > 0);
     for (const kind of SINGLE_KINDS) {
-      if (!isKept(kind) && live.some((total) => total.kind === kind)) this.remove(this.load(kind));
+      if (!kept.includes(kind) && live.some((total) => total.kind === kind)) this.remove(this.load(kind));
     }
     const collections = live.filter(({ kind }) => !isSingle(kind));
     if (collections.every(({ kind, count }) => kind === header.shownKind && count <= CUT_ONE_BY_ONE)) {

@@ -35,12 +35,15 @@ export class Linking {
   /** Longest first. Empty unless some policy could link a key. */
   private prefixes: readonly Prefix[] = [];
   private readonly centre: Centre;
+  private mayHaveLinks = false;
 
   constructor(centre: Centre) {
     this.centre = centre;
   }
 
-  follow(policies: readonly Policy[], epoch: number): void {
+  /** `mayHaveLinks` says whether the feature `linked` is on. */
+  follow(policies: readonly Policy[], epoch: number, mayHaveLinks = true): void {
+    this.mayHaveLinks = mayHaveLinks;
     this.epoch = epoch;
     if (policies === this.policies) return;
     this.policies = policies;
@@ -81,7 +84,10 @@ export class Linking {
   /** A cluster without links keeps siblings in the format that earlier releases read. A standalone node has no other. */
   private links(conflict: LinkedConflict | undefined): boolean {
     if (conflict !== 'siblings') return conflict === 'crdt';
-    return this.epoch === NO_EPOCH || (this.centre.known?.peers.length ?? 0) > 0;
+    if (this.epoch === NO_EPOCH) return true;
+    const { known } = this.centre;
+    // While the links are not known yet, the commit loads them, and the command then runs again.
+    return known === undefined ? this.mayHaveLinks : known.peers.length > 0;
   }
 
   /** Whether this node has the policies of that epoch, or later ones. If not, it cannot tell that one was removed. */

@@ -19,6 +19,11 @@ export interface ElementChange {
   readonly sum: Uint8Array | undefined;
 }
 
+/** The changes of a collection's elements, by the latin1 text of their keys. */
+export type Journal = ReadonlyMap<string, ElementChange>;
+
+export const NO_CHANGES: Journal = new Map();
+
 /** The part of a row (rows/row.ts) that says whether the view has staged a string. */
 interface StagedString {
   readonly replaced: boolean;
@@ -64,8 +69,8 @@ export class JournaledElements extends Elements {
   /** The meta bytes of the stored row. In a linked row they are its header. */
   readonly storedMeta: Uint8Array;
   readonly storedCount: number;
-  /** By the latin1 text of the key. Undefined once the journal has been taken. */
-  private changes: Map<string, ElementChange> | undefined = new Map();
+  private changes: Map<string, ElementChange> | undefined = undefined;
+  private isRecording = true;
   /** The change of the element that was staged last, as it was before that. */
   private previous: ElementChange | undefined = undefined;
 
@@ -77,10 +82,9 @@ export class JournaledElements extends Elements {
   }
 
   /** Returns the changes so far. Later ones are not recorded. */
-  takeJournal(): ReadonlyMap<string, ElementChange> {
-    const { changes = new Map<string, ElementChange>() } = this;
-    this.changes = undefined;
-    return changes;
+  takeJournal(): Journal {
+    this.isRecording = false;
+    return this.changes ?? NO_CHANGES;
   }
 
   override confirm(key: Uint8Array): void {
@@ -120,8 +124,8 @@ export class JournaledElements extends Elements {
 
   /** Throws `Miss`. */
   private note(tag: number, key: Uint8Array, value: Uint8Array | undefined): void {
-    const { changes } = this;
-    if (tag !== ELEMENT || changes === undefined) return;
+    if (tag !== ELEMENT || !this.isRecording) return;
+    const changes = (this.changes ??= new Map<string, ElementChange>());
     const name = latin1(key);
     const previous = (this.previous = changes.get(name));
     const original = previous === undefined ? this.get(ELEMENT, key) : previous.original;

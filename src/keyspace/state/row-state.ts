@@ -33,6 +33,7 @@ import {
   type Head,
   headFlag,
   isAbsentType,
+  isLinkedType,
   isRowType,
   LARGE,
   rowType,
@@ -244,6 +245,11 @@ export function isPlainString(bytes: Uint8Array, start: number, end: number): bo
 
 export function isDeletedState(state: Uint8Array): boolean {
   return isAbsentType(state[1] as number);
+}
+
+/** Whether the next write builds on the state even if the key does not exist: it is linked, or has had siblings. */
+export function hasCausalHistory(state: Uint8Array | undefined): boolean {
+  return state !== undefined && (isLinkedType(state[1] as number) || ((state[2] as number) & SIBLINGS) !== 0);
 }
 
 /** Whether the row is locked by a transaction. */

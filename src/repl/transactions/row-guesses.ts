@@ -15,7 +15,7 @@
 import { equalBytes } from '../../util/bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { markOfState } from '../../keyspace/state/given-rows.ts';
-import { isLockedState, unlockedState } from '../../keyspace/state/row-state.ts';
+import { hasCausalHistory, isLockedState, unlockedState } from '../../keyspace/state/row-state.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { LockingDeps, States } from './row-locking.ts';
 
@@ -97,6 +97,7 @@ export class RowGuesses {
   private isSame(guessed: Uint8Array | undefined, found: Uint8Array | undefined, nowMs: number): boolean {
     const wasLive = markOfState(guessed, this.madeAtMs).live;
     if (wasLive !== markOfState(found, nowMs).live) return false;
-    return !wasLive || equalBytes(guessed as Uint8Array, found as Uint8Array);
+    if (!wasLive && !hasCausalHistory(guessed) && !hasCausalHistory(found)) return true;
+    return guessed !== undefined && found !== undefined && equalBytes(guessed, found);
   }
 }

@@ -193,7 +193,8 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     server.config.follow('cluster-pipeline-order', (order) => {
       this.order = order;
     });
-    const followPolicies = ({ policies, epoch }: Topology): void => server.keyspace.linking.follow(policies, epoch);
+    const followPolicies = ({ policies, epoch, features }: Topology): void =>
+      server.keyspace.linking.follow(policies, epoch, features.includes('linked'));
     if (view.topology !== undefined) followPolicies(view.topology);
     view.onTopology(followPolicies);
     server.rows = this;

@@ -25,6 +25,7 @@ import type { Client, DataServer } from '../client.ts';
 import type { SharedRows } from '../cluster/shared-rows.ts';
 import { standInFor } from '../no-connection.ts';
 import { LinkSweeper } from './link-sweeper.ts';
+import type { NotifyFeed } from '../pubsub/notify-feed.ts';
 
 export type { Part };
 
@@ -34,6 +35,7 @@ export type MergeOutcome = { readonly conflicts: number } | { readonly refused: 
 interface LinkingServer extends DataServer {
   readonly env: Env;
   readonly keyspace: Keyspace;
+  readonly notify: Pick<NotifyFeed, 'clear'>;
   readonly rows: SharedRows | undefined;
 }
 
@@ -52,7 +54,15 @@ export class LinkedRows {
   constructor(server: LinkingServer) {
     this.server = server;
     this.sweeper = new LinkSweeper(server.keyspace, (row) => this.tidy(row));
-    server.keyspace.sealLinked = sealLinkedRow;
+    server.keyspace.sealLinked = (view, row) => {
+      try {
+        sealLinkedRow(view, row);
+      } catch (thrown) {
+        // The changes are abandoned, so their keyspace notifications must not be published.
+        server.notify.clear();
+        throw thrown;
+      }
+    };
   }
 
   /** The ledger that KV.LEDGER shows, also on a standalone node. */

@@ -13,6 +13,7 @@ import { rowType } from '../../../src/keyspace/rows/head.ts';
 import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
 import type { Part } from '../../../src/run/linked/linked-rows.ts';
 import { latin1 } from '../../../src/util/bytes.ts';
+import { Prng } from '../../sim/prng.ts';
 import type { Word } from '../../support/command-runner.ts';
 import { advance, exchange, makeCentres, rowOf, type TestCentre } from './centres.ts';
 
@@ -104,7 +105,7 @@ function idsIn({ payload }: Part): string[] {
 class Run {
   readonly centres = makeCentres(3);
   readonly reference = new Reference();
-  private state: number;
+  readonly random: Prng;
   private readonly wire: Message[] = [];
   private readonly agreed = [0, 0, 0];
   private proven = 0;
@@ -112,32 +113,23 @@ class Run {
   private readonly mostElements: number;
 
   constructor(seed: number) {
-    this.state = seed * 7919 + 1;
-    this.kinds = seed % 3 === 0 ? [STRING, FIELD, MEMBER, SCORE] : [this.pick([STRING, FIELD, MEMBER, SCORE])];
+    this.random = new Prng(seed);
+    this.kinds = seed % 3 === 0 ? [STRING, FIELD, MEMBER, SCORE] : [this.random.pick([STRING, FIELD, MEMBER, SCORE])];
     this.mostElements = seed % 12 === 0 ? 1_100 : seed % 2 === 0 ? 150 : 3;
-    for (const centre of this.centres) centre.nowMs += this.int(40);
-  }
-
-  int(below: number): number {
-    this.state = (Math.imul(this.state, 1664525) + 1013904223) >>> 0;
-    return Math.floor((this.state / 2 ** 32) * below);
-  }
-
-  private pick<T>(choices: readonly T[]): T {
-    return choices[this.int(choices.length)] as T;
+    for (const centre of this.centres) centre.nowMs += this.random.below(40);
   }
 
   async step(): Promise<void> {
-    const [centre, choice] = [this.pick(this.centres), this.int(100)];
+    const [centre, choice] = [this.random.pick(this.centres), this.random.below(100)];
     advance(this.centres, 1);
     if (choice < 15) await this.write(centre);
-    else if (choice < 45) await this.send(centre, this.pick(this.centres));
+    else if (choice < 45) await this.send(centre, this.random.pick(this.centres));
     else if (choice < 80) await this.deliver();
     else await this.raiseFloor(centre);
   }
 
   private command(nowMs: number): { words: Word[]; steps: Step[]; replaces: boolean } {
-    const [kind, choice, amount] = [this.pick(this.kinds), this.int(20), 1 + this.int(9)];
+    const [kind, choice, amount] = [this.random.pick(this.kinds), this.random.below(20), 1 + this.random.below(9)];
     if (choice < 2) return { words: ['del', KEY], steps: [], replaces: true };
     if (choice < 4) {
       const deadline: Step = { action: 'write', kind: DEADLINE, name: '', amount: nowMs + 10 * amount };
@@ -149,8 +141,8 @@ class Run {
       const words = [action === 'write' ? 'set' : 'incrby', KEY, amount];
       return { words, steps: [{ action, kind, name: '', amount }], replaces: action === 'write' };
     }
-    const count = action === 'write' && this.int(4) === 0 ? this.mostElements : 1;
-    const names = count === 1 ? [`m${this.int(3)}`] : Array.from({ length: count }, (_, i) => `m${i}`);
+    const count = action === 'write' && this.random.below(4) === 0 ? this.mostElements : 1;
+    const names = count === 1 ? [`m${this.random.below(3)}`] : Array.from({ length: count }, (_, i) => `m${i}`);
     const name = {
       [FIELD]: { write: 'hset', add: 'hincrby', remove: 'hdel' },
       [MEMBER]: { write: 'sadd', add: '', remove: 'srem' },
@@ -165,8 +157,12 @@ class Run {
   private async write(centre: TestCentre): Promise<void> {
     const { words, steps, replaces } = this.command(centre.nowMs);
     const existed = (await centre.run('exists', KEY)) === 1;
-    const stamp = await this.stampOf(centre, () => centre.run(...words));
-    if (stamp === undefined) return;
+    let reply: unknown;
+    const stamp = await this.stampOf(centre, async () => (reply = await centre.run(...words)));
+    if (stamp === undefined) {
+      assert.match(String(reply), /^(?:0$|-WRONGTYPE)/, `${words[0]} has succeeded, but left no entry`);
+      return;
+    }
     const exists = (await centre.run('exists', KEY)) === 1;
     const isNew = replaces || !existed;
     if (isNew || !exists) this.reference.clear(centre.id);
@@ -192,11 +188,11 @@ class Run {
 
   private async deliver(isReliable = false): Promise<void> {
     const { wire } = this;
-    const at = isReliable || this.int(10) > 0 ? wire.length - 1 : this.int(wire.length);
+    const at = isReliable || this.random.below(10) > 0 ? wire.length - 1 : this.random.below(wire.length);
     const message = wire[at];
     if (message === undefined) return;
-    if (isReliable || this.int(10) < 7) wire.splice(at, 1);
-    if (!isReliable && this.int(10) === 0) return;
+    if (isReliable || this.random.below(10) < 7) wire.splice(at, 1);
+    if (!isReliable && this.random.below(10) === 0) return;
     const { from, to, part, agreed, known } = message;
     const outcome = await to.rows.merge(rowOf(KEY), part.payload, { from: from.id, agreed });
     if ('refused' in outcome) {
@@ -204,11 +200,11 @@ class Run {
       return;
     }
     for (const [id, operations] of known) for (const each of operations) this.reference.knownAt(to.id, id).add(each);
-    if (isReliable || this.int(10) > 0) await from.rows.clear(rowOf(KEY), to.id, part.receipt);
+    if (isReliable || this.random.below(10) > 0) await from.rows.clear(rowOf(KEY), to.id, part.receipt);
   }
 
   /** One step of the floor's protocol: prove a floor, agree to it, enforce it, or collect up to it. */
-  private async raiseFloor(centre: TestCentre, choice = this.int(4)): Promise<void> {
+  private async raiseFloor(centre: TestCentre, choice = this.random.below(4)): Promise<void> {
     if (choice === 0) {
       const unsent = (await Promise.all(this.centres.map((each) => each.unsent()))).flat();
       const promised = Math.min(...this.centres.map(({ nowMs }) => (nowMs - 1) * STAMPS_PER_MS));
@@ -236,7 +232,7 @@ void test('three centres agree with a reference that keeps every operation', asy
     const run = new Run(seed);
     const { centres, reference } = run;
     const where = `seed ${seed}; replay it with KVORUM_SEED=${seed} KVORUM_SEEDS=1`;
-    for (let steps = 50 + run.int(350); steps > 0; steps--) await run.step();
+    for (let steps = 50 + run.random.below(350); steps > 0; steps--) await run.step();
     await run.settle(async () => {
       for (const centre of centres) assert.deepEqual(await centre.content(KEY), reference.content(centre.nowMs), where);
       const digests = await Promise.all(centres.map(async (centre) => linkDigest(await centre.head(KEY))));
