@@ -181,6 +181,7 @@ export class FakeNode {
       isDurable: () => true,
       whenDurable: (_sequence: number, run: () => void) => run(),
       baseFor: () => undefined,
+      fetchBase: () => undefined,
       proposals: { promise: () => undefined, conclude: () => undefined, hidden: new HiddenRows() },
       refusesAll: () => false,
       whole: (_row: RowName, state: Uint8Array) => state,

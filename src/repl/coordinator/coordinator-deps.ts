@@ -73,6 +73,8 @@ export interface CoordinatorOwner {
    * directly.
    */
   baseFor(row: RowName, ballot: Version, wanted: Wanted): Held<Uint8Array> | undefined;
+  /** Reads the row from disk if `baseFor` has just failed for lack of it, and otherwise returns undefined. */
+  fetchBase(row: RowName): Promise<void> | undefined;
   readonly proposals: Pick<OwnProposals, 'promise' | 'conclude' | 'hidden'>;
   /** Whether the local replica refuses the ballot for all rows of the slot. The other replicas then probably do too. */
   refusesAll(slot: number, ballot: Version): boolean;

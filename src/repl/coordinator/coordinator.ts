@@ -369,6 +369,11 @@ export class Coordinator {
     return true;
   }
 
+  /** Reads the row from disk if `changeDirectly` has just failed for lack of it, and otherwise returns undefined. */
+  fetchForDirect(row: RowName): Promise<void> | undefined {
+    return this.owner.fetchBase(row);
+  }
+
   private changeNext(row: RowName, task: DirectTask, deadlineMs: number): boolean {
     return this.fastPath.whenRowIsFree(row, () => {
       if (!this.changeDirectly(row, task, deadlineMs, this.nowMs(), false)) task.collided();

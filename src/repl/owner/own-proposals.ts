@@ -41,6 +41,8 @@ export interface Wanted {
 
 export class OwnProposals {
   readonly hidden = new HiddenRows();
+  /** The row for which `baseForDirect` last failed because it was not in memory. */
+  missedRow: RowName | undefined = undefined;
   private readonly rows: OwnerRows;
   private readonly promises: PromiseTable;
   /**
@@ -65,7 +67,11 @@ export class OwnProposals {
   baseForDirect(row: RowName, ballot: Version, { isReserved, isBlind }: Wanted): Held<Uint8Array> | undefined {
     const { rows, promises, waiting } = this;
     if (waiting.size > 0 && waiting.has(slotOfRow(row))) return undefined;
-    if (rows.lookUpWhole(row) === lookup.MISS || rows.hasSeparateRecords || rows.isLocked) return undefined;
+    if (rows.lookUpWhole(row) === lookup.MISS) {
+      this.missedRow = row;
+      return undefined;
+    }
+    if (rows.hasSeparateRecords || rows.isLocked) return undefined;
     if (promises.isAbove(row, ballot) || compareVersions(ballot, rows.floor) <= 0) return undefined;
     const reservedFor = promises.reserved(row, rows.held);
     if (reservedFor === 0 ? isReserved : reservedFor !== ballot.actor || this.isBusy(row, ballot)) return undefined;

@@ -460,6 +460,16 @@ export class Owner {
     }
   }
 
+  /**
+   * Reads the row from disk if `baseFor` has just failed for lack of it. Returns undefined otherwise. The promise
+   * never rejects: a read error shows again at the next lookup.
+   */
+  fetchBase(row: RowName): Promise<void> | undefined {
+    if (this.proposals.missedRow !== row) return undefined;
+    this.proposals.missedRow = undefined;
+    return this.load(row).catch((error: unknown) => void this.unableFor(error));
+  }
+
   refusesAll(slot: number, ballot: Version): boolean {
     return this.promises.isSlotAbove(slot, ballot);
   }

@@ -148,6 +148,8 @@ export class ClientCommand
   private runs: OwnRun<RowResult> | undefined = undefined;
   /** How many reads have found that this node's copy does not have the newest version. */
   private tries = 0;
+  /** Whether the key has been read from disk for the fast path. */
+  private hasFetched = false;
 
   constructor(deps: RunDeps, client: Client, command: AnyCommand, args: Args, row: RowName, deadlineMs: number) {
     super();
@@ -317,7 +319,7 @@ export class ClientCommand
         void this.writePending();
         return;
       case 'fast-path':
-        if (!coordinator.changeDirectly(this.row, this, this.deadlineMs, nowMs)) this.fallBack();
+        if (!coordinator.changeDirectly(this.row, this, this.deadlineMs, nowMs)) this.fetchOrFallBack();
         return;
       case 'coordinator':
       case 'lease':
@@ -337,6 +339,20 @@ export class ClientCommand
     const reply = await this.deps.runInParts(this);
     this.workUs = TOLD;
     this.finish(reply);
+  }
+
+  /**
+   * Handles a write that the fast path has declined. If the key was merely not in memory, the write tries again once it
+   * has been read. The coordinator would have to read it too, and would then need two more round trips.
+   */
+  private fetchOrFallBack(): void {
+    const fetched = this.hasFetched ? undefined : this.deps.coordinator.fetchForDirect(this.row);
+    if (fetched === undefined) {
+      this.fallBack();
+      return;
+    }
+    this.hasFetched = true;
+    void fetched.then(() => this.followRoute());
   }
 
   /** Routes the write again, without the fast path. Requires: the write has had no effect so far. */

@@ -41,6 +41,19 @@ const FIELDS: Readonly<Record<string, Described>> = {
   uncertain: { name: 'uncertain_total', type: 'counter', help: 'writes whose outcome is unknown' },
   no_quorum: { name: 'no_quorum_total', type: 'counter', help: 'requests that failed to reach a quorum' },
   overloaded: { name: 'overloaded_total', type: 'counter', help: 'requests refused because too many were in progress' },
+  admission_waiting_clients: { type: 'gauge', help: 'connections that wait because the node is overloaded' },
+  admission_commands_in_flight: { type: 'gauge', help: 'admitted commands that wait for other nodes or for the disk' },
+  admission_window: { type: 'gauge', help: 'commands that the node admits to be in flight at one time' },
+  admission_waits: {
+    name: 'admission_waits_total',
+    type: 'counter',
+    help: 'times that a connection had to wait for its turn',
+  },
+  admission_refused_commands: {
+    name: 'admission_refused_commands_total',
+    type: 'counter',
+    help: 'commands refused without being executed, because they had waited too long',
+  },
   changes: { name: 'changes_total', type: 'counter', help: 'writes that this node coordinated' },
   direct_changes: {
     name: 'direct_changes_total',
