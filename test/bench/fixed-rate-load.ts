@@ -8,6 +8,8 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 
+import { whole } from './statistics.ts';
+
 export interface DataSet {
   readonly keys: number;
   readonly valueBytes: number;
@@ -36,7 +38,7 @@ export interface Outcome {
 }
 
 const KEY_DIGITS = 12;
-const KEY = `$${5 + KEY_DIGITS}\r\nuser:${'0'.repeat(KEY_DIGITS)}\r\n`;
+const KEY = `$${5 + KEY_DIGITS}\r\n${keyText(0)}\r\n`;
 const GET = Buffer.from(`*2\r\n$3\r\nGET\r\n${KEY}`);
 const SET = Buffer.from(`*3\r\n$3\r\nSET\r\n${KEY}`);
 
@@ -49,6 +51,10 @@ const FILL_CONNECTIONS = 12;
 const FILL_PIPELINE = 32;
 
 const [LF, DOLLAR, MINUS, ZERO] = [10, 36, 45, 48];
+
+export function keyText(key: number): string {
+  return `user:${String(key).padStart(KEY_DIGITS, '0')}`;
+}
 
 /** One connection. It gathers requests until `flush`, and reports each reply with its error, if it is one. */
 class Connection {
@@ -157,13 +163,17 @@ async function using(connections: readonly Connection[], work: (finish: () => vo
   }
 }
 
-/** Writes every key once, as fast as the servers answer. Returns the errors. */
-export async function fill(ports: readonly number[], data: DataSet): Promise<ReadonlyMap<string, number>> {
+/** Writes every key once, in the order of `keyAt` and as fast as the servers answer. Returns the errors. */
+export async function fill(
+  ports: readonly number[],
+  data: DataSet,
+  keyAt = (i: number): number => i,
+): Promise<ReadonlyMap<string, number>> {
   const errors = new Map<string, number>();
   let [sent, answered] = [0, 0];
   let finish = (): void => undefined;
   const sendPipeline = (connection: Connection): void => {
-    for (let i = 0; i < FILL_PIPELINE && sent < data.keys; i++) connection.set(sent++);
+    for (let i = 0; i < FILL_PIPELINE && sent < data.keys; i++) connection.set(keyAt(sent++));
     connection.flush();
   };
   const connections = Array.from({ length: FILL_CONNECTIONS }, (_, i) => {
@@ -245,4 +255,9 @@ export function zipfianKeys(keys: number): () => number {
   const span = (keys + 1) ** power - 1;
   const scatteringPrime = 15_485_863;
   return () => (Math.floor((1 + Math.random() * span) ** (1 / power)) * scatteringPrime) % keys;
+}
+
+export function errorText(...counts: readonly Outcome['errors'][]): string {
+  const texts = counts.flatMap((errors) => [...errors].map(([error, count]) => `${whole(count)} ${error}`));
+  return texts.join(', ') || '0';
 }

@@ -12,7 +12,7 @@ import { RespError } from '../support/resp-decoder.ts';
 import { type ServerProcess, startKvorum, type StartOptions } from '../support/server-process.ts';
 import type { DataSet } from './fixed-rate-load.ts';
 import { startKvrocks } from './kvrocks.ts';
-import { cpuUs, residentBytes } from './process-cpu.ts';
+import { cpuUs, residentBytes, takePeakResidentBytes } from './process-cpu.ts';
 
 /** A server has finished its flushes and compactions once each of its processes uses less than this share of a core. */
 const IDLE_CORE_SHARE = 0.1;
@@ -87,6 +87,10 @@ export class MixedServer {
   /** That of the largest process. */
   get residentBytes(): number {
     return this.processes.reduce((most, { pid }) => Math.max(most, residentBytes(pid)), 0);
+  }
+
+  takePeakResidentBytes(): number {
+    return this.processes.reduce((most, { pid }) => Math.max(most, takePeakResidentBytes(pid)), 0);
   }
 
   private get contentsFile(): string {

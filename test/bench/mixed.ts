@@ -8,11 +8,19 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 import { commandLine, refuse } from '../support/command-line.ts';
-import { fill, type Outcome, sendAtFixedRate, type Traffic, uniformKeys, zipfianKeys } from './fixed-rate-load.ts';
+import {
+  errorText,
+  fill,
+  type Outcome,
+  sendAtFixedRate,
+  type Traffic,
+  uniformKeys,
+  zipfianKeys,
+} from './fixed-rate-load.ts';
 import { hasKvrocks, KVROCKS_HELP } from './kvrocks.ts';
 import { type Curve, latencyChart } from './latency-chart.ts';
 import { MixedServer, SERVER_KINDS } from './mixed-servers.ts';
-import { fixed, machine, markdownTable, quantile } from './statistics.ts';
+import { fixed, machine, markdownTable, mebibytes, quantile, whole } from './statistics.ts';
 
 const HELP = `npm run bench -- mixed [options]
   --servers LIST      of node,kvrocks,redis,cluster (default all); cluster: three nodes
@@ -326,17 +334,4 @@ function normalAfter(latenciesMs: Outcome['latenciesMs']): string {
     else if (i + 1 - start === BYSTANDER.windowRequests) return whole((1000 * start) / BYSTANDER.perSecond);
   }
   return `over ${whole(1000 * BYSTANDER.secondsAfter)}`;
-}
-
-function errorText(...counts: readonly Outcome['errors'][]): string {
-  const texts = counts.flatMap((errors) => [...errors].map(([error, count]) => `${whole(count)} ${error}`));
-  return texts.join(', ') || '0';
-}
-
-function whole(value: number): string {
-  return Math.round(value).toLocaleString('en');
-}
-
-function mebibytes(bytes: number): string {
-  return whole(bytes / 2 ** 20);
 }

@@ -1,6 +1,6 @@
 /** Processor time and memory of a running process, from /proc. */
 
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 
 /** Ticks a second in /proc/PID/stat: USER_HZ, 100 on every Linux that Node runs on. */
 const TICKS_PER_SECOND = 100;
@@ -15,6 +15,18 @@ export function cpuUs(pid: number): number {
 
 /** Resident memory in bytes. */
 export function residentBytes(pid: number): number {
-  const match = /^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, 'latin1'));
+  return statusBytes(pid, 'VmRSS');
+}
+
+/** The most resident memory since the previous call, or since the process started. */
+export function takePeakResidentBytes(pid: number): number {
+  const bytes = statusBytes(pid, 'VmHWM');
+  // This resets the peak; see proc(5).
+  writeFileSync(`/proc/${pid}/clear_refs`, '5');
+  return bytes;
+}
+
+function statusBytes(pid: number, field: string): number {
+  const match = new RegExp(`^${field}:\\s+(\\d+) kB`, 'm').exec(readFileSync(`/proc/${pid}/status`, 'latin1'));
   return Number(match?.[1] ?? 0) * 1024;
 }

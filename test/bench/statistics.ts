@@ -45,3 +45,11 @@ export async function machine(): Promise<string> {
   const memory = `${Math.round(totalmem() / 2 ** 30)} GiB`;
   return `${all.length} × ${all[0]?.model.trim() ?? 'unknown processor'}, ${memory}, Linux ${release()}, Node ${process.version}`;
 }
+
+export function whole(value: number): string {
+  return Math.round(value).toLocaleString('en');
+}
+
+export function mebibytes(bytes: number): string {
+  return whole(bytes / 2 ** 20);
+}
