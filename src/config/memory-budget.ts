@@ -32,6 +32,7 @@ const MIN_SHARE_BYTES = 2 * MIB;
 export interface MemoryPlan {
   /** The sum of all parts. */
   readonly budgetBytes: number;
+  /** It includes the table that eviction keeps, if that is on. */
   readonly runtimeBytes: number;
   /** The size of each of up to `MEMTABLES` memtables. */
   readonly memtableBytes: number;
@@ -52,16 +53,17 @@ export function planMemory(config: Config, limitBytes: number): MemoryPlan {
   const budget = config.get('memory-budget');
   const memtable = config.get('memtable-size');
   const blockCache = config.get('block-cache-size');
-  const share = budget === 0 ? defaultShare(limitBytes) : shareOf(budget, memtable, blockCache);
+  const runtimeBytes = RUNTIME_BYTES + (config.get('eviction') ? config.get('eviction-table-size') : 0);
+  const share = budget === 0 ? defaultShare(limitBytes) : shareOf({ budget, runtimeBytes, memtable, blockCache });
   const memtableBytes = memtable || Math.min(MAX_MEMTABLE_BYTES, SHARES.memtable * share);
   const indexCacheBytes = SHARES.indexCache * share;
   const requestBytes = SHARES.requests * share;
   const otherCacheBytes = SHARES.otherCaches * share;
-  const others = RUNTIME_BYTES + MEMTABLES * memtableBytes + indexCacheBytes + requestBytes + otherCacheBytes;
+  const others = runtimeBytes + MEMTABLES * memtableBytes + indexCacheBytes + requestBytes + otherCacheBytes;
   const blockCacheBytes = blockCache || (budget === 0 ? SHARES.blockCache * share : budget - others);
   return {
     budgetBytes: budget || others + blockCacheBytes,
-    runtimeBytes: RUNTIME_BYTES,
+    runtimeBytes,
     memtableBytes,
     blockCacheBytes,
     indexCacheBytes,
@@ -76,10 +78,12 @@ function defaultShare(limitBytes: number): number {
 }
 
 /** The size of a share of what the overrides leave of the budget. An override of 0 is absent. */
-function shareOf(budget: number, memtable: number, blockCache: number): number {
-  const fixedBytes = RUNTIME_BYTES + MEMTABLES * memtable + blockCache;
+function shareOf(bytes: Record<'budget' | 'runtimeBytes' | 'memtable' | 'blockCache', number>): number {
+  const { budget, runtimeBytes, memtable, blockCache } = bytes;
+  const fixedBytes = runtimeBytes + MEMTABLES * memtable + blockCache;
   let shares = ALL_SHARES;
   const overrides: string[] = [];
+  if (runtimeBytes > RUNTIME_BYTES) overrides.push('eviction-table-size');
   if (memtable > 0) {
     shares -= MEMTABLES * SHARES.memtable;
     overrides.push(`${MEMTABLES} memtables of memtable-size`);

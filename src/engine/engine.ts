@@ -29,6 +29,7 @@ import { FlushedMemtables } from './memtable/flushed.ts';
 import { ExpectedHashes } from './memtable/expected-hashes.ts';
 import { Flusher } from './memtable/flusher.ts';
 import type { Generation } from './memtable/flusher.ts';
+import { IdleSort } from './memtable/idle-sort.ts';
 import type { HashSecret } from './memtable/key-hash.ts';
 import { manifestFailure } from './manifest/manifest.ts';
 import type { ManifestStore } from './manifest/manifest.ts';
@@ -51,6 +52,7 @@ import type {
 import { Found, lookup } from './store.ts';
 import { type SavedTable, Tree } from './compaction/tree.ts';
 import type { TableMeta } from './table/format.ts';
+import { MAX_DEVICE_READS } from './table/open-files.ts';
 import type { Wal, WalFile } from './log/wal.ts';
 import { WriteBatch } from './log/write-batch.ts';
 import { stallOf } from './write-stall.ts';
@@ -86,6 +88,7 @@ export class Engine implements Store {
   readonly #tree: Tree;
   readonly #flusher: Flusher;
   readonly #ahead: MemoryAhead;
+  readonly #idleSort: IdleSort;
   /** Memtables on their way to tables, oldest first. */
   readonly #frozen: readonly Generation[];
   #memtable: Memtable;
@@ -191,6 +194,13 @@ export class Engine implements Store {
       filterAwaitsFlush: () => env.rules?.filterAwaitsFlush?.() === true,
       flush: () => this.flush(),
     });
+    this.#idleSort = new IdleSort({
+      timers: env.timers,
+      memtable: () => this.#memtable,
+      writeCount: () => this.writeCount,
+      pinned: this.#pinned,
+    });
+    this.#idleSort.watch();
     this.#space.start();
     this.#tree.compactIfDue();
   }
@@ -238,7 +248,8 @@ export class Engine implements Store {
 
   async fetch(key: Uint8Array): Promise<void> {
     const limits = [...this.#missedAt];
-    this.#missedAt.clear();
+    // Even an empty set allocates when it is cleared.
+    if (limits.length > 0) this.#missedAt.clear();
     const { versions } = this.#tree;
     const reader = versions.retain();
     try {
@@ -247,6 +258,19 @@ export class Engine implements Store {
     } finally {
       versions.release(reader);
     }
+  }
+
+  /** Whether reads wait for the device, and it has room for more. Reading ahead is then worthwhile. */
+  get wantsReadAhead(): boolean {
+    const loads = this.#tree.cache.loadCount;
+    return loads > 0 && loads < MAX_DEVICE_READS;
+  }
+
+  /** Limits the block cache and the index cache to this part of their configured sizes. */
+  scaleCaches(part: number): void {
+    const { blocks, indexes } = this.#tree.cache;
+    blocks.resize(part * this.#options.blockCacheBytes);
+    indexes.resize(part * this.#options.indexCacheBytes);
   }
 
   expect(bytes: Uint8Array, keyLength: number, start = 0): void {
@@ -386,6 +410,7 @@ export class Engine implements Store {
   flushGroup(): void {
     this.#turnEndAsked = false;
     this.#wal.endGroup();
+    this.#idleSort.watch();
     if (this.#memtable.arena.end > this.#dropFlushedBytes) this.#flushed.dropNewest();
   }
 
@@ -581,6 +606,7 @@ export class Engine implements Store {
   async #closeAll(): Promise<void> {
     this.#space.close();
     this.#deadSpace.close();
+    this.#idleSort.close();
     this.refusal = CLOSING;
     try {
       await this.#flushForClose();

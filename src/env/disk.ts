@@ -19,6 +19,7 @@ import {
   mkdirSync,
   open,
   openSync,
+  promises,
   read,
   readSync,
   readdirSync,
@@ -146,19 +147,19 @@ class NodeDiskFile implements DiskFile {
     return done;
   }
 
-  readCached(target: Uint8Array, position: number): boolean {
+  readCached(target: Uint8Array, position: number, startsRead: boolean): boolean {
     assert(!this.#closed, 'the file must be open');
     const calls = linux();
     if (calls === undefined) return false;
-    const isRead = this.#supportsNoWait ? calls.readNoWait(this.#descriptor, target, position) : undefined;
-    if (isRead === true) return true;
-    if (isRead === undefined) {
-      this.#supportsNoWait = false;
-      if (calls.isCached(this.#descriptor, position, target.length))
-        return this.readSync(target, position) === target.length;
+    // Depending on the kernel, a read that does not wait starts the device or does not.
+    if (startsRead && this.#supportsNoWait) {
+      const isRead = calls.readNoWait(this.#descriptor, target, position);
+      if (isRead === true) return true;
+      this.#supportsNoWait = isRead !== undefined;
+    } else if (calls.isCached(this.#descriptor, position, target.length)) {
+      return this.readSync(target, position) === target.length;
     }
-    // The device then works on all missed reads at once, although only four threads of libuv wait for them.
-    this.prefetch(position, target.length);
+    if (startsRead) this.prefetch(position, target.length);
     return false;
   }
 
@@ -242,6 +243,12 @@ class NodeDiskFile implements DiskFile {
     if (this.#closed) return;
     this.#closed = true;
     if (this.#running === 0) guarded(this.path, 'close', () => closeSync(this.#descriptor));
+  }
+
+  closeInBackground(): void {
+    this.#begin();
+    this.#closed = true;
+    this.#end();
   }
 
   #begin(): void {
@@ -361,6 +368,15 @@ export class NodeDisk implements Disk {
         closeSync(descriptor);
       }
     });
+  }
+
+  async syncDirectoryInBackground(path: string): Promise<void> {
+    try {
+      const directory = await promises.open(path, constants.O_RDONLY | constants.O_DIRECTORY);
+      await directory.sync().finally(() => directory.close());
+    } catch (error) {
+      throw diskError(error, path, 'sync directory');
+    }
   }
 
   freeBytes(path: string): number {

@@ -70,9 +70,9 @@ export interface DiskFile {
   readSync(target: Uint8Array, position: number): number;
   /**
    * Fills `target` from the operating system's page cache, and never waits for a device. Returns false if it cannot, and
-   * then the device may already be reading, so that a `read` of the same bytes ends sooner.
+   * then prefetches these bytes if `startsRead` is set.
    */
-  readCached?(target: Uint8Array, position: number): boolean;
+  readCached?(target: Uint8Array, position: number, startsRead: boolean): boolean;
   /** Starts to read a range into the page cache, and does not wait for it. */
   prefetch?(position: number, length: number): void;
   /** Writes all of `bytes` at `position` or fails. `bytes` may be backed by a SharedArrayBuffer. */
@@ -86,6 +86,8 @@ export interface DiskFile {
   size(): number;
   truncate(length: number): void;
   close(): void;
+  /** Closes the file in the background. If it has been unlinked, that is where the file system frees its blocks. */
+  closeInBackground?(): void;
 }
 
 export interface Disk {
@@ -109,6 +111,7 @@ export interface Disk {
   unlink(path: string): void;
   /** Makes files created, renamed and deleted in this directory durable. */
   syncDirectory(path: string): void;
+  syncDirectoryInBackground?(path: string): Promise<void>;
   /** Free space on the disk of `path`, in bytes. */
   freeBytes(path: string): number;
 }

@@ -3,6 +3,7 @@
  * other replicas. One method creates each part.
  */
 
+import { deltaLogBytes } from './memory.ts';
 import { utf8 } from '../util/bytes.ts';
 import { busMethod, METHOD_FAILED } from '../cluster/bus-method.ts';
 import { priority } from '../cluster/frame.ts';
@@ -142,7 +143,7 @@ export class ClusterRows {
   private newCopies(): RowCopies {
     const { config, engine, env, keeper, server } = this.options;
     const { keyspace } = server;
-    return new RowCopies({
+    const copies = new RowCopies({
       env,
       store: engine,
       memory: keyspace.cells,
@@ -154,6 +155,8 @@ export class ClusterRows {
       settle: (row) => this.coordinator.repairByNoOpWrite(row),
       uploads: this.uploads,
     });
+    copies.deltas.maxBytes = deltaLogBytes(server.memoryPlan);
+    return copies;
   }
 
   private newOwner(): Owner {

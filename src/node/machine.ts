@@ -6,6 +6,7 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { Machine } from '../run/machine.ts';
 import { readBootId, readFileLimit, readThreadCpu } from '../env/boot.ts';
+import { linux } from '../env/linux.ts';
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' };
 
@@ -40,6 +41,7 @@ export function readMachine(supervisor: string, budgetBytes = 0): Machine {
       collectGarbage ??= garbageCollector();
       collectGarbage();
     },
+    trim: () => linux()?.trimMalloc(),
     runTool,
     cpu() {
       const { user, system } = process.cpuUsage();

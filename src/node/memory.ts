@@ -2,11 +2,15 @@
 
 import type { MemoryPlan } from '../config/memory-budget.ts';
 import { defaultSparseLimits } from '../engine/cursor/sparse-ranges.ts';
+import type { Engine } from '../engine/engine.ts';
 import type { EngineOptions } from '../engine/options.ts';
+import type { Timer } from '../env/env.ts';
 import type { Server } from '../run/server-state.ts';
+import { GOVERNOR_INTERVAL_MS, MemoryGovernor } from './memory-governor.ts';
 
 /** Parts of `otherCacheBytes`. They add up to more than the whole, since few workloads fill more than one of them. */
 const COLLECTIONS_PART = 2 / 3;
+const DELTAS_PART = 2 / 3;
 const SPARSE_RANGES_PART = 1 / 3;
 
 export function engineMemory(plan: MemoryPlan): Partial<EngineOptions> {
@@ -18,10 +22,27 @@ export function engineMemory(plan: MemoryPlan): Partial<EngineOptions> {
   };
 }
 
+export function deltaLogBytes(plan: MemoryPlan): number {
+  return plan.otherCacheBytes * DELTAS_PART;
+}
+
 /** Sizes the caches above the engine, and makes CONFIG GET show the sizes that are in effect. */
 export function applyMemoryPlan({ config, keyspace, memoryPlan: plan }: Server): void {
   keyspace.cells.maxBytes = plan.otherCacheBytes * COLLECTIONS_PART;
   config.showDerived('memory-budget', plan.budgetBytes);
   config.showDerived('memtable-size', plan.memtableBytes);
   config.showDerived('block-cache-size', plan.blockCacheBytes);
+}
+
+/** Keeps the resident memory within the budget until the timer is cancelled. A simulated node has none to measure. */
+export function governMemory({ env, machine, memoryPlan: plan }: Server, engine: Engine): Timer | undefined {
+  if (machine.memory().residentBytes === 0) return undefined;
+  const governor = new MemoryGovernor({
+    machine,
+    clock: env.clock,
+    budgetBytes: plan.budgetBytes,
+    cacheBytes: plan.blockCacheBytes + plan.indexCacheBytes,
+    scaleCaches: (part) => engine.scaleCaches(part),
+  });
+  return env.timers.every(GOVERNOR_INTERVAL_MS, () => governor.check());
 }

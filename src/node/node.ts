@@ -12,7 +12,7 @@ import { Dispatcher } from '../run/dispatch.ts';
 import type { Machine } from '../run/machine.ts';
 import { Server } from '../run/server-state.ts';
 import type { Config } from '../config/config.ts';
-import { type MemoryPlan, planMemory } from '../config/memory-budget.ts';
+import { planMemory } from '../config/memory-budget.ts';
 import { Engine } from '../engine/engine.ts';
 import type { EngineError } from '../engine/engine-error.ts';
 import type { EngineOptions } from '../engine/options.ts';
@@ -26,7 +26,7 @@ import { ClientListeners } from './client-listeners.ts';
 import { type ConsoleListener, openConsole } from './console-listener.ts';
 import { type Background, startBackground } from './background.ts';
 import { type Identity, identify } from './identity.ts';
-import { applyMemoryPlan, engineMemory } from './memory.ts';
+import { applyMemoryPlan, engineMemory, governMemory } from './memory.ts';
 import { takeOverUsers } from './users.ts';
 import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
 import { FEATURES_VALUE } from '../engine/manifest/manifest.ts';
@@ -44,6 +44,9 @@ import { defaultSessionLimits, type SessionLimits } from '../resp/limits.ts';
 
 /** How long clients may take to read their last replies when the node stops. */
 const SHUTDOWN_GRACE_MS = 5_000;
+
+/** SSTables may take half of the file descriptors that clients cannot use, up to this number. */
+const MAX_OPEN_TABLES = 65_536;
 
 /** The module that the worker thread for flushes and compactions loads. */
 const ROW_THREAD = import.meta.url.replace(/node\/node(\.\w+)$/, 'keyspace/rows/row-thread$1');
@@ -73,6 +76,7 @@ export class Node {
   /** Runs commands as if a client had sent them. */
   readonly dispatcher: Dispatcher;
   private readonly transfer: Transfer;
+  private governor: Timer | undefined = undefined;
   private switches: Timer | undefined = undefined;
   private closing: Promise<void> | undefined = undefined;
 
@@ -94,7 +98,7 @@ export class Node {
         filterState: () => rowFilterState(state, !purge.isAllowed()),
         filterAwaitsFlush: () => state.hasMarksInMemtable(),
       },
-      options: engineSettings(config, planMemory(config, options.machine.memoryLimitBytes)),
+      options: engineSettings(config, options.machine),
       ...(options.openManifest === undefined ? {} : { openManifest: options.openManifest }),
       onFatal: (error) => options.onFatal(error),
     });
@@ -133,6 +137,7 @@ export class Node {
       node.webConsole = await openConsole({ server: node.server, dispatcher: node.dispatcher, askMember });
       node.cluster?.reach.start();
       node.transfer.resume();
+      node.governor = governMemory(node.server, engine);
       if (node.cluster !== undefined) node.switches = announceSwitches(node.server);
     } catch (error) {
       await node.close();
@@ -179,6 +184,9 @@ export class Node {
       port: {
         open: (connection) => admit(server, connection),
         expect: (client, keys) => keyspace.expected.expect(keyspace.physicalDatabase(client.database), keys),
+        readAhead: (client, keys) => {
+          if (engine.wantsReadAhead) keyspace.readAhead(client.database, keys);
+        },
         onRequest: (client, args, follows) => transfer.refusal(args) ?? dispatcher.execute(client, args, follows),
         isLoad: (client, args) => dispatcher.isLoad(client, args),
         refuse: (client, args) => dispatcher.refuse(client, args),
@@ -277,6 +285,7 @@ export class Node {
   private async closeInOrder(graceMs: number): Promise<void> {
     this.server.isClosing = true;
     this.switches?.cancel();
+    this.governor?.cancel();
     this.server.pause.end();
     this.server.pause.release();
     this.server.busy.abandon();
@@ -319,9 +328,11 @@ function followLimits({ config, memoryPlan }: Server): SessionLimits {
 }
 
 /** The engine's part of the configuration. */
-function engineSettings(config: Config, plan: MemoryPlan): Partial<EngineOptions> {
+function engineSettings(config: Config, machine: Machine): Partial<EngineOptions> {
+  const spareFiles = Math.floor((machine.fileLimit - config.get('maxclients')) / 2);
   return {
-    ...engineMemory(plan),
+    ...engineMemory(planMemory(config, machine.memoryLimitBytes)),
+    maxOpenFiles: Math.max(1, Math.min(spareFiles, MAX_OPEN_TABLES)),
     format: { ...defaultTableFormat, compression: config.get('compression') },
     compactionBytesPerSecond: config.get('compaction-rate-limit'),
     fsync: config.get('appendfsync'),

@@ -11,7 +11,6 @@ import { planMemory } from '../config/memory-budget.ts';
 import { LmdbManifest } from '../engine/manifest/lmdb.ts';
 import { followLoopDelay, type HttpPage, servePages } from '../env/http-page.ts';
 import { createNodeEnv } from '../env/node-env.ts';
-import { readFileLimit } from '../env/boot.ts';
 import { type DirectoryLock, lockDirectory } from '../env/lock.ts';
 import {
   notifySupervisor,
@@ -132,12 +131,13 @@ class Service {
 
   async start(version: string): Promise<void> {
     const { config, log } = this;
-    tuneV8();
+    const machine = readMachine(this.supervisor, config.get('memory-budget'));
+    tuneV8(planMemory(config, machine.memoryLimitBytes).budgetBytes);
     const env = createNodeEnv({ log });
     randomizeRowHash(env.random);
     warmUpLua(env.clock);
     env.disk.makeDirectory(config.get('dir'));
-    await boundClients(config, readFileLimit(), log);
+    await boundClients(config, machine.fileLimit, log);
     this.lock = await lockDirectory(config.get('dir'));
     if (this.lock === undefined)
       log.warn(
@@ -145,7 +145,6 @@ class Service {
           'a second process could open it',
       );
     let node: Node;
-    const machine = readMachine(this.supervisor, config.get('memory-budget'));
     heapGuard.watch(machine);
     const openManifest = (directory: string): LmdbManifest => LmdbManifest.open(env.disk, directory);
     try {

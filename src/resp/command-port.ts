@@ -11,6 +11,8 @@ export interface CommandPort<Client> {
   open(connection: ClientConnection): Client | ErrorReply;
   /** `onRequest` will probably be called for these keys in a moment. The ranges are valid until the call returns. */
   expect(client: Client, keys: Args): void;
+  /** Like `expect`, while an earlier command of the client waits. If it waits for the disk, these keys can be read meanwhile. */
+  readAhead?(client: Client, keys: Args): void;
   /**
    * Runs one command and replies now or later. Later commands of this client wait for a promise, but not for a
    * `PendingReply`. `AfterPending` asks to be called again with the same arguments once the replies in progress are

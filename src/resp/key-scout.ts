@@ -24,11 +24,11 @@ let after = 0;
  * Sets `keys` to the second arguments of the commands in bytes[start, end), without repetitions of the previous one. If
  * the first two commands have the same key the search ends: then mostly all of them have.
  */
-export function scoutKeys(bytes: Uint8Array, start: number, end: number, keys: Args): void {
+export function scoutKeys(bytes: Uint8Array, start: number, end: number, keys: Args, maxKeys = SCOUTED_MAX_KEYS): void {
   keys.count = 0;
   keys.bytes = bytes;
   let at = start;
-  while (keys.count < SCOUTED_MAX_KEYS && at < end && bytes[at] === STAR) {
+  while (keys.count < maxKeys && at < end && bytes[at] === STAR) {
     const words = readNumber(bytes, at + 1, end);
     if (words < 1) return;
     at = after;

@@ -15,6 +15,9 @@ export const SCOUTED_MIN_BYTES = 128;
 /** Most keys found by one such search; their records stay in the processor's L2 cache until they are used. */
 export const SCOUTED_MAX_KEYS = 512;
 
+/** While a command waits for the disk, the keys of this many later commands of its pipeline are read too. */
+export const READ_AHEAD_KEYS = 32;
+
 /** Input kept for a session that may not run commands now; above it the session stops reading. */
 export const HELD_INPUT_MAX_BYTES = 64 * 1024;
 /**

@@ -116,9 +116,9 @@ export class RequestParser {
   }
 
   /** Sets `keys` to the probable keys of the next commands. */
-  scout(keys: Args): void {
+  scout(keys: Args, maxKeys?: number): void {
     keys.count = 0;
-    if (this.wordsLeft === 0) scoutKeys(this.bytes, this.at, this.end, keys);
+    if (this.wordsLeft === 0) scoutKeys(this.bytes, this.at, this.end, keys, maxKeys);
   }
 
   /** Copies unparsed input to `own`, or releases that if there is none. */

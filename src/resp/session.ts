@@ -40,6 +40,7 @@ import {
   LIGHT_INPUT_BYTES,
   OUTPUT_STALL_SECONDS,
   QUERY_BUFFER_CEILING_BYTES,
+  READ_AHEAD_KEYS,
   SCOUTED_MIN_BYTES,
   STREAMED_PART_BYTES,
   type OutputClass,
@@ -128,6 +129,8 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   isWaiting = false;
   /** How many of the last replies were QUEUED. */
   private queued = 0;
+  /** How many of the next commands have had their keys read ahead. */
+  private keysAhead = 0;
   private readonly connection: Connection;
   private readonly port: CommandPort<Client>;
   private readonly host: SessionHost;
@@ -460,6 +463,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   }
 
   private dispatchRequest(args: Args, follows: boolean): void {
+    if (this.keysAhead > 0) this.keysAhead--;
     this.awaited = 'none';
     this.modeBefore = this.replyMode;
     this.isModeNew = false;
@@ -469,10 +473,19 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     if (reply instanceof Promise) {
       this.awaitReply(args);
       void reply.then(this.onReply);
+      this.readAhead();
     } else if (reply instanceof PendingReply) this.awaitPending(reply, args);
     else if (reply instanceof AfterPending) this.defer(args);
     else this.answer(reply);
     if (this.behind.length > 0) this.sendBehind();
+  }
+
+  /** Without this, a pipeline of commands that miss the cache would read from the disk one key after another. */
+  private readAhead(): void {
+    if (this.keysAhead > 0 || this.isEnded) return;
+    this.parser.scout(expectedKeys, READ_AHEAD_KEYS);
+    this.keysAhead = expectedKeys.count;
+    if (expectedKeys.count > 0) this.port.readAhead?.(this.client as Client, expectedKeys);
   }
 
   private sendBehind(): void {

@@ -535,7 +535,9 @@ export class Dispatcher {
 
   private async prefetch(client: Client, command: AnyCommand, args: Args, miss: Miss): Promise<void> {
     const keys = queuedKeys(client, command, args);
-    await Promise.all([miss.load(), ...keys.map((key) => this.keyspace.prefetch(client.database, key))]);
+    // The head of a single key has been read, or is what was missed.
+    if (keys.length <= 1) await miss.load();
+    else await Promise.all([miss.load(), ...keys.map((key) => this.keyspace.prefetch(client.database, key))]);
   }
 
   private async finishLater(

@@ -26,6 +26,8 @@ export interface Machine {
   memory(): { residentBytes: number; heapBytes: number; heapTotalBytes: number; externalBytes: number };
   /** Runs a full garbage collection, which takes some 100 ms. */
   collect(): void;
+  /** Makes malloc return its free memory to the operating system. */
+  trim(): void;
   /**
    * Runs `kvorum <args>` in a process of its own, until `signal` ends it. Rejects with what it says if it fails. No
    * method: it cannot.
@@ -51,6 +53,7 @@ export const NO_MACHINE: Machine = {
   bootId: 'none',
   memory: () => ({ residentBytes: 0, heapBytes: 0, heapTotalBytes: 0, externalBytes: 0 }),
   collect: () => {},
+  trim: () => {},
   cpu: () => ({ userUs: 0, systemUs: 0 }),
   mainThreadCpu: () => undefined,
 };

@@ -190,3 +190,17 @@ test('random look-ups while memtables fill up and are flushed one after another'
     await store.close();
   });
 });
+
+test('an idle store sorts its memtable, so that the first scan after a bulk load does not wait', async () => {
+  await withDirectory(async (directory) => {
+    const engine = await Engine.open(opening(directory, { memtableBytes: 4 << 20 }));
+    for (let i = 0; i < 10_000; i++) put(engine, `key${i}`, '');
+    assert.equal(engine.metrics()['memtable_unsorted_keys'], 10_000);
+    for (let i = 0; i < 1000 && engine.metrics()['memtable_unsorted_keys'] !== 0; i++)
+      await new Promise((resolve) => setTimeout(resolve, 10));
+    const cursor = engine.cursor({});
+    assert.equal(cursor.next(), lookup.FOUND);
+    cursor.close();
+    await engine.close();
+  });
+});

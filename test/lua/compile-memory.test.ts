@@ -11,7 +11,7 @@ import { readMachine } from '../../src/node/machine.ts';
 const CHUNKS = 1000;
 
 test('a chunk that is no longer in use leaves no memory behind', async () => {
-  tuneV8();
+  tuneV8(2 ** 30);
   const machine = readMachine('');
   const globals = createGlobals({});
   const heapAfter = async (from: number, to: number): Promise<number> => {

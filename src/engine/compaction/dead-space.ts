@@ -17,7 +17,7 @@
  * - An estimate only chooses compactions. What they drop is decided record by record (record-sieve.ts).
  */
 
-import type { Log, Timer, Timers } from '../../env/env.ts';
+import { type Log, type Timer, type Timers, turnEnd } from '../../env/env.ts';
 import { EngineError } from '../engine-error.ts';
 import { LEVELS, type Placed, totalBytes, type Version } from '../manifest/version.ts';
 import { hashKey } from '../table/bloom-filter.ts';
@@ -53,7 +53,7 @@ const MAX_VERIFIED_TABLES = 16;
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;
 
 export interface DeadSpaceDeps {
-  readonly timers: Pick<Timers, 'every'>;
+  readonly timers: Pick<Timers, 'every' | 'atTurnEnd'>;
   readonly log: Log;
   readonly options: ReclaimOptions;
   readonly tree: Pick<Tree, 'versions' | 'cache' | 'sample' | 'compactTables'>;
@@ -177,6 +177,7 @@ export class DeadSpace {
     this.#checkOpen();
     const records = await this.#deps.tree.sample(tables);
     const sampled: (T & { samples: Sample[] })[] = [];
+    let judged = 0;
     for (const [i, placed] of tables.entries()) {
       const samples: Sample[] = [];
       for (const record of records[i] ?? []) {
@@ -186,6 +187,11 @@ export class DeadSpace {
         });
       }
       sampled.push({ ...placed, samples });
+      // Judging a sample takes several lookups, and all samples together would hold up clients.
+      if ((judged += samples.length) < TABLE_SAMPLES) continue;
+      judged = 0;
+      await turnEnd(this.#deps.timers);
+      this.#checkOpen();
     }
     return sampled;
   }

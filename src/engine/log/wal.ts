@@ -115,8 +115,8 @@ export class Wal {
   readonly #live: WalFile[] = [];
   readonly #free: DiskFile[] = [];
   readonly #taken = new Set<string>();
-  /** A file was created whose name is not durable yet. */
-  #hasNewName = false;
+  /** The file that was created last, as long as its name is not durable. */
+  #newFile: DiskFile | undefined;
   #queue: Segment[] = [];
   #writeWaiters: { walFile: WalFile; resolve: () => void; reject: (error: unknown) => void }[] = [];
   #commit: Promise<void> | undefined;
@@ -158,19 +158,36 @@ export class Wal {
   /** Makes sure that there is a file for `start`. Throws a `DiskError`; then nothing has changed. */
   prepare(): void {
     const { disk, directory } = this.#options;
-    if (this.#free.length === 0) {
-      let slot = 0;
-      while (this.#taken.has(walPath(directory, slot))) slot++;
-      const path = walPath(directory, slot);
-      this.#free.push(disk.open(path, 'create'));
-      this.#taken.add(path);
-      this.#hasNewName = true;
-    }
+    if (this.#free.length === 0) this.#createFree();
     const current = this.#live.at(-1);
     if (current !== undefined && this.#isIdle(current))
       this.#shorten(must(this.#free.at(-1), 'a free WAL file must exist'));
-    if (this.#hasNewName) disk.syncDirectory(directory);
-    this.#hasNewName = false;
+    if (this.#newFile !== undefined) disk.syncDirectory(directory);
+    this.#newFile = undefined;
+  }
+
+  #createFree(): DiskFile {
+    const { disk, directory } = this.#options;
+    let slot = 0;
+    while (this.#taken.has(walPath(directory, slot))) slot++;
+    const file = disk.open(walPath(directory, slot), 'create');
+    this.#free.push(file);
+    this.#taken.add(file.path);
+    this.#newFile = file;
+    return file;
+  }
+
+  /** Makes the name of a spare file durable before it is needed. If that fails or takes too long, `prepare` does it. */
+  async #syncName(file: DiskFile): Promise<void> {
+    const { disk, directory, log } = this.#options;
+    try {
+      if (disk.syncDirectoryInBackground === undefined) disk.syncDirectory(directory);
+      else await disk.syncDirectoryInBackground(directory);
+      if (this.#newFile === file) this.#newFile = undefined;
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      log.debug('failed to sync the directory after creating a spare WAL file', { cause: String(error) });
+    }
   }
 
   /** Starts the file of a new memtable. Requires: `prepare` before. */
@@ -201,7 +218,7 @@ export class Wal {
     const file = walFile.file;
     try {
       if (this.#isIdle(walFile)) {
-        for (const spare of this.#free.splice(0)) this.#remove(spare);
+        for (const spare of this.#free.splice(0)) this.#removeInBackground(spare);
         this.#shorten(file);
       }
       if (this.#free.length < MAX_FREE_FILES) {
@@ -209,7 +226,7 @@ export class Wal {
         this.#free.push(file);
         return;
       }
-      this.#remove(file);
+      this.#removeInBackground(file);
     } catch (error) {
       // The file remains, without live records; the next open finds and reuses it.
       log.warn('failed to recycle or remove an obsolete WAL file', { path: file.path, cause: String(error) });
@@ -380,10 +397,10 @@ export class Wal {
   /** Keeps a file whose space the last group can have. Throws a `DiskError` if there is no space for it. */
   keepSpare(): void {
     if (this.#free.length > 0 || this.failure !== undefined) return;
-    this.prepare();
-    const file = must(this.#free[0], 'the next WAL file must have been prepared');
+    const file = this.#createFree();
+    void this.#syncName(file);
     try {
-      if (file.size() === 0) file.writeSync(this.#zeros, 0);
+      file.writeSync(this.#zeros, 0);
     } catch (error) {
       this.#free.length = 0;
       this.#remove(file);
@@ -395,6 +412,20 @@ export class Wal {
     file.close();
     this.#options.disk.unlink(file.path);
     this.#taken.delete(file.path);
+  }
+
+  /** Like `remove`, when the space is not needed at once: freeing it may take tens of milliseconds. */
+  #removeInBackground(file: DiskFile): void {
+    if (file.closeInBackground === undefined) {
+      this.#remove(file);
+      return;
+    }
+    try {
+      this.#options.disk.unlink(file.path);
+      this.#taken.delete(file.path);
+    } finally {
+      file.closeInBackground();
+    }
   }
 
   async #commitAll(): Promise<void> {

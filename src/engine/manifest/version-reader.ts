@@ -134,8 +134,7 @@ export class VersionReader {
         const { missing } = table;
         await this.#cache.load(table, missing);
         holds.push(this.#cache.hold(table, missing));
-        // The next round of this loop finds the block, and so will the reader: neither is a cache hit.
-        if (missing >= 0) this.#cache.looks++;
+        if (missing >= 0) this.#cache.discountUse(table, missing);
       }
     } finally {
       for (const letGo of holds) letGo();

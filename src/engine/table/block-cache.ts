@@ -28,6 +28,10 @@ const SMALL_PART = 0.1;
 const FRAMES_PART = 1.25;
 const FRAMES_EXTRA_BYTES = 4 << 20;
 
+function framesLimit(budgetBytes: number): number {
+  return budgetBytes * FRAMES_PART + FRAMES_EXTRA_BYTES;
+}
+
 const MAX_FREQUENCY = 3;
 
 /** Hits in the small queue that move a block to the main one: the first is the reader that waited for the load. */
@@ -130,7 +134,14 @@ export class BlockCache {
   constructor(budgetBytes: number, timers: Pick<Timers, 'atTurnEnd'>, scrub = false) {
     this.budgetBytes = budgetBytes;
     this.#timers = timers;
-    this.#frames = new BlockFrames(budgetBytes * FRAMES_PART + FRAMES_EXTRA_BYTES, scrub);
+    this.#frames = new BlockFrames(framesLimit(budgetBytes), scrub);
+  }
+
+  /** The excess is evicted within a few ticks, unless it is pinned. */
+  resize(budgetBytes: number): void {
+    this.budgetBytes = budgetBytes;
+    this.#frames.limitBytes = framesLimit(budgetBytes);
+    this.#countTurns();
   }
 
   get bytes(): number {

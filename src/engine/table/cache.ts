@@ -10,14 +10,14 @@
  */
 
 import type { Disk, Timers } from '../../env/env.ts';
-import { DiskError } from '../../env/env.ts';
+import { DiskError, turnEnd } from '../../env/env.ts';
 import { copyOf, EMPTY } from '../../util/bytes.ts';
 import { BlockCache } from './block-cache.ts';
 import type { Frame } from './block-frames.ts';
 import { EngineError, isCorruption } from '../engine-error.ts';
 import { KeyIndex } from './key-index.ts';
 import { openPiece, tableDamage, type Handle, type TableMeta } from './format.ts';
-import { OpenFiles } from './open-files.ts';
+import { MAX_BYTES_NOW, MAX_DEVICE_READS, OpenFiles } from './open-files.ts';
 import type { KeyPrefix } from './writer.ts';
 import { filterPart, indexPart, pageOfPart, SUMMARY_PART, Table } from './reader.ts';
 import { filterPages, TableSummary } from './summary.ts';
@@ -46,8 +46,7 @@ export const defaultTableCacheOptions = { blockCacheBytes: 128 << 20, indexCache
 /** Buffers kept for blocks that are read ahead: with new memory for each read a scan would set off one full garbage collection after another. */
 const SPARE_BUFFERS = 8;
 
-/** Even the page cache takes time: one read on the event loop, and all reads of one tick, copy at most this much. */
-const MAX_BYTES_NOW = 64 * 1024;
+/** The reads of one tick copy at most this much from the page cache, which takes a few milliseconds. */
 const MAX_TURN_BYTES = 4 << 20;
 
 /** One read from a table's file. */
@@ -67,7 +66,7 @@ export class TableCache {
   backgroundReads = 0;
   tailLoads = 0;
   /** Uses of blocks that only load them for other readers. */
-  looks = 0;
+  #looks = 0;
   readonly #options: TableCacheOptions;
   readonly #tables = new Map<number, Table>();
   readonly #files: OpenFiles;
@@ -95,11 +94,16 @@ export class TableCache {
     return this.#files.count;
   }
 
+  /** The number of loads in the background. */
+  get loadCount(): number {
+    return this.#loading.size;
+  }
+
   /** Reads of blocks that found them in memory. Reading a block again after loading it is not a hit. */
   get blockHits(): number {
     let uses = this.#forgottenUses;
     for (const table of this.#tables.values()) uses += table.uses;
-    return Math.max(0, uses - this.blocks.misses - this.looks);
+    return Math.max(0, uses - this.blocks.misses - this.#looks);
   }
 
   /** The table with this description. */
@@ -133,7 +137,7 @@ export class TableCache {
    */
   load(table: Table, part: number, readAheadBytes = 0): Promise<void> {
     if (table.damage !== undefined) return Promise.reject(table.damage);
-    const name = `${table.meta.number}:${part}`;
+    const name = loadName(table, part);
     const running = this.#loading.get(name);
     if (running !== undefined) return running;
     const load = this.#loadInBackground(table, part, readAheadBytes).finally(() => this.#loading.delete(name));
@@ -150,7 +154,20 @@ export class TableCache {
     return () => cache.letGo(cached);
   }
 
+  /** The next use of this block only checks that it is loaded: it is neither a hit nor a reason to keep the block. */
+  discountUse(table: Table, ordinal: number): void {
+    this.#looks++;
+    const block = table.peek(ordinal);
+    if (block !== undefined) block.frequency--;
+  }
+
   async #loadInBackground(table: Table, part: number, readAheadBytes: number): Promise<void> {
+    // The attempt that missed has started the device. A busy tick takes longer than that read, and if the page cache has
+    // the part by its end, the trip through the thread pool is saved.
+    if (this.#files.offersReadCached(table)) {
+      await turnEnd(this.#options.timers);
+      if (table.peek(part) !== undefined || this.#loadCached(table, part, readAheadBytes)) return;
+    }
     let failures = 0;
     let letGo: (() => void) | undefined;
     try {
@@ -182,6 +199,11 @@ export class TableCache {
    * also deals with any failure. Throws `corruption` if the table is known to be damaged.
    */
   loadNow(table: Table, part: number, readAheadBytes = 0): boolean {
+    const isLoading = this.loadCount > 0 && this.#loading.has(loadName(table, part));
+    return !isLoading && this.#loadCached(table, part, readAheadBytes);
+  }
+
+  #loadCached(table: Table, part: number, readAheadBytes: number): boolean {
     if (table.isForgotten) return false;
     if (table.damage !== undefined) throw table.damage;
     for (;;) {
@@ -190,7 +212,7 @@ export class TableCache {
       const frame = this.#frameFor(read);
       const bytes = frame?.bytes ?? this.#memoryFor(read);
       try {
-        if (!this.#files.readCached(table, bytes, read.offset)) return false;
+        if (!this.#files.readCached(table, bytes, read.offset, this.loadCount < MAX_DEVICE_READS)) return false;
         this.#insertRead(table, read, bytes, frame);
       } catch (error) {
         if (error instanceof DiskError || isCorruption(error)) return false;
@@ -306,6 +328,10 @@ export class TableCache {
     );
     this.#options.onDamage(table.meta, damage);
   }
+}
+
+function loadName(table: Table, part: number): string {
+  return `${table.meta.number}:${part}`;
 }
 
 /** The read that loads a part, or the summary or page of the index that is needed to find the part. */

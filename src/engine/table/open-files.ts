@@ -1,8 +1,17 @@
-/** The files of tables that are open for reading. Beyond a limit, the least recently used one is closed. */
+/**
+ * Reads from the files of tables. It limits the number of open files, by closing the least recently used one, and the
+ * number of reads that the device has been asked for.
+ */
 
 import type { Disk, DiskFile } from '../../env/env.ts';
 import { tablePath } from './format.ts';
 import type { Table } from './reader.ts';
+
+/** Enough to keep an SSD busy. With many more, its queue would fill up, and starting a read would block the event loop. */
+export const MAX_DEVICE_READS = 64;
+
+/** Even without the device a read takes time, so the event loop neither copies nor prefetches more than this at once. */
+export const MAX_BYTES_NOW = 64 * 1024;
 
 export class OpenFiles {
   readonly #disk: Disk;
@@ -10,6 +19,9 @@ export class OpenFiles {
   readonly #limit: number;
   /** In the order of their last use, once half of the allowed files are open. */
   readonly #files = new Map<Table, DiskFile>();
+  #reading = 0;
+  /** Reads that wait until another one has ended, oldest first. */
+  readonly #waiting = new Set<() => void>();
 
   constructor(disk: Disk, directory: string, limit: number) {
     this.#disk = disk;
@@ -21,14 +33,33 @@ export class OpenFiles {
     return this.#files.size;
   }
 
-  /** Fills `target` if that needs no device. Opening a file may need one, since its inode must be read. */
-  readCached(table: Table, target: Uint8Array, position: number): boolean {
-    return this.#openNow(table)?.readCached?.(target, position) === true;
+  offersReadCached(table: Table): boolean {
+    return this.#files.get(table)?.readCached !== undefined;
+  }
+
+  /** As `DiskFile.readCached`. It does not open the file, since the inode may have to be read from the device. */
+  readCached(table: Table, target: Uint8Array, position: number, startsRead: boolean): boolean {
+    return this.#openNow(table)?.readCached?.(target, position, startsRead) === true;
   }
 
   async read(table: Table, target: Uint8Array, position: number): Promise<number> {
-    const open = this.#openNow(table);
-    if (open !== undefined) return await open.read(target, position);
+    if (this.#reading < MAX_DEVICE_READS) this.#reading++;
+    else await new Promise<void>((resolve) => this.#waiting.add(resolve));
+    try {
+      const file = this.#openNow(table);
+      if (file === undefined) return await this.#openAndRead(table, target, position);
+      // The device then works on all of these reads at once, although only four threads of libuv wait for them.
+      if (target.length <= MAX_BYTES_NOW) file.prefetch?.(position, target.length);
+      return await file.read(target, position);
+    } finally {
+      // The next read takes over the place of this one.
+      const [next] = this.#waiting;
+      if (next === undefined) this.#reading--;
+      else if (this.#waiting.delete(next)) next();
+    }
+  }
+
+  async #openAndRead(table: Table, target: Uint8Array, position: number): Promise<number> {
     const file = await (this.#disk.openForLookups?.(this.#path(table)) as Promise<DiskFile>);
     const reading = file.read(target, position);
     // Another read may have opened the file meanwhile. A file is closed only when its reads have ended.

@@ -19,7 +19,7 @@ import { PieceLoader } from '../cells/piece-loader.ts';
 import { DEFAULT_PIECE_SIZES } from '../cells/string-pieces.ts';
 import { INDEXED_DATABASE, LocalIndexes } from '../indexes/local-indexes.ts';
 import { Centre } from './centre.ts';
-import { ExpectedRows } from './expected-rows.ts';
+import { ExpectedRows, type Ranges } from './expected-rows.ts';
 import { Features } from './features.ts';
 import { Head, headFlag, isLinkedType, MAX_INLINE_BYTES, rowType } from './head.ts';
 import type { Hlc } from '../versions/hlc.ts';
@@ -140,6 +140,11 @@ export class Keyspace {
   /** Loads the head of a key into memory. */
   async prefetch(database: number, key: Uint8Array): Promise<void> {
     await this.store.fetch(headKey(this.physicalDatabase(database), key));
+  }
+
+  /** Starts to load the heads of these keys. A failure is left for the command that needs the key to report. */
+  readAhead(database: number, { bytes, count, starts, ends }: Ranges): void {
+    for (let i = 0; i < count; i++) this.prefetch(database, bytes.subarray(starts[i], ends[i])).catch(() => {});
   }
 
   /** The first slot in [from, end) in which a physical database has rows; `end` if there is none. */

@@ -36,9 +36,9 @@ import {
 import { localKey } from '../../keyspace/rows/row-key.ts';
 import { baseOf, isDelta } from '../../keyspace/state/row-state.ts';
 
-/** The memory limit for the deltas of one row. `MAX_BYTES` is the limit for all rows. */
+/** The memory limit for the deltas of one row. `DeltaLog.maxBytes` is the limit for all rows. */
 const MAX_ROW_BYTES = 16 * 1024 * 1024;
-const MAX_BYTES = 64 * 1024 * 1024;
+const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
 
 /**
  * The most deltas to apply in one tick (about 20 ms). A replica that has missed more deltas fetches the whole
@@ -69,6 +69,7 @@ interface RowDeltas {
 }
 
 export class DeltaLog {
+  maxBytes = DEFAULT_MAX_BYTES;
   /** Ordered from the least to the most recently changed row. */
   private readonly rows = new Map<RowName, RowDeltas>();
   private bytes = 0;
@@ -148,7 +149,7 @@ export class DeltaLog {
       this.grow(kept, -delta.state.length - DELTA_OVERHEAD);
     }
     for (const other of this.rows.keys()) {
-      if (this.bytes <= MAX_BYTES || other === row) break;
+      if (this.bytes <= this.maxBytes || other === row) break;
       this.forget(other);
     }
   }
