@@ -121,15 +121,22 @@ class Plan {
 
   private keep(slot: number, owners: readonly MemberId[]): void {
     const row = this.table[slot] as MemberId[];
-    const places = owners.flatMap((id) => this.places.get(id) ?? []);
-    // When the replication factor falls, keep the coordinator and the least loaded of the other replicas, so that
-    // little or nothing has to be copied.
-    if (places.length > this.shares.n) places.push(...places.splice(1).sort((a, b) => fullness(a) - fullness(b)));
-    for (const place of places) {
-      if (row.length === this.shares.n || !this.fits(slot, place)) continue;
-      row.push(place.member.id);
+    for (const id of owners.length > this.shares.n ? this.worthKeeping(owners) : owners) {
+      const place = this.places.get(id);
+      if (place === undefined || row.length === this.shares.n || !this.fits(slot, place)) continue;
+      row.push(id);
       place.load++;
     }
+  }
+
+  /**
+   * Orders the replicas of a slot that has too many: the coordinator, and then the least loaded. Lowering the replication
+   * factor then copies little or nothing.
+   */
+  private worthKeeping(owners: readonly MemberId[]): MemberId[] {
+    const staying = owners.filter((id) => this.places.has(id));
+    const others = staying.splice(1).sort((a, b) => fullness(this.placeOf(a)) - fullness(this.placeOf(b)));
+    return staying.concat(others);
   }
 
   /** Whether `place` may become a replica of the slot, replacing `leaving` if that is given. */

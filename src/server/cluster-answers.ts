@@ -111,7 +111,7 @@ export function sharedInfo(
     ['cluster_voters', topology.voters.current.length],
     ['cluster_voters_in_reach', topology.voters.current.filter((id) => cluster.isHealthy(id)).length],
     ['cluster_voters_changing', Number(topology.voters.incoming.length > 0)],
-    ['cluster_slots_moving', Math.max(moving, cluster.rebalance.progress.slotsLeft)],
+    ['cluster_slots_moving', cluster.rebalance.progress.slotsLeft || moving],
     ['cluster_slots_short_of_replicas', shortOfReplicas],
     ['cluster_rebalance_paused', Number(topology.steering.isPaused)],
     ['cluster_centres', centreNames(topology).length],

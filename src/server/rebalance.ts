@@ -31,7 +31,7 @@ function status(_view: View, _args: Args, context: ServerContext): Promise<Reply
           ['state', report.state],
           ['rebalancer', addressesOf([rebalancer])[0] ?? ''],
           ['replicas', replicas],
-          ['slots-total', report.slotsFinished + report.slotsLeft],
+          ['slots-total', report.slotsTotal],
           ['slots-left', report.slotsLeft],
           ['bytes-total', report.bytesMoved + report.bytesLeft],
           ['bytes-moved', report.bytesMoved],

@@ -6,11 +6,19 @@
  * returned for it is rejected.
  */
 
-import type { Owners } from '../../cluster/owners.ts';
+import { sameOwners } from '../../cluster/owners.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { SlotEntry, Topology } from '../../cluster/topology.ts';
-import type { Env } from '../../env/env.ts';
+import type { Env, Timer } from '../../env/env.ts';
 import { batchesOf, type SlotBatch, SlotMove, type SlotMoveDeps } from './slot-move.ts';
+
+/**
+ * The first requests of a batch are not throttled, and hundreds of batches may be requested at once. So only this many
+ * start at a time. Another may follow when one has ended or has run for `STARTING_MS`, so that batches which wait for a
+ * dead replica do not hold up the rest.
+ */
+const MAX_STARTING = 4;
+const STARTING_MS = 250;
 
 interface Asked {
   readonly resolve: () => void;
@@ -34,6 +42,9 @@ export class SlotMoves {
   /** The slots whose move was requested in this tick. They are grouped into batches at the end of the tick. */
   private fresh: number[] = [];
   private readonly running = new Set<Running>();
+  /** The batches in `running` that have yet to start, and those that have just started. */
+  private readonly queued = new Set<Running>();
+  private readonly starting = new Map<Running, Timer>();
   private readonly stopListening: () => void;
 
   constructor(options: SlotMovesOptions) {
@@ -65,8 +76,7 @@ export class SlotMoves {
 
   close(): void {
     this.stopListening();
-    for (const { move } of this.running) move.cancel();
-    this.running.clear();
+    for (const running of this.running) this.remove(running);
     this.asked.clear();
   }
 
@@ -81,16 +91,39 @@ export class SlotMoves {
       const move = new SlotMove(this.options.deps, batch, () => this.end(running));
       const running: Running = { batch, move };
       this.running.add(running);
-      move.start();
+      this.queued.add(running);
+    }
+    this.startQueued();
+  }
+
+  private startQueued(): void {
+    for (const running of this.queued) {
+      if (this.starting.size >= MAX_STARTING) return;
+      this.queued.delete(running);
+      const timer = this.options.env.timers.after(STARTING_MS, () => {
+        this.starting.delete(running);
+        this.startQueued();
+      });
+      this.starting.set(running, timer);
+      running.move.start();
     }
   }
 
-  private end(running: Running): void {
+  private remove(running: Running): void {
+    running.move.cancel();
     this.running.delete(running);
+    this.queued.delete(running);
+    this.starting.get(running)?.cancel();
+    this.starting.delete(running);
+  }
+
+  private end(running: Running): void {
+    this.remove(running);
     for (const slot of running.batch.slots) {
       this.asked.get(slot)?.resolve();
       this.asked.delete(slot);
     }
+    this.startQueued();
   }
 
   private giveUpEnded(next: Topology): void {
@@ -101,25 +134,17 @@ export class SlotMoves {
       // to reach the incoming replicas.
       const isUnchanged = slots.every((slot) => {
         const entry = next.slots[slot] as SlotEntry;
-        return entry.since <= epoch && isSameMove(entry.owners, owners);
+        return entry.since <= epoch && sameOwners(entry.owners, owners);
       });
       if (isUnchanged) continue;
-      running.move.cancel();
-      this.running.delete(running);
+      this.remove(running);
       for (const slot of slots) this.reject(slot);
     }
+    this.startQueued();
   }
 
   private reject(slot: number): void {
     this.asked.get(slot)?.reject(new Error('the slot move is no longer in the topology'));
     this.asked.delete(slot);
   }
-}
-
-/**
- * Whether two slots' current and incoming replicas are the same. The lists are compared by content, because each slot
- * has its own `Owners` object.
- */
-function isSameMove(now: Owners, then: Owners): boolean {
-  return now.current.join() === then.current.join() && now.incoming.join() === then.incoming.join();
 }

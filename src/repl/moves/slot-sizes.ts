@@ -41,7 +41,10 @@ export class SlotSizes {
     this.options = options;
   }
 
-  /** Returns the bytes of one replica of each slot. A slot for which no replica answers gets the mean of the others. */
+  /**
+   * Returns the bytes of one replica of each slot. A slot for which no replica answers gets the mean of the others. The
+   * result is empty if none answers at all.
+   */
   async measure(): Promise<Float64Array> {
     const bytes = new Float64Array(SLOT_COUNT).fill(Number.NaN);
     const asks = [...this.slotsByReplica()].map(async ([member, slots]) => {
@@ -49,7 +52,8 @@ export class SlotSizes {
     });
     await Promise.all(asks);
     const known = bytes.filter((size) => !Number.isNaN(size));
-    const mean = known.reduce((sum, size) => sum + size, 0) / Math.max(1, known.length);
+    if (known.length === 0) return known;
+    const mean = known.reduce((sum, size) => sum + size, 0) / known.length;
     return bytes.map((size) => (Number.isNaN(size) ? mean : size));
   }
 

@@ -20,7 +20,7 @@
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { SlotEntry, Topology } from '../../cluster/topology.ts';
+import type { Topology } from '../../cluster/topology.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
 import { monotonicMs } from '../../env/env.ts';
 import { minOf } from '../../util/arrays.ts';
@@ -299,13 +299,15 @@ export class AntiEntropy {
   get unverifiedSlots(): readonly number[] {
     const { view } = this.options;
     const { topology, self } = view;
-    const pending = new Set([...this.open.slots((id) => view.isHealthy(id)), ...(this.core.pair?.slots ?? [])]);
-    if (topology === undefined || (!this.isGaining && pending.size === 0)) return [];
-    const isUnverified = (slot: number): boolean => {
-      const { current, incoming } = (topology.slots[slot] as SlotEntry).owners;
-      return current.includes(self) ? pending.has(slot) : incoming.includes(self);
-    };
-    return topology.slots.flatMap((_, slot) => (isUnverified(slot) ? [slot] : []));
+    const open = this.open.slots((id) => view.isHealthy(id)).concat(this.core.pair?.slots ?? []);
+    if (topology === undefined || (!this.isGaining && open.length === 0)) return [];
+    const pending = new Uint8Array(topology.slots.length);
+    for (const slot of open) pending[slot] = 1;
+    const unverified: number[] = [];
+    topology.slots.forEach(({ owners: { current, incoming } }, slot) => {
+      if (current.includes(self) ? pending[slot] === 1 : incoming.includes(self)) unverified.push(slot);
+    });
+    return unverified;
   }
 
   /**

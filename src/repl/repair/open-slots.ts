@@ -101,7 +101,7 @@ export class OpenSlots {
     const open = this.byMember.get(member);
     if (open === undefined) return;
     for (const slot of slots) open[slot] = 0;
-    if (sumOf(open) === 0) this.byMember.delete(member);
+    if (!open.includes(1)) this.byMember.delete(member);
   }
 
   clear(): void {
@@ -137,10 +137,10 @@ export class OpenSlots {
    * reachable again, so they would stay pending forever.
    */
   private closeLost(member: MemberId, { slots }: Topology): void {
-    const lost: number[] = [];
-    for (const [slot, { owners }] of slots.entries()) {
-      if (!owners.current.includes(member) && !owners.incoming.includes(member)) lost.push(slot);
-    }
+    const lost = this.slots((id) => id === member).filter((slot) => {
+      const { current, incoming } = (slots[slot] as SlotEntry).owners;
+      return !current.includes(member) && !incoming.includes(member);
+    });
     this.close(member, lost);
   }
 

@@ -5,6 +5,8 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
+import { sameList } from '../../cluster/owners.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { minOf } from '../../util/arrays.ts';
 import type { SlotRange } from '../owner/slot-list.ts';
@@ -73,21 +75,23 @@ export class RangeTable {
   follow(topology: Topology | undefined, self: MemberId): void {
     if (topology === this.topology) return;
     this.topology = topology;
-    const shared = new Map<string, { member: MemberId; from: number; slots: number[] }>();
-    for (const [slot, { owners }] of (topology?.slots ?? []).entries()) {
-      if (!owners.current.includes(self)) continue;
+    const shared = new Map<number, { member: MemberId; from: number; slots: number[] }>();
+    topology?.slots.forEach(({ owners }, slot) => {
+      if (!owners.current.includes(self)) return;
       const from = startOf(slot);
       for (const member of owners.current) {
         if (member === self) continue;
-        const name = `${member}:${from}`;
-        const known = shared.get(name);
-        if (known === undefined) shared.set(name, { member, from, slots: [slot] });
+        const known = shared.get(keyOf(member, from));
+        if (known === undefined) shared.set(keyOf(member, from), { member, from, slots: [slot] });
         else known.slots.push(slot);
       }
-    }
-    const before = new Map(this.all.map((range) => [identityOf(range), range]));
+    });
+    const before = new Map(this.all.map((range) => [keyOf(range.member, range.from), range]));
     const fresh = { comparedMs: NEVER, triedMs: NEVER, rowsDiffered: 0, blocker: undefined };
-    this.all = [...shared.values()].map((range) => before.get(identityOf(range)) ?? { ...range, ...fresh });
+    this.all = [...shared].map(([key, range]) => {
+      const known = before.get(key);
+      return known !== undefined && sameList(known.slots, range.slots) ? known : { ...range, ...fresh };
+    });
     this.endRequestIfDone();
   }
 
@@ -157,6 +161,6 @@ function startOf(slot: number): number {
   return slot - (slot % RANGE_SLOTS);
 }
 
-function identityOf({ member, slots }: Pick<SharedRange, 'member' | 'slots'>): string {
-  return `${member}:${slots.join()}`;
+function keyOf(member: MemberId, from: number): number {
+  return member * SLOT_COUNT + from;
 }

@@ -30,9 +30,22 @@ export interface Outlook {
   readonly plan: RebalancePlan | undefined;
   /** Whether a plan for exactly these replicas has found nothing to move. */
   readonly isBalanced: boolean;
+  /** The number of moving slots whose copying is done. */
+  readonly copiedSlots: number;
 }
 
-/** The totals of this process at one moment. Unlike the counts of a report, they never fall. */
+/** The moves that have not ended in the topology, summed up. */
+interface Remainder {
+  readonly slots: number;
+  /** Of these, the slots that are moving now, and those that wait for the members in `waitsFor`. */
+  readonly moving: number;
+  readonly blocked: number;
+  readonly waitsFor: readonly MemberId[];
+  /** By the uncorrected estimates. */
+  readonly bytes: number;
+}
+
+/** The totals of this process at one moment. Unlike the counts of a report, they do not begin anew. */
 interface Reading {
   readonly atMs: number;
   readonly bytes: number;
@@ -50,6 +63,8 @@ export class ProgressCore {
   private readonly moving = new Map<number, number>();
   private readonly total = { bytes: 0, slots: 0 };
   private readings: Reading[] = [];
+  /** The last remainder, and what it was derived from. Deriving it takes a look at every slot. */
+  private cached: { readonly from: readonly unknown[]; readonly remainder: Remainder } | undefined = undefined;
 
   copied(slot: number, bytes: number): void {
     this.moving.set(slot, (this.moving.get(slot) ?? 0) + bytes);
@@ -81,35 +96,50 @@ export class ProgressCore {
 
   /** `nowMs` is on the monotonic clock. */
   report(outlook: Outlook, nowMs: number): RebalanceReport {
-    const { topology, plan, isHealthy } = outlook;
+    const { topology, plan, copiedSlots } = outlook;
     if (plan !== undefined && plan.slotBytes !== this.slotBytes) {
       this.slotBytes = plan.slotBytes;
       this.checked = { real: 0, estimated: 0 };
     }
-    const left = transfersLeft(topology, plan?.moves ?? []);
-    const obstacles = topology.members.every(({ id }) => isHealthy(id))
-      ? []
-      : left.map(({ from, to }) => obstaclesTo(from, to, isHealthy));
-    const waitsFor = [...new Set(obstacles.flat())];
-    const state = stateOf(outlook, left.length, obstacles.filter((down) => down.length > 0).length);
+    const left = this.remainderOf(outlook);
+    const slotsLeft = Math.max(Math.min(1, left.slots), left.slots - copiedSlots);
+    const state = stateOf(outlook, left);
     let underWay = 0;
     for (const bytes of this.moving.values()) underWay += bytes;
-    const bytesLeft = Math.max(0, Math.round(this.corrected(bytesToCopy(left, this.slotBytes)) - underWay));
+    const bytesLeft = Math.max(0, Math.round(this.corrected(left.bytes) - underWay));
     if (state !== 'moving') this.readings = [];
-    const rate = state === 'moving' ? this.rate(nowMs) : undefined;
-    const seconds = state === 'moving' ? secondsFor(bytesLeft, left.length, rate, topology.steering.limit) : undefined;
+    const rate = state === 'moving' ? this.rate(nowMs, copiedSlots) : undefined;
+    const seconds = state === 'moving' ? secondsFor(bytesLeft, slotsLeft, rate, topology.steering.limit) : undefined;
     return {
       state,
       epoch: topology.epoch,
       slotsFinished: this.finished.slots,
-      slotsLeft: left.length,
+      slotsTotal: this.finished.slots + left.slots,
+      slotsLeft,
       bytesFinished: this.finished.bytes,
       bytesMoved: this.finished.bytes + underWay,
       bytesLeft,
       bytesPerSecond: Math.round(rate?.bytes ?? 0),
       secondsLeft: state === 'idle' ? 0 : seconds,
-      waitsFor,
+      waitsFor: left.waitsFor,
     };
+  }
+
+  private remainderOf({ topology, plan, isHealthy }: Outlook): Remainder {
+    const down = topology.members.filter(({ id }) => !isHealthy(id)).map(({ id }) => id);
+    const from = [topology, plan?.slotBytes, down.join()];
+    if (this.cached?.from.every((part, i) => part === from[i]) === true) return this.cached.remainder;
+    const transfers = transfersLeft(topology, plan?.moves ?? []);
+    const obstacles = down.length === 0 ? [] : transfers.map((move) => obstaclesTo(move.from, move.to, isHealthy));
+    const remainder = {
+      slots: transfers.length,
+      moving: topology.slots.filter(({ owners }) => owners.incoming.length > 0).length,
+      blocked: obstacles.filter((members) => members.length > 0).length,
+      waitsFor: down.filter((id) => obstacles.some((members) => members.includes(id))),
+      bytes: bytesToCopy(transfers, this.slotBytes),
+    };
+    this.cached = { from, remainder };
+    return remainder;
   }
 
   private noteEnd(slot: number, { owners }: SlotEntry, after: SlotEntry): void {
@@ -129,8 +159,9 @@ export class ProgressCore {
   }
 
   /** Takes a reading, and returns the progress per second, or undefined if it is too early to tell. */
-  private rate(nowMs: number): Rate | undefined {
-    const { readings, total } = this;
+  private rate(nowMs: number, copiedSlots: number): Rate | undefined {
+    const { readings } = this;
+    const total = { bytes: this.total.bytes, slots: this.total.slots + copiedSlots };
     if (nowMs - (readings.at(-1)?.atMs ?? -Infinity) >= MIN_WINDOW_MS) readings.push({ atMs: nowMs, ...total });
     while (nowMs - (readings[1]?.atMs ?? nowMs) >= RATE_WINDOW_MS) readings.shift();
     const first = readings[0] as Reading;
@@ -142,11 +173,11 @@ export class ProgressCore {
 
 type Rate = Omit<Reading, 'atMs'>;
 
-function stateOf(outlook: Outlook, slotsLeft: number, slotsBlocked: number): RebalanceState {
-  if (outlook.plan !== undefined && outlook.topology.steering.isPaused) return 'paused';
-  if (outlook.isBalanced) return 'idle';
-  if (outlook.plan === undefined || slotsLeft === 0) return 'planning';
-  return slotsBlocked === slotsLeft ? 'waiting' : 'moving';
+function stateOf({ topology, plan, isBalanced }: Outlook, { slots, moving, blocked }: Remainder): RebalanceState {
+  if (topology.steering.isPaused) return plan !== undefined && moving === 0 ? 'paused' : 'planning';
+  if (isBalanced) return 'idle';
+  if (plan === undefined || slots === 0) return 'planning';
+  return blocked === slots ? 'waiting' : 'moving';
 }
 
 /** Moves that copy nothing, as when the replication factor falls, are timed by their slots. */

@@ -11,7 +11,7 @@ export type SlotBytes = ArrayLike<number>;
 export interface RebalancePlan {
   /** The moves that are needed besides those that the document lists. */
   readonly moves: readonly Move[];
-  /** Empty if nothing has to move. */
+  /** Empty if nothing has to move, or if the sizes are unknown. */
   readonly slotBytes: SlotBytes;
 }
 
@@ -32,7 +32,8 @@ export async function planRebalance(topology: Topology, deps: PlanDeps): Promise
   let step = steps.next();
   for (; step.done !== true; step = steps.next()) await turnEnd(deps.timers);
   const moves = step.value;
-  return { moves, slotBytes: transfersLeft(topology, moves).length > 0 ? await deps.measure() : [] };
+  const isMoving = topology.slots.some(({ owners }) => owners.incoming.length > 0);
+  return { moves, slotBytes: moves.length > 0 || isMoving ? await deps.measure() : [] };
 }
 
 /** Returns the moves that the document lists, and those of `planned` that have not begun and are no mere reordering. */

@@ -23,7 +23,7 @@
 
 import { minOf, pushAll } from '../../util/arrays.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
-import { sameList, sameMembers } from '../../cluster/owners.ts';
+import { hasQuorumWithout, type Owners, sameList, sameMembers } from '../../cluster/owners.ts';
 import { planMoves, planVoters, type Move, type Topology, type TopologyChange } from '../../cluster/topology.ts';
 import { obstaclesTo } from './rebalance-plan.ts';
 import { concluding } from './steering-plans.ts';
@@ -31,10 +31,9 @@ import type { TopologyPlan } from './topology-register.ts';
 
 export interface RebalancerLimits {
   /**
-   * `firstSlots` is the initial number of slots that move at the same time, and `movingSlots` is the largest. Large
-   * batches need fewer changes of the topology document, each of which costs every node about 100 KB. Small batches
-   * disturb clients less, because every write to a moving slot waits for the incoming replicas. So the rebalancer
-   * starts small and doubles the batch while moves are quick, as those of empty slots are.
+   * `firstSlots` is the number of slots in the first batch of a plan unless the view gives one, and `movingSlots` is
+   * the largest batch. Large batches need fewer changes of the topology document, each of which holds up every node for
+   * some milliseconds. Small batches lose less work if the rebalancer fails, because a move stores no progress.
    */
   readonly firstSlots: number;
   readonly movingSlots: number;
@@ -65,13 +64,16 @@ export interface RebalancerLimits {
 const REBALANCER_LIMITS: RebalancerLimits = {
   firstSlots: 2_048,
   movingSlots: 16_384,
-  batchTimeMs: 1_000,
+  batchTimeMs: 4_000,
   concurrency: 1_024,
   planDelayMs: 300,
   balancedDelayMs: 3_000,
   retryMs: 500,
   cancelAfterMs: 1_500,
 };
+
+/** The smallest batch to which slow moves shrink. */
+const MIN_BATCH_SLOTS = 4;
 
 /** The cluster as the rebalancer sees it. */
 export interface RebalancerView {
@@ -83,8 +85,8 @@ export interface RebalancerView {
    * document again at later events. By default it computes them itself, at once.
    */
   readonly movesFor?: (topology: Topology) => readonly Move[] | undefined;
-  /** A further bound on the slots that move at the same time, for slots that hold much data. */
-  readonly mostSlots?: number;
+  /** The size of the first batch of the moves that `movesFor` has returned, judged by their data. */
+  readonly firstSlots?: number | undefined;
 }
 
 export type RebalancerEvent =
@@ -157,6 +159,11 @@ export class RebalancerCore {
     return this.planned;
   }
 
+  /** The number of moves whose copying is done, and that the document still lists. */
+  get copiedMoves(): number {
+    return this.finished.size;
+  }
+
   /** Whether a plan for exactly the current replicas has found nothing to move. */
   get isBalanced(): boolean {
     return this.moving === 0 && this.planned?.length === 0 && this.plannedIn === this.seen;
@@ -177,7 +184,6 @@ export class RebalancerCore {
         break;
       case 'changed':
         this.changing = false;
-        if (this.cancelling) this.plannedFor = '';
         this.cancelling = false;
         break;
     }
@@ -191,15 +197,14 @@ export class RebalancerCore {
     const { topology, self } = view;
     this.noteHealth(view, nowMs);
     if (rebalancerOf(topology, (id) => view.isHealthy(id)) !== self) {
-      this.planned = this.planning = undefined;
-      this.plannedFor = '';
+      this.dropPlan();
       this.finished.clear();
       this.seen = undefined;
       return;
     }
     if (this.seen !== topology) this.read(topology);
     this.plan(view, nowMs);
-    this.run(nowMs);
+    if (!topology.steering.isPaused) this.run(nowMs);
     if (!this.changing) this.change(view, isMoved, nowMs);
   }
 
@@ -250,25 +255,28 @@ export class RebalancerCore {
    * runs again if all planned moves are done and the slots' replicas have changed, because another rebalancer may have
    * cancelled some of the moves.
    */
-  private plan({ topology, movesFor = planMoves }: RebalancerView, nowMs: number): void {
+  private plan(
+    { topology, movesFor = planMoves, firstSlots = this.limits.firstSlots }: RebalancerView,
+    nowMs: number,
+  ): void {
     const members = this.membersIn === topology ? this.membersSeen : fingerprintOf(topology);
     this.membersIn = topology;
     if (members !== this.membersSeen) {
       const isBalanced = this.membersSeen === '' && isInPlace(topology);
       this.membersSeen = members;
-      this.planned = this.planning = undefined;
-      this.plannedFor = '';
+      this.dropPlan();
       // In a cluster of one member, plan at once. Otherwise wait, because more members are likely to join.
       const delayMs = isBalanced ? this.limits.balancedDelayMs : this.limits.planDelayMs;
       this.planAtMs = topology.members.length === 1 ? nowMs : nowMs + delayMs;
     }
     const isIdle = this.moving === 0 && this.planned?.length === 0 && !this.changing;
     const isPlanned = this.plannedFor === members && !(isIdle && this.plannedIn !== topology);
-    if (isPlanned || nowMs < this.planAtMs) return;
+    if (isPlanned || this.cancelling || nowMs < this.planAtMs) return;
     this.planning ??= topology;
     const isSplit = topology.members.length > 1 && topology.members.some((member) => member.weight > 0);
     const moves = isSplit ? movesFor(this.planning) : [];
     if (moves === undefined) return;
+    this.batch = Math.min(Math.max(MIN_BATCH_SLOTS, firstSlots), this.limits.movingSlots);
     this.planned = moves;
     this.plannedFor = members;
     this.plannedIn = this.planning;
@@ -281,14 +289,14 @@ export class RebalancerCore {
    */
   private change(view: RebalancerView, isMoved: boolean, nowMs: number): void {
     const isEnded = this.running.size === 0 && this.queue.length === 0;
-    const batch = Math.min(this.batch, view.mostSlots ?? this.batch);
-    const finishes = isEnded || 2 * this.finished.size >= batch;
+    const { isPaused } = view.topology.steering;
+    const finishes = isEnded || isPaused || 2 * this.finished.size >= this.batch;
     const finish = finishes ? new Map(this.finished) : new Map<number, number>();
     if (isMoved && !finishes) return;
     if (finish.size > 0) this.pace(nowMs - this.begunMs);
-    const room = batch - this.moving + finish.size;
+    const room = isPaused ? 0 : this.batch - this.moving + finish.size;
     // Start new moves only when there is room for half a batch, because each start costs a new topology document.
-    const start = finishes || 2 * room >= batch ? this.nextMoves(view, room) : [];
+    const start = finishes || 2 * room >= this.batch ? this.nextMoves(view, room) : [];
     if (start.length > 0) this.begunMs = nowMs;
     const cancel = this.movesToCancel(view, nowMs);
     const voters = this.nextVoters(view);
@@ -298,21 +306,29 @@ export class RebalancerCore {
     const plan = isOver ? concluding(view.topology) : changing({ finish, start, cancel, voters }, this.membersSeen);
     this.effects.push({ kind: 'change', plan });
     this.cancelling = cancel.size > 0;
+    if (this.cancelling) this.dropPlan();
+  }
+
+  private dropPlan(): void {
+    this.planned = this.planning = undefined;
+    this.plannedFor = '';
   }
 
   private pace(tookMs: number): void {
-    const { batchTimeMs, firstSlots, movingSlots } = this.limits;
+    const { batchTimeMs, movingSlots } = this.limits;
     if (tookMs < batchTimeMs) this.batch = Math.min(movingSlots, 2 * this.batch);
-    else if (tookMs > 4 * batchTimeMs) this.batch = Math.max(Math.min(firstSlots, movingSlots), this.batch >>> 1);
+    else if (tookMs > 4 * batchTimeMs) this.batch = Math.max(MIN_BATCH_SLOTS, this.batch >>> 1);
   }
 
   /** Returns up to `room` planned moves that can start now, and all that only reorder a slot's replicas. */
   private nextMoves(view: RebalancerView, room: number): Move[] {
     const { planned } = this;
-    if (planned === undefined || planned.length === 0 || room <= 0 || view.topology.steering.isPaused) return [];
+    if (planned === undefined || planned.length === 0 || room <= 0) return [];
     const taken: Move[] = [];
     const left: Move[] = [];
     let transfers = 0;
+    const isClear = (from: readonly MemberId[], to: readonly MemberId[]): boolean =>
+      this.unhealthySinceMs.size === 0 || obstaclesTo(from, to, view.isHealthy).length === 0;
     for (const move of planned) {
       const entry = view.topology.slots[move.slot];
       const owners = entry?.owners;
@@ -320,9 +336,8 @@ export class RebalancerCore {
       // Skip a move that the topology document already lists, or that has become unnecessary.
       if (sameList(owners.incoming.length > 0 ? owners.incoming : owners.current, move.to)) continue;
       const reorders = sameMembers(owners.current, move.to);
-      const hasRoom = (): boolean =>
-        transfers < room && obstaclesTo(owners.current, move.to, view.isHealthy).length === 0;
-      const canBegin = owners.incoming.length === 0 && (reorders || hasRoom());
+      const canBegin =
+        owners.incoming.length === 0 && (reorders || (transfers < room && isClear(owners.current, move.to)));
       if (canBegin) taken.push(move);
       if (canBegin && !reorders) transfers++;
       left.push(move);
@@ -335,19 +350,22 @@ export class RebalancerCore {
 
   /**
    * Returns the moves to cancel, as a map from the slot to the epoch at which its move started. A move is cancelled if
-   * its incoming replicas have lost their majority while the slot's current replicas still have one.
+   * its incoming replicas have lost their majority while the slot's current replicas still have one. A pause
+   * cancels all unfinished moves, so that no slot needs a joint quorum for as long as it lasts.
    */
   private movesToCancel(view: RebalancerView, nowMs: number): Map<number, number> {
     const cancel = new Map<number, number>();
-    if (this.moving === 0 || this.unhealthySinceMs.size === 0) return cancel;
-    const isGone = (id: MemberId): boolean =>
-      nowMs - (this.unhealthySinceMs.get(id) ?? Number.POSITIVE_INFINITY) >= this.limits.cancelAfterMs;
-    for (const [slot, { owners, since }] of view.topology.slots.entries()) {
-      if (owners.incoming.length === 0 || this.finished.has(slot)) continue;
-      const there = owners.incoming.filter((id) => !isGone(id)).length;
-      const current = owners.current.filter((id) => view.isHealthy(id)).length;
-      if (2 * there <= owners.incoming.length && 2 * current > owners.current.length) cancel.set(slot, since);
-    }
+    const { slots, steering } = view.topology;
+    const gone = [...this.unhealthySinceMs].flatMap(([id, sinceMs]) =>
+      nowMs - sinceMs >= this.limits.cancelAfterMs ? [id] : [],
+    );
+    if (this.moving === 0 || (gone.length === 0 && !steering.isPaused)) return cancel;
+    const isStuck = ({ current, incoming }: Owners): boolean =>
+      !hasQuorumWithout(incoming, (id) => gone.includes(id)) && hasQuorumWithout(current, (id) => !view.isHealthy(id));
+    slots.forEach(({ owners, since }, slot) => {
+      if (owners.incoming.length === 0 || this.finished.has(slot)) return;
+      if (steering.isPaused || isStuck(owners)) cancel.set(slot, since);
+    });
     return cancel;
   }
 
@@ -423,11 +441,10 @@ export function rebalancerOf(topology: Topology, isHealthy: (id: MemberId) => bo
 
 /**
  * Returns a fingerprint of everything that the planning of moves depends on, apart from the slots' current replicas.
- * It includes the pause, because pausing gives up moves that then have to be planned again.
  */
 function fingerprintOf(topology: Topology): string {
   const members = topology.members.map(({ id, weight, rack, dataCentre }) => [id, weight, rack, dataCentre]);
-  return JSON.stringify([topology.replicas, members, topology.steering.isPaused]);
+  return JSON.stringify([topology.replicas, members]);
 }
 
 /**
@@ -458,7 +475,8 @@ function changing(
       const owners = topology.slots[slot]?.owners;
       return owners !== undefined && owners.incoming.length === 0 && !sameList(owners.current, to);
     });
-    if (start.length > 0 && fingerprintOf(topology) === plannedFor) changes.push({ kind: 'start-moves', moves: start });
+    const mayStart = fingerprintOf(topology) === plannedFor && !topology.steering.isPaused;
+    if (start.length > 0 && mayStart) changes.push({ kind: 'start-moves', moves: start });
     const { voters } = wanted;
     if (voters === 'finish') {
       if (topology.voters.incoming.length > 0) changes.push({ kind: 'finish-voters' });

@@ -8,7 +8,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { Move, Topology } from '../../cluster/topology.ts';
 import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
 import type { Outlook } from './progress-core.ts';
-import { bytesToCopy, planRebalance, type SlotBytes, transfersLeft } from './rebalance-plan.ts';
+import { bytesToCopy, planRebalance, type RebalancePlan, type SlotBytes, transfersLeft } from './rebalance-plan.ts';
 import { type RebalancerEffect, RebalancerCore, type RebalancerLimits, rebalancerOf } from './rebalancer-core.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyRegister } from './topology-register.ts';
@@ -23,12 +23,11 @@ const CHANGE_RETRY_MS = 500;
 const CHANGE_TIMEOUT_MS = 10_000;
 
 /**
- * A move stores no progress, so a pause or a failure loses the work of the current batch. A batch therefore holds only
- * as many slots as can be copied in `BATCH_SECONDS`, at the operator's limit or else at the assumed rate.
+ * The first batch of a plan holds what can be copied in `FIRST_BATCH_SECONDS`, at the operator's limit or at a rate that
+ * even small keys reach. So empty slots all move at once. The core sizes the later batches by how long they take.
  */
-const BATCH_SECONDS = 4;
-const ASSUMED_BYTES_PER_SECOND = 16 * 1024 * 1024;
-const MIN_BATCH_SLOTS = 4;
+const FIRST_BATCH_SECONDS = 10;
+const SLOW_BYTES_PER_SECOND = 1024 * 1024;
 
 export interface RebalancerOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
@@ -40,7 +39,7 @@ export interface RebalancerOptions {
    * rebalancer retries a failed move.
    */
   runMove(slot: number): Promise<void>;
-  /** Estimates the size of each slot. Never rejects. By default the slots count as empty. */
+  /** Estimates the size of each slot. Never rejects. By default the sizes are unknown. */
   measure?(): Promise<SlotBytes>;
   /** Called after each look at the cluster, with undefined if another member is the rebalancer. */
   looked?(outlook: Outlook | undefined): void;
@@ -58,8 +57,7 @@ export class Rebalancer {
   /** The document that the core last wanted a plan for. `moves` is undefined until that plan is ready. */
   private latest: { readonly topology: Topology; moves: readonly Move[] | undefined } | undefined = undefined;
   private slotBytes: SlotBytes = [];
-  /** The bytes that an average move of the plan reads, and those that it sends to new replicas. */
-  private perMove = { read: 0, sent: 0 };
+  private firstSlots: number | undefined = undefined;
   private readonly timer: Timer;
   private readonly stopListening: () => void;
   private retry: Timer | undefined = undefined;
@@ -98,13 +96,17 @@ export class Rebalancer {
       this.looked(undefined);
       return;
     }
-    const { core, slotBytes } = this;
+    const { core, slotBytes, firstSlots } = this;
     const isHealthy = (id: MemberId): boolean => this.keeper.isHealthy(id);
-    const view = { topology, self, isHealthy, movesFor: this.movesFor, mostSlots: this.mostSlots(topology) };
+    const view = { topology, self, isHealthy, movesFor: this.movesFor, firstSlots };
     this.carryOut(core.step({ kind: 'look', view }, this.nowMs()));
     const plan = core.plannedMoves && { moves: core.plannedMoves, slotBytes };
     const isRebalancer = rebalancerOf(topology, isHealthy) === self;
-    this.looked(isRebalancer ? { topology, isHealthy, plan, isBalanced: core.isBalanced } : undefined);
+    this.looked(
+      isRebalancer
+        ? { topology, isHealthy, plan, isBalanced: core.isBalanced, copiedSlots: core.copiedMoves }
+        : undefined,
+    );
   }
 
   private readonly movesFor = (topology: Topology): readonly Move[] | undefined => {
@@ -119,17 +121,8 @@ export class Rebalancer {
     if (this.latest !== wanted) return;
     wanted.moves = moves;
     this.slotBytes = slotBytes;
-    const transfers = transfersLeft(topology, moves);
-    const read = transfers.reduce((sum, { slot }) => sum + (slotBytes[slot] ?? 0), 0);
-    const count = Math.max(1, transfers.length);
-    this.perMove = { read: read / count, sent: bytesToCopy(transfers, slotBytes) / count };
+    this.firstSlots = firstBatchOf(topology, { moves, slotBytes });
     this.look();
-  }
-
-  private mostSlots({ steering }: Topology): number {
-    const { read, sent } = this.perMove;
-    const secondsPerMove = Math.max(read / ASSUMED_BYTES_PER_SECOND, sent / (steering.limit || Infinity));
-    return Math.max(MIN_BATCH_SLOTS, Math.floor(BATCH_SECONDS / secondsPerMove));
   }
 
   private carryOut(effects: readonly RebalancerEffect[]): void {
@@ -165,4 +158,13 @@ export class Rebalancer {
   private nowMs(): number {
     return monotonicMs(this.env.clock);
   }
+}
+
+function firstBatchOf(topology: Topology, { moves, slotBytes }: RebalancePlan): number | undefined {
+  if (slotBytes.length === 0) return undefined;
+  const transfers = transfersLeft(topology, moves);
+  const read = transfers.reduce((sum, { slot }) => sum + (slotBytes[slot] ?? 0), 0);
+  const sent = bytesToCopy(transfers, slotBytes);
+  const seconds = Math.max(read / SLOW_BYTES_PER_SECOND, sent / (topology.steering.limit || Infinity));
+  return seconds === 0 ? Infinity : Math.ceil((transfers.length * FIRST_BATCH_SECONDS) / seconds);
 }

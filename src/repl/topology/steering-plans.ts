@@ -16,9 +16,7 @@ export interface LayoutChange {
   readonly members: readonly (Pick<Position, 'id'> & Partial<Position>)[];
 }
 
-/** Pausing gives up the moves in progress, so that no slot needs a joint quorum for as long as the pause lasts. */
-export const pausing: TopologyPlan = (topology) =>
-  topology.steering.isPaused ? [] : [...abandonMoves(topology), steer({ isPaused: true })];
+export const pausing: TopologyPlan = ({ steering }) => (steering.isPaused ? [] : [steer({ isPaused: true })]);
 
 export const resuming: TopologyPlan = ({ steering }) => (steering.isPaused ? [steer({ isPaused: false })] : []);
 

@@ -8,7 +8,7 @@ import { applyChanges, foundTopology, type Move, type Topology } from '../../../
 import { decodeTopology, encodeTopology } from '../../../src/cluster/topology-codec.ts';
 import { type Outlook, ProgressCore } from '../../../src/repl/topology/progress-core.ts';
 import { decodeReport, encodeReport } from '../../../src/repl/topology/rebalance-report.ts';
-import { RebalancerCore } from '../../../src/repl/topology/rebalancer-core.ts';
+import { RebalancerCore, type RebalancerEffect } from '../../../src/repl/topology/rebalancer-core.ts';
 import {
   afterRestart,
   cancelling,
@@ -18,7 +18,7 @@ import {
   rearranging,
   resuming,
 } from '../../../src/repl/topology/steering-plans.ts';
-import { applyPlans, type TopologyPlan } from '../../../src/repl/topology/topology-register.ts';
+import type { TopologyPlan } from '../../../src/repl/topology/topology-register.ts';
 import { identityOf } from './topology-net.ts';
 
 function entryOf(number: number): Omit<Member, 'id'> {
@@ -83,11 +83,24 @@ void test('every plan changes nothing when it runs again', () => {
   }
 });
 
-void test('a pause gives up the moves in progress, and no move can start until it ends', () => {
-  const paused = after(GROWING, pausing);
-  assert.deepEqual([movingIn(paused), paused.slots[0]?.owners.current], [0, [1, 2, 3]]);
-  const start = starting(movesTo([1, 2, 4], 0, 1));
-  assert.equal(applyPlans(paused, [start]).next, paused);
+void test('a pause finishes the moves that are copied and gives up the others, and none starts until it ends', () => {
+  const core = new RebalancerCore();
+  const look = (topology: Topology): RebalancerEffect[] =>
+    core.step({ kind: 'look', view: { topology, self: 1, isHealthy: () => true } }, 0);
+  look(GROWING);
+  core.step({ kind: 'moved', slot: 0, since: GROWING.epoch, done: true }, 0);
+  const asked = after(GROWING, pausing);
+  const paused = after(asked, ...look(asked).flatMap((effect) => (effect.kind === 'change' ? [effect.plan] : [])));
+  assert.equal(movingIn(paused), 0);
+  assert.deepEqual(
+    [paused.slots[0]?.owners.current, paused.slots[1]?.owners.current],
+    [
+      [1, 2, 4],
+      [1, 2, 3],
+    ],
+  );
+  const start = startOf(after(paused, resuming), movesTo([1, 2, 4], 1, 2));
+  assert.deepEqual(start(paused), []);
   assert.equal(movingIn(after(paused, resuming, start)), 1);
 });
 
@@ -122,7 +135,7 @@ void test("an operator's weight and rack outlast a restart, until the configurat
 
 /** Returns the change with which a rebalancer would start these moves. */
 function startOf(topology: Topology, moves: readonly Move[], down = 0): TopologyPlan {
-  const view = { topology, self: 1, isHealthy: (id: number) => id !== down, movesFor: () => moves, mostSlots: 5 };
+  const view = { topology, self: 1, isHealthy: (id: number) => id !== down, movesFor: () => moves, firstSlots: 5 };
   const [effect] = new RebalancerCore({ planDelayMs: 0, balancedDelayMs: 0 }).step({ kind: 'look', view }, 0);
   return effect?.kind === 'change' ? effect.plan : () => [];
 }
@@ -146,7 +159,13 @@ void test('a slot does not shrink to replicas that lack a healthy majority', () 
 void test('the estimates are corrected by what finished moves have copied, and another member continues the totals', () => {
   const moves = movesTo([1, 2, 4], 0, 100);
   const plan = { moves, slotBytes: new Float64Array(SLOT_COUNT).fill(1_000) };
-  const outlookOf = (topology: Topology): Outlook => ({ topology, plan, isHealthy: () => true, isBalanced: false });
+  const outlookOf = (topology: Topology): Outlook => ({
+    topology,
+    plan,
+    isHealthy: () => true,
+    isBalanced: false,
+    copiedSlots: 0,
+  });
   const core = new ProgressCore();
   let topology = after(STEERED, joining(4));
   assert.equal(core.report(outlookOf(topology), 0).bytesLeft, 100_000);
