@@ -33,9 +33,10 @@ const arrows: Readonly<Record<string, readonly string[]>> = {
   server: SERVING,
   resp: ['run', 'commands'],
   transfer: SERVING,
+  link: ['transfer', ...SERVING],
   tools: ['transfer', 'rdb', 'config', ...DATA],
   console: ['tools', 'server', ...SERVING],
-  node: ['console', 'tools', 'env', 'resp', 'server', 'transfer', ...SERVING],
+  node: ['link', 'console', 'tools', 'env', 'resp', 'server', 'transfer', ...SERVING],
   program: ['node', 'tools', 'env', 'resp', 'server', 'transfer', ...SERVING],
   '': ['program', 'env'],
 };

@@ -86,6 +86,8 @@ export const busMethod = {
   STREAM: 71,
   /** Asks a survivor whether it reaches the members of a lost data centre, or to fence them. */
   LOST_CENTRE: 80,
+  /** Lets the nodes of a centre prove the floor of linked keys, and report on its links. */
+  LINK: 92,
   /** The progress of rebalancing, which the rebalancer announces, and tells a member that asks. */
   REBALANCE: 104,
   /** Asks a replica how many bytes some slots hold. */

@@ -40,7 +40,7 @@ const FIRST_RELEASE = {
   'lost-centres': 'next',
   /** Obeys the operator's settings for rebalancing, and answers REBALANCE and SLOT_SIZES: repl/topology/. */
   steering: 'next',
-  /** Stores linked keys, and answers LINK_ROUND, LINK_STATUS and LINK_TREE: link/. */
+  /** Stores linked keys, and answers LINK: link/. */
   linked: 'next',
   /** Merges sibling sets, and reads their explicit dots and the tombstones that keep their causal context. */
   'sibling-merges': 'next',

@@ -51,6 +51,7 @@ const SECRET = new Set([
   'requirepass',
   'masterauth',
   'cluster-secret',
+  'link-secret',
   'user',
   'tls-key-file-pass',
   'tls-client-key-file-pass',

@@ -55,11 +55,16 @@ export function busPortOf(config: Config): number {
   return port;
 }
 
+/** Returns the host at which others reach this node, or '' if it listens on all addresses and announces none. */
+export function announcedHost(config: Config): string {
+  const bound = config.get('cluster-announce-ip') || hostOf(config);
+  return bound === '0.0.0.0' || bound === '::' ? '' : bound;
+}
+
 /** This node's entry in the topology document. */
 export function entryOf(config: Config, identity: string): Entry {
-  const bound = config.get('cluster-announce-ip') || hostOf(config);
   // A machine without an external address can be reached only over loopback.
-  const host = bound === '0.0.0.0' || bound === '::' ? (ownAddress() ?? '127.0.0.1') : bound;
+  const host = announcedHost(config) || (ownAddress() ?? '127.0.0.1');
   return {
     identity,
     host,

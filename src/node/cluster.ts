@@ -88,7 +88,8 @@ export class NodeCluster {
   private readonly topology: ClusterTopology;
   private leases: Leases | undefined = undefined;
   private readonly options: NodeClusterOptions;
-  private readonly calls: MemberCalls;
+  readonly calls: MemberCalls;
+  readonly run: ClusterRun;
   private readonly news: ChangeNews;
   private readonly following: SharedFollowing;
   private readonly forwardServer: ForwardServer;
@@ -235,6 +236,7 @@ export class NodeCluster {
       isRecovering: () => this.isRecovering,
     });
     const run = dispatcher.share((host) => this.newRun(host));
+    this.run = run;
     this.seeds = seedsOf(config);
     this.forwardServer = run.forwardServer;
     this.transactions = run.transactions;

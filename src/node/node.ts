@@ -38,7 +38,9 @@ import { RECOUNT, recountRows } from '../keyspace/rows/recount.ts';
 import { rowFilterState } from '../keyspace/rows/row-filter-state.ts';
 import { TOPOLOGY_KNOWN } from '../repl/topology/topology-keeper.ts';
 import { Transfer } from '../transfer/follow/transfer.ts';
-import { outgoingTls } from './tls.ts';
+import { Links } from '../link/links.ts';
+import { LinkSite } from './link-site.ts';
+import { linkTls, outgoingTls } from './tls.ts';
 import { RespServer } from '../resp/server.ts';
 import { defaultSessionLimits, type SessionLimits } from '../resp/limits.ts';
 
@@ -72,6 +74,7 @@ export class Node {
   private readonly background: Background;
   private webConsole: ConsoleListener | undefined = undefined;
   private cluster: NodeCluster | undefined = undefined;
+  private links: Links | undefined = undefined;
   private boot: BootMark | undefined = undefined;
   /** Runs commands as if a client had sent them. */
   readonly dispatcher: Dispatcher;
@@ -122,6 +125,7 @@ export class Node {
       const isOwn = config.get('join').length === 0 && engine.getValue(TOPOLOGY_KNOWN) === undefined;
       await takeOverUsers(node.server, isOwn);
       await node.openCluster(options, state, identity);
+      node.openLinks(state, identity);
       purge.isAllowed = () => node.cluster?.isShared !== true;
       node.background.beginSweeps();
       node.server.keyspace.indexes.start({ env, keysPerSecond: () => config.get('index-backfill-rate') });
@@ -137,6 +141,7 @@ export class Node {
       node.webConsole = await openConsole({ server: node.server, dispatcher: node.dispatcher, askMember });
       node.cluster?.reach.start();
       node.transfer.resume();
+      node.links?.start();
       node.governor = governMemory(node.server, engine);
       if (node.cluster !== undefined) node.switches = announceSwitches(node.server);
     } catch (error) {
@@ -236,6 +241,14 @@ export class Node {
     });
   }
 
+  private openLinks(state: KeyspaceState, { hlc }: Identity): void {
+    const { server } = this;
+    const site = new LinkSite(server, hlc, this.cluster);
+    const links = new Links({ server, state, site, hlc, tls: () => linkTls(server.config, server.env.disk) });
+    site.serve(links);
+    server.links = this.links = links;
+  }
+
   /** Stops a node whose directory is an older copy. Its next run fetches the missing writes before it votes. */
   private async endOutdated(options: NodeOptions, boot: BootMark): Promise<void> {
     if (this.closing !== undefined) return;
@@ -294,6 +307,7 @@ export class Node {
     await this.webConsole?.close();
     await this.front.close(graceMs);
     await this.transfer.stop();
+    await this.links?.stop();
     await this.background.stop();
     await this.server.eviction.stop();
     await this.server.keyspace.indexes.stop();

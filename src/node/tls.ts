@@ -64,7 +64,15 @@ export function busTls(config: Config, disk: Disk): { readonly tls?: TlsIdentity
  * because managed services need no client certificate and have theirs from a public authority.
  */
 export function outgoingTls(config: Config, disk: Disk): TlsIdentity | undefined {
-  if (!config.get('tls-cluster') && !config.get('tls-replication')) return undefined;
+  return config.get('tls-cluster') || config.get('tls-replication') ? callerTls(config, disk) : undefined;
+}
+
+/** Like `outgoingTls`, for connections to linked centres. */
+export function linkTls(config: Config, disk: Disk): TlsIdentity | undefined {
+  return config.get('link-tls') ? callerTls(config, disk) : undefined;
+}
+
+function callerTls(config: Config, disk: Disk): TlsIdentity {
   const needer = 'an outgoing TLS connection';
   const hasAuthorities = config.get('tls-ca-cert-file') !== '' || config.get('tls-ca-cert-dir') !== '';
   return {

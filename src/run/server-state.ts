@@ -25,6 +25,7 @@ import { FunctionLibraries } from './scripts/function-libraries.ts';
 import { CommandStats, ErrorStats } from './observe/command-stats.ts';
 import { HotKeys } from './observe/hot-keys.ts';
 import { LatencyMonitor } from './observe/latency-monitor.ts';
+import type { LinkControl } from './link-control.ts';
 import { type Machine, NO_MACHINE } from './machine.ts';
 import { MonitorFeed } from './observe/monitor-feed.ts';
 import { NotifyFeed } from './pubsub/notify-feed.ts';
@@ -117,6 +118,8 @@ export class Server {
   cluster: ClusterFacade | undefined = undefined;
   /** Moves data between this node and servers of Redis; set by the node. */
   transfer: TransferControl | undefined = undefined;
+  /** The links to other centres; set by the node. */
+  links: LinkControl | undefined = undefined;
   /** When following begins, blocked clients are released: they would take the source's elements. */
   readonly following = new Following(() => this.blocked.unblockAll());
   readonly countCache: CountCache = new CountCache(this);

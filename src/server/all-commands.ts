@@ -23,6 +23,7 @@ import { jsonCommands } from '../commands/json/json.ts';
 import { keyCommands } from '../commands/keys/key.ts';
 import { latencyCommands } from './latency.ts';
 import { levelCommands } from './level-commands.ts';
+import { linkCommands } from './link-commands.ts';
 import { listCommands } from '../commands/collections/list.ts';
 import { memoryCommands } from './memory.ts';
 import { monitorCommands } from './monitor.ts';
@@ -78,6 +79,7 @@ export function allCommands(server: Server): readonly AnyCommand[] {
     ...about(backupCommands),
     ...about(levelCommands),
     ...about(repairCommands),
+    ...about(linkCommands),
     ...about(siblingCommands),
     ...about(monitorCommands),
     ...about(commandCommands),

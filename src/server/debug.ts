@@ -7,6 +7,7 @@ import type { Args } from '../commands/args.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { protocolExample } from './debug-protocol.ts';
 import { CommandError, NO_SUCH_KEY, wrongArity } from '../commands/errors.ts';
+import { refuseIfLinked } from '../commands/keys/key-database.ts';
 import { encodingOf } from '../commands/keys/key-encoding.ts';
 import { dumpValue, valueLength } from '../rdb/payload.ts';
 import { valueOfRow } from '../commands/keys/rdb-row.ts';
@@ -148,6 +149,7 @@ async function compact(_view: View, _args: Args, { server }: ServerContext): Pro
 
 function flushAll(view: View, args: Args, { server }: ServerContext): Reply {
   if (args.count !== 2) throw new CommandError(wrongArity('debug'));
+  refuseIfLinked(view, 'DEBUG FLUSHALL');
   for (let database = 0; database < server.settings.databases; database++) view.flush(database);
   return OK;
 }

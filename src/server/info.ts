@@ -27,6 +27,7 @@ import {
 import { type Reply, VerbatimReply } from '../commands/reply.ts';
 import { plainRow } from './server-row.ts';
 import type { Server } from '../run/server-state.ts';
+import { linkFields } from './link-info.ts';
 import { moduleFields } from './modules.ts';
 
 interface Section {
@@ -70,6 +71,7 @@ const SECTIONS: ReadonlyMap<string, Section> = new Map<string, Section>([
   ['keyspace', { title: 'Keyspace', isDefault: true, fields: keyspaceFor }],
   ['kvorum', { title: 'Kvorum', isDefault: true, fields: kvorumFields }],
   ['coordination', { title: 'Coordination', isDefault: true, fields: coordinationFields }],
+  ['links', { title: 'Links', isDefault: true, fields: linkFields }],
   ['engine', { title: 'Engine', isDefault: true, fields: engineFields }],
 ]);
 

@@ -3,6 +3,7 @@
 import { formatHostPort } from '../config/cluster-options.ts';
 import { createRequire } from 'node:module';
 import { type Connection, type ConnectionEvents, type Network, type TlsIdentity, messageOf } from '../env/env.ts';
+import { must } from '../util/assert.ts';
 import { type CommandStream, type Outcome, wordsOf } from './command-stream.ts';
 
 interface ReplyParser {
@@ -104,6 +105,11 @@ export class RemoteServer implements CommandStream {
       throw new Error(`${formatHostPort(address)} refuses: ${reason}`, { cause: error });
     }
     return server;
+  }
+
+  /** The addresses of this end of the connection and of the other. */
+  get ends(): Pick<Connection, 'local' | 'peer'> {
+    return must(this.connection, 'the connection was opened');
   }
 
   /** Lets a cluster of Kvorum run this connection's commands on different slots concurrently. Other servers refuse, which is fine. */

@@ -78,8 +78,15 @@ function checkFlushOption(args: Args): void {
   if (name !== 'ASYNC' && name !== 'SYNC') throw syntaxError();
 }
 
+/** A command on whole databases would change linked keys without telling the other centres. Throws `Miss`. */
+export function refuseIfLinked({ keyspace }: View, command: string): void {
+  if (!keyspace.features.isOn('linked') || keyspace.centre.current().peers.length === 0) return;
+  throw new CommandError(`ERR ${command} is not allowed while this centre is linked with others; see KV.LINK LIST`);
+}
+
 function flushDatabase(view: View, args: Args): Reply {
   checkFlushOption(args);
+  refuseIfLinked(view, 'FLUSHDB');
   if (view.database === INDEXED_DATABASE) dropIndexes(view);
   view.flush(view.database);
   return OK;
@@ -87,6 +94,7 @@ function flushDatabase(view: View, args: Args): Reply {
 
 function flushAll(view: View, args: Args): Reply {
   checkFlushOption(args);
+  refuseIfLinked(view, 'FLUSHALL');
   dropIndexes(view);
   for (let database = 0; database < DATABASE_LIMIT; database++) view.flush(database);
   return OK;
@@ -98,6 +106,7 @@ function swapDatabases(view: View, args: Args, { databases }: Context): Reply {
   const second = int32Of(args, 2);
   if (second === undefined) throw new CommandError('ERR invalid second DB index');
   if (first < 0 || first >= databases || second < 0 || second >= databases) throw new CommandError(INDEX_OUT_OF_RANGE);
+  refuseIfLinked(view, 'SWAPDB');
   if (first !== second) view.swapDatabases(first, second);
   return OK;
 }

@@ -169,6 +169,8 @@ export class Transactions {
   private readonly locking: RowLocking;
   private readonly records: RecordPool;
   private isClosed = false;
+  /** The transactions that have no outcome yet. */
+  readonly running = new Set<TransactionRun>();
   /** Counters for INFO. */
   readonly counts = { transactions: 0, transactionsAborted: 0, locksMet: 0, locksEnded: 0 };
 
@@ -192,6 +194,15 @@ export class Transactions {
   /** Runs a transaction. Resolves at the latest a few seconds after its deadline. */
   async run(transaction: TransactionRun): Promise<TransactionOutcome> {
     this.counts.transactions++;
+    this.running.add(transaction);
+    try {
+      return await this.runOnSomePath(transaction);
+    } finally {
+      this.running.delete(transaction);
+    }
+  }
+
+  private async runOnSomePath(transaction: TransactionRun): Promise<TransactionOutcome> {
     if (transaction.inParts !== undefined) {
       transaction.takesLocks?.();
       return await this.runOne(transaction);

@@ -43,7 +43,7 @@ function passwordValues(args: Args): Set<number> {
   const indexes = new Set<number>();
   for (let i = 2; i + 1 < args.count; i += 2) {
     const name = args.upper(i);
-    if (name === 'REQUIREPASS' || name === 'MASTERAUTH' || name.endsWith('-PASS')) indexes.add(i + 1);
+    if (name === 'REQUIREPASS' || name === 'MASTERAUTH' || /-(?:PASS|SECRET)$/.test(name)) indexes.add(i + 1);
   }
   return indexes;
 }

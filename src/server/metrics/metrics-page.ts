@@ -20,6 +20,7 @@ import {
   serverFields,
   statFields,
 } from '../info-sections.ts';
+import { linkMetrics } from '../link-info.ts';
 import { commandMetrics, slowlogMetrics } from './command-metrics.ts';
 import { expositionOf, single } from './exposition.ts';
 import { followMetrics } from './follow-metrics.ts';
@@ -66,6 +67,7 @@ export function metricsPage(server: Server, loopDelay: LoopDelay): string {
   return expositionOf([
     ...redisMetrics(redis, settings.databases),
     ...followMetrics(redis),
+    ...linkMetrics(server),
     single('redis_config_maxmemory', 'gauge', config.get('maxmemory')),
     single('redis_config_io_threads', 'gauge', 1),
     ...commandMetrics(server.commandStats.all(), config.get('latency-tracking-info-percentiles')),

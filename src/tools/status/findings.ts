@@ -10,6 +10,7 @@ import { counted } from '../tool.ts';
 import { ofCentres } from './centres.ts';
 import { cli, type Finding, notice, problem } from './finding.ts';
 import { ofFollowing } from './following.ts';
+import { ofLinks } from './links.ts';
 import {
   type ClusterFacts,
   copiesIn,
@@ -49,6 +50,7 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
   return [
     ...ofCluster(facts),
     ...ofCentres(facts),
+    ...ofLinks(facts),
     ...nodes.flatMap((node) => ofNode(node, nodes, asked)),
     ...ofNotServing(facts),
     ...ofLostCopies(facts),

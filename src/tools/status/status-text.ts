@@ -7,6 +7,7 @@ import { oneLine } from '../../util/one-line.ts';
 import { counted } from '../tool.ts';
 import type { Finding } from './finding.ts';
 import { linkStateOf } from './following.ts';
+import { linkLine, linksOf } from './links.ts';
 import {
   type ClusterFacts,
   copiesIn,
@@ -37,6 +38,8 @@ const UNKNOWN = '-';
 
 export function statusText(facts: ClusterFacts, findings: readonly Finding[]): string {
   const lines = [headline(facts), '', ...table([COLUMNS, ...facts.nodes.map((node) => cellsOf(node, facts.nodes))])];
+  const links = linksOf(facts).map(linkLine);
+  if (links.length > 0) lines.push('', ...links);
   if (findings.length === 0) lines.push('', 'nothing is wrong');
   for (const { isProblem, what, remedy } of findings) {
     lines.push('', `${isProblem ? 'PROBLEM' : 'notice '} ${what}`, `        ${remedy}`);

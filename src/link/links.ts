@@ -1,0 +1,322 @@
+/** Assembles the links of one node, runs their periodic work, and carries out KV.LINK. */
+
+import { ByteReader } from '../cluster/byte-cursor.ts';
+import { CommandError } from '../commands/errors.ts';
+import { formatHostPort, type HostPort } from '../config/cluster-options.ts';
+import { EngineError } from '../engine/engine-error.ts';
+import { syncStore } from '../engine/store.ts';
+import { messageOf, monotonicMs, type Timer, type TlsIdentity } from '../env/env.ts';
+import { readUnsentKey } from '../keyspace/linked/link-index.ts';
+import type { CentreId } from '../keyspace/rows/centre.ts';
+import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
+import { slotOfHead } from '../keyspace/rows/row-key.ts';
+import { slotOfRow } from '../keyspace/rows/row-name.ts';
+import type { Hlc } from '../keyspace/versions/hlc.ts';
+import type { CentreStatus, LinkControl } from '../run/link-control.ts';
+import type { Server } from '../run/server-state.ts';
+import { latin1 } from '../util/bytes.ts';
+import { type Beat, type CentreRecord, decodeRecord, NO_BEAT, type Peer, withPeer } from './centre-record.ts';
+import { Channel } from './channel.ts';
+import { nextGeneration } from './floor-core.ts';
+import { Greetings } from './greetings.ts';
+import { lastBeat, withBeat } from './history.ts';
+import type { LinkDeps } from './link-deps.ts';
+import { statusOf } from './link-status.ts';
+import { Refusal } from './messages.ts';
+import {
+  encodeReport,
+  encodeShares,
+  encodeStatusRequest,
+  type LinkShare,
+  nodeRequest,
+  readShares,
+} from './node-requests.ts';
+import { PeerLink } from './peer-link.ts';
+import { Receiver } from './receiver.ts';
+import { RECORD_ROW, type RecordChange, RecordStore } from './record-store.ts';
+import { forget } from './roster.ts';
+import { Rounds } from './rounds.ts';
+import type { Site } from './site.ts';
+import { answerHere, encodeDifferences, readQuestion } from './trees.ts';
+import { UnsentRows } from './unsent-rows.ts';
+
+const TICK_MS = 100;
+
+/** The pause between rounds. A new generation takes its first steps in every tick instead. */
+const ROUND_MS = 1_000;
+
+/** A node reads the record itself if no round has brought it a newer one for this long. */
+const REFRESH_MS = 2_000;
+
+/** While rows flow, a single node beats this often. A restored backup that lacks less than this may go unnoticed. */
+const BUSY_BEAT_MS = 100;
+
+const STATUS_TIMEOUT_MS = 1_000;
+
+/** How many marks for a forgotten centre are cleared in one tick. */
+const CLEARED_PER_TICK = 1_024;
+
+export interface LinksOptions {
+  readonly server: Server;
+  readonly state: KeyspaceState;
+  readonly site: Site;
+  readonly hlc: Hlc;
+  /** Returns the certificates for connections to other centres, if they use TLS. May throw. */
+  tls(): TlsIdentity | undefined;
+}
+
+export class Links implements LinkControl {
+  readonly receiver: Receiver;
+  private readonly deps: LinkDeps;
+  private readonly rounds: Rounds;
+  private readonly peers = new Map<CentreId, PeerLink>();
+  private timer: Timer | undefined = undefined;
+  private ticking: Promise<void> | undefined = undefined;
+  private runId: number | undefined = undefined;
+  private isCounting = false;
+  private isStopped = false;
+  private changedMs = -Infinity;
+  private roundMs = -Infinity;
+  private beatMs = -Infinity;
+  private lastFailure = '';
+
+  constructor(options: LinksOptions) {
+    const { server, state, site, hlc } = options;
+    const { env, keyspace, config, linkedRows: rows } = server;
+    const records = new RecordStore(server, site);
+    const unsent = new UnsentRows({ store: keyspace.store, timers: env.timers, rows });
+    this.deps = {
+      server,
+      state,
+      site,
+      records,
+      greetings: new Greetings(server, site, records),
+      rows,
+      unsent,
+      dial: async (address) =>
+        await Channel.open({ env, address, secret: config.get('link-secret'), tls: options.tls() }),
+      secure: () => this.secure(),
+    };
+    this.receiver = new Receiver(this.deps);
+    this.rounds = new Rounds({
+      ...this.deps,
+      hlc,
+      run: () => this.run,
+      stateOf: (peer) => this.peers.get(peer)?.connection.state ?? 'starting',
+      hasCompared: (peer, generation) => this.peers.get(peer)?.comparison.hasCompared(generation) === true,
+    });
+    keyspace.centre.load = async () => void (await records.load());
+    records.onChange = (record) => this.follow(record);
+    unsent.onMarked = (peer, head, since) => this.peers.get(peer)?.sender.marked(latin1(head), since);
+  }
+
+  /** Call it once it is known whether this node is in a cluster. */
+  start(): void {
+    this.timer = this.deps.server.env.timers.every(TICK_MS, () => this.tick());
+    this.tick();
+  }
+
+  async stop(): Promise<void> {
+    this.isStopped = true;
+    this.timer?.cancel();
+    for (const link of this.peers.values()) link.connection.close();
+    // A cluster may have no quorum, and then ends the work in progress itself when it closes.
+    if (!this.deps.site.isShared) await this.ticking;
+  }
+
+  // --- KV.LINK -------------------------------------------------------------------------------------------------------
+
+  async add(name: string, addresses: readonly HostPort[]): Promise<void> {
+    const { server, records, greetings } = this.deps;
+    const channel = await this.dialAny(name, addresses);
+    try {
+      const expected = (await records.refresh()).peers.find((peer) => peer.name === name)?.id ?? 0;
+      const { other, isDirect } = await greetings.exchange(channel, expected, name);
+      const { id } = other.record;
+      await greetings.accept(other, (record) => {
+        if (record.peers.some((peer) => peer.name === name && peer.id !== id)) throw new Refusal('the name is in use');
+        const given = addresses.map((address) => formatHostPort(address));
+        return withPeer(record, id, { name, given, learned: isDirect ? other.addresses : [] });
+      });
+    } catch (error) {
+      throw error instanceof CommandError ? error : cannotLink(name, error);
+    } finally {
+      channel.close();
+    }
+    server.env.log.info('added a link', { centre: name });
+    await this.sharesOfAll();
+  }
+
+  async forget(name: string): Promise<void> {
+    await this.changeLink(name, (record, { id }) => forget(record, id));
+    this.deps.server.env.log.warn('forgot a linked centre; it can only be linked again without its data', {
+      centre: name,
+    });
+  }
+
+  pause(name: string, isPaused: boolean): Promise<void> {
+    return this.changeLink(name, (record, { id }) => withPeer(record, id, { isPaused }));
+  }
+
+  async compare(): Promise<void> {
+    if (this.isInUse) await this.change(nextGeneration);
+  }
+
+  async status(): Promise<CentreStatus | undefined> {
+    const { records } = this.deps;
+    if (!this.isInUse) return undefined;
+    await records.load();
+    return this.statusFrom(await this.sharesOfAll());
+  }
+
+  ownStatus(): CentreStatus | undefined {
+    return this.statusFrom(this.shares());
+  }
+
+  /** Answers the bus method LINK. Resolves to undefined if this node cannot answer now. */
+  async answer(request: ByteReader): Promise<Uint8Array | undefined> {
+    const kind = request.u8();
+    if (kind === nodeRequest.COMPARE) return encodeDifferences(await answerHere(this.deps, readQuestion(request)));
+    const value = request.block();
+    this.deps.records.adopt(value);
+    if (kind === nodeRequest.STATUS) return encodeShares(this.shares());
+    const report = await this.rounds.report(decodeRecord(value), request.u64(), request.u64());
+    return report && encodeReport(report);
+  }
+
+  private async dialAny(name: string, addresses: readonly HostPort[]): Promise<Channel> {
+    let failure: unknown;
+    for (const address of addresses) {
+      try {
+        return await this.deps.dial(address);
+      } catch (error) {
+        failure = error;
+      }
+    }
+    throw cannotLink(name, failure);
+  }
+
+  private async changeLink(name: string, change: (record: CentreRecord, peer: Peer) => CentreRecord): Promise<void> {
+    const record = this.isInUse ? await this.deps.records.refresh() : undefined;
+    const peer = record?.peers.find((each) => each.name === name);
+    if (peer === undefined) throw new CommandError(`ERR no linked centre is named '${name}'`);
+    await this.change((present) => change(present, peer));
+  }
+
+  /** Resolves once the reachable nodes have the changed record. */
+  private async change(change: RecordChange): Promise<void> {
+    await this.deps.records.change(change);
+    await this.sharesOfAll();
+  }
+
+  private statusFrom(shares: readonly LinkShare[]): CentreStatus | undefined {
+    const { records, server } = this.deps;
+    return records.known && statusOf(records.known, shares, server.env.clock.wallMs());
+  }
+
+  private shares(): LinkShare[] {
+    return [...this.peers].map(([id, link]) => link.share(this.receiver.counts.get(id)));
+  }
+
+  /** Gives the reachable nodes this node's copy of the record, and returns their shares of the links. */
+  private async sharesOfAll(): Promise<LinkShare[]> {
+    const { site, records } = this.deps;
+    const request = encodeStatusRequest(await records.load());
+    const others = site.nodes().filter(({ id }) => id !== site.self);
+    const answers = await Promise.all(others.map(({ id }) => site.ask(id, request, STATUS_TIMEOUT_MS)));
+    return [...this.shares(), ...answers.flatMap((answer) => (answer ? readShares(new ByteReader(answer)) : []))];
+  }
+
+  // --- periodic work -------------------------------------------------------------------------------------------------
+
+  private get isInUse(): boolean {
+    return this.deps.records.known !== undefined || this.deps.server.keyspace.features.isOn('linked');
+  }
+
+  private get run(): number {
+    return (this.runId ??= Buffer.from(this.deps.server.env.random.bytes(4)).readUint32BE());
+  }
+
+  private follow(record: CentreRecord): void {
+    const { deps, peers } = this;
+    this.changedMs = this.nowMs();
+    if (this.isStopped) return;
+    if (!this.isCounting) {
+      this.isCounting = true;
+      deps.state.onUnsent = deps.unsent.listener;
+      deps.unsent.countStored().catch((error: unknown) => this.noteFailure(error));
+    }
+    for (const [id, link] of peers) {
+      if (record.peers.some((peer) => peer.id === id)) link.connection.leaveFormerAddress();
+      else {
+        link.connection.close();
+        peers.delete(id);
+      }
+    }
+    for (const { id } of record.peers) if (!peers.has(id)) peers.set(id, new PeerLink(deps, id));
+  }
+
+  private tick(): void {
+    if (!this.isInUse) return;
+    for (const link of this.peers.values()) link.comparison.poll();
+    this.ticking ??= this.work()
+      .catch((error: unknown) => this.noteFailure(error))
+      .finally(() => (this.ticking = undefined));
+  }
+
+  private async work(): Promise<void> {
+    const { site, records } = this.deps;
+    const isOutdated = this.nowMs() - this.changedMs > REFRESH_MS;
+    if (isOutdated) this.changedMs = this.nowMs();
+    const record = await (isOutdated ? records.refresh() : records.load());
+    const isDue = this.nowMs() - this.roundMs >= ROUND_MS;
+    const isStarting = record.progress.settled < record.progress.generation;
+    if ((isDue || isStarting) && site.coordinatorOf(slotOfRow(RECORD_ROW)) === site.self && !this.isStopped) {
+      this.roundMs = this.nowMs();
+      await this.rounds.lead(record);
+    }
+    for (const id of record.forgotten) if (!this.isStopped) await this.clearMarks(id);
+    this.lastFailure = '';
+  }
+
+  /** Clears some marks for a forgotten centre, which would otherwise keep their rows' cuts for ever. */
+  private async clearMarks(peer: CentreId): Promise<void> {
+    const { unsent, rows, site } = this.deps;
+    if (unsent.count(peer) === 0 || (await unsent.oldest(peer)) === Infinity) return;
+    const heads = (await unsent.page(peer, undefined, CLEARED_PER_TICK)).map((entry) => readUnsentKey(entry).head);
+    const own = heads.filter((head) => site.coordinatorOf(slotOfHead(head)) === site.self);
+    await Promise.all(own.map((head) => rows.clear(latin1(head), peer, 'always')));
+  }
+
+  private async secure(): Promise<Beat> {
+    const { site, records, server } = this.deps;
+    if (site.isShared) return records.known?.durableBeat ?? NO_BEAT;
+    if (this.nowMs() - this.beatMs >= BUSY_BEAT_MS) {
+      this.beatMs = this.nowMs();
+      await records.change((record) => {
+        const next = withBeat(record, this.run);
+        return { ...next, durableBeat: lastBeat(next) };
+      });
+    }
+    await syncStore(server.keyspace.store);
+    return records.known?.durableBeat ?? NO_BEAT;
+  }
+
+  /** Logs each reason once. The next tick tries again. */
+  private noteFailure(error: unknown): void {
+    if (!(error instanceof CommandError || error instanceof EngineError)) throw error;
+    if (error.message === this.lastFailure || this.isStopped) return;
+    this.lastFailure = error.message;
+    this.deps.server.env.log.warn("failed to read or update the record of this centre's links", {
+      reason: error.message,
+    });
+  }
+
+  private nowMs(): number {
+    return monotonicMs(this.deps.server.env.clock);
+  }
+}
+
+function cannotLink(name: string, error: unknown): CommandError {
+  return new CommandError(`ERR cannot link with ${name}: ${messageOf(error)}`);
+}

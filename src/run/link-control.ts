@@ -1,0 +1,57 @@
+/** What KV.LINK, INFO and the metrics know of the links between centres. link/links.ts implements it. */
+
+import type { HostPort } from '../config/cluster-options.ts';
+import type { Client } from './client.ts';
+
+/** Worst first. `refused` needs the operator, whereas a link that is `down` comes back by itself. */
+export const LINK_STATES = ['refused', 'down', 'paused', 'starting', 'up'] as const;
+export type LinkState = (typeof LINK_STATES)[number];
+
+export const LINK_FIGURES = [
+  'unsentKeys',
+  'lagMs',
+  'sentKeys',
+  'receivedKeys',
+  'conflicts',
+  'rttMs',
+  'comparing',
+] as const;
+export type LinkFigures = Readonly<Record<(typeof LINK_FIGURES)[number], number>>;
+
+export interface LinkStatus extends LinkFigures {
+  readonly name: string;
+  readonly id: string;
+  readonly state: LinkState;
+  readonly error: string | undefined;
+  readonly addresses: readonly string[];
+}
+
+export interface CentreStatus {
+  readonly name: string;
+  readonly id: string;
+  /** How long ago the newest deletions were made whose metadata may be removed. Undefined before the first floor. */
+  readonly floorAgeMs: number | undefined;
+  /** What keeps the floor from rising, each as `who: why`. */
+  readonly holders: readonly string[];
+  readonly links: readonly LinkStatus[];
+}
+
+/** The commands that other centres send (link/receiver.ts). The methods throw `CommandError`. */
+export interface LinkReceiver {
+  hello(client: Client, version: string, nonce: Uint8Array): Uint8Array;
+  prove(client: Client, proof: Uint8Array): void;
+  call(client: Client, sealed: Uint8Array): void;
+}
+
+/** The promises reject with a `CommandError`. */
+export interface LinkControl {
+  readonly receiver: LinkReceiver;
+  add(name: string, addresses: readonly HostPort[]): Promise<void>;
+  forget(name: string): Promise<void>;
+  pause(name: string, isPaused: boolean): Promise<void>;
+  compare(): Promise<void>;
+  /** Covers all reachable nodes of the centre. Undefined if the centre has never had a link or a linked key. */
+  status(): Promise<CentreStatus | undefined>;
+  /** Like `status`, but covers only the keys that this node sends and receives. */
+  ownStatus(): CentreStatus | undefined;
+}
