@@ -1,0 +1,152 @@
+/** Linked centres in directed scenarios, and one run with random faults. */
+
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import type { Machine } from '../node/machine.ts';
+import { patched } from '../node/mutant-loader.ts';
+import { scenario } from '../node/scenario.ts';
+import { linkMutants } from './mutants.ts';
+import { runScene } from './scene.ts';
+import { addressOf, type Centre, fieldsOf, World } from './world.ts';
+
+async function pair(seed: number, isCluster = false): Promise<{ world: World; a: Centre; b: Centre }> {
+  const world = new World(seed);
+  const a = await world.open('a', { isCluster });
+  const b = await world.open('b', { directives: { 'data-centre': 'b' } });
+  await world.link(b, a);
+  await world.converge([a, b]);
+  return { world, a, b };
+}
+
+async function assertRefused(world: World, centre: Centre, words: string, reason: RegExp): Promise<void> {
+  const reply = await world.ask(centre, ...words.split(' '));
+  assert.ok(reply instanceof Error, `${words} replies ${JSON.stringify(reply)}`);
+  assert.match(reply.message, reason);
+}
+
+function untilRefused(world: World, centre: Centre, reason: RegExp): Promise<void> {
+  return world.until(`${centre.name} reports ${reason}`, async () => {
+    const [link] = await world.linksOf(centre);
+    return link?.get('state') === 'refused' && reason.test(String(link.get('error')));
+  });
+}
+
+async function restart(world: World, centre: Centre, meanwhile: (machine: Machine) => void): Promise<void> {
+  const machine = centre.machines[0] as Machine;
+  machine.end('killed');
+  meanwhile(machine);
+  machine.start();
+  await world.until('it serves', () => machine.node !== undefined);
+}
+
+scenario('a link needs the same secret and policies, and then forbids flushes', async (seed) => {
+  const world = new World(seed);
+  const a = await world.open('a');
+  const b = await world.open('b', { directives: { 'link-secret': 'other' } });
+  const add = `KV.LINK ADD b ${addressOf(b)}`;
+  await assertRefused(world, a, add, /different values of link-secret/);
+  await assertRefused(world, a, `KV.LINK ADD a ${addressOf(a)}`, /is this one/);
+  await assertRefused(world, a, 'KV.LINK ADD b 10.0.0.99:1', /no server answers/);
+  await assertRefused(world, a, 'KV.LINK CALL x', /PROVE must come first/);
+  await world.insist(b, 'CONFIG', 'SET', 'link-secret', 'simulated');
+  await world.insist(b, 'KV.POLICY', 'SET', 'more:', 'conflict', 'crdt');
+  await assertRefused(world, a, add, /policies of linked keys differ.*"more:" crdt/);
+  assert.deepEqual(await world.linksOf(b), []);
+  await world.insist(a, 'SET', 'more:old', 'written before its policy');
+  await world.insist(a, 'KV.POLICY', 'SET', 'more:', 'conflict', 'crdt');
+  await world.insist(a, 'SET', 'local', '1');
+  await world.link(a, b);
+  await world.converge([a, b]);
+  assert.deepEqual(await world.ask(b, 'MGET', 'more:old', 'local'), ['written before its policy', null]);
+  for (const words of ['FLUSHALL', 'FLUSHDB', 'SWAPDB 0 1']) await assertRefused(world, b, words, /is linked/);
+  await world.insist(a, 'KV.POLICY', 'SET', 'late:', 'conflict', 'crdt');
+  await untilRefused(world, b, /policies of linked keys differ/);
+  await world.insist(a, 'KV.LINK', 'FORGET', 'b');
+  assert.equal(await world.ask(a, 'FLUSHALL'), 'OK');
+});
+
+scenario('after a pause a hot key is sent once, and the floor names who holds it', async (seed) => {
+  const { world, a, b } = await pair(seed);
+  await world.insist(a, 'KV.LINK', 'PAUSE', 'b');
+  await world.loop.settle(world.send(a.machines[0] as Machine, Array<string[]>(500).fill(['INCR', 'crdt:n'])));
+  await world.insist(b, 'INCR', 'crdt:n');
+  await world.loop.advance(3_000);
+  const [link] = await world.linksOf(a);
+  assert.deepEqual([link?.get('state'), link?.get('unsent-keys')], ['paused', 1]);
+  assert.ok(Number(link?.get('lag-ms')) >= 3_000);
+  assert.deepEqual(fieldsOf(await world.ask(a, 'KV.LINK', 'STATUS')).get('floor-held-by'), ['b: the link is paused']);
+  assert.equal(await world.ask(a, 'GET', 'crdt:n'), '500');
+  await world.insist(a, 'KV.LINK', 'RESUME', 'b');
+  await world.converge([a, b]);
+  assert.deepEqual([await world.ask(a, 'GET', 'crdt:n'), await world.ask(b, 'GET', 'crdt:n')], ['501', '501']);
+  assert.equal((await world.linksOf(a))[0]?.get('sent-keys'), 1);
+});
+
+scenario('a restored centre is refused, and a wiped one comes back under a new identity', async (seed) => {
+  const { world, a, b } = await pair(seed);
+  await world.insist(b, 'SADD', 'crdt:cart', 'kept', 'removed');
+  await world.converge([a, b]);
+  const backup = (b.machines[0] as Machine).disk.image();
+  await world.insist(b, 'SREM', 'crdt:cart', 'removed');
+  await world.converge([a, b]);
+  // The restored centre runs alone for a while, so that its count of beats overtakes the one that its peer remembers.
+  world.cut(a, b);
+  await restart(world, b, (machine) => machine.restore(backup));
+  await world.insist(b, 'SADD', 'crdt:cart', 'stale');
+  await world.loop.advance(8_000);
+  world.network.mendAll();
+  await untilRefused(world, b, /this centre was restored/);
+  await untilRefused(world, a, /other centre was restored/);
+
+  await restart(world, b, (machine) => machine.loseDisk());
+  await world.setPolicies(b);
+  await untilRefused(world, a, /another centre answers/);
+  await assertRefused(world, a, `KV.LINK ADD b ${addressOf(b)}`, /KV.LINK FORGET/);
+  await world.insist(a, 'KV.LINK', 'FORGET', 'b');
+  await world.link(a, b);
+  await world.converge([a, b]);
+  for (const centre of [a, b]) assert.deepEqual(await world.ask(centre, 'SMEMBERS', 'crdt:cart'), ['kept']);
+});
+
+scenario('a forgotten centre stays out, and what it had sent to one peer spreads', async (seed) => {
+  const { world, a, b } = await pair(seed);
+  const c = await world.open('c');
+  await world.link(a, c);
+  await world.insist(c, 'SADD', 'crdt:cart', 'removed');
+  await world.converge([a, b, c]);
+  world.cut(c, b);
+  await world.insist(c, 'SREM', 'crdt:cart', 'removed');
+  await world.insist(c, 'INCR', 'crdt:n');
+  await world.until('a has it', async () => (await world.ask(a, 'GET', 'crdt:n')) === '1');
+  await world.insist(b, 'KV.LINK', 'FORGET', 'c');
+  world.network.mendAll();
+  await world.converge([a, b]);
+  assert.deepEqual([await world.ask(b, 'GET', 'crdt:n'), await world.ask(b, 'EXISTS', 'crdt:cart')], ['1', 0]);
+  await untilRefused(world, c, /has forgotten this one/);
+  await assertRefused(world, a, `KV.LINK ADD c ${addressOf(c)}`, /was forgotten here/);
+});
+
+scenario('a link survives the loss of the node whose address was given', async (seed) => {
+  const { world, a, b } = await pair(seed, true);
+  a.machines[0]?.end('power cut');
+  const keys = Array.from({ length: 12 }, (_, i) => `crdt:${i}`);
+  for (const key of keys) for (const centre of [a, b]) await world.insist(centre, 'SADD', key, centre.name);
+  await world.converge([a, b]);
+  for (const key of keys) for (const centre of [a, b]) assert.equal(await world.ask(centre, 'SCARD', key), 2);
+  const holders = fieldsOf(await world.ask(a, 'KV.LINK', 'STATUS')).get('floor-held-by');
+  assert.match(String(holders), /node 10.0.0.1:6379/);
+});
+
+scenario('three centres agree after random faults', async (seed) => {
+  const { wrong, acknowledged } = await runScene(seed);
+  assert.deepEqual(wrong, []);
+  assert.ok(acknowledged > 50);
+});
+
+void test('every mutant fits the compiled product', () => {
+  for (const mutant of Object.values(linkMutants)) {
+    const source = readFileSync(new URL(`../../../src/${mutant.file}`, import.meta.url), 'utf8');
+    assert.notEqual(patched(source, mutant), source);
+  }
+});

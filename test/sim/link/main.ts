@@ -1,0 +1,35 @@
+/**
+ * Runs scene.ts for many seeds: `npm run sim:links -- --seed S --seeds N [--mutant NAME] [--trace]`. It stops at the
+ * first seed that fails, and then exits with 1.
+ */
+
+import { parseArgs } from 'node:util';
+import { applyMutant, useSlots } from '../node/mutant-run.ts';
+import { linkMutants } from './mutants.ts';
+
+const { values } = parseArgs({
+  options: {
+    seed: { type: 'string', default: '1' },
+    seeds: { type: 'string', default: '100' },
+    slots: { type: 'string', default: '64' },
+    mutant: { type: 'string' },
+    trace: { type: 'boolean', default: false },
+  },
+});
+useSlots(Number(values.slots));
+if (values.mutant !== undefined) applyMutant(values.mutant, linkMutants);
+// The product is loaded only after it has been patched.
+const { runScene, settingOf } = await import('./scene.ts');
+
+const first = Number(values.seed);
+for (let seed = first; seed < first + Number(values.seeds); seed++) {
+  console.log(`seed ${seed}: ${JSON.stringify(settingOf(seed))}`);
+  const { wrong, acknowledged, events } = await runScene(seed);
+  if (values.trace) console.log(events.join('\n'));
+  if (wrong.length > 0) {
+    console.log(`seed ${seed} fails:\n  ${wrong.join('\n  ')}`);
+    process.exit(1);
+  }
+  console.log(`  passes, with ${acknowledged} acknowledged changes`);
+}
+process.exit(0);

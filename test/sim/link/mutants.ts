@@ -1,0 +1,41 @@
+/** Broken versions of linked centres, which the simulation must catch. ../node/mutant-loader.ts applies them. */
+
+import type { Patch } from '../node/mutant-loader.ts';
+
+export interface LinkMutant extends Patch {
+  /** What is broken, and what it costs. */
+  readonly why: string;
+}
+
+export const linkMutants: Readonly<Record<string, LinkMutant>> = {
+  noRuns: {
+    why: 'entries are merged as if a centre had only one run, so an old cut is subtracted from new additions',
+    file: 'commands/linked/entries.js',
+    find: 'if (a.run !== b.run)',
+    replace: 'if (false)',
+  },
+  noRefusal: {
+    why: 'a state from below the floor is merged, and brings back an entry whose cut has been removed',
+    file: 'keyspace/rows/centre.js',
+    find: ' && agreed >= floor',
+    replace: '',
+  },
+  gracePeriod: {
+    why: 'the floor follows the clock instead of the proof, so cuts are removed while a centre still lacks them',
+    file: 'link/floor-core.js',
+    find: 'return withProgress(record, { agreed, floor });',
+    replace: 'return withProgress(record, { agreed: promised, floor: promised });',
+  },
+  noComparison: {
+    why: 'a new generation compares nothing, so a new centre stays empty',
+    file: 'link/comparison.js',
+    find: 'nextSlot: 0',
+    replace: 'nextSlot: SLOT_COUNT',
+  },
+  confirmsUnsynced: {
+    why: 'a single node confirms rows that a power failure can still take away',
+    file: 'link/receiver.js',
+    find: 'await deps.secure()',
+    replace: 'record.durableBeat',
+  },
+};

@@ -1,0 +1,214 @@
+/** Several centres of whole nodes on one simulated network, and an operator who links them. */
+
+import assert from 'node:assert/strict';
+import { EventLoop, type Life } from '../event-loop.ts';
+import { formationOf } from '../node/formation.ts';
+import { isSettled } from '../node/inside.ts';
+import { Machine, type MachineWorld } from '../node/machine.ts';
+import { type Host, SimNetwork } from '../node/network.ts';
+import { RespClient } from '../node/resp-client.ts';
+import { argumentsOf, CLIENT_PORT, machineName } from '../node/setting.ts';
+import { Prng } from '../prng.ts';
+import { Proxy } from './proxy.ts';
+
+const ANSWER_MS = 8_000;
+const WAITING_MS = 60_000;
+const STEP_MS = 250;
+const FIRST_PROXY_PORT = 7_000;
+
+/** Only the cluster can start from the disks of a formed one, whose machines have the first names. */
+const CLUSTER_NODES = 3;
+
+export type Command = readonly string[];
+
+export interface Centre {
+  readonly name: string;
+  readonly machines: readonly Machine[];
+}
+
+export interface CentreOptions {
+  readonly isCluster?: boolean;
+  readonly appendfsync?: string;
+  readonly skewMs?: number;
+  /** More directives, which override the usual ones. */
+  readonly directives?: Readonly<Record<string, string>>;
+}
+
+/** The fields of a link in KV.LINK LIST. */
+export type LinkFields = ReadonlyMap<string, unknown>;
+
+export class World implements MachineWorld {
+  readonly loop = new EventLoop();
+  readonly network: SimNetwork;
+  readonly random: Prng;
+  readonly violations: string[] = [];
+  readonly events: string[] = [];
+  /** By `from>to`. */
+  readonly proxies = new Map<string, Proxy>();
+  readonly life: Life = this.loop.life();
+  private readonly operator: Host;
+  private readonly machines: Machine[] = [];
+  private singles = 0;
+
+  constructor(seed: number) {
+    this.random = new Prng(seed);
+    this.network = new SimNetwork({ loop: this.loop, random: this.random.split('network') });
+    this.operator = this.network.addHost('operator', false);
+  }
+
+  get nowMs(): number {
+    return this.loop.nowUs / 1000;
+  }
+
+  note(event: string): void {
+    this.events.push(`${this.nowMs.toFixed(0).padStart(7)} ${event}`);
+  }
+
+  violation(what: string): void {
+    this.violations.push(what);
+  }
+
+  /** Starts a centre with the policies `crdt:` and `sibling:`. Requires: a cluster is the first centre. */
+  async open(name: string, options: CentreOptions = {}): Promise<Centre> {
+    const { isCluster = false, appendfsync = 'always', skewMs = 0 } = options;
+    const nodes = isCluster ? CLUSTER_NODES : 1;
+    const formation = isCluster ? await formationOf({ nodes, replicas: nodes }) : undefined;
+    this.loop.wallOffsetMs += formation?.ms ?? 0;
+    const directives = { 'link-secret': 'simulated', 'link-compare-interval': '0', ...options.directives };
+    const machines = Array.from({ length: nodes }, (_, i) => {
+      const index = isCluster ? i : CLUSTER_NODES + this.singles++;
+      const setting = { index, nodes, replicas: nodes, appendfsync, requestTimeoutMs: 2_000, copyThreshold: 1 << 20 };
+      const args = argumentsOf({ ...setting, seeds: [machineName((i + 1) % nodes)] });
+      for (const [directive, value] of Object.entries(directives)) args.push(`--${directive}`, value);
+      return new Machine(this, { name: machineName(index), args, skewMs, drift: 0, image: formation?.images[i] });
+    });
+    for (const machine of machines) {
+      this.machines.push(machine);
+      machine.start();
+    }
+    const serving = (): Machine['node'][] => machines.map(({ node }) => node);
+    await this.until(`${name} starts`, () => (isCluster ? isSettled(serving(), nodes) : serving()[0] !== undefined));
+    const centre = { name, machines };
+    await this.setPolicies(centre);
+    return centre;
+  }
+
+  async setPolicies(centre: Centre): Promise<void> {
+    await this.insist(centre, 'KV.POLICY', 'SET', 'crdt:', 'conflict', 'crdt');
+    await this.insist(centre, 'KV.POLICY', 'SET', 'sibling:', 'conflict', 'siblings');
+  }
+
+  /** Links directly. One command suffices for both directions, and for third centres. */
+  link(from: Centre, to: Centre): Promise<void> {
+    return this.insist(from, 'KV.LINK', 'ADD', to.name, addressOf(to));
+  }
+
+  /** Links one direction, through a proxy of its own. */
+  linkByProxy(from: Centre, to: Centre): Promise<void> {
+    const port = FIRST_PROXY_PORT + this.proxies.size;
+    const network = this.network.of(this.operator, this.life);
+    const targets = to.machines.map(({ name }) => name);
+    this.proxies.set(`${from.name}>${to.name}`, new Proxy({ network, timers: this.life, port, targets }));
+    return this.insist(from, 'KV.LINK', 'ADD', to.name, `${this.operator.name}:${port}`);
+  }
+
+  /** Calls `affect` for each path from a node of one centre to a node of another. */
+  eachPath(from: Centre, to: Centre, affect: (from: string, to: string) => void): void {
+    for (const a of from.machines) for (const b of to.machines) affect(a.name, b.name);
+  }
+
+  cut(from: Centre, to: Centre): void {
+    this.eachPath(from, to, (a, b) => this.network.cut(a, b));
+  }
+
+  /** Sends commands to a node, and resolves to the last reply, or to undefined without one. The caller drives the loop. */
+  send(machine: Machine, commands: readonly Command[]): Promise<unknown> {
+    let replies = 0;
+    return new Promise((resolve) => {
+      const end = (reply?: unknown): void => {
+        timer.cancel();
+        client.drop();
+        resolve(reply);
+      };
+      const timer = this.life.after(ANSWER_MS, end);
+      const client: RespClient = new RespClient(
+        this.network.of(this.operator, this.life),
+        { host: machine.name, port: CLIENT_PORT },
+        {
+          onOpen: () => client.send(commands),
+          onReply: (_text, reply) => (++replies === commands.length ? end(reply) : undefined),
+          onBroken: end,
+        },
+      );
+    });
+  }
+
+  /** Returns the reply of a node of the centre that is up. */
+  ask(centre: Centre, ...words: string[]): Promise<unknown> {
+    const machine = centre.machines.find(({ node }) => node !== undefined) ?? (centre.machines[0] as Machine);
+    return this.loop.settle(this.send(machine, [words]));
+  }
+
+  /** Repeats a command until it succeeds. */
+  async insist(centre: Centre, ...words: string[]): Promise<void> {
+    await this.until(words.join(' '), async () => {
+      const reply = await this.ask(centre, ...words);
+      if (reply instanceof Error) this.note(`${centre.name}: ${words.join(' ')}: ${reply.message}`);
+      return reply !== undefined && !(reply instanceof Error);
+    });
+  }
+
+  async linksOf(centre: Centre): Promise<LinkFields[]> {
+    const reply = await this.ask(centre, 'KV.LINK', 'LIST');
+    return Array.isArray(reply) ? reply.map(fieldsOf) : [];
+  }
+
+  /** Waits until each centre is linked with exactly the others, and has nothing left to send. */
+  async converge(centres: readonly Centre[]): Promise<void> {
+    const isIdle = (link: LinkFields): boolean =>
+      link.get('state') === 'up' && link.get('unsent-keys') === 0 && link.get('comparing') === 0;
+    await this.until('all is sent', async () => {
+      for (const centre of centres) {
+        const links = await this.linksOf(centre);
+        if (links.length !== centres.length - 1 || !links.every(isIdle)) return false;
+      }
+      return true;
+    });
+  }
+
+  /** Waits until the floor of each centre has passed the present moment. */
+  async passFloor(centres: readonly Centre[]): Promise<void> {
+    const fromMs = this.nowMs;
+    for (const centre of centres) {
+      await this.until(`the floor of ${centre.name} rises`, async () => {
+        const ageMs = fieldsOf(await this.ask(centre, 'KV.LINK', 'STATUS')).get('floor-age-ms');
+        return typeof ageMs === 'number' && ageMs < this.nowMs - fromMs - 1_000;
+      });
+    }
+  }
+
+  async until(what: string, isSo: () => boolean | Promise<boolean>): Promise<void> {
+    for (const untilMs = this.nowMs + WAITING_MS; !(await isSo()); await this.loop.advance(STEP_MS)) {
+      if (this.nowMs > untilMs) assert.fail(`it never comes to this: ${what}\n${await this.describe()}`);
+    }
+  }
+
+  private async describe(): Promise<string> {
+    const lines: string[] = [];
+    for (const machine of this.machines) {
+      const info = await this.loop.settle(this.send(machine, [['INFO', 'links']]));
+      lines.push(`${machine.name}: ${typeof info === 'string' ? info.replaceAll('\r\n', '\n  ') : 'no answer'}`);
+    }
+    return lines.join('\n');
+  }
+}
+
+export function addressOf({ machines }: Centre): string {
+  return `${machines[0]?.name}:${CLIENT_PORT}`;
+}
+
+/** Turns a map of RESP2 into a map. Anything else has no fields. */
+export function fieldsOf(reply: unknown): Map<string, unknown> {
+  const words: unknown[] = Array.isArray(reply) ? reply : [];
+  return new Map(words.flatMap((word, i) => (i % 2 === 0 ? [[String(word), words[i + 1]] as const] : [])));
+}
