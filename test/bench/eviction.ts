@@ -261,6 +261,7 @@ export async function run(words: readonly string[]): Promise<void> {
           ...cellsOf(measured, redis, await longestTurnMs(cache)),
           fixed(cache.diskBytes / MIB, 0),
         ]);
+        console.error(rows.at(-1)?.join(' | '));
       }
       if (idleSeconds === 0) continue;
       await sleep(idleSeconds * 1_000);
