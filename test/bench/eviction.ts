@@ -90,6 +90,7 @@ async function checked(client: RawClient, commands: readonly (readonly Word[])[]
 class Cache {
   readonly processes: readonly ServerProcess[];
   private readonly controls: readonly RawClient[];
+  private errors: string[] = [];
 
   private constructor(processes: readonly ServerProcess[], controls: readonly RawClient[]) {
     this.processes = processes;
@@ -112,18 +113,20 @@ class Cache {
     return this.processes.reduce((most, process) => Math.max(most, sizeOf(process)), 0);
   }
 
-  /** Returns what one key adds to `used_memory`. Requires: the server is Kvorum. */
+  /** Returns what one key adds to `used_memory`. Requires: the server is Kvorum, and is empty. */
   async bytesOfKey(valueBytes: number): Promise<number> {
-    await checked(this.controls[0] as RawClient, [['FLUSHALL'], setOf(0, valueBytes)]);
+    await checked(this.controls[0] as RawClient, [setOf(0, valueBytes)]);
     await sleep(SAMPLE_MS);
     return (await this.usedBytes()).reduce((most, bytes) => Math.max(most, bytes));
   }
 
   async measure(policy: string, limitBytes: number, workload: Workload): Promise<Measured> {
     const [first] = this.controls as [RawClient];
-    await first.call('FLUSHALL');
-    const settings = ['CONFIG', 'SET', 'maxmemory', limitBytes, 'maxmemory-policy', policy];
-    await Promise.all(this.controls.map((client) => checked(client, [settings])));
+    // The server evicts all keys, since FLUSHALL would leave a cluster with background work for every slot.
+    await this.configure('allkeys-random', 1);
+    while ((await first.call('DBSIZE')) !== 0) await sleep(10 * SAMPLE_MS);
+    await this.configure(policy, limitBytes);
+    this.errors = [];
     const { trace } = workload;
     const measuredFrom = Math.floor((2 * trace.length) / 3);
     await this.play({ ...workload, trace: trace.subarray(0, measuredFrom) });
@@ -138,9 +141,17 @@ class Cache {
     const { hits, slowestMs } = await playing;
     const requests = trace.length - measuredFrom;
     const perRequestUs = (this.cpuUs - cpuBefore) / requests;
+    if (this.errors.length > 0) console.log(`${policy}: ${this.errors.length} errors, such as: ${this.errors[0]}`);
     const keys = Number(await first.call('DBSIZE'));
     const stored = [lowest / limitBytes, highest / limitBytes] as const;
     return { hitRate: hits / requests, keys, stored, slowestMs, cpuUs: perRequestUs };
+  }
+
+  private async configure(policy: string, limitBytes: number): Promise<void> {
+    const command = ['CONFIG', 'SET', 'maxmemory', limitBytes, 'maxmemory-policy', policy];
+    await Promise.all(this.controls.map((client) => checked(client, [command])));
+    // A node that has heard that another is full answers OOM until it hears otherwise.
+    await sleep(SAMPLE_MS);
   }
 
   private get cpuUs(): number {
@@ -162,7 +173,8 @@ class Cache {
       const client = await RawClient.connect({ port, bulk: 'buffer' });
       const timed = async (commands: readonly (readonly Word[])[]): Promise<RespValue[]> => {
         const sentMs = performance.now();
-        const replies = await checked(client, commands);
+        const replies = await client.pipeline(commands);
+        for (const reply of replies) if (reply instanceof RespError) this.errors.push(reply.message);
         result.slowestMs = Math.max(result.slowestMs, performance.now() - sentMs);
         return replies;
       };
@@ -172,7 +184,7 @@ class Cache {
         if (earlyMs > 0) await sleep(earlyMs);
         const replies = await timed(numbers.map((number) => ['GET', keyOf(number)]));
         const missed = numbers.filter((_number, i) => replies[i] === null);
-        result.hits += numbers.length - missed.length;
+        result.hits += replies.filter((reply) => reply instanceof Uint8Array).length;
         if (missed.length > 0) await timed(missed.map((number) => setOf(number, valueBytes)));
       }
       await client.close();

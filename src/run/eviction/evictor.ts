@@ -14,7 +14,7 @@ import { hashOfHead, type KeyUses } from './key-uses.ts';
 import { Sampler, type SamplerDeps } from './sampler.ts';
 import { type Candidate, rankingOf, ranksByUse, type Victim, VictimChoice } from './victims.ts';
 
-/** The rows of one sample. Ranking them and deleting a fifth takes about two milliseconds. */
+/** The rows of one sample. Among so many, the worst fifth are close to the worst fifth of all keys. */
 const SAMPLE_ROWS = 640;
 
 /** A higher `maxmemory-samples` has no further effect. Redis 8 has the same limit. */
@@ -100,7 +100,8 @@ export class Evictor {
     const { sampler, inFlight } = this;
     const ranking = rankingOf(config.get('maxmemory-policy'));
     if (ranking === undefined) return;
-    const inputs = { uses, random: env.random, wallMs: env.clock.wallMs(), monotonicMs: monotonicMs(env.clock) };
+    const inputs = { uses, env, wallMs: env.clock.wallMs() };
+    const beganAtMs = monotonicMs(env.clock);
     const candidates: Candidate[] = [];
     await sampler.sample(SAMPLE_ROWS, (key, head) => {
       const row = latin1(key);
@@ -110,7 +111,7 @@ export class Evictor {
       candidates.push({ row, modified, bytes: sizeOfRow(key.length, head), hash, rank: ranking(head, hash, inputs) });
     });
     if (sampler !== this.sampler) return;
-    this.sampledAtMs = inputs.monotonicMs;
+    this.sampledAtMs = beganAtMs;
     this.victims = this.choice.choose(candidates, Math.min(config.get('maxmemory-samples'), MAX_SAMPLES));
   }
 

@@ -48,7 +48,7 @@ export function hashOfHead(head: Bytes, start: number, end: number): number {
   return hashOfKey(database, key, 0, key.length);
 }
 
-/** All times are in milliseconds on the monotonic clock. */
+/** All times are in milliseconds on the monotonic clock. Requires: `nowMs` is not before the key's last use. */
 export class KeyUses {
   settings: LfuSettings;
   readonly bytes: number;

@@ -25,11 +25,17 @@ import {
 } from '../../keyspace/rows/row-key.ts';
 import type { Evictable } from './evictable.ts';
 
-/** The records that are read in one tick, which takes about a millisecond. */
-const RECORDS_PER_TICK = 1_000;
+/** A record costs one unit of work, and so does this much of a value, since it shares its block with the head. */
+const BYTES_PER_UNIT = 1_024;
 
-/** After this many records a sample ends with what it has, so that writes do not wait long if few keys are evictable. */
-const MAX_RECORDS = 8_000;
+/** The work of one tick, which takes about a millisecond. */
+const WORK_PER_TICK = 400;
+
+/**
+ * After this much work a sample ends with what it has, so that writes do not wait long if values are large or few keys
+ * are evictable.
+ */
+const MAX_WORK = 8_000;
 
 /** After stepping over this many cells of one row, the scan seeks to the next row. */
 const CELLS_STEPPED = 2;
@@ -63,7 +69,8 @@ export class Sampler {
   private cursor: Cursor | undefined = undefined;
   /** The key at which the cursor stands, if the scan of the next slot may use it without a seek. */
   private ahead: Bytes | undefined = undefined;
-  private records = 0;
+  private work = 0;
+  private restsAtWork = 0;
   private wanted = 0;
 
   constructor(deps: SamplerDeps, rule: Evictable, firstSlot: number) {
@@ -90,7 +97,8 @@ export class Sampler {
     const { counts } = this.deps.state;
     const { databases } = counts;
     this.wanted = wanted;
-    this.records = 0;
+    this.work = 0;
+    this.restsAtWork = WORK_PER_TICK;
     try {
       for (let slots = 0; slots < SLOT_COUNT && !this.isEnough; slots++) {
         const { slot } = this;
@@ -104,7 +112,7 @@ export class Sampler {
   }
 
   private get isEnough(): boolean {
-    return this.wanted <= 0 || this.records >= MAX_RECORDS;
+    return this.wanted <= 0 || this.work >= MAX_WORK;
   }
 
   private leaveSlot(): void {
@@ -143,7 +151,7 @@ export class Sampler {
     let target: Uint8Array | undefined = this.resumeAt ?? databaseStart(slot, 0);
     if (this.cursor === undefined) {
       this.written.fill(0);
-      this.cursor = store.cursor({ lower: target, upper: END, skipsTombstones: true, mostPassed: RECORDS_PER_TICK });
+      this.cursor = store.cursor({ lower: target, upper: END, skipsTombstones: true, mostPassed: WORK_PER_TICK });
     }
     const { cursor } = this;
     let isThere = ahead !== undefined && slotOfHead(ahead) >= slot;
@@ -169,7 +177,9 @@ export class Sampler {
         cells = 0;
         target = this.examine(key, cursor.value, visit);
       }
-      if (++this.records % RECORDS_PER_TICK === 0) await turnEnd(timers);
+      if (++this.work < this.restsAtWork) continue;
+      this.restsAtWork = this.work + WORK_PER_TICK;
+      await turnEnd(timers);
     }
   }
 
@@ -177,6 +187,7 @@ export class Sampler {
   private examine(key: Bytes, value: Bytes, visit: SampleVisitor): Uint8Array | undefined {
     const { head, rule, slot } = this;
     readHead(head, value, 0, value.length);
+    this.work += (value.length + head.apartLength) / BYTES_PER_UNIT;
     const database = databaseOfHead(key);
     if (head.type === rowType.DELETED || this.deps.state.isFlushed(database, slot, head.stamp, head.actor)) {
       return undefined;

@@ -1,6 +1,6 @@
 /** Chooses the rows to evict from a sample, as `maxmemory-policy` and `maxmemory-samples` say. */
 
-import type { Random } from '../../env/env.ts';
+import { type Env, monotonicMs } from '../../env/env.ts';
 import type { Head } from '../../keyspace/rows/head.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { msOfStamp } from '../../keyspace/versions/hlc.ts';
@@ -23,22 +23,23 @@ export interface Candidate extends Victim {
 
 export interface RankInputs {
   readonly uses: KeyUses;
-  readonly random: Random;
+  /** The clock is read for each row, because keys are used while a sample is taken. */
+  readonly env: Pick<Env, 'clock' | 'random'>;
   readonly wallMs: number;
-  readonly monotonicMs: number;
 }
 
 export type Ranking = (head: Head, hash: number, inputs: RankInputs) => number;
 
 const RANKINGS: Readonly<Record<string, Ranking>> = {
-  lru: (head, hash, { uses, wallMs, monotonicMs }) => uses.idleMs(hash, writtenAgoMs(head, wallMs), monotonicMs),
-  lfu(head, hash, { uses, wallMs, monotonicMs }) {
+  lru: (head, hash, { uses, env, wallMs }) => uses.idleMs(hash, writtenAgoMs(head, wallMs), monotonicMs(env.clock)),
+  lfu(head, hash, { uses, env, wallMs }) {
+    const nowMs = monotonicMs(env.clock);
     const agoMs = writtenAgoMs(head, wallMs);
-    return lfuRank(uses.frequency(hash, agoMs, monotonicMs), uses.idleMs(hash, agoMs, monotonicMs));
+    return lfuRank(uses.frequency(hash, agoMs, nowMs), uses.idleMs(hash, agoMs, nowMs));
   },
   lrm: (head, _hash, { wallMs }) => writtenAgoMs(head, wallMs),
   ttl: (head, _hash, { wallMs }) => wallMs - head.expiresAtMs,
-  random: (_head, _hash, { random }) => random.next(),
+  random: (_head, _hash, { env }) => env.random.next(),
 };
 
 /** Returns the ranking of a `maxmemory-policy`, or undefined for `noeviction`. */
