@@ -21,6 +21,7 @@
  *     load               many keys on one node, read and checked meanwhile: throughput, latency, memory, restart
  *     mixed              1 kB values and 80 % reads at a fixed rate: p99 warm and cold, the sustainable rate, overload
  *     budget             peak resident memory of a node with a memory-budget of 256 MiB and 10 GB of data
+ *     linked             two linked centres: local latency, CPU of a write, lag, catching up, unlinked keys
  *     repair             how copies heal: equal and differing owners, a damaged table, a lost disk
  *     trees              what keeping the hash trees costs a SET
  *     console            how soon the web console opens, and what an open page costs a node
@@ -48,6 +49,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   load: () => import('./load.ts'),
   mixed: () => import('./mixed.ts'),
   budget: () => import('./budget.ts'),
+  linked: () => import('./linked.ts'),
   engine: () => import('./engine.ts'),
   stalls: () => import('./stalls.ts'),
   amplification: () => import('./amplification.ts'),
@@ -75,6 +77,7 @@ const HELP = `npm run bench -- [MODE] [options]
   load               many keys on one node, read and checked meanwhile
   mixed              1 kB values and 80 % reads at a fixed rate: p99 warm and cold, the sustainable rate, overload
   budget             peak resident memory of a node with a memory-budget of 256 MiB and 10 GB of data
+  linked             two linked centres: local latency, CPU of a write, lag, catching up, unlinked keys
   engine             the engine beside classic-level (LevelDB), lmdb and rocksdb
   stalls             how long the engine holds the event loop
   amplification      bytes written for each byte put
