@@ -19,6 +19,9 @@ export const PAGE_BYTES = 64 * 1024;
 
 export const MAX_COMMANDS = 500;
 
+/** The name of the console's clients in CLIENT LIST and SLOWLOG. */
+export const CLIENT_NAME = 'console';
+
 export type Words = readonly string[];
 
 /** A reply as in RESP2: a map is a flat array, a double is a string, and a boolean is 0 or 1. */

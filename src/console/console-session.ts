@@ -15,7 +15,7 @@ import { NO_CONNECTION } from '../run/no-connection.ts';
 import { AfterPending, PendingReply, whenSettled } from '../run/pending-reply.ts';
 import type { Server } from '../run/server-state.ts';
 import { admit, dismiss } from '../server/client-registry.ts';
-import type { Batch, Failure, Guard, Value, Words } from './api.ts';
+import { type Batch, CLIENT_NAME, type Failure, type Guard, type Value, type Words } from './api.ts';
 import { allowedName, withoutHiddenKeys } from './command-rules.ts';
 import { badRequest, httpStatus, Refusal } from './refusal.ts';
 import { ReplyValues } from './reply-values.ts';
@@ -48,7 +48,7 @@ export async function withSession<T>(
   const connection = { ...NO_CONNECTION, peer, local, certificate, isOpen: true, close, closeAfterReply: close };
   const client: Client | ErrorReply = admit(server, connection);
   if (client instanceof ErrorReply) throw new Refusal(httpStatus.FORBIDDEN, client.message);
-  client.name = 'console';
+  client.name = CLIENT_NAME;
   try {
     return await work(new ConsoleSession(node, client));
   } finally {

@@ -1,6 +1,7 @@
 /** Collects the state of all members for the console's overview, and diagnoses it with the rules of `kvorum status`. */
 
 import { bytesOf, textOf } from '../util/bytes.ts';
+import { oneLine } from '../util/one-line.ts';
 import { messageOf } from '../env/env.ts';
 import type { Answer } from '../tools/ask-server.ts';
 import { findingsOf } from '../tools/status/findings.ts';
@@ -58,7 +59,7 @@ export async function collectStatus(source: StatusSource): Promise<Status> {
       latency,
       failure,
     })),
-    findings: findingsOf({ cluster, nodes }, source.nowMs),
+    findings: findingsOf({ cluster, nodes }, source.nowMs).map((each) => ({ ...each, what: oneLine(each.what) })),
   };
 }
 

@@ -278,7 +278,7 @@ async function pagesLongValues(visitor: Visitor): Promise<void> {
   await text.getByText('the end', { exact: true }).waitFor();
   const list = await openKey(visitor, 'long:list');
   await list.getByText('5,000 elements').waitFor();
-  await visitor.pressButton(list, 'Next');
+  await visitor.press(list.getByRole('button', { name: 'Next' }).first());
   await list.getByText('job 50', { exact: true }).waitFor();
   assert.equal(await list.locator('tbody tr').count(), 50);
 }

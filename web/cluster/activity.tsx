@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Value } from '../../src/console/api.ts';
+import { CLIENT_NAME, type Value } from '../../src/console/api.ts';
 import { BigKeys } from '../keys/big-keys.tsx';
 import { textOf } from '../lib/bytes.ts';
 import { agoText, counted, countText, durationText, microsText, sizeText } from '../lib/format.ts';
@@ -12,6 +12,7 @@ import { KeyLink, Preview } from '../parts/bytes-view.tsx';
 import { FormButton } from '../parts/dialog.tsx';
 import { Await, Card, type Column, Note, Progress, Table } from '../parts/layout.tsx';
 import { callAt, type Cluster, type Node, type NodeReply, useCluster, useEachNode } from './cluster-state.ts';
+import { MONITORING } from './latency.ts';
 import { NodeName } from './node-name.tsx';
 
 const POLL_MS = 4_000;
@@ -105,12 +106,15 @@ function SlowCommands({ cluster }: Props): VNode {
   const newest = (replies: readonly NodeReply[]): SlowCommand[] =>
     replies
       .flatMap(({ node, reply }) => listIn(reply).map((entry) => slowCommandOf(node, entry)))
+      .filter(({ client, line }) => client !== CLIENT_NAME || !MONITORING.test(line))
       .sort((a, b) => b.timeMs - a.timeMs)
       .slice(0, SHOWN_SLOW_COMMANDS);
   return (
     <Card title="Slow commands">
-      <Await loaded={useEachNode(cluster, ['SLOWLOG', 'GET', String(SHOWN_SLOW_COMMANDS)], POLL_MS)}>
-        {(replies) => <Table columns={SLOW_COLUMNS} rows={newest(replies)} empty="The slow log is empty." />}
+      <Await loaded={useEachNode(cluster, ['SLOWLOG', 'GET', String(2 * SHOWN_SLOW_COMMANDS)], POLL_MS)}>
+        {(replies) => (
+          <Table columns={SLOW_COLUMNS} rows={newest(replies)} empty="No client has run a slow command lately." />
+        )}
       </Await>
     </Card>
   );
@@ -130,7 +134,7 @@ function field({ line }: Client, name: string): string {
 function clientsIn(replies: readonly NodeReply[], filter: string): Client[] {
   return replies
     .flatMap(({ node, reply }) => Array.from(textOf(bytesIn(reply)).matchAll(/.+/g), ([line]) => ({ node, line })))
-    .filter((client) => client.line.includes(filter) && field(client, 'name') !== 'console')
+    .filter((client) => client.line.includes(filter) && field(client, 'name') !== CLIENT_NAME)
     .map((client) => ({ client, unread: Number(field(client, 'omem')), idle: Number(field(client, 'idle')) }))
     .sort((a, b) => b.unread - a.unread || a.idle - b.idle)
     .map(({ client }) => client);

@@ -6,8 +6,8 @@ import type { Fields, NodeStatus, Status, Value, Words } from '../../src/console
 import { sumOf } from '../lib/format.ts';
 import { type Loaded, useLoad } from '../lib/hooks.ts';
 import { call, fetchStatus } from '../lib/server.ts';
-import { colorOf } from '../lib/theme.ts';
-import { type Histogram, histogramIn, percentileUs } from './latency.ts';
+import { colorOf, DOWN_COLOR } from '../lib/theme.ts';
+import { histogramIn, monitorCallsIn, percentileUs } from './latency.ts';
 
 const POLL_MS = 2_000;
 const KEPT_SAMPLES = 300;
@@ -28,7 +28,6 @@ export interface Node extends NodeStatus {
   /** `alive`, `unreachable`, or a state of gossip such as `dead`. */
   readonly state: string;
   readonly keys: number;
-  readonly histogram: Histogram;
   /** Undefined if the node has not reported its state. */
   readonly load: Load | undefined;
 }
@@ -61,36 +60,44 @@ function clusterOf(status: Status, before: Cluster | undefined): Cluster {
 }
 
 function nodeOf(status: NodeStatus, earlier: readonly Node[]): Node {
-  const { member, info, latency, failure } = status;
+  const { member, info, failure } = status;
   const number = numberOf(member, 'number');
   const gossip = member['status'] ?? 'alive';
-  const histogram = histogramIn(latency);
+  const state = gossip === 'alive' && member['reachable'] === '0' ? 'unreachable' : gossip;
   // The counters of another run cannot be compared with these.
   const before = earlier.find((node) => node.info['run_id'] === info['run_id']);
   const databases = Object.entries(info).filter(([name]) => /^db\d+$/.test(name));
   return {
     ...status,
     number,
-    color: colorOf(number),
-    state: gossip === 'alive' && member['reachable'] === '0' ? 'unreachable' : gossip,
+    color: state === 'alive' ? colorOf(number) : DOWN_COLOR,
+    state,
     keys: sumOf(databases, ([, counts]) => Number(/keys=(\d+)/.exec(counts)?.[1] ?? 0)),
-    histogram,
-    load: failure === undefined ? loadOf(info, histogram, before) : undefined,
+    load: failure === undefined ? loadOf(status, before) : undefined,
   };
 }
 
-function loadOf(info: Fields, histogram: Histogram, before: Node | undefined): Load {
-  const present = {
-    commands: numberOf(info, 'instantaneous_ops_per_sec'),
-    diskBytes: numberOf(info, 'tables_bytes') + numberOf(info, 'wal_bytes'),
-  };
-  if (before === undefined) return { ...present, cpuShare: null, medianUs: null, p99Us: null };
+function loadOf({ info, latency }: NodeStatus, before: NodeStatus | undefined): Load {
+  const diskBytes = numberOf(info, 'tables_bytes') + numberOf(info, 'wal_bytes');
+  if (before === undefined) {
+    return {
+      commands: numberOf(info, 'instantaneous_ops_per_sec'),
+      diskBytes,
+      cpuShare: null,
+      medianUs: null,
+      p99Us: null,
+    };
+  }
   const growth = (name: string): number => numberOf(info, name) - numberOf(before.info, name);
+  const seconds = growth('server_time_usec') / 1e6;
+  const monitorCalls = monitorCallsIn(latency) - monitorCallsIn(before.latency);
+  const [earlier, present] = [histogramIn(before.latency), histogramIn(latency)];
   return {
-    ...present,
-    cpuShare: (growth('used_cpu_user') + growth('used_cpu_sys')) / (growth('server_time_usec') / 1e6),
-    medianUs: percentileUs(before.histogram, histogram, 0.5),
-    p99Us: percentileUs(before.histogram, histogram, 0.99),
+    commands: Math.max(0, growth('total_commands_processed') - monitorCalls) / seconds,
+    diskBytes,
+    cpuShare: (growth('used_cpu_user') + growth('used_cpu_sys')) / seconds,
+    medianUs: percentileUs(earlier, present, 0.5),
+    p99Us: percentileUs(earlier, present, 0.99),
   };
 }
 

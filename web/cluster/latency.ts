@@ -1,4 +1,4 @@
-/** Percentiles of the time between two replies of LATENCY HISTOGRAM. */
+/** Reads LATENCY HISTOGRAM. The difference between two replies describes the commands in between. */
 
 import type { Value } from '../../src/console/api.ts';
 import { sumOf } from '../lib/format.ts';
@@ -7,14 +7,22 @@ import { bytesIn, numberIn, pairsIn, ReplyMap } from '../lib/replies.ts';
 /** The number of calls by the upper bound of their time, which is a power of two in microseconds. */
 export type Histogram = ReadonlyMap<number, number>;
 
-/** Commands that wait on purpose, and those with which the console and other monitors watch a node. */
-const IGNORED =
-  /^(?:b[lrz]|wait|xread|info|cluster|latency|slowlog|client|kv\.(?:members|ring|hotkeys|repair|rebalance|backup|link))/;
+/** The commands with which the console and other monitors watch a node. They do not count as its load. */
+export const MONITORING =
+  /^(?:info|cluster|latency|slowlog|client|kv\.(?:members|ring|hotkeys|repair|rebalance|backup|link))\b/i;
+
+/** The time of these commands says nothing about the node. */
+const BLOCKING = /^(?:b[lrz]|wait|xread)/;
+
+export function monitorCallsIn(reply: Value): number {
+  const monitoring = pairsIn(reply).filter(([command]) => MONITORING.test(bytesIn(command)));
+  return sumOf(monitoring, ([, details]) => new ReplyMap(details).number('calls'));
+}
 
 export function histogramIn(reply: Value): Histogram {
   const histogram = new Map<number, number>();
   for (const [command, details] of pairsIn(reply)) {
-    if (IGNORED.test(bytesIn(command))) continue;
+    if (MONITORING.test(bytesIn(command)) || BLOCKING.test(bytesIn(command))) continue;
     let faster = 0;
     for (const [bound, calls] of pairsIn(new ReplyMap(details).get('histogram_usec'))) {
       histogram.set(numberIn(bound), (histogram.get(numberIn(bound)) ?? 0) + numberIn(calls) - faster);

@@ -69,10 +69,13 @@ function Findings({ cluster: { findings } }: { cluster: Cluster }): VNode | null
     <ul class="card findings" aria-label="Findings">
       {findings.map(({ isProblem, what, remedy }, i) => (
         <li key={i}>
-          <Badge tone={isProblem ? 'bad' : 'plain'}>{isProblem ? 'problem' : 'notice'}</Badge>
-          <div>
-            <bdi>{what}</bdi> <span class="muted">— {remedy}</span>
-          </div>
+          <details>
+            <summary>
+              <Badge tone={isProblem ? 'bad' : 'plain'}>{isProblem ? 'problem' : 'notice'}</Badge>
+              <bdi>{what}</bdi>
+            </summary>
+            <p class="muted">What to do: {remedy}</p>
+          </details>
         </li>
       ))}
     </ul>
@@ -125,7 +128,16 @@ function Charts({ cluster: { nodes, samples } }: { cluster: Cluster }): VNode {
           color,
           values: samples.map(({ loads }) => loads.get(number)?.[figure] ?? null),
         }));
-        return <Chart key={title} title={title} times={times} lines={lines} format={format} />;
+        return (
+          <Chart
+            key={title}
+            title={title}
+            times={times}
+            lines={lines}
+            format={format}
+            isBytes={figure === 'diskBytes'}
+          />
+        );
       })}
     </div>
   );

@@ -113,7 +113,7 @@ export function Ring({ cluster: { nodes, cluster }, ring, slot }: RingProps): VN
         const { slots = [], incoming = [] } = ring.get(number) ?? {};
         const radius = OUTER_RADIUS - (i + 0.5) * step;
         return (
-          <g key={number} fill="none" stroke={color} class={state === 'alive' ? undefined : 'down'}>
+          <g key={number} fill="none" stroke={color}>
             <title>{`${address} is ${state}`}</title>
             <circle class="track" r={radius} stroke-width={0.78 * step} />
             <Arcs ranges={slots} radius={radius} width={0.78 * step} />

@@ -51,6 +51,15 @@ export function CollectionValue({ type, ...props }: Props & { type: KeyType }): 
         ]),
     { title: 'Actions', kind: 'actions', cell: (element) => <ElementActions {...props} element={element} /> },
   ];
+  // The pager is also above the elements, so that the keyboard reaches it without passing all of them.
+  const pager = (next: string | undefined): VNode => (
+    <Pager
+      onPrevious={starts.length > 1 ? () => setStarts(starts.slice(0, -1)) : undefined}
+      onNext={next === undefined ? undefined : () => setStarts([...starts.filter((at) => at !== next), next])}
+    >
+      Page {starts.length}
+    </Pager>
+  );
   return (
     <Await loaded={loaded}>
       {({ elements, next, total }) => (
@@ -65,13 +74,9 @@ export function CollectionValue({ type, ...props }: Props & { type: KeyType }): 
               submit={(values) => open.change(type.add(open.key, values))}
             />
           </header>
+          {pager(next)}
           <Table columns={columns} rows={elements} identify={({ id }) => bytesIn(id)} empty="This page is empty." />
-          <Pager
-            onPrevious={starts.length > 1 ? () => setStarts(starts.slice(0, -1)) : undefined}
-            onNext={next === undefined ? undefined : () => setStarts([...starts.filter((at) => at !== next), next])}
-          >
-            Page {starts.length}
-          </Pager>
+          {pager(next)}
         </>
       )}
     </Await>

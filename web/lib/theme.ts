@@ -13,7 +13,9 @@ export function toggleTheme(): void {
   restoreTheme();
 }
 
-/** These are legible on both backgrounds. Red is left out, because it marks failures. */
+export const DOWN_COLOR = '#e5484d';
+
+/** These are legible on both backgrounds. */
 const NODE_COLORS = ['#4c7df0', '#14a88b', '#e2992b', '#a368e8', '#2aa9d2', '#d965ab', '#8aa832', '#8b7d6b'];
 
 export function colorOf(member: number): string {

@@ -69,6 +69,7 @@ export function BytePager({ offset, length, onOffset }: BytePagerProps): VNode {
         Page{' '}
         <input
           type="number"
+          aria-label="Page"
           min={1}
           value={offset / PAGE_BYTES + 1}
           onChange={({ currentTarget: { valueAsNumber } }) => {

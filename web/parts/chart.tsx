@@ -11,8 +11,11 @@ const HEIGHT = 150;
 const LEAST_SECONDS = 30;
 
 /** These greys work on light and dark backgrounds. */
-const AXIS = { stroke: '#838b9b', font: '11px system-ui, sans-serif', ticks: { show: false } };
+const AXIS = { stroke: '#838b9b', font: '11px Inter, system-ui, sans-serif', ticks: { show: false } };
 const GRID = { stroke: '#838b9b30', width: 1 };
+
+/** Steps at which sizes in KiB or MiB are round numbers. */
+const POWERS_OF_TWO = Array.from({ length: 50 }, (_, exponent) => 2 ** exponent);
 
 export interface Line {
   readonly name: string;
@@ -25,10 +28,11 @@ interface ChartProps {
   /** In seconds since 1970. */
   readonly times: number[];
   readonly lines: readonly Line[];
+  readonly isBytes: boolean;
   format(value: number): string;
 }
 
-export function Chart({ title, times, lines, format }: ChartProps): VNode {
+export function Chart({ title, times, lines, isBytes, format }: ChartProps): VNode {
   const element = useRef<HTMLDivElement>(null);
   const plot = useRef<UPlot>(null);
   const [pointedAt, setPointedAt] = useState<number | undefined>(undefined);
@@ -48,7 +52,13 @@ export function Chart({ title, times, lines, format }: ChartProps): VNode {
       },
       axes: [
         { ...AXIS, size: 24, space: 80, grid: { show: false }, values: '{HH}:{mm}:{ss}' },
-        { ...AXIS, size: 62, grid: GRID, values: (_, ticks) => ticks.map(format) },
+        {
+          ...AXIS,
+          ...(isBytes && { incrs: POWERS_OF_TWO }),
+          size: 58,
+          grid: GRID,
+          values: (_, ticks) => ticks.map(format),
+        },
       ],
       series: [{}, ...lines.map(({ color }) => ({ stroke: color, width: 1.75, points: { show: false } }))],
       hooks: { setCursor: [({ cursor }) => setPointedAt(cursor.idx ?? undefined)] },

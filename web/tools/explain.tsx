@@ -80,6 +80,9 @@ function Explanation({ result }: { result: ReplyMap }): VNode {
       {hasRun ? (
         <>
           <Timeline result={result} runner={route?.number('member') ?? result.number('coordinator')} />
+          <Note>
+            The first bar is the command. After it, this node has asked each replica for its version of the key.
+          </Note>
           <h3>Reply</h3>
           <div class="value">
             <Reply value={result.get('reply')} />
@@ -136,7 +139,7 @@ function Timeline({ result, runner }: { result: ReplyMap; runner: number }): VNo
 /** `newest` is the highest timestamp among the versions of all replicas. */
 function answerOf(replica: ReplyMap, newest: number): VNode {
   const version = replica.text('version');
-  if (replica.text('answer') !== 'held') return <Badge tone="bad">{replica.text('answer')}</Badge>;
+  if (replica.text('answer') !== 'held') return <Badge tone="bad">no version: {replica.text('answer')}</Badge>;
   if ((parseFloat(version) || 0) < newest) return <Badge tone="warn">has an older version</Badge>;
   return <span title={version}>{newest === 0 ? 'does not have the key' : 'has the newest version'}</span>;
 }

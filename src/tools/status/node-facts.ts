@@ -199,7 +199,7 @@ const SHOWN_LETTERS = 60;
  * What this program asks itself, and other programs that watch: these are slow only if everything is, so they are never
  * blamed.
  */
-const WATCHING = new Set(['info', 'ping', 'hello', 'client', 'cluster', 'slowlog', 'kv.members', 'kv.hotkeys']);
+const WATCHING = new Set('info ping hello client cluster slowlog latency kv.members kv.ring kv.hotkeys'.split(' '));
 
 /** Their second word, a script or its name, says more than the first. */
 const SCRIPTS = /^(?:eval|fcall)/i;
