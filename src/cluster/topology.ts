@@ -11,7 +11,8 @@
  * - Voters change by one member at a time, so any majority of the old voters intersects any majority of the new ones.
  *   The exception is `lose-members`, which all surviving voters must accept (docs/design/centres.md).
  *
- * Documents are immutable. A slot whose replicas do not change keeps its `Owners` object.
+ * Documents are immutable. A slot whose replicas do not change keeps its `Owners` object, and a document in which
+ * no slot changes keeps the array `slots`.
  */
 
 import { assert, unreachable } from '../util/assert.ts';
@@ -344,7 +345,8 @@ export function adoptTopology(previous: Topology | undefined, next: Topology): T
     return before.since === entry.since && sameOwners(before.owners, entry.owners) ? before : entry;
   });
   const voters = sameOwners(previous.voters, next.voters) ? previous.voters : next.voters;
-  return { ...next, slots, voters };
+  const isSame = slots.every((entry, slot) => entry === previous.slots[slot]);
+  return { ...next, slots: isSame ? previous.slots : slots, voters };
 }
 
 /** Throws if the document violates an invariant. */

@@ -269,6 +269,8 @@ async function countWrongKeys(client: RawClient): Promise<number> {
 async function main(): Promise<number> {
   console.log(`seed ${values.seed}; ${keys} keys of ${values.bytes} bytes; limit ${values.limit} a second`);
   const world = await World.start({ nodes: 3, flags: [], cuts: false });
+  // Without this, the nodes would outlive a run that is ended from outside.
+  process.once('SIGTERM', () => void world.stop().then(() => process.exit(1)));
   const clients = new Clients({
     addresses: world.places.map(({ address }) => address),
     clientsPerNode: Number(values.clients),

@@ -23,7 +23,7 @@ export class NewOwners {
   constructor(options: { readonly view: Pick<ClusterView, 'onTopology'>; nowMs(): number }) {
     this.nowMs = () => options.nowMs();
     options.view.onTopology((next, previous) => {
-      if (previous?.clusterId === next.clusterId) this.follow(next, previous);
+      if (previous?.clusterId === next.clusterId && previous.slots !== next.slots) this.follow(next, previous);
     });
   }
 

@@ -48,7 +48,7 @@ export class SlotSizes {
   async measure(): Promise<Float64Array> {
     const bytes = new Float64Array(SLOT_COUNT).fill(Number.NaN);
     const asks = [...this.slotsByReplica()].map(async ([member, slots]) => {
-      for (const [i, size] of (await this.sizesAt(member, slots)).entries()) bytes[slots[i] as number] = size;
+      (await this.sizesAt(member, slots)).forEach((size, i) => (bytes[slots[i] as number] = size));
     });
     await Promise.all(asks);
     const known = bytes.filter((size) => !Number.isNaN(size));
@@ -60,7 +60,8 @@ export class SlotSizes {
   /** Answers SLOT_SIZES. Throws `DamagedError` at once if the request is malformed, and never rejects. */
   answer(payload: Uint8Array): Promise<Uint8Array> {
     const reader = new ByteReader(payload);
-    const slots = readSlots(reader).flatMap(({ from, end }) => Array.from({ length: end - from }, (_, i) => from + i));
+    const slots: number[] = [];
+    for (const { from, end } of readSlots(reader)) for (let slot = from; slot < end; slot++) slots.push(slot);
     reader.finish();
     const counts = slots.map((slot) => this.options.state.counts.ofSlot(slot));
     return this.meanKeyBytes(slots, counts).then((mean) => {
@@ -97,12 +98,12 @@ export class SlotSizes {
     const distance = counts.reduce((sum, count) => sum + count, 0) / SAMPLE_SLOTS;
     const sample = { rows: 0, bytes: 0, read: 0 };
     let ahead = distance / 2;
-    for (const [i, slot] of slots.entries()) {
+    for (let i = 0; i < slots.length; i++) {
       ahead -= counts[i] as number;
       if (ahead >= 0 || sample.read >= SAMPLE_BYTES) continue;
       ahead = distance + (ahead % distance);
       try {
-        await this.sampleSlot(slot, sample);
+        await this.sampleSlot(slots[i] as number, sample);
       } catch (error) {
         if (!(error instanceof EngineError)) throw error;
         break;

@@ -191,7 +191,7 @@ export class AntiEntropy {
       for (const owner of lacking.owners) lacking.drop(owner);
       return;
     }
-    this.open.follow(next, previous, view.self, (id) => !view.isHealthy(id));
+    if (next.slots !== previous.slots) this.open.follow(next, previous, view.self, (id) => !view.isHealthy(id));
     for (const owner of lacking.owners) {
       lacking.drop(owner, (slot) => next.slots[slot]?.owners.current.includes(owner) !== true);
     }

@@ -73,7 +73,7 @@ export class RangeTable {
    * are unchanged keeps the record of its last comparison.
    */
   follow(topology: Topology | undefined, self: MemberId): void {
-    if (topology === this.topology) return;
+    if (topology?.slots === this.topology?.slots) return;
     this.topology = topology;
     const shared = new Map<number, { member: MemberId; from: number; slots: number[] }>();
     topology?.slots.forEach(({ owners }, slot) => {

@@ -79,7 +79,7 @@ export class ProgressCore {
 
   /** Notes the moves that have ended in `next`. They are counted only by the rebalancer, from which the others hear. */
   follow(next: Topology, previous: Topology, isRebalancer: boolean): void {
-    if (isRebalancer)
+    if (isRebalancer && next.slots !== previous.slots)
       previous.slots.forEach((before, slot) => this.noteEnd(slot, before, next.slots[slot] as SlotEntry));
     // A move that was given up starts from nothing, and a late copy for it does not count.
     for (const slot of this.moving.keys()) {
@@ -127,7 +127,7 @@ export class ProgressCore {
 
   private remainderOf({ topology, plan, isHealthy }: Outlook): Remainder {
     const down = topology.members.filter(({ id }) => !isHealthy(id)).map(({ id }) => id);
-    const from = [topology, plan?.slotBytes, down.join()];
+    const from = [topology.slots, plan?.slotBytes, down.join()];
     if (this.cached?.from.every((part, i) => part === from[i]) === true) return this.cached.remainder;
     const transfers = transfersLeft(topology, plan?.moves ?? []);
     const obstacles = down.length === 0 ? [] : transfers.map((move) => obstaclesTo(move.from, move.to, isHealthy));

@@ -210,8 +210,7 @@ export class RebalancerCore {
 
   /** Rebuilds the queue from the moves that the topology document lists. */
   private read(topology: Topology): void {
-    const { plannedIn } = this;
-    if (plannedIn?.slots.every((entry, slot) => entry === topology.slots[slot]) === true) this.plannedIn = topology;
+    if (this.plannedIn?.slots === topology.slots) this.plannedIn = topology;
     this.seen = topology;
     for (const moves of [this.finished, this.running]) {
       for (const [slot, since] of moves) {
@@ -221,11 +220,11 @@ export class RebalancerCore {
     }
     this.queue = [];
     this.moving = 0;
-    for (const [slot, { owners, since }] of topology.slots.entries()) {
-      if (owners.incoming.length === 0) continue;
+    topology.slots.forEach(({ owners, since }, slot) => {
+      if (owners.incoming.length === 0) return;
       this.moving++;
       if (!this.finished.has(slot) && !this.running.has(slot)) this.queue.push({ slot, since });
-    }
+    });
   }
 
   private run(nowMs: number): void {

@@ -47,10 +47,12 @@ export class RebalanceScene {
     return must(this.stage.machines[index], 'a machine');
   }
 
-  /** Starts machines, and waits until the first machine counts `members`. */
+  /** Starts machines, and waits until each of them counts `members`. */
   async join(indices: readonly number[], members: number): Promise<void> {
     for (const index of indices) this.machine(index).start();
-    await this.stage.until(() => this.stage.members(0) === members, 'the nodes join', 10);
+    const hasJoined = (index: number): boolean =>
+      this.machine(index).node !== undefined && this.stage.members(index) === members;
+    await this.stage.until(() => indices.every(hasJoined), 'the nodes join', 10);
   }
 
   /** Sends KV.REBALANCE with these words to a machine. Throws unless the reply is OK. */

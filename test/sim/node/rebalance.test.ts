@@ -1,6 +1,8 @@
 /** KV.REBALANCE on whole nodes under load. These scenarios take a minute, and run with `npm run sim:rebalance`. */
 
 import assert from 'node:assert/strict';
+import { NodeDisk } from '../../../src/env/disk.ts';
+import { runCluster } from '../../../src/tools/cluster/run-cluster.ts';
 import { addressOf, RebalanceScene, VALUE_BYTES } from './rebalance-scene.ts';
 import { scenario } from './scenario.ts';
 
@@ -89,4 +91,50 @@ longScenario('moves cause no error, however often they interrupt writes of share
     }
   }
   assert.equal(await scene.judge(1), undefined);
+});
+
+/** Runs `kvorum cluster` on the simulated network, and returns its exit code and what it has printed. */
+async function runTool({ stage }: RebalanceScene, ...argv: string[]): Promise<string> {
+  const { loop, network } = stage;
+  const life = loop.life();
+  const lines: string[] = [];
+  const print = (line: string): void => void lines.push(line);
+  const parts = {
+    network: network.of(network.addHost(`tool at ${loop.nowUs}`, false), life),
+    timers: life,
+    clock: loop.clock,
+    disk: new NodeDisk(),
+    print,
+    printError: print,
+    password: undefined,
+    isTerminal: false,
+  };
+  const code = await loop.settle(runCluster([...argv, '--via', addressOf(1)], parts));
+  return `${code}: ${lines.join('\n')}`;
+}
+
+longScenario('kvorum cluster replaces a dead node, and a weight that it sets outlasts a restart', async (seed) => {
+  const scene = await RebalanceScene.open({ seed, nodes: 3, later: 1, keys: 200 });
+  const { stage } = scene;
+  const [dead, fresh] = [addressOf(0), addressOf(3)];
+  assert.match(await runTool(scene, 'set', '--replicas', '2', '--dry-run'), /^0: .*256 slots move.*dry run/s);
+  assert.doesNotMatch(
+    (await stage.ask(1, 'INFO')) ?? '',
+    /steering/,
+    'a dry run leaves the way back to a release open',
+  );
+  assert.match(await runTool(scene, 'remove', dead), /^1: .*needs as many nodes/);
+  assert.match(await runTool(scene, 'drain', fresh), /^1: .*is not a member/);
+  assert.match(await runTool(scene, 'remove', dead, '--no-wait'), /^2: .*must wait/);
+  await scene.steer(1, 'PAUSE');
+  await scene.join([3], 4);
+  scene.machine(0).end('killed');
+  const printed = await runTool(scene, 'replace', dead, fresh, '--weight', '2', '--limit', '15kb');
+  assert.match(printed, /^0: .*KiB\/s, \d+ s left.*removed 10.0.0.1:6379/s);
+  scene.machine(3).end('killed');
+  scene.machine(3).start();
+  await stage.loop.advance(3_000);
+  assert.equal(stage.members(3), 3);
+  assert.match((await stage.ask(3, 'KV.MEMBERS')) ?? '', /\$weight \$2 /);
+  assert.equal(await scene.judge(3), undefined);
 });
