@@ -100,6 +100,13 @@ groups:
         annotations:
           summary: 'there is no backup of {{ $labels.job }}'
           what_to_do: 'Run kvorum backup --cluster once a day.'
+      - alert: KvorumLinkBehind
+        expr: kvorum_link_up == 0 or kvorum_link_lag_seconds > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'the link from {{ $labels.instance }} to the centre {{ $labels.centre }} is down or behind'
+          what_to_do: 'kvorum status gives the reason. If the centre is lost for good, run KV.LINK FORGET.'
       - alert: KvorumSlowCommands
         expr: sum by (instance, cmd) (rate(kvorum_slow_commands_seconds_total[5m])) > 0.05
         for: 5m

@@ -173,6 +173,12 @@ export const clusterOptions = {
     initial: false,
     summary: 'connect to linked centres with TLS, and accept their connections only at tls-port',
   }),
+  'link-max-lag': integer({
+    initial: 0,
+    min: 0,
+    max: 2 ** 31 - 1,
+    summary: 'milliseconds that a linked centre may be behind before writes of linked keys are refused; 0: no limit',
+  }),
   'link-compare-interval': integer({
     initial: 3_600,
     min: 0,

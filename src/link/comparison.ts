@@ -44,6 +44,9 @@ const MARKED_AT_ONCE = 128;
 const WORK_MS = 2;
 const PAUSE_FACTOR = { required: 1, periodic: 9 } as const;
 
+/** A generation does not settle while a node is down. After this long, a periodic pass spreads the rows all the same. */
+const UNSETTLED_MS = 3_000;
+
 const RETRY_MS = 1_000;
 const ALL_LEAVES = 2 ** LEAVES - 1;
 
@@ -64,6 +67,9 @@ export class Comparison {
   private readonly connection: PeerConnection;
   private pass: Pass | undefined = undefined;
   private lastRequired: Pass | undefined = undefined;
+  private generation = 0;
+  /** When a pass begins although the generation has not settled. */
+  private earlyMs = Infinity;
   private endedMs: number;
   private restedMs = 0;
   private isWorking = false;
@@ -98,12 +104,17 @@ export class Comparison {
     const { records, site, server } = this.deps;
     if (records.known === undefined) return undefined;
     const { generation, settled, compared } = records.known.progress;
-    if (settled < generation) return undefined;
-    if (this.pass?.generation === generation) return this.pass;
-    const pass = { generation, epoch: site.epoch, nextSlot: 0 };
-    if (compared < generation) return this.hasCompared(generation) ? undefined : { ...pass, kind: 'required' };
-    const intervalMs = 1000 * server.config.get('link-compare-interval');
-    return intervalMs > 0 && this.nowMs() - this.endedMs >= intervalMs ? { ...pass, kind: 'periodic' } : undefined;
+    const nowMs = this.nowMs();
+    if (generation !== this.generation) this.earlyMs = nowMs + UNSETTLED_MS;
+    this.generation = generation;
+    const isRequired = settled === generation && compared < generation && !this.hasCompared(generation);
+    const kind = isRequired ? 'required' : 'periodic';
+    if (this.pass?.generation === generation && this.pass.kind === kind) return this.pass;
+    const intervalMs = 1000 * server.config.get('link-compare-interval') || Infinity;
+    const isEarly = settled < generation && nowMs >= this.earlyMs;
+    if (!isRequired && !isEarly && nowMs - this.endedMs < intervalMs) return undefined;
+    this.earlyMs = Infinity;
+    return { kind, generation, epoch: site.epoch, nextSlot: 0 };
   }
 
   private async work(pass: Pass): Promise<void> {

@@ -94,7 +94,7 @@ export class Greetings {
   private async checkOwnHistory(witness: CentreRecord): Promise<void> {
     const known = await this.records.load();
     const told = peerOf(witness, known.id)?.seen ?? NO_BEAT;
-    if (known.isRestored || peerOf(known, witness.id) === undefined || !hasLost(known, told)) return;
+    if (known.isRestored || known.forgotten.includes(witness.id) || !hasLost(known, told)) return;
     // This node's copy may merely be outdated, so the change looks again.
     await this.records.change((record) => (hasLost(record, told) ? { ...record, isRestored: true } : record));
   }

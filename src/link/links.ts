@@ -5,7 +5,7 @@ import { CommandError } from '../commands/errors.ts';
 import { formatHostPort, type HostPort } from '../config/cluster-options.ts';
 import { EngineError } from '../engine/engine-error.ts';
 import { syncStore } from '../engine/store.ts';
-import { messageOf, monotonicMs, type Timer, type TlsIdentity } from '../env/env.ts';
+import { messageOf, monotonicMs, sleep, type Timer, type TlsIdentity } from '../env/env.ts';
 import { readUnsentKey } from '../keyspace/linked/link-index.ts';
 import type { CentreId } from '../keyspace/rows/centre.ts';
 import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
@@ -39,6 +39,7 @@ import { Rounds } from './rounds.ts';
 import type { Site } from './site.ts';
 import { answerHere, encodeDifferences, readQuestion } from './trees.ts';
 import { UnsentRows } from './unsent-rows.ts';
+import { WriteRules } from './write-rules.ts';
 
 const TICK_MS = 100;
 
@@ -52,6 +53,9 @@ const REFRESH_MS = 2_000;
 const BUSY_BEAT_MS = 100;
 
 const STATUS_TIMEOUT_MS = 1_000;
+
+/** How long KV.LINK ADD waits for the link to be up. */
+const START_MS = 3_000;
 
 /** How many marks for a forgotten centre are cleared in one tick. */
 const CLEARED_PER_TICK = 1_024;
@@ -67,6 +71,7 @@ export interface LinksOptions {
 
 export class Links implements LinkControl {
   readonly receiver: Receiver;
+  readonly writes: WriteRules;
   private readonly deps: LinkDeps;
   private readonly rounds: Rounds;
   private readonly peers = new Map<CentreId, PeerLink>();
@@ -98,6 +103,7 @@ export class Links implements LinkControl {
       secure: () => this.secure(),
     };
     this.receiver = new Receiver(this.deps);
+    this.writes = new WriteRules(this.deps, this.peers);
     this.rounds = new Rounds({
       ...this.deps,
       hlc,
@@ -129,10 +135,11 @@ export class Links implements LinkControl {
   async add(name: string, addresses: readonly HostPort[]): Promise<void> {
     const { server, records, greetings } = this.deps;
     const channel = await this.dialAny(name, addresses);
+    let id: CentreId;
     try {
       const expected = (await records.refresh()).peers.find((peer) => peer.name === name)?.id ?? 0;
       const { other, isDirect } = await greetings.exchange(channel, expected, name);
-      const { id } = other.record;
+      ({ id } = other.record);
       await greetings.accept(other, (record) => {
         if (record.peers.some((peer) => peer.name === name && peer.id !== id)) throw new Refusal('the name is in use');
         const given = addresses.map((address) => formatHostPort(address));
@@ -145,6 +152,11 @@ export class Links implements LinkControl {
     }
     server.env.log.info('added a link', { centre: name });
     await this.sharesOfAll();
+    // A link starts only while all nodes are up. A script that goes on to stop a node should not get in between.
+    const untilMs = this.nowMs() + START_MS;
+    while (this.peers.get(id)?.connection.state === 'starting' && this.nowMs() < untilMs) {
+      await sleep(server.env.timers, TICK_MS / 2);
+    }
   }
 
   async forget(name: string): Promise<void> {
@@ -259,6 +271,7 @@ export class Links implements LinkControl {
   private tick(): void {
     if (!this.isInUse) return;
     for (const link of this.peers.values()) link.comparison.poll();
+    this.writes.checkLag();
     this.ticking ??= this.work()
       .catch((error: unknown) => this.noteFailure(error))
       .finally(() => (this.ticking = undefined));
@@ -304,8 +317,9 @@ export class Links implements LinkControl {
 
   /** Logs each reason once. The next tick tries again. */
   private noteFailure(error: unknown): void {
+    if (this.isStopped) return;
     if (!(error instanceof CommandError || error instanceof EngineError)) throw error;
-    if (error.message === this.lastFailure || this.isStopped) return;
+    if (error.message === this.lastFailure) return;
     this.lastFailure = error.message;
     this.deps.server.env.log.warn("failed to read or update the record of this centre's links", {
       reason: error.message,

@@ -103,6 +103,28 @@ export class Sender {
     this.wake();
   }
 
+  /**
+   * Sends a row at once, whichever node coordinates it. Resolves to true when the peer has every change that was made
+   * before the call, and to false if an attempt fails.
+   */
+  async sendNow(row: RowName): Promise<boolean> {
+    const { deps, peer } = this;
+    for (let channel = this.connection.channel; channel !== undefined; channel = this.connection.channel) {
+      const { agreed } = this;
+      const part = await deps.rows.read(row, peer);
+      if (typeof part !== 'object') return part === 'clean';
+      if ((await this.send(channel, agreed, [{ ...part, row }])).length === 0) return false;
+      const isCleared = await deps.rows.clear(row, peer, part.receipt);
+      if (part.isLast || !isCleared) return part.isLast;
+    }
+    return false;
+  }
+
+  /** It must be taken before the rows are read (floor-core.ts). */
+  private get agreed(): number {
+    return this.deps.records.known?.progress.agreed ?? 0;
+  }
+
   private wake(): void {
     if (this.timer !== undefined || this.isPumping || (this.due.size === 0 && this.scan === undefined)) return;
     this.timer = this.deps.server.env.timers.after(GATHER_MS, () => {
@@ -169,9 +191,7 @@ export class Sender {
 
   /** Reads the rows, and starts the calls that carry them. */
   private async start(channel: Channel, rows: readonly RowName[]): Promise<void> {
-    const { deps, peer } = this;
-    // The agreement must be taken before the rows are read (floor-core.ts).
-    const agreed = deps.records.known?.progress.agreed ?? 0;
+    const { deps, peer, agreed } = this;
     const parts = await Promise.all(rows.map((row) => deps.rows.read(row, peer)));
     const largest = maxOf(
       parts.map((part) => (typeof part === 'object' ? part.payload.length : 0)),
@@ -184,7 +204,7 @@ export class Sender {
       const part = parts[i];
       if (part === undefined || part === 'clean') this.inFlight.delete(row);
       else {
-        call.push({ row, payload: part.payload, receipt: part.receipt, isLast: part.isLast });
+        call.push({ ...part, row });
         bytes += part.payload.length;
       }
       if (call.length > 0 && (bytes >= CALL_BYTES || i === rows.length - 1)) {
@@ -202,8 +222,7 @@ export class Sender {
     const merged = await this.send(channel, agreed, call);
     const cleared = await Promise.all(merged.map(({ row, receipt }) => deps.rows.clear(row, peer, receipt)));
     for (const [i, { row, isLast }] of merged.entries()) {
-      if (isLast) this.sentRows++;
-      else if (cleared[i] === true) this.due.set(row, inFlight.get(row) as number);
+      if (!isLast && cleared[i] === true) this.due.set(row, inFlight.get(row) as number);
     }
     for (const { row } of call) inFlight.delete(row);
     this.bytesInFlight -= bytes;
@@ -219,7 +238,9 @@ export class Sender {
       this.deps.greetings.see(this.peer, beat);
       this.refusal = refused[0]?.reason ?? this.refusal;
       const left = new Set(refused.map(({ index }) => index));
-      return rows.filter((_, index) => !left.has(index));
+      const merged = rows.filter((_, index) => !left.has(index));
+      for (const { isLast } of merged) this.sentRows += Number(isLast);
+      return merged;
     } catch (error) {
       this.connection.broken(channel, error);
       return [];

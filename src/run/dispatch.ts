@@ -143,11 +143,8 @@ export class Dispatcher {
     const args = server.renamed === undefined || client.isSource ? given : server.renamed.withOwnName(given);
     const command = this.table.resolve(args);
     const refusal = this.refusals.of(client, command, args);
-    if (refusal !== undefined || command === undefined) {
-      const error = refuseQueued(client, command, refusal ?? unknownCommand(args));
-      server.observer.rejected(client, command, error);
-      return error;
-    }
+    if (refusal !== undefined || command === undefined)
+      return this.reject(client, command, refusal ?? unknownCommand(args));
     if (command.unwrap !== undefined) return this.executeWrapped(client, command.unwrap, args);
     if (client.queue !== undefined && command.isNeverQueued !== true) {
       const misplaced = this.cluster?.misplacedLevel(client);
@@ -155,12 +152,15 @@ export class Dispatcher {
       return enqueue(server, client, command, args);
     }
     if (this.cluster?.mustWait(client, command, args) === true) return AFTER_PENDING;
+    const ofLinks = this.keyspace.linking.isOn ? server.links?.writes.check(client, command, args) : undefined;
+    if (typeof ofLinks === 'object') return this.reject(client, command, ofLinks);
     const delay =
       server.observer.before(client, command, args) ??
       client.afterRead ??
       this.pace.untilWritable(command) ??
       server.eviction.untilRoom(client, command) ??
       server.blocked.shared?.holdsBack(client, command, args);
+    if (ofLinks !== undefined) return ofLinks(this.runLater(client, command, args.copy(), delay));
     if (delay !== undefined || this.waitsForScript(client, command))
       return this.runLater(client, command, args.copy(), delay);
     return this.route(client, command, args);
@@ -179,9 +179,12 @@ export class Dispatcher {
 
   /** Refuses a command because the node is overloaded. */
   refuse(client: Client, args: Args): ErrorReply {
-    const command = this.commandOf(client, args);
-    const error = refuseQueued(client, command, OVERLOADED_REPLY);
     this.sequence = 0;
+    return this.reject(client, this.commandOf(client, args), OVERLOADED_REPLY);
+  }
+
+  private reject(client: Client, command: AnyCommand | undefined, refusal: ErrorReply): ErrorReply {
+    const error = refuseQueued(client, command, refusal);
     this.server.observer.rejected(client, command, error);
     return error;
   }

@@ -1,7 +1,9 @@
 /** What KV.LINK, INFO and the metrics know of the links between centres. link/links.ts implements it. */
 
+import type { Args } from '../commands/args.ts';
+import type { ErrorReply, Reply } from '../commands/reply.ts';
 import type { HostPort } from '../config/cluster-options.ts';
-import type { Client } from './client.ts';
+import type { AnyCommand, Client } from './client.ts';
 
 /** Worst first. `refused` needs the operator, whereas a link that is `down` comes back by itself. */
 export const LINK_STATES = ['refused', 'down', 'paused', 'starting', 'up'] as const;
@@ -43,9 +45,19 @@ export interface LinkReceiver {
   call(client: Client, sealed: Uint8Array): void;
 }
 
+/** Holds the reply of a write back until the linked centres have the write. */
+export type Confirmation = (written: Promise<Reply>) => Promise<Reply>;
+
+/** What the links require of clients' writes (link/write-rules.ts). */
+export interface LinkedWrites {
+  /** Returns why the command may not run, or what its reply must wait for. Returns undefined if there is neither. */
+  check(client: Client, command: AnyCommand, args: Args): ErrorReply | Confirmation | undefined;
+}
+
 /** The promises reject with a `CommandError`. */
 export interface LinkControl {
   readonly receiver: LinkReceiver;
+  readonly writes: LinkedWrites;
   add(name: string, addresses: readonly HostPort[]): Promise<void>;
   forget(name: string): Promise<void>;
   pause(name: string, isPaused: boolean): Promise<void>;

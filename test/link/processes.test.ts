@@ -14,6 +14,7 @@ import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-
 import { trusted } from '../support/tls-identity.ts';
 
 const PASSWORD = 'for-clients';
+const skip = process.env['KVORUM_LINK_TESTS'] !== 'all' && 'it runs with KVORUM_LINK_TESTS=all';
 const directory = mkdtempSync(join(tmpdir(), 'kvorum-links-'));
 const servers: ServerProcess[] = [];
 
@@ -40,7 +41,9 @@ async function startCentre(name: string) {
     'tls-ca-cert-file': fileOf('ca'),
     'metrics-port': String(metricsPort),
   };
-  const server = await startKvorum({ flags: Object.entries(directives).flatMap(([key, value]) => [`--${key}`, value]) });
+  const server = await startKvorum({
+    flags: Object.entries(directives).flatMap(([key, value]) => [`--${key}`, value]),
+  });
   servers.push(server);
   const client = await RawClient.connect({ port: server.port });
   await client.call('AUTH', PASSWORD);
@@ -57,7 +60,7 @@ async function until(client: RawClient, words: readonly string[], pattern: RegEx
   assert.match(reply, pattern);
 }
 
-void test('centres converge over TLS, and a lost one shows in INFO, the metrics and the status', async () => {
+void test('centres converge over TLS, and a lost one shows in INFO, the metrics and the status', { skip }, async () => {
   const east = await startCentre('east');
   const west = await startCentre('west');
   await east.client.call('INCRBY', 'n:1', 20);

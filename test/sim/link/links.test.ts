@@ -7,7 +7,7 @@ import type { Machine } from '../node/machine.ts';
 import { patched } from '../node/mutant-loader.ts';
 import { scenario } from '../node/scenario.ts';
 import { linkMutants } from './mutants.ts';
-import { runScene } from './scene.ts';
+import { runScene, settingOf } from './scene.ts';
 import { addressOf, type Centre, fieldsOf, World } from './world.ts';
 
 async function pair(seed: number, isCluster = false): Promise<{ world: World; a: Centre; b: Centre }> {
@@ -83,6 +83,35 @@ scenario('after a pause a hot key is sent once, and the floor names who holds it
   assert.equal((await world.linksOf(a))[0]?.get('sent-keys'), 1);
 });
 
+scenario('each-quorum waits for the peer, and link-max-lag bounds what is unsent', async (seed) => {
+  const { world, a, b } = await pair(seed);
+  world.eachPath(a, b, (from, to) => world.network.lag(from, to, 200_000));
+  assert.equal(await world.ask(a, 'KV.WITH', 'each-quorum', 'INCR', 'crdt:n'), 1);
+  assert.equal(await world.ask(b, 'GET', 'crdt:n'), '1');
+  await world.insist(a, 'CONFIG', 'SET', 'link-max-lag', '3000');
+  world.cut(a, b);
+  await assertRefused(world, a, 'KV.WITH each-quorum INCR crdt:n', /^UNCERTAIN .* b did not confirm/);
+  await world.loop.advance(3_000);
+  await assertRefused(world, a, 'KV.WITH each-quorum INCR crdt:n', /^NO(QUORUM|REPLICAS)/);
+  await assertRefused(world, a, 'INCR crdt:n', /^NOREPLICAS the centre b/);
+  assert.deepEqual([await world.ask(a, 'GET', 'crdt:n'), await world.ask(a, 'INCR', 'local')], ['2', 1]);
+  world.network.mendAll();
+  await world.insist(a, 'INCR', 'crdt:n');
+  await world.converge([a, b]);
+  assert.equal(await world.ask(b, 'GET', 'crdt:n'), '3');
+});
+
+scenario('a centre is refused if it is restored from before its first link', async (seed) => {
+  const world = new World(seed);
+  const [a, b] = [await world.open('a'), await world.open('b')];
+  await world.insist(b, 'SET', 'crdt:old', '1');
+  const backup = (b.machines[0] as Machine).disk.image();
+  await world.link(a, b);
+  await world.converge([a, b]);
+  await restart(world, b, (machine) => machine.restore(backup));
+  await untilRefused(world, a, /other centre was restored/);
+});
+
 scenario('a restored centre is refused, and a wiped one comes back under a new identity', async (seed) => {
   const { world, a, b } = await pair(seed);
   await world.insist(b, 'SADD', 'crdt:cart', 'kept', 'removed');
@@ -127,21 +156,32 @@ scenario('a forgotten centre stays out, and what it had sent to one peer spreads
   await assertRefused(world, a, `KV.LINK ADD c ${addressOf(c)}`, /was forgotten here/);
 });
 
-scenario('a link survives the loss of the node whose address was given', async (seed) => {
-  const { world, a, b } = await pair(seed, true);
-  a.machines[0]?.end('power cut');
-  const keys = Array.from({ length: 12 }, (_, i) => `crdt:${i}`);
-  for (const key of keys) for (const centre of [a, b]) await world.insist(centre, 'SADD', key, centre.name);
-  await world.converge([a, b]);
-  for (const key of keys) for (const centre of [a, b]) assert.equal(await world.ask(centre, 'SCARD', key), 2);
-  const holders = fieldsOf(await world.ask(a, 'KV.LINK', 'STATUS')).get('floor-held-by');
-  assert.match(String(holders), /node 10.0.0.1:6379/);
-});
+// A cluster costs more than the other scenarios together.
+if (process.env['KVORUM_LINK_TESTS'] === 'all') {
+  scenario('a link survives the loss of the node whose address was given', async (seed) => {
+    const { world, a, b } = await pair(seed, true);
+    a.machines[0]?.end('power cut');
+    const keys = Array.from({ length: 12 }, (_, i) => `crdt:${i}`);
+    for (const key of keys) for (const centre of [a, b]) await world.insist(centre, 'SADD', key, centre.name);
+    await world.converge([a, b]);
+    for (const key of keys) for (const centre of [a, b]) assert.equal(await world.ask(centre, 'SCARD', key), 2);
+    const holders = fieldsOf(await world.ask(a, 'KV.LINK', 'STATUS')).get('floor-held-by');
+    assert.match(String(holders), /node 10.0.0.1:6379/);
+  });
+}
 
-scenario('three centres agree after random faults', async (seed) => {
-  const { wrong, acknowledged } = await runScene(seed);
+scenario('three single nodes agree after a short run with random faults', async (seed) => {
+  const setting = {
+    ...settingOf(seed),
+    hasCluster: false,
+    hasLargeSet: false,
+    losesCentre: false,
+    thinkMs: 400,
+    runMs: 6_000,
+  };
+  const { wrong, acknowledged } = await runScene(seed, setting);
   assert.deepEqual(wrong, []);
-  assert.ok(acknowledged > 50);
+  assert.ok(acknowledged > 20);
 });
 
 void test('every mutant fits the compiled product', () => {

@@ -14,8 +14,6 @@ import { Prng } from '../prng.ts';
 import { Workload } from './workload.ts';
 import { type Centre, World } from './world.ts';
 
-const RUN_MS = 40_000;
-
 /** Longer than a connection may be silent, plus the time that the floor needs to pass a change. */
 const LONG_FAULT_MS = 25_000;
 
@@ -31,6 +29,8 @@ export interface Setting {
   readonly appendfsync: string;
   readonly oneWayMs: number;
   readonly thinkMs: number;
+  /** For how long faults begin. */
+  readonly runMs: number;
 }
 
 export function settingOf(seed: number): Setting {
@@ -43,6 +43,7 @@ export function settingOf(seed: number): Setting {
     appendfsync: random.pick(['always', 'everysec']),
     oneWayMs: random.pick([1, 30, 100]),
     thinkMs: random.pick([150, 400]),
+    runMs: 30_000,
   };
 }
 
@@ -52,8 +53,8 @@ export interface SceneResult {
   readonly events: readonly string[];
 }
 
-export async function runScene(seed: number): Promise<SceneResult> {
-  const scene = new Scene(seed);
+export async function runScene(seed: number, setting = settingOf(seed)): Promise<SceneResult> {
+  const scene = new Scene(seed, setting);
   const { world, workload } = scene;
   const wrong = await scene
     .run()
@@ -72,8 +73,8 @@ class Scene {
   private lost: Centre | undefined = undefined;
   private isRunning = true;
 
-  constructor(seed: number) {
-    this.setting = settingOf(seed);
+  constructor(seed: number, setting: Setting) {
+    this.setting = setting;
     this.world = new World(seed);
     this.workload = new Workload(this.world, this.setting.hasLargeSet);
     this.random = this.world.random.split('faults');
@@ -83,9 +84,9 @@ class Scene {
     const { world, workload, centres, setting } = this;
     // Clients write from the start, so a centre already has data when it is linked.
     for (const name of ['a', 'b', 'c']) await this.join(name, name === 'a' && setting.hasCluster);
-    await this.inject(RUN_MS / 2);
+    await this.inject(setting.runMs / 2);
     if (setting.losesCentre) await this.replaceCentre();
-    await this.inject(RUN_MS / 2);
+    await this.inject(setting.runMs / 2);
     this.isRunning = false;
     await world.loop.settle(Promise.all([...this.clients, ...this.faults]));
     if (this.lost !== undefined) workload.doubt(this.lost, 0);
