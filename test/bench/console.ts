@@ -52,6 +52,7 @@ export async function run(words: readonly string[]): Promise<void> {
     const redis = await RawClient.connect({ port: cluster.node(0).port });
     await load(redis, Number(values.keys));
     await sleep(1000 * Number(values.settle));
+    await warmUp(browser);
     const cost = (): Promise<string[]> => cpuPercents(cluster, Number(values.seconds));
     const lines = [['none', '', '', ...(await cost())]];
     for (const [name, selector] of Object.entries(PAGES).filter(([name]) => values.only.split(',').includes(name))) {
@@ -82,6 +83,14 @@ async function load(redis: RawClient, keys: number): Promise<void> {
     await redis.pipeline(Array.from({ length }, (_, i) => ['SET', `key:${first + i}`, value]));
   }
   console.log(`DBSIZE is ${String(await redis.call('DBSIZE'))}\n`);
+}
+
+/** The first page that Chromium shows also pays for loading its fonts, which a user's browser has done long before. */
+async function warmUp(browser: Browser): Promise<void> {
+  const page = await browser.newPage();
+  await page.setContent('<p>text <code>code</code>');
+  await page.screenshot();
+  await page.close();
 }
 
 /** Opens a page with an empty cache, and adds the time until its data is shown to `timesMs`. */

@@ -29,7 +29,7 @@ export function Overview(): VNode {
         <>
           <Totals cluster={cluster} />
           <Findings cluster={cluster} />
-          <div class="beside">
+          <div class="beside nodes-first">
             <RingCard cluster={cluster} />
             <Card title="Nodes">
               <Table columns={NODE_COLUMNS} rows={cluster.nodes} />

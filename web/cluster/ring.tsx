@@ -48,53 +48,36 @@ export function covers(ranges: readonly Range[], slot: number): boolean {
   return ranges.some(([first, last]) => first <= slot && slot <= last);
 }
 
-interface Arc {
-  readonly first: number;
-  slots: number;
-  readonly opacity: number;
+/** Slot 0 is at the top. */
+function pointAt(slot: number, radius: number): string {
+  const angle = (2 * Math.PI * slot) / SLOTS;
+  return `${(radius * Math.sin(angle)).toFixed(2)} ${(-radius * Math.cos(angle)).toFixed(2)}`;
 }
 
-function arcsOf(ranges: readonly Range[]): Arc[] {
+/** One path for each shade, the lightest first. A sector is so short that a line can stand for its arc. */
+function pathsOf(ranges: readonly Range[], radius: number): string[] {
   const held = new Uint8Array(SLOTS);
   for (const [first, last] of ranges) held.fill(1, first, last + 1);
-  const arcs: Arc[] = [];
+  const paths = Array.from({ length: SHADES + 1 }, () => '');
+  let previous = 0;
   for (let first = 0; first < SLOTS; first += SECTOR_SLOTS) {
     const count = held.subarray(first, first + SECTOR_SLOTS).reduce((sum, one) => sum + one, 0);
-    const opacity = Math.ceil((SHADES * count) / SECTOR_SLOTS) / SHADES;
-    const previous = arcs.at(-1);
-    if (previous?.opacity === opacity) previous.slots += SECTOR_SLOTS;
-    else arcs.push({ first, slots: SECTOR_SLOTS, opacity });
+    const shade = Math.ceil((SHADES * count) / SECTOR_SLOTS);
+    paths[shade] += `${shade === previous ? '' : `M${pointAt(first, radius)}`}L${pointAt(first + SECTOR_SLOTS, radius)}`;
+    previous = shade;
   }
-  return arcs.filter(({ opacity }) => opacity > 0);
+  return paths.slice(1);
 }
 
-interface ArcsProps {
-  readonly ranges: readonly Range[];
-  readonly radius: number;
-  readonly width: number;
-}
-
-function Arcs({ ranges, radius, width }: ArcsProps): VNode {
-  const arcs = useMemo(() => arcsOf(ranges), [ranges]);
-  const perSlot = (2 * Math.PI * radius) / SLOTS;
+function Arcs({ ranges, radius, width }: { ranges: readonly Range[]; radius: number; width: number }): VNode {
+  const paths = useMemo(() => pathsOf(ranges, radius), [ranges, radius]);
   return (
     <g stroke-width={width}>
-      {arcs.map(({ first, slots, opacity }) => (
-        <circle
-          key={first}
-          r={radius}
-          opacity={opacity}
-          stroke-dasharray={`${slots * perSlot} ${SLOTS * perSlot}`}
-          transform={`rotate(${angleOf(first)})`}
-        />
+      {paths.map((path, i) => (
+        <path key={i} d={path} opacity={(i + 1) / SHADES} />
       ))}
     </g>
   );
-}
-
-/** Slot 0 is at the top. */
-function angleOf(slot: number): number {
-  return (360 * slot) / SLOTS - 90;
 }
 
 interface RingProps {
@@ -121,7 +104,7 @@ export function Ring({ cluster: { nodes, cluster }, ring, slot }: RingProps): VN
           </g>
         );
       })}
-      {slot !== undefined && <line x1={INNER_RADIUS - 5} x2={100} transform={`rotate(${angleOf(slot)})`} />}
+      {slot !== undefined && <path class="needle" d={`M${pointAt(slot, INNER_RADIUS - 5)}L${pointAt(slot, 100)}`} />}
       <text class="figure" y={2}>
         {countText(slot ?? SLOTS)}
       </text>

@@ -30,14 +30,14 @@ export function Tasks(): VNode {
       {(cluster) => (
         <>
           {cluster.isStandalone ? (
-            <Note>A standalone server has no moves, repair or links.</Note>
+            <Note>A standalone server has no moves and no repair.</Note>
           ) : (
             <>
               <Moves />
               <Repair cluster={cluster} />
-              <Links />
             </>
           )}
+          <Links />
           <Backups cluster={cluster} />
         </>
       )}
