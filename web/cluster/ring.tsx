@@ -63,7 +63,8 @@ function pathsOf(ranges: readonly Range[], radius: number): string[] {
   for (let first = 0; first < SLOTS; first += SECTOR_SLOTS) {
     const count = held.subarray(first, first + SECTOR_SLOTS).reduce((sum, one) => sum + one, 0);
     const shade = Math.ceil((SHADES * count) / SECTOR_SLOTS);
-    paths[shade] += `${shade === previous ? '' : `M${pointAt(first, radius)}`}L${pointAt(first + SECTOR_SLOTS, radius)}`;
+    paths[shade] +=
+      `${shade === previous ? '' : `M${pointAt(first, radius)}`}L${pointAt(first + SECTOR_SLOTS, radius)}`;
     previous = shade;
   }
   return paths.slice(1);
