@@ -20,7 +20,6 @@ const HELP = `npm run centres -- [SHAPE ...] [options]
   --nodes N       nodes in each centre (default: 1 to 3, depending on the shape)
   --replicas N    replicas of each key in a cluster over several centres
   --clients N     concurrent clients (default 12)
-  --slots N       fewer hash slots, a power of two such as 256, with which clusters form faster
   --seed N        repeats the choices (not the timing)
 
 Without a shape, all run. Each centre is a network namespace. That needs unshare, nsenter and ip, and either root or
@@ -45,12 +44,11 @@ const { values, positionals } = commandLine(
       seconds: { type: 'string', default: '30' },
       nodes: { type: 'string' },
       replicas: { type: 'string' },
-      slots: { type: 'string' },
       clients: { type: 'string', default: '12' },
       seed: { type: 'string', default: String(Math.floor(Math.random() * 1e9)) },
     },
   },
-  ['rtt', 'seconds', 'nodes', 'replicas', 'slots', 'clients', 'seed'],
+  ['rtt', 'seconds', 'nodes', 'replicas', 'clients', 'seed'],
 );
 for (const name of positionals) if (!Object.hasOwn(SHAPES, name)) refuse(`there is no shape '${name}'`);
 
@@ -68,7 +66,7 @@ let failed = 0;
 for (const [name, runShape] of Object.entries(SHAPES)) {
   if (positionals.length > 0 && !positionals.includes(name)) continue;
   console.log(`${name}:`);
-  const world = new World({ roundTripMs: Number(values.rtt), slots: values.slots });
+  const world = new World(Number(values.rtt));
   const wrong = await runShape(world, {
     random: new Prng(Number(values.seed)).split(name),
     seconds: Number(values.seconds),

@@ -49,11 +49,8 @@ export class World {
   /** For each centre, an idle process that keeps its namespace alive. It exits when its standard input closes. */
   private readonly holders: ChildProcess[] = [];
   private readonly directory = mkdtempSync(join(tmpdir(), 'kvorum-centres-'));
-  private readonly nodeFlags: readonly string[];
 
-  constructor({ roundTripMs, slots }: { roundTripMs: number; slots: string | undefined }) {
-    this.nodeFlags =
-      slots === undefined ? [] : ['--import', new URL(`fewer-slots.js?count=${slots}`, import.meta.url).href];
+  constructor(roundTripMs: number) {
     this.links = new SlowLinks(roundTripMs);
   }
 
@@ -101,9 +98,8 @@ export class World {
       const joins = node === nodes[0] ? [] : ['--join', seed];
       await this.start(node, [...cluster, ...joins, '--data-centre', centreName(this.place(node).centre), ...flags]);
     }
-    const startMs = performance.now();
     await this.settle(nodes);
-    console.log(`  ${nodes.length} nodes formed a cluster in ${Math.round((performance.now() - startMs) / 1000)} s`);
+    console.log(`  ${nodes.length} nodes have formed a cluster`);
   }
 
   /** Starts a node, by default with the flags that it had before. */
@@ -111,8 +107,7 @@ export class World {
     const place = this.place(node);
     const { announced, host, directory, centre } = place;
     place.flags = flags;
-    const words = [...this.entering(centre), process.execPath, ...this.nodeFlags, KVORUM_MAIN];
-    place.process = await startServer('nsenter', words, {
+    place.process = await startServer('nsenter', [...this.entering(centre), process.execPath, KVORUM_MAIN], {
       host,
       port: PORT,
       directory,
