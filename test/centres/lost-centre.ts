@@ -2,6 +2,7 @@
 
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { versionsOf } from '../support/sibling-history.ts';
 import type { Run } from './faults.ts';
 import { centreName, until, type World } from './world.ts';
 
@@ -15,6 +16,8 @@ export async function runLostCentre(world: World, run: Run): Promise<string[]> {
   const [survivors, lost] = [await world.addCentre(size), await world.addCentre(size)];
   const nodes = [...survivors, ...lost];
   await world.startCluster(nodes, ['--replicas', String(replicas)]);
+  await world.call(0, 'KV.POLICY', 'SET', 'cart:', 'CONFLICT', 'siblings', 'LEVEL', 'one');
+  await world.call(0, 'KV.WITH', 'all', 'KV.SET', 'cart:1', '', 'before');
   await Promise.all(KEYS.map((key, i) => world.call(i % nodes.length, 'SET', key, key)));
   const wrong = await checkLocalReads(world, replicas);
   const critical = await world.field(0, 'cluster_centres_critical_for_slots', 'CLUSTER', 'INFO');
@@ -26,6 +29,7 @@ export async function runLostCentre(world: World, run: Run): Promise<string[]> {
   world.links.cut(1, 0);
   await Promise.all(lost.map((node) => world.kill(node)));
   const counters = await Promise.all(load);
+  await world.call(0, 'KV.SET', 'cart:1', '', 'after');
   if (counters.includes(0)) wrong.push(`transactions failed before the loss; acknowledged: ${counters.join(' ')}`);
 
   console.log(`  ${JSON.stringify(await world.call(0, 'KV.FORGETCENTRE', 'DRYRUN', centreName(1)))}`);
@@ -41,8 +45,11 @@ export async function runLostCentre(world: World, run: Run): Promise<string[]> {
   console.log(`  all keys were read and written ${tookMs} ms after KV.FORGETCENTRE`);
   if (tookMs > SERVING_WITHIN_MS) wrong.push('the cluster took more than a minute to serve all keys');
 
-  // Only with four replicas does every majority include a survivor that a later majority of survivors includes too.
-  for (const [node, acknowledged] of replicas === 4 ? counters.entries() : []) {
+  const hasBoth = async (): Promise<boolean> =>
+    String(versionsOf(await world.ask(0, ['KV.WITH', 'quorum', 'KV.GET', 'cart:1']))?.values) === 'after,before';
+  await until('the sibling that was written without a majority is merged', hasBoth, SERVING_WITHIN_MS);
+  // With other numbers of replicas, recent writes may be lost with the centre (docs/data-centres.md).
+  for (const [node, acknowledged] of replicas === 2 || replicas === 4 ? counters.entries() : []) {
     const [a, b] = ((await world.call(0, 'MGET', `a:${node}`, `b:${node}`)) as string[]).map(Number) as [
       number,
       number,

@@ -15,6 +15,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BUS_PORT_OFFSET } from '../../src/config/cluster-options.ts';
+import { messageOf } from '../../src/env/env.ts';
 import { must } from '../../src/util/assert.ts';
 import { isSettled } from '../support/cluster-process.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
@@ -169,12 +170,16 @@ export class World {
   }
 }
 
-/** Polls until the condition holds. Throws after the timeout. */
+/** Polls until the condition holds. An error counts as false. Throws after the timeout. */
 export async function until(what: string, isSo: () => Promise<boolean>, timeoutMs = SETTLE_TIMEOUT_MS): Promise<void> {
   const deadlineMs = performance.now() + timeoutMs;
-  while (!(await isSo())) {
+  for (;;) {
+    const outcome = await isSo().catch(messageOf);
+    if (outcome === true) return;
     if (performance.now() > deadlineMs)
-      throw new Error(`after ${timeoutMs / 1000} s it is still not true that ${what}`);
+      throw new Error(
+        `after ${timeoutMs / 1000} s it is not true that ${what}${outcome === false ? '' : `: ${outcome}`}`,
+      );
     await sleep(POLL_MS);
   }
 }

@@ -2,9 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { DamagedError } from '../../src/cluster/byte-cursor.ts';
+import { CommandError } from '../../src/commands/errors.ts';
 import { OK } from '../../src/commands/reply.ts';
 import { decodeSiblings, encodeSiblings, visibleSibling } from '../../src/keyspace/versions/sibling-codec.ts';
-import { MAX_SIBLINGS } from '../../src/keyspace/versions/siblings.ts';
+import { EMPTY_ROW, MAX_ACTORS, MAX_DOTS, MAX_SIBLINGS } from '../../src/keyspace/versions/siblings.ts';
+import type { Version } from '../../src/keyspace/versions/version.ts';
+import { checkGrowth } from '../../src/run/cluster/sibling-write.ts';
 import { show } from '../support/command-runner.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
@@ -84,6 +87,22 @@ void test('many writers that never read are refused in the end; wrong contexts a
   assert.match(show(await cluster.run(1, 'KV.SET', 'other', '', 'x')) as string, /^-ERR the policy of this key/);
   assert.equal(await cluster.run(1, 'SET', 'other', 'x'), OK);
   assert.deepEqual((await read(cluster, 2, 'other')).values, ['x'], 'a key without siblings has one value');
+});
+
+void test('a write may not take a context beyond its limits, but may keep what a merge has left', () => {
+  const dots = (count: number): Version[] => Array.from({ length: count }, (_, actor) => ({ stamp: 1, actor }));
+  for (const [field, limit] of [
+    ['dots', MAX_DOTS],
+    ['vector', MAX_ACTORS],
+  ] as const) {
+    const [full, beyond] = [
+      { ...EMPTY_ROW, [field]: dots(limit) },
+      { ...EMPTY_ROW, [field]: dots(limit + 1) },
+    ];
+    checkGrowth(EMPTY_ROW, full);
+    checkGrowth(beyond, beyond);
+    assert.throws(() => checkGrowth(full, beyond), CommandError);
+  }
 });
 
 const version = fc.record({ stamp: fc.maxSafeNat(), actor: fc.nat(0xffff_ffff) }, { noNullPrototype: true });

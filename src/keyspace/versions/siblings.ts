@@ -36,6 +36,9 @@ export const MAX_SIBLINGS = 100;
 /** A write that would add to this many explicit dots is refused. Each stands for a write that has not been merged yet. */
 export const MAX_DOTS = 1_000;
 
+/** A write that would add to this many entries of the vector is refused, so that the row's context can be handed out. */
+export const MAX_ACTORS = 3_000;
+
 /** The highest stamp seen of each actor, ascending by actor. At most one entry for each. */
 export type VersionVector = readonly Version[];
 

@@ -10,6 +10,7 @@
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
 import type { Args } from '../../commands/args.ts';
 import type { CommandRow } from '../../commands/command.ts';
 import { CommandError, WRONG_TYPE } from '../../commands/errors.ts';
@@ -32,8 +33,8 @@ import { copyOf } from '../../util/bytes.ts';
 import { checkGrowth, contextArgument } from './sibling-write.ts';
 
 /**
- * How long a read waits for replicas that seem reachable, before it does without them. It is longer than the failure
- * detector needs, so that a replica which is only slow is rarely left out.
+ * How long the read before a write waits for a replica. A client's read waits longer only if another replica still
+ * seems reachable by then. The failure detector needs less than this to notice a partition.
  */
 const READ_WAIT_MS = 1_000;
 
@@ -97,16 +98,21 @@ export class PendingRun implements PendingReads {
     const show = (version: Version, state: Uint8Array | undefined): void => {
       done({ kind: 'done', version, state: withPending(state, writes.pendingOf(row) ?? atStart, levelRun.wallMs()) });
     };
-    if (!view.owners(slotOfRow(row)).current.some((replica) => view.isHealthy(replica))) {
-      show(ZERO_VERSION, undefined);
-      return;
-    }
-    const untilMs = Math.min(deadlineMs, levelRun.nowMs() + READ_WAIT_MS + 2 * view.remoteRttMs());
-    levelRun.read(row, level, elements, untilMs, (outcome) => {
-      if (outcome.kind === 'done') show(outcome.version, outcome.state);
-      else if (outcome.kind === 'no-quorum') show(ZERO_VERSION, undefined);
-      else done(outcome);
-    });
+    const reachable = (): MemberId[] => view.owners(slotOfRow(row)).current.filter((id) => view.isHealthy(id));
+    const ask = (untilMs: number): void =>
+      levelRun.read(row, level, elements, untilMs, (outcome) => {
+        if (outcome.kind === 'done') show(outcome.version, outcome.state);
+        else if (outcome.kind !== 'no-quorum') done(outcome);
+        else if (untilMs < deadlineMs && reachable().some((id) => id !== view.self)) ask(deadlineMs);
+        else show(ZERO_VERSION, undefined);
+      });
+    if (reachable().length === 0) show(ZERO_VERSION, undefined);
+    else ask(this.briefDeadline(deadlineMs));
+  }
+
+  private briefDeadline(deadlineMs: number): number {
+    const { view, levelRun } = this.deps;
+    return Math.min(deadlineMs, levelRun.nowMs() + READ_WAIT_MS + 2 * view.remoteRttMs());
   }
 
   /**
@@ -124,7 +130,8 @@ export class PendingRun implements PendingReads {
     } catch {
       return undefined;
     }
-    const read = await new Promise<ReadOutcome>((resolve) => this.read(row, call, 'none', resolve));
+    const options = { level: call.level, elements: 'none', deadlineMs: this.briefDeadline(call.deadlineMs) } as const;
+    const read = await new Promise<ReadOutcome>((resolve) => this.read(row, options, 'none', resolve));
     if (read.kind !== 'done') return undefined;
     const state = read.state === undefined ? NEVER_WRITTEN : decodeRowState(read.state);
     const before = siblingsOfState(state, levelRun.wallMs());

@@ -3,7 +3,13 @@
 import type { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { decodeContext } from '../../keyspace/versions/causal-context.ts';
-import { type CausalContext, MAX_DOTS, MAX_SIBLINGS, type SiblingRow } from '../../keyspace/versions/siblings.ts';
+import {
+  type CausalContext,
+  MAX_ACTORS,
+  MAX_DOTS,
+  MAX_SIBLINGS,
+  type SiblingRow,
+} from '../../keyspace/versions/siblings.ts';
 
 const INVALID_CONTEXT =
   'ERR invalid causal context for this key: pass the one from KV.GET, or an empty string if nothing was read';
@@ -13,6 +19,7 @@ const TOO_MANY_SIBLINGS =
 const TOO_MANY_DOTS =
   `ERR this key already refers to ${MAX_DOTS} writes that other nodes have not delivered yet: ` +
   'try again after the partition has healed, or with a context that was read at this node';
+const TOO_MANY_ACTORS = `ERR the causal context of this key already has ${MAX_ACTORS} entries: continue under another key`;
 
 /** Returns the context in argument 2. `rowName` is the row's physical head key. Throws `CommandError`. */
 export function contextArgument(args: Args, rowName: Uint8Array): CausalContext {
@@ -28,4 +35,5 @@ export function contextArgument(args: Args, rowName: Uint8Array): CausalContext 
 export function checkGrowth(before: SiblingRow, after: SiblingRow): void {
   if (after.values.length > Math.max(MAX_SIBLINGS, before.values.length)) throw new CommandError(TOO_MANY_SIBLINGS);
   if (after.dots.length > Math.max(MAX_DOTS, before.dots.length)) throw new CommandError(TOO_MANY_DOTS);
+  if (after.vector.length > Math.max(MAX_ACTORS, before.vector.length)) throw new CommandError(TOO_MANY_ACTORS);
 }
