@@ -21,7 +21,7 @@ import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { decodeSiblings } from '../../keyspace/versions/sibling-codec.ts';
 import { type SiblingRow, soleSibling } from '../../keyspace/versions/siblings.ts';
-import { kindToWrite, writeDeadline, writeSiblings } from './element-writes.ts';
+import { kindToWrite, writeDeadline } from './element-writes.ts';
 import { NO_ENTRIES, writeEntry } from './entries.ts';
 import { isSingle, kindOfType } from './kinds.ts';
 import { dropTag, LinkedRow } from './linked-row.ts';
@@ -46,7 +46,9 @@ export function openForLink(view: View, row: Row): LinkedRow {
 export function begin(view: View, row: Row): LinkedRow {
   const linked = new LinkedRow(view, row);
   const siblings = ordinarySiblings(view, row);
-  if (siblings !== undefined) writeSiblings(linked, { ...siblings, values: [] });
+  if (siblings === undefined) return linked;
+  const stamp = (linked.header.clock = row.before.modifiedStamp);
+  linked.save(linked.load(elementKind.SIBLINGS), entriesOfSiblings({ ...siblings, values: [] }, stamp), false);
   return linked;
 }
 

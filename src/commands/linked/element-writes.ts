@@ -61,7 +61,11 @@ export function writeSiblings(linked: LinkedRow, siblings: SiblingRow): void {
   const element = linked.load(elementKind.SIBLINGS);
   const seen = joinContexts(siblings, siblingsOfEntries(element.entries));
   if (siblings.values.length > 0) linked.totalOf(element.kind).newest = linked.stamp;
+  const lengthBefore = linked.header.siblings.length;
   linked.save(element, entriesOfSiblings({ ...siblings, ...seen }, linked.stamp), true);
+  // A merge may exceed the limit, and a write that resolves some of those siblings must then be possible.
+  if (siblings.values.length > 1 && linked.header.siblings.length > lengthBefore)
+    checkLength(linked.header.siblings.length);
 }
 
 export function writeDeadline(linked: LinkedRow, deadlineMs: number, stamp = linked.stamp): void {

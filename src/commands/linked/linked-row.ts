@@ -188,10 +188,10 @@ export class LinkedRow {
       if (!kept.includes(kind) && live.some((total) => total.kind === kind)) this.remove(this.load(kind));
     }
     const collections = live.filter(({ kind }) => !isSingle(kind));
-    if (collections.every(({ kind, count }) => kind === header.shownKind && count <= CUT_ONE_BY_ONE)) {
-      if (collections.length === 0) return;
+    if (collections.some(({ kind, count }) => kind !== header.shownKind || count > CUT_ONE_BY_ONE))
+      this.clearLog(collections);
+    else if (collections.length > 0)
       for (const key of this.keysOf(ELEMENT)) this.remove(this.load(header.shownKind as Kind, key));
-    } else this.clearLog(collections);
     header.adoptedAt = 0;
   }
 

@@ -8,6 +8,7 @@ import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import { elementKind, type Kind } from '../../keyspace/linked/link-header.ts';
 import { isLinkable } from '../../keyspace/linked/linking.ts';
 import { JournaledElements, type RowJournal } from '../../keyspace/linked/row-journal.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { writeSibling } from '../../keyspace/versions/siblings.ts';
@@ -26,8 +27,7 @@ export function sealLinkedRow(view: View, row: Row): void {
   if (link.isSealed || !(row.dirty || (link.isDeletedAgain && isHidden(view, row)))) return;
   if (release(view, row)) return;
   const { isSeen, live } = row;
-  const isReplaced = row.replaced && (row.elements === undefined || row.elements !== link.stored) && !isOnlyAdded(row);
-  const isNew = isReplaced || !live || !row.counted || isPast(row.before.expiresAtMs, view);
+  const isNew = isReplaced(row) || !live || !row.counted || isPast(row.before.expiresAtMs, view);
   if (!link.isStoredLinked && (live ? !isNew && !isLinkable(row.before) : row.siblings === undefined)) {
     // Other centres have never seen this key. It is either gone now, or cannot be linked, as a list.
     row.link = undefined;
@@ -69,10 +69,12 @@ function isHidden(view: View, row: Row): boolean {
   return row.link?.isStoredLinked === true && view.storedElements(row).storedCount > 0;
 }
 
-/** Whether the view has only added to a counter that it has not overwritten. */
-function isOnlyAdded({ link, value }: Row): boolean {
+/** Whether the view has replaced the key's value, rather than changed elements of it or added to it. */
+function isReplaced({ replaced, type, elements, value, link }: Row): boolean {
+  if (!replaced) return false;
+  if (type !== rowType.STRING) return elements === undefined || elements !== link?.stored;
   const change = link?.string;
-  return change !== undefined && change.sum === value && !change.isOverwritten;
+  return change === undefined || change.sum !== value || change.isOverwritten;
 }
 
 /** Writes the elements of a collection that the view has created or copied. */
@@ -87,8 +89,8 @@ function writeCollection(linked: LinkedRow, kind: Kind, elements: Elements): voi
 
 function writeSingle(linked: LinkedRow, kind: Kind, isNew: boolean): void {
   const { view, row } = linked;
+  checkLength(view.stringLength(row));
   const value = view.string(row);
-  checkLength(value.length);
   if (kind === elementKind.SIBLINGS) {
     const dot = view.keyspace.newVersion(view.nowMs);
     const seen = siblingsOfEntries(linked.load(kind).entries);

@@ -24,6 +24,7 @@ import { readEntries, writeEntries } from './record.ts';
 import { siblingsOfEntries } from './sibling-entries.ts';
 
 const FORMAT = 1;
+const RECEIPT_BYTES = 41;
 
 /** A part ends after this many positions of the log, or once it has this many bytes. */
 export const PART_ELEMENTS = 1_000;
@@ -62,7 +63,7 @@ export function readPart(linked: LinkedRow, { since, sentUpTo }: UnsentMark): Pa
     for (const kind of SINGLE_KINDS) if (header.kinds.some((total) => total.kind === kind)) put(linked.load(kind));
   }
   const clear = header.clears.at(-1) ?? { at: 0, position: 0 };
-  const receipt = new ByteWriter().u8(Number(isLast)).u64(since).u64(header.clock).u64(position);
+  const receipt = new ByteWriter(RECEIPT_BYTES).u8(Number(isLast)).u64(since).u64(header.clock).u64(position);
   return { payload: out.written(), receipt: receipt.u64(clear.at).u64(clear.position).written(), isLast };
 }
 

@@ -11,7 +11,7 @@
  * slot, leave stale entries.
  */
 
-import { type Bytes, concatBytes, EMPTY } from '../../util/bytes.ts';
+import { type Bytes, copyInto, EMPTY, pooledBytes } from '../../util/bytes.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import type { Batch } from '../../engine/store.ts';
 import type { CentreId } from '../rows/centre.ts';
@@ -36,10 +36,12 @@ export interface UnsentEntry {
 export type UnsentListener = (peer: CentreId, head: Uint8Array, oldSince: number, newSince: number) => void;
 
 export function unsentKey(peer: CentreId, since: number, head: Bytes = EMPTY): Uint8Array {
-  const place = new Uint8Array(PEER_BYTES + SINCE_BYTES);
-  writeU32(place, 0, peer);
-  writeStamp(place, PEER_BYTES, since);
-  return concatBytes(UNSENT_PREFIX, place, head);
+  const key = pooledBytes(UNSENT_PREFIX.length + PEER_BYTES + SINCE_BYTES + head.length);
+  const at = copyInto(key, 0, UNSENT_PREFIX);
+  writeU32(key, at, peer);
+  writeStamp(key, at + PEER_BYTES, since);
+  copyInto(key, at + PEER_BYTES + SINCE_BYTES, head);
+  return key;
 }
 
 /** `head` is a view into `key`. */

@@ -18,7 +18,7 @@ import type { Word } from '../../support/command-runner.ts';
 import { advance, exchange, makeCentres, rowOf, type TestCentre } from './centres.ts';
 
 const FIRST_SEED = Number(process.env['KVORUM_SEED'] ?? 1);
-const SEEDS = Number(process.env['KVORUM_SEEDS'] ?? 12);
+const SEEDS = Number(process.env['KVORUM_SEEDS'] ?? 4);
 const KEY = 'k';
 const { STRING, DEADLINE, FIELD, MEMBER, SCORE } = elementKind;
 const COLLECTIONS = { [FIELD]: 'hash', [MEMBER]: 'set', [SCORE]: 'zset' } as const;

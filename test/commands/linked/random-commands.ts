@@ -11,7 +11,7 @@ HSET @ % # | HSET @ ** | HSETNX @ % # | HDEL @ % % | HDEL @ * | HINCRBY @ % # | 
 SADD @ % | SADD @ * | SREM @ % | SREM @ * | SMOVE @ @ % | SUNIONSTORE @ @ @ | SINTERSTORE @ @ @ | SDIFFSTORE @ @ @ | SCARD @
 ZADD @ # % | ZADD @ ** | ZADD @ GT CH # % | ZADD @ inf % | ZINCRBY @ 0.# % | ZINCRBY @ 0 % | ZREM @ % | ZRANK @ % | ZCOUNT @ 2 #
 ZREMRANGEBYSCORE @ 0 # | ZREMRANGEBYRANK @ 0 # | ZUNIONSTORE @ 2 @ @ | ZRANGESTORE @ @ 0 # | GEOADD @ # # %
-DEL @ | DEL @ @ | UNLINK @ | RENAME @ @ | COPY @ @ REPLACE | EXPIREAT @ 400000000# | PERSIST @ | PEXPIREAT @ 1 | EXPIRETIME @ | TYPE @ | EXISTS @
+DEL @ | DEL @ @ | UNLINK @ | RENAME @ @ | COPY @ @ REPLACE | EXPIREAT @ 400000000# | PERSIST @ | PEXPIREAT @ 1 | EXPIRETIME @ | TYPE @ | DUMP @ | EXISTS @
 `
   .trim()
   .split(/ \| |\n/);

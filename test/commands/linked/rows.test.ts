@@ -11,11 +11,11 @@ import { advance, exchange, makeCentres, rowOf, settle, type TestCentre, twoCent
 import { KEYS, randomCommand, withPrefix } from './random-commands.ts';
 
 const FIRST_SEED = Number(process.env['KVORUM_SEED'] ?? 1);
-const SEEDS = Number(process.env['KVORUM_SEEDS'] ?? 1);
+const SEEDS = Number(process.env['KVORUM_SEEDS'] ?? 2);
 
 const members = (count: number): string[] => Array.from({ length: count }, (_, i) => `m${i}`);
 
-/** The number of records in the store that belong to rows. */
+/** The number of records that `work` writes. */
 async function recordsWritten(centre: TestCentre, work: () => Promise<unknown>): Promise<number> {
   const before = centre.store.lastSequence;
   await work();
@@ -27,7 +27,7 @@ void test('commands answer as on ordinary keys, while policies come and go, and 
     const random = new Prng(seed);
     const [here, there] = twoCentres();
     const isPolicyStable = seed % 2 === 1;
-    for (let step = 0; step < 500; step++) {
+    for (let step = 0; step < 200; step++) {
       const commands = Array.from({ length: random.below(4) === 0 ? 4 : 1 }, () => randomCommand(random));
       const where = `seed ${seed}, step ${step}: ${commands.map((words) => words.slice(0, 6).join(' ')).join('; ')}`;
       const run = (prefix: string): Promise<unknown> =>
@@ -163,6 +163,17 @@ void test('keys that are older than their policy are converted, a large one in s
     assert.equal(await centre.content('string'), 'newer');
   }
   assert.deepEqual([await here.run('lrange', 'list', 0, -1), await there.run('exists', 'list')], [['x'], 0]);
+});
+
+void test('a string in pieces is converted by a write of a part of it', async () => {
+  const [here, there] = twoCentres();
+  here.unlink();
+  for (const key of ['k', 'sib:k']) for (const offset of [3_000, 2_000]) await here.run('setrange', key, offset, 'a');
+  assert.equal((await here.head('sib:k')).type, rowType.PIECED_STRING);
+  here.link();
+  for (const key of ['k', 'sib:k']) await here.run('setrange', key, 2_001, 'b');
+  await here.sendTo(there);
+  for (const key of ['k', 'sib:k']) assert.equal(await there.run('getrange', key, 2_000, 2_001), 'ab');
 });
 
 void test('a key whose policy was removed becomes ordinary, and takes no merge', async () => {

@@ -19,6 +19,9 @@ const LINKED = withPrefix('k:', KEYS);
 /** Runs its arguments as a command, on keys that it has not declared. */
 const UNDECLARED = 'return redis.pcall(unpack(ARGV))';
 
+/** These take several seconds each, so only `npm run sim:scenarios` and `npm run sim:linked-keys` run them. */
+const longScenario = process.env['KVORUM_SCENARIO_SEEDS'] === undefined ? () => undefined : scenario;
+
 function nodeOf(stage: Stage, index: number): Node {
   return must(stage.machines[index]?.node, 'a running node');
 }
@@ -57,31 +60,34 @@ async function open(options: Parameters<typeof Stage.open>[0]): Promise<[Stage, 
   return [stage, new TestCentre(PEER, 2)];
 }
 
-scenario('linked keys answer as ordinary ones on every write path, and the peer gets every change', async (seed) => {
-  const nodes = seed % 2 === 1 ? 3 : 5;
-  const [stage, peer] = await open({ nodes, seed, copyThreshold: seed % 4 < 2 ? 1024 * 1024 : 512 });
-  const random = new Prng(seed);
-  for (let step = 0; step < 120; step++) {
-    const form = random.pick(['plain', 'plain', 'multi', 'script'] as const);
-    const commands = Array.from({ length: form === 'multi' ? 3 : 1 }, () => randomCommand(random));
-    const level = ['KV.LEVEL', random.pick(['all', 'quorum'])];
-    const wordsOf = (prefix: string): string[][] => {
-      const own = commands.map((words) => withPrefix(prefix, words));
-      if (form === 'script') return [['EVAL', UNDECLARED, '0', ...own.flat()]];
-      return form === 'multi' ? [['MULTI'], ...own, ['EXEC']] : [level, ...own];
-    };
-    const index = random.below(nodes);
-    const where = `step ${step}, ${form}: ${commands.map((words) => words.slice(0, 6).join(' ')).join('; ')}`;
-    assert.equal(await stage.askAll(index, wordsOf('k:')), await stage.askAll(index, wordsOf('local:')), where);
-    await peer.together(...commands.map((words) => withPrefix('local:', words)));
-    if (step % 10 !== 9) continue;
-    for (const key of LINKED) {
-      await send(stage, random.below(nodes), key, peer);
-      assert.deepEqual(await peer.content(key), await peer.content(key.replace('k:', 'local:')), where);
+longScenario(
+  'linked keys answer as ordinary ones on every write path, and the peer gets every change',
+  async (seed) => {
+    const nodes = seed % 2 === 1 ? 3 : 5;
+    const [stage, peer] = await open({ nodes, seed, copyThreshold: seed % 4 < 2 ? 1024 * 1024 : 512 });
+    const random = new Prng(seed);
+    for (let step = 0; step < 120; step++) {
+      const form = random.pick(['plain', 'plain', 'multi', 'script'] as const);
+      const commands = Array.from({ length: form === 'multi' ? 3 : 1 }, () => randomCommand(random));
+      const level = ['KV.LEVEL', random.pick(['all', 'quorum'])];
+      const wordsOf = (prefix: string): string[][] => {
+        const own = commands.map((words) => withPrefix(prefix, words));
+        if (form === 'script') return [['EVAL', UNDECLARED, '0', ...own.flat()]];
+        return form === 'multi' ? [['MULTI'], ...own, ['EXEC']] : [level, ...own];
+      };
+      const index = random.below(nodes);
+      const where = `step ${step}, ${form}: ${commands.map((words) => words.slice(0, 6).join(' ')).join('; ')}`;
+      assert.equal(await stage.askAll(index, wordsOf('k:')), await stage.askAll(index, wordsOf('local:')), where);
+      await peer.together(...commands.map((words) => withPrefix('local:', words)));
+      if (step % 10 !== 9) continue;
+      for (const key of LINKED) {
+        await send(stage, random.below(nodes), key, peer);
+        assert.deepEqual(await peer.content(key), await peer.content(key.replace('k:', 'local:')), where);
+      }
     }
-  }
-  assert.deepEqual(stage.violations, []);
-});
+    assert.deepEqual(stage.violations, []);
+  },
+);
 
 scenario('a SET right after KV.POLICY is linked at any node, also at level one', async (seed) => {
   const [stage, peer] = await open({ nodes: 3, seed });
@@ -105,7 +111,7 @@ scenario('a script that has guessed a stale copy of a deleted linked key does no
   assert.deepEqual(await peer.content('k:set'), { set: ['added'] });
 });
 
-scenario(
+longScenario(
   'entries and unsent marks survive a missed write, a restart and a move, also for deleted keys',
   async (seed) => {
     const [stage, peer] = await open({ nodes: 3, seed, later: 1 });
