@@ -68,10 +68,7 @@ export class AcceptRequests {
       answer(REFUSED);
       return;
     }
-    if (store.writeDelayMs > 0) {
-      if (group === undefined) deferred.untilWritable(request, epoch, answer);
-      return;
-    }
+    if (deferred.forEngine(request, epoch, answer, group)) return;
     const { row, ballot, next, value, builtOn } = request;
     // The state is decoded before the acceptor runs, so that a malformed request fails without changing the row's
     // promise.

@@ -15,7 +15,7 @@
  */
 
 import type { Store } from '../../engine/store.ts';
-import { sleep, type Env } from '../../env/env.ts';
+import type { Env } from '../../env/env.ts';
 import type { OwnerJournals } from './owner-journals.ts';
 import { isJournalRow, isMarkRow, isSystemRow, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import {
@@ -34,6 +34,12 @@ import { type RoomLimits, WaitingRoom } from './waiting-room.ts';
 type Answered = (answer: OwnerAnswer<Uint8Array>) => void;
 
 const REFUSED = { kind: 'unable', reason: 'refused' } as const;
+
+/**
+ * While the engine delays writes, a replica makes each write wait once, which slows the senders down without running into
+ * their timeouts. If the engine asks for a longer delay than this, writes wait until it has caught up.
+ */
+export const MAX_WRITE_DELAY_MS = 250;
 
 export interface DeferredRequestsOptions {
   readonly timers: Env['timers'];
@@ -58,6 +64,8 @@ export class DeferredRequests {
   private readonly room: WaitingRoom;
   /** The requests that wait because their topology epoch is newer than this node's. */
   private early: { readonly epoch: number; readonly run: () => void }[] = [];
+  /** The write that is being taken up after the engine's delay. */
+  private delayed: OwnerRequest<Uint8Array> | undefined = undefined;
   private isClosed = false;
 
   constructor(options: DeferredRequestsOptions) {
@@ -179,19 +187,35 @@ export class DeferredRequests {
     this.until(request, epoch, answer, this.options.rows.fetch(request.row));
   }
 
-  /** Defers the request for as long as the engine asks writers to pause. */
-  untilWritable(request: AcceptRequest<Uint8Array>, epoch: number, answer: Answered): void {
+  /**
+   * Defers the write for as long as the engine asks writers to pause. Returns false if it need not wait, or has just
+   * waited. `group` has the same meaning as in `forJournal`.
+   */
+  forEngine(
+    request: AcceptRequest<Uint8Array>,
+    epoch: number,
+    answer: Answered,
+    group: { readonly sequence: number } | undefined,
+  ): boolean {
     const { timers, store } = this.options;
-    this.until(request, epoch, answer, sleep(timers, store.writeDelayMs));
+    const delayMs = store.writeDelayMs;
+    if (delayMs <= 0 || (request === this.delayed && delayMs <= MAX_WRITE_DELAY_MS)) return false;
+    if (group !== undefined) return true;
+    const kept = this.enterOrRefuse(request, answer);
+    if (kept === undefined) return true;
+    timers.after(Math.min(delayMs, MAX_WRITE_DELAY_MS), () => {
+      this.delayed = kept;
+      this.takeUp(kept, epoch, answer);
+      this.delayed = undefined;
+    });
+    return true;
   }
 
   /** Defers the request until `ready` resolves, or refuses it if too many are waiting. */
   until(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered, ready: Promise<void>): void {
-    const kept = this.room.enter(request);
+    const kept = this.enterOrRefuse(request, answer);
     if (kept === undefined) {
-      this.options.counts.refused++;
       ready.catch(() => undefined);
-      answer(REFUSED);
       return;
     }
     ready.then(
@@ -201,6 +225,14 @@ export class DeferredRequests {
         answer(this.options.unableFor(error));
       },
     );
+  }
+
+  private enterOrRefuse(request: OwnerRequest<Uint8Array>, answer: Answered): OwnerRequest<Uint8Array> | undefined {
+    const kept = this.room.enter(request);
+    if (kept !== undefined) return kept;
+    this.options.counts.refused++;
+    answer(REFUSED);
+    return undefined;
   }
 
   private takeUp(kept: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void {

@@ -37,7 +37,7 @@ import type { Env } from '../../env/env.ts';
 import { Acceptor } from '../register/acceptor.ts';
 import type { CellMemory } from '../../keyspace/cells/cell-memory.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
-import { DeferredRequests } from './deferred-requests.ts';
+import { DeferredRequests, MAX_WRITE_DELAY_MS } from './deferred-requests.ts';
 import { DurableAnswers, type DurableGroup } from './durable-answers.ts';
 import { HeldRows } from './held-rows.ts';
 import type { Hlc } from '../../keyspace/versions/hlc.ts';
@@ -395,18 +395,18 @@ export class Owner {
     if (!this.mayAnswerAtOnce(slotOfRequest(bytes, start), epoch)) return undefined;
     const digest = plain.digest(bytes, start, end);
     if (digest !== undefined) this.counts.reads++;
-    else if (this.takesWrites && plain.accept(bytes, start, end)) this.counts.accepts++;
+    else if (this.takesWritesWithin(0) && plain.accept(bytes, start, end)) this.counts.accepts++;
     else return undefined;
     if (plain.sequence > group.sequence) group.sequence = plain.sequence;
     return digest ?? ACCEPTED_BYTES;
   }
 
   /**
-   * Whether writes can proceed: no slot is holding back writes for a flush marker, and the engine neither refuses nor
-   * delays writes.
+   * Whether writes can proceed: no slot is holding back writes for a flush marker, and the engine neither refuses
+   * writes nor delays them by more than `delayMs`.
    */
-  private get takesWrites(): boolean {
-    return !this.deferred.isAnyMarkAwaited && this.store.refusal === undefined && this.store.writeDelayMs <= 0;
+  private takesWritesWithin(delayMs: number): boolean {
+    return !this.deferred.isAnyMarkAwaited && this.store.refusal === undefined && this.store.writeDelayMs <= delayMs;
   }
 
   /** Whether this node may vote on the slot in this epoch without waiting for a topology or a journal. */
@@ -446,11 +446,11 @@ export class Owner {
 
   /**
    * Returns the local version and state on which a fast-path write can build (`OwnProposals.baseForDirect`). Returns
-   * undefined if this node could not accept the write now.
+   * undefined if this node could not accept the write soon.
    */
   baseFor(row: RowName, ballot: Version, wanted: Wanted): Held<Uint8Array> | undefined {
     const slot = slotOfRow(row);
-    if (!this.takesWrites || !this.owns(slot)) return undefined;
+    if (!this.takesWritesWithin(MAX_WRITE_DELAY_MS) || !this.owns(slot)) return undefined;
     try {
       const isFree = this.journals.learn(slot) && this.journals.isFree(slot);
       return isFree ? this.proposals.baseForDirect(row, ballot, wanted) : undefined;

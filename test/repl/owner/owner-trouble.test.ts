@@ -8,6 +8,7 @@ import { type Found, lookup, type Lookup } from '../../../src/engine/store.ts';
 import { Hlc } from '../../../src/keyspace/versions/hlc.ts';
 import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
 import { MAX_KEPT_BYTES, MissedWrites } from '../../../src/repl/coordinator/missed-writes.ts';
+import { MAX_WRITE_DELAY_MS } from '../../../src/repl/owner/deferred-requests.ts';
 import { Owner } from '../../../src/repl/owner/owner.ts';
 import type { AcceptRequest, OwnerAnswer } from '../../../src/repl/register/owner-message.ts';
 import { compareVersions, ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
@@ -164,4 +165,24 @@ void test('a write that is still waiting when the replica closes is not stored',
     await new Promise((resolve) => setTimeout(resolve, 20));
     assert.equal(store.writeCount > before, !closes);
   }
+});
+
+void test('while the engine delays writes, a write waits once, unless the engine is far behind', async () => {
+  const store = new MemoryStore();
+  const owner = newOwner({ store });
+  const write = (n: number): Promise<string> =>
+    new Promise((resolve) => {
+      const [version, next] = [ballot(n), ballot(n + 1)];
+      const request = { kind: 'accept', row: ROW, ballot: version, value: stringState('v', version), next } as const;
+      owner.ask(request, 1_000, ({ kind }) => resolve(kind));
+    });
+  store.writeDelayMs = 5;
+  assert.equal(await write(1), 'accepted');
+  store.writeDelayMs = MAX_WRITE_DELAY_MS + 1;
+  const second = write(3);
+  await new Promise((resolve) => setTimeout(resolve, MAX_WRITE_DELAY_MS + 20));
+  assert.equal(owner.waiting, 1);
+  store.writeDelayMs = 5;
+  assert.equal(await second, 'accepted');
+  await owner.close();
 });
