@@ -10,6 +10,7 @@
 
 import { must } from '../util/assert.ts';
 import { EMPTY, utf8 } from '../util/bytes.ts';
+import { Backlog } from './bus-backlog.ts';
 import { ArrivedBatch, type Asker, Batch, Bundle, CALLBACK, type Ended, endedOf, isBatched } from './bus-batch.ts';
 import {
   BusCore,
@@ -20,13 +21,14 @@ import {
   type Outbound,
   type Answered,
   type Outgoing,
+  UNSENT,
 } from './bus-core.ts';
 import type { BusCounters } from './bus-counters.ts';
 import type { BusLink, LinkPeer } from './bus-link.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_BUSY } from './bus-method.ts';
 import { allowanceMs, HEARTBEAT_MS, LATE_MS, RTT_MS, SILENCE_MS, smoothed, UNHEALTHY_MS } from './bus-silence.ts';
 import { type CapabilitySet, inferCapabilities, RELEASE_PROBE } from './capabilities.ts';
-import { messageType, priority, type FrameWriter, type Message } from './frame.ts';
+import { MESSAGE_HEADER_BYTES, messageType, priority, type FrameWriter, type Message } from './frame.ts';
 import type { NodeName } from './swim-message.ts';
 
 /** The part of the bus that a peer uses. */
@@ -56,6 +58,8 @@ export interface PeerOwner {
   atTurnEnd(run: () => void): void;
   arrived(peer: BusPeer, inbound: Inbound | undefined, message: Message): void;
   healthChanged(peer: BusPeer): void;
+  /** Whether every key has a majority of healthy replicas that keep up, even without this peer. */
+  canSpare(peer: BusPeer): boolean;
 }
 
 /** An answer: its method and its bytes. */
@@ -126,6 +130,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   private doubtedMs = Number.POSITIVE_INFINITY;
   private readonly probes = new Set<Probe>();
   private isIdentifying = false;
+  private backlog = new Backlog();
 
   constructor(options: { name: NodeName; address: string; owner: PeerOwner }) {
     this.name = options.name;
@@ -155,6 +160,11 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     return this.lateMs !== undefined;
   }
 
+  /** Whether the peer has lately read more slowly than this node sends (bus-backlog.ts). */
+  get isSlow(): boolean {
+    return this.backlog.isSlow;
+  }
+
   get inFlight(): number {
     return this.core.inFlight;
   }
@@ -180,8 +190,21 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
       if (!this.isListed) this.owner.listPeer(this);
       return;
     }
-    this.core.request(endedOf(asker, about), outgoing, this.owner.nowMs);
+    const ended = endedOf(asker, about);
+    if (this.takes(outgoing.method, outgoing.payload.length)) this.core.request(ended, outgoing, this.owner.nowMs);
+    else this.requestEnded(ended, UNSENT);
     this.updateOutput();
+  }
+
+  /**
+   * Whether a request may be sent, in which case it is counted. Requests to the peer's replica are dropped while it is too
+   * far behind and the other replicas can do without it. Hints and anti-entropy later bring it up to date.
+   */
+  private takes(method: number, bytes: number): boolean {
+    if (method !== busMethod.OWNER) return true;
+    if (this.backlog.isFull && this.owner.canSpare(this)) return false;
+    this.backlog.sent(MESSAGE_HEADER_BYTES + bytes);
+    return true;
   }
 
   /** Queues a batch that the caller has built, and may extend until the tick ends. Requires: the peer is up. */
@@ -263,7 +286,8 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
       batch.seal();
       if (batch.count === 0) continue;
       const { lone } = batch;
-      if (lone === undefined) core.batch(batch, batch, nowMs);
+      if (!this.takes(batch.method, batch.length)) this.requestEnded(lone?.ended ?? batch, UNSENT);
+      else if (lone === undefined) core.batch(batch, batch, nowMs);
       else core.request(lone.ended, lone.outgoing, nowMs);
     }
     if (core.wakeAtMs < owner.wakeAtMs) owner.wakes(core.wakeAtMs);
@@ -308,6 +332,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     if (link === undefined || this.link !== link) return;
     this.hasClosed = this.isHealthy && !this.isLate && this.owner.clockMs() - this.readMs < LATE_MS;
     this.link = undefined;
+    this.backlog = new Backlog();
     this.formerCapabilities = this.capabilities;
     this.capabilities = undefined;
     link.close(reason);
@@ -409,6 +434,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     if (this.heardMs > this.doubtedMs) this.doubtedMs = Number.POSITIVE_INFINITY;
     if (silentMs >= UNHEALTHY_MS) this.updateHealth();
     this.identifyRelease();
+    if (this.backlog.round(nowMs)) this.probeBacklog();
     if (nowMs - this.pingedMs >= RTT_MS) this.ping();
     else if (nowMs - this.sentMs >= HEARTBEAT_MS) this.beat();
   }
@@ -427,8 +453,18 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     this.pingedMs = Number.POSITIVE_INFINITY;
     this.request(control(busMethod.PING, EMPTY), (outcome) => {
       this.pingedMs = this.owner.listeningMs();
-      if (outcome.kind === 'answered') this.rttMs = smoothed(this.rttMs, this.owner.clockMs() - startMs);
+      if (outcome.kind !== 'answered') return;
+      const sampleMs = this.owner.clockMs() - startMs;
+      this.rttMs = smoothed(this.rttMs, sampleMs);
+      this.backlog.measured(sampleMs);
     });
+  }
+
+  /** The probe has the priority of clients' requests, so it does not overtake those that are still queued here. */
+  private probeBacklog(): void {
+    const { backlog } = this;
+    const probe = { ...control(busMethod.PING, EMPTY), priority: priority.CLIENT };
+    this.request(probe, () => backlog.answered(this.owner.listeningMs()));
   }
 
   private updateHealth(): void {

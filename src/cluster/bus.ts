@@ -72,6 +72,8 @@ export interface BusOptions {
   onLost?(): void;
   /** Returns the topology epoch that answers carry. The default is 0. */
   epoch?(): number;
+  /** Whether each key has enough replicas for a majority without one of them. The default is false. */
+  hasSpareReplica?(): boolean;
   /** Called when another running process has this node's identity, because a data directory was copied. */
   onDuplicate?(duplicate: DuplicateNode): void;
   /** Called right before a tick's frames are written. Answers given during the call are sent in those frames. */
@@ -404,6 +406,12 @@ export class Bus {
     return peer;
   }
 
+  private canSpare(slow: BusPeer): boolean {
+    const others = [...this.peers.values()].filter((peer) => peer !== slow && peer.isKnown);
+    const keepUp = others.length > 0 && others.every((peer) => peer.isHealthy && !peer.isSlow);
+    return keepUp && this.options.hasSpareReplica?.() === true;
+  }
+
   private newShared(): SharedByPeers {
     return {
       counters: this.counters,
@@ -420,6 +428,7 @@ export class Bus {
       wakes: (atMs) => this.wakeAt(atMs),
       atTurnEnd: (run) => this.options.env.timers.atTurnEnd(run),
       arrived: (peer, inbound, message) => this.arrived(peer, inbound, message),
+      canSpare: (peer) => this.canSpare(peer),
       healthChanged: (peer) => {
         for (const listener of this.healthListeners) listener(peer.name, peer.isHealthy);
       },

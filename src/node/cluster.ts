@@ -129,6 +129,7 @@ export class NodeCluster {
       admission: (name, clusterId) => made.lostMembers?.admission(name, clusterId) ?? 'guest',
       onLost: () => made.cluster?.foundLost(),
       epoch: () => made.keeper?.epoch ?? 0,
+      hasSpareReplica: () => (made.keeper?.topology?.replicas ?? 0) >= 3,
       onDuplicate: (duplicate) => {
         if (made.cluster === undefined) made.duplicate = duplicate;
         else made.cluster.foundDuplicate(duplicate);

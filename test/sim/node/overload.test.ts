@@ -1,10 +1,11 @@
-/** Admission control on whole nodes: what a refusal means for the commands around it, and who is no load. */
+/** Whole nodes under load: what a refusal means for the commands around it, who is no load, and slow replicas and disks. */
 
 import assert from 'node:assert/strict';
 import { MIN_WINDOW } from '../../../src/resp/admission.ts';
 import { must } from '../../../src/util/assert.ts';
 import type { ReplyText } from './operation.ts';
 import { scenario } from './scenario.ts';
+import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
 
 /** Sends the commands in one piece on a new connection. The result grows as the replies arrive. */
@@ -78,4 +79,47 @@ scenario('blocked and paused clients keep nobody out, and a crowd is served in t
   assert.ok((await infoField(stage, 0, 'admission_waits')) > 0);
   assert.equal(await infoField(stage, 0, 'admission_commands_in_flight'), 0);
   assert.deepEqual(stage.violations, []);
+});
+
+scenario('a replica that is far behind is sent no more writes, and gets them later as hints', async (seed) => {
+  const stage = (await Stage.open({ nodes: 3, seed })).withFastDisks();
+  const keys = Array.from({ length: 50 }, (_, i) => `k${i}`);
+  const writeAll = (value: string): Promise<unknown> =>
+    stage.askAll(
+      0,
+      keys.map((key) => ['SET', key, value.repeat(1_000)]),
+    );
+  const unsent = (): number =>
+    must(stage.machines[0]?.node, 'a node').server.cluster?.busMetrics()['requests_unsent'] ?? 0;
+  const before = unsent();
+  // The lag grows in steps, so the link is never silent for long.
+  for (let lagMs = 100; lagMs <= 700; lagMs += 100) {
+    stage.network.lag(machineName(0), machineName(2), 1_000 * lagMs);
+    await stage.loop.advance(200);
+  }
+  for (const value of ['a', 'b', 'c']) {
+    assert.equal(await writeAll(value), '+OK');
+    await stage.loop.advance(500);
+  }
+  assert.ok(unsent() > before);
+  stage.network.lag(machineName(0), machineName(2), 0);
+  await stage.loop.advance(5_000);
+  for (const key of keys) assert.equal(await stage.held(2, key), await stage.held(0, key));
+  assert.deepEqual(stage.violations, []);
+});
+
+scenario('writes of keys that are only on disk stay on the fast path', async (seed) => {
+  const stage = (await Stage.open({ nodes: 3, seed, flags: ['--enable-debug-command', 'yes'] })).withFastDisks();
+  // A node that has just started does not take the fast path yet.
+  await stage.loop.advance(2_000);
+  const keys = Array.from({ length: 20 }, (_, i) => `k${i}`);
+  for (const key of keys) assert.equal(await stage.ask(0, 'SET', key, 'v'.repeat(1_000)), '+OK');
+  assert.equal(await stage.ask(0, 'DEBUG', 'COMPACT'), '+OK');
+  // At this slowness every read misses the page cache.
+  must(stage.machines[0], 'a machine').disk.faults.slowness = 40;
+  const direct = await infoField(stage, 0, 'direct_changes');
+  const reads = await infoField(stage, 0, 'block_reads_background');
+  for (const key of keys) assert.equal(await stage.ask(0, 'SET', key, 'w'), '+OK');
+  assert.ok((await infoField(stage, 0, 'block_reads_background')) > reads);
+  assert.equal(await infoField(stage, 0, 'direct_changes'), direct + keys.length);
 });
