@@ -10,6 +10,7 @@ import {
   pickCompaction,
   pickWholeLevel,
   score,
+  tableBytesOf,
   type Choice,
   type PickerInput,
 } from '../../src/engine/compaction/picker.ts';
@@ -362,4 +363,9 @@ test('a version refuses what breaks its invariants', () => {
   const moved = version.with({ added: [{ level: 2, table }], removed: [table.number] });
   assert.deepEqual(moved.placed(), [{ level: 2, table }]);
   assert.equal(version.levels[1]?.length, 1, 'a version does not change');
+});
+
+test('tables grow with the depth of their level, up to eight times', () => {
+  const mebibytes = [1, 2, 3, 4, 5, 6].map((level) => tableBytesOf(level, defaultPickerOptions) >> 20);
+  assert.deepEqual(mebibytes, [8, 8, 16, 32, 64, 64]);
 });

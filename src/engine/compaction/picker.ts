@@ -27,6 +27,7 @@ export interface PickerOptions {
   /** Target of level 1; each deeper one may hold `levelFactor` times the one above. */
   readonly level1Bytes: number;
   readonly levelFactor: number;
+  /** The size of the tables of levels 1 and 2; see `tableBytesOf`. */
   readonly tableBytes: number;
   /** Part of a table's records that are tombstones at which it is worth rewriting. */
   readonly tombstonePart: number;
@@ -87,6 +88,14 @@ const BYTES_PER_TOMBSTONE = 256;
 
 function targetBytes(level: number, options: PickerOptions): number {
   return options.level1Bytes * options.levelFactor ** (level - 1);
+}
+
+/**
+ * The size of the tables that a compaction writes to a level. It doubles in each of levels 3 to 5, since every table
+ * takes memory, and time in each change of the manifest.
+ */
+export function tableBytesOf(level: number, options: PickerOptions): number {
+  return options.tableBytes * 2 ** Math.min(Math.max(level - 2, 0), 3);
 }
 
 /** Size of a level relative to its target; it is due from 1 on. */
@@ -294,7 +303,7 @@ function choiceOf(
     !rewrites &&
     chosen.length === 1 &&
     below.length === 0 &&
-    totalBytes(grandparents) <= MOVE_GRANDPARENT_TABLES * options.tableBytes;
+    totalBytes(grandparents) <= MOVE_GRANDPARENT_TABLES * tableBytesOf(outputLevel, options);
   return {
     reason,
     inputLevel,

@@ -14,7 +14,7 @@ import { DiskError } from '../../env/env.ts';
 import type { Clock, Disk, Log, Thread, Threads, Timers } from '../../env/env.ts';
 import { compactionNumbers } from './compaction.ts';
 import type { CompactJob } from './compaction.ts';
-import { debtBytes, deadTables, level0Backlog, pickCompaction, pickWholeLevel } from './picker.ts';
+import { debtBytes, deadTables, level0Backlog, pickCompaction, pickWholeLevel, tableBytesOf } from './picker.ts';
 import type { Choice, PickerInput, PickerOptions } from './picker.ts';
 import { EngineError } from '../engine-error.ts';
 import type { EngineJob, EngineResult, ResultOf } from '../engine-thread.ts';
@@ -352,7 +352,7 @@ export class Tree {
   #jobFor(choice: Choice): CompactJob {
     const { directory, picker, format, clock, pinned, filterState, compactionBytesPerSecond } = this.#options;
     const inputBytes = choice.runs.flat().reduce((sum, table) => sum + table.bytes, 0);
-    const tableBytes = choice.outputLevel === 0 ? FLUSH_TABLE_BYTES : picker.tableBytes;
+    const tableBytes = choice.outputLevel === 0 ? FLUSH_TABLE_BYTES : tableBytesOf(choice.outputLevel, picker);
     const numbers = compactionNumbers(inputBytes, tableBytes, choice.grandparents.length);
     return {
       kind: 'compact',
@@ -361,7 +361,7 @@ export class Tree {
       bottommost: choice.bottommost,
       snapshots: pinned(),
       grandparents: choice.grandparents,
-      grandparentBytes: GRANDPARENT_TABLES * picker.tableBytes,
+      grandparentBytes: GRANDPARENT_TABLES * tableBytesOf(choice.outputLevel, picker),
       tableBytes,
       firstNumber: this.#takeNumbers(numbers),
       numbers,

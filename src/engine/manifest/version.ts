@@ -55,8 +55,8 @@ export class Version {
     const levels = this.levels.map((tables, level) => {
       const staying = tables.filter(({ number }) => !leaving.has(number));
       left += tables.length - staying.length;
-      for (const { number } of staying)
-        assert(!arriving.has(number), `SSTable ${number} must appear only once in a version`);
+      const twice = staying.find(({ number }) => arriving.has(number));
+      assert(twice === undefined, `SSTable ${twice?.number} must appear only once in a version`);
       const added = edit.added.filter((each) => each.level === level).map((each) => each.table);
       if (added.length === 0 && staying.length === tables.length) return tables;
       // Both parts are sorted, or nearly so: sorting merges them.
@@ -113,10 +113,10 @@ export class Version {
 }
 
 function checkDisjoint(tables: readonly TableMeta[], level: number): void {
-  for (let i = 1; i < tables.length; i++) {
-    const [before, table] = [tables[i - 1] as TableMeta, tables[i] as TableMeta];
-    assert(compareBytes(before.upper, table.lower) <= 0, `SSTables of level ${level} must not overlap`);
-  }
+  const isDisjoint = tables.every(
+    (table, i) => i === 0 || compareBytes((tables[i - 1] as TableMeta).upper, table.lower) <= 0,
+  );
+  assert(isDisjoint, `SSTables of level ${level} must not overlap`);
 }
 
 function newestFirst(a: TableMeta, b: TableMeta): number {
