@@ -12,7 +12,7 @@ import type { Config } from './config.ts';
 const MIB = 2 ** 20;
 
 /** Node.js itself, compiled code, the JavaScript heap, and the threads that flush and compact. */
-const RUNTIME_BYTES = 128 * MIB;
+const RUNTIME_BYTES = 160 * MIB;
 
 /** The default budget is half of the memory that the process may use, up to this. The rest serves as page cache. */
 const MAX_DEFAULT_BYTES = 1024 * MIB;
@@ -21,9 +21,9 @@ const MAX_DEFAULT_BYTES = 1024 * MIB;
 export const MEMTABLES = 6;
 
 /** A larger memtable would lengthen the replay of the WAL, so the block cache gets the surplus of a large budget. */
-const MAX_MEMTABLE_BYTES = 64 * MIB;
+export const MAX_MEMTABLE_BYTES = 64 * MIB;
 
-const SHARES = { memtable: 2, blockCache: 4, indexCache: 6, requests: 3, otherCaches: 3 } as const;
+const SHARES = { memtable: 2, blockCache: 4, indexCache: 6, requests: 3, otherCaches: 2 } as const;
 const ALL_SHARES =
   MEMTABLES * SHARES.memtable + SHARES.blockCache + SHARES.indexCache + SHARES.requests + SHARES.otherCaches;
 
@@ -41,7 +41,7 @@ export interface MemoryPlan {
   readonly indexCacheBytes: number;
   /** For requests that have been read and not yet answered. */
   readonly requestBytes: number;
-  /** The caches of large collections, of sparse ranges and of deltas take their limits from this. */
+  /** The limit of each of the caches of large collections, sparse ranges and deltas. Few workloads fill more than one. */
   readonly otherCacheBytes: number;
 }
 

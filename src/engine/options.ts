@@ -39,6 +39,9 @@ export type EngineOptions = {
 
 const DEFAULT_MEMTABLE_BYTES = 64 << 20;
 
+/** The default reserve on the disk, in memtables. */
+export const RESERVED_MEMTABLES = 3;
+
 /** Fills in missing options; some depend on the size of a memtable. */
 export function engineOptions(given: Partial<EngineOptions> = {}): EngineOptions {
   const memtableBytes = given.memtableBytes ?? DEFAULT_MEMTABLE_BYTES;
@@ -53,7 +56,7 @@ export function engineOptions(given: Partial<EngineOptions> = {}): EngineOptions
     sparse: defaultSparseLimits,
     compactionBytesPerSecond: 0,
     ...defaultTableCacheOptions,
-    diskReserveBytes: 3 * memtableBytes,
+    diskReserveBytes: RESERVED_MEMTABLES * memtableBytes,
     closeFlushBytes: memtableBytes / 8,
     ...given,
   };

@@ -1,7 +1,7 @@
 /** How V8 is set up for a node. */
 
 import { performance } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
+import { setFlagsFromString } from 'node:v8';
 
 /** Bytecode that a function runs before V8 considers optimizing it: at first, and V8's own figure. */
 const EAGER_BUDGET = 12_000;
@@ -10,19 +10,14 @@ const USUAL_BUDGET = 67_584;
 /** Seconds under load after which all that runs once a tick is optimized. */
 const WARM_SECONDS = 10;
 
-/** Below this memory budget, V8 trades some speed for a smaller heap. */
+/** Below this memory budget, V8 collects the old generation sooner. */
 const SMALL_BUDGET_BYTES = 512 * 2 ** 20;
 
-/** The young generation, with both of its halves, gets this much of a small budget. V8's own limit is 32 MiB. */
-const SMALL_YOUNG_BYTES = 8 * 2 ** 20;
-
 export function tuneV8(budgetBytes: number): void {
-  const isSmall = budgetBytes < SMALL_BUDGET_BYTES;
-  if (isSmall) limitYoungGeneration();
   // A node is a process for one core: parallel garbage collection takes time from its neighbours (8 % at P16).
   setFlagsFromString('--no-parallel-scavenge');
   // The heap is small, since the data is elsewhere. With V8's own margin every 10 MB of buffers would have all of it collected.
-  setFlagsFromString(`--heap-growing-percent=${isSmall ? 50 : 200}`);
+  setFlagsFromString(`--heap-growing-percent=${budgetBytes < SMALL_BUDGET_BYTES ? 50 : 200}`);
   // When a garbage collection runs while many changes are in progress, V8 takes their objects for long-lived, and makes
   // them in the old generation from then on. There they keep whatever they refer to alive: each later collection takes
   // four times as long.
@@ -48,15 +43,4 @@ function optimizeEarly(): void {
     setFlagsFromString(`--interrupt-budget=${USUAL_BUDGET}`);
     clearInterval(timer);
   }, 1_000).unref();
-}
-
-/** V8 reads the limit of the young generation only at its start, but the factor by which it grows each time it does. */
-function limitYoungGeneration(): void {
-  if (Number.parseInt(process.versions.node, 10) > 22) return;
-  let factor = 2;
-  setInterval(() => {
-    const bytes = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')?.space_size ?? 0;
-    const wanted = bytes > SMALL_YOUNG_BYTES / 2 ? 1 : 2;
-    if (wanted !== factor) setFlagsFromString(`--semi-space-growth-factor=${(factor = wanted)}`);
-  }, 100).unref();
 }

@@ -3,7 +3,6 @@
  * other replicas. One method creates each part.
  */
 
-import { deltaLogBytes } from './memory.ts';
 import { utf8 } from '../util/bytes.ts';
 import { busMethod, METHOD_FAILED } from '../cluster/bus-method.ts';
 import { priority } from '../cluster/frame.ts';
@@ -155,7 +154,7 @@ export class ClusterRows {
       settle: (row) => this.coordinator.repairByNoOpWrite(row),
       uploads: this.uploads,
     });
-    copies.deltas.maxBytes = deltaLogBytes(server.memoryPlan);
+    copies.deltas.maxBytes = server.memoryPlan.otherCacheBytes;
     return copies;
   }
 

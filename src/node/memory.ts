@@ -8,27 +8,19 @@ import type { Timer } from '../env/env.ts';
 import type { Server } from '../run/server-state.ts';
 import { GOVERNOR_INTERVAL_MS, MemoryGovernor } from './memory-governor.ts';
 
-/** Parts of `otherCacheBytes`. They add up to more than the whole, since few workloads fill more than one of them. */
-const COLLECTIONS_PART = 2 / 3;
-const DELTAS_PART = 2 / 3;
-const SPARSE_RANGES_PART = 1 / 3;
-
 export function engineMemory(plan: MemoryPlan): Partial<EngineOptions> {
   return {
     memtableBytes: plan.memtableBytes,
     blockCacheBytes: plan.blockCacheBytes,
     indexCacheBytes: plan.indexCacheBytes,
-    sparse: { ...defaultSparseLimits, maxBytes: plan.otherCacheBytes * SPARSE_RANGES_PART },
+    // The engine keeps two sets of sparse ranges.
+    sparse: { ...defaultSparseLimits, maxBytes: plan.otherCacheBytes / 2 },
   };
-}
-
-export function deltaLogBytes(plan: MemoryPlan): number {
-  return plan.otherCacheBytes * DELTAS_PART;
 }
 
 /** Sizes the caches above the engine, and makes CONFIG GET show the sizes that are in effect. */
 export function applyMemoryPlan({ config, keyspace, memoryPlan: plan }: Server): void {
-  keyspace.cells.maxBytes = plan.otherCacheBytes * COLLECTIONS_PART;
+  keyspace.cells.maxBytes = plan.otherCacheBytes;
   config.showDerived('memory-budget', plan.budgetBytes);
   config.showDerived('memtable-size', plan.memtableBytes);
   config.showDerived('block-cache-size', plan.blockCacheBytes);

@@ -12,10 +12,10 @@ import { Dispatcher } from '../run/dispatch.ts';
 import type { Machine } from '../run/machine.ts';
 import { Server } from '../run/server-state.ts';
 import type { Config } from '../config/config.ts';
-import { planMemory } from '../config/memory-budget.ts';
+import { MAX_MEMTABLE_BYTES, planMemory } from '../config/memory-budget.ts';
 import { Engine } from '../engine/engine.ts';
 import type { EngineError } from '../engine/engine-error.ts';
-import type { EngineOptions } from '../engine/options.ts';
+import { type EngineOptions, RESERVED_MEMTABLES } from '../engine/options.ts';
 import type { ManifestStore } from '../engine/manifest/manifest.ts';
 import { defaultTableFormat } from '../engine/table/writer.ts';
 import { turnEnd, type Env, type Log, type LoopDelay, type Timer } from '../env/env.ts';
@@ -346,6 +346,8 @@ function engineSettings(config: Config, machine: Machine): Partial<EngineOptions
   const spareFiles = Math.floor((machine.fileLimit - config.get('maxclients')) / 2);
   return {
     ...engineMemory(planMemory(config, machine.memoryLimitBytes)),
+    // Compactions do not shrink with the memory budget, so neither does the space that is reserved for them.
+    diskReserveBytes: RESERVED_MEMTABLES * (config.get('memtable-size') || MAX_MEMTABLE_BYTES),
     maxOpenFiles: Math.max(1, Math.min(spareFiles, MAX_OPEN_TABLES)),
     format: { ...defaultTableFormat, compression: config.get('compression') },
     compactionBytesPerSecond: config.get('compaction-rate-limit'),

@@ -18,7 +18,7 @@ test('the default has the memtables and the block cache of the releases', () => 
 
 test("the default is half of a container's limit, and never too small to start", () => {
   assert.equal(Math.round(planOf('', 512 * MIB).budgetBytes / MIB), 256);
-  assert.equal(planOf('', 64 * MIB).budgetBytes, 184 * MIB);
+  assert.equal(planOf('', 64 * MIB).budgetBytes, 214 * MIB);
 });
 
 test('the parts add up to the budget, whatever is overridden', () => {
@@ -40,11 +40,11 @@ test('overrides hold, and without a budget they may have any size', () => {
 });
 
 test('a budget that is too small is refused with the size that is needed', () => {
-  assert.throws(() => planOf('--memory-budget 183mb'), /^ConfigError: memory-budget: .* at least 184mb$/);
-  assert.equal(planOf('--memory-budget 184mb').budgetBytes, 184 * MIB);
+  assert.throws(() => planOf('--memory-budget 213mb'), /^ConfigError: memory-budget: .* at least 214mb$/);
+  assert.equal(planOf('--memory-budget 214mb').budgetBytes, 214 * MIB);
   assert.throws(
     () => planOf('--memory-budget 256mb --memtable-size 64mb'),
-    /at least 544mb, including 6 memtables of memtable-size$/,
+    /at least 574mb, including 6 memtables of memtable-size$/,
   );
 });
 

@@ -91,7 +91,7 @@ test('a table gives back its records, one by one and key by key', async () => {
           else if (expected.kind === kind.DELETE) assert.equal(answer, tableAnswer.DELETED);
           else {
             assert.equal(answer, tableAnswer.FOUND);
-            assert.deepEqual(table.hitBlock.slice(hit.valueStart, hit.valueEnd), expected.value);
+            assert.deepEqual(hit.block.slice(hit.valueStart, hit.valueEnd), expected.value);
           }
         }
         cache.close();
@@ -125,7 +125,7 @@ test('a table with many blocks has an index of two levels', async () => {
       await cache.load(table, table.missing);
     }
     assert.ok(misses <= 3, 'a look-up misses at most tail, partition and block');
-    assert.deepEqual(table.hitBlock.slice(hit.valueStart, hit.valueEnd), list[i]?.value);
+    assert.deepEqual(hit.block.slice(hit.valueStart, hit.valueEnd), list[i]?.value);
   }
   const summary = table.summary();
   assert.ok(summary?.top !== undefined && summary.top.count >= 4);

@@ -9,6 +9,7 @@ import {
   HELD_INPUT_MAX_BYTES,
   OUTPUT_HIGH_WATER_BYTES,
   OUTPUT_STALL_SECONDS,
+  READ_AHEAD_KEYS,
 } from '../../src/resp/limits.ts';
 import { deferred, type FakeConnection, FakeRespServer } from '../support/fake-resp-server.ts';
 import { encodeCommand } from '../support/raw-client.ts';
@@ -539,4 +540,13 @@ test('QUEUED waits for the EXEC that came with it, but not for long, and holds u
   exec.resolve(1);
   await resp.settle();
   assert.deepEqual([whole.received, late.received], [`${queued}:1\r\n`, `${queued}:1\r\n`]);
+});
+
+test('while commands of a pipeline wait, each later key is read ahead once, a limited number at a time', async () => {
+  const resp = await FakeRespServer.open(() => Promise.resolve(OK));
+  const keys = Array.from({ length: READ_AHEAD_KEYS + 4 }, (_, i) => `key${i}`);
+  resp.newConnection().send(Buffer.concat(keys.map((key) => encodeCommand(['get', key]))));
+  assert.deepEqual(resp.keysReadAhead, [keys.slice(1, -3)]);
+  for (let i = 0; i < keys.length; i++) await resp.settle();
+  assert.deepEqual(resp.keysReadAhead, [keys.slice(1, -3), keys.slice(-3)]);
 });

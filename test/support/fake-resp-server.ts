@@ -124,6 +124,8 @@ export class FakeRespServer implements CommandPort<FakeClient>, Release, Network
   durable = 0;
   /** The keys of each call of `expect`, a byte a character. */
   readonly expected: string[][] = [];
+  /** The same for `readAhead`. */
+  readonly keysReadAhead: string[][] = [];
   /** Calls of `beforeReplies`. */
   groups = 0;
   private readonly execution: Execute;
@@ -148,6 +150,10 @@ export class FakeRespServer implements CommandPort<FakeClient>, Release, Network
 
   expect(_client: FakeClient, keys: Args): void {
     this.expected.push(Array.from({ length: keys.count }, (_, i) => keys.text(i)));
+  }
+
+  readAhead(_client: FakeClient, keys: Args): void {
+    this.keysReadAhead.push(Array.from({ length: keys.count }, (_, i) => keys.text(i)));
   }
 
   isLoad(_client: FakeClient, args: Args): boolean {

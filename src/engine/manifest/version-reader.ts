@@ -111,7 +111,7 @@ export class VersionReader {
         continue;
       }
       if (answer === tableAnswer.DELETED || covered > hit.sequence) return lookup.ABSENT;
-      found.bytes = table.hitBlock;
+      found.bytes = hit.block;
       found.start = hit.valueStart;
       found.end = hit.valueEnd;
       found.sequence = 0;

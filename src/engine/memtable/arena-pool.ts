@@ -8,8 +8,8 @@
 
 import { IndexMemory } from './memtable.ts';
 
-/** Spare arenas kept: as many as are frozen at once when flushes keep up. */
-const MAX_SPARE = 2;
+/** Spare arenas kept: as many as are frozen at once when writers are being delayed. */
+const MAX_SPARE = 4;
 
 export class ArenaPool {
   readonly #capacity: number;

@@ -182,6 +182,8 @@ export class BlockCache {
     const entry = new CachedBlock(slots, slot);
     entry.bytes = bytes;
     entry.frame = frame;
+    // The frame's own view can then die young: copying the objects of new blocks is most of a minor garbage collection.
+    if (frame !== undefined) frame.bytes = bytes;
     entry.decoded = decoded;
     slots.set(slot, entry);
     this.#pin(entry);

@@ -1,6 +1,6 @@
 /** Reading data blocks (block.ts): the look-up of one key, and walks both ways. */
 
-import { copyInto } from '../../util/bytes.ts';
+import { copyInto, EMPTY } from '../../util/bytes.ts';
 import { BLOCK_END_BYTES, RESTART_BYTES, TAG_PUT, TAG_SEQUENCE, TAG_SHIFT } from './block.ts';
 import { kind, type Kind } from '../log/record.ts';
 
@@ -16,6 +16,8 @@ function u32At(bytes: Uint8Array, at: number): number {
 
 /** Where a search ended: the record's kind, sequence and, in the block, value. */
 export class BlockHit {
+  /** Set by the caller of `findInBlock`, if it passes the hit on. */
+  block: Uint8Array = EMPTY;
   kind: Kind = kind.DELETE;
   sequence = 0;
   valueStart = 0;

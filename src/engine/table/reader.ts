@@ -39,7 +39,7 @@ export function pageOfPart(part: number): { readonly isFilter: boolean; readonly
 
 export class Table {
   readonly meta: TableMeta;
-  /** The cached data blocks, and the other cached parts. Both have only entries that a cache counts. */
+  /** The cached data blocks, and the other cached parts. */
   readonly blocks: Slots = new Map();
   readonly pages: Slots = new Map();
   damage: EngineError | undefined = undefined;
@@ -49,8 +49,7 @@ export class Table {
   uses = 0;
   /** After MISS: the part that is missing. */
   missing = SUMMARY_PART;
-  /** The block of the last FOUND. */
-  hitBlock: Uint8Array = new Uint8Array(0);
+  #summary: CachedBlock | undefined = undefined;
 
   constructor(meta: TableMeta) {
     this.meta = meta;
@@ -58,7 +57,7 @@ export class Table {
 
   /**
    * Looks for the newest record of key[0, keyLength) up to `sequence`; `hash` is the key's. On FOUND the value is
-   * `hitBlock[hit.valueStart, hit.valueEnd)`; on MISS `missing` says what to load. Range tombstones are not looked at.
+   * `hit.block[hit.valueStart, hit.valueEnd)`; on MISS `missing` says what to load. Range tombstones are not looked at.
    */
   get(key: Uint8Array, keyLength: number, hash: number, sequence: number, hit: BlockHit): TableAnswer {
     const mayContain = this.mayContain(hash);
@@ -93,7 +92,7 @@ export class Table {
   find(ordinal: number, key: Uint8Array, keyLength: number, sequence: number, hit: BlockHit): TableAnswer {
     const block = this.block(ordinal)?.bytes;
     if (block === undefined) return tableAnswer.MISS;
-    this.hitBlock = block;
+    hit.block = block;
     if (!findInBlock(block, key, keyLength, sequence, hit)) return tableAnswer.ABSENT;
     return hit.kind === kind.PUT ? tableAnswer.FOUND : tableAnswer.DELETED;
   }
@@ -111,7 +110,10 @@ export class Table {
 
   /** This and the next two methods return undefined, and set `missing`, if the part is not in memory. */
   summary(): TableSummary | undefined {
-    return this.#use(this.pages, SUMMARY_PART)?.decoded as TableSummary | undefined;
+    // Every look-up needs the summary, so its entry is remembered until the cache has emptied it.
+    if (this.#summary?.decoded === undefined) this.#summary = this.#use(this.pages, SUMMARY_PART);
+    else this.#summary.touch();
+    return this.#summary?.decoded as TableSummary | undefined;
   }
 
   indexPage(page: number): KeyIndex | undefined {
