@@ -22,6 +22,7 @@
  *     mixed              1 kB values and 80 % reads at a fixed rate: p99 warm and cold, the sustainable rate, overload
  *     budget             peak resident memory of a node with a memory-budget of 256 MiB and 10 GB of data
  *     linked             two linked centres: local latency, CPU of a write, lag, catching up, unlinked keys
+ *     eviction           cache use beside redis-server: hit rate, stored bytes, stalls and disk space, by policy
  *     repair             how copies heal: equal and differing owners, a damaged table, a lost disk
  *     trees              what keeping the hash trees costs a SET
  *     console            how soon the web console opens, and what an open page costs a node
@@ -50,6 +51,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   mixed: () => import('./mixed.ts'),
   budget: () => import('./budget.ts'),
   linked: () => import('./linked.ts'),
+  eviction: () => import('./eviction.ts'),
   engine: () => import('./engine.ts'),
   stalls: () => import('./stalls.ts'),
   amplification: () => import('./amplification.ts'),
@@ -78,6 +80,7 @@ const HELP = `npm run bench -- [MODE] [options]
   mixed              1 kB values and 80 % reads at a fixed rate: p99 warm and cold, the sustainable rate, overload
   budget             peak resident memory of a node with a memory-budget of 256 MiB and 10 GB of data
   linked             two linked centres: local latency, CPU of a write, lag, catching up, unlinked keys
+  eviction           cache use beside redis-server: hit rate, stored bytes, stalls and disk space
   engine             the engine beside classic-level (LevelDB), lmdb and rocksdb
   stalls             how long the engine holds the event loop
   amplification      bytes written for each byte put

@@ -164,7 +164,9 @@ export class Eviction implements ClusterEvictionHost, RowListener {
   }
 
   upset(slot: number): void {
-    this.parts?.evictor.sampler.wrote(slot);
+    if (this.parts === undefined) return;
+    this.parts.evictor.sampler.wrote(slot);
+    this.reviewSoon();
   }
 
   // --- evicting ----------------------------------------------------------------------------------------------------
@@ -311,7 +313,7 @@ export class Eviction implements ClusterEvictionHost, RowListener {
       this.pressure.tolerate(this.storedBytes);
     };
     const isShared = (): boolean => this.cluster?.view.isShared === true;
-    const local = new LocalRemoval(keyspace, env.clock, {
+    const local = new LocalRemoval(keyspace, env, {
       mayEvict: (head, row) => !isShared() && this.mayEvict(head, row),
       evicted: (head) => this.evicted(head),
     });

@@ -1,7 +1,7 @@
 /** Deletes victims on a standalone node. In a cluster that is a replicated write (cluster-eviction.ts). */
 
 import { EngineError } from '../../engine/engine-error.ts';
-import type { Clock } from '../../env/env.ts';
+import { type Env, sleep } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { databaseOfHead, keyOfHead } from '../../keyspace/rows/row-key.ts';
@@ -9,6 +9,9 @@ import type { View } from '../../keyspace/rows/view.ts';
 import { equalVersions } from '../../keyspace/versions/version.ts';
 import type { RowTraits } from './evictable.ts';
 import type { Victim } from './victims.ts';
+
+/** The pause after a failed deletion, without which the evictor would spin while the store refuses writes. */
+const FAILURE_PAUSE_MS = 10;
 
 /** What the deletion of a victim needs from the node's `Eviction`. */
 export interface RemovalHost {
@@ -20,14 +23,14 @@ export interface RemovalHost {
 
 export class LocalRemoval {
   private readonly keyspace: Keyspace;
-  private readonly clock: Clock;
+  private readonly env: Pick<Env, 'clock' | 'timers'>;
   private readonly host: RemovalHost;
   private readonly view: View;
 
   /** `host.mayEvict` must be false once the node shares its rows. */
-  constructor(keyspace: Keyspace, clock: Clock, host: RemovalHost) {
+  constructor(keyspace: Keyspace, env: Pick<Env, 'clock' | 'timers'>, host: RemovalHost) {
     this.keyspace = keyspace;
-    this.clock = clock;
+    this.env = env;
     this.host = host;
     this.view = keyspace.newView();
   }
@@ -37,17 +40,18 @@ export class LocalRemoval {
     try {
       const missed = victims.filter((victim) => !this.tryToRemove(victim));
       await Promise.all(missed.map(({ row }) => this.keyspace.store.fetch(Buffer.from(row, 'latin1'))));
-      for (const victim of missed) this.tryToRemove(victim);
+      if (missed.every((victim) => this.tryToRemove(victim))) return;
     } catch (error) {
       if (!(error instanceof EngineError)) throw error;
     }
+    await sleep(this.env.timers, FAILURE_PAUSE_MS);
   }
 
   /** Returns false if the row is not in memory, or a long write or a paused script holds it. */
   private tryToRemove(victim: Victim): boolean {
     const { keyspace, view, host } = this;
     const head = Buffer.from(victim.row, 'latin1');
-    view.begin(0, this.clock.wallMs());
+    view.begin(0, this.env.clock.wallMs());
     try {
       const row = view.row(keyOfHead(head), keyspace.logicalDatabase(databaseOfHead(head)));
       if (!equalVersions(row.mark, victim.modified) || !host.mayEvict(head, row.before)) return true;

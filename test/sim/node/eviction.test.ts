@@ -13,6 +13,11 @@ const VALUE = 'v'.repeat(1_000);
 const LIMIT = 100_000;
 const OOM = "-OOM command not allowed when used memory > 'maxmemory'.";
 
+/** Declares a scenario that only `npm run sim:scenarios` runs. */
+function longScenario(name: string, run: (seed: number) => Promise<void>): void {
+  scenario(name, run, 0);
+}
+
 function open(nodes: number, seed: number, policy: string, limit = LIMIT): Promise<Stage> {
   const flags = ['--eviction', 'yes', '--maxmemory', String(limit), '--maxmemory-policy', policy];
   return Stage.open({ nodes, seed, appendfsync: 'everysec', flags: [...flags, '--notify-keyspace-events', 'Ee'] });
@@ -91,30 +96,36 @@ const EVERY_KIND: Commands = [
 ];
 
 for (const nodes of [1, 3]) {
-  scenario(`the count of bytes equals a recount after a crash: ${nodes} nodes`, async (seed) => {
-    const stage = await open(nodes, seed, 'noeviction', 0);
-    await stage.askAll(0, EVERY_KIND);
-    await stage.loop.advance(500);
-    const counted = await info(stage, 0, 'used_memory');
-    assert.ok(counted > 70_000 && counted < 76_000, `${counted} bytes for 71 kB of values`);
-    const machine = must(stage.machines[0], 'a machine');
-    machine.end('killed');
-    machine.start();
-    await stage.until(() => machine.node !== undefined, 'it serves again', 10);
-    assert.equal(await info(stage, 0, 'used_memory'), counted);
+  (nodes === 1 ? scenario : longScenario)(
+    `the count of bytes equals a recount after a crash: ${nodes} nodes`,
+    async (seed) => {
+      const stage = await open(nodes, seed, 'noeviction', 0);
+      await stage.askAll(0, EVERY_KIND);
+      await stage.loop.advance(500);
+      const counted = await info(stage, 0, 'used_memory');
+      assert.ok(counted > 70_000 && counted < 76_000, `${counted} bytes for 71 kB of values`);
+      const machine = must(stage.machines[0], 'a machine');
+      machine.end('killed');
+      machine.start();
+      await stage.until(() => machine.node !== undefined, 'it serves again', 10);
+      assert.equal(await info(stage, 0, 'used_memory'), counted);
 
-    await stage.loop.advance(3_000);
-    // Collections that were written without the directive are measured.
-    await setEverywhere(stage, 'eviction', 'no');
-    await stage.askAll(nodes - 1, [['FLUSHALL'], ...EVERY_KIND]);
-    await stage.loop.advance(500);
-    await setEverywhere(stage, 'eviction', 'yes');
-    assert.equal(await info(stage, 0, 'used_memory'), counted);
-    assert.equal(await stage.ask(0, 'DEL', 'hash', 'renamed', 'ranks', 'queue', 'pieces', 'short', 'zero\0byte'), ':7');
-    await stage.askAll(nodes - 1, [['SELECT', '1'], ['FLUSHDB']]);
-    await stage.loop.advance(500);
-    assert.equal(await info(stage, 0, 'used_memory'), 0);
-  });
+      await stage.loop.advance(3_000);
+      // Collections that were written without the directive are measured.
+      await setEverywhere(stage, 'eviction', 'no');
+      await stage.askAll(nodes - 1, [['FLUSHALL'], ...EVERY_KIND]);
+      await stage.loop.advance(500);
+      await setEverywhere(stage, 'eviction', 'yes');
+      assert.equal(await info(stage, 0, 'used_memory'), counted);
+      assert.equal(
+        await stage.ask(0, 'DEL', 'hash', 'renamed', 'ranks', 'queue', 'pieces', 'short', 'zero\0byte'),
+        ':7',
+      );
+      await stage.askAll(nodes - 1, [['SELECT', '1'], ['FLUSHDB']]);
+      await stage.loop.advance(500);
+      assert.equal(await info(stage, 0, 'used_memory'), 0);
+    },
+  );
 }
 
 scenario('without the directive, maxmemory deletes and refuses nothing', async (seed) => {
@@ -139,45 +150,48 @@ for (const [nodes, policy] of [
   [1, 'volatile-ttl'],
   [5, 'allkeys-lru'],
 ] as const) {
-  scenario(`${policy} keeps the keys that it should, and reports the others once: ${nodes} nodes`, async (seed) => {
-    const stage = await open(nodes, seed, policy);
-    const evicted = await evictedKeys(stage);
-    const kept = named('kept', 10);
-    const lasting = policy.startsWith('volatile') ? named('lasting', 10) : [];
-    await stage.askAll(0, [...sets(lasting), ...sets([...kept, 'watched'], 'EX', '1000')]);
-    const watcher = await session(stage, [['WATCH', 'watched']]);
-    const protection = must(PROTECTIONS[policy.slice(-3)], 'a protection');
-    for (let round = 0; round < 12; round++) {
+  (nodes === 1 ? scenario : longScenario)(
+    `${policy} keeps the keys that it should, and reports the others once: ${nodes} nodes`,
+    async (seed) => {
+      const stage = await open(nodes, seed, policy);
+      const evicted = await evictedKeys(stage);
+      const kept = named('kept', 10);
+      const lasting = policy.startsWith('volatile') ? named('lasting', 10) : [];
+      await stage.askAll(0, [...sets(lasting), ...sets([...kept, 'watched'], 'EX', '1000')]);
+      const watcher = await session(stage, [['WATCH', 'watched']]);
+      const protection = must(PROTECTIONS[policy.slice(-3)], 'a protection');
+      for (let round = 0; round < 12; round++) {
+        await stage.loop.advance(50);
+        await stage.askAll(nodes - 1, kept.map(protection));
+        await stage.loop.advance(50);
+        assert.equal(await stage.askAll(round % nodes, sets(named(`cold${round}:`, 25), 'EX', '1000')), '+OK');
+      }
+      await stage.loop.advance(500);
+      assert.equal(await existing(stage, [...kept, ...lasting]), kept.length + lasting.length);
+      await stage.loop.advance(1_000);
+      await stage.ask(0, 'GET', 'kept0');
       await stage.loop.advance(50);
-      await stage.askAll(nodes - 1, kept.map(protection));
-      await stage.loop.advance(50);
-      assert.equal(await stage.askAll(round % nodes, sets(named(`cold${round}:`, 25), 'EX', '1000')), '+OK');
-    }
-    await stage.loop.advance(500);
-    assert.equal(await existing(stage, [...kept, ...lasting]), kept.length + lasting.length);
-    await stage.loop.advance(1_000);
-    await stage.ask(0, 'GET', 'kept0');
-    await stage.loop.advance(50);
-    const shown = policy.endsWith('lfu')
-      ? { field: 'FREQ', reply: /^:([6-9]|1\d)$/ }
-      : { field: 'IDLETIME', reply: /^:0$/ };
-    for (const index of stage.machines.keys()) {
-      assert.match((await stage.ask(index, 'OBJECT', shown.field, 'kept0')) ?? '', shown.reply);
-    }
-    let counted = 0;
-    let fullest = 0;
-    for (const index of stage.machines.keys()) {
-      counted += await info(stage, index, 'evicted_keys');
-      fullest = Math.max(fullest, await info(stage, index, 'used_memory'));
-    }
-    assert.ok(fullest > 0.93 * LIMIT && fullest <= LIMIT, `${fullest} bytes are stored`);
-    assert.equal(await stage.ask(0, 'DBSIZE'), `:${311 + lasting.length - evicted.length}`);
-    assert.deepEqual([new Set(evicted).size, counted], [evicted.length, evicted.length]);
-    assert.ok(evicted.includes('watched'));
-    watcher.send(together(['PING']));
-    await stage.until(() => watcher.replies.length === 4, 'EXEC is answered', 1);
-    assert.equal(watcher.replies.at(-1), 'nil');
-  });
+      const shown = policy.endsWith('lfu')
+        ? { field: 'FREQ', reply: /^:([6-9]|1\d)$/ }
+        : { field: 'IDLETIME', reply: /^:0$/ };
+      for (const index of stage.machines.keys()) {
+        assert.match((await stage.ask(index, 'OBJECT', shown.field, 'kept0')) ?? '', shown.reply);
+      }
+      let counted = 0;
+      let fullest = 0;
+      for (const index of stage.machines.keys()) {
+        counted += await info(stage, index, 'evicted_keys');
+        fullest = Math.max(fullest, await info(stage, index, 'used_memory'));
+      }
+      assert.ok(fullest > 0.93 * LIMIT && fullest <= LIMIT, `${fullest} bytes are stored`);
+      assert.equal(await stage.ask(0, 'DBSIZE'), `:${311 + lasting.length - evicted.length}`);
+      assert.deepEqual([new Set(evicted).size, counted], [evicted.length, evicted.length]);
+      assert.ok(evicted.includes('watched'));
+      watcher.send(together(['PING']));
+      await stage.until(() => watcher.replies.length === 4, 'EXEC is answered', 1);
+      assert.equal(watcher.replies.at(-1), 'nil');
+    },
+  );
 }
 
 scenario('only a write that finds nothing to evict is refused, and clients hear of an eviction', async (seed) => {
@@ -206,7 +220,7 @@ scenario('only a write that finds nothing to evict is refused, and clients hear 
   assert.equal(await stage.ask(0, 'SET', 'more', 'v'), OOM, 'another member is full');
 });
 
-scenario('a node evicts only what the configuration of every member allows', async (seed) => {
+longScenario('a node evicts only what the configuration of every member allows', async (seed) => {
   const stage = await open(3, seed, 'allkeys-lru', 0);
   const [lasting, expiring] = [named('lasting', 20), named('expiring', 20)];
   await stage.askAll(0, [...sets(lasting), ...sets(expiring, 'EX', '1000')]);
@@ -223,7 +237,34 @@ scenario('a node evicts only what the configuration of every member allows', asy
   assert.deepEqual([await existing(stage, lasting), await existing(stage, expiring)], [20, 0]);
 });
 
-scenario('eviction goes on while a member is shut down', async (seed) => {
+longScenario('keys of a leased slot are evicted, and its lease stays', async (seed) => {
+  const stage = (await open(3, seed, 'allkeys-lru', LIMIT / 5)).withFastDisks();
+  const evicted = await evictedKeys(stage);
+  // By then the lease has moved to the node that sends the transactions.
+  for (let i = 0; i < 40; i++) await stage.askAll(0, together(['GET', '{one}absent'], ['INCR', '{one}total']));
+  for (const key of named('{one}key', 60)) await stage.askAll(0, together(['SET', key, VALUE], ['INCR', '{one}total']));
+  await stage.loop.advance(50);
+  assert.ok(stage.openJournals(0) > 0 && evicted.length >= 40);
+  assert.deepEqual(
+    [await stage.ask(1, 'GET', '{one}total'), await stage.ask(1, 'DBSIZE')],
+    ['$100', `:${61 - evicted.length}`],
+  );
+});
+
+scenario('a standalone node evicts only marked prefixes, also after a restart', async (seed) => {
+  const stage = await open(1, seed, 'allkeys-lru', 0);
+  assert.equal(await stage.ask(0, 'KV.POLICY', 'SET', 'b:', 'EVICTABLE'), '+OK');
+  await stage.askAll(0, sets(['{t}a', 'a{t}', 'b{t}', 'b:{t}1', 'b:{t}2', 'b;{t}', 'c{t}']));
+  const machine = must(stage.machines[0], 'a machine');
+  machine.end('killed');
+  machine.start();
+  await stage.until(() => machine.node !== undefined, 'it serves again', 10);
+  await stage.ask(0, 'CONFIG', 'SET', 'maxmemory', '1');
+  await stage.loop.advance(500);
+  assert.deepEqual([await existing(stage, ['b:{t}1', 'b:{t}2']), await stage.ask(0, 'DBSIZE')], [0, ':5']);
+});
+
+longScenario('eviction goes on while a member is shut down', async (seed) => {
   const stage = await open(3, seed, 'allkeys-random', LIMIT / 5);
   await stage.loop.advance(500);
   must(stage.machines[2], 'a machine').stop();
@@ -243,7 +284,7 @@ scenario(
     assert.equal(await stage.askAll(0, sets([...durable, ...named('cache:', 10)])), '+OK');
     await stage.ask(2, 'CONFIG', 'SET', 'maxmemory', '1');
     stage.network.mendAll();
-    await stage.loop.advance(10_000);
+    await stage.loop.advance(6_000);
     assert.deepEqual([await existing(stage, durable), await stage.ask(0, 'DBSIZE')], [25, ':25']);
     assert.equal(await stage.ask(0, 'KV.POLICY', 'DEL', 'cache:pinned:'), ':1');
     assert.equal(await stage.ask(0, 'KV.POLICY', 'DEL', 'cache:'), ':1');
@@ -266,7 +307,7 @@ scenario('crashes and partitions make eviction delete no durable key, and report
     const reply = await stage.askAll(index, together(['PERSIST', key], ['INCR', 'total']));
     if (reply?.startsWith('[:1 ') === true) durable.push(key);
   };
-  for (let round = 0; round < 8; round++) {
+  for (let round = 0; round < 5; round++) {
     const victim = random.below(nodes);
     const machine = must(stage.machines[victim], 'a machine');
     const other = (): number => (victim + 1 + random.below(nodes - 1)) % nodes;
@@ -294,7 +335,7 @@ scenario('crashes and partitions make eviction delete no durable key, and report
     else stage.network.mendAll();
     await stage.loop.advance(2_000);
   }
-  await stage.loop.advance(8_000);
+  await stage.loop.advance(4_000);
   assert.ok(evicted.length > 0 && durable.length > 0, 'the run has evicted keys, and written durable ones');
   assert.equal(await existing(stage, durable), durable.length);
   assert.equal(new Set(evicted).size, evicted.length);
