@@ -17,7 +17,7 @@ const CONNECT_MS = 2_000;
 const SILENCE_MS = 6_000;
 const SILENCE_CHECK_MS = 500;
 
-export const answerKind = { DONE: 0, REFUSED: 1 } as const;
+export const answerKind = { DONE: 0, REFUSED: 1, FAILED: 2 } as const;
 
 export interface ChannelOptions {
   readonly env: Env;
@@ -74,15 +74,17 @@ export class Channel {
     return this.server.ends;
   }
 
-  /** Resolves to the fields of the answer. Rejects with a `Refusal`, or with another error if the channel is broken. */
+  /** Resolves to the fields of the answer. Rejects with a `Refusal`, or with another error if the call has failed. */
   async call(call: Uint8Array): Promise<ByteReader> {
     const key = this.key as SessionKey;
     const reply = await this.ask('CALL', key.seal(call));
     const sealed: unknown = Array.isArray(reply) ? reply[0] : undefined;
     if (!(sealed instanceof Uint8Array)) throw new DamagedError('a linked centre has sent a malformed answer');
     const reader = new ByteReader(key.open(sealed));
-    if (reader.u8() !== answerKind.DONE) throw new Refusal(textOf(reader.raw(reader.left)));
-    return reader;
+    const kind = reader.u8();
+    if (kind === answerKind.DONE) return reader;
+    const reason = textOf(reader.raw(reader.left));
+    throw kind === answerKind.REFUSED ? new Refusal(reason) : new Error(`${this.address} has failed: ${reason}`);
   }
 
   close(): void {

@@ -5,7 +5,7 @@ import { CommandError } from '../commands/errors.ts';
 import { formatHostPort, type HostPort } from '../config/cluster-options.ts';
 import { EngineError } from '../engine/engine-error.ts';
 import { syncStore } from '../engine/store.ts';
-import { messageOf, monotonicMs, sleep, type Timer, type TlsIdentity } from '../env/env.ts';
+import { DiskError, messageOf, monotonicMs, sleep, type Timer, type TlsIdentity } from '../env/env.ts';
 import { readUnsentKey } from '../keyspace/linked/link-index.ts';
 import type { CentreId } from '../keyspace/rows/centre.ts';
 import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
@@ -43,7 +43,7 @@ import { WriteRules } from './write-rules.ts';
 
 const TICK_MS = 100;
 
-/** The pause between rounds. A new generation takes its first steps in every tick instead. */
+/** The pause between rounds. While all nodes answer, a new generation takes its first steps in every tick instead. */
 const ROUND_MS = 1_000;
 
 /** A node reads the record itself if no round has brought it a newer one for this long. */
@@ -283,7 +283,7 @@ export class Links implements LinkControl {
     if (isOutdated) this.changedMs = this.nowMs();
     const record = await (isOutdated ? records.refresh() : records.load());
     const isDue = this.nowMs() - this.roundMs >= ROUND_MS;
-    const isStarting = record.progress.settled < record.progress.generation;
+    const isStarting = record.progress.settled < record.progress.generation && this.rounds.haveAllAnswered;
     if ((isDue || isStarting) && site.coordinatorOf(slotOfRow(RECORD_ROW)) === site.self && !this.isStopped) {
       this.roundMs = this.nowMs();
       await this.rounds.lead(record);
@@ -318,7 +318,7 @@ export class Links implements LinkControl {
   /** Logs each reason once. The next tick tries again. */
   private noteFailure(error: unknown): void {
     if (this.isStopped) return;
-    if (!(error instanceof CommandError || error instanceof EngineError)) throw error;
+    if (!(error instanceof CommandError || error instanceof EngineError || error instanceof DiskError)) throw error;
     if (error.message === this.lastFailure) return;
     this.lastFailure = error.message;
     this.deps.server.env.log.warn("failed to read or update the record of this centre's links", {

@@ -4,7 +4,7 @@
  *
  * ```
  * call     u8 kind | the fields below
- * answer   u8 0 | the fields below, or u8 1 | the reason for the refusal, in UTF-8
+ * answer   u8 0 | the fields below, or u8 1 (refused) or 2 (failed) | the reason, in UTF-8
  *
  * GREET    u32 expected id | name dialled | name offered | greeting       greeting
  * ROWS     beat | u64 agreed | list of (name row | block state)           beat | list of (u32 index | name reason)
@@ -32,7 +32,7 @@ import {
 
 export const callKind = { GREET: 1, ROWS: 2, COMPARE: 3 } as const;
 
-/** A centre has refused a call, or must not be called. The message is for the operator. */
+/** Two centres cannot work together until an operator acts. The message says why. */
 export class Refusal extends Error {
   override readonly name = 'Refusal';
 }

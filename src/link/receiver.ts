@@ -24,12 +24,11 @@ import {
   type RowsCall,
   writeGreeting,
 } from './messages.ts';
-import { WINDOW_CALLS } from './sender.ts';
 import { LINK_PROTOCOL, NONCE_BYTES, SessionKey } from './session-key.ts';
 import { answerForCentre, encodeDifferences, readQuestion } from './trees.ts';
 
-/** A sender stays far below this many unanswered calls. */
-const MAX_CALLS = 4 * WINDOW_CALLS;
+/** A sender stays below this many unanswered calls (sender.ts). */
+const MAX_CALLS = 2_048;
 
 const OTHER_CENTRE =
   'another centre answers at that address. If the linked one has lost its data, use KV.LINK FORGET and add it again';
@@ -94,7 +93,10 @@ export class Receiver {
     }
     const answer = this.answer(client, session, call).then(
       (fields) => concatBytes(Uint8Array.of(answerKind.DONE), fields),
-      (error: unknown) => concatBytes(Uint8Array.of(answerKind.REFUSED), utf8(messageOf(error))),
+      (error: unknown) => {
+        const kind = error instanceof Refusal ? answerKind.REFUSED : answerKind.FAILED;
+        return concatBytes(Uint8Array.of(kind), utf8(messageOf(error)));
+      },
     );
     session.answered = session.answered.then(async () => {
       connection.push([session.key.seal(await answer)]);
@@ -117,16 +119,18 @@ export class Receiver {
     const kind = call.u8();
     if (kind === callKind.GREET) return await this.greet(client, session, readGreetCall(call));
     const { peer } = session;
-    if (peer === undefined) throw new Refusal('the other centre has not accepted the greeting of this one');
+    if (peer === undefined) throw new Error('it has not accepted the greeting of this centre');
     if (kind === callKind.ROWS) return await this.merge(peer, readRowsCall(call));
     if (kind === callKind.COMPARE) return encodeDifferences(await answerForCentre(this.deps, readQuestion(call)));
     throw new DamagedError('unknown call between centres');
   }
 
   private async greet({ connection }: Client, session: Session, call: GreetCall): Promise<Uint8Array> {
-    const { records, greetings, server } = this.deps;
+    const { records, greetings, server, site } = this.deps;
     const { expected, dialled, offered, greeting } = call;
     const { id } = greeting.record;
+    // The caller would otherwise stay with a node that cannot merge its rows, while the other nodes could.
+    if (site.isInMinority) throw new Error('it cannot reach a majority of the nodes of its cluster');
     // A node that was never linked must not get a record, and lose its way back to earlier releases, by a stray call.
     if (expected !== 0 && server.keyspace.features.isOn('linked')) await records.load();
     if (expected !== 0 && expected !== records.known?.id) throw new Refusal(OTHER_CENTRE);
@@ -150,7 +154,8 @@ export class Receiver {
     const record = await deps.records.load();
     const peer = peerOf(record, from);
     if (peer?.isReady !== true || peer.isPaused || record.isRestored) {
-      throw new Refusal('the other centre does not accept rows from this one now');
+      const refused = rows.map((_, index) => ({ index, reason: 'the other centre does not accept keys now' }));
+      return encodeRowsAnswer({ beat: record.durableBeat, refused });
     }
     deps.greetings.see(from, beat);
     const outcomes = await Promise.all(rows.map(({ row, payload }) => deps.rows.merge(row, payload, { from, agreed })));

@@ -35,6 +35,8 @@ export interface RoundsDeps extends LinkDeps {
 }
 
 export class Rounds {
+  /** Whether every node has answered the last round that this node led. */
+  haveAllAnswered = true;
   private readonly deps: RoundsDeps;
 
   constructor(deps: RoundsDeps) {
@@ -51,6 +53,7 @@ export class Rounds {
     const answers = await Promise.all(nodes.map((node) => this.ask(node, base, epoch, fence)));
     const reports = answers.filter((report) => report !== undefined);
     const silent = nodes.filter((_, i) => answers[i] === undefined);
+    this.haveAllAnswered = silent.length === 0;
     await records.change((record) => {
       let next = record;
       // A new policy may link keys that are already stored, which only a comparison finds.

@@ -8,11 +8,11 @@
  * Whatever is not in memory, after an outage, a restart, a refusal or a change of coordinator, is found by a scan of
  * the index. New changes go first, so catching up does not delay them.
  *
- * Invariant: a row is in at most one batch at a time.
+ * Invariant: a row is in at most one batch at a time. Sending it twice would be harmless, but wasteful.
  */
 
 import { EngineError } from '../engine/engine-error.ts';
-import { type Timer, turnEnd } from '../env/env.ts';
+import { DiskError, type Timer, turnEnd } from '../env/env.ts';
 import { WHOLE } from '../keyspace/linked/link-header.ts';
 import { readUnsentKey } from '../keyspace/linked/link-index.ts';
 import type { CentreId } from '../keyspace/rows/centre.ts';
@@ -39,7 +39,10 @@ const CALL_BYTES = 1024 * 1024;
 /** No further batch starts while this much is unconfirmed. It is enough for 20,000 rows a second over 200 ms. */
 const WINDOW_ROWS = 4_096;
 const WINDOW_BYTES = 8 * 1024 * 1024;
-export const WINDOW_CALLS = 128;
+const WINDOW_CALLS = 128;
+
+/** The most rows that `sendNow` has unconfirmed, each in a call of its own. */
+const MAX_URGENT = 1_024;
 
 /** Beyond this many waiting rows, new marks are left to the next scan. */
 const MAX_DUE = 16_384;
@@ -61,6 +64,7 @@ export class Sender {
   private batchRows = FIRST_BATCH_ROWS;
   private bytesInFlight = 0;
   private callsInFlight = 0;
+  private urgentRows = 0;
   /** The scan of the index, if one is running, and the last entry that it has read. */
   private scan: { after: Uint8Array | undefined } | undefined = undefined;
   /** The oldest stamp in the index at the last check, if it had rows that were not in memory. */
@@ -98,7 +102,7 @@ export class Sender {
     if (unsentRows <= due.size + inFlight.size) this.backlogSince = Infinity;
     else {
       this.scan ??= { after: undefined };
-      void this.deps.unsent.oldest(this.peer).then((since) => (this.backlogSince = since), ignoreEngineError);
+      void this.deps.unsent.oldest(this.peer).then((since) => (this.backlogSince = since), ignoreReadError);
     }
     this.wake();
   }
@@ -108,6 +112,12 @@ export class Sender {
    * before the call, and to false if an attempt fails.
    */
   async sendNow(row: RowName): Promise<boolean> {
+    if (this.urgentRows >= MAX_URGENT) return false;
+    this.urgentRows++;
+    return await this.sendParts(row).finally(() => this.urgentRows--);
+  }
+
+  private async sendParts(row: RowName): Promise<boolean> {
     const { deps, peer } = this;
     for (let channel = this.connection.channel; channel !== undefined; channel = this.connection.channel) {
       const { agreed } = this;
@@ -176,7 +186,7 @@ export class Sender {
     const { scan, inFlight } = this;
     if (scan === undefined) return;
     const most = this.batchRows - rows.length;
-    const entries = (await this.deps.unsent.page(this.peer, scan.after, most).catch(ignoreEngineError)) ?? [];
+    const entries = (await this.deps.unsent.page(this.peer, scan.after, most).catch(ignoreReadError)) ?? [];
     scan.after = entries.at(-1);
     if (entries.length < most) this.scan = undefined;
     for (const entry of entries) {
@@ -249,6 +259,6 @@ export class Sender {
 }
 
 /** The engine reports its own failures, and the next check reads the index again. */
-function ignoreEngineError(error: unknown): undefined {
-  if (!(error instanceof EngineError)) throw error;
+function ignoreReadError(error: unknown): undefined {
+  if (!(error instanceof EngineError || error instanceof DiskError)) throw error;
 }

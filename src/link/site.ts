@@ -17,6 +17,8 @@ export interface SiteNode {
 export interface Site {
   /** Whether rows are replicated to other nodes. */
   readonly isShared: boolean;
+  /** Whether this node reaches at most half of the centre's nodes, including itself. */
+  readonly isInMinority: boolean;
   /** The epoch of the topology. */
   readonly epoch: number;
   readonly self: MemberId;

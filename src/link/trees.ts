@@ -23,7 +23,7 @@ import { type RowVisitor, visitRows } from '../repl/owner/slot-walk.ts';
 import { bytesOf } from '../util/bytes.ts';
 import { readList, writeList } from './centre-record.ts';
 import type { LinkDeps } from './link-deps.ts';
-import { readRowName, Refusal } from './messages.ts';
+import { readRowName } from './messages.ts';
 import { nodeRequest } from './node-requests.ts';
 
 /** A slot may have millions of rows, all of which are scanned before the answer. */
@@ -105,7 +105,7 @@ export async function leavesOf(
   return hasher?.words ?? new Uint32Array(SLOT_WORDS);
 }
 
-/** Answers for the whole centre, by asking a replica of each slot. Rejects with a `Refusal` or an `EngineError`. */
+/** Answers for the whole centre, by asking a replica of each slot. Rejects if a slot cannot be read now. */
 export async function answerForCentre(deps: TreeDeps, items: readonly TreeItem[]): Promise<number[]> {
   const { site } = deps;
   const byNode = new Map<MemberId, number[]>();
@@ -123,13 +123,13 @@ export async function answerForCentre(deps: TreeDeps, items: readonly TreeItem[]
   return differences;
 }
 
-/** Answers from this node's rows. Rejects with a `Refusal` or an `EngineError`. */
+/** Answers from this node's rows. Rejects if a slot cannot be read now. */
 export async function answerHere(deps: TreeDeps, items: readonly TreeItem[]): Promise<number[]> {
   const differences: number[] = [];
   for (const item of items) {
     if ('row' in item) differences.push(Number((await digestOf(deps, item.row)) !== item.digest));
     else differences.push(unequalLeaves(item.words, await leavesOf(deps, item.slot)));
-    if (!deps.site.owns(slotOf(item))) throw new Refusal(UNAVAILABLE);
+    if (!deps.site.owns(slotOf(item))) throw new Error(UNAVAILABLE);
   }
   return differences;
 }
@@ -137,7 +137,7 @@ export async function answerHere(deps: TreeDeps, items: readonly TreeItem[]): Pr
 async function answerThere({ site }: TreeDeps, node: MemberId, items: readonly TreeItem[]): Promise<number[]> {
   const request = writeQuestion(new ByteWriter().u8(nodeRequest.COMPARE), items).finish();
   const answer = await site.ask(node, request, TREE_TIMEOUT_MS);
-  if (answer === undefined) throw new Refusal(UNAVAILABLE);
+  if (answer === undefined) throw new Error(UNAVAILABLE);
   return readDifferences(new ByteReader(answer), items.length);
 }
 

@@ -3,6 +3,7 @@
 import { busMethod, METHOD_FAILED } from '../cluster/bus-method.ts';
 import { ByteReader } from '../cluster/byte-cursor.ts';
 import type { MemberId } from '../cluster/member.ts';
+import { hasQuorumWithout } from '../cluster/owners.ts';
 import { SLOT_COUNT } from '../cluster/slot.ts';
 import { CommandError } from '../commands/errors.ts';
 import { messageOf } from '../env/env.ts';
@@ -23,6 +24,9 @@ import { must } from '../util/assert.ts';
 import { copyOf, utf8 } from '../util/bytes.ts';
 import type { NodeCluster } from './cluster.ts';
 import { announcedHost } from './cluster-config.ts';
+
+const UNREAD_LINKS = "NOQUORUM too few replicas of the record of this centre's links could be reached in time";
+const UNWRITTEN_LINKS = "UNCERTAIN too few replicas of the record of this centre's links answered in time";
 
 export class LinkSite implements Site {
   private readonly server: Server;
@@ -54,6 +58,13 @@ export class LinkSite implements Site {
 
   get isShared(): boolean {
     return this.cluster?.isShared === true;
+  }
+
+  get isInMinority(): boolean {
+    if (!this.isShared) return false;
+    const { keeper } = this.shared;
+    const members = keeper.topology?.members.map(({ id }) => id) ?? [];
+    return !hasQuorumWithout(members, (id) => !keeper.isHealthy(id));
   }
 
   get epoch(): number {
@@ -159,9 +170,6 @@ export class LinkSite implements Site {
     }
   }
 }
-
-const UNREAD_LINKS = "NOQUORUM too few replicas of the record of this centre's links could be reached in time";
-const UNWRITTEN_LINKS = "UNCERTAIN too few replicas of the record of this centre's links answered in time";
 
 function stringOf(state: Uint8Array | undefined): Uint8Array | undefined {
   const decoded = state === undefined ? undefined : decodeRowState(state);

@@ -158,6 +158,17 @@ scenario('a forgotten centre stays out, and what it had sent to one peer spreads
 
 // A cluster costs more than the other scenarios together.
 if (process.env['KVORUM_LINK_TESTS'] === 'all') {
+  scenario('a link leaves a node that is cut off from its cluster', async (seed) => {
+    const { world, a, b } = await pair(seed, true);
+    for (const isolated of a.machines) {
+      const others = { ...a, machines: a.machines.filter((machine) => machine !== isolated) };
+      world.cut({ ...a, machines: [isolated] }, others);
+      await world.insist(b, 'SET', 'crdt:key', isolated.name);
+      await world.until('it arrives', async () => (await world.ask(others, 'GET', 'crdt:key')) === isolated.name);
+      world.network.mendAll();
+    }
+  });
+
   scenario('a link survives the loss of the node whose address was given', async (seed) => {
     const { world, a, b } = await pair(seed, true);
     a.machines[0]?.end('power cut');

@@ -1,21 +1,27 @@
-/**
- * Runs scene.ts for many seeds: `npm run sim:links -- --seed S --seeds N [--mutant NAME] [--trace]`. It stops at the
- * first seed that fails, and then exits with 1.
- */
+/** Runs scene.ts for many seeds: `npm run sim:links`. */
 
-import { parseArgs } from 'node:util';
+import { commandLine } from '../../support/command-line.ts';
 import { applyMutant, useSlots } from '../node/mutant-run.ts';
 import { linkMutants } from './mutants.ts';
 
-const { values } = parseArgs({
-  options: {
-    seed: { type: 'string', default: '1' },
-    seeds: { type: 'string', default: '100' },
-    slots: { type: 'string', default: '64' },
-    mutant: { type: 'string' },
-    trace: { type: 'boolean', default: false },
+const HELP = `npm run sim:links -- [--seed S] [--seeds N] [--slots N] [--mutant NAME] [--trace]
+
+Simulates three linked centres. It stops at the first seed that fails, and then exits with 1.
+Mutants: ${Object.keys(linkMutants).join(', ')}`;
+
+const { values } = commandLine(
+  HELP,
+  {
+    options: {
+      seed: { type: 'string', default: '1' },
+      seeds: { type: 'string', default: '100' },
+      slots: { type: 'string', default: '64' },
+      mutant: { type: 'string' },
+      trace: { type: 'boolean', default: false },
+    },
   },
-});
+  ['seed', 'seeds', 'slots'],
+);
 useSlots(Number(values.slots));
 if (values.mutant !== undefined) applyMutant(values.mutant, linkMutants);
 // The product is loaded only after it has been patched.

@@ -24,7 +24,7 @@ export const linkMutants: Readonly<Record<string, LinkMutant>> = {
     why: 'the floor follows the clock instead of the proof, so cuts are removed while a centre still lacks them',
     file: 'link/floor-core.js',
     find: 'return withProgress(record, { agreed, floor });',
-    replace: 'return withProgress(record, { agreed: promised, floor: promised });',
+    replace: 'return withProgress(record, { agreed: promised, floor: Math.max(floor, promised - 4000 * 2048) });',
   },
   noComparison: {
     why: 'a new generation compares nothing, so a new centre stays empty',

@@ -29,6 +29,8 @@ export interface Setting {
   readonly appendfsync: string;
   readonly oneWayMs: number;
   readonly thinkMs: number;
+  /** Periodic comparisons can hide a lost change, but they also spread one that has wrongly come back. */
+  readonly compareSeconds: number;
   /** For how long faults begin. */
   readonly runMs: number;
 }
@@ -43,6 +45,7 @@ export function settingOf(seed: number): Setting {
     appendfsync: random.pick(['always', 'everysec']),
     oneWayMs: random.pick([1, 30, 100]),
     thinkMs: random.pick([150, 400]),
+    compareSeconds: random.pick([0, 3]),
     runMs: 30_000,
   };
 }
@@ -84,6 +87,7 @@ class Scene {
     const { world, workload, centres, setting } = this;
     // Clients write from the start, so a centre already has data when it is linked.
     for (const name of ['a', 'b', 'c']) await this.join(name, name === 'a' && setting.hasCluster);
+    if (setting.runMs >= LONG_FAULT_MS) this.faults.push(this.cutOneWay(...this.twoCentres(), LONG_FAULT_MS));
     await this.inject(setting.runMs / 2);
     if (setting.losesCentre) await this.replaceCentre();
     await this.inject(setting.runMs / 2);
@@ -103,6 +107,7 @@ class Scene {
     const centre = await world.open(name, {
       isCluster,
       appendfsync: setting.appendfsync,
+      directives: { 'link-compare-interval': String(setting.compareSeconds) },
       skewMs: random.between(-100, 100),
     });
     const others = [...centres];
@@ -121,9 +126,9 @@ class Scene {
   }
 
   private async replaceCentre(): Promise<void> {
-    const { world, centres, random } = this;
+    const { world, centres } = this;
     const lost = must(centres.pop(), 'there are three centres');
-    const [first, second] = random.shuffle([...centres]) as [Centre, Centre];
+    const [first, second] = this.twoCentres();
     // Its last changes reach only one of the others.
     const cut = this.cutOneWay(lost, second, 4_000);
     const last = this.workload.run(lost, 50, () => lost.machines[0]?.node !== undefined);
@@ -133,6 +138,10 @@ class Scene {
     this.lost = lost;
     await world.insist(first, 'KV.LINK', 'FORGET', lost.name);
     await this.join('d', false);
+  }
+
+  private twoCentres(): [Centre, Centre] {
+    return this.random.shuffle([...this.centres]).slice(0, 2) as [Centre, Centre];
   }
 
   private async leftovers(): Promise<string[]> {
@@ -150,10 +159,11 @@ class Scene {
     const { world, random } = this;
     for (const untilMs = world.nowMs + forMs; world.nowMs < untilMs;) {
       await world.loop.advance(random.between(500, 6_000));
-      const [from, to] = random.shuffle([...this.centres]) as [Centre, Centre];
+      const [from, to] = this.twoCentres();
       const ms = random.chance(0.3) ? LONG_FAULT_MS : random.between(100, 4_000);
       const choice = random.next();
-      if (choice < 0.25) this.faults.push(this.crash(from));
+      if (choice < 0.12 && from.machines.length > 1) this.faults.push(this.isolate(from, ms));
+      else if (choice < 0.25) this.faults.push(this.crash(from));
       else if (choice < 0.45) this.faults.push(this.cutOneWay(from, to, ms));
       else if (choice < 0.6) this.faults.push(this.cutOneWay(from, to, ms), this.cutOneWay(to, from, ms));
       else this.delay(from, to);
@@ -169,6 +179,17 @@ class Scene {
     await sleep(world.life, ms);
     proxy?.cut(false);
     world.eachPath(from, to, (a, b) => world.network.mend(a, b));
+  }
+
+  /** Cuts one node off from the others of its cluster. Other centres and clients still reach it. */
+  private async isolate({ machines }: Centre, ms: number): Promise<void> {
+    const { network, life } = this.world;
+    const { name } = this.random.pick(machines);
+    const others = machines.map((machine) => machine.name).filter((other) => other !== name);
+    this.world.note(`${name} is cut off from its cluster for ${ms} ms`);
+    for (const other of others) network.cut(name, other);
+    await sleep(life, ms);
+    for (const other of others) network.mend(name, other);
   }
 
   private delay(from: Centre, to: Centre): void {

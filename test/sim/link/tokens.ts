@@ -106,6 +106,17 @@ export const LARGE_SET: TokenType = {
   removeOne: (key, token) => ['SREM', key, token + PADDING],
 };
 
+/** A key that is written with a deadline. Its one token counts as added once some centre has removed the deadline. */
+export const RENEWED: TokenType = {
+  name: 'crdt:renewed',
+  capacity: 1,
+  atOnce: 1,
+  add: (key) => ['SET', key, '0', 'PX', '3000'],
+  read: (key) => ['GET', key],
+  tokensIn: (reply) => (reply === null ? [] : [Number(reply)]),
+  removeAll: del,
+};
+
 /** An addition or removal. One that is not certain may or may not have happened. */
 export interface TokenChange {
   readonly isRemoval: boolean;

@@ -3,7 +3,7 @@
 import { sleep } from '../../../src/env/env.ts';
 import type { Machine } from '../node/machine.ts';
 import type { Prng } from '../prng.ts';
-import { LARGE_SET, TOKEN_TYPES, TokenKey } from './tokens.ts';
+import { LARGE_SET, RENEWED, TOKEN_TYPES, TokenKey } from './tokens.ts';
 import type { Centre, Command, World } from './world.ts';
 
 /** Keys that change their type, and keys that expire. Only the agreement of the centres is checked for them. */
@@ -27,6 +27,7 @@ export class Workload {
   private readonly world: World;
   private readonly random: Prng;
   private readonly keys: TokenKey[];
+  private readonly renewed: TokenKey[] = [];
   private serial = 0;
 
   constructor(world: World, hasLargeSet: boolean) {
@@ -43,6 +44,7 @@ export class Workload {
       const machine = random.pick(centre.machines);
       if (machine.node !== undefined) {
         if (random.chance(0.2)) await world.send(machine, this.otherWrite());
+        else if (random.chance(0.25)) await this.renew(centre, machine);
         else await this.changeTokens(centre, machine, random.pick(this.keys));
       }
       await sleep(world.life, random.next() * 2 * thinkMs);
@@ -51,7 +53,7 @@ export class Workload {
 
   /** A centre may have lost the changes that it has acknowledged since `sinceMs`. */
   doubt(centre: Centre, sinceMs: number): void {
-    for (const { changes } of this.keys) {
+    for (const { changes } of [...this.keys, ...this.renewed]) {
       for (const change of changes)
         if (change.centre === centre.name && change.endedMs >= sinceMs) change.isCertain = false;
     }
@@ -70,7 +72,7 @@ export class Workload {
       for (const centre of centres) shown.push(await read(centre));
       if (new Set(shown).size > 1) wrong.push(`${key} differs: ${shown.map((text) => text.slice(0, 200)).join(' | ')}`);
     };
-    for (const tokenKey of this.keys) {
+    for (const tokenKey of [...this.keys, ...this.renewed]) {
       const { key, type } = tokenKey;
       await compare(key, async (centre) => {
         const tokens = type.tokensIn(await this.world.ask(centre, ...type.read(key)));
@@ -112,6 +114,17 @@ export class Workload {
       [['PERSIST', expiring]],
       [['SET', DOOMED, value, 'PX', ttl]],
     ]);
+  }
+
+  /** Removes the deadline of the key that some centre has written last, and writes the next one. */
+  private async renew(centre: Centre, machine: Machine): Promise<void> {
+    const { world, renewed } = this;
+    const last = renewed.at(-1);
+    const next = new TokenKey(RENEWED, `${RENEWED.name}:${renewed.length}`);
+    renewed.push(next);
+    await world.send(machine, [RENEWED.add(next.key, [next.issued++])]);
+    if (last === undefined || (await world.send(machine, [['PERSIST', last.key]])) !== 1) return;
+    last.changes.push({ isRemoval: false, tokens: [0], centre: centre.name, endedMs: world.nowMs, isCertain: true });
   }
 
   private async changeTokens(centre: Centre, machine: Machine, tokenKey: TokenKey): Promise<void> {
