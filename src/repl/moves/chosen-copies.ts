@@ -25,7 +25,10 @@ export interface ChosenCopiesOptions {
   readonly view: Pick<ClusterView, 'self' | 'owners' | 'isHealthy'>;
   readonly coordinator: Pick<Coordinator, 'deliver'>;
   readonly owner: Pick<Owner, 'held' | 'load'>;
-  /** Called with the bytes that were sent for a row, to all its recipients together. */
+  /**
+   * Called with the bytes of a row that all its recipients together have received. A copy that one of them refuses is
+   * not counted, because the no-op write that follows it is.
+   */
   sent(row: RowName, bytes: number): void;
 }
 
@@ -53,9 +56,10 @@ export class ChosenCopies {
     if (order > 0) return await this.haveReached(row, version, to);
     if (held === undefined || order < 0 || isDelta(held.value)) return false;
     const request = { kind: 'accept', row, ballot: version, value: held.value, next: version } as const;
-    this.options.sent(row, to.length * movedBytes(row, held.value));
     const answers = await Promise.all(to.map((member) => this.deliver(member, request)));
-    return answers.every(Boolean);
+    if (!answers.every(Boolean)) return false;
+    this.options.sent(row, to.length * movedBytes(row, held.value));
+    return true;
   }
 
   /** Reads this node's copy or, if it is no replica of the row, that of a replica which is not known to lack it. */

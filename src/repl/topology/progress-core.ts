@@ -183,6 +183,6 @@ function stateOf({ topology, plan, isBalanced }: Outlook, { slots, moving, block
 /** Moves that copy nothing, as when the replication factor falls, are timed by their slots. */
 function secondsFor(bytes: number, slots: number, rate: Rate | undefined, limit: number): number | undefined {
   const bytesPerSecond = rate === undefined ? limit : Math.min(rate.bytes, limit || Infinity);
-  if (bytes > 0 && bytesPerSecond > 0) return Math.ceil(bytes / bytesPerSecond);
-  return rate !== undefined && rate.slots > 0 ? Math.ceil(slots / rate.slots) : undefined;
+  if (bytes > 0 && bytesPerSecond > 0) return Math.round(bytes / bytesPerSecond);
+  return rate !== undefined && rate.slots > 0 ? Math.round(slots / rate.slots) : undefined;
 }
