@@ -1,5 +1,7 @@
 /** How V8 is set up for a node. */
 
+import { readdirSync } from 'node:fs';
+import { constants, getPriority, setPriority } from 'node:os';
 import { performance } from 'node:perf_hooks';
 import { setFlagsFromString } from 'node:v8';
 
@@ -9,6 +11,10 @@ const USUAL_BUDGET = 67_584;
 
 /** Seconds under load after which all that runs once a tick is optimized. */
 const WARM_SECONDS = 10;
+
+/** Node.js 20 starts its threads in this order: the main thread, a timer thread, and V8's four helpers. */
+const V8_HELPERS = { from: 2, end: 6 };
+const HELPERS_NICER = 10;
 
 /** Below this memory budget, V8 collects the old generation sooner. */
 const SMALL_BUDGET_BYTES = 512 * 2 ** 20;
@@ -41,6 +47,25 @@ function optimizeEarly(): void {
     before = performance.eventLoopUtilization();
     if (busySeconds < WARM_SECONDS) return;
     setFlagsFromString(`--interrupt-budget=${USUAL_BUDGET}`);
+    lowerHelperPriority();
     clearInterval(timer);
   }, 1_000).unref();
+}
+
+/**
+ * V8 goes on compiling and collecting garbage in bursts, on four threads at once. On a machine with few cores they would
+ * keep the event loop waiting for a processor. Only Linux has a priority for each thread.
+ */
+function lowerHelperPriority(): void {
+  if (process.platform !== 'linux') return;
+  try {
+    const nice = Math.min(constants.priority.PRIORITY_LOW, getPriority() + HELPERS_NICER);
+    const threads = readdirSync('/proc/self/task').map(Number);
+    // Thread ids ascend, unless they have wrapped around. Then the order is unknown.
+    threads.sort((a, b) => a - b);
+    if (threads[0] !== process.pid) return;
+    for (const thread of threads.slice(V8_HELPERS.from, V8_HELPERS.end)) setPriority(thread, nice);
+  } catch {
+    // A sandbox may forbid this. The helpers then keep their priority.
+  }
 }
