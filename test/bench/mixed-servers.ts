@@ -12,7 +12,7 @@ import { RespError } from '../support/resp-decoder.ts';
 import { type ServerProcess, startKvorum, type StartOptions } from '../support/server-process.ts';
 import type { DataSet } from './fixed-rate-load.ts';
 import { startKvrocks } from './kvrocks.ts';
-import { cpuUs, residentBytes, takePeakResidentBytes } from './process-cpu.ts';
+import { cpuUs, deviceReadBytes, residentBytes, takePeakResidentBytes } from './process-cpu.ts';
 
 /** A server has finished its flushes and compactions once each of its processes uses less than this share of a core. */
 const IDLE_CORE_SHARE = 0.1;
@@ -24,6 +24,7 @@ export type KvorumOptions = Pick<StartOptions, 'flags' | 'nodeFlags' | 'main'>;
 interface Kind {
   readonly title: string;
   readonly processes: number;
+  readonly isKvorum?: true;
   /** The command that compacts all data. A server without one keeps its data in memory. */
   readonly compact?: readonly string[];
   start(place: StartOptions, kvorum: KvorumOptions, first: ServerProcess | undefined): Promise<ServerProcess>;
@@ -37,6 +38,7 @@ function startNode(place: StartOptions, kvorum: KvorumOptions, flags: readonly s
 export const SERVER_KINDS: Readonly<Record<string, Kind>> = {
   node: {
     title: 'one node',
+    isKvorum: true,
     processes: 1,
     compact: ['DEBUG', 'COMPACT'],
     start: (place, kvorum) => startNode(place, kvorum, []),
@@ -49,6 +51,7 @@ export const SERVER_KINDS: Readonly<Record<string, Kind>> = {
   },
   cluster: {
     title: 'three nodes',
+    isKvorum: true,
     processes: 3,
     compact: ['DEBUG', 'COMPACT'],
     start: (place, kvorum, first) => {
@@ -82,6 +85,10 @@ export class MixedServer {
   /** Summed over the processes. */
   get cpuUs(): number {
     return this.processes.reduce((sum, { pid }) => sum + cpuUs(pid), 0);
+  }
+
+  get deviceReadBytes(): number {
+    return this.processes.reduce((sum, { pid }) => sum + deviceReadBytes(pid), 0);
   }
 
   /** That of the largest process. */
@@ -130,15 +137,16 @@ export class MixedServer {
     console.error(`${this.kind.title} is still busy after ${IDLE_WITHIN_MS / 1000} s without load`);
   }
 
-  /** Kvorum replies when the compaction has ended, and Kvrocks at once. */
-  async compact(): Promise<void> {
-    const compactOne = async (process: ServerProcess): Promise<void> => {
+  /** Sends a command to every process, and waits for the replies. */
+  async callAll(words: readonly string[]): Promise<void> {
+    const call = async (process: ServerProcess): Promise<void> => {
       const client = await RawClient.connect({ port: process.port });
-      const reply = await client.call(...(this.kind.compact ?? []));
+      const reply = await client.call(...words);
       await client.close();
-      if (reply instanceof RespError) throw new Error(`${this.kind.title} did not compact: ${reply.message}`);
+      if (reply instanceof RespError)
+        throw new Error(`${this.kind.title} refused ${words.join(' ')}: ${reply.message}`);
     };
-    await Promise.all(this.processes.map(compactOne));
+    await Promise.all(this.processes.map(call));
   }
 
   /** Reads the server's files into the page cache. */

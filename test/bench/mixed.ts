@@ -59,7 +59,12 @@ const LOWEST_RATE = 500;
 /** Load before the first row on a reused directory, so that Node has compiled the code. */
 const WARM_UP_SECONDS = 3;
 
-const OVERLOAD_FACTORS = [2, 10];
+/** Multiples of the limit. The last one is for Kvorum only, which then refuses what has waited too long. */
+const OVERLOADS = [
+  { factor: 2, maxQueueWaitMs: 0 },
+  { factor: 10, maxQueueWaitMs: 0 },
+  { factor: 10, maxQueueWaitMs: 250 },
+];
 
 /** A second, light client runs during an overload and after it. Latency is normal again once it meets the target for a whole window. */
 const BYSTANDER = { perSecond: 200, connections: 6, secondsAfter: 3, windowRequests: 40 };
@@ -82,7 +87,7 @@ interface Results {
 }
 
 const HEADERS = {
-  latencies: ['server', 'row', 'requests/s', 'p50 ms', 'p99', 'p99.9', 'max', 'CPU µs', 'MiB', 'errors'],
+  latencies: ['server', 'row', 'requests/s', 'p50 ms', 'p99', 'p99.9', 'max', 'CPU µs', 'disk kB', 'MiB', 'errors'],
   limits: ['server', 'page cache', `requests/s with p99 under ${TARGET_P99_MS} ms`],
   overloads: [
     'server',
@@ -163,7 +168,10 @@ export async function run(words: readonly string[]): Promise<void> {
   for (const table of ['latencies', 'limits', 'overloads'] as const) {
     if (results[table].length > 0) console.log(`\n${markdownTable(HEADERS[table], results[table])}`);
   }
-  console.log('\nCPU is for one request, summed over the nodes. MiB is the resident memory of the largest process.');
+  console.log(
+    '\nCPU and disk reads are for one request, summed over the nodes. A warm row with disk reads was not fully warm.',
+  );
+  console.log('MiB is the resident memory of the largest process.');
   if (values.svg !== undefined) writeFileSync(values.svg, latencyChart(`p99: ${load}`, results.curves, TARGET_P99_MS));
 }
 
@@ -182,16 +190,16 @@ class ServerRun {
   async measureAll(isFilled: boolean): Promise<void> {
     const { server } = this;
     const { rows, traffic } = this.plan;
-    const isOnDisk = server.kind.compact !== undefined;
+    const { compact } = server.kind;
     if (!isFilled) await this.fill();
     if (!isFilled && rows.includes('filled')) await this.row('right after the fill', traffic);
     else await sendAtFixedRate(server.ports, { ...traffic, seconds: WARM_UP_SECONDS });
     const limit = await this.measureWith('warm');
-    if (isOnDisk) await this.measureWith('cold');
+    if (compact !== undefined) await this.measureWith('cold');
     if (rows.includes('overload')) await this.overload(this.plan.limit ?? Math.max(limit, LOWEST_RATE));
-    if (rows.includes('compaction') && isOnDisk) {
+    if (rows.includes('compaction') && compact !== undefined) {
       await this.prepare('warm');
-      await Promise.all([server.compact(), this.row('during a compaction', traffic)]);
+      await Promise.all([server.callAll(compact), this.row('during a compaction', traffic)]);
       await this.prepare('warm');
       await this.row('after a compaction', traffic);
     }
@@ -203,7 +211,7 @@ class ServerRun {
     const [startMs, startUs] = [performance.now(), server.cpuUs];
     const errors = await fill(server.ports, this.plan.traffic);
     const perSecond = (1000 * keys) / (performance.now() - startMs);
-    const cost = [fixed((server.cpuUs - startUs) / keys, 0), mebibytes(server.residentBytes), errorText(errors)];
+    const cost = [fixed((server.cpuUs - startUs) / keys, 0), '', mebibytes(server.residentBytes), errorText(errors)];
     this.report('latencies', ['fill', whole(perSecond), '', '', '', '', ...cost]);
     if (errors.size === 0) server.markFilled();
   }
@@ -244,12 +252,14 @@ class ServerRun {
     return limit;
   }
 
-  /** The peak is the highest throughput at the limit or at any multiple of it. */
+  /** The peak is the highest throughput at the limit or at any multiple of it. A load below it counts as its own peak. */
   private async overload(limit: number): Promise<void> {
     const { server } = this;
     const { traffic } = this.plan;
     const runs = [];
-    for (const factor of OVERLOAD_FACTORS) {
+    for (const { factor, maxQueueWaitMs } of OVERLOADS) {
+      if (maxQueueWaitMs > 0 && server.kind.isKvorum !== true) continue;
+      if (maxQueueWaitMs > 0) await server.callAll(['CONFIG', 'SET', 'max-queue-wait', String(maxQueueWaitMs)]);
       await this.prepare('warm');
       let mostBytes = 0;
       const sampler = setInterval(() => (mostBytes = Math.max(mostBytes, server.residentBytes)), 100);
@@ -257,16 +267,18 @@ class ServerRun {
         sendAtFixedRate(server.ports, { ...traffic, perSecond: factor * limit }),
         sendAtFixedRate(server.ports, { ...traffic, ...BYSTANDER, seconds: traffic.seconds + BYSTANDER.secondsAfter }),
       ]).finally(() => clearInterval(sampler));
-      runs.push({ factor, load, bystander, mostBytes, served: load.servedInTime / traffic.seconds });
+      if (maxQueueWaitMs > 0) await server.callAll(['CONFIG', 'SET', 'max-queue-wait', '0']);
+      const name = maxQueueWaitMs > 0 ? `${factor} ×, max-queue-wait ${maxQueueWaitMs}` : `${factor} ×`;
+      runs.push({ name, factor, load, bystander, mostBytes, served: load.servedInTime / traffic.seconds });
     }
     const peak = runs.reduce((most, { served }) => Math.max(most, served), limit);
     const during = Math.round(BYSTANDER.perSecond * traffic.seconds);
-    for (const { factor, load, bystander, mostBytes, served } of runs) {
+    for (const { name, factor, load, bystander, mostBytes, served } of runs) {
       this.report('overloads', [
-        `${factor} ×`,
+        name,
         whole(factor * limit),
         whole(served),
-        fixed(served / peak, 2),
+        fixed(served / Math.min(peak, factor * limit), 2),
         mebibytes(mostBytes),
         errorText(load.errors, bystander.errors),
         fixed(quantile(bystander.latenciesMs.slice(0, during).sort(), 0.99), 1),
@@ -292,14 +304,15 @@ class ServerRun {
   /** A run with errors counts as infinitely slow. */
   private async measure(traffic: Traffic): Promise<{ p99Ms: number; cells: string[] }> {
     const { server } = this;
-    const startUs = server.cpuUs;
+    const [startUs, startBytes] = [server.cpuUs, server.deviceReadBytes];
     const { latenciesMs, answered, errors } = await sendAtFixedRate(server.ports, traffic);
     const cpu = fixed((server.cpuUs - startUs) / answered, 0);
+    const disk = fixed((server.deviceReadBytes - startBytes) / answered / 1000, 1);
     latenciesMs.sort();
     const quantiles = [0.5, 0.99, 0.999, 1].map((share) => fixed(quantile(latenciesMs, share), 1));
     return {
       p99Ms: errors.size > 0 ? Infinity : quantile(latenciesMs, 0.99),
-      cells: [whole(traffic.perSecond), ...quantiles, cpu, mebibytes(server.residentBytes), errorText(errors)],
+      cells: [whole(traffic.perSecond), ...quantiles, cpu, disk, mebibytes(server.residentBytes), errorText(errors)],
     };
   }
 
