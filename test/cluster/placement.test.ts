@@ -193,3 +193,11 @@ void test('three racks, three replicas: each rack has one of every slot, whateve
   const racks = new Map(members.map((each) => [each.id, each.rack]));
   for (const owners of planTable(members, 3, [])) assert.equal(new Set(owners.map((id) => racks.get(id))).size, 3);
 });
+
+void test('lowering the replication factor copies nothing', () => {
+  const members = [1, 2, 3, 4, 5, 6].map((id) => member(id));
+  const five = planTable(members, 5, []);
+  const three = planTable(members, 3, five);
+  checkTable(members, 3, three, 1.05);
+  assert.equal(replicasMoved(five, three), 0);
+});

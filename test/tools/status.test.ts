@@ -222,6 +222,13 @@ void test('too few copies are a problem, but not while a node that has just join
   assert.deepEqual(notices, ['7 slots are moving to other nodes; until then 9 have fewer copies than they should']);
 });
 
+void test('a pause of rebalancing is a notice, and a problem while slots lack copies', () => {
+  const paused = { cluster_rebalance_paused: '1' };
+  assert.deepEqual(found(cluster([node('a:1')], paused)).notices, ['rebalancing is paused']);
+  const { problems } = found(cluster([node('a:1')], { ...paused, cluster_slots_short_of_replicas: '9' }));
+  assert.deepEqual(problems, ['rebalancing is paused, and 9 slots lack copies']);
+});
+
 /** An entry of SLOWLOG GET. */
 function slowEntry(at: number, ms: number, ...words: string[]): [number, number, number, string[], string, string] {
   return [at, at, ms * 1000, words, '10.0.0.9:5', 'reports'];

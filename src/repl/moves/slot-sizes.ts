@@ -100,7 +100,8 @@ export class SlotSizes {
     let ahead = distance / 2;
     for (let i = 0; i < slots.length; i++) {
       ahead -= counts[i] as number;
-      if (ahead >= 0 || sample.read >= SAMPLE_BYTES) continue;
+      if (ahead >= 0) continue;
+      if (sample.read >= SAMPLE_BYTES || this.options.store.refusal?.code === 'closing') break;
       ahead = distance + (ahead % distance);
       try {
         await this.sampleSlot(slots[i] as number, sample);

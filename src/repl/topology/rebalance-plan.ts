@@ -28,6 +28,7 @@ export interface Transfer extends Move {
 }
 
 export async function planRebalance(topology: Topology, deps: PlanDeps): Promise<RebalancePlan> {
+  if (topology.members.every(({ weight }) => weight === 0)) return { moves: [], slotBytes: [] };
   const steps = planMovesInSteps(topology);
   let step = steps.next();
   for (; step.done !== true; step = steps.next()) await turnEnd(deps.timers);

@@ -23,8 +23,8 @@ kvorum cluster set [NODE... --weight W --rack NAME] [--replicas N]
 kvorum cluster wait
     Shows the progress of rebalancing until the cluster is balanced.
 
-NEW is host:port, and NODE is host:port or a node id. Each command prints its plan and then shows the progress. It ends
-a pause of rebalancing. The moves go on after Ctrl-C, and you can repeat the command to finish it.
+NEW is host:port, and NODE is host:port or a node id. A command prints its plan, ends a pause of rebalancing if it has
+something to change, and shows the progress. The moves go on after Ctrl-C, and you can repeat the command to finish it.
 
 --via HOST:PORT a member of the cluster (default: 127.0.0.1:6379)
 --dry-run       prints the plan and changes nothing
