@@ -381,7 +381,7 @@ export class FakeCluster {
 
   get topology(): Topology {
     const members = this.nodes.map(({ id }) => ({ id, identity: (id * 65_536 + 1).toString(16).padStart(8, '0') }));
-    return { epoch: 1, members, policies: this.policies } as unknown as Topology;
+    return { epoch: 1, members, policies: this.policies, features: [] } as unknown as Topology;
   }
 
   node(id: MemberId): FakeNode {
