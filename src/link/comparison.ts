@@ -10,7 +10,7 @@
 import { ByteWriter } from '../cluster/byte-cursor.ts';
 import { SLOT_COUNT } from '../cluster/slot.ts';
 import { messageOf, monotonicMs, sleep, turnEnd } from '../env/env.ts';
-import { linkHeaderOf } from '../keyspace/linked/link-header.ts';
+import { hasCuts, linkHeaderOf } from '../keyspace/linked/link-header.ts';
 import { isLinkable } from '../keyspace/linked/linking.ts';
 import type { CentreId } from '../keyspace/rows/centre.ts';
 import type { Head } from '../keyspace/rows/head.ts';
@@ -156,13 +156,14 @@ export class Comparison {
     let slot = pass.nextSlot;
     for (let rows = 0; slot < SLOT_COUNT && rows < STEP_ROWS && asked.length < STEP_SLOTS; slot++) {
       if (!this.covers(pass, slot)) continue;
-      const found = { isLinked: false, isForced: false };
+      const found = { rows: 0, isLinked: false, isForced: false };
       const words = await leavesOf(this.deps, slot, (key, head) => {
-        rows++;
+        found.rows++;
         const digest = this.digestOf(pass, key, head);
         found.isLinked ||= digest !== undefined;
         found.isForced ||= digest === ALWAYS;
       });
+      rows += found.rows;
       if (found.isLinked) asked.push({ slot, words });
       if (found.isForced) withForced.add(slot);
       await this.rest(pass);
@@ -193,7 +194,7 @@ export class Comparison {
     if (header === undefined) return linking.covers(key, key.length) && isLinkable(head) ? ALWAYS : undefined;
     // Digests leave out cuts. If a cut reached only this centre, a third one could meanwhile send the entry to a peer
     // that had neither, and so looked equal.
-    return kind === 'required' && header.garbageAt !== 0 ? ALWAYS : header.digest;
+    return kind === 'required' && hasCuts(head) ? ALWAYS : header.digest;
   }
 
   /** Adds the linked rows of some leaves to `listed`, which is compared and emptied whenever it is full. */

@@ -111,7 +111,9 @@ export class Links implements LinkControl {
       stateOf: (peer) => this.peers.get(peer)?.connection.state ?? 'starting',
       hasCompared: (peer, generation) => this.peers.get(peer)?.comparison.hasCompared(generation) === true,
     });
-    keyspace.centre.load = async () => void (await records.load());
+    keyspace.centre.load = async () => {
+      await records.load();
+    };
     records.onChange = (record) => this.follow(record);
     unsent.onMarked = (peer, head, since) => this.peers.get(peer)?.sender.marked(latin1(head), since);
   }

@@ -69,7 +69,12 @@ scenario('a link needs the same secret and policies, and then forbids flushes', 
 scenario('after a pause a hot key is sent once, and the floor names who holds it', async (seed) => {
   const { world, a, b } = await pair(seed);
   await world.insist(a, 'KV.LINK', 'PAUSE', 'b');
-  await world.loop.settle(world.send(a.machines[0] as Machine, Array<string[]>(500).fill(['INCR', 'crdt:n'])));
+  await world.loop.settle(
+    world.send(
+      a.machines[0] as Machine,
+      Array.from({ length: 500 }, () => ['INCR', 'crdt:n']),
+    ),
+  );
   await world.insist(b, 'INCR', 'crdt:n');
   await world.loop.advance(3_000);
   const [link] = await world.linksOf(a);
@@ -167,6 +172,20 @@ if (process.env['KVORUM_LINK_TESTS'] === 'all') {
       await world.until('it arrives', async () => (await world.ask(others, 'GET', 'crdt:key')) === isolated.name);
       world.network.mendAll();
     }
+  });
+
+  scenario('unsent keys move with their slots, and the floor rises afterwards', async (seed) => {
+    const { world, a: before, b } = await pair(seed, true);
+    await assertRefused(world, before, 'FLUSHALL', /is linked/);
+    await world.insist(before, 'KV.LINK', 'PAUSE', 'b');
+    const keys = Array.from({ length: 40 }, (_, i) => `crdt:${i}`);
+    await world.insist(before, 'MSET', ...keys.flatMap((key) => [key, key]));
+    const a = await world.grow(before);
+    assert.equal((await world.linksOf(a))[0]?.get('unsent-keys'), keys.length);
+    await world.insist(a, 'KV.LINK', 'RESUME', 'b');
+    await world.converge([a, b]);
+    assert.deepEqual(await world.ask(b, 'MGET', ...keys), keys);
+    await world.passFloor([a, b]);
   });
 
   scenario('a link survives the loss of the node whose address was given', async (seed) => {

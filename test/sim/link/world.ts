@@ -1,6 +1,8 @@
 /** Several centres of whole nodes on one simulated network, and an operator who links them. */
 
 import assert from 'node:assert/strict';
+import { must } from '../../../src/util/assert.ts';
+import type { DiskImage } from '../disk.ts';
 import { EventLoop, type Life } from '../event-loop.ts';
 import { formationOf } from '../node/formation.ts';
 import { isSettled } from '../node/inside.ts';
@@ -16,8 +18,8 @@ const WAITING_MS = 60_000;
 const STEP_MS = 250;
 const FIRST_PROXY_PORT = 7_000;
 
-/** Only the cluster can start from the disks of a formed one, whose machines have the first names. */
-const CLUSTER_NODES = 3;
+/** The size of the cluster. It starts from the disks of a formed one, whose machines have the first names. */
+const NODES = 3;
 
 export type Command = readonly string[];
 
@@ -48,7 +50,7 @@ export class World implements MachineWorld {
   readonly life: Life = this.loop.life();
   private readonly operator: Host;
   private readonly machines: Machine[] = [];
-  private singles = 0;
+  private nextIndex = NODES;
 
   constructor(seed: number) {
     this.random = new Prng(seed);
@@ -70,27 +72,42 @@ export class World implements MachineWorld {
 
   /** Starts a centre with the policies `crdt:` and `sibling:`. Requires: a cluster is the first centre. */
   async open(name: string, options: CentreOptions = {}): Promise<Centre> {
-    const { isCluster = false, appendfsync = 'always', skewMs = 0 } = options;
-    const nodes = isCluster ? CLUSTER_NODES : 1;
-    const formation = isCluster ? await formationOf({ nodes, replicas: nodes }) : undefined;
+    const formation = options.isCluster === true ? await formationOf({ nodes: NODES, replicas: NODES }) : undefined;
     this.loop.wallOffsetMs += formation?.ms ?? 0;
-    const directives = { 'link-secret': 'simulated', 'link-compare-interval': '0', ...options.directives };
-    const machines = Array.from({ length: nodes }, (_, i) => {
-      const index = isCluster ? i : CLUSTER_NODES + this.singles++;
-      const setting = { index, nodes, replicas: nodes, appendfsync, requestTimeoutMs: 2_000, copyThreshold: 1 << 20 };
-      const args = argumentsOf({ ...setting, seeds: [machineName((i + 1) % nodes)] });
-      for (const [directive, value] of Object.entries(directives)) args.push(`--${directive}`, value);
-      return new Machine(this, { name: machineName(index), args, skewMs, drift: 0, image: formation?.images[i] });
-    });
-    for (const machine of machines) {
-      this.machines.push(machine);
-      machine.start();
-    }
-    const serving = (): Machine['node'][] => machines.map(({ node }) => node);
-    await this.until(`${name} starts`, () => (isCluster ? isSettled(serving(), nodes) : serving()[0] !== undefined));
+    const machines = formation?.images.map((image, index) => this.start(index, options, image)) ?? [
+      this.start(this.nextIndex++, options),
+    ];
     const centre = { name, machines };
+    await this.untilServing(centre);
     await this.setPolicies(centre);
     return centre;
+  }
+
+  /** Adds a node to the cluster, and waits until its slots have moved. */
+  async grow({ name, machines }: Centre): Promise<Centre> {
+    const centre = { name, machines: [...machines, this.start(this.nextIndex++, { isCluster: true })] };
+    await this.untilServing(centre);
+    return centre;
+  }
+
+  private start(index: number, options: CentreOptions, image?: DiskImage): Machine {
+    const { isCluster = false, appendfsync = 'always', skewMs = 0 } = options;
+    const nodes = isCluster ? NODES : 1;
+    const setting = { index, nodes, replicas: nodes, appendfsync, requestTimeoutMs: 2_000, copyThreshold: 1 << 20 };
+    const args = argumentsOf({ ...setting, seeds: [machineName((index + 1) % NODES)] });
+    const directives = { 'link-secret': 'simulated', 'link-compare-interval': '0', ...options.directives };
+    for (const [directive, value] of Object.entries(directives)) args.push(`--${directive}`, value);
+    const machine = new Machine(this, { name: machineName(index), args, skewMs, drift: 0, image });
+    this.machines.push(machine);
+    machine.start();
+    return machine;
+  }
+
+  private untilServing({ name, machines }: Centre): Promise<void> {
+    return this.until(`${name} serves`, () => {
+      const nodes = machines.map(({ node }) => node);
+      return nodes.length > 1 ? isSettled(nodes, nodes.length) : nodes[0] !== undefined;
+    });
   }
 
   async setPolicies(centre: Centre): Promise<void> {
@@ -145,8 +162,8 @@ export class World implements MachineWorld {
 
   /** Returns the reply of a node of the centre that is up. */
   ask(centre: Centre, ...words: string[]): Promise<unknown> {
-    const machine = centre.machines.find(({ node }) => node !== undefined) ?? (centre.machines[0] as Machine);
-    return this.loop.settle(this.send(machine, [words]));
+    const machine = centre.machines.find(({ node }) => node !== undefined) ?? centre.machines[0];
+    return this.loop.settle(this.send(must(machine, 'a centre has a machine'), [words]));
   }
 
   /** Repeats a command until it succeeds. */
