@@ -19,6 +19,9 @@ const IDLE_CORE_SHARE = 0.1;
 const IDLE_CHECK_MS = 500;
 const IDLE_WITHIN_MS = 60_000;
 
+/** Its default block cache of 4 GiB would hold the whole data set. This one, in MiB, is as large as Kvorum's default. */
+const KVROCKS_FLAGS = ['--rocksdb.block_cache_size', '128'];
+
 export type KvorumOptions = Pick<StartOptions, 'flags' | 'nodeFlags' | 'main'>;
 
 interface Kind {
@@ -43,7 +46,12 @@ export const SERVER_KINDS: Readonly<Record<string, Kind>> = {
     compact: ['DEBUG', 'COMPACT'],
     start: (place, kvorum) => startNode(place, kvorum, []),
   },
-  kvrocks: { title: 'Kvrocks', processes: 1, compact: ['COMPACT'], start: (place) => startKvrocks(place) },
+  kvrocks: {
+    title: 'Kvrocks',
+    processes: 1,
+    compact: ['COMPACT'],
+    start: (place) => startKvrocks({ ...place, flags: KVROCKS_FLAGS }),
+  },
   redis: {
     title: 'redis-server',
     processes: 1,

@@ -57,7 +57,7 @@ const BISECTIONS = 3;
 const LOWEST_RATE = 500;
 
 /** Load before the first row on a reused directory, so that Node has compiled the code. */
-const WARM_UP_SECONDS = 3;
+const WARM_UP_SECONDS = 8;
 
 /** Multiples of the limit. The last one is for Kvorum only, which then refuses what has waited too long. */
 const OVERLOADS = [
