@@ -53,8 +53,9 @@ export async function run(words: readonly string[]): Promise<void> {
     await load(redis, Number(values.keys));
     await sleep(1000 * Number(values.settle));
     await warmUp(browser);
-    const cost = (): Promise<string[]> => cpuPercents(cluster, Number(values.seconds));
-    const lines = [['none', '', '', ...(await cost())]];
+    const measure = (): Promise<number[]> => cpuPercents(cluster, Number(values.seconds));
+    const lines: string[][] = [];
+    let before = await measure();
     for (const [name, selector] of Object.entries(PAGES).filter(([name]) => values.only.split(',').includes(name))) {
       const timesMs: number[] = [];
       let page: Page | undefined;
@@ -62,11 +63,16 @@ export async function run(words: readonly string[]): Promise<void> {
         await page?.close();
         page = await open(browser, `http://127.0.0.1:${port}/#/${name}`, selector, timesMs);
       }
-      lines.push([name, fixed(timesMs[0] ?? 0, 0), fixed(median(timesMs), 0), ...(await cost())]);
+      const during = await measure();
       await page?.close();
+      const after = await measure();
+      // The nodes' background work drifts, so the page is compared with the times just before and after it.
+      const idle = before.map((percent, i) => (percent + (after[i] ?? 0)) / 2);
+      const costs = during.map((percent, i) => fixed(percent - (idle[i] ?? 0), 2));
+      lines.push([name, fixed(timesMs[0] ?? 0, 0), fixed(median(timesMs), 0), ...costs, fixed(idle[0] ?? 0, 2)]);
+      before = after;
     }
-    lines.push(['none', '', '', ...(await cost())]);
-    const titles = ['open page', 'first opening, ms', 'median, ms', 'serving node, % of a core', 'mean of the others'];
+    const titles = ['page', 'first opening, ms', 'median, ms', 'cost at its node, %', 'at the others, %', 'idle, %'];
     console.log(markdownTable(titles, lines));
     await redis.close();
   } finally {
@@ -103,10 +109,10 @@ async function open(browser: Browser, address: string, selector: string, timesMs
   return page;
 }
 
-/** The processor time of the node that serves the console, and the mean of the others. */
-async function cpuPercents({ nodes }: ClusterProcess, seconds: number): Promise<string[]> {
+/** The processor time in percent of a core: of the node that serves the console, and the mean of the others. */
+async function cpuPercents({ nodes }: ClusterProcess, seconds: number): Promise<number[]> {
   const before = nodes.map(({ pid }) => cpuUs(pid));
   await sleep(1000 * seconds);
   const [serving = 0, ...others] = nodes.map(({ pid }, i) => (cpuUs(pid) - (before[i] ?? 0)) / (seconds * 10_000));
-  return [serving, others.reduce((sum, percent) => sum + percent, 0) / (others.length || 1)].map((n) => fixed(n, 2));
+  return [serving, others.reduce((sum, percent) => sum + percent, 0) / (others.length || 1)];
 }
