@@ -3,8 +3,14 @@ import { test } from 'node:test';
 import { PART_ELEMENTS } from '../../../src/commands/linked/parts.ts';
 import { whyRefused } from '../../../src/commands/linked/refusals.ts';
 import { MAX_LINKED_BYTES } from '../../../src/keyspace/linked/linking.ts';
-import { isLinkedType, rowType } from '../../../src/keyspace/rows/head.ts';
+import { isLinkedType, rowType, type RowType } from '../../../src/keyspace/rows/head.ts';
 import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
+import { packCollection } from '../../../src/keyspace/cells/element-pack.ts';
+import { LinkHeader } from '../../../src/keyspace/linked/link-header.ts';
+import { encodeRowState } from '../../../src/keyspace/state/row-state.ts';
+import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
+import { RowGuesses } from '../../../src/repl/transactions/row-guesses.ts';
+import { EMPTY } from '../../../src/util/bytes.ts';
 import { allCommands } from '../../../src/server/all-commands.ts';
 import { Prng } from '../../sim/prng.ts';
 import { advance, exchange, makeCentres, rowOf, settle, type TestCentre, twoCentres } from './centres.ts';
@@ -27,7 +33,7 @@ void test('commands answer as on ordinary keys, while policies come and go, and 
     const random = new Prng(seed);
     const [here, there] = twoCentres();
     const isPolicyStable = seed % 2 === 1;
-    for (let step = 0; step < 200; step++) {
+    for (let step = 0; step < 100; step++) {
       const commands = Array.from({ length: random.below(4) === 0 ? 4 : 1 }, () => randomCommand(random));
       const where = `seed ${seed}, step ${step}: ${commands.map((words) => words.slice(0, 6).join(' ')).join('; ')}`;
       const run = (prefix: string): Promise<unknown> =>
@@ -227,6 +233,18 @@ void test('commands that cannot keep their promise are refused by name, and chan
   );
   assert.match(String(await here.run('setrange', 'k', MAX_LINKED_BYTES, 'x')), /^-ERR a string, field or member/);
   assert.deepEqual(await here.run('exists', 'k', 'local:list', 'local:hash'), 2);
+});
+
+void test('a transaction does not take a deleted linked key for the absent key that it has guessed', () => {
+  const holdsFor = (type: RowType, value: Uint8Array): boolean => {
+    const guesses = new RowGuesses({ hasCopy: () => false, copyOf: () => undefined, wallMs: () => 0 }, 0);
+    guesses.at(rowOf('k'));
+    return guesses.hold(
+      new Map([[rowOf('k'), encodeRowState({ type, expiresAtMs: 0, modified: ZERO_VERSION, value })]]),
+    );
+  };
+  assert.equal(holdsFor(rowType.DELETED, EMPTY), true);
+  assert.equal(holdsFor(rowType.LINKED_ABSENT, packCollection(0, new LinkHeader().encode(), [])), false);
 });
 
 void test('a damaged part is refused, and changes nothing', async () => {

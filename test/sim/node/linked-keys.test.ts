@@ -3,12 +3,14 @@
 import assert from 'node:assert/strict';
 import { firstKeys } from '../../../src/keyspace/rows/first-keys.ts';
 import { unsentKey } from '../../../src/keyspace/linked/link-index.ts';
+import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
 import type { Node } from '../../../src/node/node.ts';
 import type { Part } from '../../../src/run/linked/linked-rows.ts';
 import { must } from '../../../src/util/assert.ts';
 import { rowOf, TestCentre } from '../../commands/linked/centres.ts';
 import { KEYS, randomCommand, withPrefix } from '../../commands/linked/random-commands.ts';
 import { Prng } from '../prng.ts';
+import { hasJournalFor } from './inside.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 import type { RespClient } from './resp-client.ts';
@@ -27,11 +29,11 @@ function nodeOf(stage: Stage, index: number): Node {
 }
 
 /** Makes the nodes believe in a link to the centre PEER, whose part the scenario plays. */
-function pretendLink(stage: Stage): void {
+function pretendLink(stage: Stage, garbageFloorMs = 0): void {
   for (const { node } of stage.machines) {
     if (node === undefined) continue;
     const { centre } = node.server.keyspace;
-    const facts = { id: 1, peers: [PEER], floor: 0, garbageFloor: 0 };
+    const facts = { id: 1, peers: [PEER], floor: 0, garbageFloor: garbageFloorMs * STAMPS_PER_MS };
     Object.defineProperty(centre, 'known', { get: () => facts, set: () => undefined });
   }
 }
@@ -99,18 +101,6 @@ scenario('a SET right after KV.POLICY is linked at any node, also at level one',
   }
 });
 
-scenario('a script that has guessed a stale copy of a deleted linked key does not lose its cuts', async (seed) => {
-  const [stage, peer] = await open({ nodes: 3, seed });
-  await peer.run('sadd', 'k:set', 'removed');
-  stage.isolate(2, 'both');
-  await receive(stage, 0, 'k:set', peer);
-  assert.equal(await stage.ask(0, 'DEL', 'k:set'), ':1');
-  stage.network.mendAll();
-  assert.equal(await stage.ask(2, 'EVAL', UNDECLARED, '0', 'SADD', 'k:set', 'added'), ':1');
-  await send(stage, 0, 'k:set', peer);
-  assert.deepEqual(await peer.content('k:set'), { set: ['added'] });
-});
-
 longScenario(
   'entries and unsent marks survive a missed write, a restart and a move, also for deleted keys',
   async (seed) => {
@@ -142,8 +132,40 @@ longScenario(
   },
 );
 
+longScenario(
+  'under a lease, increments add up with merged ones, and a large old set is converted and deleted',
+  async (seed) => {
+    const stage = (await Stage.open({ nodes: 3, seed })).withFastDisks();
+    const peer = new TestCentre(PEER, 2);
+    await stage.ask(0, 'SADD', 'k:old', ...Array.from({ length: 1_300 }, (_, i) => `m${i}`));
+    pretendLink(stage, 1);
+    await stage.ask(0, 'KV.POLICY', 'SET', 'k:', 'CONFLICT', 'crdt');
+    const increment = [['MULTI'], ['INCR', 'k:n'], ['HINCRBY', 'k:h', 'f', '1'], ['SADD', 'k:old', 'new'], ['EXEC']];
+    let count = 0;
+    for (let leased = 0; leased < 20; count++) {
+      assert.ok(count < 500, 'the node gets a lease');
+      assert.match((await stage.askAll(0, increment)) ?? '', /^\[:/);
+      if (!hasJournalFor(nodeOf(stage, 0), 'k:n')) continue;
+      await peer.run('incrby', 'k:n', 1_000);
+      await receive(stage, leased++ % 3, 'k:n', peer);
+    }
+    await stage.loop.advance(1_000);
+    for (const key of ['k:n', 'k:h', 'k:old']) await send(stage, 1, key, peer);
+    assert.equal(await stage.ask(2, 'GET', 'k:n'), `$${20_000 + count}`);
+    const shown = [await peer.line('get k:n'), await peer.line('hget k:h f'), await peer.line('scard k:old')];
+    assert.deepEqual(shown, [String(20_000 + count), String(count), 1_301]);
+    assert.equal(
+      await stage.askAll(0, [['MULTI'], ['DEL', 'k:old', 'k:h'], ['SET', 'k:old', 'v'], ['EXEC']]),
+      '[:2 +OK]',
+    );
+    await send(stage, 2, 'k:old', peer);
+    assert.equal(await peer.content('k:old'), 'v');
+    assert.deepEqual(stage.violations, []);
+  },
+);
+
 for (const nodes of [1, 3]) {
-  scenario(
+  (nodes === 1 ? scenario : longScenario)(
     `indexes, notifications and WATCH follow a merge, but not the link's bookkeeping: ${nodes} nodes`,
     async (seed) => {
       const [stage, peer] = await open({ nodes, seed });
