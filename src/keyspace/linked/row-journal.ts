@@ -4,6 +4,7 @@
  * existed already was added again.
  */
 
+import { must } from '../../util/assert.ts';
 import { EMPTY, latin1 } from '../../util/bytes.ts';
 import { ELEMENT, Elements, type TouchedRow } from '../cells/elements.ts';
 
@@ -93,8 +94,9 @@ export class JournaledElements extends Elements {
 
   override wasAddition(key: Uint8Array): void {
     const name = latin1(key);
-    const { original, start } = this.changes?.get(name) as ElementChange;
-    this.changes?.set(name, withAddition(this.previous, key, original, start as Uint8Array));
+    const changes = must(this.changes, 'the change that was an addition');
+    const { original, start } = changes.get(name) as ElementChange;
+    changes.set(name, withAddition(this.previous, key, original, start as Uint8Array));
   }
 
   override set(tag: number, key: Uint8Array, value: Uint8Array): boolean {

@@ -34,7 +34,7 @@ function pretendLink(stage: Stage, garbageFloorMs = 0): void {
     if (node === undefined) continue;
     const { centre } = node.server.keyspace;
     const facts = { id: 1, peers: [PEER], floor: 0, garbageFloor: garbageFloorMs * STAMPS_PER_MS };
-    Object.defineProperty(centre, 'known', { get: () => facts, set: () => undefined });
+    Object.defineProperty(centre, 'known', { get: () => facts, set: () => {} });
   }
 }
 
