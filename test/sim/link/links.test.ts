@@ -106,6 +106,21 @@ scenario('each-quorum waits for the peer, and link-max-lag bounds what is unsent
   assert.equal(await world.ask(b, 'GET', 'crdt:n'), '3');
 });
 
+scenario('a single node keeps what it has confirmed or sent when it loses power', async (seed) => {
+  const world = new World(seed);
+  const [a, b] = [await world.open('a'), await world.open('b', { appendfsync: 'no' })];
+  await world.link(a, b);
+  await world.converge([a, b]);
+  const machine = b.machines[0] as Machine;
+  for (const [i, centre] of [a, b].entries()) {
+    assert.equal(await world.ask(centre, 'KV.WITH', 'each-quorum', 'INCR', 'crdt:n'), i + 1);
+    machine.end('power cut');
+    machine.start();
+    await world.converge([a, b]);
+    assert.equal(await world.ask(b, 'GET', 'crdt:n'), String(i + 1));
+  }
+});
+
 scenario('a centre is refused if it is restored from before its first link', async (seed) => {
   const world = new World(seed);
   const [a, b] = [await world.open('a'), await world.open('b')];

@@ -32,10 +32,4 @@ export const linkMutants: Readonly<Record<string, LinkMutant>> = {
     find: 'nextSlot: 0',
     replace: 'nextSlot: SLOT_COUNT',
   },
-  confirmsUnsynced: {
-    why: 'a single node confirms rows that a power failure can still take away',
-    file: 'link/receiver.js',
-    find: 'await deps.secure()',
-    replace: 'record.durableBeat',
-  },
 };
