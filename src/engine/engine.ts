@@ -260,10 +260,10 @@ export class Engine implements Store {
     }
   }
 
-  /** Whether reads wait for the device, and it has room for more. Reading ahead is then worthwhile. */
+  /** Whether a few reads wait for the device, so that it has room for many more. Reading ahead is then worthwhile. */
   get wantsReadAhead(): boolean {
     const loads = this.#tree.cache.loadCount;
-    return loads > 0 && loads < MAX_DEVICE_READS;
+    return loads > 0 && loads < MAX_DEVICE_READS / 4;
   }
 
   /** Limits the block cache and the index cache to this part of their configured sizes. */

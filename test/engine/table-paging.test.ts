@@ -102,7 +102,7 @@ test('many reads wait for the device at once, and reads from the page cache pass
   // This loads every page of the index.
   for (let i = 0; i < KEYS; i += 500) assert.equal(get(keyOf(i)), String(i));
   disk.isCached = false;
-  const cold = Array.from({ length: 2 * MAX_DEVICE_READS }, (_, i) => 100 * i + 50);
+  const cold = Array.from({ length: 2 * MAX_DEVICE_READS }, (_, i) => 50 * i + 25);
   const values = Promise.all(cold.map((i) => fetch(keyOf(i)).then(() => get(keyOf(i)))));
   await rest();
   assert.equal(disk.waiting.length, MAX_DEVICE_READS);

@@ -5,6 +5,7 @@
  * decides, since newer tables come first (version.ts).
  */
 
+import { must } from '../../util/assert.ts';
 import { compareRanges } from '../../util/bytes.ts';
 import { BlockHit } from '../table/block-reader.ts';
 import { hashKey } from '../table/bloom-filter.ts';
@@ -44,6 +45,14 @@ export interface WalkOptions {
   readonly showsDead?: boolean;
 }
 
+/** A part of a table, and the look-up that has missed it. */
+interface Missed {
+  readonly table: Table;
+  readonly part: number;
+  readonly hash: number;
+  readonly sequence: number;
+}
+
 const hit = new BlockHit();
 
 export class VersionReader {
@@ -56,8 +65,8 @@ export class VersionReader {
   /** The same, by what they were made of: the next version shares most of them. */
   readonly #levelOf = new Map<readonly TableMeta[] | TableMeta, Level>();
   readonly #covering: readonly RangeTombstones[];
-  /** After MISS: the table with the missing part. */
-  #missed: Table | undefined;
+  /** What the last `get` has missed, until a `fetch` takes it. */
+  #missed: Missed | undefined;
 
   /** `before`: the reader of the previous version, if any. */
   constructor(version: Version, cache: TableCache, before?: VersionReader) {
@@ -96,7 +105,7 @@ export class VersionReader {
       if (answer === tableAnswer.MISS) {
         const { missing } = table;
         if (!this.#cache.loadNow(table, missing)) {
-          this.#missed = table;
+          this.#missed = { table, part: missing, hash, sequence };
           return lookup.MISS;
         }
         if (missing >= 0) answer = table.find(missing, key, keyLength, sequence, hit);
@@ -128,13 +137,18 @@ export class VersionReader {
     const found = new Found();
     const holds: (() => void)[] = [];
     try {
-      while (this.get(key, key.length, sequence, found) === lookup.MISS) {
-        const table = this.#missed;
-        if (table === undefined) return;
-        const { missing } = table;
-        await this.#cache.load(table, missing);
-        holds.push(this.#cache.hold(table, missing));
-        if (missing >= 0) this.#cache.discountUse(table, missing);
+      // Usually the `get` that missed has just run, and need not be repeated to learn what to load first.
+      const last = this.#missed;
+      let isMissing =
+        last?.sequence === sequence &&
+        last.hash === hashKey(key, 0, key.length) &&
+        last.table.peek(last.part) === undefined;
+      for (; isMissing || this.get(key, key.length, sequence, found) === lookup.MISS; isMissing = false) {
+        const { table, part } = must(this.#missed, 'a look-up that misses must say what is missing');
+        this.#missed = undefined;
+        await this.#cache.load(table, part);
+        holds.push(this.#cache.hold(table, part));
+        if (part >= 0) this.#cache.discountUse(table, part);
       }
     } finally {
       for (const letGo of holds) letGo();

@@ -8,7 +8,7 @@ import { tablePath } from './format.ts';
 import type { Table } from './reader.ts';
 
 /** Enough to keep an SSD busy. With many more, its queue would fill up, and starting a read would block the event loop. */
-export const MAX_DEVICE_READS = 64;
+export const MAX_DEVICE_READS = 128;
 
 /** Even without the device a read takes time, so the event loop neither copies nor prefetches more than this at once. */
 export const MAX_BYTES_NOW = 64 * 1024;
