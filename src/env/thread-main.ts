@@ -9,6 +9,7 @@ import { must } from '../util/assert.ts';
 import type { Disk } from './env.ts';
 import { NodeDisk } from './disk.ts';
 import { shapeThrown, type Outcome, type ThreadMessage, type ThreadStart } from './threads.ts';
+import { collectGarbage } from './v8-flags.ts';
 
 interface JobModule {
   default(this: void, job: unknown, disk: Disk, stopped: () => boolean): unknown;
@@ -16,6 +17,13 @@ interface JobModule {
 
 /** Leaves such a thread a quarter of a processor that the event loop wants too: with less, writers would soon wait for compaction. */
 const NICER = 5;
+
+/**
+ * A thread collects its garbage once its buffers have grown by this much, since V8 would let 64 MiB gather in each thread.
+ * Collecting after every job would double the CPU time of flushes.
+ */
+const GARBAGE_BYTES = 8 * 2 ** 20;
+let liveBufferBytes = 0;
 
 const port = must(parentPort, 'this module must run in a worker thread');
 const start = workerData as ThreadStart;
@@ -54,6 +62,12 @@ function outcomeOf(job: unknown): Outcome {
 }
 
 port.on('message', (message: ThreadMessage) => {
-  if ('close' in message) port.close();
-  else port.postMessage(outcomeOf(message.job), []);
+  if ('close' in message) {
+    port.close();
+    return;
+  }
+  port.postMessage(outcomeOf(message.job), []);
+  if (process.memoryUsage().external < liveBufferBytes + GARBAGE_BYTES) return;
+  collectGarbage();
+  liveBufferBytes = process.memoryUsage().external;
 });

@@ -63,7 +63,7 @@ function threadClosed(name: string, why: string): Error {
 }
 
 /** Threads keep little data: a young generation as large as the event loop's would only hold more garbage. */
-const THREAD_LIMITS = { maxYoungGenerationSizeMb: 8 };
+const THREAD_LIMITS = { maxYoungGenerationSizeMb: 3 };
 
 interface Waiting<Result> {
   resolve(result: Result): void;

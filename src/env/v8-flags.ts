@@ -4,6 +4,7 @@ import { readdirSync } from 'node:fs';
 import { constants, getPriority, setPriority } from 'node:os';
 import { performance } from 'node:perf_hooks';
 import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 
 /** Bytecode that a function runs before V8 considers optimizing it: at first, and V8's own figure. */
 const EAGER_BUDGET = 12_000;
@@ -68,4 +69,15 @@ function lowerHelperPriority(): void {
   } catch {
     // A sandbox may forbid this. The helpers then keep their priority.
   }
+}
+
+let gc: (() => void) | undefined;
+
+/** Runs a full garbage collection of this thread's heap, with the function that `node --expose-gc` would provide. */
+export function collectGarbage(): void {
+  if (gc === undefined) {
+    setFlagsFromString('--expose-gc');
+    gc = runInNewContext('gc') as () => void;
+  }
+  gc();
 }

@@ -2,21 +2,13 @@
 
 import { spawn } from 'node:child_process';
 import { arch, constants, networkInterfaces, release, setPriority, totalmem, type } from 'node:os';
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { getHeapStatistics } from 'node:v8';
 import type { Machine } from '../run/machine.ts';
 import { readBootId, readFileLimit, readThreadCpu } from '../env/boot.ts';
 import { linux } from '../env/linux.ts';
+import { collectGarbage } from '../env/v8-flags.ts';
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' };
-
-let collectGarbage: (() => void) | undefined;
-
-/** Returns the `gc` function that `node --expose-gc` would provide. */
-function garbageCollector(): () => void {
-  setFlagsFromString('--expose-gc');
-  return runInNewContext('gc') as () => void;
-}
 
 /** `budgetBytes` is the directive `memory-budget`, or 0 if it is not set. */
 export function readMachine(supervisor: string, budgetBytes = 0): Machine {
@@ -37,10 +29,7 @@ export function readMachine(supervisor: string, budgetBytes = 0): Machine {
       const { rss, heapUsed, heapTotal, external } = process.memoryUsage();
       return { residentBytes: rss, heapBytes: heapUsed, heapTotalBytes: heapTotal, externalBytes: external };
     },
-    collect() {
-      collectGarbage ??= garbageCollector();
-      collectGarbage();
-    },
+    collect: collectGarbage,
     trim: () => linux()?.trimMalloc(),
     runTool,
     cpu() {

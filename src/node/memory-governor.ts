@@ -12,10 +12,9 @@ import type { Machine } from '../run/machine.ts';
 export const GOVERNOR_INTERVAL_MS = 100;
 
 /** A full garbage collection stops all clients, so it is forced only above this multiple of the budget. */
-const COLLECT_ABOVE = 1.05;
+const COLLECT_ABOVE = 1.1;
 
-/** The caches grow below this multiple of the budget, by this part of their planned size in each check. */
-const GROW_BELOW = 0.9;
+/** Within the budget, the caches grow by this part of their planned size in each check. */
 const GROWTH = 0.01;
 
 /** Smaller caches would save little and slow down every read. */
@@ -44,9 +43,10 @@ export class MemoryGovernor {
 
   check(): void {
     const { budgetBytes, cacheBytes } = this.#options;
-    const usage = this.#usage();
-    if (usage < GROW_BELOW) this.#scale(this.#cachePart + GROWTH);
-    if (usage <= 1) return;
+    if (this.#usage() <= 1) {
+      this.#scale(this.#cachePart + GROWTH);
+      return;
+    }
     this.#apply('trim');
     if (this.#usage() <= COLLECT_ABOVE || !this.#apply('collect')) return;
     this.#options.machine.trim();

@@ -14,14 +14,14 @@ import { decodeRangeTombstones, openPiece, tableDamage, tablePath, type Handle, 
 import { parseTail, type TableTail } from './tail.ts';
 
 /** Bytes read at a time; a larger block is read on its own. */
-const READ_BYTES = 1 << 20;
+const READ_BYTES = 256 * 1024;
 
 /**
  * Memory of closed scans, reused by the next ones: a compaction opens dozens of tables in one job, and a busy thread
  * is slow to collect garbage.
  */
 const spareChunks: Uint8Array[] = [];
-const MAX_SPARE_CHUNKS = 4;
+const MAX_SPARE_CHUNKS = 16;
 
 /** What must be known of a table to read it. */
 export type ScannedTable = Pick<TableMeta, 'number' | 'bytes' | 'tailBytes'>;
