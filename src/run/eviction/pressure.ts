@@ -22,6 +22,9 @@ const MAX_HEADROOM_BYTES = 16 * 1024 * 1024;
 /** Other nodes delay their writes only if this node is above its ceiling by this many times the headroom. */
 const HEADROOMS_FOR_OTHERS = 2;
 
+/** A longer time between two steps means that the process was frozen, which must not count as a failure to evict. */
+const MAX_STEP_MS = 500;
+
 export interface PressureInput {
   readonly nowMs: number;
   readonly storedBytes: number;
@@ -43,8 +46,9 @@ export class Pressure {
   /** When the stored bytes last rose above the limit, or undefined while they are within it. */
   private exceededAtMs: number | undefined = undefined;
   private earlierExceededMs = 0;
-  /** Since when eviction has had victims and an excess, but has freed nothing. */
-  private stalledAtMs: number | undefined = undefined;
+  /** For how long eviction has had victims and an excess, but has freed nothing. */
+  private stalledMs = 0;
+  private steppedAtMs = 0;
 
   get targetBytes(): number {
     return this.limitBytes - this.headroomBytes;
@@ -64,8 +68,10 @@ export class Pressure {
 
   step({ nowMs, storedBytes, freedBytes, hasVictims, patienceMs }: PressureInput): void {
     const isOver = storedBytes > this.limitBytes;
-    this.stalledAtMs = isOver && hasVictims && freedBytes === 0 ? (this.stalledAtMs ?? nowMs) : undefined;
-    this.isBlocked = !hasVictims || nowMs - (this.stalledAtMs ?? nowMs) >= patienceMs;
+    const isStalled = isOver && hasVictims && freedBytes === 0;
+    this.stalledMs = isStalled ? this.stalledMs + Math.min(nowMs - this.steppedAtMs, MAX_STEP_MS) : 0;
+    this.steppedAtMs = nowMs;
+    this.isBlocked = !hasVictims || (isStalled && this.stalledMs >= patienceMs);
     const lowered = Math.min(this.ceilingBytes - freedBytes / 2, storedBytes + 2 * this.headroomBytes);
     this.ceilingBytes = Math.max(this.limitBytes, lowered);
     if (isOver) this.exceededAtMs ??= nowMs;

@@ -91,10 +91,12 @@ void test('writes go on while a lowered limit is reached, and fail if eviction f
   step(10, 4_980, 40);
   assert.deepEqual([pressure.roomAt(4_990), pressure.roomAt(5_000)], [room.FREE, room.WAIT]);
   step(20, 5_000, 0);
-  step(1_020, 5_000, 0);
+  step(9_000, 5_000, 0);
+  assert.equal(pressure.roomAt(5_000), room.WAIT, 'the process was frozen');
+  step(9_500, 5_000, 0);
   assert.deepEqual([pressure.roomAt(1_000), pressure.roomAt(1_001)], [room.FREE, room.FULL]);
-  step(1_030, 900, 4_100);
-  assert.deepEqual([pressure.roomAt(1_001), pressure.totalExceededMs(2_000)], [room.WAIT, 1_030]);
+  step(9_510, 900, 4_100);
+  assert.deepEqual([pressure.roomAt(1_001), pressure.totalExceededMs(10_000)], [room.WAIT, 9_510]);
 });
 
 void test('a lease needs answers from a majority that knows no newer topology', () => {
