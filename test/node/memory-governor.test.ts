@@ -39,7 +39,7 @@ test('the cheapest remedy that is enough is used', () => {
   assert.deepEqual(outcome({ live: 400, free: 100 }), [100, 0, 100]);
   assert.deepEqual(outcome({ live: 500, free: 300 }), [0, 0, 100]);
   assert.deepEqual(outcome({ live: 500, garbage: 300 }), [0, 1, 100]);
-  assert.deepEqual(outcome({ live: 700 }), [0, 1, 75]);
+  assert.deepEqual(outcome({ live: 800 }), [0, 1, 50]);
 });
 
 test('when nothing helps, collections stay rare and the caches keep a quarter, and later they grow back', () => {
