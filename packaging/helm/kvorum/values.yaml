@@ -28,7 +28,7 @@ storage:
   # The default is the Kubernetes cluster's default class.
   className: ''
 
-# A node sizes its caches from the memory limit.
+# A node uses half of the memory limit, but at most 1 GiB. To use more, set memory-budget in "config".
 resources:
   requests:
     cpu: '1'
