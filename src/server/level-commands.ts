@@ -160,13 +160,17 @@ async function deletePolicy(_view: View, args: Args, { server }: ServerContext):
   return reply === OK ? removed : reply;
 }
 
+function policiesOf({ rows, keyspace }: Server): readonly Policy[] {
+  return rows?.levels.policies ?? keyspace.linking.policies;
+}
+
 function getPolicy(_view: View, args: Args, { server }: ServerContext): Reply {
-  const policy = server.keyspace.linking.policies.find((each) => each.prefix === args.text(2));
+  const policy = policiesOf(server).find((each) => each.prefix === args.text(2));
   return policy === undefined ? null : policyReply(policy);
 }
 
 function listPolicies(_view: View, _args: Args, { server }: ServerContext): Reply {
-  const policies = [...server.keyspace.linking.policies];
+  const policies = [...policiesOf(server)];
   policies.sort((a, b) => compareBytes(Buffer.from(a.prefix, 'latin1'), Buffer.from(b.prefix, 'latin1')));
   return policies.map(policyReply);
 }
