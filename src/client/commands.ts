@@ -63,30 +63,30 @@ export class KvCommands<Value extends Argument = string> {
   /** Runs any command at the level chosen with `at`, and returns its reply with the strings decoded. */
   async call(command: string, ...args: (Argument | number)[]): Promise<unknown> {
     const words = args.map((word) => (typeof word === 'number' ? String(word) : word));
-    return this.#decodeAll(await this.#send(command, ...words));
+    return this.#decodeAll(await this.#sendAtLevel(command, words));
   }
 
   /** Sets the level of the connection (KV.LEVEL). The libraries do not set it again when they reconnect. */
   async setLevel(level: Level | 'default'): Promise<void> {
-    await this.#sender('KV.LEVEL', ...levelArguments(level));
+    await this.#sender('KV.LEVEL', levelArguments(level));
   }
 
   /** Returns a token that stands for what this connection has read and written at level `session` (KV.TOKEN). */
   async token(): Promise<string> {
-    return textOf(await this.#sender('KV.TOKEN'));
+    return textOf(await this.#sender('KV.TOKEN', []));
   }
 
   /** Makes this connection's reads at level `session` see everything that the token stands for. */
   async resume(token: string): Promise<void> {
-    await this.#sender('KV.TOKEN', token);
+    await this.#sender('KV.TOKEN', [token]);
   }
 
   async get(key: Argument): Promise<Value | null> {
-    return this.#decodeOrNull(await this.#send('GET', key));
+    return this.#decodeOrNull(await this.#sendAtLevel('GET', [key]));
   }
 
   async set(key: Argument, value: Argument, options: SetOptions = {}): Promise<void> {
-    await this.#send('SET', key, value, ...expiryArguments(options));
+    await this.#sendAtLevel('SET', [key, value, ...expiryArguments(options)]);
   }
 
   /** Sets the key only if it has the expected value, or is absent if that is null. Returns whether it was set. */
@@ -97,12 +97,12 @@ export class KvCommands<Value extends Argument = string> {
     options: SetOptions = {},
   ): Promise<boolean> {
     const condition = expected === null ? ['NX'] : ['IFEQ', expected];
-    return (await this.#send('SET', key, value, ...condition, ...expiryArguments(options))) !== null;
+    return (await this.#sendAtLevel('SET', [key, value, ...condition, ...expiryArguments(options)])) !== null;
   }
 
   /** Deletes the key only if it has the expected value. Returns whether it was deleted. */
   async compareAndDelete(key: Argument, expected: Argument): Promise<boolean> {
-    return Number(await this.#send('DELEX', key, 'IFEQ', expected)) === 1;
+    return Number(await this.#sendAtLevel('DELEX', [key, 'IFEQ', expected])) === 1;
   }
 
   /** Iterates over keys in byte order (KV.RANGE). Each page is a read of its own, so the result is no snapshot. */
@@ -117,18 +117,18 @@ export class KvCommands<Value extends Argument = string> {
 
   /** Returns all concurrent values of a key (KV.GET). */
   async siblings(key: Argument): Promise<Siblings<Value>> {
-    const fields = fieldsOf(await this.#send('KV.GET', key));
+    const fields = fieldsOf(await this.#sendAtLevel('KV.GET', [key]));
     return { context: textOf(fields.get('context')), values: itemsOf(fields.get('values')).map(this.#decode) };
   }
 
   /** Replaces the siblings that `context` covers (KV.SET). Returns a context that also covers the new value. */
   async put(key: Argument, value: Argument, context = ''): Promise<string> {
-    return textOf(await this.#send('KV.SET', key, context, value));
+    return textOf(await this.#sendAtLevel('KV.SET', [key, context, value]));
   }
 
   /** Removes the siblings that `context` covers (KV.DEL). Returns the number of siblings that remain. */
   async remove(key: Argument, context: string): Promise<number> {
-    return Number(await this.#send('KV.DEL', key, context));
+    return Number(await this.#sendAtLevel('KV.DEL', [key, context]));
   }
 
   /**
@@ -154,7 +154,7 @@ export class KvCommands<Value extends Argument = string> {
     const flags = ['LIMIT', String(pageSize), ...(reverse ? ['REV'] : []), ...(withValues ? ['WITHVALUES'] : [])];
     let [min, max] = boundsOf(options);
     for (;;) {
-      const reply = await this.#send('KV.RANGE', min, max, ...flags);
+      const reply = await this.#sendAtLevel('KV.RANGE', [min, max, ...flags]);
       const page = withValues ? pairsOf(reply) : itemsOf(reply).map((key): [unknown, unknown] => [key, null]);
       const last = page[pageSize - 1];
       // The bound is copied first, because the caller may modify the buffer of the key.
@@ -165,9 +165,9 @@ export class KvCommands<Value extends Argument = string> {
     }
   }
 
-  #send(command: string, ...args: Argument[]): Promise<unknown> {
-    if (this.#level === undefined) return this.#sender(command, ...args);
-    return this.#sender('KV.WITH', ...levelArguments(this.#level), command, ...args);
+  #sendAtLevel(command: string, args: Argument[]): Promise<unknown> {
+    if (this.#level === undefined) return this.#sender(command, args);
+    return this.#sender('KV.WITH', [...levelArguments(this.#level), command, ...args]);
   }
 
   #decodeOrNull(reply: unknown): Value | null {

@@ -213,7 +213,7 @@ class Demo {
     for (const { node, words } of linkSteps(this.nodes)) {
       // A step may be refused until the previous ones have reached all nodes.
       while (!this.isStopping) {
-        const answer = await this.ask(node, (client) => client.call(...words).catch(messageOf));
+        const answer = await this.ask(node, (client) => client.callList(words).catch(messageOf));
         if (answer === 'OK') break;
         if (this.env.clock.monotonicUs() > untilUs)
           return `${words.join(' ')} failed: ${String(answer ?? 'no answer')}`;

@@ -3,6 +3,7 @@
  * start with which flags, when they are ready, and what to print; program/demo-command.ts starts and stops them.
  */
 
+import { pushAll } from '../util/arrays.ts';
 import { maxOf } from '../util/arrays.ts';
 import { messageOf } from '../env/env.ts';
 import { BUS_PORT_OFFSET } from '../config/cluster-options.ts';
@@ -105,7 +106,7 @@ export function demoNodes({ nodes, centres, port, extra }: DemoLine, dir: string
     const logfile = join(dir, `node-${number}.log`);
     const centre = Math.floor(i / nodes);
     const cluster = i % nodes === 0 ? ['--cluster-enabled', 'yes'] : ['--join', `127.0.0.1:${port + centre * nodes}`];
-    if (centres > 1) cluster.push(...LINK_FLAGS);
+    if (centres > 1) pushAll(cluster, LINK_FLAGS);
     const args = ['--port', String(port + i), '--bind', '127.0.0.1', '--dir', home, '--logfile', logfile, ...cluster];
     const webConsole = ['--console-port', String(port + i + CONSOLE_PORT_OFFSET)];
     return { number, centre, port: port + i, dir: home, logfile, args: [...webConsole, ...args, ...extra] };

@@ -56,7 +56,12 @@ export class ServerClient {
 
   /** The reply to one command; rejects with a `RemoteError` if it is an error. */
   async call(...words: readonly string[]): Promise<Answer> {
-    return textOf(await this.callForBytes(...words));
+    return await this.callList(words);
+  }
+
+  /** Like `call`, for a command with any number of arguments. */
+  async callList(words: readonly string[]): Promise<Answer> {
+    return textOf((await this.server.callList(words)) as BytesAnswer);
   }
 
   /** Like `call`, for replies that are not text. */

@@ -123,6 +123,11 @@ export class RemoteServer implements CommandStream {
 
   /** The reply to a command; rejects with a `RemoteError` if it is an error. */
   call(...words: readonly (string | Uint8Array)[]): Promise<RemoteReply> {
+    return this.callList(words);
+  }
+
+  /** Like `call`, for a command with any number of arguments. */
+  callList(words: readonly (string | Uint8Array)[]): Promise<RemoteReply> {
     return new Promise((resolve, reject) => {
       if (this.failure !== undefined) {
         reject(this.failure);

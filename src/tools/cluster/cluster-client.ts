@@ -84,7 +84,7 @@ export class ClusterClient {
     try {
       return await inTime(timers, ANSWER_TIMEOUT_MS, async () => {
         await server.login(this.login);
-        return await server.call(...words);
+        return await server.callList(words);
       });
     } finally {
       server.close();

@@ -1,5 +1,6 @@
 /** `kvorum status` as text for people: a line a node, then what is wrong and what to do. */
 
+import { pushAll } from '../../util/arrays.ts';
 import { maxOf } from '../../util/arrays.ts';
 import { bytesText } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
@@ -39,7 +40,7 @@ const UNKNOWN = '-';
 export function statusText(facts: ClusterFacts, findings: readonly Finding[]): string {
   const lines = [headline(facts), '', ...table([COLUMNS, ...facts.nodes.map((node) => cellsOf(node, facts.nodes))])];
   const links = linksOf(facts).map(linkLine);
-  if (links.length > 0) lines.push('', ...links);
+  if (links.length > 0) pushAll(lines, ['', ...links]);
   if (findings.length === 0) lines.push('', 'nothing is wrong');
   for (const { isProblem, what, remedy } of findings) {
     lines.push('', `${isProblem ? 'PROBLEM' : 'notice '} ${what}`, `        ${remedy}`);
