@@ -32,7 +32,7 @@ export class Greetings {
 
   /** `local` is this node's end of the connection. */
   own(record: CentreRecord, local: string): Greeting {
-    const { config, keyspace } = this.server;
+    const { config, keyspace, following } = this.server;
     const nodes = this.site.nodes();
     const addresses = nodes.flatMap(({ host, plainPort, tlsPort }) => {
       const port = config.get('link-tls') ? tlsPort : plainPort;
@@ -42,6 +42,7 @@ export class Greetings {
       record: this.withSeenBeats(record),
       policies: this.policies,
       hasSwapped: keyspace.copyDatabases().some((physical, logical) => physical !== logical),
+      isFollowing: following.isOn,
       nodes: nodes.map(({ identity }) => identity),
       addresses,
       local,

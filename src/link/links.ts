@@ -176,6 +176,10 @@ export class Links implements LinkControl {
     if (this.isInUse) await this.change(nextGeneration);
   }
 
+  async hasPeers(): Promise<boolean> {
+    return this.isInUse && (await this.deps.records.refresh()).peers.length > 0;
+  }
+
   async status(): Promise<CentreStatus | undefined> {
     const { records } = this.deps;
     if (!this.isInUse) return undefined;

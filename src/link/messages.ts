@@ -44,6 +44,8 @@ export interface Greeting {
   readonly policies: string;
   /** Whether SWAPDB has changed the map of databases, which row names ignore. */
   readonly hasSwapped: boolean;
+  /** Whether the centre follows a source (REPLICAOF), which alone may change its data. */
+  readonly isFollowing: boolean;
   /** The identities of the centre's nodes. */
   readonly nodes: readonly string[];
   /** Where those nodes accept links. */
@@ -76,7 +78,8 @@ export interface RowsAnswer {
 }
 
 export function writeGreeting(writer: ByteWriter, greeting: Greeting): ByteWriter {
-  writer.block(encodeRecord(greeting.record)).name(greeting.policies).u8(Number(greeting.hasSwapped));
+  writer.block(encodeRecord(greeting.record)).name(greeting.policies);
+  writer.u8(Number(greeting.hasSwapped)).u8(Number(greeting.isFollowing));
   return writeTexts(writeTexts(writer, greeting.nodes), greeting.addresses).name(greeting.local);
 }
 
@@ -85,6 +88,7 @@ export function readGreeting(reader: ByteReader): Greeting {
     record: decodeRecord(reader.block()),
     policies: reader.name(),
     hasSwapped: reader.u8() === 1,
+    isFollowing: reader.u8() === 1,
     nodes: readTexts(reader),
     addresses: readTexts(reader),
     local: reader.name(),

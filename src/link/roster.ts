@@ -37,6 +37,9 @@ export function objection(own: Greeting, other: Greeting): string | undefined {
     return 'a node of the other centre has the identity of a node of this one; its dir may be a copy';
   }
   if (own.hasSwapped || other.hasSwapped) return 'SWAPDB has exchanged databases in one of the centres; swap them back';
+  if (own.isFollowing || other.isFollowing) {
+    return `${own.isFollowing ? 'this' : 'the other'} centre follows a source; run REPLICAOF NO ONE there first`;
+  }
   if (own.policies !== other.policies) {
     const [ours, theirs] = [own, other].map(({ policies }) => policies || 'none');
     return `the policies of linked keys differ: this centre has ${ours}, and the other one has ${theirs}`;

@@ -36,7 +36,7 @@ function floors(records: readonly CentreRecord[]): number[] {
 }
 
 function greetingOf(record: CentreRecord): Greeting {
-  return { record, policies: '', hasSwapped: false, nodes: [], addresses: [], local: '' };
+  return { record, policies: '', hasSwapped: false, isFollowing: false, nodes: [], addresses: [], local: '' };
 }
 
 void test('one node holds the floor of all centres with an unsent change, a lock or an unfinished comparison', () => {

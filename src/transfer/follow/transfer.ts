@@ -21,6 +21,8 @@ import { type Endpoint, impatient, SourceConnections } from './source-connection
 
 const LOADING = 'LOADING Kvorum is loading the dataset in memory';
 
+const LINKED = 'REPLICAOF is not allowed while this centre is linked with others; see KV.LINK LIST';
+
 const TICK_MS = 1_000;
 
 export interface TransferParts {
@@ -78,10 +80,18 @@ export class Transfer implements TransferControl {
       const { follower: before } = this;
       const isSame = before?.source.host === host && before.source.port === port;
       if (isSame && !before.isHalted) return;
+      await this.refuseIfLinked();
       // A mistyped address must show before anything is given up.
       await this.checkSource({ host, port });
       const { claims } = this;
       await claims?.claim(true);
+      try {
+        // A link may have been added meanwhile.
+        await this.refuseIfLinked();
+      } catch (error) {
+        if (before === undefined) await claims?.release();
+        throw error;
+      }
       await before?.abort();
       const state = { host, port, isPartial: before?.isPartial === true, isClaimed: claims !== undefined };
       this.start(this.become(state));
@@ -164,6 +174,11 @@ export class Transfer implements TransferControl {
     });
     this.changing = done.catch(() => undefined);
     return done;
+  }
+
+  /** The copy begins with FLUSHALL, which a linked centre refuses. */
+  private async refuseIfLinked(): Promise<void> {
+    if ((await this.parts.server.links?.hasPeers()) === true) throw new Error(LINKED);
   }
 
   private async checkSource(source: Endpoint): Promise<void> {

@@ -66,6 +66,21 @@ scenario('a link needs the same secret and policies, and then forbids flushes', 
   assert.equal(await world.ask(a, 'FLUSHALL'), 'OK');
 });
 
+scenario('a centre either has links or follows a source', async (seed) => {
+  const world = new World(seed);
+  const [a, b, source] = [await world.open('a'), await world.open('b'), await world.open('source')];
+  const follow = `REPLICAOF ${addressOf(source).replace(':', ' ')}`;
+  await world.insist(a, ...follow.split(' '));
+  await world.until('a has its copy', async () => (await world.ask(a, 'DBSIZE')) === 0);
+  await assertRefused(world, a, `KV.LINK ADD b ${addressOf(b)}`, /this centre follows a source/);
+  await assertRefused(world, b, `KV.LINK ADD a ${addressOf(a)}`, /the other centre follows a source/);
+  assert.deepEqual([await world.linksOf(a), await world.linksOf(b)], [[], []]);
+  await world.insist(a, 'REPLICAOF', 'NO', 'ONE');
+  await world.link(a, b);
+  await assertRefused(world, a, follow, /^ERR REPLICAOF is not allowed while this centre is linked/);
+  assert.equal(await world.ask(a, 'INCR', 'crdt:n'), 1);
+});
+
 scenario('after a pause a hot key is sent once, and the floor names who holds it', async (seed) => {
   const { world, a, b } = await pair(seed);
   await world.insist(a, 'KV.LINK', 'PAUSE', 'b');
