@@ -2,7 +2,8 @@
  * The steps of `kvorum cluster`. The tool keeps no state of its own, and each step may be repeated.
  *
  * ```
- * PLAN ─▶ PAUSE, CLUSTER MEET for each new node ─▶ APPLY ─▶ RESUME ─▶ STATUS until idle ─▶ CLUSTER FORGET
+ * PLAN ─▶ PAUSE, CLUSTER MEET for each new node ─▶ APPLY ─▶ RESUME ─▶ STATUS until idle
+ *      ─▶ INFO until no write is pending, CLUSTER FORGET for each old node
  * ```
  */
 
@@ -10,6 +11,7 @@ import { messageOf, sleep } from '../../env/env.ts';
 import { RemoteError } from '../../transfer/remote-server.ts';
 import { addressIn } from '../address.ts';
 import type { Login } from '../ask-server.ts';
+import { numberIn } from '../status/node-facts.ts';
 import type { StatusParts } from '../status/run-status.ts';
 import { ClusterClient, type ClusterMember } from './cluster-client.ts';
 import { planIn, planText, ProgressDisplay, type RebalanceStatus, statusIn } from './rebalance-text.ts';
@@ -78,6 +80,7 @@ export async function changeCluster(request: ClusterRequest, parts: StatusParts)
   if (!request.removes) return;
   if (staying.length === 0) cluster.contacts = request.adding;
   for (const node of nodes.drained) {
+    await untilDelivered(cluster, node, node.isSelf ? request.via : node.contact, parts);
     await forget(cluster, node);
     parts.print(`removed ${node.address} from the cluster; stop it if it is still running`);
   }
@@ -161,6 +164,27 @@ async function untilBalanced(cluster: ClusterClient, parts: StatusParts): Promis
     display.end();
   }
   parts.print('the cluster is balanced');
+}
+
+/** Waits until the node has delivered its pending writes, which are acknowledged and have no other copy. */
+async function untilDelivered(
+  cluster: ClusterClient,
+  { id, address }: ClusterMember,
+  contact: string,
+  parts: StatusParts,
+): Promise<void> {
+  for (let isWaiting = false; ; isWaiting = true) {
+    const info = await cluster.infoOf(id, contact);
+    if (info === undefined) {
+      if (isWaiting) throw new Error(`${address} has pending writes and no longer answers, so it was not removed`);
+      parts.printError(`warning: ${address} does not answer; if it has pending writes of siblings, they are lost`);
+      return;
+    }
+    const keys = numberIn(info, 'pending_sibling_keys');
+    if (keys === 0) return;
+    if (!isWaiting) parts.print(`waiting for ${address} to deliver its pending writes (pending_sibling_keys:${keys})`);
+    await sleep(parts.timers, POLL_MS);
+  }
 }
 
 async function statusOf(cluster: ClusterClient): Promise<RebalanceStatus> {

@@ -5,7 +5,7 @@ import { RemoteError } from '../../transfer/remote-server.ts';
 import { addressIn } from '../address.ts';
 import { type Answer, inTime, type Login, ServerClient } from '../ask-server.ts';
 import type { AskParts } from '../status/ask-cluster.ts';
-import { mapsIn } from '../status/node-facts.ts';
+import { fieldsIn, mapsIn } from '../status/node-facts.ts';
 
 const CONNECT_TIMEOUT_MS = 3_000;
 
@@ -58,6 +58,21 @@ export class ClusterClient {
         isSelf: text('self') === '1',
       };
     });
+  }
+
+  /**
+   * Returns the INFO fields of the member with this id, or undefined if it does not answer at the address. Rejects if it
+   * replies with an error.
+   */
+  async infoOf(id: string, address: string): Promise<Map<string, string> | undefined> {
+    try {
+      // A new node may have taken over the address.
+      if (String(await this.callAt(address, ['CLUSTER', 'MYID'])) !== id) return undefined;
+      return fieldsIn(await this.callAt(address, ['INFO']));
+    } catch (error) {
+      if (error instanceof RemoteError) throw new Error(`${address}: ${error.message}`, { cause: error });
+      return undefined;
+    }
   }
 
   /** Requires: the command may be repeated. Rejects with a `RemoteError` if a member refuses it. */

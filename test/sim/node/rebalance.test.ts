@@ -1,4 +1,4 @@
-/** KV.REBALANCE on whole nodes under load. These scenarios take a minute, and run with `npm run sim:rebalance`. */
+/** KV.REBALANCE on whole nodes under load. The long scenarios take a minute, and run with `npm run sim:rebalance`. */
 
 import assert from 'node:assert/strict';
 import { NodeDisk } from '../../../src/env/disk.ts';
@@ -131,10 +131,24 @@ longScenario('kvorum cluster replaces a dead node, and a weight that it sets out
   scene.machine(0).end('killed');
   const printed = await runTool(scene, 'replace', dead, fresh, '--weight', '2', '--limit', '15kb');
   assert.match(printed, /^0: .*KiB\/s, \d+ s left.*removed 10.0.0.1:6379/s);
+  assert.match(printed, /warning: 10.0.0.1:6379 does not answer/);
   scene.machine(3).end('killed');
   scene.machine(3).start();
   await stage.loop.advance(3_000);
   assert.equal(stage.members(3), 3);
   assert.match((await stage.ask(3, 'KV.MEMBERS')) ?? '', /\$weight \$2 /);
   assert.equal(await scene.judge(3), undefined);
+});
+
+scenario('kvorum cluster removes a node only after it has delivered its pending writes', async (seed) => {
+  const scene = await RebalanceScene.open({ seed, nodes: 3, later: 0, keys: 0 });
+  const { stage } = scene;
+  assert.equal(await stage.ask(1, 'KV.POLICY', 'SET', 'cart:', 'CONFLICT', 'siblings'), '+OK');
+  assert.match(await runTool(scene, 'drain', addressOf(2), '--replicas', '2'), /^0: /);
+  stage.isolate(2, 'both');
+  await stage.loop.advance(2_000);
+  assert.match((await stage.ask(2, 'KV.WITH', 'one', 'KV.SET', 'cart:1', '', 'milk')) ?? '', /^\$/);
+  stage.loop.life().after(5_000, () => stage.network.mendAll());
+  assert.match(await runTool(scene, 'remove', addressOf(2)), /^0: .*waiting for .*pending_sibling_keys:1.*removed/s);
+  assert.equal(await stage.ask(1, 'GET', 'cart:1'), '$milk');
 });
