@@ -84,8 +84,9 @@ export class Linking {
   /** A cluster without links keeps siblings in the format that earlier releases read. A standalone node has no other. */
   private links(conflict: LinkedConflict | undefined): boolean {
     if (conflict !== 'siblings') return conflict === 'crdt';
-    if (this.epoch === NO_EPOCH) return true;
     const { known } = this.centre;
+    // Restored policies alone must not start a new stored format. A centre has a record only once the feature is on.
+    if (this.epoch === NO_EPOCH) return this.mayHaveLinks || known !== undefined;
     // While the links are not known yet, the commit loads them, and the command then runs again.
     return known === undefined ? this.mayHaveLinks : known.peers.length > 0;
   }

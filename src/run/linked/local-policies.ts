@@ -1,6 +1,7 @@
 /**
  * The policies of a standalone node. It has no topology document, so it keeps them in its manifest, where a cluster that
- * it founds later picks them up. Only policies that link keys mean anything without replicas.
+ * it founds later picks them up. A restored cluster backup puts its policies in the same place. Without
+ * replicas, they only decide which keys are linked and which may be evicted.
  */
 
 import { textOf, utf8 } from '../../util/bytes.ts';
@@ -19,8 +20,8 @@ export class LocalPolicies {
   constructor(keyspace: Keyspace, values: DurableValues) {
     this.keyspace = keyspace;
     this.values = values;
-    const stored = keyspace.features.isOn('linked') ? values.getValue(RESTORED_POLICIES) : undefined;
-    if (stored !== undefined) keyspace.linking.follow(JSON.parse(textOf(stored)) as Policy[], NO_EPOCH);
+    const stored = values.getValue(RESTORED_POLICIES);
+    if (stored !== undefined) this.follow(JSON.parse(textOf(stored)) as Policy[]);
   }
 
   /** Resolves when the change is durable and in force. Rejects if the manifest cannot be written. */
@@ -29,9 +30,14 @@ export class LocalPolicies {
     const changed = this.changing.then(async () => {
       const policies = change(linking.policies);
       await this.values.setValue(RESTORED_POLICIES, utf8(JSON.stringify(policies)));
-      linking.follow(policies, NO_EPOCH);
+      this.follow(policies);
     });
     this.changing = changed.catch(() => undefined);
     return changed;
+  }
+
+  private follow(policies: readonly Policy[]): void {
+    const { linking, features } = this.keyspace;
+    linking.follow(policies, NO_EPOCH, features.isOn('linked'));
   }
 }

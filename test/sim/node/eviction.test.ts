@@ -264,6 +264,29 @@ scenario('a standalone node evicts only marked prefixes, also after a restart', 
   assert.deepEqual([await existing(stage, ['b:{t}1', 'b:{t}2']), await stage.ask(0, 'DBSIZE')], [0, ':5']);
 });
 
+scenario('a standalone node obeys and keeps the policies of a restored cluster', async (seed) => {
+  const stage = await open(1, seed, 'allkeys-lru', 0);
+  const machine = must(stage.machines[0], 'a machine');
+  const restart = async (): Promise<void> => {
+    machine.end('killed');
+    machine.start();
+    await stage.until(() => machine.node !== undefined, 'it serves again', 10);
+  };
+  // Like `kvorum restore`, this stores the policy and switches no feature on.
+  const { localPolicies } = must(machine.node, 'it serves').server;
+  await stage.loop.settle(localPolicies.change(() => [{ prefix: 'cart:', conflict: 'siblings' }]));
+  await restart();
+  await stage.askAll(0, sets(['cart:{t}', 'page:{t}']));
+  await stage.ask(0, 'CONFIG', 'SET', 'maxmemory', '1');
+  await stage.loop.advance(500);
+  assert.deepEqual([await existing(stage, ['cart:{t}']), await existing(stage, ['page:{t}'])], [1, 0]);
+  assert.doesNotMatch((await stage.ask(0, 'INFO')) ?? '', /stored_features:.*linked/);
+  assert.equal(await stage.ask(0, 'KV.POLICY', 'DEL', 'other:'), ':0');
+  assert.equal(await stage.ask(0, 'KV.POLICY', 'SET', 'page:', 'EVICTABLE'), '+OK');
+  await restart();
+  assert.match((await stage.ask(0, 'KV.POLICY', 'LIST')) ?? '', /cart:.*siblings.*page:/);
+});
+
 longScenario('eviction goes on while a member is shut down', async (seed) => {
   const stage = await open(3, seed, 'allkeys-random', LIMIT / 5);
   await stage.loop.advance(500);
