@@ -191,17 +191,19 @@ export class Dispatcher {
 
   /** The command that `execute` would run. Returns undefined if the request is invalid. */
   private commandOf(client: Client, given: Args): AnyCommand | undefined {
-    const args = this.server.renamed?.withOwnName(given) ?? given;
-    const command = this.table.resolve(args);
-    if (command?.unwrap === undefined) return command;
-    if (args.count < -command.arity) return undefined;
-    try {
-      return this.commandOf(client, command.unwrap(args, client.context));
-    } catch (thrown) {
-      if (thrown instanceof CommandError) return undefined;
-      throw thrown;
-    } finally {
-      client.cluster.once = undefined;
+    for (let inner = given; ;) {
+      const args = this.server.renamed?.withOwnName(inner) ?? inner;
+      const command = this.table.resolve(args);
+      if (command?.unwrap === undefined) return command;
+      if (args.count < -command.arity) return undefined;
+      try {
+        inner = command.unwrap(args, client.context);
+      } catch (thrown) {
+        if (thrown instanceof CommandError) return undefined;
+        throw thrown;
+      } finally {
+        client.cluster.once = undefined;
+      }
     }
   }
 

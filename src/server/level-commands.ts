@@ -62,8 +62,14 @@ function order(_view: View, args: Args, { client, server }: ServerContext): Repl
 
 const WITH = 'KV.WITH';
 
+/** Whether the argument is the name by which clients call KV.WITH. */
+function isWithAt(args: Args, at: number, { renamed }: Server): boolean {
+  if (renamed !== undefined) return renamed.ownName(args.text(at))?.toUpperCase() === WITH;
+  return args.length(at) === WITH.length && args.upper(at) === WITH;
+}
+
 /** The arguments of the inner command of KV.WITH; notes the level at the client. Throws `CommandError`. */
-function unwrapWith(args: Args, { client }: ServerContext): Args {
+function unwrapWith(args: Args, { client, server }: ServerContext): Args {
   let at = 0;
   // Of nested KV.WITHs the innermost counts. The dispatcher would recurse for each of them.
   do {
@@ -71,7 +77,7 @@ function unwrapWith(args: Args, { client }: ServerContext): Args {
     if (next >= args.count) throw new CommandError(wrongArity('kv.with'));
     client.cluster.once = wanted;
     at = next;
-  } while (at + 2 < args.count && args.length(at) === WITH.length && args.upper(at) === WITH);
+  } while (at + 2 < args.count && isWithAt(args, at, server));
   return args.from(at);
 }
 

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { allCommands } from '../../src/server/all-commands.ts';
 import type { AnyCommand } from '../../src/run/client.ts';
 import { Dispatcher } from '../../src/run/dispatch.ts';
+import { RenamedCommands } from '../../src/run/renamed-commands.ts';
 import { argsOf } from '../support/command-runner.ts';
 import { MemoryStore } from '../support/memory-store.ts';
 import { TurnsRunner } from '../support/turns-runner.ts';
@@ -22,4 +23,15 @@ test('a command that follows another one begins when that has ended, any other w
   assert.equal(tookUs(5, true), 5000);
   assert.equal(tookUs(0, true), 0);
   assert.equal(tookUs(7, false), 0);
+});
+
+test('a renamed KV.WITH may be nested to any depth', () => {
+  const runner = new TurnsRunner({ store: new MemoryStore() });
+  const dispatcher = new Dispatcher(runner.server, allCommands(runner.server));
+  runner.server.renamed = new RenamedCommands(new Map([['kv.with', 'w']]), (name) => name === 'kv.with');
+  const nested = argsOf([...Array.from({ length: 20_000 }, () => ['W', 'one']).flat(), 'GET', 'key']);
+  assert.equal(dispatcher.isLoad(runner.client(0), nested), true);
+  assert.equal(dispatcher.execute(runner.client(0), nested), null);
+  const byFormerName = argsOf(['W', 'one', 'KV.WITH', 'one', 'GET', 'key']);
+  assert.equal(dispatcher.isLoad(runner.client(0), byFormerName), false);
 });
