@@ -30,6 +30,7 @@ import { applyMemoryPlan, engineMemory, governMemory } from './memory.ts';
 import { takeOverUsers } from './users.ts';
 import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
 import { FEATURES_VALUE } from '../engine/manifest/manifest.ts';
+import { RESTORED_POLICIES } from '../repl/topology/topology-join.ts';
 import { Features } from '../keyspace/rows/features.ts';
 import { Keyspace } from '../keyspace/rows/keyspace.ts';
 import { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
@@ -94,7 +95,7 @@ export class Node {
       ...env,
       directory,
       hooks: state.hooks,
-      copiedValues: [CLOCK_CEILING, FEATURES_VALUE],
+      copiedValues: [CLOCK_CEILING, FEATURES_VALUE, RESTORED_POLICIES],
       frequentValues: [CLOCK_CEILING],
       rules: {
         moduleUrl: ROW_THREAD,

@@ -11,18 +11,19 @@
 import { bytesText } from '../util/bytes.ts';
 import { dirname } from 'node:path';
 import { UNFINISHED_COPY } from '../engine/open.ts';
-import type { ManifestState, ManifestStore } from '../engine/manifest/manifest.ts';
+import { FEATURES_VALUE, type ManifestState, type ManifestStore } from '../engine/manifest/manifest.ts';
 import { readWals } from '../engine/log/recovery.ts';
 import { tableName, tablePath } from '../engine/table/format.ts';
 import { verifyTable } from '../engine/table/scan.ts';
 import { DiskError, type Disk, type DiskFile, type Log, messageOf } from '../env/env.ts';
 import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
 import { RECOUNT } from '../keyspace/rows/recount.ts';
+import { RESTORED_POLICIES } from '../repl/topology/topology-join.ts';
 import { ReadOnlyDisk } from './read-only-disk.ts';
 import { dataFiles, type ToolParts } from './tool.ts';
 
 /** Named values that are copied. */
-const COPIED_VALUES = [CLOCK_CEILING, RECOUNT];
+const COPIED_VALUES = [CLOCK_CEILING, RECOUNT, FEATURES_VALUE, RESTORED_POLICIES];
 
 const CHUNK_BYTES = 1 << 20;
 

@@ -299,3 +299,37 @@ test('wrong command lines are told apart from failures', async () => {
   assert.equal((await run(['restore', 'nowhere', '--dir', 'target'])).code, 1);
   assert.equal(existsSync(join(root, 'target')), false);
 });
+
+test('linked keys are saved, checked, dumped, backed up and restored', async () => {
+  const [data, target, restored, imported] = ['data', 'backup', 'restored', 'imported'].map((name) =>
+    join(root, `centre-${name}`),
+  ) as [string, string, string, string];
+  const server = await start({ directory: data });
+  const client = await clientOf(server);
+  const writes = ['INCRBY c:n 40', 'INCRBY c:n 2', 'HSET c:h a 1 b 2', 'HDEL c:h b', 'SET c:gone x', 'DEL c:gone'];
+  for (const line of ['KV.POLICY SET c: CONFLICT crdt', ...writes, 'SAVE']) {
+    const reply = await client.call(...line.split(' '));
+    assert.ok(!(reply instanceof RespError), `${line}: ${JSON.stringify(reply)}`);
+  }
+  await runs(['import', join(data, 'dump.rdb'), '--dir', imported]);
+  await runs(['backup', '--port', String(server.port), target]);
+  await server.stop();
+  assert.match(await runs(['check', data]), /everything is in order/);
+  assert.match(await runs(['dump', data, '--records']), /c:n/);
+  await runs(['restore', target, '--dir', restored]);
+  // An RDB file has plain values and no policies. Only a linked key refuses to become a list.
+  for (const [directory, isLinked] of [
+    [imported, false],
+    [restored, true],
+  ] as const) {
+    const copy = await start({ directory });
+    const reader = await clientOf(copy);
+    assert.equal(/stored_features:.*linked/.test(String(await ask(reader, 'INFO'))), isLinked);
+    assert.equal(await ask(reader, 'DBSIZE'), 2);
+    assert.equal(await ask(reader, 'INCR', 'c:n'), 43);
+    assert.equal(String(await ask(reader, 'HGETALL', 'c:h')), 'a,1');
+    assert.equal(await ask(reader, 'EXISTS', 'c:gone'), 0);
+    assert.equal((await reader.call('LPUSH', 'c:gone', 'x')) instanceof RespError, isLinked);
+    await copy.stop();
+  }
+});
