@@ -272,17 +272,17 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   ): void {
     const { protocol } = this;
     const lock = lockOfState(state);
-    const waited = async (): Promise<boolean> => {
-      if (await this.waiters.wait(row, 'transaction', deadlineMs - this.nowMs())) return this.nowMs() < deadlineMs;
-      const resolution = await protocol.resolveLock(row, lock, deadlineMs);
-      if (this.nowMs() >= deadlineMs) return false;
-      if (resolution !== 'gone') await this.sleep(protocol.waitMs());
-      return true;
-    };
-    void waited().then((inTime) => {
-      if (inTime) again();
+    const wait = async (): Promise<void> => {
+      // Nothing else may be awaited after a wake-up, or a lock request that was queued behind this write would overtake it.
+      const isWoken = await this.waiters.wait(row, 'transaction', deadlineMs - this.nowMs());
+      if (!isWoken) {
+        const resolution = await protocol.resolveLock(row, lock, deadlineMs);
+        if (resolution !== 'gone' && this.nowMs() < deadlineMs) await this.sleep(protocol.waitMs());
+      }
+      if (this.nowMs() < deadlineMs) again();
       else failed('no-quorum');
-    });
+    };
+    void wait();
   }
 
   /**
