@@ -70,7 +70,8 @@ export const linkRowCommands: readonly Command[] = [
     name: 'kv.linkread',
     arity: 3,
     syntax: 'key peer:i',
-    flags: ['readonly', ...INTERNAL],
+    // Without the flag `readonly`, so that the ACL category @read does not grant it.
+    flags: INTERNAL,
     keys: FIRST_KEY,
     access: 'read',
     tellsMisses: false,
