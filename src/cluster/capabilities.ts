@@ -48,6 +48,8 @@ const FIRST_RELEASE = {
   eviction: 'next',
   /** Evicts only the keys under a policy with EVICTABLE: run/eviction/evictable.ts. */
   'evictable-prefixes': 'next',
+  /** Places no two replicas of a slot on the shards of one machine: cluster/machines.ts. */
+  machines: 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
@@ -62,6 +64,7 @@ export const FEATURES = [
   'linked',
   'sibling-merges',
   'evictable-prefixes',
+  'machines',
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];
 

@@ -13,7 +13,9 @@ export interface Member {
   readonly busPort: number;
   /** The member's share of the data relative to the others. With 0 it is being drained, or only votes. */
   readonly weight: number;
-  /** A group of members that may fail together, such as a rack or a machine. Names are local to a data centre. */
+  /** A group of machines that may fail together. Names are local to a data centre. */
   readonly rack: string;
   readonly dataCentre: string;
+  /** For a shard other than the first of its machine, the identity of that first one (machines.ts). Needs `machines`. */
+  readonly machine?: string;
 }

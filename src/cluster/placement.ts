@@ -2,15 +2,15 @@
  * Assigns slots to members, by consistent hashing with bounded loads (Mirrokni et al. 2016). It starts from the current
  * table, so that a change of members moves little more data than necessary.
  *
- * 1. Keep the replicas that are still members and respect the spread over racks and data centres.
+ * 1. Keep the replicas that are still members and respect the spread over machines, racks and data centres.
  * 2. Fill in the missing replicas, clockwise on the ring, skipping members that have reached their load bound.
  * 3. Pull: a member far below its share takes the slots nearest to its tokens from members above theirs.
  * 4. Push: a member above its bound gives slots to members below their share, through a third member if necessary.
  * 5. Order each slot's replicas. The first one is the preferred coordinator; changing the order moves no data.
  *
  * Guarantees (checked by test/cluster/placement.test.ts):
- * - Every slot has min(N, members with a weight) distinct replicas, and no more of them in one rack or data centre than
- *   `fairShares` allows.
+ * - Every slot has min(N, machines with a weight) replicas, each on another machine, and no more of them in one rack or
+ *   data centre than `fairShares` allows.
  * - No member has more than 1.05 times its share with equal weights, or 1.10 times with mixed weights and racks. A
  *   member with a very small share may have one slot too many.
  * - A join moves at most 1.15 times the new member's share, and a departure at most 1.15 times what the member had.
@@ -20,6 +20,7 @@
  */
 
 import { assert, must } from '../util/assert.ts';
+import type { Machine } from './machines.ts';
 import type { Member, MemberId } from './member.ts';
 import { Ring, slotsNearest } from './ring.ts';
 import { fairShares, rackName, type Shares } from './share.ts';
@@ -70,6 +71,7 @@ const STEP_SLOTS = 512;
 /** A member with its limits and its load, while a plan is computed. */
 interface Place {
   readonly member: Member;
+  readonly machine: Machine;
   readonly rack: string;
   readonly rackCap: number;
   readonly dataCentreCap: number;
@@ -90,19 +92,20 @@ class Plan {
   constructor(members: readonly Member[], replicas: number) {
     this.shares = fairShares(members, replicas);
     this.ring = new Ring(members);
-    for (const member of members) {
-      const perSlot = this.shares.perSlot.get(member.id);
-      if (perSlot === undefined) continue;
-      const rack = rackName(member);
-      this.places.set(member.id, {
-        member,
-        rack,
-        rackCap: must(this.shares.caps.rack.get(rack), 'a cap for each rack'),
-        dataCentreCap: must(this.shares.caps.dataCentre.get(member.dataCentre), 'a cap for each data centre'),
-        share: perSlot * SLOT_COUNT,
-        load: 0,
-        firsts: 0,
-      });
+    for (const machine of this.shares.machines) {
+      const rack = rackName(machine);
+      for (const member of machine.shards) {
+        this.places.set(member.id, {
+          member,
+          machine,
+          rack,
+          rackCap: must(this.shares.caps.rack.get(rack), 'a cap for each rack'),
+          dataCentreCap: must(this.shares.caps.dataCentre.get(machine.dataCentre), 'a cap for each data centre'),
+          share: must(this.shares.perSlot.get(member.id), 'a share for each member with a weight') * SLOT_COUNT,
+          load: 0,
+          firsts: 0,
+        });
+      }
     }
     this.table = Array.from({ length: SLOT_COUNT }, () => []);
   }
@@ -147,8 +150,9 @@ class Plan {
       if (id === place.member.id) return false;
       if (id === leaving) continue;
       const other = this.placeOf(id);
+      if (other.machine === place.machine) return false;
       if (other.rack === place.rack) inRack++;
-      if (other.member.dataCentre === place.member.dataCentre) inDataCentre++;
+      if (other.machine.dataCentre === place.machine.dataCentre) inDataCentre++;
     }
     return inRack < place.rackCap && inDataCentre < place.dataCentreCap;
   }

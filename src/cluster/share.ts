@@ -1,15 +1,17 @@
 /**
  * How many replicas each member is entitled to, and how many replicas of a slot may be in one rack or data centre.
  *
- * Replicas of a slot are spread over data centres first, then racks, then members: with N replicas and D data centres
+ * Replicas of a slot are spread over data centres first, then racks, then machines: with N replicas and D data centres
  * none has more than ⌈N/D⌉ of a slot, and with k replicas and R racks none more than ⌈k/R⌉. Within these caps the
- * replicas are distributed by weight: a member above its cap gets its cap, and the others share the rest. If no cap
+ * replicas are distributed by weight: a machine above its cap of one gets one, and the others share the rest. If no cap
  * applies, a member's share is N × slots × weight / sum of weights.
  *
  * So the spread takes precedence over the weights: with three racks and three replicas every rack holds all the data,
  * however few members it has. For an even load the racks should have equal weight.
  */
 
+import { groupBy } from '../util/arrays.ts';
+import { type Machine, storingMachines } from './machines.ts';
 import type { Member, MemberId } from './member.ts';
 
 /** The maximum number of replicas of one slot in each data centre and in each rack. */
@@ -21,26 +23,27 @@ export interface SpreadCaps {
 }
 
 export interface Shares {
-  /** The effective replication factor, which is at most the number of members with a weight. */
+  /** The effective replication factor, which is at most the number of machines with a weight. */
   readonly n: number;
   /** The fraction of all slots that each member should store. */
   readonly perSlot: ReadonlyMap<MemberId, number>;
   readonly caps: SpreadCaps;
+  readonly machines: readonly Machine[];
 }
 
 /** The name of a member's rack, unique in the cluster. */
-export function rackName(member: Member): string {
+export function rackName(member: Pick<Member, 'rack' | 'dataCentre'>): string {
   return `${member.dataCentre}\u0000${member.rack}`;
 }
 
 /** Returns the shares of the members that have a weight. They add up to `n`. */
 export function fairShares(members: readonly Member[], replicas: number): Shares {
-  const weighty = members.filter((member) => member.weight > 0);
-  const n = Math.min(replicas, weighty.length);
+  const machines = storingMachines(members);
+  const n = Math.min(replicas, machines.length);
   const perSlot = new Map<MemberId, number>();
   const dataCentreCaps = new Map<string, number>();
   const rackCaps = new Map<string, number>();
-  const dataCentres = groupBy(weighty, (member) => member.dataCentre);
+  const dataCentres = groupBy(machines, (machine) => machine.dataCentre);
   const levels = spread(n, dataCentres);
   for (const [name, inside] of dataCentres) {
     const { level, cap } = levels.get(name) as Level;
@@ -52,12 +55,14 @@ export function fairShares(members: readonly Member[], replicas: number): Shares
       rackCaps.set(rack, of.cap);
       const own = fill(
         of.level,
-        mates.map((member) => ({ key: member.id, weight: member.weight, cap: 1 })),
+        mates.map((machine) => ({ key: machine, weight: machine.weight, cap: 1 })),
       );
-      for (const [id, share] of own) perSlot.set(id, share);
+      for (const [machine, share] of own) {
+        for (const { id, weight } of machine.shards) perSlot.set(id, share * (weight / machine.weight));
+      }
     }
   }
-  return { n, perSlot, caps: { dataCentre: dataCentreCaps, rack: rackCaps } };
+  return { n, perSlot, caps: { dataCentre: dataCentreCaps, rack: rackCaps }, machines };
 }
 
 interface Level {
@@ -67,11 +72,11 @@ interface Level {
 
 /**
  * Distributes `amount` replicas of a slot over groups. A group gets at most what an even spread needs, or more if the
- * other groups have too few members. `most` is the cap for all these groups together.
+ * other groups have too few machines. `most` is the cap for all these groups together.
  */
 function spread(
   amount: number,
-  groups: ReadonlyMap<string, readonly Member[]>,
+  groups: ReadonlyMap<string, readonly Machine[]>,
   most = Math.ceil(amount),
 ): Map<string, Level> {
   let even = Math.ceil(most / groups.size);
@@ -83,7 +88,7 @@ function spread(
   while (room(even) < most) even++;
   const parts = [...groups].map(([key, group]) => ({
     key,
-    weight: group.reduce((sum, member) => sum + member.weight, 0),
+    weight: group.reduce((sum, machine) => sum + machine.weight, 0),
     cap: Math.min(even, group.length),
   }));
   const filled = fill(amount, parts);
@@ -109,15 +114,4 @@ function fill<K>(amount: number, parts: readonly { key: K; weight: number; cap: 
     open = open.filter((part) => !full.includes(part));
     if (open.length === 0) return filled;
   }
-}
-
-function groupBy(members: readonly Member[], nameOf: (member: Member) => string): Map<string, Member[]> {
-  const groups = new Map<string, Member[]>();
-  for (const member of members) {
-    const name = nameOf(member);
-    const group = groups.get(name);
-    if (group === undefined) groups.set(name, [member]);
-    else group.push(member);
-  }
-  return groups;
 }

@@ -14,6 +14,7 @@
  * version 2 only: u8 features, each: text
  * with the feature lost-centres only: u16 lost members, each: 20 bytes identity, text data centre
  * with the feature steering only: see steering.ts
+ * with the feature machines only: for each member: u8 1 and the 20 bytes of its machine, or u8 0
  *
  * owners = u8 current, u8 incoming, then u16 index of the member for each        text = u8 length, UTF-8
  * ```
@@ -70,6 +71,7 @@ export function encodeTopology(topology: Topology): Uint8Array {
   if (features.includes('lost-centres')) body.u16(topology.lost.length);
   for (const { identity, dataCentre } of topology.lost) body.raw(Buffer.from(identity, 'hex')).text(dataCentre);
   if (features.includes('steering')) writeSteering(body, topology.steering);
+  if (features.includes('machines')) for (const member of topology.members) writeMachine(body, member);
   const bytes = body.written();
   return new ByteWriter().u32(MAGIC).u16(version).u32(bytes.length).u32(crc32c(bytes)).raw(bytes).finish();
 }
@@ -122,14 +124,15 @@ function readBody(body: ByteReader, version: number): Topology {
   const voterIndexes = readIndexes(body);
   const count = body.u16();
   if (count > MAX_MEMBERS) throw new DamagedError('too many members');
-  const members = Array.from({ length: count }, () => readMember(body));
+  const entries = Array.from({ length: count }, () => readMember(body));
   const policies = readPolicies(body.block());
-  const voters = resolve(voterIndexes, members);
-  const sets = Array.from({ length: body.u16() }, () => resolve(readIndexes(body), members));
+  const voters = resolve(voterIndexes, entries);
+  const sets = Array.from({ length: body.u16() }, () => resolve(readIndexes(body), entries));
   const slots = readSlots(body.raw(SLOT_BYTES * SLOT_COUNT), sets, epoch);
   const features = version === FEATURES_VERSION ? Array.from({ length: body.u8() }, () => readFeature(body)) : [];
   const lost = features.includes('lost-centres') ? Array.from({ length: body.u16() }, () => readLost(body)) : [];
   const steering = features.includes('steering') ? readSteering(body) : NOT_STEERED;
+  const members = features.includes('machines') ? entries.map((entry) => readMachine(body, entry)) : entries;
   body.finish();
   return { clusterId, epoch, replicas, members, nextId, voters, policies, features, lost, steering, slots };
 }
@@ -181,6 +184,15 @@ function readMember(body: ByteReader): Member {
   const busPort = body.u16();
   const weight = readWeight(body);
   return { id, identity, port, busPort, weight, host: body.text(), rack: body.text(), dataCentre: body.text() };
+}
+
+function writeMachine(body: ByteWriter, { machine }: Member): void {
+  if (machine === undefined) body.u8(0);
+  else body.u8(1).raw(Buffer.from(machine, 'hex'));
+}
+
+function readMachine(body: ByteReader, member: Member): Member {
+  return body.u8() === 0 ? member : { ...member, machine: Buffer.from(body.raw(IDENTITY_BYTES)).toString('hex') };
 }
 
 function writeOwners(body: ByteWriter, owners: Owners, indexOf: ReadonlyMap<MemberId, number>): void {

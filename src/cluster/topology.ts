@@ -17,6 +17,7 @@
 
 import { assert, unreachable } from '../util/assert.ts';
 import type { Feature } from './capabilities.ts';
+import { machineOf } from './machines.ts';
 import type { Member, MemberId } from './member.ts';
 import {
   distinctOwners,
@@ -39,8 +40,8 @@ const MAX_POLICIES = 1_024;
 export const MAX_REPLICAS = 9;
 const MAX_LOST_MEMBERS = 2 * MAX_MEMBERS;
 
-/** A cluster with at least this many members has five voters instead of three. */
-const MEMBERS_FOR_FIVE_VOTERS = 7;
+/** A cluster with at least this many machines has five voters instead of three. */
+const MACHINES_FOR_FIVE_VOTERS = 7;
 
 export interface SlotEntry {
   readonly owners: Owners;
@@ -54,7 +55,7 @@ export interface Topology {
   /** 32 hexadecimal digits, drawn at random when the cluster is founded. */
   readonly clusterId: string;
   readonly epoch: number;
-  /** The replication factor. A slot has fewer replicas while there are fewer members. */
+  /** The replication factor. A slot has fewer replicas while there are fewer machines. */
   readonly replicas: number;
   /** Sorted by id. */
   readonly members: readonly Member[];
@@ -289,8 +290,8 @@ function movesTo(table: SlotTable, topology: Topology): Move[] {
 /**
  * Returns the next single step towards the ideal voters, or undefined if they are ideal or already changing.
  *
- * There should be three voters, five in a large cluster, and one below three members. The preferences are, in order:
- * members that are not being drained, an even spread over data centres, then over racks, current voters. Only members
+ * There should be three voters, five in a large cluster, and one below three machines. No machine has two. The
+ * preferences are, in order: members that are not being drained, an even spread over data centres, then over racks, current voters. Only members
  * that pass `mayVote` are considered; if none does, nothing changes.
  */
 export function planVoters(
@@ -300,7 +301,8 @@ export function planVoters(
   const { current, incoming } = topology.voters;
   const members = topology.members.filter(mayVote);
   if (incoming.length > 0 || members.length === 0) return undefined;
-  const wanted = members.length >= MEMBERS_FOR_FIVE_VOTERS ? 5 : members.length >= 3 ? 3 : 1;
+  const machines = new Set(members.map(machineOf)).size;
+  const wanted = machines >= MACHINES_FOR_FIVE_VOTERS ? 5 : machines >= 3 ? 3 : 1;
   const chosen: Member[] = [];
   while (chosen.length < wanted) {
     const racks = chosen.map(rackName);
@@ -317,7 +319,7 @@ export function planVoters(
       const [votesA, votesB] = [current.includes(a.id), current.includes(b.id)];
       return votesA === votesB ? a.id < b.id : votesA;
     };
-    const open = members.filter((each) => !chosen.includes(each));
+    const open = members.filter((each) => !chosen.some((voter) => machineOf(voter) === machineOf(each)));
     chosen.push(open.reduce((best, each) => (better(each, best) ? each : best)));
   }
   const right = chosen.map((each) => each.id);
@@ -357,6 +359,10 @@ export function checkTopology(topology: Topology): void {
   assert(topology.replicas >= 1 && topology.replicas <= MAX_REPLICAS, `1 to ${MAX_REPLICAS} replicas`);
   assert(topology.lost.length <= MAX_LOST_MEMBERS, `at most ${MAX_LOST_MEMBERS} lost members`);
   assert(topology.lost.length === 0 || topology.features.includes('lost-centres'), 'lost members need their feature');
+  assert(
+    topology.features.includes('machines') || members.every(({ machine }) => machine === undefined),
+    'shards need their feature',
+  );
   const ids = new Set(members.map((member) => member.id));
   assert(ids.size === members.length && members.every((member) => member.id < topology.nextId), 'members are distinct');
   assert(new Set(members.map((member) => member.identity)).size === members.length, 'identities are distinct');

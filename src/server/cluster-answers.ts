@@ -5,6 +5,7 @@
 
 import { formatHostPort } from '../config/cluster-options.ts';
 import { centreNames, centreText, criticalCentres } from '../cluster/centres.ts';
+import { byMachine, machineOf } from '../cluster/machines.ts';
 import type { Member, MemberId } from '../cluster/member.ts';
 import { SLOT_COUNT } from '../cluster/slot.ts';
 import type { Topology } from '../cluster/topology.ts';
@@ -88,7 +89,7 @@ export function sharedInfo(
   topology: Topology,
 ): readonly (readonly [string, string | number])[] {
   const { byOwner, served, moving, shortOfReplicas } = slotCountsOf(cluster, topology);
-  const owners = [...byOwner.values()].filter((slots) => slots > 0).length;
+  const owners = topology.members.filter(({ id }) => (byOwner.get(id) ?? 0) > 0);
   const metrics = cluster.busMetrics();
   const critical = criticalCentres(topology);
   const namesOf = (centres: typeof critical): string => centres.map(({ name }) => centreText(name)).join();
@@ -100,7 +101,7 @@ export function sharedInfo(
     ['cluster_slots_pfail', 0],
     ['cluster_slots_fail', SLOT_COUNT - served],
     ['cluster_known_nodes', topology.members.length],
-    ['cluster_size', owners],
+    ['cluster_size', owners.length],
     ['cluster_current_epoch', topology.epoch],
     ['cluster_my_epoch', topology.epoch],
     ['cluster_stats_messages_sent', metrics['messages_out'] ?? 0],
@@ -108,6 +109,7 @@ export function sharedInfo(
     ['total_cluster_links_buffer_limit_exceeded', 0],
     ['cluster_id', topology.clusterId],
     ['cluster_replicas', topology.replicas],
+    ['cluster_machines', byMachine(owners).size],
     ['cluster_voters', topology.voters.current.length],
     ['cluster_voters_in_reach', topology.voters.current.filter((id) => cluster.isHealthy(id)).length],
     ['cluster_voters_changing', Number(topology.voters.incoming.length > 0)],
@@ -141,6 +143,7 @@ export function sharedLinks(cluster: ClusterFacade, topology: Topology): Reply {
 export function memberMaps(cluster: ClusterFacade, topology: Topology): Reply {
   const { byOwner: owned } = slotCountsOf(cluster, topology);
   const firsts = rangesByMaster(layoutOf(cluster, topology).ranges);
+  const machines = byMachine(topology.members);
   return topology.members.map((member) => {
     const { id } = member;
     const { status, incarnation, version, epoch } = cluster.standingOf(id);
@@ -148,6 +151,7 @@ export function memberMaps(cluster: ClusterFacade, topology: Topology): Reply {
     const first = (firsts.get(id) ?? []).reduce((sum, { from, to }) => sum + to - from + 1, 0);
     const rttMs = cluster.rttMs(id);
     const tlsPort = cluster.portsOf(id)?.tls ?? 0;
+    const at = (port: number): string => formatHostPort({ host: member.host, port });
     return new MapReply([
       ['id', member.identity],
       ['number', id],
@@ -156,9 +160,9 @@ export function memberMaps(cluster: ClusterFacade, topology: Topology): Reply {
       ['reachable', new BooleanReply(cluster.isHealthy(id))],
       ['incarnation', incarnation],
       ['address', formatHostPort(member)],
-      ['tls-address', tlsPort === 0 ? '' : formatHostPort({ host: member.host, port: tlsPort })],
-      ['shard-address', formatHostPort({ host: member.host, port: cluster.portFor(member, PLAIN_PORT) })],
-      ['bus-address', formatHostPort({ host: member.host, port: member.busPort })],
+      ['tls-address', tlsPort === 0 ? '' : at(tlsPort)],
+      ['shard-address', at(cluster.portFor(member, PLAIN_PORT))],
+      ['bus-address', at(member.busPort)],
       ['rack', member.rack],
       ['data-centre', member.dataCentre],
       ['weight', new DoubleReply(member.weight)],
@@ -171,6 +175,9 @@ export function memberMaps(cluster: ClusterFacade, topology: Topology): Reply {
       ['epoch', epoch],
       ['round-trip-ms', new DoubleReply(Number.isFinite(rttMs) ? rttMs : -1)],
       ['capabilities', cluster.capabilitiesOf(id).join(',')],
+      ['shard-tls-address', tlsPort === 0 ? '' : at(cluster.portFor(member, TLS_PORT))],
+      ['machine', machineOf(member)],
+      ['shards', machines.get(machineOf(member))?.length ?? 1],
     ]);
   });
 }

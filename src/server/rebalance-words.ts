@@ -1,7 +1,8 @@
 /** Parses the changes that KV.REBALANCE PLAN and APPLY take. */
 
+import { machineOf } from '../cluster/machines.ts';
 import type { Member, MemberId } from '../cluster/member.ts';
-import { applyChanges, MAX_MEMBERS, MAX_REPLICAS, type Topology } from '../cluster/topology.ts';
+import { applyChanges, MAX_MEMBERS, MAX_REPLICAS, type Topology, type TopologyChange } from '../cluster/topology.ts';
 import type { Args } from '../commands/args.ts';
 import { CommandError } from '../commands/errors.ts';
 import { formatHostPort, parseWeight, shortText } from '../config/cluster-options.ts';
@@ -10,6 +11,7 @@ import type { LayoutChange } from '../repl/topology/steering-plans.ts';
 import { integerOf, syntaxError } from './server-row.ts';
 
 const WRONG_REPLICAS = `ERR the replication factor is a number from 1 to ${MAX_REPLICAS}`;
+const WRONG_SHARDS = 'ERR the number of shards is a positive integer';
 
 /**
  * Parses the arguments after the subcommand. The returned topology is `current` plus the nodes of any ADD, which is
@@ -30,38 +32,66 @@ export function parseLayoutChange(
       replicas = integerOf(args, at + 1, WRONG_REPLICAS, 1, MAX_REPLICAS);
       at += 2;
     } else if ((word === 'WEIGHT' || word === 'RACK') && left >= 2) {
-      const { id } = memberNamed(members, args.text(at + 1));
+      const named = membersNamed(members, args.text(at + 1));
       const value = word === 'RACK' ? { rack: nameAt(args, at + 2) } : { weight: weightAt(args, at + 2) };
-      changed.set(id, { ...changed.get(id), id, ...value });
+      for (const { id } of named) changed.set(id, { ...changed.get(id), id, ...value });
       at += 3;
     } else if (word === 'ADD' && left >= 1) {
       if (!mayAdd) throw new CommandError('ERR ADD is only for PLAN: use kvorum cluster add, or CLUSTER MEET');
-      if (members.length >= MAX_MEMBERS) throw new CommandError(`ERR a cluster has at most ${MAX_MEMBERS} members`);
-      const hasCentre = left >= 3 && args.upper(at + 2) === 'CENTRE';
+      const address = args.text(at + 1);
+      at += 2;
+      const hasOption = (name: string): boolean => at + 1 < args.count && args.upper(at) === name;
+      const dataCentre = hasOption('CENTRE') ? nameAt(args, (at += 2) - 1) : '';
+      const shards = hasOption('SHARDS') ? integerOf(args, (at += 2) - 1, WRONG_SHARDS, 1, MAX_MEMBERS) : 1;
+      if (members.length + shards > MAX_MEMBERS) {
+        throw new CommandError(`ERR a cluster has at most ${MAX_MEMBERS} members`);
+      }
       const id = current.nextId + members.length - current.members.length;
-      members = [...members, plannedMember(id, args.text(at + 1), hasCentre ? nameAt(args, at + 3) : '')];
-      at += hasCentre ? 4 : 2;
+      members = members.concat(plannedMachine(id, { address, dataCentre, shards }));
     } else throw syntaxError();
   }
-  const added = members.slice(current.members.length).map((member) => ({ kind: 'add-member', member }) as const);
-  return { topology: applyChanges(current, added), change: { replicas, members: [...changed.values()] } };
+  const added = members.slice(current.members.length);
+  const changes = added.map((member): TopologyChange => ({ kind: 'add-member', member }));
+  if (added.some(({ machine }) => machine !== undefined) && !current.features.includes('machines')) {
+    changes.push({ kind: 'add-feature', feature: 'machines' });
+  }
+  return { topology: applyChanges(current, changes), change: { replicas, members: [...changed.values()] } };
 }
 
-/** A node that replaces a dead member may have the same address, which then means the newer of the two. */
-function memberNamed(members: readonly Member[], name: string): Member {
+/**
+ * An id names one member, and an address all shards of a machine. A machine that replaces a dead one may have the same
+ * address, which then means the newer of the two.
+ */
+function membersNamed(members: readonly Member[], name: string): Member[] {
   const member = members.findLast((each) => each.identity === name.toLowerCase() || formatHostPort(each) === name);
   if (member === undefined) throw new CommandError(`ERR Unknown node ${name.slice(0, MAX_QUOTED)}`);
-  return member;
+  return formatHostPort(member) === name ? members.filter((each) => machineOf(each) === machineOf(member)) : [member];
 }
 
 const MAX_QUOTED = 128;
 
-function plannedMember(id: MemberId, address: string, dataCentre: string): Member {
+function plannedMachine(
+  firstId: MemberId,
+  { address, dataCentre, shards }: { address: string; dataCentre: string; shards: number },
+): Member[] {
   const [, bracketed, plain, port] = /^(?:\[(.{1,255})\]|([^:]{1,255})):(\d{1,5})$/.exec(address) ?? [];
   const host = bracketed ?? plain;
   if (host === undefined) throw new CommandError('ERR the address of a new node is host:port');
-  const identity = String(id).padStart(40, '0');
-  return { id, identity, host, port: Number(port), busPort: 0, weight: 1, rack: '', dataCentre };
+  const identityOf = (id: MemberId): string => String(id).padStart(40, '0');
+  return Array.from({ length: shards }, (_, index) => {
+    const id = firstId + index;
+    const member = {
+      id,
+      identity: identityOf(id),
+      host,
+      port: Number(port),
+      busPort: 0,
+      weight: 1,
+      rack: '',
+      dataCentre,
+    };
+    return index === 0 ? member : { ...member, machine: identityOf(firstId) };
+  });
 }
 
 function weightAt(args: Args, at: number): number {

@@ -91,7 +91,7 @@ const ROWS: readonly Omit<PlainRow, 'flags' | 'since'>[] = [
   {
     name: 'plan',
     arity: -2,
-    syntax: `[${CHANGES}|{ADD address [CENTRE centre]}]...`,
+    syntax: `[${CHANGES}|{ADD address [CENTRE centre] [SHARDS shards:i]}]...`,
     summary: 'Returns what would move after the given changes, and changes nothing.',
     complexity: 'O(N) for N slots',
     run: plan,
@@ -131,7 +131,7 @@ export const rebalanceCommand: ServerCommand = container({
   help: [
     'STATUS',
     '    Returns the slots and bytes that have moved and are left, the rate and the time left.',
-    'PLAN [REPLICAS <n>] [WEIGHT <node> <weight>] [RACK <node> <rack>] [ADD <host:port> [CENTRE <name>]] ...',
+    'PLAN [REPLICAS <n>] [WEIGHT <node> <weight>] [RACK <node> <rack>] [ADD <host:port> [CENTRE <name>] [SHARDS <n>]] ...',
     '    Returns what would move after these changes, and changes nothing.',
     'APPLY [REPLICAS <n>] [WEIGHT <node> <weight>] [RACK <node> <rack>] ...',
     '    Makes these changes in one step. A node is given by its id or its address.',

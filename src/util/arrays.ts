@@ -27,3 +27,15 @@ export function unshiftAll<T>(list: T[], items: readonly T[]): void {
   pushAll(list, items);
   pushAll(list, rest);
 }
+
+/** Groups the items by their key, and keeps their order. */
+export function groupBy<T, Key>(items: Iterable<T>, keyOf: (item: T) => Key): Map<Key, T[]> {
+  const groups = new Map<Key, T[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [item]);
+    else group.push(item);
+  }
+  return groups;
+}

@@ -5,6 +5,7 @@
  * Requires: the feature `steering` is on.
  */
 
+import { storingMachines } from '../../cluster/machines.ts';
 import type { Member } from '../../cluster/member.ts';
 import { layoutText, type Position, positionOf, type Steering } from '../../cluster/steering.ts';
 import type { Topology, TopologyChange } from '../../cluster/topology.ts';
@@ -40,9 +41,10 @@ export function rearranging(change: LayoutChange): TopologyPlan {
     const { replicas = topology.replicas } = change;
     const storing = countStoring(members);
     if (storing < replicas && (replicas > topology.replicas || storing < countStoring(topology.members))) {
+      const units = members.some(({ machine }) => machine !== undefined) ? 'machines' : 'nodes';
       throw new TopologyError(
         'refused',
-        `a replication factor of ${replicas} needs as many nodes with a weight, and there would be ${storing}`,
+        `a replication factor of ${replicas} needs as many ${units} with a weight, and there would be ${storing}`,
       );
     }
     return changesTo(topology, replicas, members);
@@ -62,9 +64,9 @@ export function cancelling(seen: Topology): TopologyPlan {
       const position = earlier.members.find(({ id }) => id === member.id) ?? { weight: 0 };
       return isLost(topology, member) ? member : { ...member, ...position };
     });
-    if (
-      countStoring(members) < Math.min(earlier.replicas, countStoring(earlier.members), countStoring(topology.members))
-    ) {
+    const stores = (id: number): boolean => members.some((member) => member.id === id && member.weight > 0);
+    const lacksSome = earlier.members.some(({ id, weight }) => weight > 0 && !stores(id));
+    if (lacksSome && countStoring(members) < Math.min(earlier.replicas, countStoring(topology.members))) {
       throw new TopologyError('refused', 'too many nodes of the earlier layout have been removed to return to it');
     }
     const back = changesTo(topology, earlier.replicas, members);
@@ -102,6 +104,22 @@ export function afterRestart(
   return { position, changes: [steer({ configured })] };
 }
 
+/**
+ * Returns the changes that add a shard to the machine of the member `first`. The shard gets that member's weight and
+ * rack, which an operator may have changed.
+ */
+export function addingShard(
+  { steering, nextId }: Topology,
+  first: Member,
+  entry: Omit<Member, 'id'>,
+): TopologyChange[] {
+  const member = { ...entry, weight: first.weight, rack: first.rack, machine: first.identity };
+  const added: TopologyChange = { kind: 'add-member', member };
+  const configured = steering.configured.find(({ id }) => id === first.id);
+  if (configured === undefined) return [added];
+  return [added, steer({ configured: [...steering.configured, { ...configured, id: nextId }] })];
+}
+
 /** `members` has the new entry of each member of the document, in the same order. */
 function changesTo(topology: Topology, replicas: number, members: readonly Member[]): TopologyChange[] {
   const changes: TopologyChange[] = replicas === topology.replicas ? [] : [{ kind: 'set-replicas', replicas }];
@@ -124,8 +142,8 @@ function steer(settings: Partial<Steering>): TopologyChange {
   return { kind: 'steer', settings };
 }
 
-function countStoring(members: readonly Position[]): number {
-  return members.filter(({ weight }) => weight > 0).length;
+function countStoring(members: readonly Member[]): number {
+  return storingMachines(members).length;
 }
 
 function isLost({ lost }: Topology, member: Member): boolean {

@@ -6,11 +6,14 @@
  * the right one. So when two clusters meet, at least one of them must be a single node without keys. A single node with
  * keys admits others, unless its data cannot be replicated, for example because a string is too large.
  *
+ * The shards of a machine (cluster/machines.ts) join through its first shard, which adds them to its own machine.
+ *
  * JOIN is the only bus method that is allowed between clusters (big-endian; text: u8 length, UTF-8):
  * ```
  * request  u8 version (1) | u8 kind | …
  *   1 join    u8 holds keys | 20 bytes identity | u16 port | u16 bus port | f64 weight | texts host, rack, data centre
  *   2 invite  text bus address at which to join
+ *   3 shard   like join; sent only to the first shard of the sender's machine
  * answer   to join: the document with the new member; to invite: empty; a refusal: METHOD_FAILED and the reason
  * ```
  * A request is valid if and only if its version and kind are known and no bytes are left over.
@@ -25,12 +28,13 @@ import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from '../../cluster/bus-met
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { type CapabilitySet, type Feature, missingFeature } from '../../cluster/capabilities.ts';
 import { priority } from '../../cluster/frame.ts';
+import { byMachine } from '../../cluster/machines.ts';
 import type { Member } from '../../cluster/member.ts';
 import { foundTopology, MAX_MEMBERS, type Topology, type TopologyChange } from '../../cluster/topology.ts';
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { monotonicMs, type Env, type Timer, messageOf } from '../../env/env.ts';
-import { afterRestart } from './steering-plans.ts';
+import { addingShard, afterRestart } from './steering-plans.ts';
 import { busAddress, type TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyPlan, type TopologyRegister } from './topology-register.ts';
 import type { TopologyVoter } from './topology-voter.ts';
@@ -46,14 +50,14 @@ const JOIN_RETRY_MS = 250;
 const NOT_A_MEMBER = 'the contacted node is not a member of a cluster';
 
 const VERSION = 1;
-const KINDS = ['join', 'invite'] as const;
+const KINDS = ['join', 'invite', 'shard'] as const;
 const IDENTITY_BYTES = 20;
 
 /** What a node says about itself when it asks to become a member. */
-export type Entry = Omit<Member, 'id'>;
+export type Entry = Omit<Member, 'id' | 'machine'>;
 
 export type JoinRequest =
-  | { readonly kind: 'join'; readonly holdsKeys: boolean; readonly entry: Entry }
+  | { readonly kind: 'join' | 'shard'; readonly holdsKeys: boolean; readonly entry: Entry }
   | { readonly kind: 'invite'; readonly address: string };
 
 function encodeJoin(request: JoinRequest): Uint8Array {
@@ -92,8 +96,11 @@ function decodeJoin(bytes: Uint8Array): JoinRequest {
   return { kind, holdsKeys, entry };
 }
 
-/** Returns a topology change that adds the node as a member, or updates its entry if it is a member already. */
-function entering(entry: Entry, capabilities: CapabilitySet | undefined): TopologyPlan {
+/**
+ * Returns a topology change that adds the node as a member, or updates its entry if it is a member already. For a shard,
+ * `machine` is the identity of the first shard of its machine.
+ */
+function entering(entry: Entry, capabilities: CapabilitySet | undefined, machine: string | undefined): TopologyPlan {
   return (topology: Topology): TopologyChange[] => {
     const known = topology.members.find((member) => member.identity === entry.identity);
     if (known !== undefined) return updating(entry)(topology);
@@ -112,7 +119,16 @@ function entering(entry: Entry, capabilities: CapabilitySet | undefined): Topolo
       const reason = 'the id of the node has the same prefix as that of a member; start it with an empty directory';
       throw new TopologyError('refused', reason);
     }
-    return [{ kind: 'add-member', member: entry }];
+    if (machine === undefined) return [{ kind: 'add-member', member: entry }];
+    const first = topology.members.find(({ identity }) => identity === machine);
+    if (first === undefined) throw new TopologyError('refused', NOT_A_MEMBER);
+    // The shard's directory may only be missing for now, for example because a volume is not mounted.
+    const former = topology.members.find((member) => member.machine === machine && member.busPort === entry.busPort);
+    if (former !== undefined) {
+      const remedy = `put its directory back, or give it up with kvorum cluster remove ${former.identity}`;
+      throw new TopologyError('refused', `this shard was a member and has lost its data: ${remedy}`);
+    }
+    return addingShard(topology, first, entry);
   };
 }
 
@@ -125,10 +141,22 @@ function updating(entry: Entry): (topology: Topology) => TopologyChange[] {
     const known = topology.members.find((member) => member.identity === entry.identity);
     if (known === undefined) return [];
     const { position, changes } = afterRestart(topology, known, entry);
-    const member: Member = { ...entry, ...position };
+    const member: Member = { ...known, ...entry, ...position };
     const isSame = (Object.keys(member) as (keyof Member)[]).every((field) => member[field] === known[field]);
     return isSame ? changes : [{ kind: 'change-member', member }, ...changes];
   };
+}
+
+/** What a shard needs in order to join a cluster together with the other shards of its machine. */
+export interface JoiningShard {
+  readonly isFirst: boolean;
+  /** Switches the feature `machines` on. Resolves to the reason if that is not possible. */
+  enableMachines(): Promise<string | undefined>;
+  /**
+   * Takes the whole machine into the cluster of the member at `address`, by having its first shard call `moveAlone`.
+   * Rejects with the reason if that is not possible.
+   */
+  moveMachine(address: string): Promise<void>;
 }
 
 export interface TopologyJoinOptions {
@@ -142,6 +170,8 @@ export interface TopologyJoinOptions {
   readonly voter: TopologyVoter;
   readonly bus: Pick<Bus, 'requestAt' | 'whyMissed' | 'capabilitiesOf'>;
   readonly entry: Entry;
+  /** Undefined unless this node is a shard. */
+  readonly shard?: JoiningShard | undefined;
   /** The replication factor if this node founds a cluster. */
   readonly replicas: number;
   /** Whether this node has any key in any database, expired or not. */
@@ -174,7 +204,7 @@ function isRefusal(error: unknown): error is EngineError {
   return error instanceof EngineError && error.code === 'refused';
 }
 
-type Attempt = { readonly kind: 'joined' } | { readonly kind: 'failed'; readonly reason: string };
+export type Attempt = { readonly kind: 'joined' } | { readonly kind: 'failed'; readonly reason: string };
 
 export class TopologyJoin {
   private readonly options: TopologyJoinOptions;
@@ -269,11 +299,16 @@ export class TopologyJoin {
     if (this.isMet(address)) return;
     const invited = await this.ask(address, { kind: 'invite', address: busAddress(this.options.entry) });
     if (invited.kind === 'answered') return;
-    const refusal = this.cannotLeave();
-    const attempt: Attempt = refusal === undefined ? await this.moveTo(address) : { kind: 'failed', reason: refusal };
+    const attempt = await this.leaveFor(address);
     if (attempt.kind === 'joined') return;
     const [other, own] = [invited.reason, attempt.reason];
     throw new TopologyError('refused', `the other node cannot join this one: ${other}; nor this one the other: ${own}`);
+  }
+
+  /** Leaves the cluster of which this node is the only member, and joins that of the member at `address`. */
+  async moveAlone(address: string): Promise<Attempt> {
+    const refusal = this.cannotLeave();
+    return refusal === undefined ? await this.moveTo(address) : { kind: 'failed', reason: refusal };
   }
 
   /** Handles the bus method JOIN. */
@@ -286,7 +321,7 @@ export class TopologyJoin {
       answer(utf8(thrown.message), METHOD_FAILED);
       return;
     }
-    const answered = request.kind === 'join' ? this.admit(request) : this.follow(request.address);
+    const answered = request.kind === 'invite' ? this.follow(request.address) : this.admit(request);
     answered.then(
       (payload) => answer(payload, METHOD_ANSWERED),
       (error: unknown) => answer(utf8(messageOf(error)), METHOD_FAILED),
@@ -301,7 +336,7 @@ export class TopologyJoin {
 
   // --- requests of other nodes -------------------------------------------------------------------------------------
 
-  private async admit(request: Extract<JoinRequest, { kind: 'join' }>): Promise<Uint8Array> {
+  private async admit(request: Exclude<JoinRequest, { kind: 'invite' }>): Promise<Uint8Array> {
     const { keeper } = this;
     if (keeper.self === 0) throw new TopologyError('refused', NOT_A_MEMBER);
     const { entry, holdsKeys } = request;
@@ -313,7 +348,8 @@ export class TopologyJoin {
       const reason = (await this.whyAlone()) ?? this.options.whySwapped();
       if (reason !== undefined) throw new TopologyError('refused', `no node can join: ${reason}`);
     }
-    const plan = entering(entry, this.options.bus.capabilitiesOf(entry.identity));
+    const machine = request.kind === 'shard' ? await this.machineForShards() : undefined;
+    const plan = entering(entry, this.options.bus.capabilitiesOf(entry.identity), machine);
     // If the node is already a member and its entry is unchanged, answer without changing the topology. The node may
     // have crashed while it joined, and a topology change might need the vote of that very node.
     let topology = must(keeper.topology, 'a member has a document');
@@ -322,6 +358,15 @@ export class TopologyJoin {
       this.env.log.info('admitted a node to the cluster', { identity: entry.identity, address: busAddress(entry) });
     }
     return copyOf(keeper.bytesOf(topology));
+  }
+
+  /** Returns the name of this node's machine, once the cluster is able to keep the replicas of a slot off one machine. */
+  private async machineForShards(): Promise<string> {
+    const { shard, entry } = this.options;
+    if (shard?.isFirst !== true) throw new TopologyError('refused', 'the node is not the first shard of a machine');
+    const obstacle = await shard.enableMachines();
+    if (obstacle !== undefined) throw new TopologyError('refused', `the cluster cannot have shards yet: ${obstacle}`);
+    return entry.identity;
   }
 
   private whyAlone(): Promise<string | undefined> {
@@ -343,8 +388,7 @@ export class TopologyJoin {
 
   /** Accepts an invitation to the cluster of the member at `address`. */
   private async follow(address: string): Promise<Uint8Array> {
-    const refusal = this.cannotLeave();
-    const attempt: Attempt = refusal === undefined ? await this.moveTo(address) : { kind: 'failed', reason: refusal };
+    const attempt = await this.leaveFor(address);
     if (attempt.kind === 'failed') throw new TopologyError('refused', attempt.reason);
     return EMPTY;
   }
@@ -365,6 +409,19 @@ export class TopologyJoin {
     else if (this.keeper.topology === undefined) await this.found();
   }
 
+  /** Joins the cluster of the member at `address`. A machine that is a cluster of its own does so as a whole. */
+  private async leaveFor(address: string): Promise<Attempt> {
+    const { shard } = this.options;
+    const machines = byMachine(this.keeper.topology?.members ?? []).size;
+    if (shard === undefined || machines > 1 || (machines === 0 && shard.isFirst)) return await this.moveAlone(address);
+    try {
+      await shard.moveMachine(address);
+      return { kind: 'joined' };
+    } catch (error) {
+      return { kind: 'failed', reason: messageOf(error) };
+    }
+  }
+
   /** Returns the reason why this node cannot leave its cluster, or undefined if it can. */
   private cannotLeave(): string | undefined {
     const { topology } = this.keeper;
@@ -374,7 +431,7 @@ export class TopologyJoin {
     return this.options.holdsKeys() ? 'it has keys of its own' : undefined;
   }
 
-  /** Leaves the cluster of which this node is the only member, and joins that of the member at `address`. */
+  /** Requires: `cannotLeave` knows of no obstacle. */
   private async moveTo(address: string): Promise<Attempt> {
     this.isJoining = true;
     // From here on clients get an error, so that this node accepts no write that would be lost when it joins.
@@ -408,8 +465,9 @@ export class TopologyJoin {
   }
 
   private async joinAt(address: string): Promise<Attempt> {
-    const { entry, voter } = this.options;
-    const outcome = await this.ask(address, { kind: 'join', holdsKeys: this.options.holdsKeys(), entry });
+    const { entry, voter, shard } = this.options;
+    const kind = shard?.isFirst === false ? 'shard' : 'join';
+    const outcome = await this.ask(address, { kind, holdsKeys: this.options.holdsKeys(), entry });
     if (outcome.kind === 'failed') return outcome;
     try {
       const topology = decodeTopology(outcome.payload);

@@ -9,6 +9,7 @@
  * All functions here are pure functions of the topology and of the set of reachable nodes.
  */
 
+import { copiesOf } from '../../../cluster/machines.ts';
 import type { Member, MemberId } from '../../../cluster/member.ts';
 import type { Owners } from '../../../cluster/owners.ts';
 import type { Topology } from '../../../cluster/topology.ts';
@@ -71,7 +72,7 @@ export function slotsInReach(topology: Topology, isHealthy: Reach): number {
 
 /** Counts the under-replicated slots: those with fewer reachable replicas than the cluster could give them. */
 export function slotsShortOfReplicas(topology: Topology, isHealthy: Reach): number {
-  const copies = Math.min(topology.replicas, topology.members.filter(({ weight }) => weight > 0).length);
+  const copies = copiesOf(topology);
   const known = new Map<Owners, boolean>();
   let count = 0;
   for (const { owners } of topology.slots) {
