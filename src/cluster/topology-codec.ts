@@ -221,7 +221,8 @@ function resolve(indexes: Indexes, members: readonly Member[]): Owners {
   return { current: indexes.current.map(idAt), incoming: indexes.incoming.map(idAt) };
 }
 
-function readPolicies(bytes: Uint8Array): Policy[] {
+/** Parses policies from JSON. Throws `DamagedError`. */
+export function readPolicies(bytes: Uint8Array): Policy[] {
   let policies: unknown;
   try {
     policies = JSON.parse(textOf(bytes));

@@ -245,6 +245,10 @@ export class Links implements LinkControl {
     return [...this.shares(), ...answers.flatMap((answer) => (answer ? readShares(new ByteReader(answer)) : []))];
   }
 
+  forgetRecord(): void {
+    this.deps.records.forget();
+  }
+
   // --- periodic work -------------------------------------------------------------------------------------------------
 
   private get isInUse(): boolean {
@@ -275,7 +279,7 @@ export class Links implements LinkControl {
   }
 
   private tick(): void {
-    if (!this.isInUse) return;
+    if (!this.isInUse || this.deps.server.restore?.isOn === true) return;
     for (const link of this.peers.values()) link.comparison.poll();
     this.writes.checkLag();
     this.ticking ??= this.work()

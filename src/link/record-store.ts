@@ -12,6 +12,7 @@ import { overTurns } from '../commands/sliced.ts';
 import { syncStore } from '../engine/store.ts';
 import { SYSTEM_DATABASE } from '../keyspace/rows/row-key.ts';
 import { rowNameOf } from '../keyspace/rows/row-namer.ts';
+import { RESTORING } from '../run/restore/node-restore.ts';
 import { untilLoaded } from '../run/search/waiting.ts';
 import type { Server } from '../run/server-state.ts';
 import { must } from '../util/assert.ts';
@@ -57,6 +58,8 @@ export class RecordStore {
   async change(change: RecordChange): Promise<CentreRecord> {
     const { server, site } = this;
     if (site.nodes().length === 0) throw new CommandError(NOT_JOINED);
+    // A new record would be newer than the one that the backup brings.
+    if (server.restore?.isOn === true) throw new CommandError(RESTORING);
     const obstacle = await server.keyspace.features.enable('linked');
     if (obstacle !== undefined) throw featureError('linked', obstacle);
     let failure: { readonly thrown: unknown } | undefined;
@@ -75,6 +78,12 @@ export class RecordStore {
     const value = await (site.isShared ? site.changeShared(RECORD_ROW, changeValue) : this.changeOwn(changeValue));
     if (failure !== undefined) throw failure.thrown;
     return this.adopt(value);
+  }
+
+  /** Drops this node's copy, so that the record is read again. */
+  forget(): void {
+    this.known = undefined;
+    this.server.keyspace.centre.known = undefined;
   }
 
   private firstRecord(): CentreRecord {

@@ -26,6 +26,7 @@ import { busPortOf, checkBinding, entryOf, seedsOf, secretOf } from './cluster-c
 import { ChangeNews } from './change-news.ts';
 import { MemberCalls } from './cluster-calls.ts';
 import { connectEviction } from './cluster-eviction.ts';
+import { connectRestore } from './cluster-restore.ts';
 import { connectSearch } from './cluster-search.ts';
 import { connectConsole } from './cluster-console.ts';
 import type { AskMember } from '../console/other-members.ts';
@@ -364,6 +365,7 @@ export class NodeCluster {
     const { env, server } = this.options;
     server.blocked.shared?.close();
     server.eviction.cluster?.close();
+    server.restore?.close();
     server.keyUses.feed?.close();
     this.reloads?.cancel();
     this.news.follower.stop();
@@ -442,6 +444,7 @@ export class NodeCluster {
     });
     connectSearch({ run: rows, view: this.keeper, calls, owner: this.owner, locked: this.options.state.locked });
     connectEviction({ server, view: this.keeper, bus: this.bus, calls, rows: this.rows });
+    connectRestore(this.options, { view: this.keeper, owner: this.owner, systemRows: rows.systemRows });
     rows.systemRows.rereadElsewhere = () => calls.askAll(busMethod.REREAD, EMPTY);
   }
 

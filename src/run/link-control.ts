@@ -62,6 +62,8 @@ export interface LinkControl {
   forget(name: string): Promise<void>;
   pause(name: string, isPaused: boolean): Promise<void>;
   compare(): Promise<void>;
+  /** Drops this node's copy of the centre's record, after a restore has replaced the stored one. */
+  forgetRecord(): void;
   /** Whether the centre has a link. In a cluster it asks a quorum, because this node's copy may be outdated. */
   hasPeers(): Promise<boolean>;
   /** Covers all reachable nodes of the centre. Undefined if the centre has never had a link or a linked key. */

@@ -9,6 +9,7 @@ import { NO_AUTH, onlySubscribing, wrongArity } from '../commands/errors.ts';
 import { ErrorReply } from '../commands/reply.ts';
 import { isRefusedWhenFull, OOM } from './eviction/oom.ts';
 import { READ_ONLY } from './following.ts';
+import { RESTORING } from './restore/node-restore.ts';
 import type { Server } from './server-state.ts';
 import type { CommandTable } from '../commands/table.ts';
 
@@ -54,6 +55,7 @@ export class Refusals {
     if (client.queue !== undefined && command.flags.includes('no_multi')) {
       return new ErrorReply('ERR Command not allowed inside a transaction');
     }
+    if (this.server.restore?.isOn === true && !command.flags.includes('loading')) return new ErrorReply(RESTORING);
     if (isRefusedToSubscriber(client, command)) return new ErrorReply(onlySubscribing(this.fullName(command, args)));
     return this.ofMemory(client, command, args) ?? this.ofWrite(client, command) ?? this.ofBusyScript(command);
   }

@@ -35,6 +35,7 @@ import { Pause } from './pause.ts';
 import { PubSubFeed } from './pubsub/pubsub-feed.ts';
 import { RateMeter } from './observe/rate-meter.ts';
 import { RenamedCommands } from './renamed-commands.ts';
+import type { NodeRestore } from './restore/node-restore.ts';
 import { Saves } from './saves.ts';
 import { ScanTokens } from '../commands/keys/scan-tokens.ts';
 import { ScriptCache } from './scripts/script-cache.ts';
@@ -129,6 +130,8 @@ export class Server {
   rows: SharedRows | undefined = undefined;
   /** Set if a cluster is configured. */
   repair: RepairControl | undefined = undefined;
+  /** Set if a cluster is configured. */
+  restore: NodeRestore | undefined = undefined;
   /** All rows of the command table, in its order; set once the table is complete. */
   commands: readonly AnyCommand[] = [];
   /** Commands that clients call by another name, or not at all. Undefined if there are none. */

@@ -2,6 +2,7 @@
 
 import { aclCommands } from './acl.ts';
 import { backupCommands } from './backup.ts';
+import { restoreCommands } from './restore.ts';
 import { bitmapCommands } from '../commands/strings/bitmap.ts';
 import { clientCommands } from './client-commands.ts';
 import { centreCommand } from './centre-command.ts';
@@ -77,6 +78,7 @@ export function allCommands(server: Server): readonly AnyCommand[] {
     ...about(hotkeysCommands),
     ...about(memoryCommands),
     ...about(backupCommands),
+    ...about(restoreCommands),
     ...about(levelCommands),
     ...about(repairCommands),
     ...about(linkCommands),

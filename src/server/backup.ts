@@ -11,6 +11,8 @@ import type { Args } from '../commands/args.ts';
 import type { CommandFlag } from '../commands/command.ts';
 import { CommandError } from '../commands/errors.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
+import { RESTORING } from '../run/restore/node-restore.ts';
+import type { Server } from '../run/server-state.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { ADMIN, container, integerOf, type PlainRow, plainRow } from './server-row.ts';
 
@@ -20,10 +22,16 @@ const MAX_HOLD_MS = 5_000;
 const MAX_READ_BYTES = 16 << 20;
 
 const NOT_THERE = 'ERR no such backup on this node; it may have expired';
-const NOT_NUMBER = 'ERR value is not an integer or out of range';
+export const NOT_NUMBER = 'ERR value is not an integer or out of range';
+
+/** A backup of a half-restored cluster would look complete. */
+function refuseWhileRestoring({ restore }: Server): void {
+  if (restore?.isOn === true) throw new CommandError(RESTORING);
+}
 
 /** KV.BACKUP FLUSH: writes the memtable out, so that little is left for the moment of the backup. */
 async function flush(_view: View, _args: Args, { server }: ServerContext): Promise<Reply> {
+  refuseWhileRestoring(server);
   await server.keyspace.store.flush();
   return OK;
 }
@@ -37,6 +45,7 @@ async function hold(_view: View, args: Args, { server }: ServerContext): Promise
 
 /** KV.BACKUP TAKE: the name of what was taken, and the epoch of the topology; 0: the node is alone. */
 function take(_view: View, _args: Args, { server }: ServerContext): Reply {
+  refuseWhileRestoring(server);
   const topology = server.cluster?.topology;
   return [server.backups.take(topology), topology?.epoch ?? 0];
 }
@@ -119,7 +128,7 @@ function status(_view: View, _args: Args, { server }: ServerContext): Reply {
 const FLAGS: readonly CommandFlag[] = [...ADMIN, 'skip_slowlog'];
 
 /** `words`: the name, then the syntax of what follows. */
-function subcommand(words: string, arity: number, summary: string, run: PlainRow['run']): ServerCommand {
+export function subcommand(words: string, arity: number, summary: string, run: PlainRow['run']): ServerCommand {
   const categories = ['admin', 'dangerous'];
   const [name = '', ...rest] = words.split(' ');
   const syntax = rest.length === 0 ? {} : { syntax: rest.join(' ') };

@@ -173,7 +173,7 @@ export function persistenceFields(server: Server): InfoFields {
   const { save, rewrite } = saves;
   const nowUs = server.env.clock.monotonicUs();
   return [
-    ['loading', 0],
+    ['loading', Number(server.restore?.isOn === true)],
     ['async_loading', 0],
     ['current_cow_peak', 0],
     ['current_cow_size', 0],

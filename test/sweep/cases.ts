@@ -264,6 +264,7 @@ const server = [
   '! KV.LINKREAD one {1}',
   '! KV.LINKWRITE one MERGE 1 0 {nonsense}',
   '! KV.REPAIR START {1}',
+  '! KV.RESTORE SETUP none [] {json}',
   '! KV.LINK ADD other {h#:1}',
   ...each('PLAN APPLY', '! KV.REBALANCE $ {WEIGHT n# 1}'),
   '! KV.FORGETCENTRE DRYRUN {c#}',

@@ -45,6 +45,8 @@ export interface RecallDeps {
 }
 
 export class OwnerRecall {
+  /** Set while a backup is being restored, during which this node votes on no slot (run/restore/node-restore.ts). */
+  isSuspended = false;
   private readonly deps: RecallDeps;
   private readonly journals: JournalRecall;
   private readonly suspect = new Uint8Array(SLOT_COUNT);
@@ -72,6 +74,7 @@ export class OwnerRecall {
    * method does not check that this node is a replica of the slot.
    */
   votes(slot: number): boolean {
+    if (this.isSuspended) return false;
     return this.count + this.unconfirmedCount === 0 || (this.suspect[slot] === 0 && this.unconfirmed[slot] === 0);
   }
 

@@ -68,6 +68,11 @@ export class SystemRows {
     await Promise.all([this.followFunctions(), this.followUsers()]);
   }
 
+  /** Whether a quorum of the replicas that store the users answers now. */
+  async canReadUsers(): Promise<boolean> {
+    return (await this.valueOf(USERS_KEY)) !== undefined;
+  }
+
   /** Reads the libraries at quorum. Resolves to undefined if that fails. */
   async libraries(): Promise<Libraries | undefined> {
     const found = await this.valueOf(FUNCTIONS_KEY);
