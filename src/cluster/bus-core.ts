@@ -149,6 +149,8 @@ export class BusCore<T> {
   private connection = 0;
   /** The connection cannot send more at the moment. */
   private blocked = false;
+  /** While this is set nothing is written, because the connection may be about to close. */
+  isHeld = false;
   private readonly queues = Array.from({ length: PRIORITIES }, () => new BusQueue<Outbound<T>>());
   private readonly queuedBytes: number[] = Array.from({ length: PRIORITIES }, () => 0);
   /** Requests in flight by slot, and the slots that are free. */
@@ -178,9 +180,22 @@ export class BusCore<T> {
     return this.state === 'up';
   }
 
+  get isConnecting(): boolean {
+    return this.state === 'connecting';
+  }
+
   /** Requests written but not ended. */
   get inFlight(): number {
     return this.sentCount;
+  }
+
+  /** Whether no message is queued, and no request of either side is unanswered. */
+  get isIdle(): boolean {
+    return this.openCount + this.unansweredCount === 0 && !this.blocked && !this.hasQueued;
+  }
+
+  private get hasQueued(): boolean {
+    return this.queues.some((queue) => queue.length > 0);
   }
 
   /** Bytes of payloads that wait to be written. */
@@ -258,10 +273,7 @@ export class BusCore<T> {
 
   /** A connection ended, or could not be made: queued requests are `unsent`, written ones `unknown`. */
   disconnected(nowMs: number): void {
-    this.state = 'down';
-    this.unanswered = [];
-    this.unansweredMs = [];
-    this.unansweredCount = 0;
+    this.goDown();
     const { sent } = this;
     this.sent = [];
     this.freeSlots = [];
@@ -272,6 +284,28 @@ export class BusCore<T> {
     this.reconnectAtMs = nowMs + reconnectMs(this.failures++, this.random());
     for (const each of sent) if (each !== undefined) this.endOutbound(each, UNKNOWN);
     for (const each of queued) this.endOutbound(each, UNSENT);
+  }
+
+  /**
+   * A connection was closed by agreement. Queued requests and notices wait for the next one, which is dialled if there
+   * are any. Requires: no request is in flight.
+   */
+  retired(): void {
+    assert(this.sentCount === 0, 'no request is in flight on a connection that is retired');
+    this.goDown();
+    for (const queue of this.queues) {
+      const answers = queue.take(({ type }) => type === messageType.ANSWER || type === messageType.PARTS);
+      for (const each of answers) this.leaves(each);
+    }
+    if (this.hasQueued) this.connect();
+  }
+
+  private goDown(): void {
+    this.state = 'down';
+    this.isHeld = false;
+    this.unanswered = [];
+    this.unansweredMs = [];
+    this.unansweredCount = 0;
   }
 
   private tickFrom(nowMs: number): void {
@@ -313,6 +347,7 @@ export class BusCore<T> {
 
   /** Sends the queued output at the end of a tick, in frames of about FRAME_TARGET_BYTES. */
   sendOutput(nowMs: number): void {
+    if (this.isHeld) return;
     while (this.state === 'up' && !this.blocked && this.fill(nowMs)) this.blocked = this.port.sendFrame();
   }
 

@@ -49,8 +49,8 @@ export interface LinkPeer {
 
 export class BusLink implements ConnectionEvents {
   readonly role: HandshakeRole;
-  /** When the connection was opened, in listening time. */
-  readonly openedMs: number;
+  /** When the connection was opened or `finish` was called, in listening time. */
+  sinceMs: number;
   /** What this node sent in its HELLO. */
   readonly told: HelloSelf;
   peer: HelloPeer | undefined = undefined;
@@ -67,7 +67,7 @@ export class BusLink implements ConnectionEvents {
     this.connection = connection;
     this.role = role;
     this.owner = owner;
-    this.openedMs = options.openedMs;
+    this.sinceMs = options.openedMs;
     const nonce = owner.randomBytes(NONCE_BYTES);
     this.told = owner.hello();
     this.handshake = new Handshake({ role, self: this.told, nonce, judge: (peer) => owner.judge(this, peer) });
@@ -82,6 +82,11 @@ export class BusLink implements ConnectionEvents {
   /** Bytes of frames that the operating system has not taken yet. */
   get unsentBytes(): number {
     return this.connection.unsentBytes;
+  }
+
+  /** How long the other side had been quiet before the frame that is being read (frame.ts). */
+  get quietMs(): number {
+    return this.reader.quietMs;
   }
 
   /** What the other side sent in its HELLO, whether or not it has been authenticated yet. */
@@ -100,9 +105,9 @@ export class BusLink implements ConnectionEvents {
   }
 
   /** Sends the writer's frame. Returns true if the connection's buffer is full, in which case `drained` follows. */
-  writeFrame(): boolean {
+  writeFrame(quietMs: number): boolean {
     const { counters, writer } = this.owner;
-    const frame = writer.closeFrame();
+    const frame = writer.closeFrame(quietMs);
     if (this.isClosed) return false;
     counters.framesOut++;
     counters.bytesOut += frame.length;
@@ -119,7 +124,14 @@ export class BusLink implements ConnectionEvents {
     this.owner.ended(this, reason);
   }
 
-  /** Closes the connection of a peer that does not close it after a refusal. */
+  /** Closes the connection once all data is sent, without notifying the owner. `nowMs` is in listening time. */
+  finish(nowMs: number): void {
+    this.isClosed = true;
+    this.sinceMs = nowMs;
+    this.connection.end();
+  }
+
+  /** Closes the connection of a peer that does not close it after a refusal or `finish`. */
   destroy(): void {
     this.connection.destroy();
   }

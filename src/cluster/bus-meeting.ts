@@ -128,7 +128,7 @@ export class BusMeeting implements LinkOwner {
   /** The connection attempts in progress, by address. */
   private readonly calls = new Map<string, Call>();
   private readonly callOf = new Map<BusLink, Call>();
-  /** Connections that are in their handshake, or were refused and are not closed yet. */
+  /** Connections that are in their handshake, or were refused or retired and are not closed yet. */
   private readonly meetings = new Set<BusLink>();
   /** On the deciding side, by peer: the connection that will be the pair's only one when its handshake ends. */
   private readonly chosen = new Map<NodeName, BusLink>();
@@ -226,6 +226,12 @@ export class BusMeeting implements LinkOwner {
     return call;
   }
 
+  /** Closes a connection that both sides have agreed to give up (bus-idle.ts). */
+  retire(link: BusLink): void {
+    link.finish(this.host.listeningMs());
+    this.meetings.add(link);
+  }
+
   private begin(connection: Connection, role: 'caller' | 'called'): BusLink {
     const link = new BusLink({ connection, role, owner: this, openedMs: this.host.listeningMs() });
     this.meetings.add(link);
@@ -301,7 +307,8 @@ export class BusMeeting implements LinkOwner {
       return 'later';
     }
     if (this.identity > identity) return undefined;
-    const other = this.chosen.get(identity) ?? peer?.link;
+    // A peer that has agreed to close an idle connection may dial again before its agreement has arrived.
+    const other = this.chosen.get(identity) ?? (peer?.isOffering === true ? undefined : peer?.link);
     if (other !== undefined && other !== link && other.claimed?.instance === hello.instance) {
       peer?.doubt();
       return { code: refusal.DUPLICATE, reason: 'the two nodes have another connection' };
@@ -376,7 +383,7 @@ export class BusMeeting implements LinkOwner {
   round(): void {
     const listeningMs = this.host.listeningMs();
     for (const link of this.meetings) {
-      if (listeningMs - link.openedMs < MEETING_MS) continue;
+      if (listeningMs - link.sinceMs < MEETING_MS) continue;
       this.endHandshake(link);
       if (link.isClosed) {
         link.destroy();

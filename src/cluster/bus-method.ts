@@ -102,6 +102,8 @@ export const busMethod = {
   KEY_USES: 118,
   /** Tells the sender of a forwarded transaction which of its rows are contended or large. */
   AFFINITY: 120,
+  /** Agrees on closing a connection that is no longer used. */
+  IDLE: 152,
 } as const;
 
 /** The method of a successful answer. */

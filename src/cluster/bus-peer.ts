@@ -2,10 +2,16 @@
  * One other node: its `BusCore`, the connection to it if there is one, its health and its capabilities. This class is
  * the core's port.
  *
+ * A connection is *watched* with heartbeats, unless it is an on-demand one (bus-contacts.ts). On such a connection the
+ * peer's silence counts only while it owes an answer. An on-demand member has this object only while it is connected,
+ * dialled or unreachable.
+ *
  * Invariants:
  * - The core is up exactly while there is a link.
- * - `isHealthy` requires a link to a node of the same cluster that was heard within `patienceMs` of listening time.
- * - `capabilities` is set only while there is a link, and describes the process at the other end of that link.
+ * - `isHealthy` requires a link to a node of the same cluster that was not silent for `patienceMs` of listening time,
+ *   or that the peer was presumed healthy and has not been dialled for much longer than that.
+ * - `capabilities` describes the process at the other end of the link. Without a link it is set only while the peer is
+ *   presumed healthy, and what is queued then is never sent to a process that lacks one of these capabilities.
  */
 
 import { must } from '../util/assert.ts';
@@ -23,16 +29,30 @@ import {
   type Outgoing,
   UNSENT,
 } from './bus-core.ts';
+import type { Contact, LastMeeting } from './bus-contacts.ts';
 import type { BusCounters } from './bus-counters.ts';
+import { type IdleStep, idleStep, Linger } from './bus-idle.ts';
 import type { BusLink, LinkPeer } from './bus-link.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_BUSY } from './bus-method.ts';
-import { allowanceMs, HEARTBEAT_MS, LATE_MS, RTT_MS, SILENCE_MS, smoothed, UNHEALTHY_MS } from './bus-silence.ts';
+import {
+  allowanceMs,
+  DIAL_ROUND_TRIPS,
+  HEARTBEAT_MS,
+  LATE_MS,
+  PROMPT_MS,
+  RTT_FRAMES,
+  RTT_MS,
+  SILENCE_MS,
+  smoothed,
+  UNHEALTHY_MS,
+} from './bus-silence.ts';
 import { type CapabilitySet, inferCapabilities, RELEASE_PROBE } from './capabilities.ts';
 import { MESSAGE_HEADER_BYTES, messageType, priority, type FrameWriter, type Message } from './frame.ts';
 import type { NodeName } from './swim-message.ts';
 
 /** The part of the bus that a peer uses. */
 export interface PeerOwner {
+  readonly identity: NodeName;
   readonly counters: BusCounters;
   readonly writer: FrameWriter;
   /** The monotonic clock in milliseconds, as of the last `tick`. */
@@ -48,6 +68,8 @@ export interface PeerOwner {
   listeningMs(): number;
   /** Connects to the peer, and calls its `met` or `missed`. */
   call(peer: BusPeer): void;
+  /** Closes a connection once what was written to it has been sent. */
+  retire(link: BusLink): void;
   /** Registers the peer as having output to write at the end of the tick. */
   listPeer(peer: BusPeer): void;
   /** When the bus will next wake the peers. */
@@ -83,12 +105,10 @@ interface OpenParts {
 
 export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   readonly name: NodeName;
-  /** The address that this node dials. */
-  address: string;
   /** The address that the peer gave in its HELLO. */
   toldAddress: string;
-  /** Whether this node reconnects to the peer. Other peers are dropped when their connection ends. */
-  isKnown = false;
+  /** Undefined unless the peer is a member. Other peers are dropped when their connection ends. */
+  contact: Contact | undefined;
   /** Whether the peer is registered as having output to write at the end of the tick. */
   isListed = false;
   /** Whether this node has ever dialled the peer. */
@@ -103,7 +123,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   clusterId: string | undefined = undefined;
   rttMs = Number.POSITIVE_INFINITY;
   link: BusLink | undefined = undefined;
-  /** Undefined without a connection, and until the release of a peer that announced nothing has been identified. */
+  /** Undefined while the peer is down, and until the release of a peer that announced nothing has been identified. */
   capabilities: CapabilitySet | undefined = undefined;
   /** The capabilities of the process at the other end of the previous link. */
   formerCapabilities: CapabilitySet | undefined = undefined;
@@ -118,6 +138,18 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   private said: { readonly to: Inbound; readonly answer: Answered }[] = [];
   private open: OpenParts = { count: 0 };
   private readonly owner: PeerOwner;
+  /** The instance of the process at the other end of the link, or of the previous one. */
+  private instance: string | undefined;
+  /** Since when the peer has been presumed healthy without a link, in listening time. Otherwise undefined. */
+  private presumedMs: number | undefined = undefined;
+  private readonly linger: Linger;
+  /** Whether a request was written since the peer was last heard. */
+  private isAsked = false;
+  private framesSincePing = 0;
+  /** When the last frame was written, on the monotonic clock. */
+  private wroteMs = 0;
+  /** The longest time without input since the last message, if it was at least LATE_MS, and otherwise 0. */
+  private gapMs = 0;
   private heardMs = 0;
   /** When something was last read from the connection, on the monotonic clock. */
   private readMs = 0;
@@ -132,13 +164,46 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   private isIdentifying = false;
   private backlog = new Backlog();
 
-  constructor(options: { name: NodeName; address: string; owner: PeerOwner }) {
+  constructor(options: { name: NodeName; address: string; contact: Contact | undefined; owner: PeerOwner }) {
+    const { contact } = options;
     this.name = options.name;
-    this.address = options.address;
+    this.contact = contact;
     this.toldAddress = options.address;
     this.owner = options.owner;
     this.core = new BusCore<Ended | Bundle>({ port: this, random: () => this.owner.random() });
     this.sinceMs = options.owner.listeningMs();
+    this.linger = new Linger(this.sinceMs);
+    this.instance = contact?.last?.instance;
+    this.formerCapabilities = contact?.last?.capabilities;
+    this.rttMs = contact?.last?.rttMs ?? this.rttMs;
+    if (contact?.presumed === undefined) return;
+    this.presumedMs = this.sinceMs;
+    this.capabilities = contact.presumed;
+    this.isHealthy = true;
+  }
+
+  /** The address that this node dials. */
+  get address(): string {
+    return this.contact?.address ?? this.toldAddress;
+  }
+
+  /** What the bus must remember when it drops this object. */
+  get lastMeeting(): LastMeeting {
+    return { instance: this.instance, capabilities: this.formerCapabilities, rttMs: this.rttMs };
+  }
+
+  /** Whether the peer is presumed healthy, although it has no link. */
+  get isPresumed(): boolean {
+    return this.presumedMs !== undefined;
+  }
+
+  get isWatched(): boolean {
+    return this.contact?.isOnDemand !== true || this.capabilities?.has('on-demand') !== true;
+  }
+
+  /** Whether this node has offered to close the connection, and waits for the answer. */
+  get isOffering(): boolean {
+    return this.core.isHeld;
   }
 
   get isUp(): boolean {
@@ -191,6 +256,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
       return;
     }
     const ended = endedOf(asker, about);
+    if (!this.core.isUp) this.linger.extend(this.owner.listeningMs());
     if (this.takes(outgoing.method, outgoing.payload.length)) this.core.request(ended, outgoing, this.owner.nowMs);
     else this.requestEnded(ended, UNSENT);
     this.updateOutput();
@@ -307,16 +373,23 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
 
   /** Takes over a link whose handshake is done, and closes any earlier one. `own` is this node's cluster id. */
   met(link: BusLink, own: string | undefined): void {
-    this.lost(this.link, 'another connection took its place');
+    if (this.isOffering) this.retire();
+    else this.lost(this.link, 'another connection took its place');
+    if (this.isPresumed && !this.isAsPresumed(link)) this.missed();
+    this.presumedMs = undefined;
     this.link = link;
+    this.instance = link.peer?.instance;
     this.capabilities = link.peer?.capabilities;
     this.hasClosed = false;
     this.wasUp = true;
     const nowMs = this.owner.listeningMs();
     this.heardMs = nowMs;
     this.readMs = this.owner.clockMs();
+    this.wroteMs = this.readMs;
+    this.gapMs = 0;
     this.lateMs = undefined;
     this.sentMs = nowMs;
+    this.linger.extend(nowMs);
     this.pingedMs = Number.NEGATIVE_INFINITY;
     this.doubtedMs = Number.POSITIVE_INFINITY;
     this.open = { count: 0 };
@@ -325,6 +398,12 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     this.owner.listPeer(this);
     this.ping();
     this.updateForeign(own);
+  }
+
+  /** Whether the link leads to the process that this node has presumed to be there, and not to a restarted one. */
+  private isAsPresumed({ peer }: BusLink): boolean {
+    const hasAll = [...(this.capabilities ?? [])].every((name) => peer?.capabilities?.has(name) === true);
+    return hasAll && (this.instance === undefined || this.instance === peer?.instance);
   }
 
   /** Closes a link that has failed. Does nothing if the peer has a newer one. */
@@ -346,8 +425,59 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   /** Called when an attempt to connect to the peer has failed. */
   missed(): void {
     if (this.link !== undefined) return;
+    this.presumedMs = undefined;
+    this.capabilities = undefined;
+    this.updateHealth();
     this.core.disconnected(this.owner.nowMs);
     this.owner.wakes(this.core.wakeAtMs);
+  }
+
+  /**
+   * The round of a peer without a link. Returns false if the bus can drop this object, because nothing is queued and
+   * this node has no reason to dial.
+   */
+  roundWithoutLink(nowMs: number): boolean {
+    const { contact } = this;
+    this.updateHealth();
+    if (this.core.isConnecting || contact?.isKept === true) return true;
+    // A live member that cannot be reached is dialled until it answers, since it would otherwise be presumed healthy.
+    return !this.isPresumed && (contact?.isAlive === true || !this.linger.isOver(nowMs));
+  }
+
+  // --- closing an idle connection (bus-idle.ts) ---------------------------------------------------------------------
+
+  private get isIdle(): boolean {
+    return !this.isWatched && this.core.isIdle && this.batches.length === 0 && this.probes.size === 0;
+  }
+
+  private sayIdle(step: IdleStep): void {
+    this.notice(control(busMethod.IDLE, Uint8Array.of(step)));
+    this.core.sendOutput(this.owner.nowMs);
+  }
+
+  private takeIdle(step: number | undefined): void {
+    if (this.isOffering && step === idleStep.AGREE) this.retire();
+    else if (this.isOffering) {
+      this.core.isHeld = false;
+      this.linger.extend(this.owner.listeningMs());
+      this.updateOutput();
+    } else if (step === idleStep.OFFER) {
+      const agrees = this.isIdle;
+      this.sayIdle(agrees ? idleStep.AGREE : idleStep.DECLINE);
+      if (agrees && this.isUp) this.retire();
+    }
+  }
+
+  /** Gives up the link. The peer stays healthy, and is dialled again when there is something to send. */
+  private retire(): void {
+    this.sendBatches(this.owner.nowMs);
+    this.owner.retire(must(this.link, 'only a link can be retired'));
+    this.link = undefined;
+    this.backlog = new Backlog();
+    this.formerCapabilities = this.capabilities;
+    this.presumedMs = this.owner.listeningMs();
+    this.wasCalled = false;
+    this.core.retired();
   }
 
   /** The peer dialled again although this link looks healthy. Closes the link unless something arrives on it soon. */
@@ -393,14 +523,22 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     const { owner } = this;
     owner.tick();
     const { nowMs } = owner;
-    if (nowMs - this.readMs >= LATE_MS) this.catchUp(nowMs);
+    if (nowMs - this.readMs >= LATE_MS) this.gapMs = Math.max(this.gapMs, nowMs - this.readMs);
+    this.isAsked = false;
     this.readMs = nowMs;
     this.heardMs = owner.listeningMs();
     if (!this.isHealthy) this.updateHealth();
   }
 
-  /** Pings the peer after a pause. All delayed messages arrive before the answer, so later ones are fresh. */
-  private catchUp(nowMs: number): void {
+  /**
+   * Pings the peer after a gap in its input, unless it had nothing to send for that long. All delayed messages arrive
+   * before the answer, so later ones are fresh.
+   */
+  private catchUp(): void {
+    const { nowMs } = this.owner;
+    const delayMs = this.gapMs - (this.link?.quietMs ?? 0);
+    this.gapMs = 0;
+    if (delayMs < LATE_MS) return;
     this.lateMs = nowMs;
     this.request(control(busMethod.PING, EMPTY), () => {
       if (this.lateMs === nowMs) this.lateMs = undefined;
@@ -408,6 +546,8 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   }
 
   onMessage(message: Message): void {
+    if (this.gapMs > 0) this.catchUp();
+    this.linger.use(message.priority);
     this.core.takeMessage(message, this.owner.nowMs);
     // The core itself answers if too many requests are waiting.
     if (message.type === messageType.REQUEST || message.type === messageType.BATCH) this.updateOutput();
@@ -425,6 +565,8 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     const { link } = this;
     if (link === undefined) return;
     for (const probe of this.probes) if (nowMs - probe.sinceMs >= this.patienceMs) this.endProbe(probe, false);
+    const { isWatched, core } = this;
+    if (!isWatched && !this.isAsked && core.inFlight === 0 && !this.isOffering) this.heardMs = nowMs;
     const silentMs = nowMs - this.heardMs;
     const isDoubtful = this.heardMs <= this.doubtedMs && nowMs - this.doubtedMs >= this.patienceMs;
     if (silentMs >= SILENCE_MS || isDoubtful) {
@@ -435,13 +577,18 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     if (silentMs >= UNHEALTHY_MS) this.updateHealth();
     this.identifyRelease();
     if (this.backlog.round(nowMs)) this.probeBacklog();
-    if (nowMs - this.pingedMs >= RTT_MS) this.ping();
-    else if (nowMs - this.sentMs >= HEARTBEAT_MS) this.beat();
+    const isRttDue = nowMs - this.pingedMs >= RTT_MS && (isWatched || this.framesSincePing >= RTT_FRAMES);
+    if (isRttDue || (silentMs >= PROMPT_MS && nowMs - this.pingedMs >= HEARTBEAT_MS)) this.ping();
+    else if (isWatched && nowMs - this.sentMs >= HEARTBEAT_MS) this.beat();
+    if (this.linger.isOver(nowMs) && this.owner.identity < this.name && !this.isOffering && this.isIdle) {
+      this.sayIdle(idleStep.OFFER);
+      core.isHeld = this.isUp;
+    }
   }
 
   /** Sends a heartbeat, or dials the peer if there is no connection. */
   beat(): void {
-    this.notice(control(busMethod.PING, EMPTY));
+    this.notice({ ...control(busMethod.PING, EMPTY), epoch: this.owner.epoch() });
   }
 
   tellCluster(clusterId: string | undefined): void {
@@ -451,6 +598,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   private ping(): void {
     const startMs = this.owner.clockMs();
     this.pingedMs = Number.POSITIVE_INFINITY;
+    this.framesSincePing = 0;
     this.request(control(busMethod.PING, EMPTY), (outcome) => {
       this.pingedMs = this.owner.listeningMs();
       if (outcome.kind !== 'answered') return;
@@ -468,7 +616,10 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   }
 
   private updateHealth(): void {
-    const isHealthy = this.isHeard && !this.isForeign;
+    const { presumedMs } = this;
+    const dialMs = UNHEALTHY_MS + DIAL_ROUND_TRIPS * allowanceMs(this.rttMs);
+    const isExpected = presumedMs !== undefined && this.owner.listeningMs() - presumedMs < dialMs;
+    const isHealthy = (this.isHeard || isExpected) && !this.isForeign;
     if (isHealthy === this.isHealthy) return;
     this.isHealthy = isHealthy;
     this.owner.healthChanged(this);
@@ -483,12 +634,19 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
 
   addToFrame(out: Outbound<Ended | Bundle>, timeLeftMs: number): void {
     this.owner.counters.messagesOut++;
+    this.linger.use(out.priority);
     this.owner.writer.add(out, timeLeftMs);
   }
 
   sendFrame(): boolean {
-    this.sentMs = this.owner.listeningMs();
-    return must(this.link, 'a core that is up has a link').writeFrame();
+    const { owner } = this;
+    const quietMs = owner.nowMs - this.wroteMs;
+    this.sentMs = owner.listeningMs();
+    this.wroteMs = owner.nowMs;
+    this.framesSincePing++;
+    this.isAsked ||= this.core.inFlight > 0;
+    const link = must(this.link, 'a core that is up has a link');
+    return link.writeFrame(quietMs < HEARTBEAT_MS || this.isWatched ? 0 : quietMs);
   }
 
   requestEnded(token: Ended | Bundle, outcome: BusOutcome): void {
@@ -503,7 +661,8 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   }
 
   deliver(inbound: Inbound | undefined, message: Message): void {
-    if (message.type !== messageType.HELLO) this.owner.arrived(this, inbound, message);
+    if (message.type === messageType.NOTICE && message.method === busMethod.IDLE) this.takeIdle(message.payload[0]);
+    else if (message.type !== messageType.HELLO) this.owner.arrived(this, inbound, message);
   }
 
   close(reason: string): void {

@@ -10,6 +10,9 @@ export const ROUND_MS = 50;
 /** A heartbeat is sent when a connection has been idle for this long. */
 export const HEARTBEAT_MS = 100;
 
+/** A peer that should have sent something is pinged after this long, since it may not be sending heartbeats. */
+export const PROMPT_MS = 200;
+
 /** A peer that is silent for this long is unhealthy. This allows three heartbeats and a short pause of the peer. */
 export const UNHEALTHY_MS = 400;
 
@@ -36,6 +39,12 @@ export const SILENCE_MS = 4_000;
 /** How often the round trip is measured. */
 export const RTT_MS = 1_000;
 
+/** On an on-demand connection it is measured only after this many frames, so that little traffic causes few pings. */
+export const RTT_FRAMES = 100;
+
+/** The round trips before a new connection carries a message: TCP, TLS, and two for the handshake. */
+export const DIAL_ROUND_TRIPS = 4;
+
 /** At most this much of the time between two rounds counts as listening time. */
 const MAX_ROUND_MS = 2 * ROUND_MS;
 
@@ -43,13 +52,20 @@ export class ListeningClock {
   /** Listening time in milliseconds, at the last round. */
   nowMs = 0;
   private lastMs: number;
+  private pauses = 0;
 
   /** `monotonicMs` is the current time. */
   constructor(monotonicMs: number) {
     this.lastMs = monotonicMs;
   }
 
+  /** Returns how often this process has stood still for LATE_MS or longer, including a pause that has just ended. */
+  pausesAt(monotonicMs: number): number {
+    return this.pauses + Number(monotonicMs - this.lastMs >= LATE_MS);
+  }
+
   round(monotonicMs: number): void {
+    this.pauses = this.pausesAt(monotonicMs);
     this.nowMs += Math.min(MAX_ROUND_MS, Math.max(0, monotonicMs - this.lastMs));
     this.lastMs = monotonicMs;
   }

@@ -1,10 +1,12 @@
 /**
- * The cluster bus of one node: one TCP port, and one connection to each other node that carries requests, answers and
- * notices (one-way messages) in both directions. The output of two consecutive ticks of the event loop is sent as one
- * frame, which saves a busy node system calls.
+ * The cluster bus of one node: one TCP port, and at most one connection to each other node, which carries requests,
+ * answers and notices (one-way messages) in both directions. Connections to neighbours are permanent, and the others are
+ * opened on demand. The output of two consecutive ticks of the event loop is sent as one frame, which saves a busy node
+ * system calls.
  *
  * ```
  * bus ─┬─ bus-meeting ─ bus-link ─ hello      connecting, the handshake, and which of two connections stays
+ *      ├─ bus-contacts                        the members, and which of them need a permanent connection
  *      └─ bus-peer ─ bus-core                 the outcomes of requests, and the health of the peer
  * ```
  *
@@ -20,6 +22,7 @@ import { EMPTY, textOf, utf8 } from '../util/bytes.ts';
 import type { Env, Listener, Timer, TlsIdentity } from '../env/env.ts';
 import { type ArrivedBatch, type Asker, type Bundle, CALLBACK, type Ended } from './bus-batch.ts';
 import { UNSENT, type Inbound, type Outgoing } from './bus-core.ts';
+import { type Contact, Contacts, type Rumour } from './bus-contacts.ts';
 import { BusCounters } from './bus-counters.ts';
 import type { BusLink } from './bus-link.ts';
 import {
@@ -112,9 +115,13 @@ export type HealthListener = (name: NodeName, healthy: boolean) => void;
 type SharedByPeers = { -readonly [Name in keyof PeerOwner]: PeerOwner[Name] };
 
 export class Bus {
+  /** Called with the topology epoch of each notice. */
+  onEpoch: ((from: NodeName, epoch: number) => void) | undefined = undefined;
   private readonly options: BusOptions;
   private readonly counters = new BusCounters();
   private readonly writer = new FrameWriter();
+  private readonly contacts: Contacts;
+  /** The nodes that are connected, or that this node is trying to reach. */
   private readonly peers = new Map<NodeName, BusPeer>();
   private tls: { readonly tls?: TlsIdentity };
   private readonly meeting: BusMeeting;
@@ -146,6 +153,7 @@ export class Bus {
     this.options = options;
     const { env, identity } = options;
     this.listening = new ListeningClock(this.clockMs());
+    this.contacts = new Contacts(options.capabilities ?? OWN_CAPABILITIES);
     this.instance = newInstance(env.clock.wallMs(), env.random.bytes(INSTANCE_BYTES));
     this.clusterId = options.clusterId();
     this.shared = this.newShared();
@@ -207,21 +215,42 @@ export class Bus {
     this.noticeHandlers[method] = handler;
   }
 
-  /** Sets a node's address (`host:busPort`). The bus connects to it, and reconnects whenever the connection ends. */
+  /** Adds a member, or changes its address (`host:busPort`). */
   know(name: NodeName, address: string): void {
     if (this.isClosed || name === this.options.identity) return;
-    const peer = this.peers.get(name) ?? this.newPeer(name, address);
-    peer.isKnown = true;
-    peer.address = address;
+    const contact = this.contacts.add(name, address);
+    const peer = this.peers.get(name);
+    if (peer !== undefined) peer.contact = contact;
     this.alias(address, name);
-    if (!peer.isUp && !peer.wasCalled && this.options.identity < name) peer.beat();
+    this.connectIfKept(name, contact);
+  }
+
+  /** Sets the members to which the bus stays connected. Until this is called, it stays connected to all. */
+  setNeighbours(neighbours: ReadonlySet<NodeName>): void {
+    this.contacts.setNeighbours(neighbours);
+    for (const [name, contact] of this.contacts.all) this.connectIfKept(name, contact);
+  }
+
+  isNeighbour(name: NodeName): boolean {
+    return this.contacts.all.get(name)?.isNeighbour === true;
+  }
+
+  /** Tells the bus what gossip says about a member. That decides its health while it is not connected. */
+  setRumour(name: NodeName, rumour: Rumour): void {
+    const contact = this.contacts.all.get(name);
+    if (contact === undefined) return;
+    const wasHealthy = this.isHealthy(name);
+    this.contacts.setRumour(contact, rumour);
+    if (this.isHealthy(name) !== wasHealthy) this.healthChanged(name, !wasHealthy);
+    this.connectIfKept(name, contact);
   }
 
   /** Closes the connection and does not reconnect. Sent requests end as `unknown`, and queued ones as `unsent`. */
   forget(name: NodeName): void {
     const peer = this.peers.get(name);
+    this.contacts.all.delete(name);
     if (peer === undefined) return;
-    peer.isKnown = false;
+    peer.contact = undefined;
     this.peers.delete(name);
     if (peer.isUp) peer.lost(peer.link, 'forgotten');
     else peer.missed();
@@ -230,7 +259,9 @@ export class Bus {
   /** Closes the connections of all nodes that `admission` no longer admits. */
   expel(): void {
     this.meeting.expel();
-    for (const { name, clusterId } of this.peers.values()) {
+    for (const name of new Set([...this.peers.keys(), ...this.contacts.all.keys()])) {
+      const peer = this.peers.get(name);
+      const clusterId = peer === undefined ? this.clusterId : peer.clusterId;
       if (this.meeting.refusalOf(name, clusterId) !== undefined) this.forget(name);
     }
   }
@@ -242,7 +273,7 @@ export class Bus {
 
   /** Sends a request like `request`, but without a closure, for hot paths. `asker` gets the outcome and `about`. */
   ask<T>(to: NodeName, outgoing: Outgoing, asker: Asker<T>, about: T): void {
-    const peer = this.peers.get(to);
+    const peer = this.peers.get(to) ?? this.peerOnDemand(to);
     if (peer !== undefined && this.mayTell(peer, outgoing.method)) peer.ask(outgoing, asker, about);
     else asker.ended(UNSENT, about);
   }
@@ -257,7 +288,7 @@ export class Bus {
 
   /** Sends a message without an answer; it is lost if the peer is unreachable. */
   notice(to: NodeName, outgoing: Outgoing): void {
-    const peer = this.peers.get(to);
+    const peer = this.peers.get(to) ?? this.peerOnDemand(to);
     if (peer !== undefined && this.mayTell(peer, outgoing.method)) peer.notice(outgoing);
   }
 
@@ -275,20 +306,28 @@ export class Bus {
     this.send(address, { outgoing, ended: undefined });
   }
 
-  /** Whether the node is connected, of the same cluster, and answering. */
+  /** Whether the node is connected, of the same cluster and answering, or is a live member that needs no connection. */
   isHealthy(name: NodeName): boolean {
-    return this.peers.get(name)?.isHealthy ?? false;
+    return this.peers.get(name)?.isHealthy ?? this.contacts.all.get(name)?.presumed !== undefined;
   }
 
-  /** The capabilities of the process at the other end of the connection. Undefined if they are not known. */
+  /** The capabilities of the process that a message would reach now. Undefined if they are not known. */
   capabilitiesOf(name: NodeName): CapabilitySet | undefined {
-    return this.peers.get(name)?.capabilities;
+    const peer = this.peers.get(name);
+    return peer === undefined ? this.contacts.all.get(name)?.presumed : peer.capabilities;
   }
 
-  /** Like `capabilitiesOf`, but for a node that is not connected it returns what the node announced last. */
+  /** Like `capabilitiesOf`, but for a node that is down it returns what the node announced last. */
   lastCapabilitiesOf(name: NodeName): CapabilitySet | undefined {
     const peer = this.peers.get(name);
-    return peer?.link === undefined ? peer?.formerCapabilities : peer.capabilities;
+    if (peer?.isUp === true) return peer.capabilities;
+    const contact = this.contacts.all.get(name);
+    return this.capabilitiesOf(name) ?? peer?.formerCapabilities ?? contact?.last?.capabilities ?? contact?.gossiped;
+  }
+
+  /** How often this process has stood still for so long that other nodes may have given up on it. */
+  get pauses(): number {
+    return this.listening.pausesAt(this.clockMs());
   }
 
   /** Whether the node's last connection ended while it was healthy, as when its process ends. */
@@ -309,16 +348,17 @@ export class Bus {
 
   /** Smoothed round trip in milliseconds; Infinity before the first measurement. */
   rttMs(name: NodeName): number {
-    return this.peers.get(name)?.rttMs ?? Number.POSITIVE_INFINITY;
+    return this.peers.get(name)?.rttMs ?? this.contacts.all.get(name)?.last?.rttMs ?? Number.POSITIVE_INFINITY;
   }
 
   metrics(): Readonly<Record<string, number>> {
     const { counters } = this;
     const peers = [...this.peers.values()];
+    const names = [...new Set([...this.peers.keys(), ...this.contacts.all.keys()])];
     return {
-      peers: peers.length,
+      peers: names.length,
       peers_connected: peers.filter((peer) => peer.isUp).length,
-      peers_healthy: peers.filter((peer) => peer.isHealthy).length,
+      peers_healthy: names.filter((name) => this.isHealthy(name)).length,
       requests_in_flight: peers.reduce((sum, peer) => sum + peer.inFlight, 0),
       waiting_bytes: peers.reduce((sum, peer) => sum + peer.waitingBytes, 0),
       frames_in: counters.framesIn,
@@ -344,6 +384,7 @@ export class Bus {
     this.roundTimer.cancel();
     this.wakeTimer?.cancel();
     this.meeting.close();
+    this.contacts.all.clear();
     for (const name of this.peers.keys()) this.forget(name);
     await Promise.all(this.listeners.map((listener) => listener.close()));
   }
@@ -364,15 +405,20 @@ export class Bus {
 
   private send(address: string, message: AddressedMessage): void {
     const name = this.aliases.get(address);
-    const peer = name === undefined ? undefined : this.peers.get(name);
-    if (peer?.isUp === true) this.run(message, peer);
+    if (name !== undefined && this.isFoundAt(name, address)) this.run(message, name);
     else this.meeting.send(address, message);
   }
 
-  private run(message: AddressedMessage, peer: BusPeer): void {
+  /** Whether the node is connected, or is presumed to be at this address. */
+  private isFoundAt(name: NodeName, address: string): boolean {
+    if (this.peers.get(name)?.isUp === true) return true;
+    return this.isHealthy(name) && this.contacts.all.get(name)?.address === address;
+  }
+
+  private run(message: AddressedMessage, name: NodeName): void {
     const { outgoing, ended } = message;
-    if (ended === undefined) this.notice(peer.name, outgoing);
-    else this.request(peer.name, outgoing, (outcome) => ended(outcome, peer.name));
+    if (ended === undefined) this.notice(name, outgoing);
+    else this.request(name, outgoing, (outcome) => ended(outcome, name));
   }
 
   private listPeer(peer: BusPeer): void {
@@ -401,19 +447,45 @@ export class Bus {
   // --- peers -------------------------------------------------------------------------------------------------------
 
   private newPeer(name: NodeName, address: string): BusPeer {
-    const peer = new BusPeer({ name, address, owner: this.shared });
+    const peer = new BusPeer({ name, address, contact: this.contacts.all.get(name), owner: this.shared });
     this.peers.set(name, peer);
     return peer;
   }
 
+  /** Creates the peer of a member that is not connected. A member that is gone dials this node when it comes back. */
+  private peerOnDemand(name: NodeName): BusPeer | undefined {
+    const contact = this.contacts.all.get(name);
+    return contact === undefined || contact.rumour?.isGone === true ? undefined : this.newPeer(name, contact.address);
+  }
+
+  private connectIfKept(name: NodeName, contact: Contact): void {
+    if (!contact.isKept) return;
+    const peer = this.peers.get(name) ?? this.newPeer(name, contact.address);
+    if (!peer.isUp && !peer.wasCalled && this.options.identity < name) peer.beat();
+  }
+
+  /** Drops a peer without a link. From now on gossip decides the member's health. */
+  private release(peer: BusPeer): void {
+    const { name, contact, isHealthy } = peer;
+    if (contact !== undefined) contact.last = peer.lastMeeting;
+    this.peers.delete(name);
+    if (this.isHealthy(name) !== isHealthy) this.healthChanged(name, !isHealthy);
+  }
+
+  private healthChanged(name: NodeName, isHealthy: boolean): void {
+    for (const listener of this.healthListeners) listener(name, isHealthy);
+  }
+
   private canSpare(slow: BusPeer): boolean {
-    const others = [...this.peers.values()].filter((peer) => peer !== slow && peer.isKnown);
-    const keepUp = others.length > 0 && others.every((peer) => peer.isHealthy && !peer.isSlow);
+    const others = [...this.contacts.all.keys()].filter((name) => name !== slow.name);
+    const keepsUp = (name: NodeName): boolean => this.isHealthy(name) && this.peers.get(name)?.isSlow !== true;
+    const keepUp = others.length > 0 && others.every(keepsUp);
     return keepUp && this.options.hasSpareReplica?.() === true;
   }
 
   private newShared(): SharedByPeers {
     return {
+      identity: this.options.identity,
       counters: this.counters,
       writer: this.writer,
       nowMs: this.clockMs(),
@@ -424,14 +496,13 @@ export class Bus {
       epoch: () => this.options.epoch?.() ?? 0,
       listeningMs: () => this.listening.nowMs,
       call: (peer) => this.meeting.call(peer),
+      retire: (link) => this.meeting.retire(link),
       listPeer: (peer) => this.listPeer(peer),
       wakes: (atMs) => this.wakeAt(atMs),
       atTurnEnd: (run) => this.options.env.timers.atTurnEnd(run),
       arrived: (peer, inbound, message) => this.arrived(peer, inbound, message),
       canSpare: (peer) => this.canSpare(peer),
-      healthChanged: (peer) => {
-        for (const listener of this.healthListeners) listener(peer.name, peer.isHealthy);
-      },
+      healthChanged: (peer) => this.healthChanged(peer.name, peer.isHealthy),
     };
   }
 
@@ -451,7 +522,7 @@ export class Bus {
       foundDuplicate: (duplicate) => this.options.onDuplicate?.(duplicate),
       run: (message, peer, address) => {
         this.alias(address, peer.name);
-        this.run(message, peer);
+        this.run(message, peer.name);
       },
     };
   }
@@ -469,15 +540,21 @@ export class Bus {
   private met(link: BusLink, hello: HelloPeer): BusPeer {
     const { identity, address } = hello;
     const peer = this.peers.get(identity) ?? this.newPeer(identity, address);
-    if (peer.wasUp) this.counters.reconnections++;
+    const isRoutine = peer.isPresumed || peer.isOffering;
+    if (peer.wasUp && !isRoutine) this.counters.reconnections++;
     peer.toldAddress = address;
     peer.clusterId = hello.clusterId;
     peer.met(link, this.clusterId);
     // Closing the earlier connection in `met` removes a peer that has no known address, so add it again.
     this.peers.set(identity, peer);
     this.alias(address, identity);
+    if (hello.capabilities !== undefined) this.contacts.learn(hello.capabilities);
     if (link.told.clusterId !== this.clusterId) peer.tellCluster(this.clusterId);
-    this.options.env.log.info('connected to a node', { node: identity, address, role: link.role });
+    this.options.env.log[isRoutine ? 'debug' : 'info']('connected to a node', {
+      node: identity,
+      address,
+      role: link.role,
+    });
     return peer;
   }
 
@@ -487,7 +564,7 @@ export class Bus {
       this.options.env.log.info('the connection to a node has ended', { node: hello.identity, reason });
     if (peer === undefined) return;
     peer.lost(link, reason);
-    if (!peer.isKnown && !peer.isUp) this.peers.delete(hello.identity);
+    if (peer.contact === undefined && !peer.isUp) this.peers.delete(hello.identity);
   }
 
   /** Tells all peers when this node has joined another cluster. */
@@ -510,7 +587,8 @@ export class Bus {
         const told = textOf(message.payload);
         peer.clusterId = told === '' ? undefined : told;
         peer.updateForeign(this.clusterId);
-      } else if (method !== busMethod.PING && this.mayTell(peer, method)) {
+      } else if (this.mayTell(peer, method)) {
+        this.onEpoch?.(peer.name, message.epoch);
         this.noticeHandlers[method]?.(arrivalOf(peer, message));
       }
       return;
@@ -553,7 +631,8 @@ export class Bus {
     this.meeting.round();
     for (const peer of this.peers.values()) {
       if (peer.isUp) peer.round(nowMs);
-      else if (peer.isKnown && !peer.wasCalled && nowMs - peer.sinceMs >= CALL_GRACE_MS) peer.beat();
+      else if (!peer.roundWithoutLink(nowMs)) this.release(peer);
+      else if (!peer.wasCalled && nowMs - peer.sinceMs >= CALL_GRACE_MS) peer.beat();
     }
   }
 

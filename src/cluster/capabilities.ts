@@ -4,6 +4,7 @@
  * See docs/design/capabilities.md.
  */
 
+import { crc32c } from '@node-rs/crc32';
 import { textOf } from '../util/bytes.ts';
 import type { BusOutcome } from './bus-core.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from './bus-method.ts';
@@ -46,6 +47,8 @@ const FIRST_RELEASE = {
   'sibling-merges': 'next',
   /** Answers EVICTION_STATUS and EVICT, and takes KEY_USES: run/eviction/. */
   eviction: 'next',
+  /** Needs no heartbeats from members that are not its neighbours, and answers IDLE: cluster/bus-idle.ts. */
+  'on-demand': 'next',
   /** Evicts only the keys under a policy with EVICTABLE: run/eviction/evictable.ts. */
   'evictable-prefixes': 'next',
   /** Places no two replicas of a slot on the shards of one machine: cluster/machines.ts. */
@@ -89,6 +92,13 @@ function capabilitiesOf(release: Release): CapabilitySet {
 }
 
 export const OWN_CAPABILITIES = capabilitiesOf('next');
+
+/** Returns a short name for a set, which fits into a member's gossiped description. */
+export function digestOf(capabilities: CapabilitySet): string {
+  return crc32c([...capabilities].sort().join()).toString(16);
+}
+
+export const OWN_DIGEST = digestOf(OWN_CAPABILITIES);
 
 /** Releases 967697f and f7e18b6 announce nothing. Only the second knows this method, which tells them apart. */
 export const RELEASE_PROBE = busMethod.TAKES_DIRECT;

@@ -3,14 +3,18 @@
  * with one checksum. Integers are big-endian.
  *
  * ```
- * frame    u16 magic "Kv" | u8 version (2) | u8 0 | u32 length of the messages | u32 the length's complement
+ * frame    u16 magic "Kv" | u8 version (2) | u8 quiet | u32 length of the messages | u32 ~length XOR quiet
  *          u32 CRC32C of the messages | messages
  * message  u32 length of the payload | u8 type | u8 priority | u16 method
  *          u64 request id | u32 time left in ms when it was sent (0: no deadline) | u64 epoch of the topology | payload
  * ```
  *
- * A frame is valid if and only if magic, version and the zero byte are right, its length is at most `MAX_FRAME_BYTES`
- * and matches its complement, the checksum fits, and its messages, of known types and priorities, fill it exactly.
+ * `quiet` says how long the sender had written nothing before this frame, in units of `QUIET_UNIT_MS`. It takes the
+ * place of heartbeats in telling a delayed frame from one that was sent late. It is 0 on a connection with heartbeats,
+ * as earlier releases require.
+ *
+ * A frame is valid if and only if magic and version are right, its length is at most `MAX_FRAME_BYTES`
+ * and matches the field after it, the checksum fits, and its messages, of known types and priorities, fill it exactly.
  * Anything else is a `DamagedError` and closes the connection, since the start of the next frame is unknown. The
  * length is checked before anything is allocated, and memory grows with what has arrived, not with what was
  * announced. The length has a check of its own because a frame that seems too long would swallow what comes after it,
@@ -28,6 +32,7 @@ const MAGIC_1 = 0x76;
 const FRAME_VERSION = 2;
 export const FRAME_HEADER_BYTES = 16;
 export const MESSAGE_HEADER_BYTES = 28;
+const QUIET_UNIT_MS = 250;
 
 /** The largest frame, and so the largest message: it bounds what a peer can make a node hold in memory. */
 export const MAX_FRAME_BYTES = 64 * 1024 * 1024;
@@ -106,7 +111,7 @@ export class FrameWriter {
    * Returns the frame of the added messages, and begins the next one. It is valid until the next `add`, unless the
    * caller takes the buffer over with `give`. Requires: at least one message.
    */
-  closeFrame(): Uint8Array {
+  closeFrame(quietMs = 0): Uint8Array {
     const { memory, end } = this;
     const length = end - FRAME_HEADER_BYTES;
     assert(length > 0 && length <= MAX_FRAME_BYTES, 'a frame is neither empty nor too large');
@@ -114,9 +119,10 @@ export class FrameWriter {
     memory[0] = MAGIC_0;
     memory[1] = MAGIC_1;
     memory[2] = FRAME_VERSION;
-    memory[3] = 0;
+    const quiet = Math.min(0xff, Math.floor(quietMs / QUIET_UNIT_MS));
+    memory[3] = quiet;
     writeU32(memory, 4, length);
-    writeU32(memory, 8, ~length >>> 0);
+    writeU32(memory, 8, (~length ^ quiet) >>> 0);
     writeU32(memory, 12, crc32c(memory.subarray(FRAME_HEADER_BYTES, end)));
     const frame = memory.subarray(0, end);
     if (memory.length > WRITER_BYTES) this.memory = EMPTY;
@@ -135,11 +141,13 @@ export class FrameWriter {
   }
 }
 
+/** Shared by all calls of `encodeFrame`, because a writer allocates a large buffer. */
+const frames = new FrameWriter();
+
 /** One frame of these messages, in a new array. Requires: at least one; at most `MAX_FRAME_BYTES` in all. */
 export function encodeFrame(messages: readonly Message[]): Uint8Array {
-  const writer = new FrameWriter();
-  for (const message of messages) writer.add(message, message.timeLeftMs);
-  return writer.closeFrame().slice();
+  for (const message of messages) frames.add(message, message.timeLeftMs);
+  return frames.closeFrame().slice();
 }
 
 /** A received message. The view of its payload is created on demand, since one byte identifies most answers. */
@@ -240,6 +248,8 @@ function isNumber(value: number): boolean {
 
 /** Splits a stream of bytes into messages. After a `DamagedError` it must not be used again. */
 export class FrameReader {
+  /** How long the sender had been quiet before the frame that is being read. */
+  quietMs = 0;
   private maxFrameBytes: number;
   /** The start of an incomplete frame: pending[0, pendingEnd). */
   private pending = EMPTY;
@@ -328,9 +338,11 @@ export class FrameReader {
   /** Length of the frame whose header is at bytes[at…]. */
   private frameBytes(bytes: Uint8Array, at: number): number {
     if (bytes[at] !== MAGIC_0 || bytes[at + 1] !== MAGIC_1) throw new DamagedError('not a bus frame');
-    if (bytes[at + 2] !== FRAME_VERSION || bytes[at + 3] !== 0) throw new DamagedError('unknown frame version');
+    if (bytes[at + 2] !== FRAME_VERSION) throw new DamagedError('unknown frame version');
     const length = readU32(bytes, at + 4);
-    if (readU32(bytes, at + 8) !== ~length >>> 0) throw new DamagedError('corrupt frame length');
+    const quiet = bytes[at + 3] as number;
+    if (readU32(bytes, at + 8) !== (~length ^ quiet) >>> 0) throw new DamagedError('corrupt frame length');
+    this.quietMs = quiet * QUIET_UNIT_MS;
     if (length > this.maxFrameBytes) throw new DamagedError(`a frame of ${length} bytes is too large`);
     return FRAME_HEADER_BYTES + length;
   }

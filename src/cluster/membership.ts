@@ -3,8 +3,8 @@
  * and reports delays of the event loop to it.
  *
  * Each member gossips a description of itself (`about`): `epoch=<topology epoch> version=<Kvorum version> since=<start
- * of the process, wall clock in ms>`, then `recovering=1` while it recovers, then its ports (member-ports.ts). Unknown
- * fields are ignored.
+ * of the process, wall clock in ms>`, then `recovering=1` while it recovers, `caps=<digest of its capabilities>`, and
+ * its ports (member-ports.ts). Unknown fields are ignored.
  *
  * The durable value `swim-lives` counts the starts of this node, in decimal. A process begins with incarnation starts ×
  * 65,536, which is above all earlier ones unless an earlier process used more than 65,536. In that case the first
@@ -36,11 +36,19 @@ const LOOP_CHECK_MS = 100;
 /** Changes of `about` are gossiped at most this often, because the epoch changes rapidly while slots move. */
 const ABOUT_INTERVAL_MS = 500;
 
+/**
+ * A new epoch alone is gossiped at most once in this time for each member. Every member announces each epoch, so this
+ * limits the whole cluster to 20 such updates a second.
+ */
+const EPOCH_MS_PER_MEMBER = 50;
+
 export interface About {
   readonly epoch: number;
   readonly version: string;
   /** The member does not vote on some of its slots until it has recovered writes that it may have lost. */
   readonly isRecovering?: boolean;
+  /** The digest of the member's capabilities. Undefined if its release does not gossip one. */
+  readonly digest?: string;
   /** Undefined if the member's release does not gossip its ports, or it has no client ports. */
   readonly ports?: MemberPorts | undefined;
 }
@@ -66,15 +74,16 @@ export class Membership {
   private readonly bus: MembershipOptions['bus'];
   private readonly identity: NodeName;
   private readonly address: string;
-  private readonly about: () => string;
-  private readonly epoch: () => number;
+  private readonly about: () => About;
   private readonly outdated: () => void;
   /** The first incarnation of this process. `sinceMs` is its start time. */
   private readonly firstIncarnation: number;
   private readonly sinceMs: number;
   private readonly core: SwimCore;
   private readonly listeners = new Set<MemberListener>();
-  private told: string;
+  /** The description that this node gossips, and since when. */
+  private told: About;
+  private toldMs = Number.NEGATIVE_INFINITY;
   private readonly timer: WakeTimer;
   private loopTimer: Timer | undefined = undefined;
   private aboutTimer: Timer | undefined = undefined;
@@ -96,14 +105,13 @@ export class Membership {
     this.address = address;
     this.firstIncarnation = incarnation;
     this.sinceMs = Math.floor(env.clock.wallMs());
-    this.about = () => aboutText(options.about(), this.sinceMs);
+    this.about = () => options.about();
     this.outdated = () => options.outdated?.();
-    this.epoch = () => options.about().epoch;
     this.told = this.about();
     this.core = new SwimCore({
       name: identity,
       address,
-      about: this.told,
+      about: aboutText(this.told, this.sinceMs),
       incarnation,
       random: () => env.random.next(),
       ...(config === undefined ? {} : { config }),
@@ -136,6 +144,15 @@ export class Membership {
   /** Called when the bus reaches a member again. If it is suspect or dead, it is told so now and can refute that. */
   reached(name: NodeName): void {
     if (this.state === 'running') this.carryOut(this.core.step({ kind: 'reached', name }, this.nowMs()));
+  }
+
+  /** Called when the bus finds a member unhealthy. */
+  missed(name: NodeName): void {
+    if (this.state === 'running') this.carryOut(this.core.step({ kind: 'missed', name }, this.nowMs()));
+  }
+
+  setNeighbours(names: ReadonlySet<NodeName>): void {
+    this.carryOut(this.core.step({ kind: 'neighbours', names }, this.nowMs()));
   }
 
   /** Handles the bus method SWIM. */
@@ -200,9 +217,12 @@ export class Membership {
   }
 
   private tellAbout(): void {
-    const about = this.about();
-    if (about === this.told) return;
-    this.told = about;
+    const next = this.about();
+    const about = aboutText(next, this.sinceMs);
+    const isEpochDue = this.nowMs() - this.toldMs >= EPOCH_MS_PER_MEMBER * this.core.size;
+    if (about === aboutText(isEpochDue ? this.told : { ...this.told, epoch: next.epoch }, this.sinceMs)) return;
+    this.told = next;
+    this.toldMs = this.nowMs();
     this.carryOut(this.core.step({ kind: 'about', about }, this.nowMs()));
   }
 
@@ -211,7 +231,7 @@ export class Membership {
       if (effect.kind === 'changed') for (const listener of this.listeners) listener(effect.member);
       else {
         const payload = encodeSwim({ from: this.identity, address: this.address, message: effect.message });
-        const epoch = this.epoch();
+        const { epoch } = this.about();
         const outgoing = { method: busMethod.SWIM, priority: priority.CONTROL, deadlineMs: Infinity, epoch, payload };
         this.bus.noticeAt(effect.to, outgoing);
       }
@@ -224,9 +244,12 @@ export class Membership {
   }
 }
 
-function aboutText({ epoch, version, ports, isRecovering }: About, sinceMs: number): string {
-  const text = `epoch=${epoch} version=${version} since=${sinceMs}${isRecovering === true ? ' recovering=1' : ''}`;
-  return ports === undefined ? text : `${text} ${portWords(ports)}`;
+function aboutText({ epoch, version, ports, isRecovering, digest }: About, sinceMs: number): string {
+  const words = [`epoch=${epoch} version=${version} since=${sinceMs}`];
+  if (isRecovering === true) words.push('recovering=1');
+  if (digest !== undefined) words.push(`caps=${digest}`);
+  if (ports !== undefined) words.push(portWords(ports));
+  return words.join(' ');
 }
 
 function wordsOf(about: string): ReadonlyMap<string, string | undefined> {
@@ -237,10 +260,12 @@ function wordsOf(about: string): ReadonlyMap<string, string | undefined> {
 export function aboutOf(text: string): About {
   const words = wordsOf(text);
   const epoch = Number(words.get('epoch'));
+  const digest = words.get('caps');
   const about = {
     epoch: Number.isSafeInteger(epoch) && epoch > 0 ? epoch : 0,
     version: words.get('version') ?? '',
     ...(words.get('recovering') === '1' ? { isRecovering: true } : {}),
+    ...(digest === undefined ? {} : { digest }),
   };
   const ports = portsOf(words);
   return ports === undefined ? about : { ...about, ports };

@@ -5,9 +5,16 @@
  * Invariant: there is at most one update for a subject. A newer one replaces it.
  */
 
+interface Entry<T> {
+  readonly subject: string;
+  readonly piece: T;
+  told: number;
+}
+
 export class NewsQueue<T> {
-  private readonly pieces = new Map<string, { piece: T; told: number; order: number }>();
-  private order = 0;
+  private readonly pieces = new Map<string, Entry<T>>();
+  /** The updates by the number of times that they were sent, newest last. Dropped ones are skipped when they come up. */
+  private stacks: Entry<T>[][] = [];
 
   get size(): number {
     return this.pieces.size;
@@ -15,7 +22,9 @@ export class NewsQueue<T> {
 
   /** `subject` is the member's name, followed by the name of the suspecting member for a suspicion. */
   add(subject: string, piece: T): void {
-    this.pieces.set(subject, { piece, told: 0, order: ++this.order });
+    const entry = { subject, piece, told: 0 };
+    this.pieces.set(subject, entry);
+    (this.stacks[0] ??= []).push(entry);
   }
 
   /** Drops the update for a subject, because another update supersedes it. */
@@ -25,10 +34,18 @@ export class NewsQueue<T> {
 
   /** Returns up to `count` updates to send now. An update is dropped once it has been sent `retransmissions` times. */
   take(count: number, retransmissions: number): T[] {
-    const chosen = [...this.pieces.entries()]
-      .sort(([, a], [, b]) => a.told - b.told || b.order - a.order)
-      .slice(0, count);
-    for (const [subject, entry] of chosen) if (++entry.told >= retransmissions) this.pieces.delete(subject);
-    return chosen.map(([, entry]) => entry.piece);
+    const chosen: Entry<T>[] = [];
+    for (const stack of this.stacks) {
+      while (stack.length > 0 && chosen.length < count) {
+        const entry = stack.pop() as Entry<T>;
+        if (this.pieces.get(entry.subject) === entry) chosen.push(entry);
+      }
+    }
+    for (const entry of chosen.toReversed()) {
+      if (++entry.told >= retransmissions) this.pieces.delete(entry.subject);
+      else (this.stacks[entry.told] ??= []).push(entry);
+    }
+    if (this.pieces.size === 0) this.stacks = [];
+    return chosen.map(({ piece }) => piece);
   }
 }

@@ -100,14 +100,14 @@ export function slotsNearest(member: Member): Uint16Array {
   );
 }
 
-function hashText(text: string): number {
+export function hashText(text: string): number {
   let hash = 0x811c_9dc5;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x0100_0193);
   return mix(hash);
 }
 
 /** The finalizer of MurmurHash3 (Appleby): every input bit affects every output bit. */
-function mix(word: number): number {
+export function mix(word: number): number {
   let h = word | 0;
   h = Math.imul(h ^ (h >>> 16), 0x85eb_ca6b);
   h = Math.imul(h ^ (h >>> 13), 0xc2b2_ae35);

@@ -1,4 +1,7 @@
-/** The constants of SWIM. They are the LAN defaults of HashiCorp's memberlist (`DefaultLANConfig`). */
+/**
+ * The constants of SWIM. They are the LAN defaults of HashiCorp's memberlist (`DefaultLANConfig`), except that a
+ * suspicion grows more slowly with the size of the cluster.
+ */
 
 export interface SwimConfig {
   /** A node probes one member per interval. */
@@ -7,7 +10,7 @@ export interface SwimConfig {
   readonly probeTimeoutMs: number;
   /** How many members are asked to probe indirectly. Three get around most broken links (SWIM, section 3.1). */
   readonly indirectProbes: number;
-  /** A suspicion lasts at least this × log10(members) × interval, which leaves the suspect time to refute it. */
+  /** A suspicion lasts at least this many intervals, which leaves the suspect time to refute it. */
   readonly suspicionMult: number;
   /** An unconfirmed suspicion lasts up to this many times longer, since its source may be faulty (Lifeguard). */
   readonly suspicionMaxMult: number;
@@ -56,9 +59,19 @@ export const MAX_NEWS = 32;
 /** The maximum number of remembered members, which bounds the memory that a faulty peer can use up. */
 export const MAX_KNOWN = 4_096;
 
-/** Shortest duration of a suspicion in a cluster of `members`. */
+/** The interval of push-pull grows beyond this many members, because the full state does. */
+const PUSH_PULL_MEMBERS = 32;
+
+export function pushPullMs(config: SwimConfig, members: number): number {
+  return config.pushPullIntervalMs * Math.max(1, 1 + Math.log2(members / PUSH_PULL_MEMBERS));
+}
+
+/**
+ * Shortest duration of a suspicion in a cluster of `members`. Beyond ten members, each factor of ten adds an interval.
+ * That is more than gossip needs for the additional hops to the suspect and back.
+ */
 export function shortestSuspicionMs(config: SwimConfig, members: number): number {
-  return config.suspicionMult * Math.max(1, Math.log10(Math.max(1, members))) * config.probeIntervalMs;
+  return (config.suspicionMult + Math.max(0, Math.log10(members) - 1)) * config.probeIntervalMs;
 }
 
 /**

@@ -7,6 +7,9 @@
  * refutes the suspicion. Updates about members (`News`) are piggybacked on probes and also gossiped separately.
  * Periodically two members exchange their full state (push-pull, the `compare` message).
  *
+ * A neighbour (neighbours.ts) that the bus misses is probed at once, so several members suspect a failed one within two
+ * seconds in a cluster of any size. Gossip and indirect probes go to neighbours, because that needs no new connection.
+ *
  * This is a pure state machine: `step(event, nowMs)` returns effects, and time and randomness are passed in.
  *
  * Invariants:
@@ -20,7 +23,16 @@
 import { DueHeap } from './due-heap.ts';
 import { NewsQueue } from './news-queue.ts';
 import type { Known, MemberStatus, News, NodeName, SwimEffect, SwimEvent, SwimMessage } from './swim-message.ts';
-import { LAN, MAX_CALLED, MAX_KNOWN, MAX_NEWS, suspicionMs, retransmissions, type SwimConfig } from './swim-config.ts';
+import {
+  LAN,
+  MAX_CALLED,
+  MAX_KNOWN,
+  MAX_NEWS,
+  pushPullMs,
+  suspicionMs,
+  retransmissions,
+  type SwimConfig,
+} from './swim-config.ts';
 
 interface Suspicion {
   readonly suspectedBy: Set<NodeName>;
@@ -32,6 +44,8 @@ interface Probe {
   readonly target: NodeName;
   /** For an indirect probe: the address of the member that asked for it, and that member's probe number. */
   readonly onBehalf: { readonly address: string; readonly probe: number } | undefined;
+  /** Whether the bus has prompted it. Such probes fail in bursts, so they do not count for the local health. */
+  readonly isPrompted?: boolean;
   /** How many members were asked to probe indirectly, or undefined if none was. */
   asked: number | undefined;
   /** How many of them replied that they got no answer. */
@@ -55,6 +69,10 @@ export class SwimCore {
   private readonly alarms = new DueHeap<Alarm>();
   /** The members still to be probed in this round. */
   private round: NodeName[] = [];
+  /** Undefined until the topology is known. Until then every member counts as a neighbour. */
+  private neighbours: ReadonlySet<NodeName> | undefined = undefined;
+  /** The number of members that are alive or suspect, which scales timeouts and retransmissions. */
+  private reachable = 1;
   private lastProbe = 0;
   /** Lifeguard's local health score. 0 is healthy, and higher scores lengthen the timeouts. */
   private awareness = 0;
@@ -89,6 +107,11 @@ export class SwimCore {
     return this.awareness;
   }
 
+  /** The number of known members, including this one. */
+  get size(): number {
+    return this.members.size;
+  }
+
   /** All known members, including this one. */
   all(): readonly Readonly<Known>[] {
     return [...this.members.values()];
@@ -120,6 +143,12 @@ export class SwimCore {
         if (member?.status === 'suspect' || member?.status === 'dead') this.compareWith(member.address, true);
         break;
       }
+      case 'missed':
+        this.probeMissed(event.name, nowMs);
+        break;
+      case 'neighbours':
+        this.neighbours = event.names;
+        break;
       case 'loop-delay':
         if (event.delayMs >= this.config.loopDelayMs) this.adjustHealth(1);
         break;
@@ -129,7 +158,7 @@ export class SwimCore {
         break;
       case 'leave':
         this.leaving = true;
-        this.self.status = 'left';
+        this.setStatus(this.self, 'left');
         this.tell(this.self, this.name);
         this.sayGoodbye();
         break;
@@ -175,7 +204,7 @@ export class SwimCore {
         case 'compare': {
           const [other] = this.pick(1, (member) => member.status === 'alive');
           if (other !== undefined) this.compareWith(other.address, true);
-          this.alarms.add(nowMs + this.config.pushPullIntervalMs, alarm);
+          this.alarms.add(nowMs + pushPullMs(this.config, this.members.size), alarm);
           break;
         }
         case 'reconnect': {
@@ -199,17 +228,30 @@ export class SwimCore {
   }
 
   private probeNext(nowMs: number): void {
-    const { probeIntervalMs, probeTimeoutMs } = this.config;
-    const timeoutFactor = this.awareness + 1;
-    this.alarms.add(nowMs + probeIntervalMs * timeoutFactor, { kind: 'probe' });
+    this.alarms.add(nowMs + this.config.probeIntervalMs * (this.awareness + 1), { kind: 'probe' });
     const target = this.nextTarget();
     if (target === undefined) {
       // No live member is known: the seeds missed the first message, or are down.
       for (const seed of this.seeds) this.compareWith(seed, true);
       return;
     }
+    this.probe(target, false, nowMs);
+  }
+
+  /** Only neighbours react, because a member that many nodes are connected to would get a probe from each. */
+  private probeMissed(name: NodeName, nowMs: number): void {
+    const member = this.members.get(name);
+    if (member === undefined || !isReachable(member) || !this.isNeighbour(name)) return;
+    if (![...this.probes.values()].some((each) => each.isPrompted === true && each.target === name)) {
+      this.probe(member, true, nowMs);
+    }
+  }
+
+  private probe(target: Known, isPrompted: boolean, nowMs: number): void {
+    const { probeIntervalMs, probeTimeoutMs } = this.config;
+    const timeoutFactor = (this.awareness + 1) * (this.isNeighbour(target.name) ? 1 : DIAL_FACTOR);
     const probe = ++this.lastProbe;
-    this.probes.set(probe, { target: target.name, onBehalf: undefined, asked: undefined, nacks: 0 });
+    this.probes.set(probe, { target: target.name, isPrompted, onBehalf: undefined, asked: undefined, nacks: 0 });
     // A suspect learns of the suspicion from the probe itself, and refutes it in its answer.
     const news = this.takeNews();
     if (target.status === 'suspect') news.unshift(this.newsOf(target, this.name));
@@ -222,7 +264,7 @@ export class SwimCore {
     for (let tries = 0; tries < 2; tries++) {
       for (let name = this.round.pop(); name !== undefined; name = this.round.pop()) {
         const member = this.members.get(name);
-        if (member?.status === 'alive' || member?.status === 'suspect') return member;
+        if (member !== undefined && isReachable(member)) return member;
       }
       this.round = this.pick(this.members.size, () => true).map((member) => member.name);
     }
@@ -237,7 +279,7 @@ export class SwimCore {
       this.send(probe.onBehalf.address, { kind: 'nack', probe: probe.onBehalf.probe, news: [] });
       return;
     }
-    const others = this.pick(
+    const others = this.pickNear(
       this.config.indirectProbes,
       (member) => member.status === 'alive' && member.name !== target.name,
     );
@@ -253,7 +295,8 @@ export class SwimCore {
     const probe = this.probes.get(number);
     this.probes.delete(number);
     if (probe === undefined || probe.onBehalf !== undefined) return;
-    this.adjustHealth(probe.asked === undefined ? 1 : Math.max(0, probe.asked - probe.nacks));
+    if (probe.isPrompted !== true)
+      this.adjustHealth(probe.asked === undefined ? 1 : Math.max(0, probe.asked - probe.nacks));
     const target = this.members.get(probe.target);
     if (target === undefined || target.status === 'dead' || target.status === 'left') return;
     this.suspect(target, target.incarnation, this.name, nowMs);
@@ -341,11 +384,12 @@ export class SwimCore {
   private welcome(news: News, nowMs: number): void {
     const { name, incarnation, address, about } = news;
     const known = this.members.get(name);
-    this.suspicions.delete(name);
+    this.endSuspicion(name);
     const status = news.status === 'left' ? 'left' : 'alive';
     if (known === undefined) {
       const member: Known = { name, status, incarnation, address, about, sinceMs: nowMs };
       this.members.set(name, member);
+      if (isReachable(member)) this.reachable++;
       // A new member is probed at a random place in this round.
       this.round.splice(Math.floor(this.random() * (this.round.length + 1)), 0, name);
       this.changed(member);
@@ -377,7 +421,7 @@ export class SwimCore {
   }
 
   private awaitRefutation(member: Known, suspicion: Suspicion, nowMs: number): void {
-    const lasts = suspicionMs(this.config, this.reachable(), suspicion.suspectedBy.size - 1, suspicion.expected);
+    const lasts = suspicionMs(this.config, this.reachable, suspicion.suspectedBy.size - 1, suspicion.expected);
     const { name, incarnation } = member;
     this.alarms.add(Math.max(nowMs, suspicion.startedMs + lasts), { kind: 'suspicion', name, incarnation });
   }
@@ -387,7 +431,7 @@ export class SwimCore {
     const suspicion = this.suspicions.get(name);
     if (member === undefined || suspicion === undefined || member.status !== 'suspect') return;
     if (member.incarnation !== incarnation) return;
-    const lasts = suspicionMs(this.config, this.reachable(), suspicion.suspectedBy.size - 1, suspicion.expected);
+    const lasts = suspicionMs(this.config, this.reachable, suspicion.suspectedBy.size - 1, suspicion.expected);
     if (nowMs < suspicion.startedMs + lasts || !this.isConfirmed(suspicion)) return;
     this.become(member, 'dead', this.name, nowMs);
   }
@@ -395,17 +439,28 @@ export class SwimCore {
   /** Whether enough members share the suspicion. A single one may be cut off itself. */
   private isConfirmed(suspicion: Suspicion): boolean {
     // Every reachable member except the suspect can confirm the suspicion.
-    return suspicion.suspectedBy.size >= Math.min(this.config.suspecters, this.reachable() - 1);
+    return suspicion.suspectedBy.size >= Math.min(this.config.suspecters, this.reachable - 1);
   }
 
   private become(member: Known, status: MemberStatus, from: NodeName, nowMs: number): void {
-    member.status = status;
+    this.setStatus(member, status);
     member.sinceMs = nowMs;
     if (status !== 'suspect') {
-      this.suspicions.delete(member.name);
+      this.endSuspicion(member.name);
       this.tell(member, from);
     }
     this.changed(member);
+  }
+
+  private setStatus(member: Known, status: MemberStatus): void {
+    this.reachable -= Number(isReachable(member));
+    member.status = status;
+    this.reachable += Number(isReachable(member));
+  }
+
+  private endSuspicion(name: NodeName): void {
+    for (const from of this.suspicions.get(name)?.suspectedBy ?? []) this.news.drop(`${name} ${from}`);
+    this.suspicions.delete(name);
   }
 
   // --- news --------------------------------------------------------------------------------------------------------
@@ -416,19 +471,17 @@ export class SwimCore {
   }
 
   private tell(member: Known, from: NodeName): void {
-    // A suspect has one update for each member that suspects it. Any other update replaces all earlier ones about the
-    // member.
+    // A suspect has one update for each member that suspects it. These are dropped when the suspicion ends.
     if (member.status === 'suspect') {
       this.news.drop(member.name);
       this.news.add(`${member.name} ${from}`, this.newsOf(member, from));
       return;
     }
-    for (const other of this.members.keys()) this.news.drop(`${member.name} ${other}`);
     this.news.add(member.name, this.newsOf(member, from));
   }
 
   private takeNews(): News[] {
-    return this.news.take(MAX_NEWS, retransmissions(this.config, this.reachable()));
+    return this.news.take(MAX_NEWS, retransmissions(this.config, this.reachable));
   }
 
   /**
@@ -444,10 +497,8 @@ export class SwimCore {
     if (this.news.size === 0) return;
     const { gossipNodes, gossipToDeadMs } = this.config;
     const listens = (member: Known): boolean =>
-      member.status === 'alive' ||
-      member.status === 'suspect' ||
-      (member.status === 'dead' && nowMs - member.sinceMs < gossipToDeadMs);
-    for (const member of this.pick(gossipNodes, listens)) {
+      isReachable(member) || (member.status === 'dead' && nowMs - member.sinceMs < gossipToDeadMs);
+    for (const member of this.pickNear(gossipNodes, listens)) {
       const news = this.takeNews();
       if (news.length > 0) this.send(member.address, { kind: 'gossip', news });
     }
@@ -466,16 +517,24 @@ export class SwimCore {
 
   // --- parts -------------------------------------------------------------------------------------------------------
 
-  /** Returns the number of members that are alive or suspect, which scales timeouts and retransmissions. */
-  private reachable(): number {
-    let count = 0;
-    for (const member of this.members.values()) if (member.status === 'alive' || member.status === 'suspect') count++;
-    return count;
+  private isNeighbour(name: NodeName): boolean {
+    return this.neighbours?.has(name) ?? true;
+  }
+
+  /** Like `pick`, but chooses among the neighbours if enough of them qualify. */
+  private pickNear(count: number, wanted: (member: Known) => boolean): Known[] {
+    const neighbours = [...(this.neighbours ?? [])].flatMap((name) => this.members.get(name) ?? []);
+    const areEnough = neighbours.filter((member) => isReachable(member) && wanted(member)).length >= count;
+    return areEnough ? this.pick(count, wanted, neighbours) : this.pick(count, wanted);
   }
 
   /** Returns up to `count` other members, chosen at random. */
-  private pick(count: number, wanted: (member: Known) => boolean): Known[] {
-    const pool = [...this.members.values()].filter((member) => member !== this.self && wanted(member));
+  private pick(
+    count: number,
+    wanted: (member: Known) => boolean,
+    among: Iterable<Known> = this.members.values(),
+  ): Known[] {
+    const pool = [...among].filter((member) => member !== this.self && wanted(member));
     for (let i = 0; i < Math.min(count, pool.length); i++) {
       const j = i + Math.floor(this.random() * (pool.length - i));
       const kept = pool[i] as Known;
@@ -500,3 +559,10 @@ export class SwimCore {
 
 /** An indirect prober sends its nack after this fraction of the timeout, so that it arrives in time (Lifeguard). */
 const NACK_SHARE = 0.8;
+
+/** The probe of a member that is not a neighbour gets this many times longer, because the bus has to dial first. */
+const DIAL_FACTOR = 2;
+
+function isReachable({ status }: Known): boolean {
+  return status === 'alive' || status === 'suspect';
+}

@@ -43,6 +43,10 @@ export type SwimEvent =
   | { readonly kind: 'wake' }
   /** This member is connected and answers again. */
   | { readonly kind: 'reached'; readonly name: NodeName }
+  /** The bus has lost its connection to this member, or hears nothing on it. */
+  | { readonly kind: 'missed'; readonly name: NodeName }
+  /** The members to which this node has a permanent connection. */
+  | { readonly kind: 'neighbours'; readonly names: ReadonlySet<NodeName> }
   /** A tick of the event loop began this much too late. */
   | { readonly kind: 'loop-delay'; readonly delayMs: number }
   /** This member's description of itself has changed. */

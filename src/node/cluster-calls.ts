@@ -9,6 +9,7 @@ import { METHOD_ANSWERED, METHOD_FAILED } from '../cluster/bus-method.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
 import type { Outgoing } from '../cluster/bus-core.ts';
 import { priority } from '../cluster/frame.ts';
+import type { Member } from '../cluster/member.ts';
 import { monotonicMs, type Env } from '../env/env.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 
@@ -60,9 +61,23 @@ export class MemberCalls {
   }
 
   /** Asks all other reachable members, and returns copies of the answers that arrive in time. */
-  async askAll(method: number, payload: Uint8Array, timeoutMs = this.timeoutMs()): Promise<Uint8Array[]> {
-    const { topology, self } = this.keeper;
-    const others = (topology?.members ?? []).filter(({ id }) => id !== self && this.keeper.isHealthy(id));
+  askAll(method: number, payload: Uint8Array, timeoutMs = this.timeoutMs()): Promise<Uint8Array[]> {
+    return this.askEach(this.keeper.topology?.members ?? [], method, payload, timeoutMs);
+  }
+
+  /** Like `askAll`, but asks only this node's neighbours (cluster/neighbours.ts). */
+  askNeighbours(method: number, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array[]> {
+    const neighbours = this.keeper.topology?.members.filter(({ identity }) => this.bus.isNeighbour(identity));
+    return this.askEach(neighbours ?? [], method, payload, timeoutMs);
+  }
+
+  private async askEach(
+    members: readonly Member[],
+    method: number,
+    payload: Uint8Array,
+    timeoutMs: number,
+  ): Promise<Uint8Array[]> {
+    const others = members.filter(({ id }) => id !== this.keeper.self && this.keeper.isHealthy(id));
     const answers = others.map(
       ({ id }) =>
         new Promise<Uint8Array | undefined>((resolve) => {

@@ -38,6 +38,7 @@ import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 
 const TREE_TIMEOUT_MS = 5_000;
+const LACKING_TIMEOUT_MS = 2_000;
 
 export interface NodeRepairOptions {
   readonly env: Env;
@@ -78,7 +79,7 @@ export class NodeRepair implements RepairControl {
   readonly late: LateHints;
 
   constructor(options: NodeRepairOptions) {
-    const { env, engine, keeper, calls, coordinator, hints, owner, state, ask } = options;
+    const { env, engine, keeper, coordinator, hints, owner, state, ask } = options;
     this.options = options;
     const versionAt = (at: MemberId, row: RowName, told: (version: Version | undefined) => void): void =>
       coordinator.deliver(at, { kind: 'read', row, digest: true }, priority.REPAIR, (answer) =>
@@ -100,8 +101,10 @@ export class NodeRepair implements RepairControl {
     this.owed = new OwedRows({
       timers: env.timers,
       view: keeper,
-      ask: (member, answered) =>
-        calls.ask(keeper.nameOf(member), { method: busMethod.LACKING, payload: new Uint8Array(0) }, answered),
+      ask: (member, answered) => {
+        const request = { method: busMethod.LACKING, payload: new Uint8Array(0), epoch: keeper.epoch };
+        ask(member, { ...request, timeoutMs: LACKING_TIMEOUT_MS }, answered);
+      },
     });
     this.deficit = new RowDeficit({
       timers: env.timers,

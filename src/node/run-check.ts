@@ -82,6 +82,7 @@ export class RunCheck {
       env,
       view,
       recall: owner.recall,
+      isNeighbour: (member) => options.bus.isNeighbour(view.nameOf(member)),
       ask: (member, answered) => this.ask(member, answered),
     });
     this.serve();
@@ -119,7 +120,7 @@ export class RunCheck {
       known.take(from, run, (laterRun) => answer(encodeRunAnswer(laterRun, seen)));
     });
     calls.hear(busMethod.PROGRESS, (report, from) => peers.take(from, report));
-    keeper.onTopology(() => progress.membersChanged());
+    keeper.onTopology((next, previous) => progress.topologyChanged(next, previous));
     bus.onHealth((name, isHealthy) => {
       progress.membersChanged();
       if (isHealthy) this.rollCall.reached(name);

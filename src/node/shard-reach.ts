@@ -1,11 +1,11 @@
 /**
  * Checks whether clients can be expected to reach a shard port that was chosen automatically.
  *
- * A firewall or a container may expose only the ordinary client port. So this node asks the other members to connect to
+ * A firewall or a container may expose only the ordinary client port. So this node asks its neighbours to connect to
  * its shard port. While none of them can, clients are sent to the ordinary port.
  *
  * ```
- * this node ── REACH port ──▶ each reachable member ── connects to this node's host at that port
+ * this node ── REACH port ──▶ each reachable neighbour ── connects to this node's host at that port
  *           ◀── 1 reached, 0 not ──
  * ```
  *
@@ -51,7 +51,7 @@ export interface ShardReachOptions {
   readonly env: Pick<Env, 'timers' | 'network' | 'log'>;
   readonly values: DurableValues;
   readonly keeper: Pick<TopologyKeeper, 'topology'>;
-  readonly calls: Pick<MemberCalls, 'askAll'>;
+  readonly calls: Pick<MemberCalls, 'askNeighbours'>;
   /** Returns this node's ports. It calls `mayGuess` for each shard port that was chosen automatically. */
   ports(mayGuess: (port: number) => boolean): MemberPorts;
 }
@@ -124,7 +124,7 @@ export class ShardReach {
       trial.pollsLeft = Number.POSITIVE_INFINITY;
       const question = new ByteWriter().u16(port).finish();
       void this.options.calls
-        .askAll(busMethod.REACH, question, REACH_TIMEOUT_MS)
+        .askNeighbours(busMethod.REACH, question, REACH_TIMEOUT_MS)
         .then((answers) => this.judge(port, trial, answers));
     }
   }

@@ -39,7 +39,7 @@ function nodeWith(ticks: Ticks, values: Values, answers: () => readonly Uint8Arr
     env: { timers: ticks.timers, log: silent, network: undefined as unknown as Network },
     values,
     keeper: { topology: undefined },
-    calls: { askAll: async () => [...answers()] },
+    calls: { askNeighbours: async () => [...answers()] },
     ports: (mayGuess) => ({ plain: 6379, tls: 0, shard: mayGuess(11379) ? 11379 : 0, shardTls: 0 }),
   } satisfies ShardReachOptions;
   const reach = new ShardReach(options);
@@ -88,7 +88,7 @@ void test('a member tries the port at the host of the one that asks, and no othe
     env: { timers: new Ticks().timers, log: silent, network },
     values: new Values(),
     keeper: { topology },
-    calls: { askAll: async () => [] },
+    calls: { askNeighbours: async () => [] },
     ports: () => ({ plain: 0, tls: 0, shard: 0, shardTls: 0 }),
   });
   const ask = (from: string, payload: Uint8Array): unknown => {

@@ -63,9 +63,19 @@ export function actorsClash(a: string, b: string): boolean {
   return actorOf(a) === actorOf(b) || actorOf(a) === pendingActorOf(actorOf(b));
 }
 
+/** An index for each list of members, because every write looks up its proposer. */
+const membersByActor = new WeakMap<Topology['members'], ReadonlyMap<number, MemberId>>();
+
 /** Returns the member whose versions have this actor, or undefined if there is none. */
 export function memberWithActor(topology: Pick<Topology, 'members'> | undefined, actor: number): MemberId | undefined {
-  return topology?.members.find(({ identity }) => actorOf(identity) === actor)?.id;
+  if (topology === undefined) return undefined;
+  const { members } = topology;
+  let byActor = membersByActor.get(members);
+  if (byActor === undefined) {
+    byActor = new Map(members.map(({ id, identity }) => [actorOf(identity), id]));
+    membersByActor.set(members, byActor);
+  }
+  return byActor.get(actor);
 }
 
 export function writeVersion(target: Uint8Array, at: number, version: Version): void {

@@ -21,7 +21,6 @@ interface Peer {
   readonly key: Uint8Array;
   /** The member's newest report of how far it has written, encoded. Empty if the member has not reported anything. */
   report: Uint8Array;
-  isStored: boolean;
   /**
    * What this node knows of the member's process. `running`: its latest report came over the current connection.
    * `ended`: it closed the connection after that report. `unknown`: it fell silent, or has not reported since this node
@@ -40,6 +39,8 @@ export interface PeerProgressOptions {
 export class PeerProgress {
   private readonly options: PeerProgressOptions;
   private readonly peers = new Map<NodeName, Peer>();
+  /** The members whose newest report is not stored yet. */
+  private readonly unstored = new Set<Peer>();
   private readonly batch: Batch;
   private pause: Timer | undefined = undefined;
   /** The store's write count when the first report of this tick arrived, or undefined if none has arrived. */
@@ -87,7 +88,7 @@ export class PeerProgress {
     // An unchanged report need not be stored again. Members repeat their reports in case this node has restarted.
     if (Buffer.compare(report, peer.report) === 0) return;
     peer.report = copyOf(report);
-    peer.isStored = false;
+    this.unstored.add(peer);
     if (this.writesBefore !== undefined) return;
     this.writesBefore = this.options.store.writeCount;
     this.options.timers.atTurnEnd(this.endTick);
@@ -102,7 +103,7 @@ export class PeerProgress {
   private peerOf(name: NodeName): Peer {
     let peer = this.peers.get(name);
     if (peer === undefined) {
-      peer = { key: localKey(`progress:${name}`), report: EMPTY, isStored: true, state: 'unknown' };
+      peer = { key: localKey(`progress:${name}`), report: EMPTY, state: 'unknown' };
       this.peers.set(name, peer);
     }
     return peer;
@@ -118,14 +119,14 @@ export class PeerProgress {
 
   /** Writes the reports that are not stored yet. Returns false if there was nothing to write. */
   private store(): boolean {
-    const { batch, peers } = this;
+    const { batch, unstored } = this;
     if (this.isClosed) return false;
     batch.clear();
-    for (const { key, report, isStored } of peers.values()) if (!isStored) batch.put(key, report);
+    for (const { key, report } of unstored) batch.put(key, report);
     if (batch.count === 0) return false;
     try {
       this.options.write(batch);
-      for (const peer of peers.values()) peer.isStored = true;
+      unstored.clear();
     } catch (error) {
       // An `EngineError` means that the engine refuses writes, as on a full disk. The reports stay in memory, and are
       // stored later.

@@ -6,7 +6,7 @@
  * ```
  * start ─▶ RUN to all members ─▶ "something later is known"  ─▶ this process exits; the next one recovers what is missing
  *                             └▶ "nothing later is known"    ─▶ the node votes on the slots with enough such answers
- * RUN is repeated every REPORT_INTERVAL_MS, and whenever a member becomes reachable again
+ * RUN is repeated with the neighbours every REPORT_INTERVAL_MS, and with any member that becomes reachable again
  * ```
  *
  * Members know how far this node had written (write-progress.ts), which reveals an older copy of the directory, however
@@ -39,7 +39,7 @@ const RETRY_MS = 50;
 
 /**
  * The interval at which this node keeps sending RUN after the members have confirmed its data directory. These requests
- * tell the members how far this node's clock has advanced, so that they can detect a later rollback.
+ * tell its neighbours how far this node's clock has advanced, so that they can detect a later rollback.
  */
 const REPORT_INTERVAL_MS = 10_000;
 
@@ -64,6 +64,7 @@ export interface RollCallOptions {
     isUnconfirmed(slot: number): boolean;
     heard(slots: readonly number[]): void;
   };
+  isNeighbour(member: MemberId): boolean;
   /** Asks a member whether this node's data directory was rolled back, with a RUN request. */
   ask(member: MemberId, answered: (answer: RunAnswer) => void): void;
 }
@@ -72,6 +73,8 @@ export interface RollCallOptions {
 interface Called {
   state: 'asked' | RunAnswer;
   isUnderway: boolean;
+  /** Whether the last request was answered. */
+  isAnswered: boolean;
 }
 
 export class RollCall {
@@ -142,7 +145,8 @@ export class RollCall {
 
   /**
    * Sends RUN to the members that have not yet confirmed that this node's data directory was not rolled back, and
-   * schedules the next round. Once this node has all the confirmations that it needs, each round goes to all members.
+   * schedules the next round. Once this node has all the confirmations that it needs, each round goes to its
+   * neighbours, and to the members that have missed a request.
    */
   private round(): void {
     const { env, recall, view } = this.options;
@@ -150,9 +154,10 @@ export class RollCall {
     const members = (view.topology?.members ?? []).map(({ id }) => id).filter((id) => id !== view.self);
     const isWaiting = this.isWaiting;
     for (const id of members) {
-      const called = this.called.get(id) ?? { state: 'asked', isUnderway: false };
+      const called = this.called.get(id) ?? { state: 'asked', isUnderway: false, isAnswered: false };
       this.called.set(id, called);
-      if (!called.isUnderway && !(isWaiting && called.state === 'none')) this.call(id, called);
+      const isDue = isWaiting ? called.state !== 'none' : !called.isAnswered || this.options.isNeighbour(id);
+      if (isDue && !called.isUnderway) this.call(id, called);
     }
     this.confirmSlots();
     if (recall.unconfirmedSlots > 0 && ++this.rounds === WARN_AFTER_ROUNDS) {
@@ -179,6 +184,7 @@ export class RollCall {
     called.isUnderway = true;
     this.options.ask(id, (answer) => {
       called.isUnderway = false;
+      called.isAnswered = answer !== 'missed';
       if (this.isClosed) return;
       if (answer !== 'missed' || called.state === 'asked') called.state = answer;
       if (answer !== 'later') this.confirmSlots();

@@ -4,8 +4,12 @@
  *
  * ```
  * a row is written ─▶ it is as durable as appendfsync asks ─▶ report to its proposer, in the frame of the answer
- *                                                          └▶ report to all members, unless they have just had one
+ *                                                          └▶ report to the witnesses, unless they have just had one
  * ```
+ *
+ * In a small cluster (cluster/neighbours.ts) every member is a *witness*. In a large one only the row's other replicas
+ * are, so that the cost of a write does not grow with the cluster. That suffices, because they are the members whose
+ * answers the node awaits before it votes on the row. Their reports may be old, so they name no members that are down.
  *
  * A proposer logs its own vote after it has sent its request, so its report cannot travel with the request and needs a
  * separate message. While all members are healthy, these messages are limited to about a thousand per second, since all
@@ -23,7 +27,9 @@ import type { Bytes } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { distinctOwners } from '../../cluster/owners.ts';
+import { isFullMesh } from '../../cluster/neighbours.ts';
+import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import type { Topology } from '../../cluster/topology.ts';
 import type { Store } from '../../engine/store.ts';
 import type { Timer, Timers } from '../../env/env.ts';
 import { memberWithActor } from '../../keyspace/versions/version.ts';
@@ -31,7 +37,7 @@ import type { Head } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 
 /**
- * After this node has told all members how far it has written, it pauses for this long per member before it does so
+ * After this node has told the witnesses how far it has written, it pauses for this long per witness before it does so
  * again.
  */
 const PAUSE_MS_PER_MEMBER = 1;
@@ -79,6 +85,13 @@ export class WriteProgress implements RowListener {
    * For each member, a WAL sequence number of this node that must be reported to the member as soon as it is durable.
    */
   private readonly owed = new Map<MemberId, number>();
+  /** Like `owed`, but for the witnesses, whose reports may wait for the end of a pause. */
+  private readonly due = new Map<MemberId, number>();
+  /** The replica sets of the rows that were written since the last report. Used only in a large cluster. */
+  private readonly touched = new Set<Owners>();
+  /** The members whose last report names a member that is down. They rely on getting every later report. */
+  private readonly relying = new Set<MemberId>();
+  private isSmall = true;
   /** For each member, the last WAL sequence number that this node has reported to it. */
   private readonly reported = new Map<MemberId, number>();
   /**
@@ -115,9 +128,9 @@ export class WriteProgress implements RowListener {
   wrote(key: Bytes, start: number, _end: number, _before: Head | undefined, { actor }: Head): void {
     this.written = this.options.store.lastSequence;
     if (!this.actors.includes(actor)) this.actors.push(actor);
-    if (this.absent.length > 0 && actor === this.options.actor) {
-      this.slots.push(((key[start] as number) << 8) | (key[start + 1] as number));
-    }
+    const slot = ((key[start] as number) << 8) | (key[start + 1] as number);
+    if (!this.isSmall) this.touched.add(this.options.view.owners(slot));
+    if (this.absent.length > 0 && actor === this.options.actor) this.slots.push(slot);
   }
 
   /**
@@ -128,6 +141,18 @@ export class WriteProgress implements RowListener {
     if (isListening) this.listeners.add(member);
     else this.listeners.delete(member);
     this.reported.delete(member);
+    this.due.set(member, this.written);
+    this.report();
+  }
+
+  /** The new replicas of this node's slots become witnesses of the writes that it has made so far. */
+  topologyChanged(next: Topology, previous: Topology | undefined): void {
+    const { self } = this.options.view;
+    if (!isFullMesh(next.members.length) && this.hasWritten && next.slots !== previous?.slots) {
+      next.slots.forEach(({ owners }, slot) => {
+        if (owners !== previous?.slots[slot]?.owners && distinctOwners(owners).includes(self)) this.touched.add(owners);
+      });
+    }
     this.membersChanged();
   }
 
@@ -137,7 +162,17 @@ export class WriteProgress implements RowListener {
     // Record which members took part in the writes so far before `absent` is updated, because those writes were sent to
     // the members that were healthy until now.
     this.noteProposers();
-    this.absent = this.others().filter((member) => !view.isHealthy(member));
+    const others = this.others();
+    const isSmall = isFullMesh(others.length + 1);
+    if (isSmall !== this.isSmall) {
+      // In a large cluster nothing is recorded in `shared`, so assume that every member took part in every write.
+      for (const member of others) {
+        this.shared.set(member, this.written);
+        this.due.set(member, this.written);
+      }
+    }
+    this.isSmall = isSmall;
+    this.absent = others.filter((member) => !view.isHealthy(member));
     this.report();
   }
 
@@ -154,6 +189,7 @@ export class WriteProgress implements RowListener {
     this.slots = [];
     for (const actor of actors) {
       if (actor === own) {
+        if (!this.isSmall) continue;
         for (const member of this.others()) if (!this.absent.includes(member)) this.shared.set(member, written);
         continue;
       }
@@ -167,6 +203,14 @@ export class WriteProgress implements RowListener {
     }
   }
 
+  private noteWitnesses(): void {
+    const { due, written } = this;
+    for (const member of this.isSmall ? this.listeners : this.relying) due.set(member, written);
+    for (const owners of this.touched) for (const member of distinctOwners(owners)) due.set(member, written);
+    this.touched.clear();
+    due.delete(this.options.view.self);
+  }
+
   private report(): void {
     const { store, timers } = this.options;
     this.noteProposers();
@@ -176,10 +220,15 @@ export class WriteProgress implements RowListener {
       if (owed <= sequence) this.owed.delete(member);
     }
     if (this.pause !== undefined) return;
+    this.noteWitnesses();
+    const witnesses = this.due.size;
     let isAnyReported = false;
-    for (const member of this.listeners) isAnyReported = this.tell(member, sequence) || isAnyReported;
+    for (const [member, due] of this.due) {
+      isAnyReported = this.tell(member, sequence) || isAnyReported;
+      if (due <= sequence) this.due.delete(member);
+    }
     if (!isAnyReported) return;
-    this.pause = timers.after(PAUSE_MS_PER_MEMBER * (this.listeners.size + 1), () => {
+    this.pause = timers.after(PAUSE_MS_PER_MEMBER * (witnesses + 1), () => {
       this.pause = undefined;
       this.report();
     });
@@ -194,7 +243,9 @@ export class WriteProgress implements RowListener {
     if (sequence <= (this.reported.get(member) ?? 0) || !this.listeners.has(member) || !view.isHealthy(member))
       return false;
     this.reported.set(member, sequence);
-    const absent = new Map(this.absent.map((each) => [each, this.shared.get(each) ?? 0]));
+    const absent = new Map((this.isSmall ? this.absent : []).map((each) => [each, this.shared.get(each) ?? 0]));
+    if (absent.size > 0) this.relying.add(member);
+    else this.relying.delete(member);
     this.options.tell(member, encodeProgress({ run, sequence, absent }));
     return true;
   }

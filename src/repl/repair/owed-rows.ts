@@ -4,18 +4,22 @@
  * request is empty, and its answer is that number as a u32.
  *
  * A member is asked when it becomes reachable, then twice a second while it has rows to deliver, and otherwise every
- * ten seconds. A member whose release does not know the method counts as having no rows to deliver.
+ * ten seconds, or less often in a large cluster, whose members take turns. A member whose release does not know the method counts as having no rows to deliver.
  */
 
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
+import { MAX_NEIGHBOURS } from '../../cluster/neighbours.ts';
 import type { Env, Timer } from '../../env/env.ts';
 
 const TICK_MS = 500;
 
 /** A member that has no rows to deliver to this node is asked again after this many intervals of `TICK_MS`. */
 const IDLE_TICKS = 20;
+
+/** How many members without rows to deliver are asked within `IDLE_TICKS`. A small cluster has no more than that. */
+const IDLE_ASKS = MAX_NEIGHBOURS;
 
 interface Debt {
   /** The number of rows that the member has yet to deliver to this node; undefined until the member has answered. */
@@ -38,6 +42,8 @@ export class OwedRows {
   private readonly options: OwedRowsOptions;
   private readonly debts = new Map<MemberId, Debt>();
   private readonly timer: Timer;
+  private ticks = 0;
+  private idleAsksLeft = IDLE_ASKS;
 
   constructor(options: OwedRowsOptions) {
     this.options = options;
@@ -66,10 +72,12 @@ export class OwedRows {
   private poll(): void {
     const reachable = new Set(this.reachable());
     for (const id of this.debts.keys()) if (!reachable.has(id)) this.debts.delete(id);
-    for (const id of reachable) {
-      let debt = this.debts.get(id);
-      if (debt === undefined) this.debts.set(id, (debt = { rows: undefined, ticks: 0 }));
-      if (debt.ticks-- <= 0) this.ask(id, debt);
+    for (const id of reachable) if (!this.debts.has(id)) this.debts.set(id, { rows: undefined, ticks: 0 });
+    if (++this.ticks % IDLE_TICKS === 0) this.idleAsksLeft = IDLE_ASKS;
+    const due = [...this.debts].filter(([, debt]) => debt.ticks-- <= 0);
+    // The members that are overdue for longest come first.
+    for (const [id, debt] of due.sort(([, a], [, b]) => a.ticks - b.ticks)) {
+      if (debt.rows !== 0 || this.idleAsksLeft-- > 0) this.ask(id, debt);
     }
   }
 

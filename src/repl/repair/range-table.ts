@@ -60,6 +60,7 @@ export interface RangeStatus {
 }
 
 export class RangeTable {
+  /** Ordered by member, so that consecutive comparisons can use one connection. */
   all: readonly SharedRange[] = [];
   /** Totals since this node started. */
   readonly counts = { rangesCompared: 0, rowsDiffered: 0 };
@@ -88,10 +89,12 @@ export class RangeTable {
     });
     const before = new Map(this.all.map((range) => [keyOf(range.member, range.from), range]));
     const fresh = { comparedMs: NEVER, triedMs: NEVER, rowsDiffered: 0, blocker: undefined };
-    this.all = [...shared].map(([key, range]) => {
-      const known = before.get(key);
-      return known !== undefined && sameList(known.slots, range.slots) ? known : { ...range, ...fresh };
-    });
+    this.all = [...shared]
+      .sort(([a], [b]) => a - b)
+      .map(([key, range]) => {
+        const known = before.get(key);
+        return known !== undefined && sameList(known.slots, range.slots) ? known : { ...range, ...fresh };
+      });
     this.endRequestIfDone();
   }
 
@@ -137,19 +140,21 @@ export class RangeTable {
   }
 
   status(isHealthy: (member: MemberId) => boolean): RangeStatus[] {
-    return [...new Set(this.all.map(({ from }) => from))].map((from) => {
-      const parts = this.all.filter((range) => range.from === from);
-      const comparedMs = minOf(parts.map((part) => part.comparedMs));
-      return {
-        from,
-        comparedMs: comparedMs === NEVER ? undefined : comparedMs,
-        rowsDiffered: parts.reduce((sum, part) => sum + part.rowsDiffered, 0),
-        waitsFor: parts.flatMap(({ member, blocker }) => {
-          const why = isHealthy(member) ? blocker : 'absent';
-          return why === undefined ? [] : [{ member, why }];
-        }),
-      };
-    });
+    return [...new Set(this.all.map(({ from }) => from))]
+      .sort((a, b) => a - b)
+      .map((from) => {
+        const parts = this.all.filter((range) => range.from === from);
+        const comparedMs = minOf(parts.map((part) => part.comparedMs));
+        return {
+          from,
+          comparedMs: comparedMs === NEVER ? undefined : comparedMs,
+          rowsDiffered: parts.reduce((sum, part) => sum + part.rowsDiffered, 0),
+          waitsFor: parts.flatMap(({ member, blocker }) => {
+            const why = isHealthy(member) ? blocker : 'absent';
+            return why === undefined ? [] : [{ member, why }];
+          }),
+        };
+      });
   }
 
   private endRequestIfDone(): void {

@@ -53,6 +53,11 @@ export interface SchedulerLimits {
   readonly eventRetryMs: number;
   /** The time between two periodic comparisons of the same range of slots with the same replica. */
   readonly periodMs: number;
+  /**
+   * The most periodic comparisons within `periodMs`. A node that shares more ranges with other replicas, as in a large
+   * cluster, compares them at this rate, and so takes longer to get through them.
+   */
+  readonly rangesPerPeriod: number;
   /** The shortest time between two attempts to compare the same range of slots with the same replica. */
   readonly rangeRetryMs: number;
   /**
@@ -76,6 +81,7 @@ export const SCHEDULER_LIMITS: SchedulerLimits = {
   eventDelayMs: 500,
   eventRetryMs: 500,
   periodMs: 60_000,
+  rangesPerPeriod: 96,
   rangeRetryMs: 2_000,
   pauses: { event: { factor: 1, minMs: 2 }, manual: { factor: 1, minMs: 5 }, periodic: { factor: 4, minMs: 5 } },
   maxWaitMs: 250,
@@ -141,6 +147,8 @@ export class SchedulerCore {
    * ids.
    */
   private lastMember = 0;
+  /** The earliest time for the next periodic comparison. */
+  private periodicAtMs = 0;
   /**
    * Set by KV.REPAIR PAUSE. It stops manual and periodic comparisons after their current step. Comparisons of replicas
    * that may have missed writes continue.
@@ -284,6 +292,8 @@ export class SchedulerCore {
    */
   private nextRange(priority: RangePriority, view: SchedulerView, nowMs: number): Job | undefined {
     const { ranges, limits } = this;
+    const isPaced = priority === 'periodic' && ranges.all.length > limits.rangesPerPeriod;
+    if (isPaced && !this.hasCome(this.periodicAtMs, nowMs)) return undefined;
     let next: SharedRange | undefined;
     for (const range of ranges.all) {
       const isRequested = ranges.isRequested(range);
@@ -293,6 +303,7 @@ export class SchedulerCore {
     }
     if (next === undefined) return undefined;
     next.triedMs = nowMs;
+    if (isPaced) this.periodicAtMs = nowMs + limits.periodMs / limits.rangesPerPeriod;
     return { priority, range: next, startedMs: nowMs };
   }
 }
