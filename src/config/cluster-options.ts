@@ -5,6 +5,7 @@
 
 import { LEVEL_NAMES } from './levels.ts';
 import { choice, integer, memory, type Option, OptionError, single, text, words, yesNo } from './option.ts';
+import { shardsOption } from './shard-options.ts';
 
 /** The bus listens on the port of clients plus this, as in Redis Cluster. */
 export const BUS_PORT_OFFSET = 10_000;
@@ -114,6 +115,7 @@ function announced(summary: string): Option<number> {
 }
 
 export const clusterOptions = {
+  shards: shardsOption,
   'cluster-enabled': yesNo({
     initial: false,
     change: 'start',

@@ -57,7 +57,14 @@ const SECRET = new Set([
   'tls-client-key-file-pass',
 ]);
 
+/** What a configuration was made from, as plain data. */
+export interface ConfigSource {
+  readonly path: string | undefined;
+  readonly directives: readonly Directive[];
+}
+
 export class Config {
+  readonly source: ConfigSource;
   /** Path of the configuration file, if there is one. */
   readonly path: string | undefined;
   /** Warnings about accepted directives, for the log. */
@@ -68,9 +75,12 @@ export class Config {
   readonly userLines: readonly UserLine[];
   private readonly current = new Map<string, unknown>();
   private readonly derived = new Map<string, unknown>();
+  private readonly narrowed = new Map<string, (value: never) => unknown>();
+  private frozen: readonly string[] = [];
   private readonly listeners = new Map<string, ChangeListener<unknown>[]>();
 
   private constructor(path: string | undefined, directives: readonly Directive[], problems: ConfigProblem[]) {
+    this.source = { path, directives };
     this.path = path;
     for (const [name, option] of ALL) this.current.set(name, option.initial);
     const reading: Reading = {
@@ -116,13 +126,30 @@ export class Config {
     return new Config(options.path, [...fromFile, ...flags], problems);
   }
 
+  /** Makes a configuration again, without the changes since it was loaded. */
+  static of({ path, directives }: ConfigSource): Config {
+    return new Config(path, directives, []);
+  }
+
   /** A configuration with the initial values: for tests and tools. */
   static initial(): Config {
     return new Config(undefined, [], []);
   }
 
   get<Name extends OptionName>(name: Name): OptionValue<Name> {
-    return this.current.get(name) as Values[Name];
+    const value = this.current.get(name);
+    const narrow = this.narrowed.size === 0 ? undefined : this.narrowed.get(name);
+    return (narrow === undefined ? value : narrow(value as never)) as Values[Name];
+  }
+
+  /** Makes `get` and the listeners see a shard's part of the machine's value. CONFIG GET and REWRITE see the whole. */
+  narrow<Name extends OptionName>(name: Name, part: (value: OptionValue<Name>) => OptionValue<Name>): void {
+    this.narrowed.set(name, part);
+  }
+
+  /** Makes CONFIG SET refuse these options. */
+  freeze(names: readonly OptionName[]): void {
+    this.frozen = names;
   }
 
   /** Makes CONFIG GET show what the node has derived for an option. CONFIG REWRITE does not write that to the file. */
@@ -166,9 +193,9 @@ export class Config {
     const changes = this.plan(pairs);
     const before = new Map([...changes.keys()].map((name) => [name, this.current.get(name)]));
     for (const [name, value] of changes) this.current.set(name, value);
-    for (const [name, value] of changes) {
+    for (const name of changes.keys()) {
       try {
-        for (const listener of this.listeners.get(name) ?? []) await listener(value);
+        await this.tellListeners(name);
       } catch (error) {
         if (!(error instanceof OptionError)) throw error;
         await this.restore(before);
@@ -205,7 +232,7 @@ export class Config {
     for (const [given, value] of pairs) {
       const { name, option } = optionOf(given) as NamedOption;
       if (PROTECTED.has(name)) throw setError(given, "can't set protected config");
-      if (option.change === 'start') throw setError(given, "can't set immutable config");
+      if (option.change === 'start' || this.frozen.includes(name)) throw setError(given, "can't set immutable config");
       if (changes.has(name)) throw setError(given, 'duplicate parameter');
       const words = option.manyWords ? value.split(/\s+/).filter((word) => word !== '') : [value];
       try {
@@ -220,9 +247,12 @@ export class Config {
 
   private async restore(before: ReadonlyMap<string, unknown>): Promise<void> {
     for (const [name, value] of before) this.current.set(name, value);
-    for (const [name, value] of before) {
-      for (const listener of this.listeners.get(name) ?? []) await listener(value);
-    }
+    for (const name of before.keys()) await this.tellListeners(name);
+  }
+
+  private async tellListeners(name: string): Promise<void> {
+    const value = this.get(name as OptionName);
+    for (const listener of this.listeners.get(name) ?? []) await listener(value);
   }
 
   private apply(directive: Directive, reading: Reading): void {
@@ -297,6 +327,11 @@ interface Reading {
 interface NamedOption {
   readonly name: string;
   readonly option: Option<unknown>;
+}
+
+/** Returns the name of the option that has this name or alias, in any case. */
+export function optionName(given: string): string | undefined {
+  return optionOf(given)?.name;
 }
 
 /** The option with this name or alias, in any case. */

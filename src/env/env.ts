@@ -258,6 +258,8 @@ export interface Network {
     backlog: number;
     /** Listens on this file instead of host and port; the address of its connections is `path:0`. */
     file?: SocketFile;
+    /** The other shards of this machine listen here too, and each connection goes to one of them. */
+    isShared?: boolean;
     /** After this many seconds of silence the peer is asked whether it is there; 0: never; default: 300. */
     keepAliveSeconds?: number;
     /** Uses TLS; connections are reported once the handshake is done. */

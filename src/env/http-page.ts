@@ -11,7 +11,7 @@ export interface HttpPage {
 }
 
 /** The function that renders each page, by path. */
-export type HttpPages = ReadonlyMap<string, () => HttpPage>;
+export type HttpPages = ReadonlyMap<string, () => Promise<HttpPage>>;
 
 /** A client that needs longer for its request is disconnected. */
 const REQUEST_TIMEOUT_MS = 10_000;
@@ -27,8 +27,9 @@ export function servePages(host: string, port: number, pages: HttpPages): Promis
     } else if (request.method !== 'GET' && request.method !== 'HEAD') {
       response.writeHead(405, { allow: 'GET, HEAD' }).end();
     } else {
-      const { status, contentType, text } = render();
-      response.writeHead(status, { 'content-type': contentType }).end(text);
+      void render().then(({ status, contentType, text }) => {
+        response.writeHead(status, { 'content-type': contentType }).end(text);
+      });
     }
   });
   // It must not keep the process alive.

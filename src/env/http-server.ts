@@ -40,7 +40,7 @@ export async function listenHttp({ host, port, tls, respond }: HttpServerOptions
   await new Promise<void>((resolve, reject) => {
     // The listener stays, so that a later failure to accept a connection does not end the process.
     server.on('error', (error) => reject(new Error(bindReason(error, host, port), { cause: error })));
-    server.listen({ host, port }, resolve);
+    server.listen({ host, port, exclusive: true }, resolve);
   });
   return {
     port,

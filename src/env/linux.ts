@@ -1,7 +1,7 @@
 /**
  * The calls of Linux and its C library that Node.js lacks, made through the foreign function interface koffi.
  *
- * They only affect latency and memory use. On other systems, or if koffi cannot be loaded, `linux()` returns undefined
+ * None is needed for correctness. On other systems, or if koffi cannot be loaded, `linux()` returns undefined
  * and the callers do without them.
  */
 
@@ -18,6 +18,7 @@ const SYNC_FILE_RANGE_WAIT_BEFORE = 1;
 const SYNC_FILE_RANGE_WRITE = 2;
 const PROT_READ = 1;
 const MAP_SHARED = 1;
+const PR_SET_PDEATHSIG = 1;
 
 /** A multiple of every page size that Linux uses. */
 const MAPPING_STEP_BYTES = 64 * 1024;
@@ -41,6 +42,7 @@ export class Linux {
   readonly #mincore: Call;
   readonly #munmap: Call;
   readonly #getPageSize: Call;
+  readonly #prctl: Call;
   readonly #mallocTrim: Call | undefined;
   /** One `struct iovec`: an address and a length. */
   readonly #vector = new BigUint64Array(2);
@@ -56,6 +58,7 @@ export class Linux {
     this.#mincore = declare('int mincore(intptr_t, size_t, void *)');
     this.#munmap = declare('int munmap(intptr_t, size_t)');
     this.#getPageSize = declare('int getpagesize()');
+    this.#prctl = declare('int prctl(int, unsigned long, unsigned long, unsigned long, unsigned long)');
     try {
       this.#mallocTrim = declare('int malloc_trim(size_t)');
     } catch {
@@ -105,6 +108,11 @@ export class Linux {
     const bytes = new Uint8Array(length + PAGE_BYTES);
     const start = PAGE_BYTES - Number(this.#koffi.address(bytes) % BigInt(PAGE_BYTES));
     return bytes.subarray(start, start + length);
+  }
+
+  /** Makes the kernel kill this process as soon as its parent has ended. */
+  dieWithParent(): void {
+    this.#prctl(PR_SET_PDEATHSIG, constants.signals.SIGKILL, 0, 0, 0);
   }
 
   /** Returns the memory that malloc holds in its free lists to the operating system. */

@@ -119,7 +119,8 @@ function bind(path: string): Promise<Server | 'taken' | 'unsupported'> {
         reject(new Error(`${absolute(dirname(path))} cannot be written by this user`, { cause: error }));
       else reject(error);
     });
-    server.listen(path, () => {
+    // In a shard, Node.js would otherwise let the supervisor hold the socket.
+    server.listen({ path, exclusive: true }, () => {
       server.unref();
       resolve(server);
     });

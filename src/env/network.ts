@@ -216,8 +216,9 @@ export class NodeNetwork implements Network {
   }
 
   async listen(options: Parameters<Network['listen']>[0]): Promise<Listener> {
-    const { host, port, backlog, file } = options;
-    if (file !== undefined) await makeWayForSocket(file.path);
+    const { host, port, backlog, file, isShared = false } = options;
+    // The supervisor of the shards listens on a shared file, and has made way for it.
+    if (file !== undefined && !isShared) await makeWayForSocket(file.path);
     const server = this.#newServer(options);
     await new Promise<void>((resolve, reject) => {
       const refused = (error: Error): void => {
@@ -226,7 +227,8 @@ export class NodeNetwork implements Network {
         reject(new Error(reason, { cause: error }));
       };
       server.once('error', refused);
-      server.listen(file === undefined ? { host, port, backlog, ipv6Only: true } : { path: file.path, backlog }, () => {
+      const place = file === undefined ? { host, port, ipv6Only: true } : { path: file.path };
+      server.listen({ ...place, backlog, exclusive: !isShared }, () => {
         server.off('error', refused);
         server.on('error', (error) => this.#acceptFailed(error));
         resolve();

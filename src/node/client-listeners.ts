@@ -5,11 +5,14 @@
  * A cluster node also listens on its shard ports (run/cluster/layout/shard.ts). If one of those is in use, the node
  * logs a warning and sends Redis Cluster clients to its ordinary ports.
  *
+ * The shards of one machine share all listeners except those on their shard ports, which they cannot do without.
+ *
  * Invariant: except during a change, a port is open on all required addresses of `bind`, or on none (port 0).
  */
 
 import { resolve } from 'node:path';
 import { pushAll } from '../util/arrays.ts';
+import { must } from '../util/assert.ts';
 import { OptionError } from '../config/option.ts';
 import { tlsOptionNames } from '../config/tls-options.ts';
 import { hasShardPorts } from '../cluster/cluster-id.ts';
@@ -54,6 +57,8 @@ export class ClientListeners {
   private shards: ShardPorts;
   /** Undefined until `open`. */
   private places: Places | undefined = undefined;
+  /** A shard opens its client ports only when its supervisor says so. */
+  private takesClients: boolean;
   private reloads: { cancel(): void } | undefined = undefined;
 
   constructor(options: { server: Server; front: RespServer<Client>; log: Log }) {
@@ -63,6 +68,7 @@ export class ClientListeners {
     this.front = options.front;
     this.log = options.log;
     this.shards = shardPortsOf(config);
+    this.takesClients = !this.hasSiblings;
     for (const name of REOPENING) config.onChange(name, () => this.change(REFUSALS[name]));
     const renewed = tlsOptionNames.filter((name) => name !== 'tls-port' && name !== 'tls-auth-clients');
     for (const name of renewed) config.onChange(name, () => this.renewTls());
@@ -83,21 +89,35 @@ export class ClientListeners {
 
   /** Opens all listeners. Rejects if a required address or a certificate is unavailable. */
   async open(): Promise<void> {
-    const { config } = this.server;
     const places = (this.places ??= this.readPlaces());
     try {
-      if (places.port !== 0) await this.listen(places, places.port);
-      if (places.tls !== undefined) await this.listen(places, places.tlsPort, places.tls);
-      this.server.port = this.listeners[0]?.listener.port ?? 0;
-      const sentinelPort = config.get('sentinel-port');
-      if (sentinelPort !== 0) await this.listen(places, sentinelPort);
-      if (config.get('unixsocket') !== '') await this.listenOnFile(resolve(config.get('unixsocket')));
+      if (this.takesClients) await this.openClientPorts(places);
+      if (this.server.cluster !== undefined) await this.openShards(places);
     } catch (error) {
       await this.shut();
       throw error;
     }
-    if (this.server.cluster !== undefined) await this.openShards(places);
     this.followFiles();
+  }
+
+  /** Opens the listeners that a shard shares with the others. Requires: `open` has succeeded. */
+  openShared(): Promise<void> {
+    this.takesClients = true;
+    return this.openClientPorts(must(this.places, 'the shard ports are open'));
+  }
+
+  private async openClientPorts(places: Places): Promise<void> {
+    const { config } = this.server;
+    if (places.port !== 0) await this.listen(places, places.port);
+    if (places.tls !== undefined) await this.listen(places, places.tlsPort, places.tls);
+    this.server.port = this.listeners[0]?.listener.port ?? 0;
+    const sentinelPort = config.get('sentinel-port');
+    if (sentinelPort !== 0) await this.listen(places, sentinelPort);
+    if (config.get('unixsocket') !== '') await this.listenOnFile(resolve(config.get('unixsocket')));
+  }
+
+  private get hasSiblings(): boolean {
+    return this.server.machine.shard !== undefined;
   }
 
   private async openShards(places: Places): Promise<void> {
@@ -114,6 +134,7 @@ export class ClientListeners {
       } catch (error) {
         await Promise.all(made.map((listener) => listener.close()));
         const reason = messageOf(error);
+        if (this.hasSiblings) throw new Error(`failed to open the shard port: ${reason}`, { cause: error });
         this.log.warn(
           'failed to open the shard port; Redis Cluster clients will use the ordinary port and count keys several times; ' +
             'see cluster-shard-port',
@@ -153,7 +174,7 @@ export class ClientListeners {
   }
 
   private listen(places: Places, port: number, tls?: TlsServerIdentity): Promise<void> {
-    const at = { port, isShard: false, ...(tls === undefined ? {} : { tls }) };
+    const at = { port, isShard: false, isShared: this.hasSiblings, ...(tls === undefined ? {} : { tls }) };
     return this.listenAt(places, at, (address, listener) => this.listeners.push({ address, listener }));
   }
 
@@ -171,7 +192,8 @@ export class ClientListeners {
   private async listenOnFile(path: string): Promise<void> {
     const { config } = this.server;
     const file = { path, rights: config.get('unixsocketperm') };
-    const listener = await this.front.listen({ host: '', port: 0, backlog: config.get('tcp-backlog'), file });
+    const backlog = config.get('tcp-backlog');
+    const listener = await this.front.listen({ host: '', port: 0, backlog, file, isShared: this.hasSiblings });
     this.listeners.push({ address: path, listener });
   }
 

@@ -24,13 +24,29 @@ export function secretOf(config: Config): string {
   return config.get('cluster-secret') || config.get('masterauth');
 }
 
+/** Returns an address at which the bus would accept unauthenticated nodes from the network, if there is one. */
+function unprotectedHost(config: Config): string | undefined {
+  if (secretOf(config) !== '' || isBusTls(config)) return undefined;
+  return bindingsOf(config.get('bind')).find(({ host }) => !isLoopback(host))?.host;
+}
+
+function newSecret(random: Random): string {
+  return Buffer.from(random.bytes(SECRET_BYTES)).toString('hex');
+}
+
+/** Returns the secret of a machine's shards. A machine that is not meant for a cluster makes one up if it needs one. */
+export function secretForShards(config: Config, random: Random): string {
+  const isAlone = !config.get('cluster-enabled') && config.get('join').length === 0;
+  return isAlone && unprotectedHost(config) !== undefined ? newSecret(random) : secretOf(config);
+}
+
 /** Throws, with a message for the operator, if the bus would accept unauthenticated nodes from the network. */
 export function checkBinding(config: Config, random: Random): void {
-  const open = bindingsOf(config.get('bind')).find(({ host }) => !isLoopback(host));
-  if (open === undefined || secretOf(config) !== '' || isBusTls(config)) return;
-  const secret = Buffer.from(random.bytes(SECRET_BYTES)).toString('hex');
+  const host = unprotectedHost(config);
+  if (host === undefined) return;
+  const secret = newSecret(random);
   throw new Error(
-    `the bus would listen on ${open.host}, where any host that reaches it could join: set cluster-secret, the same on every node, ` +
+    `the bus would listen on ${host}, where any host that reaches it could join: set cluster-secret, the same on every node, ` +
       `for example cluster-secret ${secret}, or tls-cluster, or bind loopback addresses only`,
   );
 }
@@ -39,6 +55,12 @@ export function checkBinding(config: Config, random: Random): void {
 function hostOf(config: Config): string {
   const bindings = bindingsOf(config.get('bind'));
   return (bindings.find(({ optional }) => !optional) ?? bindings[0])?.host ?? '127.0.0.1';
+}
+
+/** Returns a host at which a process on this machine reaches this node. */
+export function localHostOf(config: Config): string {
+  const host = hostOf(config);
+  return host === '0.0.0.0' ? '127.0.0.1' : host === '::' ? '::1' : host;
 }
 
 /** Returns the client port, preferring the one without TLS. */

@@ -1,5 +1,6 @@
 /** Shows the links (link/) the centre in which this node runs: its cluster, or the node alone. */
 
+import { byMachine, machineOf } from '../cluster/machines.ts';
 import { busMethod, METHOD_FAILED } from '../cluster/bus-method.ts';
 import { ByteReader } from '../cluster/byte-cursor.ts';
 import type { MemberId } from '../cluster/member.ts';
@@ -87,8 +88,14 @@ export class LinkSite implements Site {
       const tlsPort = config.get('cluster-announce-tls-port') || config.get('tls-port');
       return [{ id: 0, identity: nodeId, host: announcedHost(config), plainPort, tlsPort }];
     }
-    return (cluster.topology?.members ?? []).map((member) => {
-      const { plain = member.port, tls = member.port } = cluster.portsOf(member.id) ?? {};
+    const members = cluster.topology?.members ?? [];
+    const machines = byMachine(members);
+    return members.map((member) => {
+      const ports = cluster.portsOf(member.id);
+      // The shards of a machine share their client ports, so only a shard port leads to a particular one.
+      const hasSiblings = (machines.get(machineOf(member))?.length ?? 0) > 1;
+      const plain = (hasSiblings ? ports?.shard : ports?.plain) ?? member.port;
+      const tls = (hasSiblings ? ports?.shardTls : ports?.tls) ?? member.port;
       return { id: member.id, identity: member.identity, host: member.host, plainPort: plain, tlsPort: tls };
     });
   }

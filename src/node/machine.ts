@@ -3,18 +3,24 @@
 import { spawn } from 'node:child_process';
 import { arch, constants, networkInterfaces, release, setPriority, totalmem, type } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
-import type { Machine } from '../run/machine.ts';
+import type { Machine, MachineShard } from '../run/machine.ts';
 import { readBootId, readFileLimit, readThreadCpu } from '../env/boot.ts';
 import { linux } from '../env/linux.ts';
 import { collectGarbage } from '../env/v8-flags.ts';
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' };
 
-/** `budgetBytes` is the directive `memory-budget`, or 0 if it is not set. */
-export function readMachine(supervisor: string, budgetBytes = 0): Machine {
+/** Returns the memory of the container or, if that has no limit, of the machine. */
+export function readMemoryLimit(): number {
   // Node.js reads the limit of cgroup v1 or v2. It reports 0 or a huge number if there is none.
-  const memoryLimitBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity, budgetBytes || Infinity);
+  return Math.min(totalmem(), process.constrainedMemory() || Infinity);
+}
+
+/** `budgetBytes` is this process's `memory-budget`, or 0 if it is not set. */
+export function readMachine(supervisor: string, budgetBytes = 0, shard?: MachineShard): Machine {
+  const memoryLimitBytes = Math.min(Math.floor(readMemoryLimit() / (shard?.count ?? 1)), budgetBytes || Infinity);
   return {
+    shard,
     processId: process.pid,
     supervisor,
     system: `${type()} ${release()} ${ARCHITECTURES[arch()] ?? arch()}`,

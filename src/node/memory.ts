@@ -19,11 +19,12 @@ export function engineMemory(plan: MemoryPlan): Partial<EngineOptions> {
 }
 
 /** Sizes the caches above the engine, and makes CONFIG GET show the sizes that are in effect. */
-export function applyMemoryPlan({ config, keyspace, memoryPlan: plan }: Server): void {
+export function applyMemoryPlan({ config, keyspace, machine, memoryPlan: plan }: Server): void {
+  const shards = machine.shard?.count ?? 1;
   keyspace.cells.maxBytes = plan.otherCacheBytes;
-  config.showDerived('memory-budget', plan.budgetBytes);
-  config.showDerived('memtable-size', plan.memtableBytes);
-  config.showDerived('block-cache-size', plan.blockCacheBytes);
+  config.showDerived('memory-budget', shards * plan.budgetBytes);
+  config.showDerived('memtable-size', shards * plan.memtableBytes);
+  config.showDerived('block-cache-size', shards * plan.blockCacheBytes);
 }
 
 /** Keeps the resident memory within the budget until the timer is cancelled. A simulated node has none to measure. */

@@ -21,12 +21,14 @@ import { defaultTableFormat } from '../engine/table/writer.ts';
 import { turnEnd, type Env, type Log, type LoopDelay, type Timer } from '../env/env.ts';
 import { BootMark } from './boot.ts';
 import { NodeCluster } from './cluster.ts';
-import { metricsPage } from '../server/metrics/metrics-page.ts';
+import type { Metric } from '../server/metrics/exposition.ts';
+import { metricsOf } from '../server/metrics/metrics-page.ts';
 import { ClientListeners } from './client-listeners.ts';
 import { type ConsoleListener, openConsole } from './console-listener.ts';
 import { type Background, startBackground } from './background.ts';
 import { type Identity, identify } from './identity.ts';
 import { applyMemoryPlan, engineMemory, governMemory } from './memory.ts';
+import { hasRows } from './own-rows.ts';
 import { takeOverUsers } from './users.ts';
 import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
 import { FEATURES_VALUE } from '../engine/manifest/manifest.ts';
@@ -70,6 +72,7 @@ export interface NodeOptions {
 export class Node {
   readonly server: Server;
   private readonly engine: Engine;
+  private readonly state: KeyspaceState;
   private readonly front: RespServer<Client>;
   private readonly listeners: ClientListeners;
   private readonly background: Background;
@@ -82,6 +85,7 @@ export class Node {
   private readonly transfer: Transfer;
   private governor: Timer | undefined = undefined;
   private switches: Timer | undefined = undefined;
+  private closingClients: Promise<void> | undefined = undefined;
   private closing: Promise<void> | undefined = undefined;
 
   /** Opens the data and serves clients. Rejects with an error for the operator. */
@@ -134,6 +138,8 @@ export class Node {
       await node.cluster?.start((reason) =>
         node.giveUp(options, { what: 'this node cannot join its cluster', reason }),
       );
+      // The machine's clients must not be handed to a shard that cannot serve them yet.
+      if ((options.machine.shard?.index ?? 0) > 0) await node.untilJoined();
       await node.server.users.load();
       await node.server.functions.load(node.server.keyspace, node.server.env);
       await node.server.eviction.start();
@@ -150,6 +156,12 @@ export class Node {
       throw error;
     }
     return node;
+  }
+
+  private untilJoined(): Promise<void> {
+    const keeper = this.cluster?.keeper;
+    if (keeper === undefined || keeper.topology !== undefined) return Promise.resolve();
+    return new Promise((resolve) => void keeper.onTopology(() => resolve()));
   }
 
   /** Counts the rows again, after a repair has lost records. */
@@ -175,6 +187,7 @@ export class Node {
     const transfer = new Transfer({ server, dispatcher, tls: () => outgoingTls(config, env.disk) });
     server.transfer = this.transfer = transfer;
     this.engine = engine;
+    this.state = state;
     this.server = server;
     this.dispatcher = dispatcher;
     this.front = new RespServer<Client>({
@@ -215,6 +228,7 @@ export class Node {
       isShared: () => this.cluster?.isShared === true,
     });
     server.shutdown = async ({ now }) => {
+      if (machine.shard !== undefined) return await machine.shard.shutDown(now);
       await this.close(now ? 0 : SHUTDOWN_GRACE_MS);
       options.onShutdown(false);
     };
@@ -240,6 +254,13 @@ export class Node {
       excluded: (reason) => this.giveUp(options, { what: 'this node is shutting down', reason, graceMs: 0 }),
       outdated: () => void this.endOutdated(options, boot),
     });
+    const { shard } = options.machine;
+    if (shard === undefined || server.cluster === undefined) return;
+    server.cluster.joining.shard = {
+      isFirst: shard.index === 0,
+      enableMachines: () => server.keyspace.features.enable('machines'),
+      moveMachine: (address) => shard.moveMachine(address),
+    };
   }
 
   private openLinks(state: KeyspaceState, { hlc }: Identity): void {
@@ -275,9 +296,15 @@ export class Node {
     return this.listeners.addresses;
   }
 
-  /** Returns the metrics page for Prometheus. `loopDelay` covers the time since the previous page. */
-  metrics(loopDelay: LoopDelay): string {
-    return metricsPage(this.server, loopDelay);
+  /** Returns the metrics for Prometheus. `loopDelay` covers the time since they were last asked for. */
+  metrics(loopDelay: LoopDelay): Metric[] {
+    return metricsOf(this.server, loopDelay);
+  }
+
+  /** Whether this node stores any key, or acknowledged writes that it has yet to deliver to their replicas. */
+  holdsData(): boolean {
+    const pending = this.cluster?.rows.pending.metrics()['pendingSiblingKeys'] ?? 0;
+    return pending > 0 || hasRows(this.state);
   }
 
   /**
@@ -285,7 +312,7 @@ export class Node {
    * nodes does not count: a load balancer must not take every node out of service because some slots lack a majority.
    */
   whyNotReady(): string | undefined {
-    if (this.closing !== undefined) return 'the node is shutting down';
+    if (this.closingClients !== undefined) return 'the node is shutting down';
     if (this.cluster?.keeper.self === 0) return 'the node is not a member of a cluster';
     return this.cluster?.isRecovering === true ? 'the node is recovering its keys from other replicas' : undefined;
   }
@@ -296,7 +323,18 @@ export class Node {
     return this.closing;
   }
 
-  private async closeInOrder(graceMs: number): Promise<void> {
+  /** Makes a shard accept clients at the ports of its machine. Any other node does so from its start. */
+  openClients(): Promise<void> {
+    return this.listeners.openShared();
+  }
+
+  /** The first step of `close`. The node still serves the other members afterwards. */
+  closeClients(graceMs = SHUTDOWN_GRACE_MS): Promise<void> {
+    this.closingClients ??= this.closeFront(graceMs);
+    return this.closingClients;
+  }
+
+  private async closeFront(graceMs: number): Promise<void> {
     this.server.isClosing = true;
     this.switches?.cancel();
     this.governor?.cancel();
@@ -307,6 +345,10 @@ export class Node {
     this.listeners.close();
     await this.webConsole?.close();
     await this.front.close(graceMs);
+  }
+
+  private async closeInOrder(graceMs: number): Promise<void> {
+    await this.closeClients(graceMs);
     await this.transfer.stop();
     await this.links?.stop();
     await this.background.stop();

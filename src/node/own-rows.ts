@@ -8,6 +8,12 @@ import { DATABASES_KEY, FLUSH_KEY, type KeyspaceState } from '../keyspace/rows/k
 import { localKey } from '../keyspace/rows/row-key.ts';
 import { findLargeRow } from '../repl/topology/large-rows.ts';
 
+/** Whether there is any key in any database, expired or not. */
+export function hasRows({ counts }: KeyspaceState): boolean {
+  for (let database = 0; database < 256; database++) if (counts.total(database) > 0) return true;
+  return false;
+}
+
 export class OwnRows {
   private readonly env: Env;
   private readonly engine: Engine;
@@ -22,9 +28,7 @@ export class OwnRows {
   }
 
   exist(): boolean {
-    const { counts } = this.state;
-    for (let database = 0; database < 256; database++) if (counts.total(database) > 0) return true;
-    return false;
+    return hasRows(this.state);
   }
 
   /** Returns the reason why this node's rows cannot be replicated, or undefined if they can. */

@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import type { Config } from '../config/config.ts';
 import { OptionError } from '../config/option.ts';
 import type { Log } from '../env/env.ts';
+import { localHostOf } from '../node/cluster-config.ts';
 import type { Node } from '../node/node.ts';
 
 /** Files that a node needs for itself: tables, log, other nodes. */
@@ -46,15 +47,33 @@ export function announce(log: Log, node: Node, config: Config, version: string):
     log.info('port is 0: not listening for clients');
     return;
   }
-  const password = config.get('requirepass') === '' ? '' : ' -a <requirepass>';
-  if (address.startsWith('/')) {
-    log.info(`ready: redis-cli -s ${address}${password}`);
-    return;
-  }
-  const host = address.slice(0, address.lastIndexOf(':')).replaceAll(/^\[|\]$/g, '');
+  if (address.startsWith('/')) log.info(`ready: redis-cli -s ${address}${passwordFlag(config)}`);
+  else announceReady(log, config, address.slice(0, address.lastIndexOf(':')).replaceAll(/^\[|\]$/g, ''), server.port);
+}
+
+/** Like `announce`, for the supervisor of shards. */
+export function announceShards(log: Log, config: Config, { version, count }: { version: string; count: number }): void {
+  const port = config.get('port') || config.get('tls-port');
+  log.info(`Kvorum ${version}: a Redis server whose data lives on disk`, {
+    port,
+    bind: config.get('bind'),
+    dir: resolve(config.get('dir')),
+    process: process.pid,
+    config: config.path ?? 'none',
+    appendfsync: config.get('appendfsync'),
+    shards: count,
+  });
+  announceReady(log, config, localHostOf(config), port);
+}
+
+function passwordFlag(config: Config): string {
+  return config.get('requirepass') === '' ? '' : ' -a <requirepass>';
+}
+
+function announceReady(log: Log, config: Config, host: string, port: number): void {
   const isLocal = host === '127.0.0.1' || host === '0.0.0.0' || host === '::' || host === '::1';
   const tls = config.get('port') === 0 ? ' --tls --cacert <authority>' : '';
-  log.info(`ready: redis-cli${tls}${isLocal ? '' : ` -h ${host}`} -p ${server.port}${password}`);
+  log.info(`ready: redis-cli${tls}${isLocal ? '' : ` -h ${host}`} -p ${port}${passwordFlag(config)}`);
 }
 
 function countRows({ server }: Node): number {

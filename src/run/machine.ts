@@ -5,7 +5,36 @@ export interface CpuTime {
   readonly systemUs: number;
 }
 
+/** An option and its value, as in CONFIG SET. */
+export type Setting = readonly [name: string, value: string];
+
+/** The reply of another shard to a command. `done` stands for any reply that is not listed. */
+export type ShardReply =
+  | { readonly kind: 'text'; readonly text: string }
+  | { readonly kind: 'error'; readonly text: string }
+  | { readonly kind: 'number'; readonly value: number }
+  | { readonly kind: 'done' };
+
+/** A node's place among the shards of its machine, and what it can ask of their supervisor (program/shards/). */
+export interface MachineShard {
+  /** From 0. It is `count` or more for a shard that is being retired. */
+  readonly index: number;
+  readonly count: number;
+  /** The process id of the supervisor. */
+  readonly supervisorId: number;
+  /** Sets options at every shard. Resolves to the error reply if they are refused. */
+  setConfig(settings: readonly Setting[]): Promise<string | undefined>;
+  /** Runs a command at the other shards. One that is down counts as an error, and so does a slow one unless `waits`. */
+  runOnOthers(words: readonly Uint8Array[], waits: boolean): Promise<ShardReply[]>;
+  /** Takes the machine into the cluster of the member at this bus address. Rejects with the reason if it cannot. */
+  moveMachine(address: string): Promise<void>;
+  /** Stops every shard and the supervisor. With `now`, they do not wait for clients. */
+  shutDown(now: boolean): Promise<void>;
+}
+
 export interface Machine {
+  /** Undefined unless the process is one of the shards of `kvorum --shards N`. */
+  readonly shard?: MachineShard | undefined;
   readonly processId: number;
   /** Who waits for the process to be ready: `no`, `systemd` or `upstart`. */
   readonly supervisor: string;

@@ -37,6 +37,7 @@ import { serverCommands } from './server.ts';
 import { dictionaryCommands } from '../commands/collections/set-dictionaries.ts';
 import { setCommands } from '../commands/collections/set.ts';
 import { siblingCommands } from './sibling-commands.ts';
+import { acrossShards } from './every-shard.ts';
 import { slowlogCommands } from './slowlog.ts';
 import { sortCommands } from '../commands/keys/sort.ts';
 import { sortedSetCommands } from '../commands/sorted-sets/sorted-set.ts';
@@ -47,7 +48,9 @@ import { linkRowCommands } from '../commands/linked/link-commands.ts';
 import { refusingLinkedKeys } from '../commands/linked/refusals.ts';
 
 export function allCommands(server: Server): readonly AnyCommand[] {
-  const about = (rows: readonly ServerCommand[]): readonly AnyCommand[] => commandsOf(server, rows);
+  const { shard } = server.machine;
+  const about = (rows: readonly ServerCommand[]): readonly AnyCommand[] =>
+    commandsOf(server, shard === undefined ? rows : acrossShards(rows, shard));
   const rows: readonly AnyCommand[] = [
     ...stringCommands,
     ...hashCommands,

@@ -4,6 +4,7 @@
  * Invariant: `server.clients` holds exactly the admitted clients whose connection is not closed.
  */
 
+import { MAX_SHARDS } from '../config/shard-options.ts';
 import type { AclUser } from '../run/acl/acl-user.ts';
 import { DEFAULT_USER } from '../run/acl/acl-users.ts';
 import { Client } from '../run/client.ts';
@@ -22,7 +23,7 @@ export function admit(server: Server, connection: ClientConnection): Client | Er
     return new ErrorReply(PROTECTED_MODE);
   }
   const client = new Client({
-    id: server.nextClientId(),
+    id: newClientId(server),
     server,
     connection,
     nowMs: server.env.clock.wallMs(),
@@ -34,6 +35,12 @@ export function admit(server: Server, connection: ClientConnection): Client | Er
   if (server.users.isTentative && user === standard) server.users.unasked.add(client);
   server.clients.set(client.id, client);
   return client;
+}
+
+/** Ids are unique on a machine, so that CLIENT KILL or REDIRECT never takes a client of one shard for that of another. */
+function newClientId(server: Server): number {
+  const { shard } = server.machine;
+  return shard === undefined ? server.nextClientId() : server.nextClientId() * MAX_SHARDS + shard.index;
 }
 
 /**

@@ -33,6 +33,12 @@ async function set(_view: View, args: Args, { server }: ServerContext): Promise<
   if (server.users.find(DEFAULT_USER)?.hasOwnPassword === true && pairs.some(([name]) => isPassword(name))) {
     throw new CommandError(OWN_PASSWORD);
   }
+  const { shard } = server.machine;
+  if (shard !== undefined) {
+    const refusal = await shard.setConfig(pairs);
+    if (refusal !== undefined) throw new CommandError(refusal);
+    return OK;
+  }
   try {
     for (const note of await server.config.set(pairs)) server.env.log.warn(note);
   } catch (error) {

@@ -89,12 +89,26 @@ function wanted(args: Args): ReadonlySet<string> {
   return names;
 }
 
+/** Whether the section `shard` is named. INFO then describes the node that replies, at whichever port it is asked. */
+export function asksForShard(args: Args): boolean {
+  return wanted(args).has('shard');
+}
+
 /** The reply of INFO to these arguments. */
 export function infoOf(server: Server, args: Args, client?: Client): string {
   const names = wanted(args);
   const texts = [...SECTIONS]
     .filter(([name]) => names.has(name))
-    .map(([, section]) => infoText(section.title, section.fields(server, client)));
+    .map(([, section]) => infoText(section.title, section.fields(server, names.has('shard') ? undefined : client)));
+  const { shard } = server.machine;
+  if (names.has('shard') && shard !== undefined) {
+    texts.push(
+      infoText('Shard', [
+        ['shard_index', shard.index],
+        ['shard_count', shard.count],
+      ]),
+    );
+  }
   if (names.has('sentinel') && isAtSentinelPort(server, client)) {
     texts.push(infoText('Sentinel', sentinelFields(server, client)));
   }

@@ -170,8 +170,6 @@ export interface TopologyJoinOptions {
   readonly voter: TopologyVoter;
   readonly bus: Pick<Bus, 'requestAt' | 'whyMissed' | 'capabilitiesOf'>;
   readonly entry: Entry;
-  /** Undefined unless this node is a shard. */
-  readonly shard?: JoiningShard | undefined;
   /** The replication factor if this node founds a cluster. */
   readonly replicas: number;
   /** Whether this node has any key in any database, expired or not. */
@@ -207,6 +205,8 @@ function isRefusal(error: unknown): error is EngineError {
 export type Attempt = { readonly kind: 'joined' } | { readonly kind: 'failed'; readonly reason: string };
 
 export class TopologyJoin {
+  /** Set before `enter` if this node is a shard. */
+  shard: JoiningShard | undefined = undefined;
   private readonly options: TopologyJoinOptions;
   private readonly env: TopologyJoinOptions['env'];
   private readonly keeper: TopologyKeeper;
@@ -311,6 +311,17 @@ export class TopologyJoin {
     return refusal === undefined ? await this.moveTo(address) : { kind: 'failed', reason: refusal };
   }
 
+  /**
+   * Returns why this node cannot admit further shards of its machine yet, or undefined if it can. Every member computes
+   * placement, so this switches the feature `machines` on.
+   */
+  async whyNoShards(): Promise<string | undefined> {
+    const { shard } = this;
+    if (shard?.isFirst !== true) return 'the node is not the first shard of a machine';
+    if (this.keeper.self === 0) return 'the first shard is not a member of a cluster';
+    return (await this.whyNoneJoins()) ?? (await shard.enableMachines());
+  }
+
   /** Handles the bus method JOIN. */
   readonly onJoin = (arrival: Arrival, answer: Answer): void => {
     let request: JoinRequest;
@@ -342,13 +353,9 @@ export class TopologyJoin {
     const { entry, holdsKeys } = request;
     const isMember = keeper.topology?.members.some((member) => member.identity === entry.identity) === true;
     if (holdsKeys && !isMember) throw new TopologyError('refused', 'a node that has keys of its own cannot join');
-    if (!isMember && keeper.topology?.members.length === 1) {
-      // Refuse the join if this node's data cannot be replicated. `whyAlone` caches its result, and a client may have
-      // run SWAPDB since, so SWAPDB is checked separately.
-      const reason = (await this.whyAlone()) ?? this.options.whySwapped();
-      if (reason !== undefined) throw new TopologyError('refused', `no node can join: ${reason}`);
-    }
-    const machine = request.kind === 'shard' ? await this.machineForShards() : undefined;
+    const reason = isMember ? undefined : await this.whyNoneJoins();
+    if (reason !== undefined) throw new TopologyError('refused', `no node can join: ${reason}`);
+    const machine = request.kind === 'shard' ? await this.machineForShard() : undefined;
     const plan = entering(entry, this.options.bus.capabilitiesOf(entry.identity), machine);
     // If the node is already a member and its entry is unchanged, answer without changing the topology. The node may
     // have crashed while it joined, and a topology change might need the vote of that very node.
@@ -360,13 +367,18 @@ export class TopologyJoin {
     return copyOf(keeper.bytesOf(topology));
   }
 
-  /** Returns the name of this node's machine, once the cluster is able to keep the replicas of a slot off one machine. */
-  private async machineForShards(): Promise<string> {
-    const { shard, entry } = this.options;
-    if (shard?.isFirst !== true) throw new TopologyError('refused', 'the node is not the first shard of a machine');
-    const obstacle = await shard.enableMachines();
-    if (obstacle !== undefined) throw new TopologyError('refused', `the cluster cannot have shards yet: ${obstacle}`);
-    return entry.identity;
+  /** Returns the name of this node's machine, to which a shard asks to be added. */
+  private async machineForShard(): Promise<string> {
+    const obstacle = await this.whyNoShards();
+    if (obstacle !== undefined) throw new TopologyError('refused', obstacle);
+    return this.options.entry.identity;
+  }
+
+  /** Returns why no other node can join this one, if it is the only member. */
+  private async whyNoneJoins(): Promise<string | undefined> {
+    if (this.keeper.topology?.members.length !== 1) return undefined;
+    // `whyAlone` caches its result, and a client may have run SWAPDB since, so SWAPDB is checked separately.
+    return (await this.whyAlone()) ?? this.options.whySwapped();
   }
 
   private whyAlone(): Promise<string | undefined> {
@@ -411,7 +423,7 @@ export class TopologyJoin {
 
   /** Joins the cluster of the member at `address`. A machine that is a cluster of its own does so as a whole. */
   private async leaveFor(address: string): Promise<Attempt> {
-    const { shard } = this.options;
+    const { shard } = this;
     const machines = byMachine(this.keeper.topology?.members ?? []).size;
     if (shard === undefined || machines > 1 || (machines === 0 && shard.isFirst)) return await this.moveAlone(address);
     try {
@@ -465,8 +477,8 @@ export class TopologyJoin {
   }
 
   private async joinAt(address: string): Promise<Attempt> {
-    const { entry, voter, shard } = this.options;
-    const kind = shard?.isFirst === false ? 'shard' : 'join';
+    const { entry, voter } = this.options;
+    const kind = this.shard?.isFirst === false ? 'shard' : 'join';
     const outcome = await this.ask(address, { kind, holdsKeys: this.options.holdsKeys(), entry });
     if (outcome.kind === 'failed') return outcome;
     try {

@@ -25,6 +25,19 @@ export function single(name: string, type: MetricType, value: number, help?: str
   return { name, type, samples: [{ value }], ...(help === undefined ? {} : { help }) };
 }
 
+/** Joins the metrics of several processes, whose samples are told apart by further labels. */
+export function mergeMetrics(parts: readonly { labels: Labels; metrics: readonly Metric[] }[]): Metric[] {
+  const merged = new Map<string, Metric & { samples: Sample[] }>();
+  for (const { labels, metrics } of parts) {
+    for (const metric of metrics) {
+      const all = merged.get(metric.name) ?? { ...metric, samples: [] };
+      merged.set(metric.name, all);
+      for (const sample of metric.samples) all.samples.push({ ...sample, labels: { ...labels, ...sample.labels } });
+    }
+  }
+  return [...merged.values()];
+}
+
 export function expositionOf(metrics: readonly Metric[]): string {
   let text = '';
   for (const { name, type, help, samples } of metrics) {

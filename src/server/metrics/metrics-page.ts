@@ -1,5 +1,7 @@
 /** The page `/metrics`: everything that INFO shows, and the members of the cluster, for Prometheus. */
 
+import { byMachine } from '../../cluster/machines.ts';
+import type { Member } from '../../cluster/member.ts';
 import type { LoopDelay } from '../../env/env.ts';
 import type { Server } from '../../run/server-state.ts';
 import { sharedInfo } from '../cluster-answers.ts';
@@ -22,7 +24,7 @@ import {
 } from '../info-sections.ts';
 import { linkMetrics } from '../link-info.ts';
 import { commandMetrics, slowlogMetrics } from './command-metrics.ts';
-import { expositionOf, single } from './exposition.ts';
+import { type Metric, single } from './exposition.ts';
 import { followMetrics } from './follow-metrics.ts';
 import { kvorumMetrics } from './kvorum-metrics.ts';
 import { redisMetrics } from './redis-metrics.ts';
@@ -54,17 +56,17 @@ const NOT_JOINED: InfoFields = [
 ];
 
 /** `loopDelay`: of the event loop since the last page. */
-export function metricsPage(server: Server, loopDelay: LoopDelay): string {
+export function metricsOf(server: Server, loopDelay: LoopDelay): Metric[] {
   const { cluster, config, settings } = server;
   const topology = cluster?.topology;
   const shared = cluster === undefined ? ALONE : topology === undefined ? NOT_JOINED : sharedInfo(cluster, topology);
-  const members = (topology?.members ?? []).map(({ id, host, port }) => ({
-    address: `${host}:${port}`,
-    isUp: cluster?.isHealthy(id) === true,
-  }));
+  const members = [...byMachine(topology?.members ?? []).values()].map((shards) => {
+    const { host, port } = shards[0] as Member;
+    return { address: `${host}:${port}`, isUp: shards.every(({ id }) => cluster?.isHealthy(id) === true) };
+  });
   const redis = new Map([...SECTIONS.flatMap((fields) => fields(server)), ...shared]);
   const own = new Map([...OWN_SECTIONS.flatMap((fields) => fields(server)), ...shared]);
-  return expositionOf([
+  return [
     ...redisMetrics(redis, settings.databases),
     ...followMetrics(redis),
     ...linkMetrics(server),
@@ -75,5 +77,5 @@ export function metricsPage(server: Server, loopDelay: LoopDelay): string {
     ...kvorumMetrics(own, members),
     single('kvorum_event_loop_delay_seconds', 'gauge', loopDelay.highSeconds, '99th percentile since the last scrape'),
     single('kvorum_event_loop_longest_delay_seconds', 'gauge', loopDelay.longestSeconds, 'since the last scrape'),
-  ]);
+  ];
 }

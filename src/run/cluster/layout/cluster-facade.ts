@@ -11,7 +11,7 @@ import { formatHostPort } from '../../../config/cluster-options.ts';
 import { monotonicMs, type Env } from '../../../env/env.ts';
 import type { CentreForget } from '../../../repl/topology/centre-forget.ts';
 import type { RebalanceControl } from '../../../repl/topology/rebalance-control.ts';
-import { forgetMember } from '../../../repl/topology/topology-forget.ts';
+import { draining, forgetMember } from '../../../repl/topology/topology-forget.ts';
 import type { TopologyJoin } from '../../../repl/topology/topology-join.ts';
 import type { TopologyKeeper } from '../../../repl/topology/topology-keeper.ts';
 import type { TopologyRegister } from '../../../repl/topology/topology-register.ts';
@@ -56,10 +56,10 @@ export class ClusterFacade {
   readonly centres: ClusterFacadeOptions['centres'];
   /** Implements KV.REBALANCE. */
   readonly rebalance: RebalanceControl;
+  readonly joining: TopologyJoin;
   private readonly env: ClusterFacadeOptions['env'];
   private readonly keeper: TopologyKeeper;
   private readonly membership: Membership;
-  private readonly joining: TopologyJoin;
   private readonly register: TopologyRegister;
   private readonly bus: ClusterFacadeOptions['bus'];
   private readonly version: string;
@@ -175,6 +175,11 @@ export class ClusterFacade {
   /** Implements CLUSTER MEET. Rejects with `TopologyError`. */
   meet(host: string, busPort: number): Promise<void> {
     return this.joining.meet(formatHostPort({ host, port: busPort }));
+  }
+
+  /** Sets a member's weight to 0. Rejects with `TopologyError`. */
+  async drain(name: string): Promise<void> {
+    await this.register.change(draining(name), this.nowMs() + FORGET_TIMEOUT_MS);
   }
 
   /** Implements CLUSTER FORGET for another member. Rejects with `TopologyError`. */

@@ -1,0 +1,131 @@
+/**
+ * Adds shards to a machine and retires them, by the ordinary changes of a cluster's members.
+ *
+ * ```
+ * add       the first shard can admit it ─▶ start it on an empty directory ─▶ it joins ─▶ slots move to it
+ * retire    weight 0 ─▶ its slots move away ─▶ forget it ─▶ stop it ─▶ delete its directory
+ * move      retire all but the first ─▶ the first joins the other cluster ─▶ add the others again
+ * ```
+ *
+ * No step is recorded here. After a crash, the directories that exist and the topology say what is left to do.
+ *
+ * Invariant: a directory is deleted only after its shard has been forgotten, and has said that it holds no data.
+ */
+
+import { type Env, messageOf, sleep } from '../../env/env.ts';
+import type { ShardCalls } from './calls.ts';
+import type { Channel } from './channel.ts';
+import type { ShardProcess } from './shard-process.ts';
+
+/** The delay before a step is tried again doubles from the first to the longest. */
+const FIRST_RETRY_MS = 25;
+const LONGEST_RETRY_MS = 5_000;
+
+/** A step that is held up is logged once its delay has reached this. */
+const LOGGED_RETRY_MS = 1_000;
+
+export interface ReshardingOptions {
+  readonly env: Pick<Env, 'timers' | 'log'>;
+  /** The number of shards that the machine should have. */
+  readonly count: number;
+  readonly shards: ReadonlyMap<number, ShardProcess>;
+  startShard(index: number): ShardProcess;
+  /** Stops the shard and deletes its directory. */
+  removeShard(shard: ShardProcess): Promise<void>;
+  isStopping(): boolean;
+}
+
+export class Resharding {
+  private readonly options: ReshardingOptions;
+  private isMoving = false;
+
+  constructor(options: ReshardingOptions) {
+    this.options = options;
+  }
+
+  /** Starts the shards that the machine lacks. Resolves once they serve, and rejects if one fails to start. */
+  async addMissing(): Promise<void> {
+    const { count, shards } = this.options;
+    const missing = (): number[] =>
+      Array.from({ length: count }, (_, index) => index).filter((index) => !shards.has(index));
+    if (missing().length === 0) return;
+    await this.persist('cannot add shards yet', async () => {
+      const obstacle = await this.channelOf(0).call('whyNoShards');
+      if (obstacle !== undefined) throw new Error(obstacle);
+    });
+    if (!this.isMoving) await Promise.all(missing().map((index) => this.options.startShard(index).started));
+  }
+
+  /** Retires the shards from this index on. */
+  async retireFrom(first: number): Promise<void> {
+    const { env, shards } = this.options;
+    const retired = [...shards.values()].filter(({ index }) => index >= first);
+    if (retired.length === 0) return;
+    env.log.info('retiring shards: their keys move to the others', { shards: retired.map(({ index }) => index) });
+    const tell = (step: 'drain' | 'forget', index: number): Promise<void> =>
+      this.persist(`cannot ${step} shard ${index} yet`, async () => {
+        const { nodeId } = await this.channelOf(index).call('state');
+        await this.channelOf(0).call(step, nodeId);
+      });
+    const emptied = (index: number): Promise<void> =>
+      this.persist(`waiting to retire shard ${index}`, async () => {
+        if ((await this.channelOf(index).call('state')).holdsData) throw new Error('it still holds keys');
+      });
+    for (const { index } of retired) await tell('drain', index);
+    for (const { index } of retired) {
+      await emptied(index);
+      await tell('forget', index);
+    }
+    await Promise.all(retired.map((shard) => emptied(shard.index).then(() => this.options.removeShard(shard))));
+    env.log.info('the retired shards are gone', { shards: shards.size });
+  }
+
+  /**
+   * Begins to take this machine, which must be a cluster of its own, into the cluster of the member at `address`. Rejects
+   * if the machine has keys. `moved` settles once the first shard has joined, or has failed to.
+   */
+  async beginMove(address: string): Promise<{ readonly moved: Promise<void> }> {
+    const states = await Promise.all(
+      [...this.options.shards.keys()].map((index) => this.channelOf(index).call('state')),
+    );
+    if (states.some(({ holdsData }) => holdsData)) throw new Error('it has keys of its own');
+    if (this.isMoving) throw new Error('it is joining a cluster already');
+    this.isMoving = true;
+    return { moved: this.move(address) };
+  }
+
+  /** A key that is written in the meantime moves to the first shard, which then refuses to leave. */
+  private async move(address: string): Promise<void> {
+    try {
+      await this.retireFrom(1);
+      await this.channelOf(0).call('moveAlone', address);
+    } finally {
+      this.isMoving = false;
+      // A shard that fails to start has logged the reason, and is restarted.
+      this.addMissing().catch(() => {});
+    }
+  }
+
+  private channelOf(index: number): Channel<ShardCalls> {
+    const channel = this.options.shards.get(index)?.serving;
+    if (channel === undefined) throw new Error(`shard ${index} is not running`);
+    return channel;
+  }
+
+  /** Repeats `step` until it succeeds. Rejects only if the machine is stopping. */
+  private async persist(what: string, step: () => Promise<void>): Promise<void> {
+    const { timers, log } = this.options.env;
+    let logged = '';
+    for (let delayMs = FIRST_RETRY_MS; !this.options.isStopping(); delayMs = Math.min(LONGEST_RETRY_MS, 2 * delayMs)) {
+      try {
+        await step();
+        return;
+      } catch (error) {
+        const reason = messageOf(error);
+        if (delayMs >= LOGGED_RETRY_MS && reason !== logged) log.warn(what, { reason: (logged = reason) });
+      }
+      await sleep(timers, delayMs);
+    }
+    throw new Error('the machine is shutting down');
+  }
+}
