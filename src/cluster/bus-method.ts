@@ -102,6 +102,10 @@ export const busMethod = {
   KEY_USES: 118,
   /** Tells the sender of a forwarded transaction which of its rows are contended or large. */
   AFFINITY: 120,
+  /** Directs the replica from whose snapshot a move fills a new replica. */
+  BULK_COPY: 128,
+  /** Carries rows of such a snapshot to the new replica. */
+  BULK_PART: 129,
   /** Agrees on closing a connection that is no longer used. */
   IDLE: 152,
 } as const;

@@ -51,6 +51,8 @@ const FIRST_RELEASE = {
   'on-demand': 'next',
   /** Evicts only the keys under a policy with EVICTABLE: run/eviction/evictable.ts. */
   'evictable-prefixes': 'next',
+  /** Answers BULK_COPY and BULK_PART: repl/moves/bulk-copy.ts. */
+  'bulk-copy': 'next',
   /** Places no two replicas of a slot on the shards of one machine: cluster/machines.ts. */
   machines: 'next',
 } as const satisfies Record<string, Release>;

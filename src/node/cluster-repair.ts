@@ -119,7 +119,7 @@ export class NodeRepair implements RepairControl {
     const isThere = (slot: number): boolean => owner.isThere(slot);
     this.builder = new TreeBuilder({ env, view: keeper, walk, trees, isThere, writeDelayMs });
     state.listen(trees);
-    const isFilling = (slot: number): boolean => coordinator.copies?.isFilling(slot) === true;
+    const isFilling = (slot: number): boolean => owner.isFilling(slot);
     const flushes = (this.flushes = new SharedFlush({ env, store: engine }));
     this.gone = new GoneRows({
       env,

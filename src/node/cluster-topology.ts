@@ -25,6 +25,7 @@ import { type Entry, RESTORED_POLICIES, TopologyJoin } from '../repl/topology/to
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import { TopologyRegister } from '../repl/topology/topology-register.ts';
 import { TopologyVoter } from '../repl/topology/topology-voter.ts';
+import { BulkEnds } from './cluster-bulk-copy.ts';
 import type { MemberCalls } from './cluster-calls.ts';
 import type { ClusterRows, NodeStorage } from './cluster-rows.ts';
 import { moveDeps } from './move-deps.ts';
@@ -51,6 +52,7 @@ export class ClusterTopology {
   private readonly sizes: SlotSizes;
   private readonly keeper: TopologyKeeper;
   private readonly voter: TopologyVoter;
+  private readonly bulk: BulkEnds;
   private readonly moves: SlotMoves;
   private readonly rebalancer: Rebalancer;
 
@@ -76,13 +78,14 @@ export class ClusterTopology {
     this.register = register;
     this.centres = new CentreForget({ env, keeper, register, lostMembers, bus, hlc });
     const progress = (this.progress = new RebalanceProgress({ env, keeper, calls }));
+    this.bulk = new BulkEnds(options);
     const deps = moveDeps({
       env,
       keeper,
       coordinator: rows.coordinator,
       owner: rows.owner,
       repair: rows.repair,
-      ask: (to, request, answered) => rows.ask(to, request, answered),
+      ask: this.bulk.ask,
       copied: (slot, bytes) => progress.copied(slot, bytes),
     });
     this.moves = new SlotMoves({ env, view: keeper, deps });
@@ -134,6 +137,7 @@ export class ClusterTopology {
     bus.onRequest(busMethod.JOIN, this.joining.onJoin);
     bus.onRequest(busMethod.TOPOLOGY_GET, this.keeper.onGet);
     bus.onRequest(busMethod.TOPOLOGY_ASK, this.voter.onAsk);
+    this.bulk.serve();
     this.calls.serve(busMethod.REBALANCE, this.progress.onRequest);
     this.calls.hear(busMethod.REBALANCE, this.progress.onNotice);
     this.calls.serve(busMethod.SLOT_SIZES, ({ message }, answer) => {
@@ -144,6 +148,7 @@ export class ClusterTopology {
   stopMoves(): void {
     this.rebalancer.close();
     this.moves.close();
+    this.bulk.close();
   }
 }
 

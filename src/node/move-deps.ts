@@ -3,6 +3,7 @@
 import type { Env } from '../env/env.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
 import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
+import { BulkCopy } from '../repl/moves/bulk-copy.ts';
 import { ChosenCopies, movedBytes } from '../repl/moves/chosen-copies.ts';
 import { MovePace } from '../repl/moves/move-pace.ts';
 import type { Owner } from '../repl/owner/owner.ts';
@@ -20,20 +21,22 @@ export function moveDeps(options: {
   ask: SlotMoveDeps['ask'];
   repair: Pick<SlotMoveDeps, 'askTrees'>;
   /** Called with the bytes that were sent to the new replicas of a slot. */
-  copied(slot: number, bytes: number): void;
+  copied: (slot: number, bytes: number) => void;
 }): SlotMoveDeps {
-  const { env, keeper, coordinator, owner, ask } = options;
+  const { env, keeper, coordinator, owner, ask, copied } = options;
   const pace = new MovePace(env, () => keeper.topology?.steering.limit ?? 0);
   const sent = (row: RowName, bytes: number): void => {
     pace.spend(bytes);
-    options.copied(slotOfRow(row), bytes);
+    copied(slotOfRow(row), bytes);
   };
   const copies = new ChosenCopies({ view: keeper, coordinator, owner, sent });
+  const bulk = new BulkCopy({ env, view: keeper, pace, ask, copied });
   return {
     env,
     pace,
     ask,
     askTrees: (owner, request) => options.repair.askTrees(owner, request),
+    copyInBulk: (job) => bulk.run(job),
     copy: (row, copy, epoch, done) => {
       if (keeper.epoch < epoch) done(false);
       else copies.send(row, copy, done);

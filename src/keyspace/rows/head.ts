@@ -161,6 +161,29 @@ export class Head {
     this.valueEnd = 0;
     this.apartLength = 0;
   }
+
+  /** Makes this equal to `other`. Both then refer to the same bytes. */
+  copy(other: Head): void {
+    this.type = other.type;
+    this.flags = other.flags;
+    this.stamp = other.stamp;
+    this.actor = other.actor;
+    this.expiresAtMs = other.expiresAtMs;
+    this.modifiedStamp = other.modifiedStamp;
+    this.modifiedActor = other.modifiedActor;
+    this.generation = other.generation;
+    this.lock = other.lock;
+    this.bytes = other.bytes;
+    this.valueStart = other.valueStart;
+    this.valueEnd = other.valueEnd;
+    this.apartLength = other.apartLength;
+  }
+}
+
+/** Whether the bytes are a valid head; for heads that come from other nodes. */
+export function isHead(bytes: Bytes): boolean {
+  const type = bytes[1] ?? -1;
+  return isRowType(type) && bytes[0] === formatOf(type) && bytes.length >= headLength(bytes[FLAGS_AT] ?? 0, 0);
 }
 
 /** Fills `head` from bytes[start, end). */

@@ -5,7 +5,8 @@
  * ```
  * 1         the topology says {O → O'}: a quorum is now a majority of O and a majority of O'   (before this core starts)
  * 2  FENCE  a majority of O has that epoch, and so refuses requests from earlier epochs
- * 3  COPY   each row that O lists is *settled*, so that a majority of O' has its last chosen version:
+ * 3  COPY   whole slots on which a majority of O agrees go to the new replicas in bulk                   (bulk-copy.ts)
+ *           in the others, each row that O lists is *settled*, so that a majority of O' has its last chosen version:
  *           - if a majority of O lists the same version, it is copied to the members of O' that lack it
  *           - otherwise, or if that fails, the row gets a no-op write under the joint quorum; the rest of O'
  *             receives it later, from a hint or from anti-entropy (repair/)
@@ -85,10 +86,14 @@ export type MoveEvent =
   | { readonly kind: 'start' }
   | { readonly kind: 'answer'; readonly id: number; readonly answer: MoveAnswer }
   | { readonly kind: 'settled'; readonly row: RowName; readonly done: boolean }
+  /** The bulk copy has ended. Lists from now on cover only the slots that it has left. */
+  | { readonly kind: 'bulk-copied' }
   | { readonly kind: 'wake' };
 
 export type MoveEffect =
   | { readonly kind: 'ask'; readonly id: number; readonly to: MemberId; readonly request: MoveRequest }
+  /** A majority is fenced, so the shell may copy whole slots. It then reports `bulk-copied`. */
+  | { readonly kind: 'bulk-copy' }
   /**
    * Asks the shell (slot-move.ts) to send the version in `copy` to the replicas that lack it. If `copy` is undefined,
    * or if sending fails, the shell makes a no-op write of the row in the move's epoch or a later one. The shell then
@@ -158,6 +163,7 @@ export class MoveCore {
   private readonly limits: MoveLimits;
   private readonly sources: readonly Source[];
   private readonly incoming: readonly MemberId[];
+  private bulk: 'due' | 'running' | 'over';
   private horizon: Place = undefined;
   /**
    * The rows that some replica has listed, but that cannot be handled yet because too few replicas have listed that
@@ -177,8 +183,9 @@ export class MoveCore {
   private over = false;
   private effects: MoveEffect[] = [];
 
-  constructor(options: { slot: number; owners: Owners; limits?: Partial<MoveLimits> }) {
+  constructor(options: { slot: number; owners: Owners; limits?: Partial<MoveLimits>; copiesInBulk?: boolean }) {
     this.slot = options.slot;
+    this.bulk = options.copiesInBulk === true ? 'due' : 'over';
     this.limits = { ...DEFAULT_LIMITS, ...options.limits };
     this.incoming = options.owners.incoming;
     this.sources = options.owners.current.map((member, i) => ({
@@ -217,6 +224,9 @@ export class MoveCore {
         this.settling--;
         if (event.done) this.settledRows += Number(this.open.delete(event.row));
         else this.alarms.add(nowMs + this.limits.retryMs, event.row);
+        break;
+      case 'bulk-copied':
+        this.bulk = 'over';
         break;
       case 'wake':
         this.wake(nowMs);
@@ -277,7 +287,12 @@ export class MoveCore {
     }
     const { slot, horizon, limits } = this;
     if (horizon === END) return;
-    const mayList = this.isMajority(({ state }) => state !== 'unknown') && this.waiting.length < limits.listLimit;
+    const isFenced = this.isMajority(({ state }) => state !== 'unknown');
+    if (isFenced && this.bulk === 'due') {
+      this.bulk = 'running';
+      this.effects.push({ kind: 'bulk-copy' });
+    }
+    const mayList = isFenced && this.bulk === 'over' && this.waiting.length < limits.listLimit;
     for (const source of this.sources) {
       if (source.asked !== 0) continue;
       if (source.state === 'unknown') this.ask(source, { kind: 'fence', slot }, nowMs);

@@ -5,6 +5,7 @@
  *
  * ```
  * fence  ─▶ MOVE fence  ─▶ a replica answers once it uses that epoch, and reports its highest promise
+ * bulk   ─▶ BULK_COPY   ─▶ a replica sends whole slots to the new ones (bulk-copy.ts); these slots are not listed
  * list   ─▶ LIST        ─▶ owner/slot-list.ts
  * settle ─▶ a copy of the chosen version for the replicas that lack it; otherwise a no-op write
  * done   ─▶ MOVE raise  ─▶ a majority of the incoming replicas promises at least what the fenced ones had promised
@@ -76,6 +77,12 @@ export interface SlotBatch {
   readonly epoch: number;
 }
 
+export interface BulkJob extends SlotBatch {
+  /** The current replicas that are fenced. More may join them while the copy runs. */
+  readonly fenced: ReadonlySet<MemberId>;
+  readonly isCancelled: () => boolean;
+}
+
 export interface SlotMoveDeps {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly pace: Pick<MovePace, 'list' | 'copy'>;
@@ -90,6 +97,8 @@ export interface SlotMoveDeps {
   ): void;
   /** Asks a replica about its Merkle trees. Resolves to undefined if it does not answer. */
   askTrees(owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
+  /** Copies whole slots to the new replicas, and resolves to the slots that are left. Without it, all slots are listed. */
+  copyInBulk?(job: BulkJob): Promise<readonly number[]>;
   /** Sends this version of the row to the replicas that lack it. `done` is called once, with false on any failure. */
   copy(row: RowName, copy: ChosenCopy, epoch: number, done: (isThere: boolean) => void): void;
   /** Makes a no-op write with a quorum of `epoch` or a later epoch. `done` is called once. */
@@ -108,6 +117,7 @@ export class SlotMove {
    * replicas, the move compares Merkle trees to avoid listing slots that are equal.
    */
   private readonly listing = new Set<MemberId>();
+  private readonly fenced = new Set<MemberId>();
   private readonly core: MoveCore;
   private readonly done: () => void;
   private readonly timer: WakeTimer;
@@ -127,7 +137,9 @@ export class SlotMove {
     this.ranges = slotRanges(batch.slots);
     this.listed = this.ranges;
     const limits = { listLimit: LIST_ROWS, settleWindow: BATCH_SETTLE_WINDOW, ...deps.limits };
-    this.core = new MoveCore({ slot: batch.slots[0] ?? 0, owners: batch.owners, limits });
+    const { slots, owners } = batch;
+    const copiesInBulk = deps.copyInBulk !== undefined && owners.incoming.some((id) => !owners.current.includes(id));
+    this.core = new MoveCore({ slot: slots[0] ?? 0, owners, limits, copiesInBulk });
   }
 
   start(): void {
@@ -162,6 +174,9 @@ export class SlotMove {
           });
         }
         break;
+      case 'bulk-copy':
+        void this.copyInBulk();
+        break;
       case 'settle':
         this.settle(effect);
         break;
@@ -169,6 +184,13 @@ export class SlotMove {
         this.raise();
         break;
     }
+  }
+
+  private async copyInBulk(): Promise<void> {
+    const { deps, batch, fenced } = this;
+    const left = await deps.copyInBulk?.({ ...batch, fenced, isCancelled: () => this.over });
+    this.listed = slotRanges(left ?? batch.slots);
+    this.step({ kind: 'bulk-copied' });
   }
 
   private settle({ row, copy }: Extract<MoveEffect, { kind: 'settle' }>): void {
@@ -228,6 +250,7 @@ export class SlotMove {
     if (isFence) {
       if (payload[0] !== YES || payload.length !== 1 + VERSION_BYTES) return FAILED;
       this.highest = maxVersion(this.highest, readVersion(payload, 1));
+      this.fenced.add(from);
       return { kind: 'fenced' };
     }
     const list = listOf(payload, from, this.deps.env.log);

@@ -56,6 +56,7 @@ import { PromiseTable } from '../register/promise-table.ts';
 import type { Held } from '../register/register-deps.ts';
 import { CopySource } from './copy-source.ts';
 import type { RowCopies } from './row-copies.ts';
+import { RowLoader } from './row-loader.ts';
 import { RowRequests } from './row-requests.ts';
 import { wholeState } from '../../keyspace/state/row-whole.ts';
 import type { SlotRange } from './slot-list.ts';
@@ -128,6 +129,8 @@ export class Owner {
   readonly journals: OwnerJournals;
   /** Streams large collections to other nodes. */
   readonly source: CopySource;
+  /** Stores the rows of a bulk copy. */
+  readonly loader: RowLoader;
   private readonly copies: RowCopies | undefined;
   private isClosed = false;
   /** The answer that the current call of `answerNow` has received, if any. */
@@ -170,10 +173,12 @@ export class Owner {
       state,
       promises: this.promises,
       rows: this.rows,
-      // Recovery and the copying of large collections write to a slot without raising its Paxos promises, so the
-      // promises do not show that the slot has new rows.
-      isFilling: (slot) => this.recall.isSlotRecovering(slot) || this.copies?.isFilling(slot) === true,
+      // Recovery and copying write to a slot without raising its Paxos promises, so the promises do not show that the
+      // slot has new rows.
+      isFilling: (slot) => this.recall.isSlotRecovering(slot) || this.isFilling(slot),
     });
+    const { rows, marks, promises } = this;
+    this.loader = new RowLoader({ store, state, rows, marks, promises, clock: hlc, memory });
     this.copies = options.copies;
     const isThere = (slot: number): boolean => this.isThere(slot);
     this.journals = new OwnerJournals({
@@ -324,6 +329,11 @@ export class Owner {
    */
   get isUndecided(): boolean {
     return this.slots.isUndecided;
+  }
+
+  /** Whether the slot may have cells of an unfinished copy or upload, which a range delete would destroy. */
+  isFilling(slot: number): boolean {
+    return this.loader.isFilling(slot) || this.copies?.isFilling(slot) === true;
   }
 
   /** Whether the slot is newly assigned to this node, and its stale local rows are still being deleted. */

@@ -135,6 +135,11 @@ export class PromiseTable {
     raiseTo(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST, ballot);
   }
 
+  /** Keeps `highestOfRows` above a version that is stored without a promise, because it is known to be chosen. */
+  noteVersion(slot: number, version: Version): void {
+    raiseTo(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST, version);
+  }
+
   private ownOf(at: number): Version | undefined {
     return at < 0 ? undefined : versionAt(this.rows.numbers, at + PROMISE_FIELD);
   }

@@ -51,7 +51,7 @@ class Script {
           ? `fence>${effect.to}`
           : `list>${effect.to} after ${effect.request.after}`;
       }
-      if (effect.kind === 'done') return 'done';
+      if (effect.kind === 'done' || effect.kind === 'bulk-copy') return effect.kind;
       return effect.copy === undefined ? `settle ${effect.row}` : `copy ${effect.row}>${effect.copy.to.join()}`;
     });
   }

@@ -39,6 +39,7 @@ import {
   writtenOutside,
 } from './repair-schedules.ts';
 import { machineName } from './setting.ts';
+import { bulkSchedules } from './bulk-schedules.ts';
 import { overwrittenAfterNewEpoch, raisedReplicationFactor } from './rebalance-schedules.ts';
 import { recoverySchedules } from './recovery-schedules.ts';
 import { Stage } from './stage.ts';
@@ -595,6 +596,7 @@ export const schedules = {
   journalAmongDirect,
   overwrittenAfterNewEpoch,
   raisedReplicationFactor,
+  ...bulkSchedules,
   ...recoverySchedules,
   ...pipelineSchedules,
 } as const satisfies Readonly<Record<string, Schedule>>;

@@ -1,0 +1,230 @@
+/**
+ * The side of a bulk copy (bulk-copy.ts) at a current replica: it reports Merkle digests, keeps snapshots, and sends their
+ * rows to a new replica in parts (bulk-part.ts).
+ *
+ * Invariants:
+ * - A digest is reported only once the rows that it describes are durable, and never for a slot with an open journal, whose
+ *   latest entry might not be in the rows.
+ * - The rows of a snapshot are exactly those that its digests describe. A flush marker or the deletion of a slot would
+ *   hide some of them, and so closes the snapshot.
+ */
+
+import { EMPTY } from '../../util/bytes.ts';
+import { busMethod } from '../../cluster/bus-method.ts';
+import { ByteWriter } from '../../cluster/byte-cursor.ts';
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { EngineError } from '../../engine/engine-error.ts';
+import type { Snapshot, Store } from '../../engine/store.ts';
+import { type Env, monotonicMs, type Timer, turnEnd } from '../../env/env.ts';
+import type { KeyspaceState, RowListener } from '../../keyspace/rows/keyspace-state.ts';
+import type { HashTrees } from '../owner/hash-trees.ts';
+import type { Owner } from '../owner/owner.ts';
+import { ownsAll } from '../owner/owner-endpoint.ts';
+import { slotRanges } from '../owner/slot-list.ts';
+import {
+  type BulkRequest,
+  encodeDigests,
+  encodeOpenedSnapshot,
+  encodeSendReport,
+  type SendRequest,
+  type SlotDigest,
+} from './bulk-message.ts';
+import { BULK_IDLE_MS, PART_BYTES, PART_TIMEOUT_MS } from './bulk-part.ts';
+import type { SlotMoveDeps } from './slot-move.ts';
+import { SnapshotReader } from './snapshot-reader.ts';
+
+/** A request sends parts, or builds missing Merkle trees, for at most this long, so that it does not time out. */
+const WORK_MS = 500;
+
+/** The most parts that are on their way to a target. They are the memory that a copy takes at either end. */
+const WINDOW_PARTS = 8;
+
+/** A snapshot keeps compaction from dropping old records. A driver opens fewer, but may die and leave its own open. */
+const MAX_SNAPSHOTS = 16;
+
+/** Room in the buffer of a part for its header and for the entry that crosses the limit. */
+const PART_SLACK_BYTES = 8 * 1024;
+
+export interface BulkSourceOptions {
+  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
+  readonly view: Pick<ClusterView, 'topology' | 'supports'>;
+  readonly store: Store;
+  readonly state: KeyspaceState;
+  readonly owner: Owner;
+  readonly trees: Pick<HashTrees, 'isKnown' | 'digest'>;
+  /** Builds the slot's Merkle tree, if it is missing. */
+  know(slot: number): Promise<void>;
+  /** Returns a number that no process of this node has used. Throws `EngineError`. */
+  newId(): number;
+  readonly ask: SlotMoveDeps['ask'];
+}
+
+interface OpenSnapshot {
+  readonly id: number;
+  readonly snapshot: Snapshot;
+  /** The slots that have a digest. */
+  readonly slots: ReadonlySet<number>;
+  reader: SnapshotReader | undefined;
+  nextPart: number;
+  isSending: boolean;
+  expiry: Timer;
+}
+
+export class BulkSource implements RowListener {
+  private readonly options: BulkSourceOptions;
+  private readonly snapshots = new Map<number, OpenSnapshot>();
+  private isClosed = false;
+  /** Single writes do not concern a snapshot. */
+  readonly isListening = false;
+
+  constructor(options: BulkSourceOptions) {
+    this.options = options;
+    options.state.listen(this);
+  }
+
+  wrote(): void {}
+
+  upset(slot: number): void {
+    for (const open of this.snapshots.values()) if (open.slots.has(slot)) this.release(open);
+  }
+
+  /** Answers BULK_COPY. Resolves to undefined if the request has failed. */
+  async answer(request: BulkRequest, epoch: number): Promise<Uint8Array | undefined> {
+    try {
+      if (request.kind === 'digests' || request.kind === 'open') return await this.describe(request, epoch);
+      const open = this.snapshots.get(request.id);
+      if (open === undefined) return undefined;
+      if (request.kind === 'send') return await this.send(open, request, epoch);
+      this.release(open);
+      return EMPTY;
+    } catch (error) {
+      if (!(error instanceof EngineError)) throw error;
+      this.options.env.log.warn('failed to read slots for a new replica', { cause: error.message });
+      return undefined;
+    }
+  }
+
+  close(): void {
+    this.isClosed = true;
+    for (const open of this.snapshots.values()) this.release(open);
+  }
+
+  private serves(slots: readonly number[], epoch: number): boolean {
+    const { owner, view } = this.options;
+    return !this.isClosed && ownsAll(owner, view.topology, slotRanges(slots), epoch);
+  }
+
+  private async describe(
+    { kind, slots }: Extract<BulkRequest, { kind: 'digests' | 'open' }>,
+    epoch: number,
+  ): Promise<Uint8Array | undefined> {
+    const { owner, state } = this.options;
+    if (!this.serves(slots, epoch)) return undefined;
+    const used = slots.filter((slot) => state.counts.ofSlot(slot) > 0);
+    await this.buildTrees(used);
+    // No entry is as old as -1, so this only reads the slots' journals.
+    await owner.journals.stillness(slotRanges(used), -1);
+    await owner.proposals.hidden.whenAllShown();
+    if (!this.serves(slots, epoch) || (kind === 'open' && this.snapshots.size >= MAX_SNAPSHOTS)) return undefined;
+    const digests = slots.map((slot) => this.digestOf(slot));
+    const known = slots.filter((_, i) => typeof digests[i] === 'object');
+    const id = kind === 'open' && known.length > 0 ? this.open(known) : 0;
+    await new Promise<void>((resolve) => owner.whenAllDurable(resolve));
+    return kind === 'open' ? encodeOpenedSnapshot({ id, digests }) : encodeDigests(digests);
+  }
+
+  private async buildTrees(slots: readonly number[]): Promise<void> {
+    const { env, trees } = this.options;
+    const untilMs = monotonicMs(env.clock) + WORK_MS;
+    for (const slot of slots) {
+      if (trees.isKnown(slot)) continue;
+      if (this.isClosed || monotonicMs(env.clock) > untilMs) return;
+      await this.options.know(slot);
+      await turnEnd(env.timers);
+    }
+  }
+
+  private digestOf(slot: number): SlotDigest {
+    const { owner, state, trees } = this.options;
+    if (state.counts.ofSlot(slot) === 0 || !owner.journals.isFree(slot)) return 'ineligible';
+    if (!trees.isKnown(slot)) return 'unbuilt';
+    const words = new Uint32Array(2);
+    trees.digest(slot, words, 0);
+    return { high: words[0] as number, low: words[1] as number };
+  }
+
+  private open(slots: readonly number[]): number {
+    const { env, store } = this.options;
+    const open: OpenSnapshot = {
+      id: this.options.newId(),
+      snapshot: store.snapshot(),
+      slots: new Set(slots),
+      reader: undefined,
+      nextPart: 0,
+      isSending: false,
+      expiry: env.timers.after(BULK_IDLE_MS, () => this.release(open)),
+    };
+    this.snapshots.set(open.id, open);
+    return open.id;
+  }
+
+  private release(open: OpenSnapshot): void {
+    open.expiry.cancel();
+    open.snapshot.release();
+    this.snapshots.delete(open.id);
+  }
+
+  private async send(open: OpenSnapshot, request: SendRequest, epoch: number): Promise<Uint8Array | undefined> {
+    const { env, store, state } = this.options;
+    const { slots } = request;
+    if (open.isSending || !slots.every((slot) => open.slots.has(slot))) return undefined;
+    open.isSending = true;
+    open.expiry.cancel();
+    open.expiry = env.timers.after(BULK_IDLE_MS, () => this.release(open));
+    const reader = (open.reader ??= new SnapshotReader({ store, state, snapshot: open.snapshot, slots }));
+    let sent: ReadonlyMap<number, number> | undefined;
+    try {
+      sent = await this.sendParts(open, reader, request, epoch);
+      return sent && encodeSendReport({ nextSlot: reader.nextSlot, sent });
+    } finally {
+      open.isSending = false;
+      reader.pause();
+      if (sent === undefined || reader.nextSlot === SLOT_COUNT) this.release(open);
+    }
+  }
+
+  /** Returns the bytes sent by slot once the target has stored them all, or undefined if it has not. */
+  private async sendParts(
+    open: OpenSnapshot,
+    reader: SnapshotReader,
+    { target, bytes, slots }: SendRequest,
+    epoch: number,
+  ): Promise<ReadonlyMap<number, number> | undefined> {
+    const { clock, timers } = this.options.env;
+    const untilMs = monotonicMs(clock) + WORK_MS;
+    const sent = new Map<number, number>();
+    const answers: Promise<boolean>[] = [];
+    let left = bytes;
+    do {
+      const size = Math.min(left, PART_BYTES);
+      const part = new ByteWriter(size + PART_SLACK_BYTES).u64(open.id).u32(open.nextPart++);
+      if (size > 0) await reader.read(part, size, sent);
+      left -= part.length;
+      if (!this.snapshots.has(open.id)) return undefined;
+      answers.push(this.deliver(target, part.written(), epoch));
+      await turnEnd(timers);
+      if (answers.length === WINDOW_PARTS && (await answers.shift()) === false) return undefined;
+    } while (left > 0 && reader.nextSlot < SLOT_COUNT && monotonicMs(clock) < untilMs);
+    const isStored = !(await Promise.all(answers)).includes(false);
+    return isStored && this.serves(slots, epoch) ? sent : undefined;
+  }
+
+  private deliver(target: MemberId, payload: Uint8Array, epoch: number): Promise<boolean> {
+    const { view, ask } = this.options;
+    if (!view.supports(target, 'bulk-copy')) return Promise.resolve(false);
+    const request = { method: busMethod.BULK_PART, payload, epoch, timeoutMs: PART_TIMEOUT_MS };
+    return new Promise((resolve) => ask(target, request, (answer) => resolve(answer !== undefined)));
+  }
+}
