@@ -20,6 +20,7 @@ export function runBackupHere(argv: readonly string[]): Promise<number> {
     print: (line) => console.log(line),
     printError: (line) => console.error(line),
     progress: process.stderr.isTTY ? terminalProgress() : noProgress,
+    isTerminal: process.stderr.isTTY,
     lock: lockDirectory,
     openBucket: (bucket, folder) => bucketOf(process.env, bucket, folder),
     temporary: tmpdir(),

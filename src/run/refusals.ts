@@ -24,6 +24,11 @@ function isRefusedToSubscriber(client: Client, command: AnyCommand): boolean {
   return client.subscriptions !== undefined && client.protocol === 2 && command.isForSubscribers !== true;
 }
 
+/** During a restore, tools and operators still need to see the cluster. */
+function worksWithoutKeys(command: AnyCommand): boolean {
+  return command.flags.includes('loading') || command.doc.group === 'cluster';
+}
+
 /** Users do not come from a source, so a replica may change them. */
 function isOnUsers(command: AnyCommand): boolean {
   return command.systemRow === USERS_KEY;
@@ -55,7 +60,7 @@ export class Refusals {
     if (client.queue !== undefined && command.flags.includes('no_multi')) {
       return new ErrorReply('ERR Command not allowed inside a transaction');
     }
-    if (this.server.restore?.isOn === true && !command.flags.includes('loading')) return new ErrorReply(RESTORING);
+    if (this.server.restore?.isOn === true && !worksWithoutKeys(command)) return new ErrorReply(RESTORING);
     if (isRefusedToSubscriber(client, command)) return new ErrorReply(onlySubscribing(this.fullName(command, args)));
     return this.ofMemory(client, command, args) ?? this.ofWrite(client, command) ?? this.ofBusyScript(command);
   }

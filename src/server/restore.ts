@@ -23,19 +23,20 @@ import type { ServerCommand, ServerContext } from './server-command.ts';
 import { container, integerOf } from './server-row.ts';
 
 function restoreOf({ server }: ServerContext): NodeRestore {
-  if (server.restore === undefined) throw new CommandError('ERR This instance has cluster support disabled');
+  if (server.restore === undefined) throw new CommandError('ERR this node is not in a cluster');
   return server.restore;
 }
 
 /** KV.RESTORE STATUS */
 function status(_view: View, _args: Args, context: ServerContext): Reply {
-  const { record, slots } = restoreOf(context);
+  const { record, slots, keys } = restoreOf(context);
   const { stamp, actor } = record?.ballot ?? ZERO_VERSION;
   const bounds = (ranges: readonly SlotRange[]): number[] => ranges.flatMap(({ from, end }) => [from, end]);
   return new MapReply([
     ['state', record?.state ?? 'idle'],
     ['backup', record?.backup ?? ''],
     ['ballot', [stamp, actor]],
+    ['keys', keys],
     ['slots', bounds(slots)],
     ['loaded', bounds(record?.loaded ?? [])],
   ]);

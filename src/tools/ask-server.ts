@@ -55,12 +55,12 @@ export class ServerClient {
   }
 
   /** The reply to one command; rejects with a `RemoteError` if it is an error. */
-  async call(...words: readonly string[]): Promise<Answer> {
+  async call(...words: readonly (string | Uint8Array)[]): Promise<Answer> {
     return await this.callList(words);
   }
 
   /** Like `call`, for a command with any number of arguments. */
-  async callList(words: readonly string[]): Promise<Answer> {
+  async callList(words: readonly (string | Uint8Array)[]): Promise<Answer> {
     return textOf((await this.server.callList(words)) as BytesAnswer);
   }
 

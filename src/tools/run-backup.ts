@@ -4,12 +4,16 @@ import { bytesText } from '../util/bytes.ts';
 import { messageOf, type TlsIdentity } from '../env/env.ts';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { SLOT_COUNT } from '../cluster/slot.ts';
 import { Config, ConfigError } from '../config/config.ts';
 import {
+  cancelRestore,
   type ClusterToolParts,
+  type ClusterWords,
   hasClusterBackups,
   isBucket,
   restoreCluster,
+  restoreIntoCluster,
   runClusterBackup,
   showBackups,
 } from './backup/run-cluster-backup.ts';
@@ -34,12 +38,18 @@ kvorum backup list TARGET
 kvorum backup verify [--backup NAME] TARGET
     Lists the cluster backups in TARGET, or reads them and verifies their checksums.
 kvorum restore SOURCE --dir DIR [--backup NAME]
-    Restores the backup SOURCE into the new or empty directory DIR. If SOURCE holds several cluster backups, it uses the
-    newest, or the one named. Start the first node of a new cluster on DIR, then let other nodes join it.
+    Restores the backup SOURCE into the new or empty directory DIR, for one server. If SOURCE holds several cluster
+    backups, it uses the newest, or the one named.
+kvorum restore SOURCE --cluster HOST:PORT [--backup NAME] [--part I/N] [--user NAME] [--pass WORD] [--tls ...]
+    Loads a cluster backup into a running, empty cluster of any size. Each node gets only its own share. The cluster
+    refuses clients until all is loaded. After an interruption, repeat the command to continue.
+kvorum restore --cluster HOST:PORT --cancel
+    Gives up an unfinished restore. The keys that were loaded remain.
 
 --keep   removes all but the newest N backups in TARGET, once the new one is complete
 --rate   copies at most this many megabytes per second
 --force  makes a backup even if nodes are missing; it may lack the newest writes of some slots
+--part   loads only the I-th of N equal shares of the slots; run all N at once, on any machines, to restore faster
 --link   makes hard links on the same file system instead of copies: instant and free, but the tables are not verified
 
 ${tlsHelp}
@@ -80,13 +90,17 @@ const flags = {
   rate: { type: 'string' },
   force: { type: 'boolean' },
   backup: { type: 'string' },
+  part: { type: 'string' },
+  cancel: { type: 'boolean' },
 } as const;
 
 /** Runs `kvorum <argv>` and returns the exit code. */
 export async function runBackup(argv: readonly string[], parts: BackupParts): Promise<number> {
   try {
     const line = parse(argv);
+    if (line.name !== 'restore') refuse(line.values, ['part', 'cancel'], 'a backup');
     if (line.values.help === true) parts.print(backupHelp);
+    else if (line.name === 'restore' && line.values.cluster !== undefined) await restoreOnline(line, parts);
     else if (line.name === 'restore') await restore(line, parts);
     else if (isShown(line.words)) return await show(line, parts);
     else if (line.values.cluster !== undefined) await backupAll(line, parts);
@@ -147,21 +161,26 @@ async function backupAll({ values, words }: Line, parts: BackupParts): Promise<v
   if (target === undefined) throw new LineMistake('TARGET is missing: the location of the backups');
   if (more.length > 0) throw new LineMistake(`too many arguments: ${words.join(' ')}`);
   refuse(values, ['host', 'port', 'dir', 'link', 'backup'], 'a backup of a cluster');
-  const at = (values.cluster ?? '').split(',').map(addressIn);
-  if (at.some(({ host, port }) => host === '' || !isPort(port))) {
-    throw new LineMistake('--cluster needs the HOST:PORT of any node, or of several nodes separated by commas');
-  }
+  const cluster = clusterOf(values, parts);
   const keep = values.keep === undefined ? undefined : Number(values.keep);
   if (keep !== undefined && !(Number.isInteger(keep) && keep > 0))
     throw new LineMistake('--keep needs a number of at least 1');
   const rate = Number(values.rate ?? 0) * 1_000_000;
   if (!(rate > 0) && values.rate !== undefined) throw new LineMistake('--rate needs a number of megabytes per second');
+  await runClusterBackup({ ...cluster, target, keep, rate, force: values.force === true }, parts);
+}
+
+function clusterOf(values: Line['values'], parts: BackupParts): ClusterWords {
+  const at = (values.cluster ?? '').split(',').map(addressIn);
+  if (at.some(({ host, port }) => host === '' || !isPort(port))) {
+    throw new LineMistake('--cluster needs the HOST:PORT of any node, or of several nodes separated by commas');
+  }
   const login = {
     user: values.user ?? '',
     password: values.pass ?? parts.password ?? '',
     tls: tlsOf(values, parts.disk),
   };
-  await runClusterBackup({ at, login, target, keep, rate, force: values.force === true }, parts);
+  return { at, login };
 }
 
 function isPort(port: number): boolean {
@@ -198,9 +217,15 @@ async function backup({ values, words }: Line, parts: BackupParts): Promise<void
 
 async function restore({ values, words }: Line, parts: BackupParts): Promise<void> {
   const [source, ...more] = words;
-  if (source === undefined || more.length > 0) throw new LineMistake('usage: kvorum restore SOURCE --dir DIR');
-  if (values.dir === undefined) throw new LineMistake('--dir is missing: the directory to restore into');
-  refuse(values, ['host', 'port', 'pass', 'link', 'cluster', 'user', 'keep', 'rate', 'force', ...TLS_FLAGS], 'restore');
+  if (source === undefined || more.length > 0)
+    throw new LineMistake('usage: kvorum restore SOURCE --dir DIR, or --cluster HOST:PORT');
+  if (values.dir === undefined)
+    throw new LineMistake('--dir is missing: the directory to restore into; for a running cluster, use --cluster');
+  refuse(
+    values,
+    ['host', 'port', 'pass', 'link', 'user', 'keep', 'rate', 'force', 'part', 'cancel', ...TLS_FLAGS],
+    'restore --dir',
+  );
   const from = resolve(source);
   if (!isBucket(source) && !parts.disk.exists(from)) throw new Error(`there is no directory ${from}`);
   if (hasClusterBackups(parts, source)) {
@@ -224,7 +249,24 @@ async function restore({ values, words }: Line, parts: BackupParts): Promise<voi
   }
 }
 
-/** Restores a cluster backup. */
+async function restoreOnline({ values, words }: Line, parts: BackupParts): Promise<void> {
+  refuse(values, ['host', 'port', 'dir', 'link', 'keep', 'rate', 'force'], 'a restore into a cluster');
+  const cluster = clusterOf(values, parts);
+  if (values.cancel === true) {
+    await cancelRestore(cluster, parts);
+    return;
+  }
+  const [source, ...more] = words;
+  if (source === undefined || more.length > 0)
+    throw new LineMistake('usage: kvorum restore SOURCE --cluster HOST:PORT');
+  const [, number = 0, count = 0] = (/^(\d+)\/(\d+)$/.exec(values.part ?? '1/1') ?? []).map(Number);
+  if (number < 1 || number > count || count > SLOT_COUNT) throw new LineMistake('--part needs a share such as 2/4');
+  if (!isBucket(source) && !parts.disk.exists(resolve(source)))
+    throw new Error(`there is no directory ${resolve(source)}`);
+  await restoreIntoCluster({ ...cluster, source, only: values.backup, part: { number, count } }, parts);
+}
+
+/** Restores a cluster backup into a directory. */
 async function restoreAll(source: string, only: string | undefined, target: string, parts: BackupParts): Promise<void> {
   await intoEmpty(target, parts, async () => {
     const lock = await parts.lock(target);

@@ -32,6 +32,7 @@ const HELP = `npm run disaster -- [options]
   --backups N      backups under load (default 3)
   --place TARGET   where to, as for kvorum backup (default: a temporary folder)
   --interrupt      the first backup is killed while it copies
+  --via-directory  restores into the first node's directory, and not into the running cluster
   --seed N         repeats the choices (not the timing)
 `;
 
@@ -53,6 +54,7 @@ const { values } = commandLine(
       clients: { type: 'string', default: '8' },
       backups: { type: 'string', default: '3' },
       place: { type: 'string' },
+      'via-directory': { type: 'boolean', default: false },
       interrupt: { type: 'boolean', default: false },
       seed: { type: 'string', default: String(Math.floor(Math.random() * 1e9)) },
     },
@@ -241,8 +243,11 @@ async function main(): Promise<number> {
     }
     await load.stop();
     await lost.lose();
-    process.stdout.write(await kvorum(['restore', place, '--dir', join(root, 'restored', '0')]));
+    const viaDirectory = values['via-directory'];
+    if (viaDirectory) process.stdout.write(await kvorum(['restore', place, '--dir', join(root, 'restored', '0')]));
     await restored.start(Number(values.into));
+    if (!viaDirectory)
+      process.stdout.write(await kvorum(['restore', place, '--cluster', `127.0.0.1:${restored.port(0)}`]));
     const problems = await problemsAt(restored.port(1));
     console.log(`${load.transfers} transfers, ${load.pairs} pairs, ${load.unsure} without a certain answer`);
     console.log(`a transfer took ${(load.tookMs / (load.transfers + load.unsure)).toFixed(0)} ms on average`);

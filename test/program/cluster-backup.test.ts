@@ -158,6 +158,8 @@ test('wrong command lines are told apart from failures', async () => {
     ['backup', '--cluster', '127.0.0.1:7000', '--link', 'a'],
     ['backup', '--keep', '3', 'a'],
     ['backup', 'list', '--force', 'a'],
+    ['restore', 'a', '--cluster', '127.0.0.1:7000', '--dir', 'b'],
+    ['restore', 'a', '--cluster', '127.0.0.1:7000', '--part', '3/2'],
   ];
   const ended = await Promise.all(lines.map((line) => run(...line)));
   for (const [i, { code, stderr }] of ended.entries()) {

@@ -44,6 +44,7 @@ async function run(on: Machine, used: string, ...argv: string[]): Promise<Ended>
     },
     openBucket: nobody,
     temporary: '/tmp',
+    isTerminal: false,
     password: undefined,
   };
   const code = await on.loop.settle(runBackup(argv, parts));

@@ -105,6 +105,12 @@ export class NodeRestore {
     );
   }
 
+  /** The number of keys that this node stores, in all databases. */
+  get keys(): number {
+    const { counts } = this.options.keyspace.state;
+    return counts.databases.reduce((sum, database) => sum + counts.total(database), 0);
+  }
+
   /** `clockCeiling` is above the timestamps in the backup. Values such as siblings contain some, which must be past. */
   begin(backup: string, clockCeiling: number): Promise<void> {
     return this.inTurn(async () => {
@@ -200,9 +206,8 @@ export class NodeRestore {
 
   private checkReady(): void {
     const { keyspace, view, owner } = this.options;
-    const { counts } = keyspace.state;
     if (view.topology === undefined || view.self === 0) throw new CommandError(NOT_JOINED);
-    if (counts.databases.some((database) => counts.total(database) > 0)) {
+    if (this.keys > 0) {
       throw new CommandError('ERR the node has keys, and a backup can only be restored into an empty cluster');
     }
     if (keyspace.state.databases.some((physical, logical) => physical !== logical)) {

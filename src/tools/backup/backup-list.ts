@@ -10,6 +10,7 @@
  */
 
 import { crc32c } from '@node-rs/crc32';
+import { maxOf } from '../../util/arrays.ts';
 import { textOf, utf8 } from '../../util/bytes.ts';
 import { encodeTable, readTable } from '../../engine/manifest/manifest.ts';
 import type { Placed } from '../../engine/manifest/version.ts';
@@ -65,6 +66,20 @@ export function placedOf({ record }: ListedTable): Placed {
 
 export function topologyOf({ topology }: BackupList): Topology | undefined {
   return topology === undefined ? undefined : decodeTopology(Buffer.from(topology, 'base64'));
+}
+
+/** Returns a test for the slots whose rows count in this node's tables. */
+export function ownershipOf(list: BackupList, node: string): (slot: number) => boolean {
+  const topology = topologyOf(list);
+  const id = topology?.members.find(({ identity }) => identity === node)?.id;
+  if (topology === undefined || id === undefined) return () => topology === undefined;
+  const owned = Uint8Array.from(topology.slots, ({ owners }) => Number(owners.current.includes(id)));
+  return (slot) => owned[slot] === 1;
+}
+
+/** All versions in the backup are below this stamp. */
+export function clockCeilingOf({ nodes }: BackupList): number {
+  return maxOf(nodes.map(({ clockCeiling }) => clockCeiling));
 }
 
 export function bytesOfList({ nodes }: BackupList): number {

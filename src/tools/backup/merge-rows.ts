@@ -9,16 +9,20 @@ import { compareBytes, latin1 } from '../../util/bytes.ts';
 import { isMarkRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { databaseOfHead, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
-import type { RestoredRows } from './restored-rows.ts';
 import type { RowSource } from './row-source.ts';
 
 /** A lane of transactions (row-lock.ts) begins like this, behind slot and database. */
 const LANE = Buffer.from('tx:');
 
+export interface RowSink {
+  /** Takes the source's current row. The source does not move until the result, if any, has resolved. */
+  copy(source: RowSource): Promise<void> | undefined;
+}
+
 /** Returns the names of the rows that a transaction had locked. `reached` is called with each slot that has rows. */
 export async function mergeRows(
   sources: readonly RowSource[],
-  target: RestoredRows,
+  target: RowSink,
   reached: (slot: number) => void,
 ): Promise<RowName[]> {
   const locked: RowName[] = [];

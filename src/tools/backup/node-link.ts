@@ -1,4 +1,4 @@
-/** A connection to one node of a cluster that is backed up: it sends one request at a time, for all callers. */
+/** A connection to one node of a cluster that is backed up or restored: it sends one request at a time, for all callers. */
 
 import { formatHostPort } from '../../config/cluster-options.ts';
 import { sleep, type Network, type Timers, messageOf } from '../../env/env.ts';
@@ -25,6 +25,7 @@ export class NodeLink {
   private readonly at: Address;
   private readonly login: Login;
   private client: ServerClient | undefined = undefined;
+  private isClosed = false;
   private last: Promise<unknown> = Promise.resolve();
 
   constructor(parts: LinkParts, at: Address, login: Login) {
@@ -40,7 +41,7 @@ export class NodeLink {
   }
 
   /** Like `call`, for what a slow disk may delay. */
-  callDisk(...words: readonly string[]): Promise<Answer> {
+  callDisk(...words: readonly (string | Uint8Array)[]): Promise<Answer> {
     return this.inTurn((client) => client.call(...words), 1, DISK_PATIENCE_MS);
   }
 
@@ -54,7 +55,9 @@ export class NodeLink {
     return this.inTurn((client) => client.callForBytes(...words), TRIES, DISK_PATIENCE_MS);
   }
 
+  /** Requests that are waiting fail. */
   close(): void {
+    this.isClosed = true;
     this.client?.close();
   }
 
@@ -72,7 +75,7 @@ export class NodeLink {
         if (error instanceof RemoteError) throw new NodeError(this.address, error.message, true);
         this.client?.close();
         this.client = undefined;
-        if (left <= 0) throw new NodeError(this.address, messageOf(error), false);
+        if (left <= 0 || this.isClosed) throw new NodeError(this.address, messageOf(error), false);
         await sleep(this.parts.timers, RETRY_MS);
       }
     }
@@ -82,6 +85,8 @@ export class NodeLink {
     if (this.client !== undefined) return this.client;
     const client = await ServerClient.connect(this.parts.network, { ...this.at, tls: this.login.tls });
     this.client = client;
+    // An open connection would keep the process from exiting.
+    if (this.isClosed) throw new Error('the connection is closed');
     await client.login(this.login);
     return client;
   }

@@ -11,7 +11,6 @@
  */
 
 import { dirname } from 'node:path';
-import { maxOf } from '../../util/arrays.ts';
 import { utf8 } from '../../util/bytes.ts';
 import { Engine } from '../../engine/engine.ts';
 import { UNFINISHED_COPY } from '../../engine/open.ts';
@@ -24,7 +23,15 @@ import { FEATURES_VALUE } from '../../engine/manifest/manifest.ts';
 import { encodeFeatures } from '../../keyspace/rows/features.ts';
 import { RESTORED_POLICIES } from '../../repl/topology/topology-join.ts';
 import { dataFiles, type ToolParts } from '../tool.ts';
-import { type BackupList, bytesOfList, type ListedNode, placedOf, topologyOf } from './backup-list.ts';
+import {
+  type BackupList,
+  bytesOfList,
+  clockCeilingOf,
+  type ListedNode,
+  ownershipOf,
+  placedOf,
+  topologyOf,
+} from './backup-list.ts';
 import { mergeRows } from './merge-rows.ts';
 import { type BackupPlace, TABLES } from './place.ts';
 import { RestoredRows } from './restored-rows.ts';
@@ -105,31 +112,15 @@ export class ClusterRestore {
       const path = await this.place.fetch(`${TABLES}/${file}`, `${this.tables}/${file}`);
       files.add((placed[i] as (typeof placed)[number]).table.number, path);
     }
-    const cacheBytes = Math.max(LEAST_CACHE_BYTES, CACHE_BYTES / 2 / this.list.nodes.length);
+    const cacheBytes = cacheBytesOf(this.list);
     const store = new TableStore({ disk: files, directory: files.directory, timers, placed, cacheBytes });
-    return RowSource.open(store, this.ownership(node));
-  }
-
-  private ownership(node: string): (slot: number) => boolean {
-    const topology = topologyOf(this.list);
-    const id = topology?.members.find(({ identity }) => identity === node)?.id;
-    if (topology === undefined || id === undefined) return () => topology === undefined;
-    const owned = Uint8Array.from(topology.slots, ({ owners }) => Number(owners.current.includes(id)));
-    return (slot) => owned[slot] === 1;
+    return RowSource.open(store, ownershipOf(this.list, node));
   }
 
   private async merge(sources: readonly RowSource[]): Promise<Restored> {
-    const { env, openManifest, progress } = this.parts;
+    const { env, progress } = this.parts;
     const state = new KeyspaceState();
-    const engine = await Engine.open({
-      ...env,
-      log: silentLog,
-      directory: this.data,
-      openManifest,
-      hooks: state.hooks,
-      rules: { moduleUrl: ROW_THREAD },
-      options: { fsync: 'no' },
-    });
+    const engine = await openNewStore(this.parts, this.data, state);
     try {
       await state.load(engine);
       const features = this.list.nodes.flatMap((node) => node.features ?? []);
@@ -142,7 +133,7 @@ export class ClusterRestore {
         progress.advance(((slot - done) * total) / SLOT_COUNT);
         done = slot;
       });
-      const stamp = maxOf(this.list.nodes.map(({ clockCeiling }) => clockCeiling));
+      const stamp = clockCeilingOf(this.list);
       const locks = new LockEnding({ sources, store: engine, state, stamp, rest: () => rows.rest() });
       for (const row of locked) await locks.end(row);
       await rows.rest();
@@ -181,7 +172,29 @@ export class ClusterRestore {
   }
 }
 
-async function closeAll(sources: readonly RowSource[]): Promise<void> {
+/** Opens a store that nobody relies on until it is flushed. The caller loads `state` from it. */
+export function openNewStore(
+  { env, openManifest }: RestoreParts,
+  directory: string,
+  state: KeyspaceState,
+): Promise<Engine> {
+  return Engine.open({
+    ...env,
+    log: silentLog,
+    directory,
+    openManifest,
+    hooks: state.hooks,
+    rules: { moduleUrl: ROW_THREAD },
+    options: { fsync: 'no' },
+  });
+}
+
+/** The memory for the blocks of one node's tables, and again for their indexes. */
+export function cacheBytesOf({ nodes }: BackupList): number {
+  return Math.max(LEAST_CACHE_BYTES, CACHE_BYTES / 2 / nodes.length);
+}
+
+export async function closeAll(sources: readonly RowSource[]): Promise<void> {
   for (const source of sources) {
     source.close();
     await source.store.close();
@@ -189,7 +202,7 @@ async function closeAll(sources: readonly RowSource[]): Promise<void> {
 }
 
 /** By the place of each database its number for clients, if the backup is of a node that was alone (SWAPDB). */
-function databasesOf([only, ...others]: readonly RowSource[]): Uint8Array | undefined {
+export function databasesOf([only, ...others]: readonly RowSource[]): Uint8Array | undefined {
   if (only === undefined || others.length > 0) return undefined;
   const numbers = new Uint8Array(256);
   for (const [logical, physical] of only.state.databases.entries()) numbers[physical] = logical;

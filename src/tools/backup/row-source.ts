@@ -2,12 +2,20 @@
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { type Cursor, lookup, type Store } from '../../engine/store.ts';
-import { Head, readHead } from '../../keyspace/rows/head.ts';
+import { ELEMENT_HEADER, Head, headFlag, readHead, rowType } from '../../keyspace/rows/head.ts';
 import { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
-import { databaseStart, headEnd, rowEnd, slotOfHead } from '../../keyspace/rows/row-key.ts';
+import { readNow } from '../../keyspace/rows/read-now.ts';
+import { databaseStart, elementKey, headEnd, rowEnd, slotOfHead } from '../../keyspace/rows/row-key.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { encodeRowState } from '../../keyspace/state/row-state.ts';
+import { compareVersions } from '../../keyspace/versions/version.ts';
+import type { SlotRange } from '../../repl/owner/slot-list.ts';
+import { printable } from '../tool.ts';
 
 /** Cells of a row that are stepped over before the rest is skipped. */
 const CELLS_STEPPED = 4;
+
+const ALL_SLOTS: SlotRange = { from: 0, end: SLOT_COUNT };
 
 export class RowSource {
   readonly store: Store;
@@ -20,19 +28,25 @@ export class RowSource {
   key: Uint8Array | undefined = undefined;
   private readonly cursor: Cursor;
 
-  static async open(store: Store, owns: (slot: number) => boolean): Promise<RowSource> {
-    const state = new KeyspaceState();
-    await state.load(store, false);
-    const source = new RowSource(store, state, owns);
+  /** Goes through the rows of `slots`. `known` is the store's state, if that has been read before. */
+  static async open(
+    store: Store,
+    owns: (slot: number) => boolean,
+    slots = ALL_SLOTS,
+    known?: KeyspaceState,
+  ): Promise<RowSource> {
+    const state = known ?? new KeyspaceState();
+    if (known === undefined) await state.load(store, false);
+    const source = new RowSource(store, state, owns, slots);
     await source.next();
     return source;
   }
 
-  private constructor(store: Store, state: KeyspaceState, owns: (slot: number) => boolean) {
+  private constructor(store: Store, state: KeyspaceState, owns: (slot: number) => boolean, { from, end }: SlotRange) {
     this.store = store;
     this.state = state;
     this.owns = owns;
-    this.cursor = store.cursor({ upper: databaseStart(SLOT_COUNT, 0) });
+    this.cursor = store.cursor({ lower: databaseStart(from, 0), upper: databaseStart(end, 0) });
   }
 
   /** Goes to the next row. */
@@ -99,4 +113,27 @@ export class RowSource {
       await this.cursor.load();
     }
   }
+}
+
+/** Returns the newest state of a row that holds a string, or undefined if the row is deleted or absent. */
+export async function newestString(sources: readonly RowSource[], row: RowName): Promise<Uint8Array | undefined> {
+  const key = Buffer.from(row, 'latin1');
+  let newest: { readonly source: RowSource; readonly head: Head } | undefined;
+  for (const source of sources) {
+    const bytes = source.owns(slotOfRow(row)) ? await readNow(source.store, key) : undefined;
+    if (bytes === undefined) continue;
+    const head = new Head();
+    readHead(head, bytes, 0, bytes.length);
+    if (newest === undefined || compareVersions(head, newest.head) > 0) newest = { source, head };
+  }
+  if (newest === undefined || newest.head.type === rowType.DELETED) return undefined;
+  const { source, head } = newest;
+  let value = (head.bytes as Uint8Array).subarray(head.valueStart, head.valueEnd);
+  if ((head.flags & headFlag.APART) !== 0) {
+    const element = await readNow(source.store, elementKey(key, key.length));
+    if (element === undefined) throw new Error(`the value of ${printable(key)} is missing from the backup`);
+    value = element.subarray(ELEMENT_HEADER);
+  }
+  const modified = { stamp: head.modifiedStamp, actor: head.modifiedActor };
+  return encodeRowState({ type: head.type, expiresAtMs: 0, modified, value });
 }

@@ -6,12 +6,14 @@ import { resolve } from 'node:path';
 import type { Env } from '../../env/env.ts';
 import type { Address } from '../address.ts';
 import { counted, dataFiles, type ToolParts } from '../tool.ts';
-import { backupNamesIn, readList, topologyOf } from './backup-list.ts';
+import { type BackupList, backupNamesIn, readList, topologyOf } from './backup-list.ts';
 import { type Bucket, BucketPlace } from './bucket-place.ts';
 import { backupCluster } from './cluster-backup.ts';
 import { FolderPlace } from './folder-place.ts';
 import { BACKUPS, type BackupPlace, TABLES } from './place.ts';
 import { ClusterRestore } from './restore-cluster.ts';
+import { OnlineRestore, type RestorePart } from './restore-online.ts';
+import { RestoreTarget } from './restore-target.ts';
 import { chosen, listBackups, verifyBackups } from './show-backups.ts';
 
 export interface ClusterToolParts extends ToolParts {
@@ -22,11 +24,23 @@ export interface ClusterToolParts extends ToolParts {
   readonly openBucket: (bucket: string, folder: string) => Bucket;
   /** A directory for files on their way. */
   readonly temporary: string;
+  /** Whether `progress` draws a bar. */
+  readonly isTerminal: boolean;
 }
 
-export interface ClusterBackupWords {
+/** How to reach a cluster. The first address that answers is used. */
+export interface ClusterWords {
   readonly at: readonly Address[];
   readonly login: Login;
+}
+
+export interface OnlineRestoreWords extends ClusterWords {
+  readonly source: string;
+  readonly only: string | undefined;
+  readonly part: RestorePart;
+}
+
+export interface ClusterBackupWords extends ClusterWords {
   readonly target: string;
   readonly keep: number | undefined;
   readonly force: boolean;
@@ -48,10 +62,15 @@ export function isBucket(target: string): boolean {
   return target.startsWith(BUCKET);
 }
 
-function bucketPlace(target: string, { disk, env, openBucket, temporary }: ClusterToolParts): BackupPlace {
+function temporaryDirectory({ env, temporary }: ClusterToolParts): string {
+  return `${temporary}/kvorum-backup-${Buffer.from(env.random.bytes(6)).toString('hex')}`;
+}
+
+function bucketPlace(target: string, parts: ClusterToolParts): BackupPlace {
+  const { disk, openBucket } = parts;
   const [bucket = '', ...folders] = target.slice(BUCKET.length).replace(/\/+$/, '').split('/');
   if (bucket === '') throw new Error(`${target} names no bucket: use s3://bucket/folder`);
-  const directory = `${temporary}/kvorum-backup-${Buffer.from(env.random.bytes(6)).toString('hex')}`;
+  const directory = temporaryDirectory(parts);
   return new BucketPlace({ name: target, disk, bucket: openBucket(bucket, folders.join('/')), directory });
 }
 
@@ -83,13 +102,7 @@ export async function restoreCluster(
 ): Promise<void> {
   const { print } = parts;
   await inPlace(source, parts, false, async (place) => {
-    const name = chosen(place, await backupNamesIn(place), only);
-    const list = await readList(place, name);
-    const when = new Date(list.moment).toISOString();
-    print(`backup ${name} of ${when}, ${counted(list.nodes.length, 'node')}`);
-    if (list.unsureSlots > 0) {
-      print(`THIS BACKUP IS NOT COMPLETE: the newest writes of ${counted(list.unsureSlots, 'slot')} may be missing`);
-    }
+    const { list } = await openBackup(place, only, parts);
     const { rows, bytes } = await new ClusterRestore(parts, place, list, target).run();
     print(`${counted(rows, 'key')}, ${bytesText(bytes)}, in ${target}`);
     const replicas = topologyOf(list)?.replicas;
@@ -99,6 +112,50 @@ export async function restoreCluster(
       print(`start the first node with ${flags}, then let others join it`);
     }
   });
+}
+
+/** Restores a backup, the newest by default, into a running cluster. */
+export async function restoreIntoCluster(words: OnlineRestoreWords, parts: ClusterToolParts): Promise<void> {
+  await inPlace(words.source, parts, false, async (place) => {
+    const backup = await openBackup(place, words.only, parts);
+    const directory = temporaryDirectory(parts);
+    await inTarget(words, parts, (target) =>
+      new OnlineRestore({ ...backup, parts, place, target, part: words.part, directory }).run(),
+    );
+  });
+}
+
+export async function cancelRestore(words: ClusterWords, parts: ClusterToolParts): Promise<void> {
+  await inTarget(words, parts, (target) => target.cancel());
+  parts.print('no restore is in progress any more; keys that were loaded remain until you run FLUSHALL');
+}
+
+async function openBackup(
+  place: BackupPlace,
+  only: string | undefined,
+  { print }: ToolParts,
+): Promise<{ name: string; list: BackupList }> {
+  const name = chosen(place, await backupNamesIn(place), only);
+  const list = await readList(place, name);
+  const when = new Date(list.moment).toISOString();
+  print(`backup ${name} of ${when}, ${counted(list.nodes.length, 'node')}`);
+  if (list.unsureSlots > 0) {
+    print(`THIS BACKUP IS NOT COMPLETE: the newest writes of ${counted(list.unsureSlots, 'slot')} may be missing`);
+  }
+  return { name, list };
+}
+
+async function inTarget(
+  { at, login }: ClusterWords,
+  { env, print }: ClusterToolParts,
+  work: (target: RestoreTarget) => Promise<void>,
+): Promise<void> {
+  const target = await RestoreTarget.at(at, login, { ...env, print });
+  try {
+    await work(target);
+  } finally {
+    target.close();
+  }
 }
 
 async function inPlace<T>(

@@ -12,26 +12,17 @@ import { storedUploads } from '../../repl/owner/uploads.ts';
 import { EMPTY } from '../../util/bytes.ts';
 import { HeldRows } from '../../repl/owner/held-rows.ts';
 import { OwnerRows } from '../../repl/owner/owner-rows.ts';
-import {
-  decodeRowState,
-  encodeRowState,
-  isLockedState,
-  lockOfState,
-  unlockedState,
-} from '../../keyspace/state/row-state.ts';
+import { decodeRowState, isLockedState, lockOfState, unlockedState } from '../../keyspace/state/row-state.ts';
 import { wholeState } from '../../keyspace/state/row-whole.ts';
-import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { PromiseTable } from '../../repl/register/promise-table.ts';
-import { type Version, ZERO_VERSION, compareVersions, equalVersions } from '../../keyspace/versions/version.ts';
-import { ELEMENT_HEADER, Head, headFlag, readHead, rowType } from '../../keyspace/rows/head.ts';
+import { type Version, ZERO_VERSION, equalVersions } from '../../keyspace/versions/version.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
-import { readNow } from '../../keyspace/rows/read-now.ts';
-import { elementKey } from '../../keyspace/rows/row-key.ts';
 import { applyRowOp, type Decision, decisionAt } from '../../repl/transactions/row-op.ts';
 import { INSTALLED, transactionRecordRow, type RowLock } from '../../keyspace/state/row-lock.ts';
 import { printable } from '../tool.ts';
-import type { RowSource } from './row-source.ts';
+import { newestString, type RowSource } from './row-source.ts';
 
 export class LockEnding {
   private readonly sources: readonly RowSource[];
@@ -117,26 +108,9 @@ export class LockEnding {
 
   /** What the newest copy of the transaction's lane says. Whatever is not decided never happened. */
   private async decisionOf(lock: RowLock): Promise<Decision> {
-    const row = transactionRecordRow(lock);
-    const key = Buffer.from(row, 'latin1');
-    let newest: { readonly source: RowSource; readonly head: Head } | undefined;
-    for (const source of this.sources) {
-      const bytes = source.owns(slotOfRow(row)) ? await readNow(source.store, key) : undefined;
-      if (bytes === undefined) continue;
-      const head = new Head();
-      readHead(head, bytes, 0, bytes.length);
-      if (newest === undefined || compareVersions(head, newest.head) > 0) newest = { source, head };
-    }
-    if (newest === undefined || newest.head.type === rowType.DELETED) return { kind: 'aborted' };
-    const { source, head } = newest;
-    let value = (head.bytes as Uint8Array).subarray(head.valueStart, head.valueEnd);
-    if ((head.flags & headFlag.APART) !== 0) {
-      const element = await readNow(source.store, elementKey(key, key.length));
-      if (element === undefined) throw new Error(`the transaction record ${printable(key)} is missing from the backup`);
-      value = element.subarray(ELEMENT_HEADER);
-    }
-    const modified = { stamp: head.modifiedStamp, actor: head.modifiedActor };
-    const decision = decisionAt(encodeRowState({ type: head.type, expiresAtMs: 0, modified, value }), lock);
+    const record = await newestString(this.sources, transactionRecordRow(lock));
+    if (record === undefined) return { kind: 'aborted' };
+    const decision = decisionAt(record, lock);
     return typeof decision === 'string' ? { kind: 'aborted' } : decision;
   }
 

@@ -34,8 +34,13 @@ export class TableFiles implements Disk {
     this.paths.set(tablePath(this.directory, table), path);
   }
 
+  /** Returns where the file is that appears to be at this path. */
+  pathOf(path: string): string {
+    return this.paths.get(path) ?? path;
+  }
+
   open(path: string): DiskFile {
-    return this.disk.open(this.paths.get(path) ?? path, 'read');
+    return this.disk.open(this.pathOf(path), 'read');
   }
 
   exists(path: string): boolean {

@@ -32,7 +32,8 @@ export interface RebalanceStatus {
   readonly waitsFor: string;
 }
 
-function fieldIn(map: Answer, name: string): Answer {
+/** Returns a field of a map in RESP2, or null if it has none. */
+export function fieldIn(map: Answer, name: string): Answer {
   const items: readonly Answer[] = Array.isArray(map) ? map : [];
   return items.find((_, i) => i % 2 === 1 && items[i - 1] === name) ?? null;
 }

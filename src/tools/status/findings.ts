@@ -79,6 +79,14 @@ function ofCluster({ cluster, nodes, outsider }: ClusterFacts): Finding[] {
       ),
     );
   }
+  if (nodes.some(({ info }) => numberIn(info, 'loading') > 0)) {
+    found.push(
+      problem(
+        'clients are refused, because a backup is being restored',
+        'wait for kvorum restore; if it was interrupted, repeat it, or give up with --cancel',
+      ),
+    );
+  }
   const short = numberIn(cluster, 'cluster_slots_short_of_replicas');
   const moving = numberIn(cluster, 'cluster_slots_moving');
   const areAllThere = nodes.every(isThere);

@@ -1,0 +1,205 @@
+/**
+ * `kvorum restore --cluster`: loads a backup into a running, empty cluster of any size. Each node gets only the rows of its
+ * own slots, and all nodes store theirs at the same time. run/restore/node-restore.ts says why that is safe.
+ *
+ * ```
+ * BEGIN, SETUP ─▶ for each range of slots: merge the copies, LOAD at the replicas, LOADED at all nodes ─▶ FINISH
+ * ```
+ *
+ * The tool keeps no state. It asks the nodes what they have loaded, so it can be repeated after any interruption, and
+ * several processes can share the work. The one that loads the last range finishes the restore.
+ */
+
+import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { messageOf, monotonicMs, sleep } from '../../env/env.ts';
+import { maxVersion } from '../../keyspace/versions/version.ts';
+import { type SlotRange, slotCount, slotRanges } from '../../repl/owner/slot-list.ts';
+import { bytesText } from '../../util/bytes.ts';
+import { counted } from '../tool.ts';
+import { type BackupList, bytesOfList } from './backup-list.ts';
+import { BackupRows } from './backup-rows.ts';
+import { type BackupPlace, TABLES } from './place.ts';
+import { ReplicaFeeds } from './replica-feeds.ts';
+import type { RestoreParts } from './restore-cluster.ts';
+import { isLoading, type NodeStatus, type RestoreTarget } from './restore-target.ts';
+import { slotsText } from './slot-cover.ts';
+
+/** About this much of the backup is loaded between two fsyncs at the nodes, and is loaded again after an interruption. */
+const RANGE_BYTES = 256 << 20;
+const MAX_RANGE_SLOTS = 1_024;
+
+const BEGIN_POLL_MS = 250;
+
+/** Without a terminal, the progress is printed this often. */
+const LINE_INTERVAL_MS = 10_000;
+
+/** The share of the slots that one process loads. `number` counts from 1. */
+export interface RestorePart {
+  readonly number: number;
+  readonly count: number;
+}
+
+export interface OnlineRestoreOptions {
+  readonly parts: RestoreParts & { readonly isTerminal: boolean };
+  readonly place: BackupPlace;
+  readonly name: string;
+  readonly list: BackupList;
+  readonly target: RestoreTarget;
+  readonly part: RestorePart;
+  /** A directory for temporary files, which is created and removed. */
+  readonly directory: string;
+}
+
+export class OnlineRestore {
+  private readonly options: OnlineRestoreOptions;
+
+  constructor(options: OnlineRestoreOptions) {
+    this.options = options;
+  }
+
+  /** Rejects with an error for the operator. */
+  async run(): Promise<void> {
+    const { target, name, list } = this.options;
+    await this.refuseMissingTables();
+    const nodes = await this.begin();
+    try {
+      if (nodes.some(({ loaded }) => loaded.includes(0))) {
+        await target.setUp(
+          nodes.map(({ link }) => link),
+          name,
+          list,
+        );
+        await this.load(nodes);
+      }
+      await this.finish();
+    } catch (error) {
+      const advice = 'the cluster refuses clients until you repeat this command, or give up with --cancel';
+      throw new Error(`${messageOf(error)}\n${advice}`, { cause: error });
+    }
+  }
+
+  private async refuseMissingTables(): Promise<void> {
+    const { place, name, list } = this.options;
+    const sizes = await place.list(TABLES);
+    const missing = list.nodes.flatMap(({ tables }) => tables).find(({ file, bytes }) => sizes.get(file) !== bytes);
+    if (missing !== undefined)
+      throw new Error(`backup ${name} is damaged: ${missing.file} is missing or has the wrong size`);
+  }
+
+  /** Begins the restore, or finds it in progress. Returns the nodes that are loading. */
+  private async begin(): Promise<NodeStatus[]> {
+    const { parts, target, name, list, part } = this.options;
+    for (let isWaiting = false; ;) {
+      const nodes = await target.statuses();
+      const loading = nodes.filter(isLoading);
+      const other = loading.find(({ backup }) => backup !== name);
+      if (other !== undefined) {
+        const advice = `continue with --backup ${other.backup}, or give up with --cancel`;
+        throw new Error(`the restore of backup ${other.backup} is unfinished: ${advice}`);
+      }
+      // A node that has joined since the restore began has no slots, and gets its keys by ordinary moves afterwards.
+      const absent = nodes.filter((node) => !isLoading(node) && node.slots.includes(1));
+      const isFinishing =
+        loading.every(({ loaded }) => !loaded.includes(0)) && absent.every(({ backup }) => backup === name);
+      if (loading.length > 0 && (absent.length === 0 || isFinishing)) return loading;
+      // Only one process begins, because it cancels the restore everywhere if a node refuses.
+      if (part.number > 1) {
+        if (nodes.some(({ keys }) => keys > 0) && loading.length === 0) throw this.notEmpty(nodes);
+        if (!isWaiting) parts.print(`waiting for part 1/${part.count} to begin the restore`);
+        isWaiting = true;
+        await sleep(parts.env.timers, BEGIN_POLL_MS);
+      } else if (loading.length > 0) await Promise.all(absent.map(({ link }) => target.beginAt(link, name, list)));
+      else if (nodes.some(({ keys }) => keys > 0)) throw this.notEmpty(nodes);
+      else await target.begin(name, list);
+    }
+  }
+
+  private notEmpty(nodes: readonly NodeStatus[]): Error {
+    const { name } = this.options;
+    const isRestored = nodes.some(({ state, backup }) => state === 'restored' && backup === name);
+    const why = isRestored ? `backup ${name} has already been restored completely` : 'the cluster has keys';
+    return new Error(`${why}, and only an empty cluster can be restored into; FLUSHALL would empty it`);
+  }
+
+  private async load(nodes: readonly NodeStatus[]): Promise<void> {
+    const { parts, place, name, list, directory } = this.options;
+    const { clock } = parts.env;
+    const ranges = this.rangesToLoad(nodes);
+    const total = slotCount(ranges);
+    const slotBytes = bytesOfList(list) / SLOT_COUNT;
+    const rows = new BackupRows(parts, place, list, directory);
+    const feeds = new ReplicaFeeds({
+      backup: name,
+      version: nodes.map(({ ballot }) => ballot).reduce(maxVersion),
+      replicas: nodes.map(({ link, slots, loaded }) => ({
+        link,
+        wants: (slot) => slots[slot] === 1 && loaded[slot] === 0,
+      })),
+      databases: () => rows.databases,
+    });
+    parts.print(`loading ${counted(total, 'slot')} into ${counted(nodes.length, 'node')}`);
+    const startMs = monotonicMs(clock);
+    let [done, printedMs] = [0, startMs];
+    parts.progress.begin('restoring', total * slotBytes);
+    try {
+      for (const range of ranges) {
+        let at = range.from;
+        const reached = (slot: number): void => {
+          parts.progress.advance((slot - at) * slotBytes);
+          at = slot;
+        };
+        await rows.read(range, feeds, reached);
+        await feeds.endRange(range);
+        reached(range.end);
+        done += range.end - range.from;
+        if (parts.isTerminal || monotonicMs(clock) - printedMs < LINE_INTERVAL_MS) continue;
+        printedMs = monotonicMs(clock);
+        parts.print(`${done} of ${total} slots, ${counted(feeds.keys, 'key')}, ${bytesText(feeds.bytes)}`);
+      }
+      await feeds.drain();
+    } finally {
+      parts.progress.end();
+      rows.close();
+    }
+    const seconds = (monotonicMs(clock) - startMs) / 1000;
+    parts.print(`loaded ${counted(feeds.keys, 'key')}, ${bytesText(feeds.bytes)}, in ${seconds.toFixed(1)} s`);
+  }
+
+  /** Returns the slots of this process's part that some node has not loaded. */
+  private rangesToLoad(nodes: readonly NodeStatus[]): SlotRange[] {
+    const { list, part } = this.options;
+    const boundOf = (number: number): number => Math.floor((number * SLOT_COUNT) / part.count);
+    const left = slotsLeft(nodes).filter((slot) => boundOf(part.number - 1) <= slot && slot < boundOf(part.number));
+    const size = Math.min(MAX_RANGE_SLOTS, Math.ceil((RANGE_BYTES * SLOT_COUNT) / bytesOfList(list)));
+    return slotRanges(left).flatMap(({ from, end }) =>
+      Array.from({ length: Math.ceil((end - from) / size) }, (_, i) => ({
+        from: from + i * size,
+        end: Math.min(end, from + (i + 1) * size),
+      })),
+    );
+  }
+
+  private async finish(): Promise<void> {
+    const { parts, target, name } = this.options;
+    const nodes = (await target.statuses()).filter(({ backup }) => backup === name);
+    if (nodes.length === 0) throw new Error('the restore has been cancelled');
+    const left = slotsLeft(nodes);
+    if (left.length > 0) {
+      parts.print(
+        `this part is done; the cluster refuses clients until other parts have loaded slots ${slotsText(left)}`,
+      );
+      return;
+    }
+    await target.finish(
+      nodes.map(({ link }) => link),
+      name,
+    );
+    parts.print(`backup ${name} is restored, and the cluster serves clients`);
+  }
+}
+
+function slotsLeft(nodes: readonly NodeStatus[]): number[] {
+  return Array.from({ length: SLOT_COUNT }, (_, slot) => slot).filter((slot) =>
+    nodes.some(({ loaded }) => loaded[slot] === 0),
+  );
+}

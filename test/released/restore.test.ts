@@ -1,0 +1,48 @@
+/** A backup that a release has made restores into a running cluster. test/nemesis/restore.ts has larger clusters. */
+
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { startCluster } from '../support/cluster-process.ts';
+import { needs } from '../support/programs.ts';
+import { runProgram } from '../support/redis-process.ts';
+import { KVORUM_MAIN, startKvorum } from '../support/server-process.ts';
+import { readContents } from './contents.ts';
+import { linesOf, releasedMain, unpack } from './release.ts';
+
+const RELEASE = 'f7e18b6';
+
+const root = mkdtempSync(join(tmpdir(), 'kvorum-released-restore-'));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+async function runs(main: string, ...words: string[]): Promise<string> {
+  const { code, stdout, stderr } = await runProgram(process.execPath, [main, ...words], { timeoutMs: 240_000 });
+  assert.equal(code, 0, stdout + stderr);
+  return stdout;
+}
+
+test(`a backup of ${RELEASE} is restored into two nodes, in two parts`, needs('tar'), async () => {
+  const main = releasedMain(RELEASE, 'restore');
+  const place = join(root, 'backups');
+  unpack(RELEASE, 'stopped.tar.gz', root);
+  const old = await startKvorum({ main, directory: join(root, '7801') });
+  try {
+    await runs(main, 'backup', '--cluster', `127.0.0.1:${old.port}`, place);
+  } finally {
+    await old.stop();
+  }
+
+  const cluster = await startCluster({ nodes: 2, flags: ['--replicas', '1', '--request-timeout', '30000'] });
+  try {
+    const { port } = cluster.node(1);
+    const restore = ['restore', place, '--cluster', `127.0.0.1:${port}`];
+    assert.match(await runs(KVORUM_MAIN, ...restore, '--part', '1/2'), /until other parts have loaded slots 8192-/);
+    await assert.rejects(readContents(port, false), /LOADING/);
+    assert.match(await runs(KVORUM_MAIN, ...restore), /loading 8192 slots into 2 nodes.*serves clients/s);
+    assert.deepEqual(await readContents(port, false), linesOf(RELEASE, 'one-node.jsonl'));
+  } finally {
+    await cluster.stop();
+  }
+});
