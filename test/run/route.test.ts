@@ -60,6 +60,8 @@ type Case = readonly [
   reason: RegExp,
 ];
 
+const step = (isFastPathDeclined = false): Write => ({ kind: 'step', row: keyIn(0), isFastPathDeclined });
+
 const CASES: readonly Case[] = [
   ['SET', set(), {}, 'fast-path', HERE, /short write/],
   ['SET at level all', set({ level: must(levelNamed('all'), 'a level') }), {}, 'fast-path', HERE, /short write/],
@@ -85,8 +87,11 @@ const CASES: readonly Case[] = [
   ['SET of a long value', set({ args: LONG }), {}, 'coordinator', 2, /too long/],
   ['SET with notifications', set(), { mayNotify: () => true }, 'coordinator', 2, /notification/],
   ['EXEC on one key', { kind: 'exec', row: keyIn(1) }, {}, 'coordinator', 3, /EXEC/],
-  ['a lock', { kind: 'step', row: keyIn(2) }, {}, 'coordinator', HERE, /step/],
-  ['a lock under a lease', { kind: 'step', row: keyIn(2) }, leaseAt(3), 'lease', 3, /lease/],
+  ['a lock', step(), {}, 'fast-path', HERE, /short write/],
+  ['a lock that has collided', step(true), {}, 'coordinator', 2, /declined/],
+  ['a lock at a node without a copy', step(), { replicasOf: () => [2, 3, 4] }, 'coordinator', 2, /not a replica/],
+  ['a lock with five replicas', step(), { replicasOf: () => [1, 2, 3, 4, 5] }, 'coordinator', 2, /more than three/],
+  ['a lock under a lease', step(), leaseAt(3), 'lease', 3, /lease/],
   ['MULTI across slots', multi([0, 1]), {}, 'two-phase-commit', HERE, /several slots/],
   ['MULTI in one slot', multi([1, 1]), contendedAt(2), 'two-phase-commit', 3, /one slot/],
   ['MULTI under one lease', multi([0, 1]), { ...leaseAt(3), ...contendedAt(2) }, 'lease', 3, /lease/],

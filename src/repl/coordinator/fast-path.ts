@@ -141,7 +141,8 @@ export class FastPath implements BatchListener {
     const isReserved = learnersOf(task).length > 0;
     // A link names the state that the write replaces, so even a blind write must then read it.
     const isLinked = task.receipts !== undefined || this.options.links?.linksAll(nowMs) === true;
-    const held = ballot && owner.baseFor(row, ballot, { isReserved, isBlind: task.isBlind === true && !isLinked });
+    const wanted = { isReserved, isBlind: task.isBlind === true && !isLinked, unlocks: task.unlocks === true };
+    const held = ballot && owner.baseFor(row, ballot, wanted);
     if (ballot === undefined || held === undefined) return false;
     const proposal = new Proposal(row, ballot, change, deadlineMs, route);
     if (!this.runChange(proposal, held.value, ballot)) return false;

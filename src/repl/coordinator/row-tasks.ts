@@ -102,6 +102,8 @@ export interface DirectTask extends RowTask, SeriesTask {
    * value then need not be read.
    */
   readonly isBlind?: boolean;
+  /** Whether the write removes a transaction's lock. No other direct write may start on a locked row. */
+  readonly unlocks?: boolean;
   /**
    * Called instead of `done` if this write had no effect because it collided with another write of the row, or because
    * an earlier write of its pipeline (its series) did.

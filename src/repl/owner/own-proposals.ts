@@ -37,6 +37,8 @@ export interface Wanted {
   readonly isReserved: boolean;
   /** Whether the write does not depend on the row's old value, so that only the row's version has to be read. */
   readonly isBlind: boolean;
+  /** Whether the write removes a transaction's lock. Any other write of a locked row must wait at its coordinator. */
+  readonly unlocks: boolean;
 }
 
 export class OwnProposals {
@@ -64,14 +66,14 @@ export class OwnProposals {
    * write cannot take the fast path, for example because the row is large, is locked, is not in memory, or has been
    * promised to another node or to a higher ballot. Throws `EngineError`.
    */
-  baseForDirect(row: RowName, ballot: Version, { isReserved, isBlind }: Wanted): Held<Uint8Array> | undefined {
+  baseForDirect(row: RowName, ballot: Version, { isReserved, isBlind, unlocks }: Wanted): Held<Uint8Array> | undefined {
     const { rows, promises, waiting } = this;
     if (waiting.size > 0 && waiting.has(slotOfRow(row))) return undefined;
     if (rows.lookUpWhole(row) === lookup.MISS) {
       this.missedRow = row;
       return undefined;
     }
-    if (rows.hasSeparateRecords || rows.isLocked) return undefined;
+    if (rows.hasSeparateRecords || (rows.isLocked && !unlocks)) return undefined;
     if (promises.isAbove(row, ballot) || compareVersions(ballot, rows.floor) <= 0) return undefined;
     const reservedFor = promises.reserved(row, rows.held);
     if (reservedFor === 0 ? isReserved : reservedFor !== ballot.actor || this.isBusy(row, ballot)) return undefined;

@@ -1,20 +1,14 @@
 /**
- * Connects two-phase commit (repl/transactions/transaction.ts) to the cluster. Each step on a key is routed to the
- * key's coordinator like any other write. This class also deals with the locks that other commands run into.
+ * Connects two-phase commit (repl/transactions/transaction.ts) to the cluster. Each step on a key is routed like any
+ * other write (transaction-steps.ts). This class also deals with the locks that other commands run into.
  */
 
-import { utf8 } from '../../util/bytes.ts';
-import type { Answer } from '../../cluster/bus.ts';
-import { METHOD_FAILED } from '../../cluster/bus-method.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { sleep, turnEnd, type Env } from '../../env/env.ts';
+import { sleep, type Env } from '../../env/env.ts';
 import type { Coordinator, ReadOutcome } from '../../repl/coordinator/coordinator.ts';
-import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
 import type { Forwarder } from '../../repl/forwarding/forward.ts';
-import { onlyLearner } from '../../repl/coordinator/row-tasks.ts';
 import type { ListedLocks } from '../../repl/reads/row-lists.ts';
 import type { Resolution } from '../../repl/transactions/row-locking.ts';
 import type { LookElsewhere } from '../../repl/coordinator/row-reads.ts';
@@ -24,7 +18,6 @@ import type { OutcomeRegisters } from '../../repl/forwarding/outcomes.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
 import { LOOK, LOOK_BY_REFERENCE, type RowOp, type RowOpResult } from '../../repl/transactions/row-op.ts';
-import { decodeRowOp, encodeRowOp } from '../../repl/transactions/row-op-codec.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import { LockWaiters } from '../../repl/transactions/lock-waiters.ts';
 import { isLockedState, lockOfState } from '../../keyspace/state/row-state.ts';
@@ -32,10 +25,9 @@ import type { RowAffinity } from '../../repl/transactions/row-affinity.ts';
 import { Transactions, type TransactionDeps } from '../../repl/transactions/transaction.ts';
 import type { TransactionRun } from '../../repl/transactions/transaction-run.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
-import { NOT_BEGUN } from './codecs/forward-codec.ts';
 import { LockHolders } from './lock-holders.ts';
-import { route, type RouteView } from './route.ts';
-import { answerTo, OpTask } from './row-op-task.ts';
+import type { RouteView } from './route.ts';
+import { TransactionSteps } from './transaction-steps.ts';
 
 /** The timeout for removing a lock in the background. */
 const END_LOCK_MS = 2_000;
@@ -57,13 +49,12 @@ export interface ClusterTransactionsOptions {
 export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, ListedLocks {
   readonly protocol: Transactions;
   readonly holders: LockHolders;
+  readonly steps: TransactionSteps;
   /** Sends the notice AFFINITY. It is set when the node connects its parts to the bus. */
   tellAffinity: (to: MemberId, notice: Uint8Array) => void = () => undefined;
   private readonly waiters: LockWaiters;
   private readonly affinity: RowAffinity;
   private readonly routeView: RouteView;
-  /** The steps of two-phase commits, such as locking a key, that will start at the end of this tick. */
-  private soon: OpTask[] = [];
   private readonly env: ClusterTransactionsOptions['env'];
   private readonly coordinator: Coordinator;
   private readonly forwarder: Forwarder;
@@ -77,6 +68,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     this.affinity = options.affinity;
     this.routeView = options.routeView;
     this.waiters = new LockWaiters(options.env.timers, options.view);
+    this.steps = new TransactionSteps({ ...options, waiters: this.waiters });
     this.holders = new LockHolders(options.view, options.coordinator);
     this.protocol = new Transactions(this);
     options.coordinator.lookElsewhere = this.look;
@@ -88,37 +80,11 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   change(row: RowName, op: RowOp, deadlineMs: number): Promise<ChangeOutcome<RowOpResult>> {
     return new Promise((resolve) => {
-      const { coordinator, forwarder } = this;
-      const { waiters } = this;
-      const passOn = (): void => void this.change(row, op, deadlineMs).then(resolve);
-      const { clock } = this.env;
-      const ended = (outcome: ChangeOutcome<RowOpResult>): void => {
+      this.steps.run(row, op, deadlineMs, (outcome) => {
         if (op.kind === 'lock' && outcome.kind === 'done' && outcome.reply.kind === 'locked') {
           this.affinity.locked(row, outcome.reply.state, this.nowMs());
         }
         resolve(outcome);
-      };
-      const task = new OpTask({ op, row, deadlineMs, coordinator, waiters, clock, ended, passOn });
-      const { forwardTo } = route({ kind: 'step', row }, this.routeView);
-      if (forwardTo === undefined) this.runSoon(task);
-      else {
-        const payload = encodeRowOp(row, op, deadlineMs - this.nowMs(), forwarder.learnerFor(slotOfRow(row)));
-        forwarder.forward(forwardTo, row, payload, task, deadlineMs);
-      }
-    });
-  }
-
-  /**
-   * Queues a step of two-phase commit. All steps that are queued in one tick start together at its end, in order. A key
-   * can then be unlocked by one transaction and locked by the next in a single ACCEPT.
-   */
-  private runSoon(task: OpTask): void {
-    if (this.soon.push(task) > 1) return;
-    this.env.timers.atTurnEnd(() => {
-      const tasks = this.soon;
-      this.soon = [];
-      this.coordinator.together(() => {
-        for (const each of tasks) each.runInLine();
       });
     });
   }
@@ -135,8 +101,8 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     return this.coordinator.held(row);
   }
 
-  async sent(): Promise<void> {
-    if (this.soon.length > 0) await turnEnd(this.env.timers);
+  sent(): Promise<void> {
+    return this.steps.started();
   }
 
   read(row: RowName, deadlineMs: number): Promise<ReadOutcome> {
@@ -225,36 +191,6 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   /** Handles a notice that `redirect` has sent at another node. Throws `DamagedError`. */
   redirected(notice: Uint8Array): void {
     this.affinity.hear(notice, this.nowMs());
-  }
-
-  /** Serves a step of two-phase commit, such as locking a key, that another node has forwarded. */
-  serve(payload: Uint8Array, answer: Answer): void {
-    let request: ReturnType<typeof decodeRowOp>;
-    try {
-      request = decodeRowOp(Buffer.from(payload));
-    } catch (thrown) {
-      if (!(thrown instanceof DamagedError)) throw thrown;
-      answer(utf8(thrown.message), METHOD_FAILED);
-      return;
-    }
-    const { row, op, leftMs, asker: learner } = request;
-    const { coordinator } = this;
-    if (!coordinator.mayCoordinate(slotOfRow(row))) {
-      answer(NOT_BEGUN);
-      return;
-    }
-    const asked = new LearnerReply(coordinator.notChosen);
-    asked.answer = answer;
-    const ended = (outcome: ChangeOutcome<RowOpResult>): void => {
-      if (!asked.isTold || outcome.kind !== 'done') asked.end(answerTo(op, outcome));
-    };
-    const deadlineMs = coordinator.nowMs() + leftMs;
-    const { waiters } = this;
-    const passOn = (): void => asked.end(NOT_BEGUN);
-    const task = new OpTask({ op, row, deadlineMs, coordinator, waiters, clock: this.env.clock, ended, passOn });
-    task.learners = onlyLearner(learner);
-    task.asked = asked;
-    this.runSoon(task);
   }
 
   // --- for commands that meet a lock -------------------------------------------------------------------------------

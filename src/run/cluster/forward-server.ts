@@ -183,7 +183,7 @@ export class ForwardServer implements ServedDeps {
   private dispatch(payload: Uint8Array, tracked: TrackedRequest | undefined, answer: Answer): void {
     switch (payload[0]) {
       case ROW_OP_FORMAT:
-        this.transactions.serve(payload, answer);
+        this.transactions.steps.serve(payload, answer);
         break;
       case QUESTION_FORMAT:
         this.answerLearner(decodeQuestion(payload), answer);

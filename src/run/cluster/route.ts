@@ -42,10 +42,17 @@ export interface CommandWrite {
   readonly isFastPathDeclined: boolean;
 }
 
-/** An EXEC on one key, or one step of two-phase commit, such as locking a key. */
-export interface KeyWrite {
-  readonly kind: 'exec' | 'step';
+/** An EXEC on one key. */
+export interface ExecWrite {
+  readonly kind: 'exec';
   readonly row: RowName;
+}
+
+/** One step of two-phase commit, such as locking a key. */
+export interface StepWrite {
+  readonly kind: 'step';
+  readonly row: RowName;
+  readonly isFastPathDeclined: boolean;
 }
 
 /** Commands that must change several keys atomically. */
@@ -59,7 +66,7 @@ export interface TransactionWrite {
   readonly missingRow: RowName | undefined;
 }
 
-export type Write = CommandWrite | KeyWrite | TransactionWrite;
+export type Write = CommandWrite | ExecWrite | StepWrite | TransactionWrite;
 
 /** What `route` may ask about the cluster. No method changes anything. */
 export interface RouteView {
@@ -132,10 +139,11 @@ export function route(write: Write, view: RouteView): Route {
     return twoPhase(view, view.self, 'its value is sent to the replicas in parts');
   const leaseholder = view.leaseholderOf(slot);
   if (leaseholder !== undefined) return leased(view, leaseholder, "one node holds a lease on the key's slot");
-  if (write.kind !== 'command') return coordinated(view, slot, 'it is an EXEC or a step of a transaction');
+  if (write.kind === 'exec') return coordinated(view, slot, 'it is an EXEC');
   if (write.isFastPathDeclined) return coordinated(view, slot, 'the fast path declined the write');
   if (!replicas.includes(view.self)) return coordinated(view, slot, 'this node is not a replica of the key');
   if (replicas.length > MAX_FAST_PATH_REPLICAS) return coordinated(view, slot, 'the key has more than three replicas');
+  if (write.kind === 'step') return FAST_PATH;
   if (spanOf(write.args) > MAX_FAST_PATH_BYTES) return coordinated(view, slot, 'the arguments are too long');
   if (view.mayNotify(write.row)) return coordinated(view, slot, 'it may publish a keyspace notification');
   return FAST_PATH;

@@ -3,10 +3,11 @@
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Env } from '../../env/env.ts';
-import type { Coordinator, RowTask, Whole } from '../../repl/coordinator/coordinator.ts';
+import type { Coordinator, Whole } from '../../repl/coordinator/coordinator.ts';
 import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
 import type { ForwardFailure, ForwardTask } from '../../repl/forwarding/forward.ts';
-import type { ElementsNeeded } from '../../repl/coordinator/row-tasks.ts';
+import { type DirectTask, type ElementsNeeded, onlyLearner } from '../../repl/coordinator/row-tasks.ts';
+import type { RunReceipt } from '../../repl/lineage/link-recorder.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
 import { applyRowOp, type RowOp, type RowOpResult } from '../../repl/transactions/row-op.ts';
@@ -16,7 +17,8 @@ import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { isDelta, MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 import { lacksCells } from '../../keyspace/state/row-upload.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
-import { encodeForwardAnswer, outcomeOf } from './codecs/forward-codec.ts';
+import { encodeForwardAnswer, NOT_BEGUN, outcomeOf } from './codecs/forward-codec.ts';
+import type { StepWrite } from './route.ts';
 
 export function answerTo(op: RowOp, outcome: ChangeOutcome<RowOpResult>): Uint8Array {
   if (outcome.kind !== 'done') return encodeForwardAnswer(outcome);
@@ -24,54 +26,75 @@ export function answerTo(op: RowOp, outcome: ChangeOutcome<RowOpResult>): Uint8A
   return encodeForwardAnswer({ kind: 'done', version: outcome.version, reply });
 }
 
+/** What a step needs from its node. `TransactionSteps` implements it. */
+export interface OpTaskDeps {
+  readonly coordinator: Coordinator;
+  readonly clock: Env['clock'];
+  readonly waiters: LockWaiters;
+  /** Routes the step again at the end of the tick. */
+  startSoon(task: OpTask): void;
+  /** Routes the step again, without the fast path. */
+  fallBack(task: OpTask): void;
+}
+
+const NO_RECEIPTS: readonly RunReceipt[] = [];
+
 /** One step of two-phase commit that is in flight, such as locking a key. `ended` is called once. */
-export class OpTask implements RowTask, ForwardTask {
+export class OpTask implements DirectTask, ForwardTask, StepWrite {
+  readonly kind = 'step';
   readonly elements: ElementsNeeded;
   readonly looks: boolean;
-  private readonly op: RowOp;
-  private readonly row: RowName;
-  private readonly deadlineMs: number;
-  private readonly coordinator: Coordinator;
-  private readonly clock: Env['clock'];
-  private readonly waiters: LockWaiters;
+  readonly unlocks: boolean;
+  readonly op: RowOp;
+  readonly row: RowName;
+  readonly deadlineMs: number;
+  isFastPathDeclined: boolean;
+  private readonly deps: OpTaskDeps;
   private hasWaited = false;
   /**
    * For a forwarded step, `learners` lists the sending node if that node has asked for an early reply
    * (learner-reply.ts). `asked` sends the answer to the sending node.
    */
-  learners: readonly MemberId[] = [];
+  learners: readonly MemberId[] = onlyLearner(0);
   asked: LearnerReply | undefined = undefined;
   private readonly ended: (outcome: ChangeOutcome<RowOpResult>) => void;
-  readonly passOn: () => void;
   private result: RowOpResult | undefined = undefined;
 
-  constructor(options: {
-    op: RowOp;
-    row: RowName;
-    deadlineMs: number;
-    coordinator: Coordinator;
-    clock: Env['clock'];
-    waiters: LockWaiters;
-    passOn(): void;
-    ended(outcome: ChangeOutcome<RowOpResult>): void;
-  }) {
-    this.op = options.op;
-    this.looks = options.op.kind === 'look';
-    const tellsElements = (options.op.kind === 'look' || options.op.kind === 'lock') && options.op.byReference !== true;
-    this.elements = tellsElements ? 'here' : 'none';
+  constructor(deps: OpTaskDeps, options: { row: RowName; op: RowOp; deadlineMs: number; ended: OpTask['ended'] }) {
+    const { op } = options;
+    this.deps = deps;
+    this.op = op;
+    this.looks = op.kind === 'look';
+    this.unlocks = op.kind === 'apply';
+    this.elements = (op.kind === 'look' || op.kind === 'lock') && op.byReference !== true ? 'here' : 'none';
+    // A lock request that may wait is for a contended key, and a no-op write must not outbid the key's coordinator.
+    this.isFastPathDeclined = op.kind === 'lock' ? op.waits : op.kind !== 'apply';
     this.row = options.row;
     this.deadlineMs = options.deadlineMs;
-    this.coordinator = options.coordinator;
-    this.clock = options.clock;
-    this.waiters = options.waiters;
-    this.ended = (outcome) => options.ended(outcome);
-    this.passOn = () => options.passOn();
+    this.ended = options.ended;
+  }
+
+  /**
+   * A step is idempotent, so it needs no receipt. Having this method makes a direct step leave a link in the key's
+   * lineage, without which the outcome of an earlier forwarded write of the key could not be found.
+   */
+  receipts(): readonly RunReceipt[] {
+    return NO_RECEIPTS;
+  }
+
+  passOn(): void {
+    if (this.asked === undefined) this.deps.startSoon(this);
+    else this.asked.end(NOT_BEGUN);
+  }
+
+  collided(): void {
+    this.deps.fallBack(this);
   }
 
   nextState(state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined {
     const { op } = this;
     this.asked?.noteRun();
-    const after = applyRowOp(op, state, ballot, this.clock.wallMs(), whole);
+    const after = applyRowOp(op, state, ballot, this.deps.clock.wallMs(), whole);
     const { result } = after;
     // Locking a large collection changes only its head, so `result.state` has no elements. They are added below only if
     // the step asked for them.
@@ -83,7 +106,7 @@ export class OpTask implements RowTask, ForwardTask {
       isTold &&
       !lacksCells(result.state) &&
       wholeLength(result.state) <= MAX_STATE_BYTES &&
-      (mayBeLarge || !this.coordinator.isCopied(result.state));
+      (mayBeLarge || !this.deps.coordinator.isCopied(result.state));
     this.result = isWhole ? { kind: 'locked', state: whole(result.state) } : result;
     return after.state;
   }
@@ -98,15 +121,15 @@ export class OpTask implements RowTask, ForwardTask {
   }
 
   done(outcome: ChangeOutcome<undefined>): void {
-    const { op, row, waiters } = this;
-    if (op.kind === 'apply') waiters.wake(row);
+    const { op, row } = this;
+    if (op.kind === 'apply') this.deps.waiters.wake(row);
     if (outcome.kind !== 'done') this.ended(outcome);
     else if (op.kind === 'lock' && op.waits && this.mayWait()) void this.wait();
     else this.ended({ kind: 'done', version: outcome.version, reply: this.result as RowOpResult });
   }
 
   private mayWait(): boolean {
-    return this.result?.kind === 'busy' && !this.hasWaited && this.coordinator.nowMs() < this.deadlineMs;
+    return this.result?.kind === 'busy' && !this.hasWaited && this.deps.coordinator.nowMs() < this.deadlineMs;
   }
 
   /**
@@ -116,7 +139,7 @@ export class OpTask implements RowTask, ForwardTask {
     // A lock request without `waits` may come from a transaction that is not locking in row order. A long wait could
     // then deadlock, so such a request waits only as long as the removal of a lock takes.
     const awaited = this.op.kind === 'lock' && this.op.waits ? 'transaction' : 'write';
-    this.hasWaited = !(await this.waiters.wait(this.row, awaited, this.deadlineMs - this.coordinator.nowMs()));
+    this.hasWaited = !(await this.deps.waiters.wait(this.row, awaited, this.deadlineMs - this.deps.coordinator.nowMs()));
     this.runHere();
   }
 
@@ -125,13 +148,13 @@ export class OpTask implements RowTask, ForwardTask {
    * them.
    */
   runInLine(): void {
-    if (this.op.kind === 'apply') this.waiters.noteRelease(this.row);
-    if (this.op.kind === 'lock' && this.waiters.has(this.row)) void this.wait();
+    if (this.op.kind === 'apply') this.deps.waiters.noteRelease(this.row);
+    if (this.op.kind === 'lock' && this.deps.waiters.has(this.row)) void this.wait();
     else this.runHere();
   }
 
   runHere(): void {
-    this.coordinator.submit(this.row, this, this.deadlineMs);
+    this.deps.coordinator.submit(this.row, this, this.deadlineMs);
   }
 
   answered(payload: Uint8Array, start: number, end: number): void {
