@@ -15,6 +15,7 @@
 
 import { assert } from '../../util/assert.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { ElementsSent, ReadOutcome } from '../coordinator/row-tasks.ts';
 import type { ChangeOutcome, Held } from '../register/register-deps.ts';
 import { isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import type { RowOp, RowOpResult } from './row-op.ts';
@@ -72,6 +73,8 @@ export async function onAll<T>(
 export interface LockingDeps {
   /** Sends one step of two-phase commit, such as a lock request, to the row's coordinator, at most once. */
   change(row: RowName, op: RowOp, deadlineMs: number): Promise<ChangeOutcome<RowOpResult>>;
+  /** Makes a quorum read. By default it returns all elements of a large collection. */
+  read(row: RowName, deadlineMs: number, elements?: ElementsSent): Promise<ReadOutcome>;
   /** Whether this node is a replica of the row. A replica can lock a large collection without fetching the elements. */
   hasCopy(row: RowName): boolean;
   /**
@@ -117,7 +120,7 @@ export type Resolution = 'gone' | 'standing' | 'failed';
 export type States = ReadonlyMap<RowName, Uint8Array | undefined>;
 
 /** Locked rows with their states. */
-class LockedRows {
+export class LockedRows {
   /** The states that the lock operations returned. */
   readonly states = new Map<RowName, Uint8Array | undefined>();
   private readonly versions = new Map<RowName, Version>();
@@ -133,6 +136,11 @@ class LockedRows {
     this.states.set(row, state);
     this.versions.set(row, version);
     this.wanted.locked(row, version);
+  }
+
+  /** Takes over rows that were locked in advance, under the same lock. */
+  adopt({ states, versions }: LockedRows): void {
+    for (const [row, version] of versions) this.set(row, states.get(row), version);
   }
 
   /**
@@ -207,6 +215,22 @@ export class RowLocking {
       done += count;
     }
     return locked;
+  }
+
+  /** Like `lockAll`, for a transaction that takes over the locks in `ahead`. It cannot wait for its other rows. */
+  async lockRest(names: readonly RowName[], wanted: Wanted, ahead: LockedRows): Promise<LockedRows | LockFailure> {
+    const locked = new LockedRows(wanted);
+    locked.adopt(ahead);
+    const rest = names.filter((row) => !ahead.states.has(row));
+    return (await this.lockMore(rest, wanted, locked)) ? locked : 'aborted';
+  }
+
+  /** Whether quorum reads, which start now, find the lock on all these rows. */
+  async areStillLocked(rows: readonly RowName[], { lock, deadlineMs }: Wanted): Promise<boolean> {
+    const outcomes = await onAll(this.deps, rows, (row) => this.deps.read(row, deadlineMs, 'none'));
+    return outcomes.every(
+      (found) => found.kind === 'done' && isLockedState(found.state) && isSameLock(lockOfState(found.state), lock),
+    );
   }
 
   /**

@@ -3,10 +3,11 @@
  * Locks of other nodes' transactions are discovered at the rows themselves.
  *
  * A transaction that arrives while the last entry in the queue of its rows is still waiting may join that entry. All
- * transactions of an entry run as one batch (transaction-batch.ts).
+ * transactions of an entry run as one batch (transaction-batch.ts). An entry may stay open at the front of the queues,
+ * while it locks its rows in advance (transaction-batcher.ts).
  *
  * Invariant: an entry waits only for entries that were opened before it, so there is no deadlock. A transaction does
- * not queue for rows that it discovers later.
+ * not queue for rows that it discovers later, and an entry at the front never waits again, because it may hold locks.
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -26,7 +27,22 @@ export interface Ticket {
   add(names: Iterable<RowName>): void;
 }
 
-class QueueEntry<T> implements Ticket {
+/** A queue entry that transactions may join, until it is closed. */
+export interface Gathering<T> extends Ticket {
+  readonly rows: readonly RowName[];
+  /** The number of transactions that have joined. */
+  readonly size: number;
+  /** Waits until all earlier entries have left the rows. */
+  reachFront(): Promise<void>;
+  /** Resolves when the entry has this many transactions, or as many as it can take. */
+  fill(size: number): Promise<void>;
+  /** Returns the transactions that have joined, and accepts no more. */
+  close(): readonly T[];
+  /** Waits until all earlier entries have left the rows, and then closes the entry. */
+  reach(): Promise<readonly T[]>;
+}
+
+class QueueEntry<T> implements Gathering<T> {
   readonly number: number;
   readonly rows: RowName[] = [];
   /** The queue entries directly ahead of this one, which must leave their rows before this entry may run. */
@@ -38,6 +54,8 @@ class QueueEntry<T> implements Ticket {
   readonly left: Promise<void>;
   private readonly last: Map<RowName, QueueEntry<T>>;
   private end = (): void => undefined;
+  private isAtFront = false;
+  private awaited: { readonly size: number; readonly filled: () => void } | undefined = undefined;
 
   constructor(number: number, last: Map<RowName, QueueEntry<T>>) {
     this.number = number;
@@ -47,9 +65,27 @@ class QueueEntry<T> implements Ticket {
     });
   }
 
-  mayJoin(rows: number): boolean {
-    const { gathered } = this;
-    return gathered !== undefined && gathered.length < MAX_GATHERED && this.rows.length + rows <= MAX_GATHERED_ROWS;
+  get size(): number {
+    return this.gathered?.length ?? 0;
+  }
+
+  /** Adds a transaction on these rows, if the entry can take it. Requires: no later entry is queued for the rows. */
+  join(names: readonly RowName[], one: T): boolean {
+    const { gathered, awaited } = this;
+    if (gathered === undefined || gathered.length >= MAX_GATHERED) return false;
+    if (this.rows.length + names.length > MAX_GATHERED_ROWS) return false;
+    if (this.isAtFront && names.some((row) => (this.last.get(row) ?? this) !== this)) return false;
+    this.queueFor(names);
+    if (gathered.push(one) === awaited?.size) awaited.filled();
+    return true;
+  }
+
+  fill(wanted: number): Promise<void> {
+    const size = Math.min(wanted, MAX_GATHERED);
+    return new Promise((filled) => {
+      if (this.size >= size) filled();
+      else this.awaited = { size, filled };
+    });
   }
 
   /** Appends this entry to the queues of these rows. Requires: no entry that was opened later is queued for them. */
@@ -72,16 +108,22 @@ class QueueEntry<T> implements Ticket {
     this.end();
   }
 
-  /**
-   * Waits until all entries in `before` have left their rows, including entries that are added to `before` during the
-   * wait. Returns the transactions that share this entry.
-   */
-  async reach(): Promise<readonly T[]> {
+  async reachFront(): Promise<void> {
+    // The loop also sees the entries that are added to `before` during the wait.
     for (const earlier of this.before) await earlier.left;
     this.before.clear();
+    this.isAtFront = true;
+  }
+
+  close(): readonly T[] {
     const { gathered = [] } = this;
     this.gathered = undefined;
     return gathered;
+  }
+
+  async reach(): Promise<readonly T[]> {
+    await this.reachFront();
+    return this.close();
   }
 }
 
@@ -113,19 +155,23 @@ export class RowQueue<T> {
    * `one` joins that entry and the result is undefined. Otherwise the result is a new entry. The caller must then await
    * the new entry's `reach`, and run all transactions that it returns.
    */
-  gather(names: readonly RowName[], one: T): (Ticket & { reach(): Promise<readonly T[]> }) | undefined {
+  gather(names: readonly RowName[], one: T): Gathering<T> | undefined {
     let newest: QueueEntry<T> | undefined;
     for (const row of names) {
       const entry = this.last.get(row);
       if (entry !== undefined && (newest === undefined || entry.number > newest.number)) newest = entry;
     }
-    if (newest?.mayJoin(names.length) === true) {
-      newest.gathered?.push(one);
-      newest.queueFor(names);
-      return undefined;
-    }
+    if (newest?.join(names, one) === true) return undefined;
     const entry = this.open(names);
     entry.gathered = [one];
+    return entry;
+  }
+
+  /** Opens an empty entry directly behind `ticket`. Returns undefined if another entry already waits for one of the rows. */
+  reserve(names: readonly RowName[], ticket: Ticket): Gathering<T> | undefined {
+    if (names.length === 0 || names.some((row) => this.last.get(row) !== ticket)) return undefined;
+    const entry = this.open(names);
+    entry.gathered = [];
     return entry;
   }
 

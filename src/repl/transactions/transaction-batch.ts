@@ -47,6 +47,9 @@ type Part = Writes | 'stale' | 'next' | 'alone';
 
 export class TransactionBatch {
   readonly run: TransactionRun;
+  /** The rows that more than one member has declared. */
+  readonly sharedRows: readonly RowName[];
+  isCommitted = false;
   private readonly members: readonly TransactionRun[];
   private readonly deps: { nowMs(): number; wallMs(): number };
   private parts: Part[] = [];
@@ -57,7 +60,14 @@ export class TransactionBatch {
     this.members = members.toSorted((a, b) => a.deadlineMs - b.deadlineMs);
     this.deps = deps;
     const rows = new Map<RowName, readonly RowMark[]>();
-    for (const member of members) for (const row of member.rows.keys()) rows.set(row, NO_MARKS);
+    const shared = new Set<RowName>();
+    for (const member of members) {
+      for (const row of member.rows.keys()) {
+        if (rows.has(row)) shared.add(row);
+        else rows.set(row, NO_MARKS);
+      }
+    }
+    this.sharedRows = [...shared];
     this.run = {
       rows,
       deadlineMs: (this.members[0] as TransactionRun).deadlineMs,
@@ -67,6 +77,7 @@ export class TransactionBatch {
       // miss that a watched key was created and deleted in between.
       scouts: members.some((member) => member.scouts === true) && !members.some(hasMarks),
       locked: (row, version) => this.versions.set(row, version),
+      committed: () => (this.isCommitted = true),
       // A transaction that sets `lacked` does not want large collections to be fetched, so its batch must not fetch
       // them either. If this node lacks one, the batch fails. Each transaction then runs alone, with its own callback.
       lacked: members.some((member) => member.lacked !== undefined) ? () => undefined : undefined,

@@ -61,6 +61,8 @@ export interface TransactionRun {
    * attempt is aborted and `body` runs again.
    */
   readonly mayCommit?: ((lock: RowLock) => Promise<boolean>) | undefined;
+  /** Called at the commit point of a two-phase commit, before the writes are applied. */
+  committed?(): void;
   /** Set if the transaction may read and write values that are too large for a message. */
   readonly inParts?: InParts | undefined;
 }

@@ -35,6 +35,9 @@
  * - A node's transactions on the same rows run one after another (row-queue.ts), or as a batch (transaction-batch.ts).
  *   A transaction's lock requests reach the rows' coordinators after the previous transaction's writes, so they rarely
  *   find a row locked.
+ * - A batch may take over locks that were taken before its members arrived (transaction-batcher.ts). It commits only if
+ *   a later quorum read finds them. A flush or an eventual write replaces a row together with its lock, and a transaction
+ *   that began after such a write must not run on the state before it.
  * - A locked row keeps its content until the commit, although no-op writes and slot moves may change its version.
  * - A read returns the value under a lock only if the record did not say COMMITTED, and the row still had the same lock
  *   and version afterwards.
@@ -46,7 +49,15 @@ import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import { transactionRecordRow, isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import { RowGuesses } from './row-guesses.ts';
-import { type LockingDeps, onAll, type Resolution, RowLocking, type States, type Wanted } from './row-locking.ts';
+import {
+  type LockedRows,
+  type LockingDeps,
+  onAll,
+  type Resolution,
+  RowLocking,
+  type States,
+  type Wanted,
+} from './row-locking.ts';
 import { RecordPool, type RecordPoolDeps, type TransactionRecord } from './record-pool.ts';
 import type { Ticket } from './row-queue.ts';
 import { ABORTED, decisionAt, type Decision, type RowOpResult, type Writes } from './row-op.ts';
@@ -117,7 +128,7 @@ const IGNORE = (): void => undefined;
  * What two-phase commit needs from its node. `change` sends an operation to the row's coordinator at most once, so its
  * outcome may be `uncertain`.
  */
-export interface TransactionDeps extends LockingDeps, RecordPoolDeps {
+export interface TransactionDeps extends LockingDeps, Omit<RecordPoolDeps, 'read'> {
   /**
    * Resolves when all operations that were passed to `change` so far have been sent to the replicas. An implementation
    * that sends them immediately may omit this method.
@@ -155,17 +166,27 @@ interface Ran {
   readonly needed: ReadonlySet<RowName>;
 }
 
-/** A transaction whose rows are all locked. */
-interface Locked {
-  readonly names: readonly RowName[];
+/** The lock of one attempt to commit, and the transaction record that the lock names. */
+interface Claim {
   readonly lock: RowLock;
   readonly record: TransactionRecord;
+}
+
+/** Rows that were locked before it was known which transactions will use them. */
+interface LockedAhead extends Claim {
+  readonly held: LockedRows;
+}
+
+/** A transaction whose rows are all locked. */
+interface Locked extends Claim {
+  readonly names: readonly RowName[];
   readonly leave: () => void;
+  readonly known: KnownRows;
 }
 
 export class Transactions {
   private readonly deps: TransactionDeps;
-  private readonly batcher: TransactionBatcher;
+  private readonly batcher: TransactionBatcher<LockedAhead>;
   private readonly locking: RowLocking;
   private readonly records: RecordPool;
   private isClosed = false;
@@ -177,7 +198,12 @@ export class Transactions {
   constructor(deps: TransactionDeps) {
     this.deps = deps;
     this.records = new RecordPool(deps);
-    this.batcher = new TransactionBatcher(deps, (transaction, ticket) => this.runOne(transaction, ticket));
+    this.batcher = new TransactionBatcher(deps, {
+      runOne: (transaction, ticket, ahead) => this.runOne(transaction, ticket, ahead),
+      lockAhead: (rows) => this.lockAhead(rows),
+      unlockAhead: ({ held, lock, record }, ticket) =>
+        this.inBackground(this.unlock([...held.states.keys()], lock, record), () => ticket.leave()),
+    });
     this.locking = new RowLocking(deps, (row, lock, deadlineMs) => this.resolveLock(row, lock, deadlineMs));
   }
 
@@ -216,21 +242,28 @@ export class Transactions {
 
   /**
    * Runs one transaction, or one batch, by two-phase commit, and retries it if it is aborted. `entered` is the
-   * transaction's place in this node's row queue (row-queue.ts), if it has already waited there.
+   * transaction's place in this node's row queue (row-queue.ts), if it has already waited there. The first attempt takes
+   * over the locks in `ahead`.
    */
-  private async runOne(transaction: TransactionRun, entered?: Ticket): Promise<TransactionOutcome> {
+  private async runOne(
+    transaction: TransactionRun,
+    entered?: Ticket,
+    ahead?: LockedAhead,
+  ): Promise<TransactionOutcome> {
     const { deps } = this;
     const rows = new Map(transaction.rows);
-    let lockMs = transaction.inParts === undefined ? LOCK_MS + this.remoteMs(LOCK_ROUND_TRIPS) : MAX_LOCK_MS;
+    let lockMs = transaction.inParts === undefined ? this.firstLockMs() : MAX_LOCK_MS;
     let ticket = entered;
-    let mayScout = transaction.scouts === true || rows.size === 0;
+    let inherited = ahead;
+    let mayScout = ahead === undefined && (transaction.scouts === true || rows.size === 0);
     for (let round = 0; round < MAX_ROUNDS;) {
       ticket ??= await this.batcher.enter([...rows.keys()], transaction.deadlineMs);
       if (ticket === undefined) return 'no-quorum';
       const known = { ...transaction, rows, ticket };
       const scouted = mayScout ? await this.scout(known) : undefined;
       mayScout = false;
-      const outcome = await this.attempt(known, lockMs, scouted);
+      const outcome = await this.attempt(known, lockMs, scouted, inherited);
+      inherited = undefined;
       if (typeof outcome === 'object') {
         for (const row of outcome.missed) rows.set(row, NO_MARKS);
         round++;
@@ -292,6 +325,7 @@ export class Transactions {
     known: KnownRows,
     lockMs: number,
     scouted: Ran | undefined,
+    ahead: LockedAhead | undefined,
   ): Promise<TransactionOutcome | 'aborted' | { readonly missed: ReadonlySet<RowName> }> {
     const { deps } = this;
     const { rows, inParts } = known;
@@ -306,19 +340,14 @@ export class Transactions {
       leave();
       return 'too-many';
     }
-    const record = await this.records.take(deadlineMs);
-    if (record === undefined) {
+    const claim = ahead ?? (await this.claim(lockMs, deadlineMs));
+    if (typeof claim === 'string') {
       leave();
-      return 'overloaded';
+      return claim;
     }
-    const id = this.newId();
-    if (id === undefined || !(await this.records.checkUnused(record, id, deadlineMs))) {
-      this.records.release(record);
-      leave();
-      return 'no-quorum';
-    }
-    const lock: RowLock = { id, slot: record.slot, lane: record.number, deadlineMs: Math.ceil(deps.wallMs() + lockMs) };
-    const locked = [...names];
+    const { lock, record } = claim;
+    const inherited = [...(ahead?.held.states.keys() ?? [])];
+    const locked = [...names, ...inherited.filter((row) => !rows.has(row))];
     const giveUp = <T>(outcome: T): T => {
       this.counts.transactionsAborted++;
       this.inBackground(this.unlock(locked, lock, record), leave);
@@ -330,7 +359,9 @@ export class Transactions {
       return outcome;
     };
     let wanted: Wanted = { lock, marks: rows, deadlineMs, locked: known.locked ?? IGNORE, lacked: known.lacked };
-    const held = await this.locking.lockAll(names, wanted);
+    // These reads share a round trip with `mayCommit`.
+    const isConfirmed = ahead && this.locking.areStillLocked(inherited, wanted);
+    const held = await (ahead ? this.locking.lockRest(names, wanted, ahead.held) : this.locking.lockAll(names, wanted));
     if (held === 'aborted') return again(held);
     if (typeof held === 'string') return giveUp(held);
     let ran = scouted;
@@ -373,11 +404,12 @@ export class Transactions {
           await deps.sleep(UPLOAD_RETRY_MS);
           return 'aborted';
         }
-        return this.decide({ names: locked, lock, record, leave }, writes, known.deadlineMs + inParts.spentMs);
+        return this.decide({ names: locked, lock, record, leave, known }, writes, known.deadlineMs + inParts.spentMs);
       }
       if (isWhole && missed.length === 0) {
         if (known.mayCommit !== undefined && !(await known.mayCommit(lock))) return again('aborted');
-        return this.decide({ names: locked, lock, record, leave }, result, deadlineMs);
+        if (isConfirmed !== undefined && !(await isConfirmed)) return again('aborted');
+        return this.decide({ names: locked, lock, record, leave, known }, result, deadlineMs);
       }
       if (!isWhole) ran = undefined;
       if (++rounds > MAX_ROUNDS) return giveUp('rows');
@@ -389,6 +421,33 @@ export class Transactions {
       for (const row of missed) rows.set(row, NO_MARKS);
       known.ticket.add(missed);
     }
+  }
+
+  /** Takes a transaction record, and makes a new lock that names it. */
+  private async claim(lockMs: number, deadlineMs: number): Promise<Claim | 'overloaded' | 'no-quorum'> {
+    const record = await this.records.take(deadlineMs);
+    if (record === undefined) return 'overloaded';
+    const id = this.newId();
+    if (id === undefined || !(await this.records.checkUnused(record, id, deadlineMs))) {
+      this.records.release(record);
+      return 'no-quorum';
+    }
+    const expiresMs = Math.ceil(this.deps.wallMs() + lockMs);
+    return { record, lock: { id, slot: record.slot, lane: record.number, deadlineMs: expiresMs } };
+  }
+
+  /** Locks rows for a batch whose members are not all known yet. Returns undefined, holding no lock, if that fails. */
+  private async lockAhead(rows: readonly RowName[]): Promise<LockedAhead | undefined> {
+    const names = rows.toSorted(compareNames);
+    const lockMs = this.firstLockMs();
+    const deadlineMs = this.deps.nowMs() + lockMs;
+    const claim = await this.claim(lockMs, deadlineMs);
+    if (typeof claim === 'string') return undefined;
+    const { lock, record } = claim;
+    const held = await this.locking.lockAll(names, { lock, marks: new Map(), deadlineMs, locked: IGNORE });
+    if (typeof held !== 'string') return { lock, record, held };
+    await this.waitBriefly(this.unlock(names, lock, record));
+    return undefined;
   }
 
   /**
@@ -405,7 +464,7 @@ export class Transactions {
   }
 
   private async decide(
-    { names, lock, record, leave }: Locked,
+    { names, lock, record, leave, known }: Locked,
     writes: Writes,
     deadlineMs: number,
   ): Promise<TransactionOutcome | 'aborted'> {
@@ -418,6 +477,7 @@ export class Transactions {
     if (outcome.kind === 'done') {
       const result = outcome.reply;
       if (result.kind === 'decided' && result.decision.kind === 'committed') {
+        known.committed?.();
         const written = this.finish(names, lock, record, result.decision);
         // Let this node's next transaction on these rows start now. Its lock requests reach the rows' coordinators
         // after the writes that were just sent, and may share an ACCEPT with them.
@@ -610,6 +670,10 @@ export class Transactions {
       });
     });
     await Promise.race([work.catch(() => undefined), this.deps.sleep(APPLY_WAIT_MS + this.remoteMs(STEP_ROUND_TRIPS))]);
+  }
+
+  private firstLockMs(): number {
+    return LOCK_MS + this.remoteMs(LOCK_ROUND_TRIPS);
   }
 
   private remoteMs(roundTrips: number): number {

@@ -9,6 +9,7 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { sleep, type Env } from '../../env/env.ts';
 import type { Coordinator, ReadOutcome } from '../../repl/coordinator/coordinator.ts';
 import type { Forwarder } from '../../repl/forwarding/forward.ts';
+import type { ElementsSent } from '../../repl/coordinator/row-tasks.ts';
 import type { ListedLocks } from '../../repl/reads/row-lists.ts';
 import type { Resolution } from '../../repl/transactions/row-locking.ts';
 import type { LookElsewhere } from '../../repl/coordinator/row-reads.ts';
@@ -105,8 +106,8 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     return this.steps.started();
   }
 
-  read(row: RowName, deadlineMs: number): Promise<ReadOutcome> {
-    return new Promise((resolve) => this.coordinator.read(row, 'whole', deadlineMs, resolve));
+  read(row: RowName, deadlineMs: number, elements: ElementsSent = 'whole'): Promise<ReadOutcome> {
+    return new Promise((resolve) => this.coordinator.read(row, elements, deadlineMs, resolve));
   }
 
   nowMs(): number {

@@ -139,7 +139,11 @@ export class OpTask implements DirectTask, ForwardTask, StepWrite {
     // A lock request without `waits` may come from a transaction that is not locking in row order. A long wait could
     // then deadlock, so such a request waits only as long as the removal of a lock takes.
     const awaited = this.op.kind === 'lock' && this.op.waits ? 'transaction' : 'write';
-    this.hasWaited = !(await this.deps.waiters.wait(this.row, awaited, this.deadlineMs - this.deps.coordinator.nowMs()));
+    this.hasWaited = !(await this.deps.waiters.wait(
+      this.row,
+      awaited,
+      this.deadlineMs - this.deps.coordinator.nowMs(),
+    ));
     this.runHere();
   }
 
