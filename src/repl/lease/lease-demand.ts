@@ -86,6 +86,16 @@ export class LeaseDemand {
   }
 
   /**
+   * Counts a transaction that uses the span together with other slots, against a lease on the span. A lease would only
+   * delay such a transaction, and the transactions under the lease would have to wait for its locks.
+   */
+  noteCrossing(span: SpanKey, nowMs: number): void {
+    const demand = this.demandOf(span, nowMs);
+    demand.count = Math.max(0, demand.count - 1);
+    demand.eagerUntilMs = 0;
+  }
+
+  /**
    * Records that a lease has ended. `lastMs` is the time of its last transaction. A single transaction within `idleMs`
    * of that time starts a new lease. Without a lease, transactions use locks and are slow, so counting them up to the
    * threshold again would take too long.

@@ -224,7 +224,11 @@ export class Leases implements RowLeases {
     const [slot] = slots;
     if (slot === undefined || (this.deps.owner.journals.isWide(slot) && this.leaseholderOf(slot) !== undefined)) return;
     const span = slots.size === 1 ? spanOfSlot(slot) : this.spans.of(slots);
-    if (span === undefined) return;
+    if (span === undefined) {
+      const crossed = new Set(Array.from(slots, (each) => this.spans.of([each])));
+      for (const each of crossed) if (each !== undefined) this.demand.noteCrossing(each, this.nowMs());
+      return;
+    }
     const isWanted = this.demand.noteTransaction(span, this.nowMs());
     if (isWanted && (span.isWide || this.deps.coordinates(slot))) void this.acquire(span, false);
   }

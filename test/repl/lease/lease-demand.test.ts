@@ -35,3 +35,16 @@ void test('a journal that was in use is due again with the next transaction, unl
   demand.noteEnded(SPAN, 3_000);
   assert.equal(demand.noteTransaction(SPAN, 3_000 + LEASE_LIMITS.idleMs), false);
 });
+
+void test('a wide lease is due only if most transactions on its slots stay within them', () => {
+  const wide = { home: 0, isWide: true };
+  const isDueWith = (crossingPerFour: number): boolean => {
+    const demand = new LeaseDemand();
+    for (let i = 0; i < 10 * thresholds.wide; i++) {
+      if (i % 4 < crossingPerFour) demand.noteCrossing(wide, i);
+      else if (demand.noteTransaction(wide, i)) return true;
+    }
+    return false;
+  };
+  assert.deepEqual([0, 1, 2, 3].map(isDueWith), [true, true, false, false]);
+});
