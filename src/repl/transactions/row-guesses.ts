@@ -4,19 +4,28 @@
  *
  * ```
  * a row with a local copy   the state of that copy, ignoring any lock
+ * a row used here recently  the state in which this node's last script left it (recent-states.ts)
  * any other row             absent; the number of such guesses is limited, because a script that searches for an
  *                           existing row would never end
  * ```
  *
  * Invariant: a speculative result is used only if every row, once all are locked, equals its guess. So it does not
- * matter how stale the local copy is, or whether its version is ever chosen.
+ * matter how stale a guess is, or whether its version is ever chosen.
  */
 
 import { equalBytes } from '../../util/bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { markOfState } from '../../keyspace/state/given-rows.ts';
-import { hasCausalHistory, isLockedState, unlockedState } from '../../keyspace/state/row-state.ts';
+import {
+  decodeRowState,
+  encodeRowState,
+  hasCausalHistory,
+  isDelta,
+  isLockedState,
+  unlockedState,
+} from '../../keyspace/state/row-state.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { RecentStates } from './recent-states.ts';
 import type { LockingDeps, States } from './row-locking.ts';
 
 /**
@@ -36,19 +45,21 @@ const ABSENT = { value: undefined } as const;
 
 export class RowGuesses {
   private readonly deps: Pick<LockingDeps, 'hasCopy' | 'copyOf' | 'wallMs'>;
+  private readonly recent: RecentStates;
   private readonly guessed = new Map<RowName, Uint8Array | undefined>();
   private readonly madeAtMs: number;
   private blindLeft: number;
 
   /** `round` is the number of times that the transaction's commands have already run. */
-  constructor(deps: RowGuesses['deps'], round: number) {
+  constructor(deps: RowGuesses['deps'], recent: RecentStates, round: number) {
     this.deps = deps;
+    this.recent = recent;
     this.madeAtMs = deps.wallMs();
     this.blindLeft = BLIND_GUESSES * MORE_BLIND ** Math.min(round, 8);
   }
 
   readonly at: Guess = (row) => {
-    const copy = this.deps.hasCopy(row) ? this.deps.copyOf(row) : undefined;
+    const copy = this.deps.hasCopy(row) ? this.deps.copyOf(row) : this.recent.get(row);
     if (copy === undefined) {
       if (this.blindLeft-- <= 0) return undefined;
       this.guessed.set(row, undefined);
@@ -98,6 +109,14 @@ export class RowGuesses {
     const wasLive = markOfState(guessed, this.madeAtMs).live;
     if (wasLive !== markOfState(found, nowMs).live) return false;
     if (!wasLive && !hasCausalHistory(guessed) && !hasCausalHistory(found)) return true;
-    return guessed !== undefined && found !== undefined && equalBytes(guessed, found);
+    return guessed !== undefined && found !== undefined && equalBytes(comparable(guessed), comparable(found));
   }
+}
+
+/** Clears the generation in the state of a large collection, because it differs between replicas of the same version. */
+function comparable(state: Uint8Array): Uint8Array {
+  const decoded = isDelta(state) ? decodeRowState(state) : undefined;
+  return decoded?.cells === undefined
+    ? state
+    : encodeRowState({ ...decoded, cells: { ...decoded.cells, generation: 0 } });
 }

@@ -48,6 +48,7 @@ import type { ReadOutcome } from '../coordinator/coordinator.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import { transactionRecordRow, isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
+import { RecentStates } from './recent-states.ts';
 import { RowGuesses } from './row-guesses.ts';
 import {
   type LockedRows,
@@ -61,7 +62,7 @@ import {
 import { RecordPool, type RecordPoolDeps, type TransactionRecord } from './record-pool.ts';
 import type { Ticket } from './row-queue.ts';
 import { ABORTED, decisionAt, type Decision, type RowOpResult, type Writes } from './row-op.ts';
-import { isLockedState, lockOfState, unlockedState } from '../../keyspace/state/row-state.ts';
+import { isDeletedState, isLockedState, lockOfState, unlockedState } from '../../keyspace/state/row-state.ts';
 import { isUploaded } from '../../keyspace/state/row-upload.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import { TransactionBatcher } from './transaction-batcher.ts';
@@ -156,6 +157,7 @@ export interface TransactionDeps extends LockingDeps, Omit<RecordPoolDeps, 'read
 /** A transaction with the rows that it is known to need. */
 interface KnownRows extends TransactionRun {
   readonly rows: Map<RowName, readonly RowMark[]>;
+  readonly declared: TransactionRun['rows'];
   readonly ticket: Ticket;
 }
 
@@ -189,6 +191,7 @@ export class Transactions {
   private readonly batcher: TransactionBatcher<LockedAhead>;
   private readonly locking: RowLocking;
   private readonly records: RecordPool;
+  private readonly recent = new RecentStates();
   private isClosed = false;
   /** The transactions that have no outcome yet. */
   readonly running = new Set<TransactionRun>();
@@ -259,7 +262,7 @@ export class Transactions {
     for (let round = 0; round < MAX_ROUNDS;) {
       ticket ??= await this.batcher.enter([...rows.keys()], transaction.deadlineMs);
       if (ticket === undefined) return 'no-quorum';
-      const known = { ...transaction, rows, ticket };
+      const known = { ...transaction, rows, declared: transaction.rows, ticket };
       const scouted = mayScout ? await this.scout(known) : undefined;
       mayScout = false;
       const outcome = await this.attempt(known, lockMs, scouted, inherited);
@@ -284,11 +287,11 @@ export class Transactions {
   /**
    * Runs the transaction's commands on speculative reads, without locks, to discover which rows they use. All those
    * rows can then be locked in one round. Declared rows that are neither used nor watched need no lock. Returns
-   * undefined if a declared row has no local copy, or if the commands needed data from disk.
+   * undefined if there is no good guess for a declared row, or if the commands needed data from disk.
    */
   private async scout(known: KnownRows): Promise<Ran | undefined> {
     const { rows, ticket } = known;
-    for (const row of rows.keys()) if (!this.deps.hasCopy(row)) return undefined;
+    for (const row of rows.keys()) if (!this.deps.hasCopy(row) && !this.recent.has(row)) return undefined;
     // Wait until the previous transaction's writes have been sent, because only then do the local copies include them.
     await this.deps.sent?.();
     try {
@@ -309,7 +312,7 @@ export class Transactions {
    * is the number of earlier runs.
    */
   private runOn(states: States, { body }: Pick<KnownRows, 'body'>, round: number): Ran {
-    const guesses = new RowGuesses(this.deps, round);
+    const guesses = new RowGuesses(this.deps, this.recent, round);
     const result = body(states, guesses.at);
     const needed = new Set(guesses.rows);
     if ('missed' in result) for (const row of result.missed) needed.add(row);
@@ -409,6 +412,7 @@ export class Transactions {
       if (isWhole && missed.length === 0) {
         if (known.mayCommit !== undefined && !(await known.mayCommit(lock))) return again('aborted');
         if (isConfirmed !== undefined && !(await isConfirmed)) return again('aborted');
+        if (known.scouts === true) this.remember(held.states, result, known.declared);
         return this.decide({ names: locked, lock, record, leave, known }, result, deadlineMs);
       }
       if (!isWhole) ran = undefined;
@@ -420,6 +424,17 @@ export class Transactions {
       if (!(await this.locking.lockMore(missed, wanted, held))) return again({ missed: new Set(missed) });
       for (const row of missed) rows.set(row, NO_MARKS);
       known.ticket.add(missed);
+    }
+  }
+
+  /** Keeps the states in which a script leaves rows without a local copy, as guesses for the next one. */
+  private remember(states: States, writes: Writes, declared: KnownRows['declared']): void {
+    for (const [row, before] of states) {
+      if (this.deps.hasCopy(row)) continue;
+      const state = writes.has(row) ? writes.get(row) : before;
+      // An unknown row is guessed to be absent anyway, but `scout` must know every declared row.
+      if (declared.has(row) || (state !== undefined && !isDeletedState(state))) this.recent.set(row, state);
+      else this.recent.delete(row);
     }
   }
 
@@ -564,6 +579,7 @@ export class Transactions {
     const write =
       decision.kind === 'committed' && decision.writes.has(row) ? { state: decision.writes.get(row) } : undefined;
     const outcome = await this.deps.change(row, { kind: 'apply', lock, write }, deadlineMs);
+    if (outcome.kind === 'done' && write !== undefined) this.recent.applied(row, write.state, outcome.version);
     if (outcome.kind !== 'done' || !isUploaded(write?.state, lock)) return outcome.kind === 'done';
     // The first write has only installed the uploaded value, and has left the row locked (row-rebase.ts). A second
     // write removes the lock.

@@ -110,19 +110,27 @@ export class TransactionSteps implements OpTaskDeps {
   };
 
   private followRoute(task: OpTask): void {
-    const { coordinator } = this;
     const { forwarder, routeView } = this.options;
     const { row, op, deadlineMs } = task;
     const { path, forwardTo } = route(task, routeView);
-    if (path === 'fast-path') {
-      if (this.waiters.has(row) || !coordinator.changeDirectly(row, task, deadlineMs)) this.fallBack(task);
-    }
-    // A forwarded step is never forwarded again.
-    else if (forwardTo === undefined || task.asked !== undefined) task.runInLine();
+    const mayForward = task.asked === undefined;
+    if (path === 'fast-path') this.writeDirectly(task);
+    else if (forwardTo === undefined || !mayForward) task.runInLine();
     else {
-      const payload = encodeRowOp(row, op, deadlineMs - coordinator.nowMs(), forwarder.learnerFor(slotOfRow(row)));
+      const leftMs = deadlineMs - this.coordinator.nowMs();
+      const payload = encodeRowOp(row, op, leftMs, forwarder.learnerFor(slotOfRow(row)));
       forwarder.forward(forwardTo, row, payload, task, deadlineMs);
     }
+  }
+
+  /** Tries the fast path. If the key is merely not in memory, tries once more after it has been read. */
+  private writeDirectly(task: OpTask, mayFetch = true): void {
+    const { coordinator } = this;
+    const { row, deadlineMs } = task;
+    if (!this.waiters.has(row) && coordinator.changeDirectly(row, task, deadlineMs)) return;
+    const fetched = mayFetch ? coordinator.fetchForDirect(row) : undefined;
+    if (fetched === undefined) this.fallBack(task);
+    else void fetched.then(() => this.writeDirectly(task, false));
   }
 
   /** Routes the step again, without the fast path. Requires: the step has had no effect so far. */

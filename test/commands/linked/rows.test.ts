@@ -9,6 +9,7 @@ import { packCollection } from '../../../src/keyspace/cells/element-pack.ts';
 import { LinkHeader } from '../../../src/keyspace/linked/link-header.ts';
 import { encodeRowState } from '../../../src/keyspace/state/row-state.ts';
 import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
+import { RecentStates } from '../../../src/repl/transactions/recent-states.ts';
 import { RowGuesses } from '../../../src/repl/transactions/row-guesses.ts';
 import { EMPTY } from '../../../src/util/bytes.ts';
 import { allCommands } from '../../../src/server/all-commands.ts';
@@ -237,7 +238,11 @@ void test('commands that cannot keep their promise are refused by name, and chan
 
 void test('a transaction does not take a deleted linked key for the absent key that it has guessed', () => {
   const holdsFor = (type: RowType, value: Uint8Array): boolean => {
-    const guesses = new RowGuesses({ hasCopy: () => false, copyOf: () => undefined, wallMs: () => 0 }, 0);
+    const guesses = new RowGuesses(
+      { hasCopy: () => false, copyOf: () => undefined, wallMs: () => 0 },
+      new RecentStates(),
+      0,
+    );
     guesses.at(rowOf('k'));
     return guesses.hold(
       new Map([[rowOf('k'), encodeRowState({ type, expiresAtMs: 0, modified: ZERO_VERSION, value })]]),

@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/util/assert.ts';
 import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
-import { idOf, rowOf, transactionsOf } from './inside.ts';
+import type { RowOp } from '../../../src/repl/transactions/row-op.ts';
+import { forwardsOf, idOf, rowOf, transactionsOf } from './inside.ts';
 import { scenario } from './scenario.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
@@ -99,3 +100,46 @@ for (const nodes of [3, 5]) {
     },
   );
 }
+
+scenario('plain writes get their share of a key that transactions at five nodes lock without a pause', async (seed) => {
+  const stage = (await Stage.open({ nodes: 5, seed, flags: ['--cluster-journals', 'no'] })).withFastDisks();
+  const endUs = stage.loop.nowUs + 400_000;
+  const go = async (index: number, ...words: string[]): Promise<number> => {
+    let served = 0;
+    for (; stage.loop.nowUs < endUs; served++) assert.match((await stage.begin(index, ...words)) ?? '', /^:/);
+    return served;
+  };
+  const indexes = [...stage.machines.keys()];
+  const moving = Promise.all([...indexes, ...indexes].map((index) => go(index, 'EVAL', MOVE, '2', 'left', 'right')));
+  const adding = Promise.all(indexes.map((index) => go(index, 'INCR', 'right')));
+  const [moved, added] = await stage.loop.settle(Promise.all([moving, adding]));
+  assert.ok(Math.min(...added) > Math.max(...moved) / 2, `${added.join()} against ${moved.join()}`);
+  assert.equal(await stage.ask(0, 'GET', 'right'), `$${[...moved, ...added].reduce((a, b) => a + b)}`);
+  assert.deepEqual(stage.violations, []);
+});
+
+scenario('a transaction writes uncontended keys directly, and still wakes a write that waits for it', async (seed) => {
+  const stage = (await Stage.open({ nodes: 4, seed })).withFastDisks();
+  const [coordinator, holder] = stage.ownersOf(KEY) as [number, number];
+  // A node that has just started delays its first writes, and does not make them directly.
+  await stage.loop.advance(500);
+  assert.equal(await stage.ask(holder, 'SET', KEY, '1'), '+OK');
+  const node = must(stage.machines[holder]?.node, 'it serves');
+  const world = transactionsOf(node);
+  const lock = { id: world.newId(), slot: 0, lane: 0, deadlineMs: Math.ceil(world.wallMs() + LOCK_MS) };
+  const step = async (op: RowOp): Promise<void> => {
+    assert.equal((await stage.loop.settle(world.change(rowOf(KEY), op, world.nowMs() + 1_000))).kind, 'done');
+    await stage.loop.advance(3);
+  };
+  const forwards = forwardsOf(node);
+  await step({ kind: 'lock', lock, marks: [], waits: false });
+  await step({ kind: 'apply', lock, write: undefined });
+  await step({ kind: 'lock', lock, marks: [], waits: false });
+  assert.equal(forwardsOf(node), forwards);
+  const waiting = stage.begin(coordinator, 'INCR', KEY);
+  await stage.loop.advance(10);
+  await step({ kind: 'apply', lock, write: undefined });
+  assert.equal(await stage.loop.settle(waiting), ':2');
+  const { locksMet } = transactionsOf(must(stage.machines[coordinator]?.node, 'it serves')).protocol.counts;
+  assert.equal(locksMet, 0, 'the write was woken, so it did not time out and read the transaction record');
+});

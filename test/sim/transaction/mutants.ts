@@ -3,6 +3,7 @@
  * `npm run sim -- --transactions --mutant NAME --seeds 500`. A reader that does not look again when a lane has gone on is
  * wrong too, but only when that happens between its two reads; so is one that asks again for a lock that it may still be taking
  * away, and one that does not decide what only reads: test/repl/transactions/transaction.test.ts brings all of them about.
+ * Likewise, transaction-batcher.test.ts beside it flushes keys that were locked in advance, which these scenes never do.
  */
 
 import type { Patch } from '../node/mutant-loader.ts';
@@ -31,8 +32,8 @@ export const transactionMutants = {
       '        if (!isSameLock(holder, wanted))',
     also: {
       file: 'repl/transactions/transaction.js',
-      find: 'async decide({ names, lock, record, leave }, writes, deadlineMs) {',
-      replace: 'async decide({ names, lock, record, leave }, writes, deadlineMs) {\n        leave();',
+      find: 'async decide({ names, lock, record, leave, known }, writes, deadlineMs) {',
+      replace: 'async decide({ names, lock, record, leave, known }, writes, deadlineMs) {\n        leave();',
     },
     seed: 1,
   },
@@ -183,6 +184,34 @@ export const transactionMutants = {
     find: 'if (hasMarks(member) && !this.areMarksHeld(member, states, written))',
     replace: 'if (hasMarks(member) && !this.areMarksHeld(member, states, written) && (written.clear() ?? true))',
     seed: 24,
+  },
+  skipsLateRows: {
+    why: 'a batch that takes over locks does not lock the further rows of the transactions that have joined it since',
+    file: 'repl/transactions/row-locking.js',
+    find: 'this.lockMore(rest, wanted, locked)',
+    replace: 'this.lockMore([], wanted, locked)',
+    seed: 1,
+  },
+  watchesNothingAhead: {
+    why: 'a single transaction takes over locks without a batch, so that nobody compares the marks of WATCH',
+    file: 'repl/transactions/transaction-batcher.js',
+    find: 'if (all.length === 1 && ahead === undefined) {\n            first.end(committer.runOne(first.run, ticket));',
+    replace: 'if (all.length === 1) {\n            first.end(committer.runOne(first.run, ticket, ahead));',
+    seed: 16,
+  },
+  keepsLocksAhead: {
+    why: 'locks that were taken in advance stay when no transaction comes for them',
+    file: 'repl/transactions/transaction-batcher.js',
+    find: 'committer.unlockAhead(ahead, ticket);',
+    replace: 'ticket.leave();',
+    seed: 2,
+  },
+  trustsRecentStates: {
+    why: 'a guess that a node remembers from its last script is not checked under the lock',
+    file: 'repl/transactions/row-guesses.js',
+    find: 'if (!this.isSame(',
+    replace: 'if ((this.deps.hasCopy(row) || !this.recent.has(row)) && !this.isSame(',
+    seed: 16,
   },
   overtakesPipelined: {
     why: 'a script begins before the one that its client has sent before it has ended',

@@ -169,6 +169,7 @@ class Scene {
     const left: string[] = [];
     for (const node of this.cluster.nodes) {
       if (this.dead.has(node.id)) continue;
+      if (node.commands.transactions.protocol.pending > 0) left.push(`node ${node.id} still uses a transaction record`);
       for (const [row, { value, version }] of node.owner.rows) {
         if (!isLockedState(value)) continue;
         // An owner may have missed the end of a lock: the others have a newer version then.
