@@ -44,6 +44,12 @@ export class ByteWriter {
     return this;
   }
 
+  /** Starts over in the same buffer, however large it is. */
+  rewind(): this {
+    this.end = 0;
+    return this;
+  }
+
   u8(value: number): this {
     this.reserve(1);
     this.bytes[this.end] = value;

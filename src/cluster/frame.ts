@@ -246,6 +246,9 @@ function isNumber(value: number): boolean {
   return Number.isSafeInteger(value) && value >= 0;
 }
 
+/** The buffer of an incomplete frame is at most this many times as large as what has arrived, so it is rarely copied. */
+const PENDING_GROWTH = 8;
+
 /** Splits a stream of bytes into messages. After a `DamagedError` it must not be used again. */
 export class FrameReader {
   /** How long the sender had been quiet before the frame that is being read. */
@@ -307,19 +310,20 @@ export class FrameReader {
     let at = start;
     if (this.pendingEnd < FRAME_HEADER_BYTES) {
       const to = Math.min(end, at + FRAME_HEADER_BYTES - this.pendingEnd);
-      this.keep(bytes, at, to);
+      this.keep(bytes, at, to, FRAME_HEADER_BYTES);
       at = to;
       if (this.pendingEnd < FRAME_HEADER_BYTES) return at;
     }
-    const to = Math.min(end, at + this.frameBytes(this.pending, 0) - this.pendingEnd);
-    this.keep(bytes, at, to);
+    const frameBytes = this.frameBytes(this.pending, 0);
+    const to = Math.min(end, at + frameBytes - this.pendingEnd);
+    this.keep(bytes, at, to, frameBytes);
     return to;
   }
 
-  private keep(bytes: Uint8Array, start: number, end: number): void {
+  private keep(bytes: Uint8Array, start: number, end: number, maxBytes: number): void {
     const needed = this.pendingEnd + end - start;
     if (needed > this.pending.length) {
-      const larger = new Uint8Array(Math.max(needed, Math.min(2 * this.pending.length, this.maxFrameBytes)));
+      const larger = new Uint8Array(Math.min(PENDING_GROWTH * needed, maxBytes));
       larger.set(this.pending.subarray(0, this.pendingEnd));
       this.pending = larger;
     }

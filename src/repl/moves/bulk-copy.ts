@@ -42,8 +42,12 @@ const COPIES_PER_NODE = 3;
 /** Writes in flight make digests differ for a moment, so a slot is compared this often before it is left to the lists. */
 const COMPARISONS = 4;
 
-/** A target is given up when the attempts since the last completed slot have taken this long. A restart takes less. */
+/**
+ * A target is given up when the attempts since the last completed slot have taken `PATIENCE_MS`, which is longer than a
+ * restart. One attempt counts for at most `MAX_ATTEMPT_MS`, so that a source that has timed out leaves time for the others.
+ */
 const PATIENCE_MS = 5_000;
+const MAX_ATTEMPT_MS = 1_000;
 const RETRY_MS = 50;
 
 const DIGEST_TIMEOUT_MS = 2_000;
@@ -100,7 +104,7 @@ export class BulkCopy {
       const [beganMs, before] = [monotonicMs(clock), fill.stored.size];
       if (source !== undefined) await this.occupying([source, target], () => this.attempt(fill, source));
       if (open.size > 0) await sleep(timers, RETRY_MS);
-      wastedMs = fill.stored.size > before ? 0 : wastedMs + monotonicMs(clock) - beganMs;
+      wastedMs = fill.stored.size > before ? 0 : wastedMs + Math.min(MAX_ATTEMPT_MS, monotonicMs(clock) - beganMs);
     }
     return fill.stored;
   }
@@ -162,7 +166,8 @@ export class BulkCopy {
       else open.set(slot, failed);
     }
     const { id } = snapshot;
-    const isSent = verified.length > 0 && (await this.send(fill, source, { id, slots: verified }));
+    const maySend = verified.length > 0 && this.options.view.isHealthy(fill.target);
+    const isSent = maySend && (await this.send(fill, source, { id, slots: verified }));
     if (!isSent && id !== 0) void this.ask(source, { kind: 'close', id }, job, () => undefined);
   }
 

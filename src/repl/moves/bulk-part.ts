@@ -15,6 +15,8 @@
  * that the markers are in place before the keys arrive.
  */
 
+import { ByteWriter } from '../../cluster/byte-cursor.ts';
+
 export const entryKind = { ROW: 1, ELEMENT: 2, COLLECTION_END: 3, SNAPSHOT_END: 4 } as const;
 
 /**
@@ -29,3 +31,19 @@ export const PART_TIMEOUT_MS = 4_000;
 
 /** Both ends give up a copy of which they have heard nothing for this long. */
 export const BULK_IDLE_MS = 10_000;
+
+/** The buffer of a part also has room for its header, and for an entry of usual size that crosses the limit. */
+const BUFFER_BYTES = PART_BYTES + 16 * 1024;
+
+/** Reuses the buffers of one copy's parts. New ones would cost page faults, and make V8 collect its whole heap. */
+export class PartBuffers {
+  private readonly spare: ByteWriter[] = [];
+
+  take(): ByteWriter {
+    return this.spare.pop()?.rewind() ?? new ByteWriter(BUFFER_BYTES);
+  }
+
+  giveBack(part: ByteWriter): void {
+    if (part.length <= BUFFER_BYTES) this.spare.push(part);
+  }
+}

@@ -11,13 +11,13 @@
 
 import { EMPTY } from '../../util/bytes.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
-import { ByteWriter } from '../../cluster/byte-cursor.ts';
+import type { ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Snapshot, Store } from '../../engine/store.ts';
-import { type Env, monotonicMs, type Timer, turnEnd } from '../../env/env.ts';
+import { DiskError, type Env, monotonicMs, type Timer, turnEnd } from '../../env/env.ts';
 import type { KeyspaceState, RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import type { HashTrees } from '../owner/hash-trees.ts';
 import type { Owner } from '../owner/owner.ts';
@@ -31,7 +31,7 @@ import {
   type SendRequest,
   type SlotDigest,
 } from './bulk-message.ts';
-import { BULK_IDLE_MS, PART_BYTES, PART_TIMEOUT_MS } from './bulk-part.ts';
+import { BULK_IDLE_MS, PART_BYTES, PART_TIMEOUT_MS, PartBuffers } from './bulk-part.ts';
 import type { SlotMoveDeps } from './slot-move.ts';
 import { SnapshotReader } from './snapshot-reader.ts';
 
@@ -43,9 +43,6 @@ const WINDOW_PARTS = 8;
 
 /** A snapshot keeps compaction from dropping old records. A driver opens fewer, but may die and leave its own open. */
 const MAX_SNAPSHOTS = 16;
-
-/** Room in the buffer of a part for its header and for the entry that crosses the limit. */
-const PART_SLACK_BYTES = 8 * 1024;
 
 export interface BulkSourceOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
@@ -67,6 +64,7 @@ interface OpenSnapshot {
   /** The slots that have a digest. */
   readonly slots: ReadonlySet<number>;
   reader: SnapshotReader | undefined;
+  readonly buffers: PartBuffers;
   nextPart: number;
   isSending: boolean;
   expiry: Timer;
@@ -100,7 +98,7 @@ export class BulkSource implements RowListener {
       this.release(open);
       return EMPTY;
     } catch (error) {
-      if (!(error instanceof EngineError)) throw error;
+      if (!(error instanceof EngineError || error instanceof DiskError)) throw error;
       this.options.env.log.warn('failed to read slots for a new replica', { cause: error.message });
       return undefined;
     }
@@ -162,6 +160,7 @@ export class BulkSource implements RowListener {
       snapshot: store.snapshot(),
       slots: new Set(slots),
       reader: undefined,
+      buffers: new PartBuffers(),
       nextPart: 0,
       isSending: false,
       expiry: env.timers.after(BULK_IDLE_MS, () => this.release(open)),
@@ -209,11 +208,14 @@ export class BulkSource implements RowListener {
     let left = bytes;
     do {
       const size = Math.min(left, PART_BYTES);
-      const part = new ByteWriter(size + PART_SLACK_BYTES).u64(open.id).u32(open.nextPart++);
+      const part = open.buffers
+        .take()
+        .u64(open.id)
+        .u32(open.nextPart++);
       if (size > 0) await reader.read(part, size, sent);
       left -= part.length;
       if (!this.snapshots.has(open.id)) return undefined;
-      answers.push(this.deliver(target, part.written(), epoch));
+      answers.push(this.deliver(open, part, { target, epoch }));
       await turnEnd(timers);
       if (answers.length === WINDOW_PARTS && (await answers.shift()) === false) return undefined;
     } while (left > 0 && reader.nextSlot < SLOT_COUNT && monotonicMs(clock) < untilMs);
@@ -221,10 +223,20 @@ export class BulkSource implements RowListener {
     return isStored && this.serves(slots, epoch) ? sent : undefined;
   }
 
-  private deliver(target: MemberId, payload: Uint8Array, epoch: number): Promise<boolean> {
+  private async deliver(
+    open: OpenSnapshot,
+    part: ByteWriter,
+    to: { target: MemberId; epoch: number },
+  ): Promise<boolean> {
     const { view, ask } = this.options;
-    if (!view.supports(target, 'bulk-copy')) return Promise.resolve(false);
-    const request = { method: busMethod.BULK_PART, payload, epoch, timeoutMs: PART_TIMEOUT_MS };
-    return new Promise((resolve) => ask(target, request, (answer) => resolve(answer !== undefined)));
+    const { target, epoch } = to;
+    if (!view.supports(target, 'bulk-copy')) return false;
+    const request = { method: busMethod.BULK_PART, payload: part.written(), epoch, timeoutMs: PART_TIMEOUT_MS };
+    const isStored = await new Promise<boolean>((resolve) =>
+      ask(target, request, (answer) => resolve(answer !== undefined)),
+    );
+    // After a failure, the bus may still have the part in its queue.
+    if (isStored) open.buffers.giveBack(part);
+    return isStored;
   }
 }

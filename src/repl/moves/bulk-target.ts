@@ -9,13 +9,14 @@
  * - A collection becomes visible only with all its elements. Until then its cells are marked as garbage (cells-ahead.ts).
  */
 
+import { must } from '../../util/assert.ts';
 import { type Bytes, copyOf } from '../../util/bytes.ts';
 import { ByteReader, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
-import { type Env, monotonicMs, sleep, type Timer, turnEnd } from '../../env/env.ts';
+import { DiskError, type Env, monotonicMs, sleep, type Timer, turnEnd } from '../../env/env.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { readCollectionHead } from '../../keyspace/cells/element-pack.ts';
 import { Head, headFlag, isHead, readHead } from '../../keyspace/rows/head.ts';
@@ -24,7 +25,8 @@ import { databaseOfHead, HEAD_OVERHEAD, slotOfHead, SYSTEM_DATABASE } from '../.
 import type { HashTrees } from '../owner/hash-trees.ts';
 import type { Owner } from '../owner/owner.ts';
 import type { LoadedRow } from '../owner/row-loader.ts';
-import { BULK_IDLE_MS, entryKind, PART_TIMEOUT_MS } from './bulk-part.ts';
+import type { SlotFill } from '../owner/slot-fill.ts';
+import { BULK_IDLE_MS, entryKind, PART_TIMEOUT_MS, PartBuffers } from './bulk-part.ts';
 
 /** Further parts are refused while this many bytes wait. The driver starts fewer copies than would reach the limit. */
 const MAX_WAITING_BYTES = 16 * 1024 * 1024;
@@ -70,7 +72,7 @@ export class BulkTarget {
       copy?.end();
       return Promise.resolve(false);
     }
-    return this.store(copy, copyOf(header.raw(header.left)));
+    return this.store(copy, header.raw(header.left));
   }
 
   close(): void {
@@ -79,9 +81,12 @@ export class BulkTarget {
   }
 
   private async store(copy: ArrivingCopy, entries: Uint8Array): Promise<boolean> {
-    this.waitingBytes += entries.length;
-    const isStored = await copy.queue(entries);
-    this.waitingBytes -= entries.length;
+    const { length } = entries;
+    const part = copy.buffers.take().raw(entries);
+    this.waitingBytes += length;
+    const isStored = await copy.queue(part.written());
+    this.waitingBytes -= length;
+    copy.buffers.giveBack(part);
     if (isStored) await new Promise<void>((resolve) => this.options.owner.whenAllDurable(resolve));
     return isStored;
   }
@@ -90,6 +95,7 @@ export class BulkTarget {
 /** The parts of one snapshot. */
 class ArrivingCopy {
   nextPart = 0;
+  readonly buffers = new PartBuffers();
   private readonly options: BulkTargetOptions;
   private readonly epoch: number;
   private readonly onEnd: () => void;
@@ -97,9 +103,8 @@ class ArrivingCopy {
   private expiry: Timer | undefined = undefined;
   private isOver = false;
   private readonly head = new Head();
-  /** The slot that is being filled, and the last one whose Merkle tree was asked for. */
-  private slot = -1;
-  private leaveSlot: (() => void) | undefined = undefined;
+  private fill: SlotFill | undefined = undefined;
+  /** The last slot whose Merkle tree was asked for. */
   private treeSlot = -1;
   /** The collection whose elements are arriving. */
   private collection: { readonly row: LoadedRow; readonly cells: CellsAhead } | undefined = undefined;
@@ -125,7 +130,7 @@ class ArrivingCopy {
     if (this.isOver) return;
     this.isOver = true;
     this.expiry?.cancel();
-    this.leaveSlot?.();
+    if (this.fill !== undefined) this.options.owner.loader.leave(this.fill);
     if (this.collection !== undefined) this.options.keyspace.endCellsAhead(this.collection.cells);
     this.onEnd();
   }
@@ -142,7 +147,7 @@ class ArrivingCopy {
         at = stop.at;
       }
     } catch (error) {
-      if (!(error instanceof EngineError) && !(error instanceof DamagedError)) throw error;
+      if (!(error instanceof EngineError || error instanceof DiskError || error instanceof DamagedError)) throw error;
       const level = error instanceof EngineError && error.code === 'refused' ? 'debug' : 'warn';
       env.log[level]('failed to store the keys of a slot that is moving to this node', { cause: error.message });
       this.end();
@@ -158,7 +163,7 @@ class ArrivingCopy {
     const { loader } = this.options.owner;
     const reader = new ByteReader(entries, from);
     try {
-      if (this.slot >= 0) this.checkSlot();
+      if (this.fill !== undefined) this.checkSlot(this.fill.slot);
       while (reader.left > 0) {
         const at = entries.length - reader.left;
         const wait = this.storeEntry(reader);
@@ -223,25 +228,25 @@ class ArrivingCopy {
 
   private add(row: LoadedRow): Promise<void> | undefined {
     const { journals, loader } = this.options.owner;
-    const { slot } = this;
+    const fill = must(this.fill, 'a row must belong to the slot that is being filled');
+    const { slot } = fill;
     if (!journals.learn(slot)) {
       loader.write();
       return journals.load(slot);
     }
     // While a journal is open, only its entries may change the slot's rows.
     if (!journals.isFree(slot)) throw new EngineError('refused', `slot ${slot} is leased`);
-    return loader.add(row);
+    return loader.add(fill, row);
   }
 
   /** Begins the row's slot, if it is another one. */
   private prepareSlot(name: Bytes): Promise<void> | undefined {
     const { owner, trees } = this.options;
     const slot = slotOfHead(name);
-    if (slot !== this.slot) {
-      this.leaveSlot?.();
-      this.leaveSlot = owner.loader.enter(slot);
-      this.slot = slot;
-      this.checkSlot();
+    if (slot !== this.fill?.slot) {
+      this.checkSlot(slot);
+      if (this.fill !== undefined) owner.loader.leave(this.fill);
+      this.fill = owner.loader.enter(slot);
     }
     // The tree is built while the slot is still empty, and then follows the rows. A flush marker would discard it.
     if (slot === this.treeSlot || databaseOfHead(name) === SYSTEM_DATABASE) return undefined;
@@ -250,9 +255,9 @@ class ArrivingCopy {
     return trees.isKnown(slot) ? undefined : this.options.know(slot);
   }
 
-  private checkSlot(): void {
+  private checkSlot(slot: number): void {
     const { owner } = this.options;
-    if (owner.isThere(this.slot) && owner.votesOn(this.slot, this.epoch)) return;
-    throw new EngineError('refused', `this node does not serve slot ${this.slot} in the epoch of the move`);
+    if (owner.isThere(slot) && owner.votesOn(slot, this.epoch)) return;
+    throw new EngineError('refused', `this node does not serve slot ${slot} in the epoch of the move`);
   }
 }

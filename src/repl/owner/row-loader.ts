@@ -6,18 +6,17 @@
  * It still never replaces a newer version.
  *
  * Invariants:
- * - The rows that `add` has taken are written or discarded in the same tick, because `add` has looked them up.
+ * - The rows that `add` has taken are written or discarded in the same tick, because `add` has compared their versions.
  * - The highest promise of a slot stays an upper bound of its versions, on which flush markers rely (mark-apply.ts).
  */
 
 import { type Bytes, EMPTY, latin1 } from '../../util/bytes.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
 import type { CellMemory } from '../../keyspace/cells/cell-memory.ts';
 import { Head, headFlag, isAbsentType, readHead, rowType } from '../../keyspace/rows/head.ts';
-import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
-import { databaseOfHead, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
+import type { KeyspaceState, RowListener } from '../../keyspace/rows/keyspace-state.ts';
+import { databaseOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { isMarkRow, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { RowWriter } from '../../keyspace/rows/row-writer.ts';
 import { compareVersions } from '../../keyspace/versions/version.ts';
@@ -25,6 +24,7 @@ import type { BallotClock } from '../register/acceptor.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
 import type { MarkApply } from './mark-apply.ts';
 import type { OwnerRows } from './owner-rows.ts';
+import { SlotFill } from './slot-fill.ts';
 
 const NO_CHANGES = { staged: [] } as const;
 
@@ -47,7 +47,7 @@ export interface RowLoaderOptions {
   readonly memory: CellMemory | undefined;
 }
 
-export class RowLoader {
+export class RowLoader implements RowListener {
   private readonly options: RowLoaderOptions;
   private readonly writer: RowWriter;
   private readonly found = new Found();
@@ -55,39 +55,61 @@ export class RowLoader {
   /** The rows of the batch and their new heads, to be reported after the write. The heads are reused. */
   private readonly names: Bytes[] = [];
   private readonly heads: Head[] = [];
-  /** For each slot, the number of bulk copies that are in the middle of it. */
-  private readonly copies = new Uint16Array(SLOT_COUNT);
+  /** The slots that bulk copies are in the middle of. A slot appears twice if two nodes drive its move. */
+  private fills: readonly SlotFill[] = [];
+  /** The fill whose rows are being reported to the listeners, and the one to which the last row of the batch belongs. */
+  private reporting: SlotFill | undefined = undefined;
+  private lastFill: SlotFill | undefined = undefined;
 
   constructor(options: RowLoaderOptions) {
     this.options = options;
     this.writer = new RowWriter(options.store, options.state);
+    options.state.listen(this);
+  }
+
+  get isListening(): boolean {
+    return this.fills.length > 0;
+  }
+
+  wrote(key: Bytes, start: number, end: number): void {
+    const slot = ((key[start] as number) << 8) | (key[start + 1] as number);
+    for (const fill of this.fills) if (fill.slot === slot && fill !== this.reporting) fill.note(key, start, end);
+  }
+
+  upset(slot: number): void {
+    for (const fill of this.fills) if (fill.slot === slot) fill.forget();
   }
 
   /** Whether the slot may have cells to which no head refers yet, so that it must not get a range delete. */
   isFilling(slot: number): boolean {
-    return this.copies[slot] !== 0;
+    return this.fills.some((fill) => fill.slot === slot);
   }
 
-  /** Marks the slot as filling until the returned function is called. */
-  enter(slot: number): () => void {
-    const { copies } = this;
-    copies[slot] = (copies[slot] as number) + 1;
-    return () => void (copies[slot] = (copies[slot] as number) - 1);
+  /** Begins to fill a slot. The caller must add each of its rows at most once, and then call `leave`. */
+  enter(slot: number): SlotFill {
+    const fill = new SlotFill(slot);
+    this.fills = [...this.fills, fill];
+    return fill;
+  }
+
+  leave(fill: SlotFill): void {
+    this.fills = this.fills.filter((each) => each !== fill);
   }
 
   /**
    * Adds a row to the batch, unless this replica has that version or a newer one. If that needs a disk read, it writes the
    * batch and returns a `Promise`, after which the caller must add the row again. Throws `EngineError`.
    */
-  add(row: LoadedRow): Promise<void> | undefined {
+  add(fill: SlotFill, row: LoadedRow): Promise<void> | undefined {
     const { store, state, promises, clock } = this.options;
     const { found, before } = this;
     const { name, head } = row;
-    const slot = slotOfHead(name);
+    const { slot } = fill;
     const database = databaseOfHead(name);
     if (!clock.observe(head.stamp)) throw new EngineError('refused', "a version is too far ahead of this node's clock");
     if (database === SYSTEM_DATABASE && isMarkRow(latin1(name))) return this.loadMarks(latin1(name), row);
-    const outcome = store.get(name, name.length, found);
+    if (!fill.isScanned) fill.scan(store);
+    const outcome = fill.mayHave(name) ? store.get(name, name.length, found) : lookup.ABSENT;
     if (outcome === lookup.MISS) {
       this.write();
       return store.fetch(name);
@@ -100,6 +122,7 @@ export class RowLoader {
     else promises.noteVersion(slot, head);
     const exists = outcome === lookup.FOUND && !state.isFlushed(database, slot, before.stamp, before.actor);
     this.stage(row, exists);
+    this.lastFill = fill;
     // The old head is in the engine's memory, which the next lookup may reuse.
     if (outcome === lookup.FOUND) this.writeOver(name, exists);
     return undefined;
@@ -111,11 +134,13 @@ export class RowLoader {
     const names = this.names.splice(0);
     if (names.length === 0) return;
     this.writer.write();
+    this.reporting = this.lastFill;
     for (let i = 0; i < names.length; i++) {
       const name = names[i] as Bytes;
       if (databaseOfHead(name) === SYSTEM_DATABASE) state.countsAll = false;
       state.wrote(name, 0, name.length, i === names.length - 1 ? replaced : undefined, this.heads[i] as Head);
     }
+    this.reporting = undefined;
   }
 
   /** Forgets the rows that have not been written, as is necessary after an error. */

@@ -1,6 +1,7 @@
 /** Directed schedules (schedules.ts) for the bulk copy of a move. */
 
 import { must } from '../../../src/util/assert.ts';
+import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
 import { stringState } from '../../repl/owner-bench.ts';
 import { clusterOf, rowOf } from './inside.ts';
@@ -45,20 +46,22 @@ async function everyReplicaLacksAWrite(seed: number): Promise<string | undefined
 async function writtenBehindSnapshot(seed: number): Promise<string | undefined> {
   const scene = await RebalanceScene.open({ seed, nodes: 3, later: 1, keys: 0 });
   const { stage } = scene;
-  // One slot makes one snapshot, whose keys arrive in the order of their names.
-  const fillers = Array.from({ length: 20 }, (_, i) => ['SET', `{slot}a${i}`, 'v'.repeat(500)]);
-  const keys = ['{slot}deleted', '{slot}overwritten'];
+  // The keys arrive in the order of their slots and names. So the writes come in the middle of one slot, and before the other.
+  const [first, second] = ['{a}', '{b}'].sort((a, b) => slotOfRow(rowOf(a)) - slotOfRow(rowOf(b))) as [string, string];
+  const fillers = Array.from({ length: 20 }, (_, i) => ['SET', `${first}a${i}`, 'v'.repeat(500)]);
+  const keys = [`${first}deleted`, `${first}overwritten`, `${second}overwritten`] as const;
   await stage.askAll(0, [...fillers, ...keys.map((key) => ['SET', key, 'old'])]);
   await scene.steer(0, 'LIMIT', '5000');
   await moveAllToNewNode(scene);
   await scene.untilStatus(0, (field) => Number(field('bytes-moved')) > 0);
   await stage.askAll(1, [
-    ['DEL', '{slot}deleted'],
-    ['SET', '{slot}overwritten', 'new'],
+    ['DEL', keys[0]],
+    ['SET', keys[1], 'new'],
+    ['SET', keys[2], 'new'],
   ]);
   await scene.untilIdle(3);
   const found = `${await stage.ask(3, 'MGET', ...keys)} ${await stage.ask(3, 'DBSIZE')}`;
-  return found === '[nil $new] :21' ? stage.violations[0] : `MGET and DBSIZE were answered with ${found}`;
+  return found === '[nil $new $new] :22' ? stage.violations[0] : `MGET and DBSIZE were answered with ${found}`;
 }
 
 export const bulkSchedules = { everyReplicaLacksAWrite, writtenBehindSnapshot };

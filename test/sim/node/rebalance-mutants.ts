@@ -53,4 +53,14 @@ export const rebalanceMutants = {
     schedule: 'writtenBehindSnapshot',
     seed: 1,
   },
+  missesWritesDuringFill: {
+    why: 'a bulk copy takes a row for absent that a client has written since the copy of its slot began',
+    file: 'repl/owner/row-loader.js',
+    find: 'fill !== this.reporting',
+    replace: 'false',
+    nodes: 3,
+    swarm: {},
+    schedule: 'writtenBehindSnapshot',
+    seed: 1,
+  },
 } as const satisfies Readonly<Record<string, Mutant>>;
