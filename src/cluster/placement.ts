@@ -87,6 +87,8 @@ class Plan {
   private readonly shares: Shares;
   private readonly places = new Map<MemberId, Place>();
   private readonly ring: Ring;
+  /** The members for which `passOn` has failed since the table last changed. */
+  private readonly stuck = new Set<Place>();
   private visited = 0;
 
   constructor(members: readonly Member[], replicas: number) {
@@ -265,7 +267,7 @@ class Plan {
         this.replace(slot, place, other);
         return;
       }
-      if (other.load + 1 > other.share) continue;
+      if (!hasRoom(other)) continue;
       if (poorest === undefined || fullness(other) < fullness(poorest)) poorest = other;
     }
     if (poorest !== undefined) this.replace(slot, place, poorest);
@@ -273,7 +275,8 @@ class Plan {
 
   /** Gives one slot of `place` to a member below its share. Returns false if no member can take one. */
   private passOn(place: Place): boolean {
-    const poor = [...this.places.values()].filter((other) => other !== place && other.load + 1 <= other.share);
+    if (this.stuck.has(place)) return false;
+    const poor = [...this.places.values()].filter((other) => other !== place && hasRoom(other));
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!(this.table[slot] as MemberId[]).includes(place.member.id)) continue;
       for (const other of poor) {
@@ -282,6 +285,7 @@ class Plan {
         return true;
       }
     }
+    this.stuck.add(place);
     return false;
   }
 
@@ -290,6 +294,7 @@ class Plan {
     row[row.indexOf(from.member.id)] = to.member.id;
     from.load--;
     to.load++;
+    this.stuck.clear();
   }
 
   /**
@@ -332,6 +337,11 @@ const ORDER_ROUNDS = 3;
 /** Returns the member's load as a fraction of its share. */
 function fullness(place: Place): number {
   return place.load / place.share;
+}
+
+/** Shares are rounded up. In a large cluster their fractions add up to many slots, which somebody has to take. */
+function hasRoom(place: Place): boolean {
+  return place.load < place.share;
 }
 
 function isOver(place: Place): boolean {

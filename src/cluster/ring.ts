@@ -43,15 +43,17 @@ export class Ring {
   private walks = 0;
 
   constructor(members: readonly Member[]) {
-    const weighty = members.filter((member) => member.weight > 0);
-    const placed: { token: number; index: number }[] = [];
+    const weighty = members.filter((member) => member.weight > 0).sort((a, b) => a.id - b.id);
+    const { length } = weighty;
+    // A token and its holder are packed into one number, because a typed array sorts many times faster than objects.
+    const packed: number[] = [];
     weighty.forEach((member, index) => {
-      for (const token of tokensOf(member)) placed.push({ token, index });
+      for (const token of tokensOf(member)) packed.push(token * length + index);
     });
+    const placed = new Float64Array(packed).sort();
     this.ids = weighty.map((member) => member.id);
-    placed.sort((a, b) => a.token - b.token || (this.ids[a.index] as number) - (this.ids[b.index] as number));
-    this.tokens = Uint32Array.from(placed, (entry) => entry.token);
-    this.holders = Uint32Array.from(placed, (entry) => entry.index);
+    this.tokens = new Uint32Array(placed.map((entry) => Math.floor(entry / length)));
+    this.holders = new Uint32Array(placed.map((entry) => entry % length));
     this.metIn = new Float64Array(weighty.length);
   }
 
@@ -84,20 +86,24 @@ export class Ring {
   }
 }
 
-/** Returns all slots, sorted by their clockwise distance to the next token of `member`. */
-export function slotsNearest(member: Member): Uint16Array {
-  const tokens = tokensOf(member).sort();
-  const distance = new Float64Array(SLOT_COUNT);
-  let at = 0;
-  for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    const position = positionOfSlot(slot);
-    while (at < tokens.length && (tokens[at] as number) < position) at++;
-    const next = at < tokens.length ? (tokens[at] as number) : (tokens[0] as number) + 0x1_0000_0000;
-    distance[slot] = next - position;
+/**
+ * Yields all slots, sorted by their clockwise distance to the next token of `member`. A caller in a large cluster needs
+ * only the first few. Each token has the arc of slots before it, and the arcs take turns, since slots are evenly spaced.
+ */
+export function* slotsNearest(member: Member): Generator<number, void, void> {
+  const spacing = positionOfSlot(1);
+  const tokens = [...tokensOf(member).sort()];
+  const lastSlots = tokens.map((token) => Math.floor(token / spacing));
+  let arcs = tokens.map((token, i) => {
+    const last = lastSlots[i] as number;
+    const previous = lastSlots[i - 1] ?? (lastSlots.at(-1) as number) - SLOT_COUNT;
+    return { last, length: last - previous, offset: token % spacing };
+  });
+  arcs.sort((a, b) => a.offset - b.offset);
+  for (let back = 0; arcs.length > 0; back++) {
+    arcs = arcs.filter(({ length }) => length > back);
+    for (const { last } of arcs) yield (last - back + SLOT_COUNT) % SLOT_COUNT;
   }
-  return Uint16Array.from({ length: SLOT_COUNT }, (_, slot) => slot).sort(
-    (a, b) => (distance[a] as number) - (distance[b] as number) || a - b,
-  );
 }
 
 export function hashText(text: string): number {
