@@ -44,7 +44,7 @@ export class PurgeSteps {
   async take({ step, floor, slots }: PurgeRequest, epoch: number): Promise<StepAnswer> {
     const { env, view, owner, floors, trees, gone, hasHints, flush } = this.deps;
     if (view.epoch !== epoch) return stepAnswer.NOT_NOW;
-    // All slots of a request have the same replicas, so it is enough to check the first slot of each range.
+    // This node is a replica of all slots of a request or of none, so the first slot of each range tells which.
     const isReplica = slots.some(({ from }) => distinctOwners(view.owners(from)).includes(view.self));
     const mayAnswer = (): boolean => !isReplica || ownsAll(owner, view.topology, slots, epoch);
     if (!mayAnswer()) return stepAnswer.NOT_NOW;

@@ -48,7 +48,7 @@
  * release does not know PURGE fails the request, and then nothing is removed.
  */
 
-import { maxOf } from '../../util/arrays.ts';
+import { maxOf, pushAll } from '../../util/arrays.ts';
 import { readU64 } from '../../cluster/big-endian.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
@@ -84,9 +84,12 @@ const DELETED_PART = 0.1;
 const MAX_DELAY_MS = 6 * 3_600_000;
 
 /**
- * Slots with the same replicas are purged as one group. This many groups are purged concurrently, so that they can
- * share one memtable flush.
+ * Slots with the same replicas are purged as one group. This many groups go through the steps together, so that they
+ * share one memtable flush, and one request to each member that is not their replica.
  */
+const GROUPS_PER_ROUND = 256;
+
+/** This many groups are compared concurrently. */
 const GROUPS_AT_A_TIME = 16;
 
 const TIMEOUT_MS = 5_000;
@@ -157,7 +160,7 @@ interface Group {
   readonly slots: number[];
 }
 
-interface Round extends Group {
+interface Round {
   /** All reachable members of the cluster. */
   readonly members: readonly MemberId[];
   readonly floor: number;
@@ -218,15 +221,15 @@ export class Purge {
     const members = all.filter((id) => !absent.includes(id));
     this.blockers = new Map();
     const groups = absent.reduce((left, id) => this.notHeldBy(id, topology, left), due);
-    for (let at = 0; at < groups.length && !this.isClosed; at += GROUPS_AT_A_TIME) {
-      const some = groups.slice(at, at + GROUPS_AT_A_TIME);
+    for (let at = 0; at < groups.length && !this.isClosed; at += GROUPS_PER_ROUND) {
+      const some = groups.slice(at, at + GROUPS_PER_ROUND);
       const floor = Math.floor((env.clock.wallMs() - this.marginMs) * STAMPS_PER_MS);
       if (absent.length > 0 && !(await weakWrites.mayPass(floor))) {
         for (const id of absent) this.blockers.set(id, AWAY);
         return;
       }
       for (const { owners } of some) this.purgedMs.set(owners.join(), monotonicMs(env.clock));
-      await Promise.all(some.map((group) => this.purge({ ...group, members, floor, epoch: topology.epoch })));
+      await this.purge({ members, floor, epoch: topology.epoch }, some);
     }
   }
 
@@ -271,27 +274,22 @@ export class Purge {
     return groups.values();
   }
 
-  private async purge(round: Round): Promise<void> {
-    const slots = await this.alignFloors(round);
-    if (slots === undefined || slots.length === 0) return;
-    const { floor } = round;
-    if (!(await this.all(round, { step: 'fence', floor, slots: slotRanges(slots) }))) return;
-    const equal = await this.converged(round, slots, floor);
-    if (equal.length > 0) await this.enforce(round, floor, equal);
+  private async purge(round: Round, groups: readonly Group[]): Promise<void> {
+    const aligned = await narrowed(groups, (group) => this.alignFloors(round, group));
+    const fenced = await this.all(round, 'fence', aligned);
+    await this.enforce(round, await narrowed(fenced, (group) => this.converged(round, group)));
   }
 
-  private async enforce(round: Round, floor: number, slots: readonly number[]): Promise<void> {
-    const ranges = slotRanges(slots);
-    if (!(await this.all(round, { step: 'floor', floor, slots: ranges }))) return;
-    await this.all(round, { step: 'purge', floor, slots: ranges });
+  private async enforce(round: Round, groups: readonly Group[]): Promise<void> {
+    await this.all(round, 'purge', await this.all(round, 'floor', groups));
   }
 
   /**
    * Raises each slot's purge watermark at lagging replicas to the highest watermark that is in effect at any replica.
-   * Returns the slots whose watermarks were already equal at all replicas, or undefined if a replica did not answer.
+   * Returns the slots whose watermarks were already equal at all replicas, or none if a replica did not answer.
    */
-  private async alignFloors(round: Round): Promise<number[] | undefined> {
-    const { owners, slots, epoch } = round;
+  private async alignFloors(round: Round, { owners, slots }: Group): Promise<number[]> {
+    const { epoch } = round;
     const payload = encodePurgeRequest({ step: 'floors', floor: 0, slots: slotRanges(slots) });
     const request = { method: busMethod.PURGE, payload, epoch, timeoutMs: TIMEOUT_MS };
     const { floorOf, view } = this.options;
@@ -304,7 +302,7 @@ export class Purge {
         return undefined;
       }),
     );
-    if (reported.includes(undefined)) return undefined;
+    if (reported.includes(undefined)) return [];
     const floors = reported as number[][];
     const aligned: number[] = [];
     const lagging = new Map<number, number[]>();
@@ -313,30 +311,52 @@ export class Purge {
       if (floors.every((each) => each[i] === highest)) aligned.push(slot);
       else lagging.set(highest, [...(lagging.get(highest) ?? []), slot]);
     }
-    for (const [floor, behind] of lagging) await this.enforce(round, floor, behind);
+    for (const [floor, behind] of lagging) await this.enforce({ ...round, floor }, [{ owners, slots: behind }]);
     return aligned;
   }
 
-  /** Sends one step of the purge to every reachable member. Returns whether all of them have carried it out. */
-  private async all({ members, epoch }: Round, request: PurgeRequest): Promise<boolean> {
-    const payload = encodePurgeRequest(request);
-    const timeoutMs = request.step === 'floor' ? FLOOR_TIMEOUT_MS : TIMEOUT_MS;
-    const answers = await Promise.all(
-      members.map(async (id) => {
-        if (id === this.options.view.self) return await this.options.stepHere(request);
-        return (await this.send(id, { method: busMethod.PURGE, payload, epoch, timeoutMs }))?.[0];
+  /** Sends one step of the purge to every reachable member. Returns the groups for which all have carried it out. */
+  private async all(round: Round, step: PurgeStep, groups: readonly Group[]): Promise<Group[]> {
+    const failed = new Set<Group>();
+    const ask = async (member: MemberId, some: readonly Group[]): Promise<void> => {
+      if (some.length === 0) return;
+      const answer = await this.stepAt(member, round, step, some);
+      if (answer === stepAnswer.DONE) return;
+      if (answer === stepAnswer.HAS_HINTS && some.length > 1) {
+        // A hint must hold up only the group that it belongs to.
+        await Promise.all(some.map((group) => ask(member, [group])));
+        return;
+      }
+      this.blockers.set(member, answer === stepAnswer.HAS_HINTS ? HAS_HINTS : answer === undefined ? SILENT : BUSY);
+      for (const group of some) failed.add(group);
+    };
+    await Promise.all(
+      round.members.flatMap((member) => {
+        const own = groups.filter(({ owners }) => owners.includes(member)).map((group) => [group]);
+        const others = groups.filter(({ owners }) => !owners.includes(member));
+        return [...own, others].map((some) => ask(member, some));
       }),
     );
-    for (const [i, answer] of answers.entries()) {
-      if (answer === stepAnswer.DONE) continue;
-      const why = answer === stepAnswer.HAS_HINTS ? HAS_HINTS : answer === undefined ? SILENT : BUSY;
-      this.blockers.set(members[i] as MemberId, why);
-    }
-    return !this.isClosed && answers.every((answer) => answer === stepAnswer.DONE);
+    return this.isClosed ? [] : groups.filter((group) => !failed.has(group));
   }
 
-  /** Returns those of `slots` in which all replicas have the same row versions up to the purge watermark `floor`. */
-  private converged({ owners, epoch }: Round, slots: readonly number[], floor: number): Promise<number[]> {
+  /** Resolves to the member's answer, or to undefined if there is none. */
+  private async stepAt(
+    member: MemberId,
+    round: Round,
+    step: PurgeStep,
+    groups: readonly Group[],
+  ): Promise<number | undefined> {
+    const slots = slotRanges(groups.flatMap((group) => group.slots).sort((a, b) => a - b));
+    const request = { step, floor: round.floor, slots };
+    if (member === this.options.view.self) return await this.options.stepHere(request);
+    const payload = encodePurgeRequest(request);
+    const timeoutMs = step === 'floor' ? FLOOR_TIMEOUT_MS : TIMEOUT_MS;
+    return (await this.send(member, { method: busMethod.PURGE, payload, epoch: round.epoch, timeoutMs }))?.[0];
+  }
+
+  /** Returns the group's slots in which all replicas have the same row versions up to the purge watermark `floor`. */
+  private converged({ floor, epoch }: Round, { owners, slots }: Group): Promise<number[]> {
     const { env, view, askSelf, versionAt } = this.options;
     const askTrees = async (owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined> => {
       if (this.isClosed || view.topology?.epoch !== epoch) return undefined;
@@ -354,6 +374,16 @@ export class Purge {
   ): Promise<Uint8Array | undefined> {
     return new Promise((resolve) => this.options.ask(to, request, (answered) => resolve(answered?.slice())));
   }
+}
+
+/** Reduces each group to the slots that `keep` returns, and drops the groups that have none left. */
+async function narrowed(groups: readonly Group[], keep: (group: Group) => Promise<number[]>): Promise<Group[]> {
+  const kept: Group[] = [];
+  for (let at = 0; at < groups.length; at += GROUPS_AT_A_TIME) {
+    const some = groups.slice(at, at + GROUPS_AT_A_TIME);
+    pushAll(kept, await Promise.all(some.map(async (group) => ({ ...group, slots: await keep(group) }))));
+  }
+  return kept.filter(({ slots }) => slots.length > 0);
 }
 
 /** Encodes the purge watermarks of `slots`, in order, as the answer to a PURGE request of the kind `floors`. */

@@ -313,9 +313,9 @@ export const mutants = {
     replace:
       'for (const group of due) {\n' +
       '            const floor = Math.floor((env.clock.wallMs() - this.marginMs) * STAMPS_PER_MS);\n' +
-      '            const round = { ...group, members, epoch: topology.epoch };\n' +
+      '            const round = { members, floor, epoch: topology.epoch };\n' +
       '            for (const step of ["floor", "purge"]) {\n' +
-      '                await this.all(round, { step, floor, slots: slotRanges(group.slots) });\n' +
+      '                await this.all(round, step, [group]);\n' +
       '            }\n' +
       '        }\n' +
       '        const groups = [] ?? absent.reduce(',
