@@ -65,7 +65,7 @@ export class Contact {
 export class Contacts {
   readonly all = new Map<NodeName, Contact>();
   /** Until this is set, every member is a neighbour. */
-  private neighbours: ReadonlySet<NodeName> | undefined = undefined;
+  neighbours: ReadonlySet<NodeName> | undefined = undefined;
   private readonly sets = new Map<string, CapabilitySet>();
 
   constructor(own: CapabilitySet) {

@@ -108,6 +108,10 @@ export const busMethod = {
   BULK_PART: 129,
   /** Agrees on closing a connection that is no longer used. */
   IDLE: 152,
+  /** Keeps a publishing node informed of the receiver's subscriptions. */
+  INTEREST: 153,
+  /** Tells a neighbour which versions of the users and the index catalog the sender has. */
+  SYSTEM_STAMPS: 154,
 } as const;
 
 /** The method of a successful answer. */

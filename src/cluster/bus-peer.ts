@@ -396,7 +396,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     link.give(this);
     this.core.connected();
     this.owner.listPeer(this);
-    this.ping();
+    if (this.isWatched || this.rttMs === Number.POSITIVE_INFINITY) this.ping();
     this.updateForeign(own);
   }
 

@@ -231,8 +231,8 @@ export class Bus {
     for (const [name, contact] of this.contacts.all) this.connectIfKept(name, contact);
   }
 
-  isNeighbour(name: NodeName): boolean {
-    return this.contacts.all.get(name)?.isNeighbour === true;
+  get neighbours(): ReadonlySet<NodeName> {
+    return this.contacts.neighbours ?? new Set(this.contacts.all.keys());
   }
 
   /** Tells the bus what gossip says about a member. That decides its health while it is not connected. */

@@ -49,6 +49,8 @@ const FIRST_RELEASE = {
   eviction: 'next',
   /** Needs no heartbeats from members that are not its neighbours, and answers IDLE: cluster/bus-idle.ts. */
   'on-demand': 'next',
+  /** Answers INTEREST, so that it is sent only the messages that its subscribers want: run/pubsub/pubsub-routes.ts. */
+  'pubsub-interest': 'next',
   /** Evicts only the keys under a policy with EVICTABLE: run/eviction/evictable.ts. */
   'evictable-prefixes': 'next',
   /** Answers BULK_COPY and BULK_PART: repl/moves/bulk-copy.ts. */

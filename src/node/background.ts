@@ -34,6 +34,8 @@ export interface BackgroundOptions {
   sweepShared(): Promise<boolean> | undefined;
   /** Whether rows are replicated to other nodes. */
   isShared(): boolean;
+  /** Whether the users and the index catalog are known to be current, so that they need not be read again. */
+  areSystemKeysConfirmed(): boolean;
 }
 
 export function startBackground(options: BackgroundOptions): Background {
@@ -45,6 +47,7 @@ class Ticker implements Background {
   private readonly hlc: Hlc;
   private readonly sweepShared: () => Promise<boolean> | undefined;
   private readonly mayWrite: () => boolean;
+  private readonly areSystemKeysConfirmed: () => boolean;
   private timer: Timer | undefined = undefined;
   private sweep: Promise<void> | undefined = undefined;
   private maySweep = false;
@@ -56,6 +59,7 @@ class Ticker implements Background {
     this.server = server;
     this.hlc = options.hlc;
     this.sweepShared = () => options.sweepShared();
+    this.areSystemKeysConfirmed = () => options.areSystemKeysConfirmed();
     this.mayWrite = () => !options.isShared() && !server.busy.isOn && !server.following.isOn;
     server.config.follow('hz', (hz) => {
       this.timer?.cancel();
@@ -81,9 +85,11 @@ class Ticker implements Background {
     server.outputRate.sample(server.front.bytesOut, nowUs);
     if (this.stopped || server.keyspace.store.refusal !== undefined) return;
     this.hlc.keepAhead();
-    void server.rows?.followUsers();
-    // Before sweeps are allowed, it is not known whether this node's own copy of the catalog counts.
-    if (this.maySweep) server.search.catalog.refreshIfDue();
+    if (!this.areSystemKeysConfirmed()) {
+      void server.rows?.followUsers();
+      // Before sweeps are allowed, it is not known whether this node's own copy of the catalog counts.
+      if (this.maySweep) server.search.catalog.refreshIfDue();
+    }
     if (!this.maySweep || !server.sweepsExpired) return;
     if (this.sweep !== undefined || server.pause.mode !== 'none' || server.busy.isOn) return;
     this.sweep = this.sweepExpired(nowUs)

@@ -53,13 +53,6 @@ export class MemberCalls {
     });
   }
 
-  /** Sends a notice to every other member. */
-  tellAll(method: number, payload: Uint8Array): void {
-    const { topology, self } = this.keeper;
-    if (topology === undefined) return;
-    for (const { id } of topology.members) if (id !== self) this.tell(this.keeper.nameOf(id), method, payload);
-  }
-
   /** Asks all other reachable members, and returns copies of the answers that arrive in time. */
   askAll(method: number, payload: Uint8Array, timeoutMs = this.timeoutMs()): Promise<Uint8Array[]> {
     return this.askEach(this.keeper.topology?.members ?? [], method, payload, timeoutMs);
@@ -67,7 +60,7 @@ export class MemberCalls {
 
   /** Like `askAll`, but asks only this node's neighbours (cluster/neighbours.ts). */
   askNeighbours(method: number, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array[]> {
-    const neighbours = this.keeper.topology?.members.filter(({ identity }) => this.bus.isNeighbour(identity));
+    const neighbours = this.keeper.topology?.members.filter(({ identity }) => this.bus.neighbours.has(identity));
     return this.askEach(neighbours ?? [], method, payload, timeoutMs);
   }
 

@@ -26,6 +26,7 @@ export function connectEviction({ server, view, bus, calls, rows }: ClusterEvict
     host: eviction,
     coordinator: rows.coordinator,
     coordinatorOf: (slot) => rows.forwarder.coordinatorOf(slot),
+    isNeighbour: (member) => bus.neighbours.has(member),
     isEarlierRelease: (member) => bus.lastCapabilitiesOf(member)?.has('eviction') === false,
     ask: (to, request, answered, timeoutMs) => calls.ask(to, request, answered, timeoutMs),
   });
@@ -36,6 +37,7 @@ export function connectEviction({ server, view, bus, calls, rows }: ClusterEvict
     tell: (to, payload) => calls.tell(view.nameOf(to), busMethod.KEY_USES, payload),
   });
   view.onTopology(() => cluster.update());
+  bus.onHealth((member) => cluster.doubt(member));
   calls.serve(busMethod.EVICTION_STATUS, ({ from, message }, answer) =>
     answer(cluster.onStatus(from, message.payload)),
   );

@@ -33,6 +33,8 @@ export function connectMesh({ identity, bus, membership, keeper }: MeshParts): v
   });
   membership.onChange(passOn);
   bus.onHealth((name, isHealthy) => {
+    // A member that is back can refute its death at once. While only some nodes consider it dead, its rows have two
+    // coordinators and writes can become uncertain.
     if (isHealthy) membership.reached(name);
     else membership.missed(name);
   });

@@ -7,6 +7,7 @@ import { EMPTY } from '../util/bytes.ts';
 import { Bus } from '../cluster/bus.ts';
 import { busMethod } from '../cluster/bus-method.ts';
 import type { DuplicateNode } from '../cluster/bus-meeting.ts';
+import { OWN_DIGEST } from '../cluster/capabilities.ts';
 import type { MemberPorts } from '../cluster/member-ports.ts';
 import { aboutOf, Membership } from '../cluster/membership.ts';
 import { ClusterWaits } from '../run/blocking/cluster-waits.ts';
@@ -17,7 +18,6 @@ import { SharedFollowing } from '../run/cluster/system/shared-following.ts';
 import type { Dispatcher } from '../run/dispatch.ts';
 import type { ForwardServer } from '../run/cluster/forward-server.ts';
 import { answerCursor, askForCursor } from '../run/cluster/scans/scan-cursors.ts';
-import { answerSurvey } from '../run/pubsub/pubsub-survey.ts';
 import type { Config } from '../config/config.ts';
 import { formatHostPort } from '../config/cluster-options.ts';
 import { must } from '../util/assert.ts';
@@ -27,6 +27,8 @@ import { ChangeNews } from './change-news.ts';
 import { MemberCalls } from './cluster-calls.ts';
 import { connectEviction } from './cluster-eviction.ts';
 import { connectRestore } from './cluster-restore.ts';
+import { connectPubSub } from './cluster-pubsub.ts';
+import { connectMesh } from './cluster-mesh.ts';
 import { connectSearch } from './cluster-search.ts';
 import { connectConsole } from './cluster-console.ts';
 import type { AskMember } from '../console/other-members.ts';
@@ -36,6 +38,7 @@ import { ClusterRows, type NodeStorage } from './cluster-rows.ts';
 import { ClusterTopology } from './cluster-topology.ts';
 import { busTls, followCertificates, isBusTls } from './tls.ts';
 import { ShardReach } from './shard-reach.ts';
+import { SystemStamps } from './system-stamps.ts';
 import { listenOnAll } from './binding.ts';
 import { callFormer, formerAddress, duplicateText } from './duplicate-node.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
@@ -83,6 +86,7 @@ export class NodeCluster {
   private readonly endpoint: OwnerEndpoint;
   readonly rows: ClusterRows;
   readonly reach: ShardReach;
+  readonly systemStamps: SystemStamps;
   /** Sends a request of the web console to another member. */
   readonly askForConsole: AskMember;
   readonly transactions: ClusterRun['transactions'];
@@ -162,6 +166,7 @@ export class NodeCluster {
       about: () => ({
         epoch: keeper.epoch,
         version: server.version,
+        digest: OWN_DIGEST,
         isRecovering: made.cluster?.isRecovering ?? options.mayHaveLostWrites,
         ports: made.cluster?.reach.told() ?? options.ports(keeper.clusterId, () => true),
       }),
@@ -186,8 +191,10 @@ export class NodeCluster {
     this.calls = new MemberCalls({ env, bus, keeper });
     const ports = (mayGuess: (port: number) => boolean): MemberPorts => options.ports(keeper.clusterId, mayGuess);
     this.reach = new ShardReach({ env, values: engine, keeper, calls: this.calls, ports });
+    this.systemStamps = new SystemStamps({ server, keeper, bus, calls: this.calls });
     // A restored snapshot has an older clock ceiling than the lost run had, so use the present time in that case.
     const promisedBefore = ceilingVersion(options.mayHaveLostWrites ? identity.hlc.newest : identity.ceilingBefore);
+    connectMesh({ identity: identity.nodeId, bus, membership, keeper });
     keeper.load();
     // `callFormer` may have connected to a lost member that has this node's former address.
     bus.expel();
@@ -201,9 +208,6 @@ export class NodeCluster {
       promisedBefore,
       epochOf: (name) => aboutOf(membership.get(name)?.about ?? '').epoch,
       reached: (name) => {
-        // Let the node refute its death at once. While only some nodes consider it dead, its rows have two coordinators
-        // and writes can become uncertain.
-        membership.reached(name);
         this.transactions.holders.reached(name, env.clock.wallMs());
         server.blocked.shared?.askAgain();
       },
@@ -285,7 +289,6 @@ export class NodeCluster {
     this.followCertificates();
     this.rows.rollCall.start();
     if (this.options.mayHaveLostWrites) void this.recover();
-    this.membership.onChange((member) => this.keeper.heard(member.name, aboutOf(member.about).epoch));
     // SWIM does not know a node that was added by CLUSTER MEET until it contacts it.
     this.keeper.onTopology(() => this.membership.meet(this.addresses()));
     // Other nodes can now write rows, so tracking clients and blocked clients need subscriptions at those nodes.
@@ -377,6 +380,8 @@ export class NodeCluster {
     this.rows.recovery.close();
     this.rows.runs.close();
     this.reach.close();
+    this.systemStamps.close();
+    server.pubsub.followers?.close();
     this.following.close();
     this.topology.joining.close();
     this.log.close();
@@ -429,9 +434,8 @@ export class NodeCluster {
     server.blocked.shared = new ClusterWaits({ server, rows, watch: news.watch });
     coordinator.watched = news.interest.watched;
     this.leases = this.newLeases();
-    server.pubsub.tellOthers = (payload) => calls.tellAll(busMethod.PUBLISH, payload);
+    connectPubSub({ server, keeper: this.keeper, bus: this.bus, calls });
     rows.transactions.tellAffinity = (to, notice) => calls.tell(this.keeper.nameOf(to), busMethod.AFFINITY, notice);
-    server.pubsub.askOthers = (payload) => calls.askAll(busMethod.SURVEY, payload);
     server.scripts.exchange.askOthers = (payload) => calls.askAll(busMethod.SCRIPTS, payload);
     server.scanTokens.askOthers = (cursor) =>
       askForCursor(cursor, (payload) => calls.askAll(busMethod.CURSOR, payload));
@@ -461,9 +465,6 @@ export class NodeCluster {
       this.keeper.heard(arrival.from, arrival.message.epoch);
       forwardServer.serveAll(arrival, batch);
     });
-    this.calls.serve(busMethod.SURVEY, ({ message }, answer) => {
-      answer(answerSurvey(this.options.server.pubsub.topics, message.payload));
-    });
     this.calls.serve(busMethod.SCRIPTS, ({ message }, answer) => {
       answer(this.options.server.scripts.exchange.answer(message.payload));
     });
@@ -476,7 +477,6 @@ export class NodeCluster {
         void Promise.all([systemRows.reread(), this.options.server.search.catalog.refresh()]).then(() => answer(EMPTY));
     });
     this.calls.serve(busMethod.REACH, this.reach.serve);
-    this.calls.hear(busMethod.PUBLISH, (payload) => this.options.server.pubsub.arrived(payload));
     this.calls.hear(busMethod.AFFINITY, (notice) => this.transactions.redirected(notice));
     this.endpoint.serve(bus);
   }

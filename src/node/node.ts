@@ -226,6 +226,7 @@ export class Node {
       hlc,
       sweepShared: () => this.cluster?.sweepExpired(),
       isShared: () => this.cluster?.isShared === true,
+      areSystemKeysConfirmed: () => this.cluster?.systemStamps.areConfirmed === true,
     });
     server.shutdown = async ({ now }) => {
       if (machine.shard !== undefined) return await machine.shard.shutDown(now);

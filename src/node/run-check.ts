@@ -82,7 +82,7 @@ export class RunCheck {
       env,
       view,
       recall: owner.recall,
-      isNeighbour: (member) => options.bus.isNeighbour(view.nameOf(member)),
+      isNeighbour: (member) => options.bus.neighbours.has(view.nameOf(member)),
       ask: (member, answered) => this.ask(member, answered),
     });
     this.serve();

@@ -20,7 +20,7 @@ function textBytes(name: string): Uint8Array {
 }
 
 function subscribeTo(kind: TopicKind, word: string): ServerCommand['run'] {
-  return (_view: View, args: Args, { client, server }: ServerContext): Reply => {
+  return (_view: View, args: Args, { client, server }: ServerContext): Reply | Promise<Reply> => {
     const replies: Reply[] = [];
     for (let i = 1; i < args.count; i++) {
       const name = args.at(i);
@@ -31,7 +31,8 @@ function subscribeTo(kind: TopicKind, word: string): ServerCommand['run'] {
       replies.push(new PushReply([word, name.slice(), client.subscriptions?.countWith(kind) ?? 0]));
     }
     client.noteFeeds();
-    return new Replies(replies);
+    const reply = new Replies(replies);
+    return server.pubsub.followers?.announce()?.then(() => reply) ?? reply;
   };
 }
 

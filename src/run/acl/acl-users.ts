@@ -41,7 +41,8 @@ export class AclUsers {
   private readonly server: UsersServer;
   private users = new Map<string, AclUser>();
   private commandNames: CommandNames | undefined = undefined;
-  private stamp = -1;
+  /** The timestamp of the stored users that are in force, or -1 if they have not been read. */
+  stamp = -1;
   /** This node has not read the users of its cluster yet. */
   isTentative = false;
   /** Clients that came in meanwhile without a password: they need one as soon as `default` turns out to need it. */

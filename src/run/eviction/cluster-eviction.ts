@@ -33,6 +33,9 @@ import type { Victim } from './victims.ts';
 /** The interval of EVICTION_STATUS. A node also sends it at once when its status changes. */
 const POLL_MS = 250;
 
+/** For how long after a request to evict keys a node of a large cluster goes on renewing its lease. */
+const RENEW_MS = 5_000;
+
 /** The deadline of the write that deletes a victim. */
 const DELETE_TIMEOUT_MS = 1_000;
 
@@ -46,6 +49,8 @@ export interface ClusterEvictionHost extends RemovalHost {
   /** What this node's own configuration and data say. */
   readonly ownScope: Scope;
   readonly roomForOthers: Room;
+  /** Whether this node stores so much that it wants to evict. */
+  readonly isAboveTarget: boolean;
   /** Called when the verdict may have changed. */
   review(): void;
 }
@@ -56,6 +61,7 @@ export interface ClusterEvictionDeps {
   readonly host: ClusterEvictionHost;
   readonly coordinator: Pick<Coordinator, 'changeHead'>;
   coordinatorOf(slot: number): MemberId;
+  isNeighbour(member: NodeName): boolean;
   /** Whether the member, when it was last connected, ran a release without eviction. */
   isEarlierRelease(member: NodeName): boolean;
   /** Sends a request. `answered` gets undefined if it fails. */
@@ -75,6 +81,9 @@ export class ClusterEviction {
   /** The batches of evictions that this node coordinates, oldest first, each with the epoch at its start. */
   private readonly inFlight = new Set<{ readonly epoch: number }>();
   private announced: Status;
+  /** The members that have answered since their health or this node's status last changed. */
+  private readonly informed = new Set<NodeName>();
+  private renewUntilMs = Number.NEGATIVE_INFINITY;
   private timer: Timer | undefined = undefined;
   private isClosed = false;
 
@@ -112,7 +121,14 @@ export class ClusterEviction {
       this.timer?.cancel();
       this.timer = undefined;
     }
-    if (mustStart || host.ownScope !== this.announced.scope || host.roomForOthers !== this.announced.room) this.poll();
+    if (!mustStart && isSame(this.status(), this.announced)) return;
+    this.informed.clear();
+    this.poll();
+  }
+
+  /** Called when a member's health changes. It may have been restarted with another configuration. */
+  doubt(member: NodeName): void {
+    this.informed.delete(member);
   }
 
   /** Answers EVICTION_STATUS. Throws `DamagedError`. */
@@ -145,29 +161,33 @@ export class ClusterEviction {
         // A member that does not answer can no longer renew its lease.
         endsAtMs = this.nowMs() + LEASE_MS + DELETE_TIMEOUT_MS;
       }
-      this.askAll();
+      this.ask(() => true);
       await sleep(this.deps.env.timers, FENCE_POLL_MS);
     }
     return isKnown && !this.isClosed;
   }
 
+  /** A lease needs a majority of all members. While this node needs none, it asks only a few of a large cluster. */
   private poll(): void {
-    this.askAll();
+    const { deps, informed } = this;
+    const needsAll = deps.host.isAboveTarget || this.nowMs() < this.renewUntilMs;
+    this.ask((member) => needsAll || !informed.has(member) || deps.isNeighbour(member));
     this.update();
   }
 
-  private askAll(): void {
+  private ask(isAsked: (member: NodeName) => boolean): void {
     const { view } = this;
-    this.announced = this.status();
-    const request = { method: busMethod.EVICTION_STATUS, payload: encodeStatus(this.announced) };
+    const announced = (this.announced = this.status());
+    const request = { method: busMethod.EVICTION_STATUS, payload: encodeStatus(announced) };
     const askedAtMs = this.nowMs();
     for (const { id, identity } of view.topology?.members ?? []) {
-      if (id === view.self || !view.supports(id, 'eviction')) continue;
+      if (id === view.self || !isAsked(identity) || !view.supports(id, 'eviction')) continue;
       const answered = (answer: Uint8Array | undefined): void => {
         if (answer === undefined || this.isClosed) return;
         const status = statusIn(answer);
         if (status === undefined) return;
         this.statuses.note(identity, status, this.nowMs(), askedAtMs);
+        if (isSame(announced, this.announced)) this.informed.add(identity);
         view.learn(id, status.epoch);
         this.update();
       };
@@ -225,6 +245,7 @@ export class ClusterEviction {
   /** Answers EVICT. Throws `DamagedError`. */
   onEvict(payload: Uint8Array, answer: (payload: Uint8Array) => void): void {
     const victims = decodeVictims(payload);
+    this.renewUntilMs = this.nowMs() + RENEW_MS;
     if (victims.length === 0 || this.view.topology === undefined) answer(EMPTY);
     else this.deleteAll(victims, () => answer(EMPTY));
   }
@@ -259,6 +280,11 @@ function deletionOf(victim: Victim, head: Uint8Array, host: RemovalHost): RowCha
     const isEvicted = isUnchanged && host.mayEvict(head, row);
     return { state: isEvicted ? deletedRowState(ballot) : state, reply: isEvicted };
   };
+}
+
+/** Whether both statuses say the same about their node's configuration and data. */
+function isSame(a: Status, b: Status): boolean {
+  return a.scope === b.scope && a.room === b.room;
 }
 
 function statusIn(answer: Uint8Array): Status | undefined {

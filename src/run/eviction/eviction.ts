@@ -131,6 +131,10 @@ export class Eviction implements ClusterEvictionHost, RowListener {
     return this.waiting.promise;
   }
 
+  get isAboveTarget(): boolean {
+    return this.storedBytes > this.pressure.targetBytes;
+  }
+
   get roomForOthers(): Room {
     return this.server.following.isOn ? room.FREE : this.pressure.roomForOthers(this.storedBytes);
   }

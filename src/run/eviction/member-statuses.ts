@@ -1,7 +1,7 @@
 /**
  * What the members of a cluster have told this node about eviction, and what follows from it. It is a pure state
  * machine. A node with `eviction yes` sends its status to every member in the request EVICTION_STATUS, and gets that
- * member's status as the answer:
+ * member's status as the answer. While it has nothing to evict, it repeats that only with its neighbours.
  *
  * ```
  * u8 scope (evictable.ts) | u8 room (pressure.ts) | u64 BE topology epoch | u64 BE epoch of its oldest eviction
@@ -66,7 +66,8 @@ export class MemberStatuses {
   }
 
   verdict(others: readonly NodeName[], epoch: number, nowMs: number): Verdict {
-    for (const member of this.heard.keys()) if (!others.includes(member)) this.heard.delete(member);
+    const members = new Set(others);
+    for (const member of this.heard.keys()) if (!members.has(member)) this.heard.delete(member);
     let strictest: Scope = scope.ALL;
     let fullest: Room = room.FREE;
     const askedAtMs = [Infinity];

@@ -3,7 +3,7 @@
  *
  * ```
  * PUBLISH ─┬─▶ subscribers of this node, in the turn of the command
- *          └─▶ every other member (notice PUBLISH) ─▶ subscribers there
+ *          └─▶ the members with a subscriber (pubsub-routes.ts; notice PUBLISH) ─▶ subscribers there
  * ```
  *
  * A message is delivered at most once, as in Redis: a subscriber that is unreachable, or is closed because it reads
@@ -18,6 +18,8 @@ import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.
 import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
 import type { Client } from '../client.ts';
 import { CommandError } from '../../commands/errors.ts';
+import type { PubSubFollowers } from './pubsub-followers.ts';
+import type { PubSubRoutes } from './pubsub-routes.ts';
 import type { AskOthers } from './pubsub-survey.ts';
 import { PushReply, type Reply } from '../../commands/reply.ts';
 import { type TopicKind, topicKind, Topics } from './pubsub-topics.ts';
@@ -26,12 +28,16 @@ const MESSAGE = Buffer.from('message');
 const PATTERN_MESSAGE = Buffer.from('pmessage');
 const SHARD_MESSAGE = Buffer.from('smessage');
 
+/** The offset of the channel in the notice. */
+const CHANNEL_AT = 5;
+
 const TOO_LONG = 'ERR the message is too long to be sent to the other nodes';
 
 export class PubSubFeed {
   readonly topics = new Topics<Client>();
-  /** Sends to the other nodes, if there are any; the payload then belongs to the bus. */
-  tellOthers: ((payload: Uint8Array) => void) | undefined = undefined;
+  /** Both are set if a cluster is configured. */
+  routes: PubSubRoutes | undefined = undefined;
+  followers: PubSubFollowers | undefined = undefined;
   /** Asks the other nodes, if there are any: pubsub-survey.ts. */
   askOthers: AskOthers | undefined = undefined;
   private readonly writer = new ByteWriter();
@@ -39,7 +45,10 @@ export class PubSubFeed {
   /** PUBLISH and SPUBLISH: the number of subscribers at this node that got the message. Throws `CommandError`. */
   publish(kind: TopicKind, channel: Uint8Array, message: Uint8Array): number {
     this.checkLength(channel, message);
-    this.tellOthers?.(this.writer.clear().u8(kind).block(channel).raw(message).finish());
+    if (this.routes !== undefined) {
+      const payload = this.writer.clear().u8(kind).block(channel).raw(message).finish();
+      this.routes.send({ kind, channel: payload.subarray(CHANNEL_AT, CHANNEL_AT + channel.length), payload });
+    }
     return this.deliver(kind, channel, message);
   }
 
@@ -53,7 +62,7 @@ export class PubSubFeed {
   }
 
   private checkLength(channel: Uint8Array, message: Uint8Array): void {
-    if (this.tellOthers !== undefined && channel.length + message.length > MAX_CARRIED_BYTES) {
+    if (this.routes !== undefined && channel.length + message.length > MAX_CARRIED_BYTES) {
       throw new CommandError(TOO_LONG);
     }
   }
@@ -65,12 +74,12 @@ export class PubSubFeed {
     const direct = topics.subscribersOf(kind, channel);
     let told = 0;
     if (direct !== undefined) {
-      push(direct, new PushReply([isShard ? SHARD_MESSAGE : MESSAGE, channel, message]));
+      this.push(direct, new PushReply([isShard ? SHARD_MESSAGE : MESSAGE, channel, message]));
       told += direct.size;
     }
     if (isShard || topics.count(topicKind.PATTERN) === 0) return told;
     topics.eachMatch(channel, (pattern, subscribers) => {
-      push(subscribers, new PushReply([PATTERN_MESSAGE, pattern, channel, message]));
+      this.push(subscribers, new PushReply([PATTERN_MESSAGE, pattern, channel, message]));
       told += subscribers.size;
     });
     return told;
@@ -92,8 +101,12 @@ export class PubSubFeed {
     this.topics.unsubscribeAll(client);
     client.noteFeeds();
   }
-}
 
-function push(subscribers: ReadonlySet<Client>, message: Reply): void {
-  for (const subscriber of subscribers) subscriber.connection.push(message);
+  /** In a cluster the confirmation of a subscription may still be waiting, and a message must not overtake it. */
+  private push(subscribers: ReadonlySet<Client>, message: Reply): void {
+    for (const { connection } of subscribers) {
+      if (this.followers === undefined) connection.push(message);
+      else connection.pushBehind(message);
+    }
+  }
 }

@@ -47,6 +47,8 @@ interface Topic<S> {
 }
 
 export class Topics<S extends Subscriber> {
+  /** Called when a topic has got its first subscriber, or lost its last. */
+  onChange: ((kind: TopicKind, name: Uint8Array, isAdded: boolean) => void) | undefined = undefined;
   private readonly kinds: readonly Map<string, Topic<S>>[] = [new Map(), new Map(), new Map()];
 
   /** Number of topics of this kind. */
@@ -61,7 +63,10 @@ export class Topics<S extends Subscriber> {
     if (own.has(text)) return false;
     own.add(text);
     let topic = this.of(kind).get(text);
-    if (topic === undefined) this.of(kind).set(text, (topic = { name: name.slice(), subscribers: new Set() }));
+    if (topic === undefined) {
+      this.of(kind).set(text, (topic = { name: name.slice(), subscribers: new Set() }));
+      this.onChange?.(kind, topic.name, true);
+    }
     topic.subscribers.add(subscriber);
     return true;
   }
@@ -72,7 +77,10 @@ export class Topics<S extends Subscriber> {
     if (subscriptions?.of(kind).delete(name) !== true) return false;
     const topic = this.of(kind).get(name) as Topic<S>;
     topic.subscribers.delete(subscriber);
-    if (topic.subscribers.size === 0) this.of(kind).delete(name);
+    if (topic.subscribers.size === 0) {
+      this.of(kind).delete(name);
+      this.onChange?.(kind, topic.name, false);
+    }
     if (subscriptions.count === 0) subscriber.subscriptions = undefined;
     return true;
   }

@@ -67,6 +67,11 @@ export class CatalogStore {
     return this.newest?.catalog;
   }
 
+  /** The timestamp of the last change of `known`. */
+  get stamp(): number | undefined {
+    return this.newest?.modified.stamp;
+  }
+
   /** Returns the current catalog. `isEnough` says whether an outdated one will do, if the client accepts stale reads. */
   *read({ view, client }: Caller, isEnough: (catalog: Catalog) => boolean): Sliced<Catalog> {
     const { shared, known } = this;

@@ -3,7 +3,8 @@
  *
  * When a client changes the libraries or the users, this node and every reachable node read them again before the
  * client is answered. A node that was unreachable catches up within a second of becoming reachable: it reads the users
- * every second, and the libraries when a function is called.
+ * every second, unless its neighbours in a large cluster confirm them (node/system-stamps.ts), and the libraries when a
+ * function is called.
  *
  * Invariant: if two reads of a key overlap, the result of the one that began first is dropped.
  */
