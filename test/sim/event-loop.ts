@@ -77,6 +77,7 @@ export class Halted extends Error {
 
 export class EventLoop {
   readonly #heap = new EventHeap();
+  readonly #maxEvents: number;
   #turnEnd: (() => void)[] = [];
   readonly #external: Promise<unknown>[] = [];
   #nowUs = 0;
@@ -91,6 +92,10 @@ export class EventLoop {
     wallMs: () => Math.floor(this.#nowUs / 1000) + this.wallOffsetMs,
     monotonicUs: () => this.#nowUs,
   };
+
+  constructor(maxEvents = MAX_EVENTS) {
+    this.#maxEvents = maxEvents;
+  }
 
   get nowUs(): number {
     return this.#nowUs;
@@ -215,7 +220,7 @@ export class EventLoop {
   }
 
   async #run(callback: () => void): Promise<void> {
-    if (++this.#events > MAX_EVENTS) throw new Error(`the simulation does not end: ${MAX_EVENTS} events`);
+    if (++this.#events > this.#maxEvents) throw new Error(`the simulation does not end: ${this.#maxEvents} events`);
     callback();
     await microtasksDone();
     this.#throwIfHalted();

@@ -6,16 +6,22 @@ import type { Node } from '../../../src/node/node.ts';
 import { type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import type { OwnerAnswer } from '../../../src/repl/register/owner-message.ts';
 import { headKey, slotOfHead } from '../../../src/keyspace/rows/row-key.ts';
+import type { DurableValues } from '../../../src/cluster/durable-values.ts';
 import type { Topology } from '../../../src/cluster/topology.ts';
 import { versionText } from '../../../src/keyspace/versions/version.ts';
 
 /** The parts of a node that the checks look at. */
 interface Inside {
   readonly cluster: NodeCluster | undefined;
+  readonly engine: DurableValues;
 }
 
 export function clusterOf(node: Node): NodeCluster | undefined {
   return (node as unknown as Inside).cluster;
+}
+
+export function valuesOf(node: Node): DurableValues {
+  return (node as unknown as Inside).engine;
 }
 
 export function topologyOf(node: Node): Topology | undefined {

@@ -1,0 +1,106 @@
+/**
+ * What the two kinds of large simulated cluster have in common. Both start all their nodes at once from a planned
+ * topology, as after a shutdown of the whole cluster, because joining one by one would take most of a run's time.
+ */
+
+import type { Bus } from '../../../src/cluster/bus.ts';
+import type { Membership } from '../../../src/cluster/membership.ts';
+import { applyChanges, foundTopology, planMoves, planVoters, type Topology } from '../../../src/cluster/topology.ts';
+import type { TopologyKeeper } from '../../../src/repl/topology/topology-keeper.ts';
+import { EventLoop } from '../event-loop.ts';
+import { SimNetwork } from '../node/network.ts';
+import { CLIENT_PORT } from '../node/setting.ts';
+import { Prng } from '../prng.ts';
+
+export const BUS_PORT = CLIENT_PORT + 10_000;
+
+const STEP_MS = 100;
+const WAITING_MS = 60_000;
+
+/** The parts of a running node that know its cluster. */
+export interface Mesh {
+  readonly bus: Bus;
+  readonly keeper: TopologyKeeper;
+  readonly membership: Membership;
+}
+
+export function hostOf(index: number): string {
+  return `10.0.${Math.floor(index / 250)}.${(index % 250) + 1}`;
+}
+
+/** Returns the topology of a balanced cluster with three replicas. Member number i + 1 runs on `hostOf(i)`. */
+export function plannedTopology(identities: readonly string[]): Topology {
+  const [founder, ...others] = identities.map((identity, index) => {
+    return { identity, host: hostOf(index), port: CLIENT_PORT, busPort: BUS_PORT, weight: 1, rack: '', dataCentre: '' };
+  });
+  if (founder === undefined) throw new Error('a cluster needs a member');
+  const joins = others.map((member) => ({ kind: 'add-member', member }) as const);
+  let topology = applyChanges(foundTopology('5c'.repeat(16), founder, 3), joins);
+  for (let moves = planMoves(topology); moves.length > 0; moves = planMoves(topology)) {
+    topology = applyChanges(topology, [{ kind: 'start-moves', moves }]);
+    const slots = topology.slots.flatMap(({ owners }, slot) => (owners.incoming.length > 0 ? [slot] : []));
+    topology = applyChanges(topology, [{ kind: 'finish-moves', slots }]);
+  }
+  for (let step = planVoters(topology); step !== undefined; step = planVoters(topology)) {
+    topology = applyChanges(topology, [step, { kind: 'finish-voters' }]);
+  }
+  return topology;
+}
+
+export abstract class LargeCluster {
+  readonly loop = new EventLoop(Number.POSITIVE_INFINITY);
+  readonly random: Prng;
+  readonly network: SimNetwork;
+  readonly identities: string[] = [];
+
+  constructor(seed: number) {
+    this.random = new Prng(seed);
+    this.network = new SimNetwork({ loop: this.loop, random: this.random.split('network') });
+  }
+
+  /** Returns undefined while the node is down. */
+  abstract meshOf(index: number): Mesh | undefined;
+
+  /** Stops a node without a word to the others, which is the slowest kind of failure to detect. */
+  abstract cutPower(index: number): void;
+
+  get running(): Mesh[] {
+    return this.identities.flatMap((_, index) => this.meshOf(index) ?? []);
+  }
+
+  /** The mean number of open bus connections of a running node. */
+  get connections(): number {
+    const counts = this.running.map(({ bus }) => bus.metrics()['peers_connected'] ?? 0);
+    return counts.reduce((sum, count) => sum + count, 0) / counts.length;
+  }
+
+  /** Lets time pass until `isSo`, and returns how many milliseconds that took. Throws if it never comes to that. */
+  async until(isSo: () => boolean, what: string): Promise<number> {
+    const startUs = this.loop.nowUs;
+    while (!isSo()) {
+      if (this.loop.nowUs - startUs > WAITING_MS * 1_000) throw new Error(`it never comes to this: ${what}`);
+      await this.loop.advance(STEP_MS);
+    }
+    return (this.loop.nowUs - startUs) / 1_000;
+  }
+
+  /** Waits until every node runs, has heard of every member by gossip, and finds it healthy. */
+  untilAllAreUp(): Promise<number> {
+    const { identities } = this;
+    const seesAll = (mesh: Mesh | undefined): boolean =>
+      mesh !== undefined &&
+      identities.every(
+        (name, index) => mesh.membership.get(name)?.status === 'alive' && mesh.keeper.isHealthy(index + 1),
+      );
+    return this.until(() => identities.every((_, index) => seesAll(this.meshOf(index))), 'all members see each other');
+  }
+
+  /** Cuts the power of these nodes, and returns the milliseconds until every other node has declared them dead. */
+  fail(indices: readonly number[]): Promise<number> {
+    for (const index of indices) this.cutPower(index);
+    const { identities, running } = this;
+    const knows = ({ membership, keeper }: Mesh): boolean =>
+      indices.every((index) => membership.isGone(identities[index] ?? '') && !keeper.isHealthy(index + 1));
+    return this.until(() => running.every(knows), 'the failure is known everywhere');
+  }
+}

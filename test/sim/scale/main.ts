@@ -1,0 +1,143 @@
+/** Prints what a node costs in simulated clusters of several sizes. See README.md. */
+
+import { adoptTopology, applyChanges, planMoves } from '../../../src/cluster/topology.ts';
+import { decodeTopology, encodeTopology } from '../../../src/cluster/topology-codec.ts';
+import { must } from '../../../src/util/assert.ts';
+import { commandLine, refuse } from '../../support/command-line.ts';
+import { Prng } from '../prng.ts';
+import { idleFigures, loadTraffic } from './figures.ts';
+import { type LargeCluster, plannedTopology } from './large-cluster.ts';
+import { MemberCluster } from './member-cluster.ts';
+import { totalOf, trafficText } from './traffic.ts';
+import { WholeCluster } from './whole-cluster.ts';
+
+const HELP = `npm run sim:scale -- [options]
+  --whole N,N,...      sizes of the clusters of whole nodes (default 10,100)
+  --members N,N,...    sizes of the clusters that have only the bus, gossip and the topology (default 10,100,1000)
+  --placement N,N,...  sizes for which placement and the topology document are timed (default 10,100,1000)
+  --seconds S          how long an idle cluster is watched, in simulated time (default 10)
+  --seed S             (default 1)
+If a list of sizes is given, the other lists are empty by default. The exit code is 1 if a target is missed.
+`;
+
+const { values } = commandLine(
+  HELP,
+  {
+    options: {
+      whole: { type: 'string' },
+      members: { type: 'string' },
+      placement: { type: 'string' },
+      seconds: { type: 'string', default: '10' },
+      seed: { type: 'string', default: '1' },
+    },
+  },
+  ['seconds', 'seed'],
+);
+const seed = Number(values.seed);
+const seconds = Number(values.seconds);
+
+/** The targets, relative to the first size of a list. */
+const MAX_IDLE_GROWTH = 3;
+const MAX_OPERATION_GROWTH = 1.1;
+const MAX_FAILURE_MS = 10_000;
+
+/** The time that a cluster gets after its start, in which gossip dies down and the first connections are closed. */
+const SETTLE_MS = 8_000;
+
+const OPERATIONS_PER_NODE = 50;
+
+const firstFigures = new Map<string, number>();
+
+function sizesOf(given: string | undefined, byDefault: readonly number[]): readonly number[] {
+  if (given === undefined) return (values.whole ?? values.members ?? values.placement) === undefined ? byDefault : [];
+  const sizes = given.split(',').map(Number);
+  if (!sizes.every((size) => Number.isInteger(size) && size >= 4 && size <= 1_020)) refuse('sizes are 4 to 1020');
+  return sizes;
+}
+
+function miss(what: string): void {
+  console.log(`  MISSED: ${what}`);
+  process.exitCode = 1;
+}
+
+function checkGrowth(name: string, figure: number, most: number): void {
+  const first = firstFigures.get(name) ?? figure;
+  firstFigures.set(name, first);
+  if (figure > most * first) miss(`${name} grew ${(figure / first).toFixed(2)} times`);
+}
+
+async function showIdle(cluster: LargeCluster, kind: string): Promise<void> {
+  await cluster.loop.advance(SETTLE_MS);
+  const { traffic, messages, connections, cpuMs } = await idleFigures(cluster, seconds);
+  console.log(
+    `  idle, per node: ${messages.toFixed(1)} messages/s, ${connections.toFixed(1)} connections, ` +
+      `${cpuMs.toFixed(2)} ms of CPU/s\n    ${trafficText(traffic, cluster.identities.length * seconds)}`,
+  );
+  checkGrowth(`idle messages of ${kind}`, messages, MAX_IDLE_GROWTH);
+}
+
+async function showFailure(cluster: LargeCluster): Promise<void> {
+  const tookMs = await cluster.fail([cluster.random.below(cluster.identities.length)]);
+  console.log(`  a power cut is known to every node after ${(tookMs / 1_000).toFixed(1)} s`);
+  if (tookMs > MAX_FAILURE_MS) miss('the failure was known too late');
+}
+
+async function showWhole(nodes: number): Promise<void> {
+  console.log(`${nodes} whole nodes`);
+  const cluster = await WholeCluster.open({ nodes, seed });
+  await showIdle(cluster, 'whole nodes');
+  // Open the connections that the load needs.
+  await loadTraffic(cluster, { command: 'GET', isRouted: false, operationsPerNode: nodes });
+  for (const isRouted of [true, false]) {
+    for (const command of ['SET', 'GET'] as const) {
+      const traffic = await loadTraffic(cluster, { command, isRouted, operationsPerNode: OPERATIONS_PER_NODE });
+      const operations = nodes * OPERATIONS_PER_NODE;
+      const name = `${command} at ${isRouted ? "the key's coordinator" : 'any node'}`;
+      const messages = totalOf(traffic) / operations;
+      console.log(`  ${name}: ${messages.toFixed(2)} messages\n    ${trafficText(traffic, operations)}`);
+      // At any node the figure rises towards a bound, as it gets less likely that the node is a replica of the key.
+      if (isRouted) checkGrowth(`messages per ${name}`, messages, MAX_OPERATION_GROWTH);
+    }
+  }
+  console.log(`  under that load, per node: ${cluster.connections.toFixed(1)} connections`);
+  await showFailure(cluster);
+  for (const error of cluster.errors) miss(error);
+}
+
+async function showMembers(nodes: number): Promise<void> {
+  console.log(`${nodes} members with only the bus, gossip and the topology`);
+  const cluster = await MemberCluster.open({ nodes, seed });
+  console.log(`  started together, they all know each other after ${(cluster.loop.nowUs / 1e6).toFixed(1)} s`);
+  await showIdle(cluster, 'members');
+  await showFailure(cluster);
+  console.log(`  a new topology reaches every node after ${((await cluster.spreadEpoch()) / 1_000).toFixed(1)} s`);
+}
+
+function timed<T>(run: () => T): readonly [result: T, text: string] {
+  const before = process.cpuUsage();
+  const result = run();
+  const { user, system } = process.cpuUsage(before);
+  return [result, `${((user + system) / 1_000).toFixed(0)} ms`];
+}
+
+function showPlacement(nodes: number): void {
+  const random = new Prng(seed);
+  const identities = Array.from({ length: nodes + 1 }, () => Buffer.from(random.bytes(20)).toString('hex'));
+  const [topology, forming] = timed(() => plannedTopology(identities.slice(1)));
+  const member = { ...must(topology.members[0], 'a member'), identity: must(identities[0], 'an identity') };
+  const grown = applyChanges(topology, [{ kind: 'add-member', member }]);
+  const [moves, planning] = timed(() => planMoves(grown));
+  const next = applyChanges(grown, [{ kind: 'start-moves', moves }]);
+  const [bytes, encoding] = timed(() => encodeTopology(next));
+  const [, adopting] = timed(() => adoptTopology(grown, decodeTopology(bytes)));
+  const transfers = next.slots.filter(({ owners }) => owners.incoming.length > 0).length;
+  console.log(
+    `placement for ${nodes} members, in CPU time\n  the first table ${forming}; ` +
+      `one more member ${planning}, which moves ${transfers} slots\n  the document has ` +
+      `${Math.round(bytes.length / 1_024)} KiB; encoding ${encoding}, decoding and adopting ${adopting}`,
+  );
+}
+
+for (const nodes of sizesOf(values.placement, [10, 100, 1_000])) showPlacement(nodes);
+for (const nodes of sizesOf(values.whole, [10, 100])) await showWhole(nodes);
+for (const nodes of sizesOf(values.members, [10, 100, 1_000])) await showMembers(nodes);

@@ -1,0 +1,93 @@
+/** A cluster of nodes that have only their bus, gossip and topology. A thousand of them fit into one process. */
+
+import { Bus } from '../../../src/cluster/bus.ts';
+import { busMethod } from '../../../src/cluster/bus-method.ts';
+import { OWN_DIGEST } from '../../../src/cluster/capabilities.ts';
+import type { DurableValues } from '../../../src/cluster/durable-values.ts';
+import { Membership } from '../../../src/cluster/membership.ts';
+import { applyChanges } from '../../../src/cluster/topology.ts';
+import { encodeTopology } from '../../../src/cluster/topology-codec.ts';
+import { connectMesh } from '../../../src/node/cluster-mesh.ts';
+import { busAddress, TOPOLOGY_KNOWN, TopologyKeeper } from '../../../src/repl/topology/topology-keeper.ts';
+import { must } from '../../../src/util/assert.ts';
+import { silent } from '../../support/silent-log.ts';
+import type { Life } from '../event-loop.ts';
+import type { Host } from '../node/network.ts';
+import { BUS_PORT, hostOf, LargeCluster, type Mesh, plannedTopology } from './large-cluster.ts';
+
+interface Station {
+  readonly host: Host;
+  readonly values: DurableValues;
+  running: { readonly life: Life; readonly mesh: Mesh } | undefined;
+}
+
+export class MemberCluster extends LargeCluster {
+  private readonly stations: Station[] = [];
+
+  static async open({ nodes, seed }: { nodes: number; seed: number }): Promise<MemberCluster> {
+    const cluster = new MemberCluster(seed);
+    const { identities, network, random, stations } = cluster;
+    while (identities.length < nodes) identities.push(Buffer.from(random.bytes(20)).toString('hex'));
+    const document = encodeTopology(plannedTopology(identities));
+    for (const index of identities.keys()) {
+      const stored = new Map([[TOPOLOGY_KNOWN, document]]);
+      const values: DurableValues = {
+        getValue: (name) => stored.get(name),
+        setValue: async (name, value) => void stored.set(name, value),
+      };
+      stations.push({ host: network.addHost(hostOf(index), true), values, running: undefined });
+      await cluster.start(index);
+    }
+    await cluster.untilAllAreUp();
+    return cluster;
+  }
+
+  meshOf(index: number): Mesh | undefined {
+    return this.stations[index]?.running?.mesh;
+  }
+
+  cutPower(index: number): void {
+    const station = must(this.stations[index], 'the node exists');
+    station.running?.life.kill();
+    station.running = undefined;
+    this.network.powerOff(station.host);
+  }
+
+  /** Starts a node, whose parts are connected as in node/cluster.ts. */
+  async start(index: number): Promise<void> {
+    const { loop, network } = this;
+    const station = must(this.stations[index], 'the node exists');
+    const { host, values } = station;
+    const identity = must(this.identities[index], 'the node exists');
+    const address = `${host.name}:${BUS_PORT}`;
+    const life = loop.life();
+    if (!host.hasPower) network.powerOn(host);
+    const random = this.random.split(`${identity} ${loop.nowUs}`);
+    const env = { clock: loop.clock, timers: life, random, network: network.of(host, life), log: silent };
+    const made: { keeper?: TopologyKeeper } = {};
+    const epoch = (): number => made.keeper?.epoch ?? 0;
+    const clusterId = (): string | undefined => made.keeper?.clusterId;
+    const bus = new Bus({ env, identity, address, secret: 'simulated', clusterId, epoch, beforeFlush: () => {} });
+    const ports = { plain: 6379, tls: 0, shard: 11_379, shardTls: 0 };
+    const about = () => ({ epoch: epoch(), version: '0.0.0', digest: OWN_DIGEST, ports });
+    const membership = await Membership.open({ env, bus, values, identity, address, about });
+    const keeper = new TopologyKeeper({ env, identity, values, bus, isGone: (name) => membership.isGone(name) });
+    made.keeper = keeper;
+    connectMesh({ identity, bus, membership, keeper });
+    keeper.load();
+    bus.onNotice(busMethod.SWIM, membership.onNotice);
+    bus.onRequest(busMethod.TOPOLOGY_GET, keeper.onGet);
+    await bus.listen({ host: host.name, port: BUS_PORT });
+    membership.start(must(keeper.topology, 'the node has a topology').members.map(busAddress));
+    station.running = { life, mesh: { bus, keeper, membership } };
+  }
+
+  /** Gives one node the next topology, and returns the milliseconds until every node uses it. */
+  spreadEpoch(): Promise<number> {
+    const { running } = this;
+    const { keeper } = must(running[0], 'a node is running');
+    const next = applyChanges(must(keeper.topology, 'the node has a topology'), []);
+    void keeper.adopt(next);
+    return this.until(() => running.every((mesh) => mesh.keeper.epoch === next.epoch), 'the epoch has spread');
+  }
+}
