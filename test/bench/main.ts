@@ -17,6 +17,7 @@
  *     queue              BullMQ at one node and at three
  *     cluster            three nodes beside one redis-server and beside three
  *     order              what the order of pipelined commands costs at three and five nodes
+ *     shards             --shards 2 beside one process: CPU of an operation, with cluster-aware and plain clients
  *     waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
  *     load               many keys on one node, read and checked meanwhile: throughput, latency, memory, restart
  *     mixed              1 kB values and 80 % reads at a fixed rate: p99 warm and cold, the sustainable rate, overload
@@ -47,6 +48,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   queue: () => import('./queue.ts'),
   cluster: () => import('./cluster.ts'),
   order: () => import('./order.ts'),
+  shards: () => import('./shards.ts'),
   waiting: () => import('./waiting.ts'),
   load: () => import('./load.ts'),
   mixed: () => import('./mixed.ts'),
@@ -77,6 +79,7 @@ const HELP = `npm run bench -- [MODE] [options]
   queue              BullMQ at one node and at three
   cluster            three nodes beside one redis-server and beside three
   order              what the order of pipelined commands costs at three and five nodes
+  shards             --shards 2 beside one process: CPU of an operation, by the kind of client
   waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
   load               many keys on one node, read and checked meanwhile
   mixed              1 kB values and 80 % reads at a fixed rate: p99 warm and cold, the sustainable rate, overload
