@@ -8,6 +8,7 @@ import { findingsOf } from '../tools/status/findings.ts';
 import {
   fieldsIn,
   hotKeysIn,
+  infoCommand,
   isThere,
   mapsIn,
   type Member,
@@ -23,7 +24,6 @@ import { httpStatus, Refusal } from './refusal.ts';
 const SLOW = { count: 16, seconds: 60 };
 
 const NODE_COMMANDS = [
-  ['INFO'],
   ['LATENCY', 'HISTOGRAM'],
   ['CLUSTER', 'INFO'],
   ['SLOWLOG', 'GET', String(SLOW.count)],
@@ -69,7 +69,7 @@ async function askNode(
   at: Pick<Batch, 'member'>,
 ): Promise<{ facts: NodeFacts; latency: Value }> {
   const [info, latency = null, clusterInfo, slow, hot] = await source
-    .run({ ...at, commands: NODE_COMMANDS })
+    .run({ ...at, commands: [infoCommand(member), ...NODE_COMMANDS] })
     .catch((error: unknown) => [{ error: messageOf(error) }]);
   const isGone = member !== undefined && !isThere({ member });
   const refusal = isFailure(info) ? info.error : undefined;

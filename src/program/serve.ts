@@ -24,12 +24,13 @@ import {
 import { readMachine, readMemoryLimit } from '../node/machine.ts';
 import { checkShards } from './shards/shard-config.ts';
 import { CONTENT_TYPE, expositionOf } from '../server/metrics/exposition.ts';
+import { storedShards } from '../tools/stored-shards.ts';
 import { isInBackground, startInBackground, tellForeground } from './daemon.ts';
 import { type NodeLog, openProcessLog } from './log.ts';
 import { startNodeProcess } from './node-process.ts';
 import type { Served } from './served.ts';
 import { SHARD_FLAG } from './shards/calls.ts';
-import { storedShards, whyUnusable } from './shards/shard-directories.ts';
+import { whyUnusable } from './shards/shard-directories.ts';
 import { serveShard } from './shards/shard-main.ts';
 import { Supervisor } from './shards/supervisor.ts';
 import { announce, announceShards } from './start-up.ts';
@@ -71,7 +72,7 @@ export async function serve(line: Parameters<typeof Config.load>[1], program: Pr
 function supervisedShards(disk: Disk, config: Config): number | undefined {
   const memoryBytes = config.get('memory-budget') || readMemoryLimit() / 2;
   const count = countShards(config.get('shards'), { cores: readCores(), memoryBytes });
-  return count > 1 || storedShards(disk, config).length > 0 ? count : undefined;
+  return count > 1 || storedShards(disk, config.get('dir')).length > 0 ? count : undefined;
 }
 
 /** A service manager that waits for this process to be ready needs it to stay in the foreground. */

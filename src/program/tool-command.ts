@@ -8,6 +8,7 @@ import { createNodeEnv } from '../env/node-env.ts';
 import { type Disk, type Env, silentLog } from '../env/env.ts';
 import { noProgress, terminalProgress } from '../tools/progress.ts';
 import { exitCode, runTool } from '../tools/run-tool.ts';
+import { shardDirectory, storedShards } from '../tools/stored-shards.ts';
 
 const MANIFEST = 'manifest.mdb';
 
@@ -25,6 +26,9 @@ export async function runToolHere(argv: readonly string[]): Promise<number> {
     progress: process.stderr.isTTY ? terminalProgress() : noProgress,
   };
   if (directory === undefined || !disk.exists(directory)) return runTool(words, parts, clock.wallMs());
+  for (const index of storedShards(disk, directory)) {
+    console.error(`this covers only the first shard; run it on ${shardDirectory(directory, index)} too`);
+  }
   const mayWrite = isWritable(directory);
   if (!mayWrite && words[0] === 'repair') {
     console.log(`${directory} is not writable: running kvorum check instead of a repair`);

@@ -1,5 +1,6 @@
 /** KV.REBALANCE, with which an operator watches and steers the moves of slots (repl/topology/rebalance-control.ts). */
 
+import { machineOf } from '../cluster/machines.ts';
 import type { Topology } from '../cluster/topology.ts';
 import type { Args } from '../commands/args.ts';
 import { CommandError } from '../commands/errors.ts';
@@ -8,6 +9,7 @@ import { formatHostPort } from '../config/cluster-options.ts';
 import { memoryBytes } from '../config/option.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { Preview, RebalanceControl } from '../repl/topology/rebalance-control.ts';
+import { groupBy } from '../util/arrays.ts';
 import { facadeOf, topologyErrorReply } from './cluster.ts';
 import { parseLayoutChange } from './rebalance-words.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
@@ -51,17 +53,19 @@ function plan(_view: View, args: Args, context: ServerContext): Promise<Reply> {
 
 function planReply({ topology, slots, bytes, members }: Preview): Reply {
   const { limit } = topology.steering;
-  const nodes = members.map(
-    ({ member, slotsNow, slotsAfter, bytesIn }) =>
-      new MapReply([
-        ['address', formatHostPort(member)],
-        ['weight', new DoubleReply(member.weight)],
-        ['rack', member.rack],
-        ['slots-now', slotsNow],
-        ['slots-after', slotsAfter],
-        ['bytes-in', Math.round(bytesIn)],
-      ]),
-  );
+  const nodes = [...groupBy(members, ({ member }) => machineOf(member)).values()].map((shards) => {
+    const { member } = shards[0] as Preview['members'][number];
+    const sum = (field: 'slotsNow' | 'slotsAfter' | 'bytesIn'): number =>
+      shards.reduce((all, each) => all + each[field], 0);
+    return new MapReply([
+      ['address', formatHostPort(member)],
+      ['weight', new DoubleReply(member.weight)],
+      ['rack', member.rack],
+      ['slots-now', sum('slotsNow')],
+      ['slots-after', sum('slotsAfter')],
+      ['bytes-in', Math.round(sum('bytesIn'))],
+    ]);
+  });
   return new MapReply([
     ['replicas', topology.replicas],
     ['slots', slots],

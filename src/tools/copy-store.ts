@@ -20,6 +20,7 @@ import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
 import { RECOUNT } from '../keyspace/rows/recount.ts';
 import { RESTORED_POLICIES } from '../repl/topology/topology-join.ts';
 import { ReadOnlyDisk } from './read-only-disk.ts';
+import { storedShards } from './stored-shards.ts';
 import { dataFiles, type ToolParts } from './tool.ts';
 
 /** Named values that are copied. */
@@ -52,6 +53,10 @@ export function isEmptyDirectory(disk: Disk, path: string): boolean {
 
 /** Rejects with an error for the operator; then nothing remains in `target`. */
 export async function copyStore(options: CopyOptions): Promise<Copied> {
+  if (storedShards(options.parts.disk, options.source).length > 0) {
+    const remedy = 'start the server, and use kvorum backup --cluster or kvorum export --from';
+    throw new Error(`${options.source} holds the data of several shards: ${remedy}`);
+  }
   const copy = new StoreCopy(options);
   try {
     return await copy.run();

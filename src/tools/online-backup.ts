@@ -29,6 +29,11 @@ export interface OnlineBackup {
   readonly link: boolean;
 }
 
+/** The server is a machine with shards, so no single checkpoint has its data. */
+export class HasShards extends Error {
+  override readonly name = 'HasShards';
+}
+
 export async function backupRunning(options: OnlineBackup): Promise<Copied> {
   const { parts, target, link } = options;
   const source = await takeCheckpoint(options);
@@ -51,6 +56,7 @@ async function takeCheckpoint(options: OnlineBackup): Promise<string> {
   const server = await ServerClient.connect(options.network, { host, port, tls });
   try {
     if (password !== '') await server.call('AUTH', password);
+    if (Number((await fieldsOf(server, 'shard')).get('shard_count')) > 1) throw new HasShards('the server has shards');
     await refuseWithoutCheckpoints(server);
     parts.print(await nameOf(server, `${host}:${port}`));
     await warnOfPart(server, parts.print);

@@ -18,7 +18,7 @@ import {
   showBackups,
 } from './backup/run-cluster-backup.ts';
 import { copyStore, isEmptyDirectory, type Copied } from './copy-store.ts';
-import { backupRunning } from './online-backup.ts';
+import { backupRunning, HasShards } from './online-backup.ts';
 import { counted } from './tool.ts';
 import { exitCode } from './run-tool.ts';
 import { addressIn } from './address.ts';
@@ -196,7 +196,16 @@ async function backup({ values, words }: Line, parts: BackupParts): Promise<void
   const path = resolve(target);
   if (values.dir === undefined) {
     const server = serverOf(values, words.length === 2 ? words[0] : undefined, parts);
-    await into(path, parts, (made) => backupRunning({ ...parts.env, parts, ...server, target: made, link }));
+    try {
+      await into(path, parts, (made) => backupRunning({ ...parts.env, parts, ...server, target: made, link }));
+    } catch (error) {
+      if (!(error instanceof HasShards)) throw error;
+      if (link) throw new LineMistake('--link does not apply to a server with shards', { cause: error });
+      parts.print('the server has shards, so this is a backup of its whole cluster');
+      const { host, port, password, tls } = server;
+      const cluster = { at: [{ host, port }], login: { user: '', password, tls } };
+      await runClusterBackup({ ...cluster, target: path, keep: undefined, rate: 0, force: false }, parts);
+    }
     return;
   }
   if (words.length === 2 || values.host !== undefined || values.port !== undefined || values.pass !== undefined) {

@@ -11,12 +11,12 @@
  * ```
  */
 
-import { join, resolve } from 'node:path';
 import { AUTO_PORT } from '../../config/cluster-options.ts';
 import { Config, ConfigError } from '../../config/config.ts';
 import { planMemory } from '../../config/memory-budget.ts';
 import type { MachineShard } from '../../run/machine.ts';
 import { busPortOf, localHostOf, shardPortsOf } from '../../node/cluster-config.ts';
+import { shardDirectory } from '../../tools/stored-shards.ts';
 
 /** The directives that give an amount for the whole machine. */
 const DIVIDED = [
@@ -39,11 +39,6 @@ export const FIXED_OPTIONS = ['bind', 'port', 'tls-port'] as const;
 
 const MAX_PORT = 65_535;
 
-/** The directory of all shards but the first. */
-export function shardsDirectory(config: Config): string {
-  return join(resolve(config.get('dir')), 'shards');
-}
-
 /** Returns the ports of the first shard, by their directive. 0 means none. */
 function firstPorts(config: Config): Record<'cluster-port' | 'cluster-shard-port' | 'cluster-shard-tls-port', number> {
   const { plain, tls } = shardPortsOf(config);
@@ -62,7 +57,6 @@ export function narrowToShard(
   secret: string,
 ): void {
   const ports = firstPorts(config);
-  const directory = join(shardsDirectory(config), String(index));
   const own = (port: number): number => (port === 0 ? 0 : port + index);
   for (const name of DIVIDED) config.narrow(name, (bytes) => Math.ceil(bytes / count));
   for (const name of ['cluster-port', 'cluster-shard-port', 'cluster-shard-tls-port'] as const) {
@@ -77,7 +71,7 @@ export function narrowToShard(
   const first = { host: localHostOf(config), port: config.get('port'), busPort: ports['cluster-port'] };
   config.narrow('join', () => [first]);
   config.narrow('cluster-bootstrap', () => false);
-  config.narrow('dir', () => directory);
+  config.narrow('dir', (directory) => shardDirectory(directory, index));
   // The logins of the console are kept in the memory of one process.
   config.narrow('console-port', () => 0);
 }

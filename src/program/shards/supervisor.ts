@@ -9,15 +9,16 @@ import { type Env, messageOf, sleep } from '../../env/env.ts';
 import { type DirectoryLock, lockDirectory } from '../../env/lock.ts';
 import { makeWayForSocket } from '../../env/socket-file.ts';
 import { secretForShards } from '../../node/cluster-config.ts';
-import { FIXED_OPTIONS, shardsDirectory } from './shard-config.ts';
+import { FIXED_OPTIONS } from './shard-config.ts';
 import type { ShardReply } from '../../run/machine.ts';
 import { type Metric, mergeMetrics } from '../../server/metrics/exposition.ts';
+import { shardsDirectory, storedShards } from '../../tools/stored-shards.ts';
 import type { Served } from '../served.ts';
 import type { ShardCalls, ShardSetup, SupervisorCalls } from './calls.ts';
 import type { Channel } from './channel.ts';
 import { MachineConfig } from './machine-config.ts';
 import { Resharding } from './resharding.ts';
-import { discardShard, storedShards } from './shard-directories.ts';
+import { discardShard } from './shard-directories.ts';
 import { ShardProcess } from './shard-process.ts';
 
 /** A shard that takes longer to answer is left out of a reply. It still carries out the call when it wakes up. */
@@ -87,13 +88,14 @@ export class Supervisor implements Served {
 
   private async startShards(): Promise<void> {
     const { env, config, count } = this.options;
-    env.disk.makeDirectory(shardsDirectory(config));
-    this.lock = await lockDirectory(shardsDirectory(config));
+    const directory = config.get('dir');
+    env.disk.makeDirectory(shardsDirectory(directory));
+    this.lock = await lockDirectory(shardsDirectory(directory));
     if (config.get('unixsocket') !== '') await makeWayForSocket(resolve(config.get('unixsocket')));
     const first = this.startShard(0).started;
     const stored = Promise.all([
       first,
-      ...storedShards(env.disk, config).map((index) => this.startShard(index).started),
+      ...storedShards(env.disk, directory).map((index) => this.startShard(index).started),
     ]);
     await Promise.race([first, stored]);
     const added = first.then(() => this.resharding.addMissing());
@@ -152,7 +154,7 @@ export class Supervisor implements Served {
   private async removeShard(shard: ShardProcess): Promise<void> {
     await shard.stop(false);
     this.shards.delete(shard.index);
-    discardShard(this.options.env.disk, this.options.config, shard.index);
+    discardShard(this.options.env.disk, this.options.config.get('dir'), shard.index);
   }
 
   private runOnOthers(asking: number, words: readonly Uint8Array[], waits: boolean): Promise<ShardReply[]> {

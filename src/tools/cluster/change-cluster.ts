@@ -1,5 +1,6 @@
 /**
- * The steps of `kvorum cluster`. The tool keeps no state of its own, and each step may be repeated.
+ * The steps of `kvorum cluster`. The tool keeps no state of its own, and each step may be repeated. The address of a
+ * machine with shards stands for all of them.
  *
  * ```
  * PLAN ─▶ PAUSE, CLUSTER MEET for each new node ─▶ APPLY ─▶ RESUME ─▶ STATUS until idle
@@ -7,16 +8,19 @@
  * ```
  */
 
-import { messageOf, sleep } from '../../env/env.ts';
+import { messageOf, monotonicMs, sleep } from '../../env/env.ts';
 import { RemoteError } from '../../transfer/remote-server.ts';
+import { groupBy } from '../../util/arrays.ts';
 import { addressIn } from '../address.ts';
 import type { Login } from '../ask-server.ts';
-import { numberIn } from '../status/node-facts.ts';
+import { mapsIn, numberIn } from '../status/node-facts.ts';
 import type { StatusParts } from '../status/run-status.ts';
+import { counted } from '../tool.ts';
 import { ClusterClient, type ClusterMember } from './cluster-client.ts';
 import { planIn, planText, ProgressDisplay, type RebalanceStatus, statusIn } from './rebalance-text.ts';
 
 const POLL_MS = 500;
+const SHARDS_JOIN_MS = 60_000;
 
 export interface ClusterRequest {
   readonly via: string;
@@ -38,7 +42,7 @@ export interface ClusterRequest {
 }
 
 interface Nodes {
-  /** The added nodes, as they describe themselves. `joining` are those that are not members yet. */
+  /** The added nodes or first shards, as they describe themselves. `joining` are those that are not members yet. */
   readonly added: readonly ClusterMember[];
   readonly joining: readonly ClusterMember[];
   readonly drained: readonly ClusterMember[];
@@ -60,8 +64,13 @@ export async function changeCluster(request: ClusterRequest, parts: StatusParts)
     return;
   }
 
-  const additions = nodes.joining.flatMap(({ address, dataCentre }) => ['ADD', address, 'CENTRE', dataCentre]);
-  const planned = changeWords(request, nodes, (node) => (nodes.joining.includes(node) ? node.address : node.id));
+  const additions = nodes.joining.flatMap(({ address, dataCentre, shards }) =>
+    ['ADD', address, 'CENTRE', dataCentre].concat(shards > 1 ? ['SHARDS', String(shards)] : []),
+  );
+  // The shards of a joining machine get new ids, so an added machine is named by its address.
+  const nameOf = (node: ClusterMember): string =>
+    node.shards > 1 && nodes.added.includes(node) ? node.address : node.id;
+  const planned = changeWords(request, nodes, (node) => (nodes.joining.includes(node) ? node.address : nameOf(node)));
   const plan = planIn(await cluster.call(['KV.REBALANCE', 'PLAN', ...additions, ...planned]));
   parts.print(planText(plan, request.limit ?? (await statusOf(cluster)).limit));
   if (request.isDryRun) {
@@ -69,9 +78,9 @@ export async function changeCluster(request: ClusterRequest, parts: StatusParts)
     return;
   }
 
-  const changes = changeWords(request, nodes, ({ id }) => id);
+  const changes = changeWords(request, nodes, nameOf);
   if (request.limit !== undefined) await cluster.call(['KV.REBALANCE', 'LIMIT', String(request.limit)]);
-  await order(cluster, nodes.joining, changes);
+  await order(cluster, nodes.joining, changes, parts);
   if (!request.waits) return;
   await untilBalanced(cluster, parts);
   if (planIn(await cluster.call(['KV.REBALANCE', 'PLAN', ...changes])).slots > 0) {
@@ -79,10 +88,15 @@ export async function changeCluster(request: ClusterRequest, parts: StatusParts)
   }
   if (!request.removes) return;
   if (staying.length === 0) cluster.contacts = request.adding;
-  for (const node of nodes.drained) {
-    await untilDelivered(cluster, node, node.isSelf ? request.via : node.contact, parts);
-    await forget(cluster, node);
-    parts.print(`removed ${node.address} from the cluster; stop it if it is still running`);
+  for (const removed of groupBy(nodes.drained, ({ machine }) => machine).values()) {
+    for (const node of removed) {
+      await untilDelivered(cluster, node, node.isSelf && node.shards === 1 ? request.via : node.contact, parts);
+      await forget(cluster, node);
+    }
+    const { address, shards } = removed[0] as ClusterMember;
+    if (removed.length < shards)
+      parts.print(`removed ${counted(removed.length, 'shard')} of ${address} from the cluster`);
+    else parts.print(`removed ${address} from the cluster; stop it if it is still running`);
   }
 }
 
@@ -95,21 +109,24 @@ async function findNodes(
   const isMember = (node: ClusterMember): boolean => members.some(({ id }) => id === node.id);
   for (const address of adding) {
     const known = await cluster.membersAt(address);
-    const node = known.find(({ isSelf }) => isSelf);
+    const machine = known.find(({ isSelf }) => isSelf)?.machine;
+    const node = known.find(({ id }) => id === machine);
     if (node === undefined) throw new Error(`${address} was removed from a cluster: start it with an empty dir`);
-    if (!isMember(node) && known.length > 1) throw new Error(`${address} is a member of another cluster`);
+    if (!isMember(node) && known.length > node.shards) throw new Error(`${address} is a member of another cluster`);
     added.push(node);
   }
   // A new node may have taken over the address of the node that it replaces.
-  const old = members.filter(({ id }) => !added.some((node) => node.id === id));
-  const named = (name: string): ClusterMember => {
-    const [member, ...more] = old.filter(({ id, address, contact }) => [id, address, contact].includes(name));
-    if (member === undefined) throw new Error(`${name} is not a member; KV.MEMBERS lists their addresses and ids`);
-    if (more.length > 0) throw new Error(`several members have the address ${name}: name the node by its id`);
-    return member;
+  const old = members.filter(({ machine }) => !added.some((node) => node.machine === machine));
+  const named = (name: string): ClusterMember[] => {
+    const found = old.filter(({ id, address, machineContact }) => [id, address, machineContact].includes(name));
+    if (found.length === 0) throw new Error(`${name} is not a member; KV.MEMBERS lists their addresses and ids`);
+    if (found.some(({ machine }) => machine !== found[0]?.machine)) {
+      throw new Error(`several members have the address ${name}: name the node by its id`);
+    }
+    return found;
   };
   const joining = added.filter((node) => !isMember(node));
-  return { added, joining, drained: draining.map(named), changed: changing.map(named) };
+  return { added, joining, drained: draining.flatMap(named), changed: changing.flatMap(named) };
 }
 
 /** Returns the arguments of KV.REBALANCE APPLY. */
@@ -137,6 +154,7 @@ async function order(
   cluster: ClusterClient,
   joining: readonly ClusterMember[],
   changes: readonly string[],
+  parts: StatusParts,
 ): Promise<void> {
   if (joining.length > 0) await cluster.call(['KV.REBALANCE', 'PAUSE']);
   try {
@@ -144,6 +162,7 @@ async function order(
       const { host, port } = addressIn(address);
       await cluster.call(['CLUSTER', 'MEET', host, String(port), String(addressIn(busAddress).port)]);
     }
+    for (const node of joining) if (node.shards > 1) await untilShardsJoined(cluster, node, parts);
     if (changes.length > 0) await cluster.call(['KV.REBALANCE', 'APPLY', ...changes]);
   } catch (error) {
     if (joining.length === 0) throw error;
@@ -151,6 +170,22 @@ async function order(
     throw new Error(`${messageOf(error)}; ${advice}`, { cause: error });
   }
   if (changes.length > 0) await cluster.call(['KV.REBALANCE', 'RESUME']);
+}
+
+/** Only the first shard of a machine joins by CLUSTER MEET. Its supervisor then starts the others. */
+async function untilShardsJoined(
+  cluster: ClusterClient,
+  first: ClusterMember,
+  { clock, timers }: StatusParts,
+): Promise<void> {
+  const deadlineMs = monotonicMs(clock) + SHARDS_JOIN_MS;
+  for (;;) {
+    const members = mapsIn(await cluster.call(['KV.MEMBERS']));
+    if (members.filter((fields) => fields.get('machine') === first.id).length >= first.shards) return;
+    if (monotonicMs(clock) > deadlineMs)
+      throw new Error(`not all shards of ${first.address} have joined; its log says why`);
+    await sleep(timers, POLL_MS);
+  }
 }
 
 async function untilBalanced(cluster: ClusterClient, parts: StatusParts): Promise<void> {

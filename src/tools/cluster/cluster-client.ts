@@ -5,7 +5,7 @@ import { RemoteError } from '../../transfer/remote-server.ts';
 import { addressIn } from '../address.ts';
 import { type Answer, inTime, type Login, ServerClient } from '../ask-server.ts';
 import type { AskParts } from '../status/ask-cluster.ts';
-import { fieldsIn, mapsIn } from '../status/node-facts.ts';
+import { fieldsIn, mapsIn, type Member, membersIn } from '../status/node-facts.ts';
 
 const CONNECT_TIMEOUT_MS = 3_000;
 
@@ -20,8 +20,13 @@ const RETRY_MS = 250;
 export interface ClusterMember {
   readonly id: string;
   readonly address: string;
-  /** The address at which this tool reaches the member. */
+  /** The address at which this tool reaches this very member. */
   readonly contact: string;
+  /** The id of the first member on its machine, and the address at which this tool reaches that machine. */
+  readonly machine: string;
+  readonly machineContact: string;
+  /** The number of members on its machine. */
+  readonly shards: number;
   readonly busAddress: string;
   readonly weight: number;
   readonly rack: string;
@@ -45,12 +50,17 @@ export class ClusterClient {
     const reply = await this.callAt(address, ['KV.MEMBERS']).catch((error: unknown) => {
       throw new Error(`${address}: ${messageOf(error)}`, { cause: error });
     });
-    return mapsIn(reply).map((fields) => {
+    const members = membersIn(reply, this.login.tls !== undefined);
+    return mapsIn(reply).map((fields, i) => {
+      const member = members[i] as Member;
       const text = (name: string): string => fields.get(name) ?? '';
       return {
         id: text('id'),
         address: text('address'),
-        contact: (this.login.tls !== undefined && text('tls-address')) || text('address'),
+        contact: member.address,
+        machine: text('machine') || member.id,
+        machineContact: (member.machine ?? member).address,
+        shards: Number(text('shards')) || 1,
         busAddress: text('bus-address'),
         weight: Number(text('weight')),
         rack: text('rack'),

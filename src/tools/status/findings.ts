@@ -11,6 +11,7 @@ import { ofCentres } from './centres.ts';
 import { cli, type Finding, notice, problem } from './finding.ts';
 import { ofFollowing } from './following.ts';
 import { ofLinks } from './links.ts';
+import { isShardDown, ofMachines } from './machines.ts';
 import {
   type ClusterFacts,
   copiesIn,
@@ -51,7 +52,8 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
     ...ofCluster(facts),
     ...ofCentres(facts),
     ...ofLinks(facts),
-    ...nodes.flatMap((node) => ofNode(node, nodes, asked)),
+    ...ofMachines(nodes),
+    ...nodes.flatMap((node) => (isShardDown(node, nodes) ? [] : ofNode(node, nodes, asked))),
     ...ofNotServing(facts),
     ...ofLostCopies(facts),
     ...ofFewCopies(facts),
@@ -136,17 +138,18 @@ function ofNotServing({ cluster, nodes }: ClusterFacts): Finding[] {
 const TOLERANT_COPIES = 3;
 
 /** A cluster that is too small or configured so, although no node is missing. */
-function ofFewCopies({ cluster }: ClusterFacts): Finding[] {
+function ofFewCopies({ cluster, nodes }: ClusterFacts): Finding[] {
+  const unit = nodes.some(({ member }) => member?.machine !== undefined) ? 'machine' : 'node';
   const wanted = numberIn(cluster, 'cluster_replicas');
   const copies = copiesIn(cluster);
   if (copies === 0 || copies >= Math.max(wanted, TOLERANT_COPIES)) return [];
   const instead = copies < wanted ? ` instead of ${wanted}` : '';
-  const risk = copies < TOLERANT_COPIES ? ': the loss of any one node makes keys unavailable' : '';
+  const risk = copies < TOLERANT_COPIES ? `: the loss of any one ${unit} makes keys unavailable` : '';
   return [
     notice(
       `each key has only ${copies === 1 ? '1 copy' : `${copies} copies`}${instead}${risk}`,
       copies < wanted
-        ? `add ${counted(wanted - copies, 'more node')}`
+        ? `add ${counted(wanted - copies, `more ${unit}`)}`
         : `a cluster created with replicas ${TOLERANT_COPIES} survives that`,
     ),
   ];
@@ -170,7 +173,7 @@ function ofBackups({ nodes }: ClusterFacts, nowMs: number): Finding[] {
     nodes.map(({ info }) => numberIn(info, 'last_backup_time')),
     0,
   );
-  const command = `kvorum backup --cluster ${nodes[0]?.address} TARGET`;
+  const command = `kvorum backup --cluster ${nodes[0]?.member?.machine?.address ?? nodes[0]?.address} TARGET`;
   if (last === 0) {
     if (nodes.every(({ info }) => keysIn(info) === 0)) return [];
     return [notice('there is no backup yet', `${command} makes one; run it once a day`)];

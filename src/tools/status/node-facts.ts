@@ -8,8 +8,10 @@ import type { Answer } from '../ask-server.ts';
 /** A member of the cluster, as another one sees it. */
 export interface Member {
   readonly id: string;
-  /** `host:port` for clients. */
+  /** The `host:port` at which a client reaches this very member. */
   readonly address: string;
+  /** Set for one of several shards: the id of the first, and the client address that they share. */
+  readonly machine?: { readonly id: string; readonly address: string };
   /** `alive`, `suspect`, `dead` or `left`. */
   readonly status: string;
   readonly isReachable: boolean;
@@ -85,10 +87,10 @@ export interface ClusterFacts {
   readonly outsider?: string | undefined;
 }
 
-/** The copies that each key has while all nodes are up: a cluster has no more copies than nodes that hold data. */
+/** The copies that each key has while all nodes are up: a cluster has no more copies than machines that hold data. */
 export function copiesIn(cluster: ClusterFacts['cluster']): number {
   const wanted = numberIn(cluster, 'cluster_replicas');
-  return Math.min(wanted, Number(cluster.get('cluster_size') ?? wanted));
+  return Math.min(wanted, Number(cluster.get('cluster_machines') ?? cluster.get('cluster_size') ?? wanted));
 }
 
 /** Whether the node that was asked reaches it too. */
@@ -107,6 +109,11 @@ const LOSING_MS = 1_000;
 /** Whether slow commands explain that others do not reach a node that answers. */
 export function isBusy(node: NodeFacts): boolean {
   return !isThere(node) && node.slowCommands.reduce((sum, { ms }) => sum + ms, 0) >= LOSING_MS;
+}
+
+/** Returns the INFO that describes this member. A bare INFO at a shard leaves out keys, or adds up the whole machine. */
+export function infoCommand(member: Pick<Member, 'machine'> | undefined): string[] {
+  return member?.machine === undefined ? ['INFO'] : ['INFO', 'default', 'shard'];
 }
 
 /** Lines `name:value`, as INFO and CLUSTER INFO answer. */
@@ -157,9 +164,12 @@ export function hotKeysIn(reply: Answer): HotKey[] {
 export function membersIn(reply: Answer, isTls = false): Member[] {
   return mapsIn(reply).map((fields) => {
     const text = (name: string): string => fields.get(name) ?? '';
+    const addressOf = (prefix: string): string => (isTls && text(`${prefix}tls-address`)) || text(`${prefix}address`);
+    const isShard = Number(text('shards')) > 1;
     return {
       id: text('id'),
-      address: (isTls && text('tls-address')) || text('address'),
+      address: addressOf(isShard ? 'shard-' : ''),
+      ...(isShard ? { machine: { id: text('machine'), address: addressOf('') } } : {}),
       status: text('status'),
       isReachable: text('reachable') === '1',
       votes: text('votes') === '1',

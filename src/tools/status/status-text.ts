@@ -5,10 +5,10 @@ import { maxOf } from '../../util/arrays.ts';
 import { bytesText } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { oneLine } from '../../util/one-line.ts';
-import { counted } from '../tool.ts';
 import type { Finding } from './finding.ts';
 import { linkStateOf } from './following.ts';
 import { linkLine, linksOf } from './links.ts';
+import { asOneNode, machinesIn, sizeText } from './machines.ts';
 import {
   type ClusterFacts,
   copiesIn,
@@ -38,7 +38,8 @@ const GAP = '  ';
 const UNKNOWN = '-';
 
 export function statusText(facts: ClusterFacts, findings: readonly Finding[]): string {
-  const lines = [headline(facts), '', ...table([COLUMNS, ...facts.nodes.map((node) => cellsOf(node, facts.nodes))])];
+  const rows = machinesIn(facts.nodes).map((shards) => rowOf(shards, facts.nodes));
+  const lines = [headline(facts), '', ...table([COLUMNS, ...rows])];
   const links = linksOf(facts).map(linkLine);
   if (links.length > 0) pushAll(lines, ['', ...links]);
   if (findings.length === 0) lines.push('', 'nothing is wrong');
@@ -54,7 +55,7 @@ function headline({ cluster, nodes }: ClusterFacts): string {
     return nodes[0]?.clusterState === 'fail' ? 'a node that HAS NOT JOINED its cluster' : 'a standalone node';
   }
   const state = cluster.get('cluster_state') === 'ok' ? 'every slot is served' : 'NOT EVERY SLOT IS SERVED';
-  return `cluster ${cluster.get('cluster_id')}: ${counted(nodes.length, 'node')}, ${copiesOf(cluster)}, ${state}`;
+  return `cluster ${cluster.get('cluster_id')}: ${sizeText(nodes)}, ${copiesOf(cluster)}, ${state}`;
 }
 
 function copiesOf(cluster: ClusterFacts['cluster']): string {
@@ -64,9 +65,20 @@ function copiesOf(cluster: ClusterFacts['cluster']): string {
   return `${copies === 1 ? '1 copy' : `${copies} copies`} of each key`;
 }
 
-function cellsOf(node: NodeFacts, nodes: readonly NodeFacts[]): string[] {
+/** A machine has the state of its first shard that is not well. */
+function rowOf(shards: readonly NodeFacts[], nodes: readonly NodeFacts[]): string[] {
+  const states = shards.map((shard) => (hasSuccessor(shard, nodes) ? 'replaced' : stateOf(shard)));
+  const shown = Math.max(
+    0,
+    states.findIndex((state) => state !== 'ok'),
+  );
+  const alike = states.filter((state) => state === states[shown]).length;
+  const part = shards.length === 1 ? '' : ` (${alike} of ${shards.length} shards)`;
+  return cellsOf(asOneNode(shards, shards[shown] as NodeFacts), `${states[shown]}${part}`);
+}
+
+function cellsOf(node: NodeFacts, state: string): string[] {
   const { address, member, info } = node;
-  const state = hasSuccessor(node, nodes) ? 'replaced' : stateOf(node);
   const share =
     member === undefined ? (node.clusterState === 'fail' ? 'none' : 'all') : `${Math.round(member.slotsShare * 100)} %`;
   const version = info.get('kvorum_version') ?? (member?.version || UNKNOWN);
