@@ -16,6 +16,7 @@
  * A slot that cannot be verified or sent is left to the lists of move-core.ts, as if there were no bulk copy.
  */
 
+import { assert } from '../../util/assert.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import { ByteReader, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -50,6 +51,10 @@ const PATIENCE_MS = 5_000;
 const MAX_ATTEMPT_MS = 1_000;
 const RETRY_MS = 50;
 
+/** A majority is fenced when a copy begins. It waits this long for the other healthy replicas, and checks at this interval. */
+const FENCE_WAIT_MS = 200;
+const FENCE_POLL_MS = 2;
+
 const DIGEST_TIMEOUT_MS = 2_000;
 const SEND_TIMEOUT_MS = 2 * PART_TIMEOUT_MS;
 
@@ -83,12 +88,17 @@ export class BulkCopy {
     this.options = options;
   }
 
-  /** Copies what it can of a batch, and resolves to the slots that are left. Never rejects. */
+  /** Copies what it can of a batch, and resolves to the slots that are left. Requires: there is a new replica. */
   async run(job: BulkJob): Promise<readonly number[]> {
+    const { env, view } = this.options;
     const { current, incoming } = job.owners;
+    const isLate = (id: MemberId): boolean => view.isHealthy(id) && !job.fenced.has(id);
+    for (let ms = 0; ms < FENCE_WAIT_MS && current.some(isLate); ms += FENCE_POLL_MS)
+      await sleep(env.timers, FENCE_POLL_MS);
     const targets = incoming.filter((id) => !current.includes(id));
+    assert(targets.length > 0, 'a bulk copy must have a new replica to fill');
     const stored = await Promise.all(targets.map((target) => this.fill(job, target)));
-    return job.slots.filter((slot) => stored.length === 0 || !stored.every((slots) => slots.has(slot)));
+    return job.slots.filter((slot) => stored.some((slots) => !slots.has(slot)));
   }
 
   private async fill(job: BulkJob, target: MemberId): Promise<ReadonlySet<number>> {
@@ -215,9 +225,11 @@ export class BulkCopy {
 
 /**
  * Decides whether a slot may be copied from the source's snapshot. `reports` has what each fenced replica has said, the
- * source included. The replicas that agree with the source must also form a majority of the incoming replicas together with
- * the new ones, because a bulk copy sends nothing to a replica that stays. The verdict is `unknown` if too few digests are
- * available.
+ * source included. The verdict is `unknown` if too few digests are available.
+ *
+ * Besides a majority of the current replicas, there are two conditions. Those that agree must form a majority of the
+ * incoming replicas together with the new ones, because a bulk copy sends nothing to a replica that stays. And no replica
+ * that leaves may disagree, because it might have the only copy of an eventual write.
  */
 export function judgeSlot(
   { current, incoming }: Owners,
@@ -232,7 +244,12 @@ export function judgeSlot(
     return typeof digest === 'object' && digest.high === own.high && digest.low === own.low;
   });
   const filled = incoming.filter((id) => agreeing.includes(id) || !current.includes(id));
-  if (2 * agreeing.length > current.length && 2 * filled.length > incoming.length) return 'verified';
+  const isMajority = 2 * agreeing.length > current.length && 2 * filled.length > incoming.length;
+  const objecting = current.filter(
+    (id) => !incoming.includes(id) && !agreeing.includes(id) && reports.get(id) !== undefined,
+  );
+  if (isMajority && objecting.length === 0) return 'verified';
+  if (objecting.some((id) => reports.get(id) === 'unbuilt')) return 'unknown';
   const answered = current.filter((id) => (reports.get(id) ?? 'unbuilt') !== 'unbuilt');
   return 2 * answered.length > current.length ? 'different' : 'unknown';
 }

@@ -12,8 +12,8 @@ class Script {
   /** Number of the open question to each owner. */
   private readonly open = new Map<number, number>();
 
-  constructor(owners: Owners = OWNERS) {
-    this.core = new MoveCore({ slot: 7, owners, limits: LIMITS });
+  constructor(owners: Owners = OWNERS, copiesInBulk = false) {
+    this.core = new MoveCore({ slot: 7, owners, limits: LIMITS, copiesInBulk });
   }
 
   start(): string[] {
@@ -36,6 +36,10 @@ class Script {
 
   settled(row: string, done = true): string[] {
     return this.show(this.core.step({ kind: 'settled', row, done }, this.nowMs));
+  }
+
+  bulkCopied(): string[] {
+    return this.show(this.core.step({ kind: 'bulk-copied' }, this.nowMs));
   }
 
   wake(): string[] {
@@ -70,6 +74,15 @@ void test('fence at a majority, then lists page by page, each row settled once, 
   assert.deepEqual(script.core.progress, { settled: 2, found: 3 });
   assert.deepEqual(script.settled('c'), ['done']);
   assert.deepEqual(script.core.step({ kind: 'wake' }, 1_000), [], 'over is over');
+});
+
+void test('the bulk copy begins once a majority is fenced, and the lists wait for its end', () => {
+  const script = new Script(OWNERS, true);
+  script.start();
+  assert.deepEqual(script.answer(1, { kind: 'fenced' }), []);
+  assert.deepEqual(script.answer(2, { kind: 'fenced' }), ['bulk-copy']);
+  assert.deepEqual(script.answer(3, { kind: 'fenced' }), []);
+  assert.deepEqual(script.bulkCopied(), ['list>1 after undefined', 'list>2 after undefined', 'list>3 after undefined']);
 });
 
 void test('an owner that answers late to the fence lists too, and its rows are settled before the end', () => {

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { sleep } from '../../../src/env/env.ts';
 import { MovePace } from '../../../src/repl/moves/move-pace.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
 
@@ -47,4 +48,22 @@ void test('lists do not wait for tokens, and lifting the limit takes effect at o
   limit = 0;
   await loop.advance(200);
   assert.ok(sent.bytes > before + 100_000);
+});
+
+void test('bulk copies that run at once share the limit, although they exceed their grants', async () => {
+  const loop = new EventLoop();
+  const timers = loop.life();
+  const pace = new MovePace({ clock: loop.clock, timers }, () => 1_000_000);
+  let sent = 0;
+  const copy = async (rowBytes: number): Promise<void> => {
+    while (loop.nowUs < 10_000_000) {
+      const granted = await pace.reserve(1_000);
+      const bytes = Math.ceil(granted / rowBytes) * rowBytes;
+      await sleep(timers, 5);
+      sent += bytes;
+      pace.refund(granted - bytes);
+    }
+  };
+  await loop.settle(Promise.all([100, 1_000, 70_000].map(copy)));
+  assert.ok(Math.abs(sent / loop.nowUs - 1) < 0.05, `${sent} bytes in ${loop.nowUs} µs`);
 });

@@ -1,11 +1,12 @@
 /** The bulk copy of a move on whole nodes: every kind of row arrives, and faults in the middle of a copy lose nothing. */
 
 import assert from 'node:assert/strict';
+import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { must } from '../../../src/util/assert.ts';
 import { Prng } from '../prng.ts';
 import { engineOf, repairOf } from './inside-repair.ts';
-import { clusterOf } from './inside.ts';
-import { RebalanceScene } from './rebalance-scene.ts';
+import { clusterOf, rowOf } from './inside.ts';
+import { addressOf, RebalanceScene } from './rebalance-scene.ts';
 import { scenario } from './scenario.ts';
 import type { Stage } from './stage.ts';
 
@@ -22,6 +23,7 @@ const WRITES = [
   ['SET', '{a}flushed', 'gone'],
   ['FLUSHALL'],
   ['KV.POLICY', 'SET', '{b}cart', 'CONFLICT', 'siblings'],
+  ['KV.POLICY', 'SET', '{b}linked', 'CONFLICT', 'crdt'],
   ['FT.CREATE', 'idx', 'PREFIX', '1', '{a}doc', 'SCHEMA', 'color', 'TAG'],
   ['SET', '{a}short', 'text'],
   ['SET', '{a}zero\0byte', 'text'],
@@ -38,6 +40,8 @@ const WRITES = [
   ['RPUSH', '{b}list', ...pairs(200, (i) => [`item:${i}`])],
   ['XADD', '{b}stream', '*', 'field', 'x'.repeat(2_000)],
   ['JSON.SET', '{b}json', '$', JSON.stringify({ text: 'x'.repeat(2_000) })],
+  ['INCR', '{b}linked:counter'],
+  ['HSET', '{b}linked:hash', ...pairs(100, (i) => [`field:${i}`, 'text'])],
   ['KV.SET', '{b}cart', '', 'milk'],
   ['KV.SET', '{b}cart', '', 'bread'],
 ];
@@ -48,6 +52,16 @@ function localKeys(stage: Stage, index: number): number {
   return must(stage.machines[index]?.node, 'a node').server.keyspace.size(0);
 }
 
+/** The bytes that count for eviction, and the Merkle leaves of the two slots. */
+async function summaryOf(stage: Stage, index: number): Promise<unknown[]> {
+  const bytes = /eviction_stored_bytes:[1-9]\d*/.exec((await stage.ask(index, 'INFO', 'everything')) ?? '')?.[0];
+  const { trees } = repairOf(must(stage.machines[index], 'a machine'));
+  const leaves = ['{a}', '{b}']
+    .map((key) => slotOfRow(rowOf(key)))
+    .map((slot) => trees.isKnown(slot) && trees.leaves(slot));
+  return [must(bytes, 'a size'), ...leaves];
+}
+
 /** Raises the replication factor to 4, so that the new node gets every slot. */
 async function fillNewNode(scene: RebalanceScene): Promise<void> {
   await scene.steer(0, 'PAUSE');
@@ -56,31 +70,36 @@ async function fillNewNode(scene: RebalanceScene): Promise<void> {
   await scene.steer(0, 'RESUME');
 }
 
-scenario('a bulk copy brings every kind of row, with its counts, tree, expiry and index entries', async (seed) => {
-  const scene = await RebalanceScene.open({ seed, nodes: 3, later: 1, keys: 0 });
-  const { stage } = scene;
-  for (const words of WRITES) assert.doesNotMatch((await stage.ask(0, ...words)) ?? '-', /^-/, words[0]);
-  await stage.loop.advance(1_000);
-  const before = [];
-  for (const key of KEYS) before.push(await stage.held(0, key));
-  await fillNewNode(scene);
-  await scene.untilIdle(NEW);
-  // A no-op write or a repair would have given a key another version.
-  for (const [i, key] of KEYS.entries()) assert.equal(await stage.held(NEW, key), before[i], key);
-  assert.equal(repairOf(scene.machine(NEW)).entropy.counts.rowsBrought, 0);
-  scene.machine(NEW).end('killed');
-  scene.machine(NEW).start();
-  await stage.settled([0, 1, 2, NEW], 4);
-  assert.equal(localKeys(stage, NEW), KEYS.length - 2);
-  const { keyspace, env } = must(scene.machine(NEW).node, 'a node').server;
-  assert.equal(keyspace.expiring(0, env.clock.wallMs()).expires, 1);
-  await scene.steer(0, 'APPLY', 'REPLICAS', '1', ...[0, 1, 2].flatMap((i) => ['WEIGHT', `10.0.0.${i + 1}:6379`, '0']));
-  await scene.untilIdle(NEW);
-  assert.match((await stage.ask(NEW, 'FT.SEARCH', 'idx', '@color:{red}', 'NOCONTENT')) ?? '', /^\[:2 /);
-  await stage.loop.advance(30_000);
-  assert.deepEqual([keyspace.expiredRows, keyspace.expiredFields], [1, 1]);
-  assert.deepEqual(stage.violations, []);
-});
+scenario(
+  'a bulk copy brings every kind of row, with its counts, tree, size, expiry and index entries',
+  async (seed) => {
+    const scene = await RebalanceScene.open({ seed, nodes: 3, later: 1, keys: 0, flags: ['--eviction', 'yes'] });
+    const { stage } = scene;
+    for (const words of WRITES) assert.doesNotMatch((await stage.ask(0, ...words)) ?? '-', /^-/, words[0]);
+    await stage.loop.advance(1_000);
+    const before = [];
+    for (const key of KEYS) before.push(await stage.held(0, key));
+    await fillNewNode(scene);
+    await scene.untilIdle(NEW);
+    // A no-op write or a repair would have given a key another version.
+    for (const [i, key] of KEYS.entries()) assert.equal(await stage.held(NEW, key), before[i], key);
+    assert.equal(repairOf(scene.machine(NEW)).entropy.counts.rowsBrought, 0);
+    await stage.loop.advance(1_000);
+    assert.deepEqual(await summaryOf(stage, NEW), await summaryOf(stage, 0));
+    scene.machine(NEW).end('killed');
+    scene.machine(NEW).start();
+    await stage.settled([0, 1, 2, NEW], 4);
+    assert.equal(localKeys(stage, NEW), KEYS.length - 2);
+    const { keyspace, env } = must(scene.machine(NEW).node, 'a node').server;
+    assert.equal(keyspace.expiring(0, env.clock.wallMs()).expires, 1);
+    await scene.steer(0, 'APPLY', 'REPLICAS', '1', ...[0, 1, 2].flatMap((i) => ['WEIGHT', addressOf(i), '0']));
+    await scene.untilIdle(NEW);
+    assert.match((await stage.ask(NEW, 'FT.SEARCH', 'idx', '@color:{red}', 'NOCONTENT')) ?? '', /^\[:2 /);
+    await stage.loop.advance(30_000);
+    assert.deepEqual([keyspace.expiredRows, keyspace.expiredFields], [1, 1]);
+    assert.deepEqual(stage.violations, []);
+  },
+);
 
 type Fault = (scene: RebalanceScene, random: Prng) => Promise<void>;
 

@@ -36,7 +36,7 @@ export const rebalanceMutants = {
   copiesUnverifiedSnapshot: {
     why: "a bulk copy trusts one replica's snapshot, which lacks a write that the other two have acknowledged",
     file: 'repl/moves/bulk-copy.js',
-    find: '2 * agreeing.length > current.length',
+    find: 'isMajority && objecting.length === 0',
     replace: 'true',
     nodes: 3,
     swarm: {},

@@ -31,7 +31,13 @@ export class RebalanceScene {
     this.keys = Array.from({ length: keys }, (_, i) => `key:${i}`);
   }
 
-  static async open(options: { seed: number; nodes: number; later: number; keys: number }): Promise<RebalanceScene> {
+  static async open(options: {
+    seed: number;
+    nodes: number;
+    later: number;
+    keys: number;
+    flags?: readonly string[];
+  }): Promise<RebalanceScene> {
     const stage = await Stage.open({ ...options, appendfsync: 'everysec', requestTimeoutMs: 5_000 });
     const scene = new RebalanceScene(stage.withFastDisks(), options.seed, options.keys);
     for (const keys of scene.keyGroups()) {
