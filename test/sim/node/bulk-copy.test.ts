@@ -140,7 +140,7 @@ scenario('crashes, partitions and pauses in the middle of a bulk copy lose nothi
   const random = new Prng(seed).split('faults');
   const hashes = ['hash:1', 'hash:2', 'hash:3'];
   for (const key of hashes) await stage.ask(0, 'HSET', key, ...MANY_FIELDS);
-  await scene.steer(0, 'LIMIT', '60kb');
+  await scene.steer(0, 'LIMIT', '30kb');
   await fillNewNode(scene);
   const acknowledged = new Map<string, string>();
   for (let round = 0; round < 3; round++) {
