@@ -6,27 +6,18 @@
  * - The parts of a snapshot are stored in order and without a gap. After any failure the rest are refused.
  * - A row is stored only while this node may vote on its slot in the epoch of the move. So a part of a move that has ended
  *   or was cancelled stores nothing.
- * - A collection becomes visible only with all its elements. Until then its cells are marked as garbage (cells-ahead.ts).
  */
 
-import { must } from '../../util/assert.ts';
-import { type Bytes, copyOf } from '../../util/bytes.ts';
 import { ByteReader, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
 import { DiskError, type Env, monotonicMs, sleep, type Timer, turnEnd } from '../../env/env.ts';
-import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
-import { readCollectionHead } from '../../keyspace/cells/element-pack.ts';
-import { Head, headFlag, isHead, readHead } from '../../keyspace/rows/head.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
-import { databaseOfHead, HEAD_OVERHEAD, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import type { HashTrees } from '../owner/hash-trees.ts';
 import type { Owner } from '../owner/owner.ts';
-import type { LoadedRow } from '../owner/row-loader.ts';
-import type { SlotFill } from '../owner/slot-fill.ts';
-import { BULK_IDLE_MS, entryKind, PART_TIMEOUT_MS, PartBuffers } from './bulk-part.ts';
+import { BULK_IDLE_MS, PART_TIMEOUT_MS, PartBuffers } from './bulk-part.ts';
+import { PartLoader } from './part-loader.ts';
 
 /** Further parts are refused while this many bytes wait. The driver starts fewer copies than would reach the limit. */
 const MAX_WAITING_BYTES = 16 * 1024 * 1024;
@@ -102,17 +93,18 @@ class ArrivingCopy {
   private previous = Promise.resolve(true);
   private expiry: Timer | undefined = undefined;
   private isOver = false;
-  private readonly head = new Head();
-  private fill: SlotFill | undefined = undefined;
-  /** The last slot whose Merkle tree was asked for. */
-  private treeSlot = -1;
-  /** The collection whose elements are arriving. */
-  private collection: { readonly row: LoadedRow; readonly cells: CellsAhead } | undefined = undefined;
+  private readonly loader: PartLoader;
 
   constructor(options: BulkTargetOptions, epoch: number, onEnd: () => void) {
     this.options = options;
     this.epoch = epoch;
     this.onEnd = onEnd;
+    this.loader = new PartLoader({
+      keyspace: options.keyspace,
+      owner: options.owner,
+      checkSlot: (slot) => this.checkSlot(slot),
+      buildTree: (slot) => (options.trees.isKnown(slot) ? undefined : options.know(slot)),
+    });
   }
 
   /** Stores the entries of the next part after those of the earlier ones. Resolves to false if that fails. */
@@ -130,8 +122,7 @@ class ArrivingCopy {
     if (this.isOver) return;
     this.isOver = true;
     this.expiry?.cancel();
-    if (this.fill !== undefined) this.options.owner.loader.leave(this.fill);
-    if (this.collection !== undefined) this.options.keyspace.endCellsAhead(this.collection.cells);
+    this.loader.end();
     this.onEnd();
   }
 
@@ -140,119 +131,16 @@ class ArrivingCopy {
     await turnEnd(env.timers);
     while (store.writeDelayMs > 0 && monotonicMs(env.clock) < untilMs) await sleep(env.timers, STALL_POLL_MS);
     try {
-      for (let at = 0; !this.isOver;) {
-        const stop = this.storeEntries(entries, at);
-        if (stop === undefined) return true;
-        await stop.wait;
-        at = stop.at;
-      }
+      const isStored = await this.loader.store(entries);
+      if (this.loader.isOver) this.end();
+      return isStored;
     } catch (error) {
       if (!(error instanceof EngineError || error instanceof DiskError || error instanceof DamagedError)) throw error;
       const level = error instanceof EngineError && error.code === 'refused' ? 'debug' : 'warn';
       env.log[level]('failed to store the keys of a slot that is moving to this node', { cause: error.message });
       this.end();
+      return false;
     }
-    return false;
-  }
-
-  /**
-   * Stores entries[from…] as one batch. If an entry needs a disk read, only those before it are stored, and the method returns
-   * where to continue and what to wait for.
-   */
-  private storeEntries(entries: Uint8Array, from: number): { at: number; wait: Promise<void> } | undefined {
-    const { loader } = this.options.owner;
-    const reader = new ByteReader(entries, from);
-    try {
-      if (this.fill !== undefined) this.checkSlot(this.fill.slot);
-      while (reader.left > 0) {
-        const at = entries.length - reader.left;
-        const wait = this.storeEntry(reader);
-        if (wait !== undefined) return { at, wait };
-      }
-      loader.write();
-      this.collection?.cells.write();
-      return undefined;
-    } finally {
-      loader.discard();
-    }
-  }
-
-  private storeEntry(reader: ByteReader): Promise<void> | undefined {
-    const kind = reader.u8();
-    const { collection } = this;
-    if (collection === undefined && kind === entryKind.ROW) return this.storeRow(reader);
-    if (collection === undefined && kind === entryKind.SNAPSHOT_END && reader.left === 0) this.end();
-    else if (collection !== undefined && kind === entryKind.ELEMENT) {
-      collection.cells.add(reader.u8(), reader.block(), reader.block());
-    } else if (collection !== undefined && kind === entryKind.COLLECTION_END) return this.endCollection(collection);
-    else throw new DamagedError('BULK_PART has an entry that is unknown or out of place');
-    return undefined;
-  }
-
-  private storeRow(reader: ByteReader): Promise<void> | undefined {
-    const { head } = this;
-    const name = reader.block();
-    const stored = reader.block();
-    if (name.length < HEAD_OVERHEAD || slotOfHead(name) >= SLOT_COUNT || !isHead(stored)) {
-      throw new DamagedError('BULK_PART has a malformed row');
-    }
-    readHead(head, stored, 0, stored.length);
-    const apart = (head.flags & headFlag.APART) === 0 ? undefined : reader.block();
-    const wait = this.prepareSlot(name);
-    if (wait !== undefined) return wait;
-    if ((head.flags & headFlag.CELLS) === 0) return this.add({ name, head, apart });
-    const version = { stamp: head.stamp, actor: head.actor };
-    const cells = this.options.keyspace.cellsAhead({ head: name, headLength: name.length }, version);
-    // The head outlives this part, so it gets its own memory.
-    readHead(head, copyOf(stored), 0, stored.length);
-    head.generation = cells.generation;
-    this.collection = { row: { name: cells.head, head, apart }, cells };
-    cells.begin();
-    return undefined;
-  }
-
-  private endCollection({ row, cells }: NonNullable<ArrivingCopy['collection']>): Promise<void> | undefined {
-    const { keyspace, owner } = this.options;
-    const { bytes, valueStart, valueEnd } = row.head;
-    if (cells.count !== readCollectionHead(bytes as Bytes, valueStart, valueEnd).count) {
-      throw new DamagedError('the source replica has lost elements of a collection to a damaged SSTable');
-    }
-    cells.write();
-    const wait = this.add(row);
-    if (wait !== undefined) return wait;
-    owner.loader.write();
-    keyspace.endCellsAhead(cells);
-    this.collection = undefined;
-    return undefined;
-  }
-
-  private add(row: LoadedRow): Promise<void> | undefined {
-    const { journals, loader } = this.options.owner;
-    const fill = must(this.fill, 'a row must belong to the slot that is being filled');
-    const { slot } = fill;
-    if (!journals.learn(slot)) {
-      loader.write();
-      return journals.load(slot);
-    }
-    // While a journal is open, only its entries may change the slot's rows.
-    if (!journals.isFree(slot)) throw new EngineError('refused', `slot ${slot} is leased`);
-    return loader.add(fill, row);
-  }
-
-  /** Begins the row's slot, if it is another one. */
-  private prepareSlot(name: Bytes): Promise<void> | undefined {
-    const { owner, trees } = this.options;
-    const slot = slotOfHead(name);
-    if (slot !== this.fill?.slot) {
-      this.checkSlot(slot);
-      if (this.fill !== undefined) owner.loader.leave(this.fill);
-      this.fill = owner.loader.enter(slot);
-    }
-    // The tree is built while the slot is still empty, and then follows the rows. A flush marker would discard it.
-    if (slot === this.treeSlot || databaseOfHead(name) === SYSTEM_DATABASE) return undefined;
-    this.treeSlot = slot;
-    owner.loader.write();
-    return trees.isKnown(slot) ? undefined : this.options.know(slot);
   }
 
   private checkSlot(slot: number): void {

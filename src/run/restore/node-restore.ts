@@ -28,16 +28,13 @@ import { CommandError } from '../../commands/errors.ts';
 import { syncStore } from '../../engine/store.ts';
 import { type Env, sleep } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
-import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import type { RowState } from '../../keyspace/state/row-state.ts';
 import { type Hlc, msOfStamp } from '../../keyspace/versions/hlc.ts';
-import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
-import { OwnerRows } from '../../repl/owner/owner-rows.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
+import { PartLoader } from '../../repl/moves/part-loader.ts';
 import type { Owner } from '../../repl/owner/owner.ts';
 import { type SlotRange, slotCount, slotRanges } from '../../repl/owner/slot-list.ts';
 import { textOf, utf8 } from '../../util/bytes.ts';
 import { WritePace } from '../write-pace.ts';
-import { ChunkLoader } from './chunk-loader.ts';
 
 /** The name of the durable value with the `RestoreRecord`, as JSON. It is empty or absent on an idle node. */
 const RESTORE_VALUE = 'restore';
@@ -63,7 +60,7 @@ export interface NodeRestoreOptions {
   readonly hlc: Hlc;
   readonly values: DurableValues;
   readonly view: Pick<ClusterView, 'topology' | 'self'>;
-  readonly owner: Pick<Owner, 'recall' | 'remembered' | 'journals' | 'isThere' | 'isUndecided'>;
+  readonly owner: Pick<Owner, 'recall' | 'loader' | 'journals' | 'isThere' | 'isUndecided'>;
   /** Reads users, functions and the other system rows again. Resolves to false if it should be called again later. */
   reload(): Promise<boolean>;
 }
@@ -74,20 +71,17 @@ export class NodeRestore {
   isOn = false;
   record: RestoreRecord | undefined = undefined;
   private readonly options: NodeRestoreOptions;
-  private readonly rows: OwnerRows;
   private readonly pace: WritePace;
   /** By client id. */
-  private readonly loaders = new Map<number, ChunkLoader>();
+  private readonly loaders = new Map<number, PartLoader>();
   /** The last change of the record. Each waits for the previous one, because several tools may work at once. */
   private changing: Promise<unknown> = Promise.resolve();
   private isClosed = false;
 
   constructor(options: NodeRestoreOptions) {
-    const { env, keyspace, hlc, values, owner } = options;
-    const { store, state, cells: memory } = keyspace;
+    const { env, keyspace, values } = options;
     this.options = options;
-    this.rows = new OwnerRows({ store, state, memory, remembered: owner.remembered, newGeneration: () => hlc.next() });
-    this.pace = new WritePace(store, env.timers);
+    this.pace = new WritePace(keyspace.store, env.timers);
     const stored = textOf(values.getValue(RESTORE_VALUE) ?? new Uint8Array(0));
     if (stored !== '') this.record = JSON.parse(stored) as RestoreRecord;
     if (this.record?.state !== 'loading') return;
@@ -118,8 +112,10 @@ export class NodeRestore {
         this.loading(backup);
         return;
       }
-      const { env, keyspace } = this.options;
+      const { env, keyspace, owner } = this.options;
       await this.observe(clockCeiling, 'the nodes that made the backup');
+      // This only reads the journals from disk, because no entry is as old as -1.
+      await owner.journals.stillness([{ from: 0, end: SLOT_COUNT }], -1);
       this.checkReady();
       const ballot = keyspace.newVersion(env.clock.wallMs());
       this.suspend(true);
@@ -133,20 +129,21 @@ export class NodeRestore {
     });
   }
 
-  /** Stores a chunk of rows whose versions have the timestamp `stamp`. */
-  async load(backup: string, clientId: number, stamp: number, chunk: Uint8Array): Promise<void> {
-    this.loading(backup);
+  /** Stores rows whose versions have the timestamp `stamp`. They are in the format of repl/moves/bulk-part.ts. */
+  async load(backup: string, clientId: number, stamp: number, entries: Uint8Array): Promise<void> {
+    if (stamp < this.loading(backup).ballot.stamp) throw new CommandError('ERR the rows are older than this restore');
     await this.observe(stamp, 'another member');
     await this.pace.rest();
     let loader = this.loaders.get(clientId);
     if (loader === undefined) {
-      const admit = (row: RowName, state: RowState): void => this.admit(backup, row, state);
-      loader = new ChunkLoader({ keyspace: this.options.keyspace, rows: this.rows, admit });
+      const { keyspace, owner } = this.options;
+      loader = new PartLoader({ keyspace, owner, checkSlot: (slot) => this.checkSlot(backup, slot) });
       this.loaders.set(clientId, loader);
     }
     try {
-      await loader.load(chunk);
+      if (!(await loader.store(entries))) throw new CommandError('ERR the restore has ended for this connection');
     } catch (error) {
+      loader.end();
       if (error instanceof DamagedError) throw new CommandError(`ERR the rows are malformed: ${error.message}`);
       throw error;
     }
@@ -223,12 +220,9 @@ export class NodeRestore {
     if (owner.journals.opened.length > 0) throw new CommandError('TRYAGAIN clients are running transactions');
   }
 
-  private admit(backup: string, row: RowName, { modified }: RowState): void {
-    const { owner, hlc } = this.options;
-    if (compareVersions(modified, this.loading(backup).ballot) < 0 || modified.stamp > hlc.newest) {
-      throw new CommandError('ERR a row does not have the version of this restore');
-    }
-    if (!owner.isThere(slotOfRow(row))) throw new CommandError(`ERR this node does not store slot ${slotOfRow(row)}`);
+  private checkSlot(backup: string, slot: number): void {
+    this.loading(backup);
+    if (!this.options.owner.isThere(slot)) throw new CommandError(`ERR this node does not store slot ${slot}`);
   }
 
   /** Waits until this node's clock has passed a timestamp. */
@@ -250,7 +244,7 @@ export class NodeRestore {
   }
 
   private closeLoaders(): void {
-    for (const loader of this.loaders.values()) loader.close();
+    for (const loader of this.loaders.values()) loader.end();
     this.loaders.clear();
   }
 

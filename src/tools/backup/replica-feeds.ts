@@ -1,17 +1,16 @@
-/** Sends each row of a backup to the nodes that are to store it, in chunks (keyspace/state/row-chunk.ts). */
+/** Sends each row of a backup to the nodes that are to store it, in chunks (the entries of repl/moves/bulk-part.ts). */
 
 import { ByteWriter } from '../../cluster/byte-cursor.ts';
 import { cellRange } from '../../keyspace/cells/element-cells.ts';
-import { readCollectionHead } from '../../keyspace/cells/element-pack.ts';
-import { ELEMENT_HEADER, headFlag, isAbsentType } from '../../keyspace/rows/head.ts';
+import { ELEMENT_HEADER, Head, headFlag, headLength, isAbsentType, writeHead } from '../../keyspace/rows/head.ts';
 import { readNow } from '../../keyspace/rows/read-now.ts';
-import { elementKey, keyOfHead, slotOfHead } from '../../keyspace/rows/row-key.ts';
-import { isInSystem, isJournalRow, type RowName } from '../../keyspace/rows/row-name.ts';
-import { type ChunkEntry, writeEntry } from '../../keyspace/state/row-chunk.ts';
-import { MAX_STATE_BYTES, type RowState } from '../../keyspace/state/row-state.ts';
+import { databaseOfHead, elementKey, keyOfHead, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
+import { isJournalRow, type RowName } from '../../keyspace/rows/row-name.ts';
+import { MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
+import { entryKind } from '../../repl/moves/bulk-part.ts';
 import type { SlotRange } from '../../repl/owner/slot-list.ts';
-import { bytesText, latin1 } from '../../util/bytes.ts';
+import { type Bytes, bytesText, latin1 } from '../../util/bytes.ts';
 import { printable } from '../tool.ts';
 import type { RowSink } from './merge-rows.ts';
 import type { NodeLink } from './node-link.ts';
@@ -23,8 +22,13 @@ const CHUNK_BYTES = 256 << 10;
 /** The requests that may wait for one node. They keep it busy while the rows of other nodes are read. */
 const MAX_QUEUED_REQUESTS = 16;
 
-/** Keys of the system database that describe the former cluster, and not its data. */
-const OF_FORMER_CLUSTER = ['following\0', 'weak-writes\0'];
+/** The other flags of a head describe its last write or its lock. */
+const KEPT_FLAGS = headFlag.EXPIRES | headFlag.CELLS | headFlag.APART | headFlag.SIBLINGS;
+
+/** Whether a row of the system database describes the former cluster, and not its data. */
+function isOfFormerCluster(row: RowName): boolean {
+  return isJournalRow(row) || ['following\0', 'weak-writes\0'].includes(row.slice(3));
+}
 
 export interface Replica {
   readonly link: NodeLink;
@@ -66,6 +70,8 @@ export class ReplicaFeeds implements RowSink {
   private readonly databases: () => Uint8Array | undefined;
   private readonly feeds: readonly Feed[];
   private readonly entry = new ByteWriter();
+  private readonly head = new Head();
+  private readonly fields = new Uint8Array(headLength(KEPT_FLAGS, 0));
   /** The slot of the last row, and the feeds that want it. */
   private slot = -1;
   private wanting: readonly Feed[] = [];
@@ -84,25 +90,18 @@ export class ReplicaFeeds implements RowSink {
   }
 
   copy(source: RowSource): Promise<void> | undefined {
-    const { head } = source;
+    const { type, flags } = source.head;
     const key = source.key as Uint8Array;
-    const row = this.nameOf(key);
-    if (isInSystem(row) && (isJournalRow(row) || OF_FORMER_CLUSTER.includes(row.slice(3)))) return undefined;
+    const isSystem = databaseOfHead(key) === SYSTEM_DATABASE;
+    if (isSystem && isOfFormerCluster(latin1(key))) return undefined;
+    if (!isSystem && !isAbsentType(type)) this.keys++;
     if (slotOfHead(key) !== this.slot) {
       this.slot = slotOfHead(key);
       this.wanting = this.feeds.filter(({ replica }) => replica.wants(this.slot));
     }
-    if (!isInSystem(row) && !isAbsentType(head.type)) this.keys++;
-    const state: RowState = {
-      type: head.type,
-      expiresAtMs: head.expiresAtMs,
-      modified: this.version,
-      siblings: (head.flags & headFlag.SIBLINGS) !== 0,
-      value: (head.bytes as Uint8Array).subarray(head.valueStart, head.valueEnd),
-    };
-    if ((head.flags & headFlag.CELLS) !== 0) return this.copyCollection(source, row, state);
-    if ((head.flags & headFlag.APART) !== 0) return this.copyLongValue(source, row, state);
-    return this.add({ kind: 'row', row, state });
+    this.putHead(source);
+    if ((flags & headFlag.CELLS) !== 0) return this.copyCells(source);
+    return (flags & headFlag.APART) === 0 ? this.endEntry() : this.copyLongValue(source);
   }
 
   /** Tells every node that it has been sent all its rows of these slots. */
@@ -118,13 +117,25 @@ export class ReplicaFeeds implements RowSink {
     await Promise.all(this.feeds.map((feed) => feed.drain()));
   }
 
-  private nameOf(key: Uint8Array): RowName {
-    const row = latin1(key);
-    const database = this.databases()?.[key[2] as number] ?? key[2];
-    return database === key[2] ? row : row.slice(0, 2) + String.fromCharCode(database as number) + row.slice(3);
+  /** Begins an entry with the row's name, and with its head under the version of the restore. */
+  private putHead(source: RowSource): void {
+    const { head, entry, fields } = this;
+    const key = source.key as Uint8Array;
+    head.copy(source.head);
+    head.flags &= KEPT_FLAGS;
+    head.stamp = this.version.stamp;
+    head.actor = this.version.actor;
+    const { valueStart, valueEnd } = head;
+    const fieldsEnd = writeHead(fields, 0, head);
+    const database = this.databases()?.[databaseOfHead(key)] ?? databaseOfHead(key);
+    entry.clear().u8(entryKind.ROW).u32(key.length).u16(this.slot).u8(database).raw(key, 3);
+    entry
+      .u32(fieldsEnd + valueEnd - valueStart)
+      .raw(fields, 0, fieldsEnd)
+      .raw(head.bytes as Bytes, valueStart, valueEnd);
   }
 
-  private async copyLongValue(source: RowSource, row: RowName, state: RowState): Promise<void> {
+  private async copyLongValue(source: RowSource): Promise<void> {
     const key = source.key as Uint8Array;
     const { apartLength } = source.head;
     if (apartLength > MAX_STATE_BYTES) {
@@ -133,28 +144,31 @@ export class ReplicaFeeds implements RowSink {
     }
     const element = await readNow(source.store, elementKey(key, key.length));
     if (element === undefined) throw new Error('the value of a long string is missing from the backup');
-    await this.add({ kind: 'row', row, state: { ...state, value: element.subarray(ELEMENT_HEADER) } });
+    this.entry.block(element, ELEMENT_HEADER);
+    await this.endEntry();
   }
 
-  private async copyCollection(source: RowSource, row: RowName, state: RowState): Promise<void> {
+  private async copyCells(source: RowSource): Promise<void> {
+    const { entry } = this;
     const key = source.key as Uint8Array;
     const [lower, upper] = cellRange(key, key.length, source.head.generation);
-    const value = state.value.subarray(0, readCollectionHead(state.value).end);
-    await this.add({ kind: 'collection', row, state: { ...state, value } });
-    // The lower bound ends with the tag, which precedes the element's key in each cell.
-    await source.cells(lower, upper, (cell, stored) =>
-      this.add({
-        kind: 'element',
-        tag: cell[lower.length - 1] as number,
-        key: cell.subarray(lower.length),
-        value: stored.subarray(ELEMENT_HEADER),
-      }),
-    );
-    await this.add({ kind: 'end' });
+    const tagAt = lower.length - 1;
+    await this.endEntry();
+    await source.cells(lower, upper, (cell, value) => {
+      entry
+        .clear()
+        .u8(entryKind.ELEMENT)
+        .u8(cell[tagAt] as number)
+        .block(cell, tagAt + 1)
+        .block(value, ELEMENT_HEADER);
+      return this.endEntry();
+    });
+    entry.clear().u8(entryKind.COLLECTION_END);
+    await this.endEntry();
   }
 
-  private add(entry: ChunkEntry): Promise<void> | undefined {
-    writeEntry(this.entry.clear(), entry);
+  /** Appends `entry` to the chunks of the nodes that want the row. */
+  private endEntry(): Promise<void> | undefined {
     const bytes = this.entry.written();
     this.bytes += bytes.length;
     let isFull = false;
