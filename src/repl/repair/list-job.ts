@@ -7,18 +7,24 @@
  *                     └─▶ different or unknown ─▶ LIST at both replicas, page by page ─▶ found
  * ```
  *
- * Unlike tree-job.ts, this job works without Merkle trees. After a crash the trees are still being rebuilt, and a node
- * of an earlier release may have none.
+ * After a crash the trees are being rebuilt. The job waits for them while that makes progress, because a node builds its
+ * trees in one pass over its rows, but would list them twice for each other replica. Unlike tree-job.ts, it also works
+ * without trees, which a node of an earlier release may lack.
  */
 
 import { busMethod } from '../../cluster/bus-method.ts';
+import type { MemberId } from '../../cluster/member.ts';
 import { ANY_DATABASE, encodeListRequest, listOf, slotRanges } from '../owner/slot-list.ts';
 import { type JobDeps, PAGE_ROWS } from './job-deps.ts';
 import { compareLists } from './list-comparison.ts';
 import type { Pair } from './open-slots.ts';
-import { unequalSlots } from './tree-answers.ts';
+import { isUnknownAt, unequalSlots } from './tree-answers.ts';
 
 const LIST_TIMEOUT_MS = 5_000;
+
+/** The job asks at this interval whether the trees are built, and stops waiting after this many answers without a new one. */
+const TREE_POLL_MS = 250;
+const MAX_FRUITLESS_POLLS = 12;
 
 /**
  * Compares two replicas in the given slots. Returns false if a replica did not answer. The differences found up to that
@@ -27,8 +33,7 @@ const LIST_TIMEOUT_MS = 5_000;
 export async function runListJob({ member, against, slots }: Pair, deps: JobDeps): Promise<boolean> {
   const { env, view } = deps;
   const owners = [member, against] as const;
-  const digests = { kind: 'digests', slots: slotRanges(slots) } as const;
-  const [one, other] = await Promise.all(owners.map((owner) => deps.askTrees(owner, digests)));
+  const [one, other] = await digestsOf(owners, slots, deps);
   const ranges = slotRanges(unequalSlots(slots, one, other) ?? slots);
   if (ranges.length === 0) return true;
   const epoch = view.topology?.epoch ?? 0;
@@ -44,4 +49,24 @@ export async function runListJob({ member, against, slots }: Pair, deps: JobDeps
     found: ({ row, version, side }) => deps.found({ row, version, to: owners[side] }),
     pause: (workedMs) => deps.yieldStep(workedMs),
   });
+}
+
+/** Returns each replica's digests of the slots, or undefined for one that does not answer. */
+async function digestsOf(
+  owners: readonly MemberId[],
+  slots: readonly number[],
+  deps: JobDeps,
+): Promise<(Uint8Array | undefined)[]> {
+  const request = { kind: 'digests', slots: slotRanges(slots) } as const;
+  for (let fewest = Infinity, fruitless = 0; ;) {
+    const answers = await Promise.all(owners.map((owner) => deps.askTrees(owner, request)));
+    if (answers.includes(undefined)) return answers;
+    const unbuilt = answers.flatMap((answer) =>
+      slots.filter((_, i) => isUnknownAt(answer as Uint8Array, 8 * i)),
+    ).length;
+    fruitless = unbuilt < fewest ? 0 : fruitless + 1;
+    fewest = Math.min(fewest, unbuilt);
+    if (unbuilt === 0 || fruitless >= MAX_FRUITLESS_POLLS) return answers;
+    await deps.yieldStep(0, TREE_POLL_MS);
+  }
 }
