@@ -53,13 +53,16 @@ export class OwnersBySlot {
   private readonly distinct: readonly Owners[];
   private readonly places: Uint16Array;
 
-  constructor(slots: readonly { readonly owners: Owners }[]) {
+  /** The runs are consecutive, and begin with slot 0. */
+  constructor(
+    runs: readonly { readonly from: number; readonly end: number; readonly entry: { readonly owners: Owners } }[],
+  ) {
     const known = new Map<Owners, number>();
-    this.places = new Uint16Array(slots.length);
-    slots.forEach(({ owners }, slot) => {
-      if (!known.has(owners)) known.set(owners, known.size);
-      this.places[slot] = known.get(owners) as number;
-    });
+    this.places = new Uint16Array(runs.at(-1)?.end ?? 0);
+    for (const { from, end, entry } of runs) {
+      if (!known.has(entry.owners)) known.set(entry.owners, known.size);
+      this.places.fill(known.get(entry.owners) as number, from, end);
+    }
     this.distinct = [...known.keys()];
   }
 

@@ -6,6 +6,7 @@
 import { centreNames, centreText, criticalCentres } from '../cluster/centres.ts';
 import type { Membership } from '../cluster/membership.ts';
 import type { Known, MemberStatus, NodeName } from '../cluster/swim-message.ts';
+import { isAnyMoving } from '../cluster/slot-runs.ts';
 import type { Topology } from '../cluster/topology.ts';
 import type { Env, Timer } from '../env/env.ts';
 import { busAddress, type TopologyKeeper } from '../repl/topology/topology-keeper.ts';
@@ -68,7 +69,7 @@ export class ClusterLog {
       if (next.members.some(({ id }) => id === member.id)) continue;
       log.info('a member was forgotten', { node: member.identity, address: busAddress(member) });
     }
-    if (next.slots.some(({ owners }) => owners.incoming.length > 0)) {
+    if (isAnyMoving(next.slots)) {
       if (!this.isMoving)
         log.info('rebalancing started: slots are moving to other replicas', { members: next.members.length });
       this.isMoving = true;
@@ -87,7 +88,7 @@ export class ClusterLog {
   }
 
   private checkCentres(topology: Topology): void {
-    if (topology.slots.some(({ owners }) => owners.incoming.length > 0)) return;
+    if (isAnyMoving(topology.slots)) return;
     const { log } = this.env;
     const critical = criticalCentres(topology);
     const warned = critical.map((each) => [each.name, each.slotsStopped > 0, each.stopsTopology]).join();

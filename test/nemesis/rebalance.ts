@@ -9,6 +9,7 @@
  */
 
 import { execFile } from 'node:child_process';
+import { constants, setPriority } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 
@@ -30,6 +31,8 @@ const HELP = `npm run rebalance -- [options]
   --clients N      connections to each of the first three nodes (default 2)
   --pause MS       of a client between two operations (default 10)
   --rest S         seconds between two steps, in which normal latency is measured (default 8)
+  --steps N        runs only the first N of the five steps
+  --grow           runs one other step instead: from 3 to 4 nodes, without a limit
   --seed N         repeats the choices (not the timing)
 `;
 
@@ -43,10 +46,12 @@ const { values } = commandLine(
       clients: { type: 'string', default: '2' },
       pause: { type: 'string', default: '10' },
       rest: { type: 'string', default: '8' },
+      steps: { type: 'string', default: '5' },
+      grow: { type: 'boolean', default: false },
       seed: { type: 'string', default: String(Math.floor(Math.random() * 1e9)) },
     },
   },
-  ['keys', 'bytes', 'clients', 'pause', 'rest', 'seed'],
+  ['keys', 'bytes', 'clients', 'pause', 'rest', 'steps', 'seed'],
 );
 
 const keys = Number(values.keys);
@@ -80,6 +85,7 @@ class Run {
   private readonly clients: Clients;
   private readonly operator: RawClient;
   private outage: Span = { fromMs: 0, untilMs: 0 };
+  private stepsLeft = Number(values.steps);
   private lastRest: Span | undefined = undefined;
 
   constructor(world: World, clients: Clients, operator: RawClient) {
@@ -122,6 +128,21 @@ class Run {
     });
   }
 
+  async grow(): Promise<void> {
+    await this.step('3 → 4 nodes, without a limit', async () => {
+      await this.cluster('add', ...this.addresses(3), '--no-wait');
+      const counts: number[] = [];
+      while ((await this.until(() => true)).state !== 'idle') {
+        const count = await this.clusterInfo('cluster_slots_moving');
+        if (count > 0 && count !== counts.at(-1)) counts.push(count);
+        await sleep(POLL_MS);
+      }
+      const isFalling = counts.length > 1 && counts.every((count, i) => count < (counts[i - 1] ?? Infinity));
+      this.check(isFalling, `cluster_slots_moving was ${counts.join(', ')}`);
+      await this.expectShape(4, 3);
+    });
+  }
+
   /** The operations that did not overlap the kill. */
   get undisturbed(): Timed[] {
     const { fromMs, untilMs } = this.outage;
@@ -129,6 +150,7 @@ class Run {
   }
 
   private async step(name: string, act: () => Promise<void>): Promise<void> {
+    if (this.stepsLeft-- <= 0) return;
     const before = this.lastRest ?? (await this.rest());
     console.log(name);
     const during = await this.spanOf(act);
@@ -226,7 +248,10 @@ class Run {
   /** Runs `kvorum cluster`, and rejects unless it succeeds. */
   private async cluster(...words: string[]): Promise<void> {
     const argv = [KVORUM_MAIN, 'cluster', ...words, '--via', ...this.addresses(OPERATED)];
-    await promisify(execFile)(process.execPath, argv, { timeout: STEP_TIMEOUT_MS });
+    const running = promisify(execFile)(process.execPath, argv, { timeout: STEP_TIMEOUT_MS });
+    // An operator runs the tool on another machine. Here its start would take a core from the nodes.
+    setPriority(running.child.pid ?? 0, constants.priority.PRIORITY_LOW);
+    await running;
   }
 
   private addresses(...nodes: number[]): string[] {
@@ -279,12 +304,12 @@ async function main(): Promise<number> {
     random: new SeededRandom(Number(values.seed)),
   });
   try {
-    for (let i = 0; i < 3; i++) await world.addAlone();
+    for (let i = 0; i < (values.grow ? 1 : 3); i++) await world.addAlone();
     const operator = await RawClient.connect(world.address(OPERATED));
     await fill(operator);
     const run = new Run(world, clients, operator);
     clients.start();
-    await run.all();
+    await (values.grow ? run.grow() : run.all());
     await clients.stop();
     await clients.readAll();
     console.log('in all');

@@ -64,7 +64,8 @@ function rowPlaceIn(slots: ArrayLike<number>, row: number): RowPlace {
 
 export class RowCounts implements CountedRows {
   private readonly totals = new Float64Array(256);
-  private readonly bySlot: (Int32Array | undefined)[] = Array.from({ length: 256 });
+  /** It ends with the last database in use, so that a sum over the databases is short. */
+  private readonly bySlot: (Int32Array | undefined)[] = [];
   /** During replay: whether stored counts have been seen, and which databases were flushed before that. */
   private baseKnown = false;
   private readonly flushedInReplay = new Set<number>();
@@ -86,7 +87,7 @@ export class RowCounts implements CountedRows {
 
   clear(database: number): void {
     this.totals[database] = 0;
-    this.bySlot[database] = undefined;
+    if (database < this.bySlot.length) this.bySlot[database] = undefined;
     this.expiring.keepPart(database, 0);
     this.sizes?.forgetDatabase(database);
     this.flushedInReplay.add(database);
@@ -100,7 +101,7 @@ export class RowCounts implements CountedRows {
 
   /** Called when the slot has left this node. */
   clearSlot(slot: number): void {
-    for (let database = 0; database < 256; database++) {
+    for (let database = 0; database < this.bySlot.length; database++) {
       const count = this.inSlot(database, slot);
       if (count !== 0) this.shrink(database, slot, -count);
     }

@@ -8,7 +8,8 @@
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
-import type { SlotEntry, Topology } from '../../cluster/topology.ts';
+import { changedRuns } from '../../cluster/slot-runs.ts';
+import type { Topology } from '../../cluster/topology.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 
 const NEW_MS = 60_000;
@@ -33,11 +34,9 @@ export class NewOwners {
 
   private follow(next: Topology, previous: Topology): void {
     const untilMs = this.nowMs() + NEW_MS;
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const entry = next.slots[slot] as SlotEntry;
-      const before = previous.slots[slot] as SlotEntry;
-      if (entry === before || entry.owners.current.every((id) => before.owners.current.includes(id))) continue;
-      this.untilMs[slot] = untilMs;
+    for (const { from, end, entry, before } of changedRuns(next.slots, previous.slots)) {
+      if (entry.owners.current.every((id) => before.owners.current.includes(id))) continue;
+      this.untilMs.fill(untilMs, from, end);
       this.lastMs = untilMs;
     }
   }

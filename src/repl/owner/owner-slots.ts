@@ -10,8 +10,9 @@
 
 import { latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
-import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import { distinctOwners } from '../../cluster/owners.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { changedRuns, runsOf } from '../../cluster/slot-runs.ts';
 import type { SlotEntry, Topology } from '../../cluster/topology.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
 import type { Env } from '../../env/env.ts';
@@ -144,28 +145,25 @@ export class OwnerSlots {
     if (!this.readEmptied()) return;
     const emptied = this.emptied?.clusterId === topology.clusterId ? this.emptied.epoch : 0;
     const before = this.followed?.clusterId === topology.clusterId ? this.followed : undefined;
+    const isSequel = before !== undefined && self === this.followedSelf;
     this.noteShared(topology);
     this.followed = topology;
     this.followedSelf = self;
-    const owning = new Map<Owners, boolean>();
     const left: number[] = [];
     const fresh: number[] = [];
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const entry = topology.slots[slot] as SlotEntry;
-      let isOwner = owning.get(entry.owners);
-      if (isOwner === undefined) {
-        isOwner = distinctOwners(entry.owners).includes(self);
-        owning.set(entry.owners, isOwner);
+    for (const { from, end, entry } of isSequel ? changedRuns(topology.slots, before.slots) : runsOf(topology.slots)) {
+      const isOwner = distinctOwners(entry.owners).includes(self);
+      for (let slot = from; slot < end; slot++) {
+        // Schedule the deletion of a slot that this node does not own, unless it did not own the slot in the previous
+        // topology either. In that case the slot is already deleted or scheduled for deletion.
+        if (!isOwner && (before === undefined || this.owned[slot] === 1)) left.push(slot);
+        if (isOwner && entry.since > emptied && this.isNew(entry, before?.slots[slot], this.owned[slot] === 1)) {
+          fresh.push(slot);
+        }
+        if (!isOwner && recall.isSlotRecovering(slot)) recall.markRecovered([slot]);
+        if (!isOwner && recall.isUnconfirmed(slot)) recall.heard([slot]);
       }
-      // Schedule the deletion of a slot that this node does not own, unless it did not own the slot in the previous
-      // topology either. In that case the slot is already deleted or scheduled for deletion.
-      if (!isOwner && (before === undefined || this.owned[slot] === 1)) left.push(slot);
-      if (isOwner && entry.since > emptied && this.isNew(entry, before?.slots[slot], this.owned[slot] === 1)) {
-        fresh.push(slot);
-      }
-      this.owned[slot] = Number(isOwner);
-      if (!isOwner && recall.isSlotRecovering(slot)) recall.markRecovered([slot]);
-      if (!isOwner && recall.isUnconfirmed(slot)) recall.heard([slot]);
+      this.owned.fill(Number(isOwner), from, end);
     }
     if (this.mayHaveLostWrites) recall.markAllRecovering(this.owned);
     this.mayHaveLostWrites = false;

@@ -20,6 +20,7 @@
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import type { MemberId } from '../../cluster/member.ts';
+import { runsOf } from '../../cluster/slot-runs.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
 import { monotonicMs } from '../../env/env.ts';
@@ -304,9 +305,11 @@ export class AntiEntropy {
     const pending = new Uint8Array(topology.slots.length);
     for (const slot of open) pending[slot] = 1;
     const unverified: number[] = [];
-    topology.slots.forEach(({ owners: { current, incoming } }, slot) => {
-      if (current.includes(self) ? pending[slot] === 1 : incoming.includes(self)) unverified.push(slot);
-    });
+    for (const { from, end, entry } of runsOf(topology.slots)) {
+      const isCurrent = entry.owners.current.includes(self);
+      if (!isCurrent && !entry.owners.incoming.includes(self)) continue;
+      for (let slot = from; slot < end; slot++) if (!isCurrent || pending[slot] === 1) unverified.push(slot);
+    }
     return unverified;
   }
 
@@ -339,7 +342,8 @@ export class AntiEntropy {
 function isGaining(topology: Topology | undefined, self: MemberId): boolean {
   if (topology === undefined) return true;
   let ownsAny = false;
-  for (const { owners } of topology.slots) {
+  for (const { entry } of runsOf(topology.slots)) {
+    const { owners } = entry;
     if (owners.current.includes(self)) ownsAny = true;
     else if (owners.incoming.includes(self)) return true;
   }

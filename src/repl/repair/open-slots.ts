@@ -23,6 +23,7 @@ import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctOwners } from '../../cluster/owners.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { changedRuns, runsOf } from '../../cluster/slot-runs.ts';
 import type { SlotEntry, Topology } from '../../cluster/topology.ts';
 import { readSlots, slotRanges, writeSlots } from '../owner/slot-list.ts';
 
@@ -68,10 +69,10 @@ export class OpenSlots {
     return this.byMember.has(member);
   }
 
-  open(member: MemberId, slot: number): void {
+  open(member: MemberId, from: number, end = from + 1): void {
     let slots = this.byMember.get(member);
     if (slots === undefined) this.byMember.set(member, (slots = new Uint8Array(SLOT_COUNT)));
-    slots[slot] = 1;
+    slots.fill(1, from, end);
   }
 
   /**
@@ -113,10 +114,8 @@ export class OpenSlots {
    * is removed from a slot while it is down, the hints that it stores are lost.
    */
   follow(next: Topology, previous: Topology, self: MemberId, isGone: (id: MemberId) => boolean): void {
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const entry = next.slots[slot] as SlotEntry;
-      const before = previous.slots[slot] as SlotEntry;
-      if (entry === before || entry.since === before.since) continue;
+    for (const { from, end, entry, before } of changedRuns(next.slots, previous.slots)) {
+      if (entry.since === before.since) continue;
       const { current, incoming } = entry.owners;
       // A slot that is still moving is marked for comparison only when its move ends.
       if (incoming.length > 0 || !current.includes(self)) continue;
@@ -127,7 +126,7 @@ export class OpenSlots {
       // A replica was removed while it was down, so its hints are lost and the remaining replicas must be compared. Of
       // each pair, the one with the lower id does that. A node that has gained the slot compares itself with all
       // others.
-      for (const id of current) if (id !== self && (isGained || self < id)) this.open(id, slot);
+      for (const id of current) if (id !== self && (isGained || self < id)) this.open(id, from, end);
     }
     for (const member of this.members) this.closeLost(member, next);
   }
@@ -137,11 +136,12 @@ export class OpenSlots {
    * reachable again, so they would stay pending forever.
    */
   private closeLost(member: MemberId, { slots }: Topology): void {
-    const lost = this.slots((id) => id === member).filter((slot) => {
-      const { current, incoming } = (slots[slot] as SlotEntry).owners;
-      return !current.includes(member) && !incoming.includes(member);
-    });
-    this.close(member, lost);
+    const open = this.byMember.get(member);
+    for (const { from, end, entry } of runsOf(slots)) {
+      const { current, incoming } = entry.owners;
+      if (!current.includes(member) && !incoming.includes(member)) open?.fill(0, from, end);
+    }
+    this.close(member, []);
   }
 
   /**

@@ -7,6 +7,7 @@
 import type { MemberId } from '../../cluster/member.ts';
 import { sameList } from '../../cluster/owners.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { runsOf } from '../../cluster/slot-runs.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { minOf } from '../../util/arrays.ts';
 import type { SlotRange } from '../owner/slot-list.ts';
@@ -77,16 +78,19 @@ export class RangeTable {
     if (topology?.slots === this.topology?.slots) return;
     this.topology = topology;
     const shared = new Map<number, { member: MemberId; from: number; slots: number[] }>();
-    topology?.slots.forEach(({ owners }, slot) => {
-      if (!owners.current.includes(self)) return;
-      const from = startOf(slot);
-      for (const member of owners.current) {
-        if (member === self) continue;
-        const known = shared.get(keyOf(member, from));
-        if (known === undefined) shared.set(keyOf(member, from), { member, from, slots: [slot] });
-        else known.slots.push(slot);
+    for (const run of runsOf(topology?.slots ?? [])) {
+      const { current } = run.entry.owners;
+      if (!current.includes(self)) continue;
+      for (let from = startOf(run.from); from < run.end; from += RANGE_SLOTS) {
+        const end = Math.min(run.end, from + RANGE_SLOTS);
+        for (const member of current) {
+          if (member === self) continue;
+          const range = shared.get(keyOf(member, from)) ?? { member, from, slots: [] };
+          shared.set(keyOf(member, from), range);
+          for (let slot = Math.max(from, run.from); slot < end; slot++) range.slots.push(slot);
+        }
       }
-    });
+    }
     const before = new Map(this.all.map((range) => [keyOf(range.member, range.from), range]));
     const fresh = { comparedMs: NEVER, triedMs: NEVER, rowsDiffered: 0, blocker: undefined };
     this.all = [...shared]

@@ -9,6 +9,7 @@
 import type { MemberId } from '../../cluster/member.ts';
 import { sameMembers } from '../../cluster/owners.ts';
 import { layoutText } from '../../cluster/steering.ts';
+import { changedRuns } from '../../cluster/slot-runs.ts';
 import type { SlotEntry, Topology } from '../../cluster/topology.ts';
 import { bytesToCopy, obstaclesTo, type RebalancePlan, type SlotBytes, transfersLeft } from './rebalance-plan.ts';
 import type { RebalanceReport, RebalanceState } from './rebalance-report.ts';
@@ -79,8 +80,9 @@ export class ProgressCore {
 
   /** Notes the moves that have ended in `next`. They are counted only by the rebalancer, from which the others hear. */
   follow(next: Topology, previous: Topology, isRebalancer: boolean): void {
-    if (isRebalancer && next.slots !== previous.slots)
-      previous.slots.forEach((before, slot) => this.noteEnd(slot, before, next.slots[slot] as SlotEntry));
+    for (const { from, end, entry, before } of isRebalancer ? changedRuns(next.slots, previous.slots) : []) {
+      for (let slot = from; slot < end; slot++) this.noteEnd(slot, before, entry);
+    }
     // A move that was given up starts from nothing, and a late copy for it does not count.
     for (const slot of this.moving.keys()) {
       if (next.slots[slot]?.since !== previous.slots[slot]?.since || next.slots[slot]?.owners.incoming.length === 0) {

@@ -2,6 +2,7 @@
 
 import type { MemberId } from '../../cluster/member.ts';
 import { hasQuorumWithout, sameMembers } from '../../cluster/owners.ts';
+import { isAnyMoving } from '../../cluster/slot-runs.ts';
 import { type Move, planMovesInSteps, type SlotEntry, type Topology } from '../../cluster/topology.ts';
 import { type Timers, turnEnd } from '../../env/env.ts';
 
@@ -33,7 +34,7 @@ export async function planRebalance(topology: Topology, deps: PlanDeps): Promise
   let step = steps.next();
   for (; step.done !== true; step = steps.next()) await turnEnd(deps.timers);
   const moves = step.value;
-  const isMoving = topology.slots.some(({ owners }) => owners.incoming.length > 0);
+  const isMoving = isAnyMoving(topology.slots);
   return { moves, slotBytes: moves.length > 0 || isMoving ? await deps.measure() : [] };
 }
 

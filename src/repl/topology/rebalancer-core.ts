@@ -24,6 +24,7 @@
 import { minOf, pushAll } from '../../util/arrays.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
 import { hasQuorumWithout, type Owners, sameList, sameMembers } from '../../cluster/owners.ts';
+import { runsOf } from '../../cluster/slot-runs.ts';
 import { planMoves, planVoters, type Move, type Topology, type TopologyChange } from '../../cluster/topology.ts';
 import { obstaclesTo } from './rebalance-plan.ts';
 import { concluding } from './steering-plans.ts';
@@ -220,11 +221,13 @@ export class RebalancerCore {
     }
     this.queue = [];
     this.moving = 0;
-    topology.slots.forEach(({ owners, since }, slot) => {
-      if (owners.incoming.length === 0) return;
-      this.moving++;
-      if (!this.finished.has(slot) && !this.running.has(slot)) this.queue.push({ slot, since });
-    });
+    for (const { from, end, entry } of runsOf(topology.slots)) {
+      if (entry.owners.incoming.length === 0) continue;
+      this.moving += end - from;
+      for (let slot = from; slot < end; slot++) {
+        if (!this.finished.has(slot) && !this.running.has(slot)) this.queue.push({ slot, since: entry.since });
+      }
+    }
   }
 
   private run(nowMs: number): void {

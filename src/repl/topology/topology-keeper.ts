@@ -17,7 +17,7 @@
  */
 
 import { assert, must } from '../../util/assert.ts';
-import { EMPTY } from '../../util/bytes.ts';
+import { copyOf, EMPTY } from '../../util/bytes.ts';
 import { readU64, writeU64 } from '../../cluster/big-endian.ts';
 import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
@@ -29,6 +29,7 @@ import { priority } from '../../cluster/frame.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
 import { type Owners, OwnersBySlot } from '../../cluster/owners.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
+import { isAnyMoving, runsOf } from '../../cluster/slot-runs.ts';
 import { adoptTopology, type Topology } from '../../cluster/topology.ts';
 import { decodeTopology, encodeTopology } from '../../cluster/topology-codec.ts';
 import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
@@ -147,7 +148,9 @@ export class TopologyKeeper implements ClusterView {
     // ask for a slot's replicas. They get the old topology (`former`), in which this node is the only replica, and this
     // node then refuses them.
     const topology = must(this.topology ?? this.former, 'owners are known once there is a document');
-    return slot === LOCAL_PREFIX ? topology.voters : (this.bySlot ??= new OwnersBySlot(topology.slots)).of(slot);
+    return slot === LOCAL_PREFIX
+      ? topology.voters
+      : (this.bySlot ??= new OwnersBySlot(runsOf(topology.slots))).of(slot);
   }
 
   nameOf(id: MemberId): NodeName {
@@ -325,6 +328,8 @@ export class TopologyKeeper implements ClusterView {
   private take(next: Topology): void {
     const isSame = this.newest?.clusterId === next.clusterId;
     this.newest = isSame ? adoptTopology(this.newest, next) : next;
+    const bytes = this.encoded.get(next);
+    if (bytes !== undefined) this.encoded.set(this.newest, bytes);
     if (this.persisting) return;
     this.persisting = true;
     void this.persist();
@@ -349,7 +354,7 @@ export class TopologyKeeper implements ClusterView {
     const previous = this.topology;
     this.former = undefined;
     this.topology = next;
-    this.bySlot = undefined;
+    if (next.slots !== previous?.slots) this.bySlot = undefined;
     this.members = new Map(next.members.map((member) => [member.id, member]));
     this.self = next.members.find((member) => member.identity === this.identity)?.id ?? 0;
     const centre = this.members.get(this.self)?.dataCentre;
@@ -358,7 +363,7 @@ export class TopologyKeeper implements ClusterView {
     // applies to a node that CLUSTER FORGET has removed (`self` is 0): it owns nothing, so it must ask the members. And
     // it applies to the only survivor after the loss of a data centre: its rows may still have transaction locks and
     // open lease journals, which only those protocols resolve.
-    const isMoving = next.slots.some(({ owners }) => owners.incoming.length > 0);
+    const isMoving = isAnyMoving(next.slots);
     this.isShared = next.members.length > 1 || isMoving || this.self === 0 || next.lost.length > 0;
     const wasMember = previous?.members.some((member) => member.identity === this.identity) === true;
     if (wasMember && this.self === 0) {
@@ -400,6 +405,7 @@ export class TopologyKeeper implements ClusterView {
   private takeFetched(from: NodeName, payload: Uint8Array): void {
     try {
       const next = decodeTopology(payload);
+      this.encoded.set(next, copyOf(payload));
       if (next.clusterId === this.newest?.clusterId && knowsLosses(next, this.newest)) void this.adopt(next);
       else this.env.log.error('ignored a topology document of another cluster', { from, cluster: next.clusterId });
     } catch (thrown) {

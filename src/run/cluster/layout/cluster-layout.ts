@@ -12,6 +12,7 @@
 import { copiesOf } from '../../../cluster/machines.ts';
 import type { Member, MemberId } from '../../../cluster/member.ts';
 import type { Owners } from '../../../cluster/owners.ts';
+import { runsOf } from '../../../cluster/slot-runs.ts';
 import type { Topology } from '../../../cluster/topology.ts';
 
 export interface SlotRange {
@@ -25,21 +26,14 @@ type Reach = (id: MemberId) => boolean;
 
 /** Ranges of slots with the same master, in order. */
 export function rangesOf(topology: Topology, isHealthy: Reach): SlotRange[] {
-  const masters = new Map<Owners, MemberId>();
   const ranges: { from: number; to: number; master: MemberId }[] = [];
-  let last: { from: number; to: number; master: MemberId } | undefined;
-  for (const [slot, { owners }] of topology.slots.entries()) {
-    let master = masters.get(owners);
-    if (master === undefined) {
-      // If no replica is reachable, show the first one.
-      master = (owners.current.find(isHealthy) ?? owners.current[0]) as MemberId;
-      masters.set(owners, master);
-    }
-    if (last?.master === master) last.to = slot;
-    else {
-      last = { from: slot, to: slot, master };
-      ranges.push(last);
-    }
+  for (const { from, end, entry } of runsOf(topology.slots)) {
+    const { current } = entry.owners;
+    // If no replica is reachable, show the first one.
+    const master = (current.find(isHealthy) ?? current[0]) as MemberId;
+    const last = ranges.at(-1);
+    if (last?.master === master) last.to = end - 1;
+    else ranges.push({ from, to: end - 1, master });
   }
   return ranges;
 }
@@ -57,39 +51,31 @@ export function rangesByMaster(ranges: readonly SlotRange[]): ReadonlyMap<Member
 
 /** Counts the slots that are available at level `quorum`, because a majority of their replicas is reachable. */
 export function slotsInReach(topology: Topology, isHealthy: Reach): number {
-  const known = new Map<Owners, boolean>();
-  let count = 0;
-  for (const { owners } of topology.slots) {
-    let isServed = known.get(owners);
-    if (isServed === undefined) {
-      isServed = isMajority(owners.current, isHealthy) && isMajority(owners.incoming, isHealthy);
-      known.set(owners, isServed);
-    }
-    if (isServed) count++;
-  }
-  return count;
+  return countSlots(
+    topology,
+    ({ current, incoming }) => isMajority(current, isHealthy) && isMajority(incoming, isHealthy),
+  );
 }
 
 /** Counts the under-replicated slots: those with fewer reachable replicas than the cluster could give them. */
 export function slotsShortOfReplicas(topology: Topology, isHealthy: Reach): number {
   const copies = copiesOf(topology);
-  const known = new Map<Owners, boolean>();
-  let count = 0;
-  for (const { owners } of topology.slots) {
-    let isShort = known.get(owners);
-    if (isShort === undefined) {
-      isShort = owners.current.filter((id) => isHealthy(id)).length < copies;
-      known.set(owners, isShort);
-    }
-    if (isShort) count++;
-  }
-  return count;
+  return countSlots(topology, ({ current }) => current.filter((id) => isHealthy(id)).length < copies);
+}
+
+function countSlots({ slots }: Topology, isCounted: (owners: Owners) => boolean): number {
+  return runsOf(slots).reduce(
+    (count, { from, end, entry }) => (isCounted(entry.owners) ? count + end - from : count),
+    0,
+  );
 }
 
 /** Counts the slots of which each member is a replica. */
 export function slotsByOwner(topology: Topology): Map<MemberId, number> {
   const counts = new Map<MemberId, number>(topology.members.map((member) => [member.id, 0]));
-  for (const { owners } of topology.slots) for (const id of owners.current) counts.set(id, (counts.get(id) ?? 0) + 1);
+  for (const { from, end, entry } of runsOf(topology.slots)) {
+    for (const id of entry.owners.current) counts.set(id, (counts.get(id) ?? 0) + end - from);
+  }
   return counts;
 }
 

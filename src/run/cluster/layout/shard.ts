@@ -90,11 +90,14 @@ export function layoutOf(cluster: ClusterFacade, topology: Topology): Layout {
   const layout = { topology, reach, ranges, masters };
   const leftMs = before?.leftMs ?? new Float64Array(SLOT_COUNT).fill(Number.NEGATIVE_INFINITY);
   const givenMs = before?.givenMs ?? new Float64Array(SLOT_COUNT).fill(atMs);
-  before?.layout.masters.forEach((master, slot) => {
-    if (master === masters[slot]) return;
-    givenMs[slot] = atMs;
-    if (master === cluster.self) leftMs[slot] = atMs;
-  });
+  if (before !== undefined && (before.layout.topology.slots !== topology.slots || before.layout.reach !== reach)) {
+    const earlier = before.layout.masters;
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      if (earlier[slot] === masters[slot]) continue;
+      givenMs[slot] = atMs;
+      if (earlier[slot] === cluster.self) leftMs[slot] = atMs;
+    }
+  }
   seen.set(cluster, { layout, leftMs, givenMs, atMs });
   return layout;
 }
