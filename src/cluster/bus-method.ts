@@ -106,6 +106,8 @@ export const busMethod = {
   BULK_COPY: 128,
   /** Carries rows of such a snapshot to the new replica. */
   BULK_PART: 129,
+  /** Passes a keyspace notification on to another shard of the same machine. */
+  KEY_EVENT: 148,
   /** Agrees on closing a connection that is no longer used. */
   IDLE: 152,
   /** Keeps a publishing node informed of the receiver's subscriptions. */

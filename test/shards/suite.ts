@@ -69,7 +69,7 @@ test('the directory of a release gets shards, and loses them again', async (cont
   for (const shards of [3, 2, 1]) {
     const machine = await machineFor(context, shards, { port, directory });
     const checkCounters = keepCounting(port);
-    await untilSettled(machine, shards);
+    if (shards > 1) await untilSettled(machine, shards);
     await until('the other directories are gone', async () => readdirSync(join(directory, 'shards')).length === shards);
     await checkCounters();
     await checkKeys(port, KEYS);

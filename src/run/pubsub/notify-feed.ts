@@ -45,6 +45,9 @@ export class NotifyFeed {
   /** Events of commands that have run but are not committed yet. */
   private notes: Note[] = [];
 
+  /** Set on a shard, to pass each event on to the other shards of its machine. */
+  relay: ((channel: Uint8Array, message: Uint8Array) => void) | undefined = undefined;
+
   /** `traced`: a script has ended, and its changes are committed. */
   constructor(options: { pubsub: PubSubFeed; traced(trace: ScriptTrace): void }) {
     this.pubsub = options.pubsub;
@@ -69,6 +72,7 @@ export class NotifyFeed {
   /** Whether anybody asks for events and listens. */
   get isActive(): boolean {
     if (this.mask === 0) return false;
+    if (this.relay !== undefined) return true;
     const { topics } = this.pubsub;
     return topics.count(topicKind.CHANNEL) > 0 || topics.count(topicKind.PATTERN) > 0;
   }
@@ -186,15 +190,20 @@ export class NotifyFeed {
   }
 
   private tell({ letter, event, key, database }: KeyNote): void {
-    const { mask, pubsub } = this;
+    const { mask } = this;
     if ((mask & eventClass[letter]) === 0) return;
     const name = Buffer.from(event);
     if ((mask & eventClass.K) !== 0) {
-      pubsub.deliver(topicKind.CHANNEL, Buffer.concat([Buffer.from(`__keyspace@${database}__:`), key]), name);
+      this.deliver(Buffer.concat([Buffer.from(`__keyspace@${database}__:`), key]), name);
     }
     if ((mask & eventClass.E) !== 0) {
-      pubsub.deliver(topicKind.CHANNEL, Buffer.from(`__keyevent@${database}__:${event}`), key);
+      this.deliver(Buffer.from(`__keyevent@${database}__:${event}`), key);
     }
+  }
+
+  private deliver(channel: Uint8Array, message: Uint8Array): void {
+    this.pubsub.deliver(topicKind.CHANNEL, channel, message);
+    this.relay?.(channel, message);
   }
 }
 

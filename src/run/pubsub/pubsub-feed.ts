@@ -67,19 +67,22 @@ export class PubSubFeed {
     }
   }
 
-  /** Delivers to the subscribers of this node. The message is encoded at once. */
-  deliver(kind: TopicKind, channel: Uint8Array, message: Uint8Array): number {
+  /**
+   * Delivers to the subscribers of this node. The message is encoded at once. With `skipsShardPort`, those
+   * at the shard port are left out.
+   */
+  deliver(kind: TopicKind, channel: Uint8Array, message: Uint8Array, skipsShardPort = false): number {
     const { topics } = this;
     const isShard = kind === topicKind.SHARD;
     const direct = topics.subscribersOf(kind, channel);
     let told = 0;
     if (direct !== undefined) {
-      this.push(direct, new PushReply([isShard ? SHARD_MESSAGE : MESSAGE, channel, message]));
+      this.push(direct, new PushReply([isShard ? SHARD_MESSAGE : MESSAGE, channel, message]), skipsShardPort);
       told += direct.size;
     }
     if (isShard || topics.count(topicKind.PATTERN) === 0) return told;
     topics.eachMatch(channel, (pattern, subscribers) => {
-      this.push(subscribers, new PushReply([PATTERN_MESSAGE, pattern, channel, message]));
+      this.push(subscribers, new PushReply([PATTERN_MESSAGE, pattern, channel, message]), skipsShardPort);
       told += subscribers.size;
     });
     return told;
@@ -103,8 +106,9 @@ export class PubSubFeed {
   }
 
   /** In a cluster the confirmation of a subscription may still be waiting, and a message must not overtake it. */
-  private push(subscribers: ReadonlySet<Client>, message: Reply): void {
+  private push(subscribers: ReadonlySet<Client>, message: Reply, skipsShardPort: boolean): void {
     for (const { connection } of subscribers) {
+      if (skipsShardPort && connection.portKind.isShard) continue;
       if (this.followers === undefined) connection.push(message);
       else connection.pushBehind(message);
     }
