@@ -14,6 +14,7 @@ import { ClusterWaits } from '../run/blocking/cluster-waits.ts';
 import type { ClusterDeps } from '../run/cluster/cluster-deps.ts';
 import { ClusterFacade } from '../run/cluster/layout/cluster-facade.ts';
 import { ClusterRun } from '../run/cluster/cluster-run.ts';
+import { SoleReplica } from '../run/cluster/sole-replica.ts';
 import { SharedFollowing } from '../run/cluster/system/shared-following.ts';
 import type { Dispatcher } from '../run/dispatch.ts';
 import type { ForwardServer } from '../run/cluster/forward-server.ts';
@@ -27,6 +28,7 @@ import { ChangeNews } from './change-news.ts';
 import { MemberCalls } from './cluster-calls.ts';
 import { connectEviction } from './cluster-eviction.ts';
 import { connectRestore } from './cluster-restore.ts';
+import { connectMachineEvents } from './machine-events.ts';
 import { connectPubSub } from './cluster-pubsub.ts';
 import { connectMesh } from './cluster-mesh.ts';
 import { connectSearch } from './cluster-search.ts';
@@ -433,8 +435,11 @@ export class NodeCluster {
     const { server } = this.options;
     server.blocked.shared = new ClusterWaits({ server, rows, watch: news.watch });
     coordinator.watched = news.interest.watched;
+    const { keeper: view, owner } = this;
+    rows.sole = new SoleReplica({ server, view, levels: rows.levels, owner, coordinator, interest: news.interest });
     this.leases = this.newLeases();
     connectPubSub({ server, keeper: this.keeper, bus: this.bus, calls });
+    connectMachineEvents(server, this.keeper, calls);
     rows.transactions.tellAffinity = (to, notice) => calls.tell(this.keeper.nameOf(to), busMethod.AFFINITY, notice);
     server.scripts.exchange.askOthers = (payload) => calls.askAll(busMethod.SCRIPTS, payload);
     server.scanTokens.askOthers = (cursor) =>

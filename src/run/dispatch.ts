@@ -12,6 +12,7 @@
  */
 
 import { pushAll } from '../util/arrays.ts';
+import { EngineError } from '../engine/engine-error.ts';
 import { type Store, whenDurable } from '../engine/store.ts';
 import { turnEnd } from '../env/env.ts';
 import { LongChange, LongRun } from '../keyspace/cells/long-change.ts';
@@ -26,6 +27,7 @@ import { isNothing } from './blocking/blocked-clients.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand } from './client.ts';
 import type { ClusterDeps } from './cluster/cluster-deps.ts';
 import type { ClusterRun } from './cluster/cluster-run.ts';
+import type { SoleReplica } from './cluster/sole-replica.ts';
 import { errorReplyOf } from './error-reply.ts';
 import { asFault, checkArguments, checkReply, guarded } from './handler-faults.ts';
 import { countHits, endExpired } from './hits.ts';
@@ -230,6 +232,10 @@ export class Dispatcher {
   private route(client: Client, command: AnyCommand, args: Args): Reply | Promise<Reply> | PendingReply {
     const { cluster } = this;
     if (cluster?.takes(command) === true) {
+      const { sole } = cluster;
+      const own =
+        sole?.admits(client, command, args) === true ? this.runAsSoleReplica(sole, client, command, args) : undefined;
+      if (own !== undefined) return own;
       this.endedUs = 0;
       if (client.tracking !== undefined) this.server.tracking.noteShared(client, command, args);
       const reply = this.startShared(cluster, client, command, args);
@@ -258,6 +264,41 @@ export class Dispatcher {
     } catch (thrown) {
       return this.failed(client, command, thrown);
     }
+  }
+
+  /**
+   * Like `runNow`, for a key of which this node is the only replica. Returns undefined, without any effect, unless the
+   * command succeeds within this tick. Its usual route then finds the same error, or waits for the disk.
+   */
+  private runAsSoleReplica(sole: SoleReplica, client: Client, command: AnyCommand, args: Args): Reply | undefined {
+    const { server, view } = this;
+    const startUs = this.endedUs > 0 ? this.endedUs : server.env.clock.monotonicUs();
+    this.begin(view, command, client, this.wallMs(startUs));
+    view.mayTakeTurns = view.mayStream = false;
+    let reply: Reply;
+    let written = 0;
+    try {
+      if (command.isLong?.(view, args) === true) return undefined;
+      this.forgetRun();
+      reply = this.runHandler(view, command, args, client.context) as Reply;
+      if (!sole.mayCommit(view)) return undefined;
+    } catch (thrown) {
+      // A miss may keep a cursor open until it is loaded.
+      if (thrown instanceof Miss) thrown.load().catch(() => undefined);
+      return undefined;
+    }
+    view.showsBytes = mayShowRows(command, reply);
+    try {
+      if (command.access === 'read') countHits(server, view);
+      else written = this.keyspace.commit(view);
+    } catch (thrown) {
+      if (thrown instanceof EngineError) return undefined;
+      throw thrown;
+    }
+    sole.committed(client, view, written > 0);
+    this.sequence = Math.max(view.sequenceSeen, written);
+    this.endedUs = server.observer.after(client, command, args, startUs, reply);
+    return reply;
   }
 
   private runNow(client: Client, command: AnyCommand, args: Args): Reply | Promise<Reply> {

@@ -13,6 +13,7 @@ const HELP = `npm run sim -- [options]
   --nodes N        whole nodes of the product; without it the engine alone
   --slots N        a power of two: so many slots instead of 16384, which saves most of a seed's time
   --purges         whole nodes, long absences, late hints and deleted rows that are removed
+  --one-copy       whole nodes with a replication factor of 1, as the shards of a single machine are
   --combined       whole nodes; each seed combines workloads with power loss, clean stops and snapshots, on 3 or 5 nodes
   --transactions   transactions over simulated rows
   --seed S         the first seed (default 1)
@@ -30,6 +31,7 @@ const { values } = commandLine(
       nodes: { type: 'string' },
       slots: { type: 'string' },
       purges: { type: 'boolean', default: false },
+      'one-copy': { type: 'boolean', default: false },
       combined: { type: 'boolean', default: false },
       engine: { type: 'boolean', default: false },
       transactions: { type: 'boolean', default: false },
@@ -64,7 +66,15 @@ async function run(): Promise<boolean> {
   if ((values.nodes !== undefined || combined) && !values.engine) {
     const { runNodeSeeds } = await import('./node/main.ts');
     const nodes = values.nodes === undefined ? undefined : Number(values.nodes);
-    return runNodeSeeds({ ...common, seeds, nodes, trace, purges: values.purges, combined });
+    return runNodeSeeds({
+      ...common,
+      seeds,
+      nodes,
+      trace,
+      purges: values.purges,
+      combined,
+      oneCopy: values['one-copy'],
+    });
   }
   const { runEngineSeeds } = await import('./engine-main.ts');
   return runEngineSeeds({ ...common, seeds: Number(values.seeds ?? 1000) });

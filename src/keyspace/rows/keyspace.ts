@@ -73,6 +73,8 @@ export class Keyspace {
   onExpiredFields: ((head: Uint8Array, isGone: boolean) => void) | undefined = undefined;
   /** Changes since the start: rdb_changes_since_last_save in INFO. */
   changes = 0;
+  /** The stamp of the rows that the last commit has written. */
+  committedStamp = 0;
   /** Caches for collections in cells. */
   readonly cells = new CellMemory();
   /** The rows that a long change holds (long-change.ts), by the latin1 text of their head keys. */
@@ -188,6 +190,7 @@ export class Keyspace {
     }
     if (batch.count === 0) return 0;
     const sequence = writer.write(frees);
+    this.committedStamp = stamp;
     if (flushStamp !== 0) this.flushed(view.flushes, flushStamp);
     if (view.databases !== undefined) this.state.databases.set(view.databases);
     view.keep(writer.after, sequence);

@@ -399,6 +399,11 @@ export class Coordinator {
     return this.fastPath.hasWork(isSuch) || this.register.hasWork(isSuch);
   }
 
+  /** Whether this node has a write of the row in progress. */
+  isWriting(row: RowName): boolean {
+    return this.register.pending > 0 && (this.fastPath.isAtWork(row) || this.register.isAtWork(row));
+  }
+
   /** An upper bound of all stamps that this node has issued or observed. */
   get newestStamp(): number {
     return this.hlc.newest;

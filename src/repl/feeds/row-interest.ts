@@ -189,6 +189,10 @@ export class RowInterest implements RowListener {
     if (this.wantedInSlot[slot] !== 0) this.unreported.clear();
   }
 
+  isWanted(row: RowName): boolean {
+    return this.wanted.size > 0 && this.wanted.has(row);
+  }
+
   /**
    * If `row` has subscribers, wraps the write `task` so that it notifies them after changing the row. Otherwise returns
    * `task` itself.

@@ -480,6 +480,25 @@ export class Owner {
     return this.load(row).catch((error: unknown) => void this.unableFor(error));
   }
 
+  /** Whether this node may vote on the slot, and nothing but the row itself could make a request wait or fail. */
+  servesAtOnce(slot: number): boolean {
+    if (!this.takesWritesWithin(MAX_WRITE_DELAY_MS) || this.copies?.hasAny === true || !this.owns(slot)) return false;
+    try {
+      return this.journals.learn(slot) && this.journals.isFree(slot);
+    } catch (error) {
+      this.unableFor(error);
+      return false;
+    }
+  }
+
+  /**
+   * Records a write that this node has committed as the slot's only replica. Flush markers, leases and slot moves rely on
+   * the promises of a slot to bound the versions of its rows.
+   */
+  noteOwnWrite(slot: number, version: Version): void {
+    this.promises.raiseHighest(slot, version);
+  }
+
   refusesAll(slot: number, ballot: Version): boolean {
     return this.promises.isSlotAbove(slot, ballot);
   }

@@ -140,6 +140,11 @@ export class PromiseTable {
     raiseTo(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST, version);
   }
 
+  /** Raises the bound of `highestOfRows`, for a version that was stored without a promise for its row. */
+  raiseHighest(slot: number, version: Version): void {
+    raiseTo(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST, version);
+  }
+
   private ownOf(at: number): Version | undefined {
     return at < 0 ? undefined : versionAt(this.rows.numbers, at + PROMISE_FIELD);
   }

@@ -126,6 +126,11 @@ export class ClientCluster {
     else this.highest = maxVersion(this.highest, version);
   }
 
+  /** Whether the session keeps the version of each key, so that `noteRead` needs the key. */
+  get hasToken(): boolean {
+    return this.token !== undefined;
+  }
+
   noteWrite(row: RowName, version: Version, isWeak: boolean): void {
     this.noteRead(row, version, isWeak);
     this.countWrites(1);

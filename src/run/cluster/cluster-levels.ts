@@ -102,6 +102,15 @@ export class ClusterLevels {
     );
   }
 
+  /** Whether the client's command runs at `quorum` on any key, and no policy changes what a write stores. */
+  isPlainFor(client: Client): boolean {
+    const { policies } = this;
+    return (
+      this.isAlwaysQuorum(client) &&
+      policies.every(({ ttlMs, conflict }) => ttlMs === undefined && conflict !== 'siblings')
+    );
+  }
+
   /** Whether the client's current command may run at a level that names a number of replicas. */
   countsOwners({ cluster: { named } }: Client): boolean {
     if (named !== undefined) return ownersAskedFor(named) > 0;

@@ -69,6 +69,7 @@ import { ClientCommand } from './client-command.ts';
 import { ForwardServer } from './forward-server.ts';
 import type { Server } from '../server-state.ts';
 import { SeveralRows } from './several-rows.ts';
+import type { SoleReplica } from './sole-replica.ts';
 import type { SharedRows } from './shared-rows.ts';
 import { asksEveryNode, followLayouts, movedText } from './layout/shard.ts';
 import { SystemChanges } from './system/system-change.ts';
@@ -112,6 +113,8 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
    * transactions since the node started.
    */
   readonly writes = { underWay: 0, transactions: 0 };
+  /** Set when the node is wired up. */
+  sole: SoleReplica | undefined = undefined;
   /** Serves commands that other nodes forward. */
   readonly forwardServer: ForwardServer;
   private readonly planned = new Planned();

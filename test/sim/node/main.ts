@@ -10,6 +10,7 @@ import type { Mutant } from './mutants.ts';
 import { drawPurges } from './purge-swarm.ts';
 import { runScene, type SceneOptions, type SceneResult } from './scene.ts';
 import { schedules } from './schedules.ts';
+import type { Swarm } from './swarm.ts';
 
 export interface NodeRunOptions {
   /** If left out, each seed draws three or five. */
@@ -25,6 +26,8 @@ export interface NodeRunOptions {
   readonly purges: boolean;
   /** Runs in which features meet: combination.ts. */
   readonly combined: boolean;
+  /** Runs in which each key has a single replica. */
+  readonly oneCopy?: boolean;
 }
 
 const PROGRESS_MS = 10_000;
@@ -44,7 +47,7 @@ export async function runNodeSeeds(options: NodeRunOptions): Promise<boolean> {
     await setImmediate();
     if (result.violations.length > 0) {
       failures++;
-      const mode = combined ? ' --combined' : purges ? ' --purges' : '';
+      const mode = combined ? ' --combined' : purges ? ' --purges' : options.oneCopy === true ? ' --one-copy' : '';
       printFailure(result, `--nodes ${result.swarm.nodes} --slots ${SLOT_COUNT}${mode}`);
       if (!keep) break;
     } else if (seeds === 1) console.log({ ...result, notes: result.notes.length });
@@ -57,8 +60,17 @@ export async function runNodeSeeds(options: NodeRunOptions): Promise<boolean> {
   return failures === 0;
 }
 
-function sceneOf(seed: number, options: Pick<NodeRunOptions, 'nodes' | 'purges' | 'combined'>): SceneOptions {
+/** No disk may lose anything, since no other replica has it. A node joins in every other run, so that slots move. */
+function oneCopy(seed: number, nodes: number): Partial<Swarm> {
+  return { replicas: 1, losesDisk: false, rots: false, joins: nodes > 2 && seed % 2 === 0 };
+}
+
+function sceneOf(
+  seed: number,
+  options: Pick<NodeRunOptions, 'nodes' | 'purges' | 'combined' | 'oneCopy'>,
+): SceneOptions {
   const { nodes = nodesOfCombination(seed) } = options;
+  if (options.oneCopy === true) return { seed, nodes, swarm: oneCopy(seed, nodes) };
   if (options.combined) return { seed, nodes, swarm: drawCombination(seed) };
   return options.purges ? { seed, nodes, swarm: drawPurges(seed, nodes) } : { seed, nodes };
 }

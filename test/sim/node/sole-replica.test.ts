@@ -1,0 +1,51 @@
+/** The only replica of a key runs commands on its store. `npm run sim -- --one-copy` does the same under faults. */
+
+import assert from 'node:assert/strict';
+import { TRANSFER } from './centres.ts';
+import { scenario } from './scenario.ts';
+import { Stage } from './stage.ts';
+
+async function stageFor(seed: number, key: string): Promise<{ stage: Stage; owner: number; other: number }> {
+  const stage = await Stage.open({ seed, nodes: 2, replicas: 1, requestTimeoutMs: 5_000 });
+  const [owner = 0] = stage.ownersOf(key);
+  return { stage, owner, other: 1 - owner };
+}
+
+scenario(
+  'the only replica makes no proposal, and its writes take turns with those of the usual route',
+  async (seed) => {
+    const { stage, owner, other } = await stageFor(seed, 'k');
+    const proposals = async (): Promise<string | undefined> =>
+      /\nchanges:(\d+)/.exec((await stage.ask(owner, 'INFO', 'coordination')) ?? '')?.[1];
+    assert.equal(await stage.ask(other, 'SET', 'k', '0'), '+OK');
+    await stage.ask(owner, 'GET', 'k');
+    const before = await proposals();
+    assert.equal(await stage.ask(owner, 'INCR', 'k'), ':1');
+    assert.ok(before !== undefined && before === (await proposals()));
+    for (let count = 2; count < 8; count++)
+      assert.equal(await stage.ask(count % 2 === 0 ? other : owner, 'INCR', 'k'), `:${count}`);
+    assert.equal(await stage.ask(other, 'FLUSHALL'), '+OK');
+    assert.equal(await stage.ask(owner, 'INCR', 'k'), ':1');
+    assert.equal(await stage.ask(other, 'GET', 'k'), '$1');
+
+    const popped = stage.begin(other, 'BLPOP', '{k}list', '0');
+    await stage.loop.advance(100);
+    assert.equal(await stage.ask(owner, 'RPUSH', '{k}list', 'x'), ':1');
+    await stage.loop.advance(500);
+    assert.equal(await stage.ask(owner, 'LLEN', '{k}list'), ':0');
+    assert.equal(await popped, '[${k}list $x]');
+  },
+);
+
+scenario('no increment at the only replica is lost beside transactions across nodes', async (seed) => {
+  const { stage, owner, other } = await stageFor(seed, 'k');
+  const far = Array.from({ length: 64 }, (_, i) => `far${i}`).find((key) => stage.ownersOf(key)[0] === other) ?? '';
+  const replies: Promise<string | undefined>[] = [];
+  for (let round = 0; round < 40; round++) {
+    replies.push(stage.begin(other, 'EVAL', TRANSFER, '2', far, 'k'), stage.begin(owner, 'INCR', 'k'));
+    await stage.loop.advance(1);
+  }
+  await stage.loop.advance(5_000);
+  assert.equal(new Set((await Promise.all(replies)).filter((reply) => reply?.startsWith(':'))).size, 80);
+  assert.equal(await stage.ask(owner, 'GET', 'k'), '$80');
+});
