@@ -48,6 +48,7 @@ const USAGE = `$0 [kvorum.conf] [--directive value ...]
 
 A Redis server whose data lives on disk, configured with the directives of redis.conf.
 Flags override the file. By default it serves 127.0.0.1:6379, with its data in ./data.
+With --shards auto it runs one node process for each core.
 
 $0 ${toolNames.join('|')} DIR  inspects or repairs the data of a stopped server.
 $0 backup ... TARGET, $0 restore SOURCE --dir DIR: see $0 backup --help.

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { TRANSFER } from './centres.ts';
 import { scenario } from './scenario.ts';
+import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
 
 async function stageFor(seed: number, key: string): Promise<{ stage: Stage; owner: number; other: number }> {
@@ -40,10 +41,13 @@ scenario(
 scenario('no increment at the only replica is lost beside transactions across nodes', async (seed) => {
   const { stage, owner, other } = await stageFor(seed, 'k');
   const far = Array.from({ length: 64 }, (_, i) => `far${i}`).find((key) => stage.ownersOf(key)[0] === other) ?? '';
+  for (const index of [owner, other]) await stage.ask(index, 'CONFIG', 'SET', 'cluster-journals', 'no');
+  // A slow link keeps the key locked for long enough that the increments meet the lock.
+  stage.network.lag(machineName(other), machineName(owner), 10_000);
   const replies: Promise<string | undefined>[] = [];
   for (let round = 0; round < 40; round++) {
     replies.push(stage.begin(other, 'EVAL', TRANSFER, '2', far, 'k'), stage.begin(owner, 'INCR', 'k'));
-    await stage.loop.advance(1);
+    await stage.loop.advance(7);
   }
   await stage.loop.advance(5_000);
   assert.equal(new Set((await Promise.all(replies)).filter((reply) => reply?.startsWith(':'))).size, 80);
