@@ -19,7 +19,8 @@ const HELP = `npm run bench -- transactions [options]
   --requests N     transactions of one round; a tenth of that for a client alone (default 5000)
   --seconds N      rounds of so many seconds instead: a fast server then gets as much time to warm up as a slow one
   --clients N      connections, spread over the nodes (default 50)
-  --only LIST      lines, as multi,lmove (default all)
+  --only LIST      lines, as multi,lmove or own (default all)
+  --journals KIND  the nodes' cluster-journals; with slot, no lease covers all slots (default all)
 `;
 
 type Words = readonly string[];
@@ -59,8 +60,12 @@ const LINES: readonly Line[] = [
     before: LISTS,
     commands: (number) => [['LMOVE', `l${1 + number}`, `l${2 - number}`, 'LEFT', 'RIGHT']],
   },
-  { name: 'MULTI of four INCR', keys: FREE_KEYS, commands: (number) => increments((name) => `${name}:${number}`) },
-  { name: 'MSET of ten', keys: FREE_KEYS, commands: (number) => [mset(`${number}:`)] },
+  {
+    name: 'MULTI of four INCR, own keys',
+    keys: FREE_KEYS,
+    commands: (number) => increments((name) => `${name}:${number}`),
+  },
+  { name: 'MSET of ten, own keys', keys: FREE_KEYS, commands: (number) => [mset(`${number}:`)] },
   {
     name: 'one client: MULTI, one hash tag',
     keys: 0,
@@ -92,6 +97,7 @@ export async function run(words: readonly string[]): Promise<void> {
       seconds: { type: 'string', default: 'Infinity' },
       clients: { type: 'string', default: '50' },
       only: { type: 'string', default: '' },
+      journals: { type: 'string' },
     },
   });
   const tagsOf = new Map<readonly ServerProcess[], readonly string[]>();
@@ -114,7 +120,7 @@ export async function run(words: readonly string[]): Promise<void> {
   const rows: string[][] = [];
   console.log(`${await machine()}; ${values.clients} clients, ${values.rounds} rounds\n`);
   try {
-    const contenders = await start(values.nodes.split(',').map(Number), values.beside, started);
+    const contenders = await start(values.nodes.split(',').map(Number), values, started);
     const wanted = values.only.toLowerCase().split(',');
     const lines = LINES.filter(({ name }) => wanted.some((word) => name.toLowerCase().includes(word)));
     // Those of a client alone are compared with each other, so they take turns too; and come first, before any journal is open.
@@ -140,7 +146,7 @@ export async function run(words: readonly string[]): Promise<void> {
 
 async function start(
   sizes: readonly number[],
-  beside: string | undefined,
+  { beside, journals }: { readonly beside?: string | undefined; readonly journals?: string | undefined },
   started: { stop(): Promise<unknown> }[],
 ): Promise<readonly Contender[]> {
   const flags = ['--appendfsync', 'everysec'];
@@ -149,7 +155,8 @@ async function start(
   const contenders: Contender[] = [{ name: 'redis', servers: [redis] }];
   for (const main of beside === undefined ? [undefined] : [beside, undefined]) {
     for (const nodes of sizes) {
-      const cluster = await startCluster({ nodes, flags, main });
+      const leases = journals === undefined ? [] : ['--cluster-journals', journals];
+      const cluster = await startCluster({ nodes, flags: [...flags, ...leases], main });
       started.push(cluster);
       contenders.push({ name: `${main === undefined ? 'kvorum' : 'beside'}, ${nodes} nodes`, servers: cluster.nodes });
     }

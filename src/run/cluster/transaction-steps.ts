@@ -113,6 +113,7 @@ export class TransactionSteps implements OpTaskDeps {
     const { forwarder, routeView } = this.options;
     const { row, op, deadlineMs } = task;
     const { path, forwardTo } = route(task, routeView);
+    // A step that another node has forwarded is never forwarded again.
     const mayForward = task.asked === undefined;
     if (path === 'fast-path') this.writeDirectly(task);
     else if (forwardTo === undefined || !mayForward) task.runInLine();

@@ -162,7 +162,7 @@ export const transactionMutants = {
     file: 'repl/transactions/transaction-batch.js',
     find: 'switch (outcome) {',
     replace: "if (hasRun)\n            return 'committed';\n        switch (outcome) {",
-    seed: 4,
+    seed: 48,
   },
   runsOverOldState: {
     why: 'a transaction of a batch does not see what those before it have written',
