@@ -325,6 +325,11 @@ export class Bus {
     return this.capabilitiesOf(name) ?? peer?.formerCapabilities ?? contact?.last?.capabilities ?? contact?.gossiped;
   }
 
+  /** Whether this process has ever been connected to the member. */
+  hasMet(name: NodeName): boolean {
+    return this.peers.get(name)?.wasUp === true || this.contacts.all.get(name)?.last?.instance !== undefined;
+  }
+
   /** How often this process has stood still for so long that other nodes may have given up on it. */
   get pauses(): number {
     return this.listening.pausesAt(this.clockMs());

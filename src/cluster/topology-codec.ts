@@ -1,5 +1,6 @@
 /**
- * Encoding of the topology document, as it is stored and sent: about 100 KB. Big-endian.
+ * Encoding of the topology document, as it is stored and sent: 100 KB for a few members, and 280 KB for a thousand.
+ * Big-endian.
  *
  * ```
  * u32  magic "KvTp"          u16  version (1 or 2)
@@ -28,7 +29,7 @@
 import { crc32c } from '@node-rs/crc32';
 import { AssertionError } from '../util/assert.ts';
 import { copyOf, textOf, utf8 } from '../util/bytes.ts';
-import { readU32 } from './big-endian.ts';
+import { readU32, writeU32 } from './big-endian.ts';
 import { ByteReader, ByteWriter, DamagedError } from './byte-cursor.ts';
 import { type Feature, isFeature } from './capabilities.ts';
 import type { Member, MemberId } from './member.ts';
@@ -58,12 +59,10 @@ export function encodeTopology(topology: Topology): Uint8Array {
   for (const member of topology.members) writeMember(body, member);
   body.block(utf8(JSON.stringify(topology.policies)));
   const sets = new Map<Owners, number>();
-  for (const { owners } of topology.slots) if (!sets.has(owners)) sets.set(owners, sets.size);
+  const slots = encodeSlots(topology, sets);
   body.u16(sets.size);
   for (const owners of sets.keys()) writeOwners(body, owners, indexOf);
-  for (const { owners, since } of topology.slots) {
-    body.u16(sets.get(owners) as number).u32(Math.min(0xffff_ffff, topology.epoch - since));
-  }
+  body.raw(slots);
   const { features } = topology;
   const version = features.length > 0 ? FEATURES_VERSION : PLAIN_VERSION;
   if (version === FEATURES_VERSION) body.u8(features.length);
@@ -74,6 +73,26 @@ export function encodeTopology(topology: Topology): Uint8Array {
   if (features.includes('machines')) for (const member of topology.members) writeMachine(body, member);
   const bytes = body.written();
   return new ByteWriter().u32(MAGIC).u16(version).u32(bytes.length).u32(crc32c(bytes)).raw(bytes).finish();
+}
+
+/** Encodes the slots, and numbers their distinct sets of owners in `sets`. */
+function encodeSlots({ slots, epoch }: Topology, sets: Map<Owners, number>): Uint8Array {
+  const bytes = new Uint8Array(SLOT_BYTES * slots.length);
+  let last: Owners | undefined;
+  let index = 0;
+  for (let slot = 0; slot < slots.length; slot++) {
+    const { owners, since } = slots[slot] as SlotEntry;
+    if (owners !== last) {
+      last = owners;
+      index = sets.get(owners) ?? sets.size;
+      sets.set(owners, index);
+    }
+    const at = SLOT_BYTES * slot;
+    bytes[at] = index >>> 8;
+    bytes[at + 1] = index;
+    writeU32(bytes, at + 2, Math.min(0xffff_ffff, epoch - since));
+  }
+  return bytes;
 }
 
 /** Number of recently decoded documents that are kept, with their bytes. */
@@ -208,8 +227,11 @@ interface Indexes {
 function readIndexes(body: ByteReader): Indexes {
   const currentCount = body.u8();
   const incomingCount = body.u8();
-  const current = Array.from({ length: currentCount }, () => body.u16());
-  return { current, incoming: Array.from({ length: incomingCount }, () => body.u16()) };
+  const current: number[] = [];
+  const incoming: number[] = [];
+  while (current.length < currentCount) current.push(body.u16());
+  while (incoming.length < incomingCount) incoming.push(body.u16());
+  return { current, incoming };
 }
 
 function resolve(indexes: Indexes, members: readonly Member[]): Owners {

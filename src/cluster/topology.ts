@@ -382,10 +382,11 @@ export function checkTopology(topology: Topology): void {
 
 function checkOwners(owners: Owners, members: ReadonlySet<MemberId>): void {
   assert(owners.current.length > 0, 'each slot has a replica and there is a voter');
-  assert(new Set(owners.current).size === owners.current.length, 'current owners are distinct');
-  assert(new Set(owners.incoming).size === owners.incoming.length, 'incoming owners are distinct');
-  assert(
-    distinctOwners(owners).every((id) => members.has(id)),
-    'owners and voters are members',
-  );
+  for (const ids of [owners.current, owners.incoming]) {
+    for (let i = 0; i < ids.length; i++) {
+      const id = ids[i] as MemberId;
+      assert(ids.indexOf(id) === i, 'the owners of a slot are distinct');
+      assert(members.has(id), 'owners and voters are members');
+    }
+  }
 }

@@ -2,7 +2,7 @@
 
 import type { Bus } from '../cluster/bus.ts';
 import { busMethod } from '../cluster/bus-method.ts';
-import { LATE_MS } from '../cluster/bus-silence.ts';
+import { DIAL_ROUND_TRIPS, LATE_MS } from '../cluster/bus-silence.ts';
 import { ByteReader } from '../cluster/byte-cursor.ts';
 import type { NodeName } from '../cluster/swim-message.ts';
 import type { Topology } from '../cluster/topology.ts';
@@ -32,23 +32,27 @@ export function connectPubSub({ server, keeper, bus, calls }: ClusterPubSubOptio
   const othersIn = (topology: Topology | undefined): NodeName[] =>
     (topology?.members ?? []).flatMap(({ id, identity }) => (id === keeper.self ? [] : [identity]));
   let members = othersIn(keeper.topology);
-  const ask = (member: NodeName, payload: Uint8Array, answered: (answer: Uint8Array | undefined) => void): void =>
-    calls.ask(
-      member,
-      { method: busMethod.INTEREST, payload },
-      answered,
-      INTEREST_TIMEOUT_MS + 4 * keeper.remoteRttMs(),
-    );
+  const ask = (member: NodeName, method: number, payload: Uint8Array): Promise<boolean | undefined> =>
+    new Promise((resolve) => {
+      const timeoutMs = INTEREST_TIMEOUT_MS + DIAL_ROUND_TRIPS * keeper.remoteRttMs();
+      calls.ask(member, { method, payload }, (answer) => resolve(answer && answer[0] === 1), timeoutMs);
+    });
   const routes = new PubSubRoutes({
     members: () => members,
     mayFollow: (member) => bus.isHealthy(member) && bus.capabilitiesOf(member)?.has('pubsub-interest') === true,
-    ask,
+    ask: (member, payload) => ask(member, busMethod.INTEREST, payload),
     publish: (member, payload) => calls.tell(member, busMethod.PUBLISH, payload),
     pauses: () => bus.pauses,
     nowMs: () => monotonicMs(env.clock),
     newSerial: () => Math.floor(env.random.next() * 2 ** 32),
   });
-  const followers = new PubSubFollowers({ timers: env.timers, topics, isHealthy: (name) => bus.isHealthy(name), ask });
+  const followers = new PubSubFollowers({
+    timers: env.timers,
+    topics,
+    isHealthy: (member) => bus.isHealthy(member),
+    meetAll: () => members.filter((name) => !bus.hasMet(name)).map((name) => ask(name, busMethod.PING, EMPTY)),
+    ask: (member, payload) => ask(member, busMethod.INTEREST, payload),
+  });
   pubsub.routes = routes;
   pubsub.followers = followers;
   pubsub.askOthers = (payload) => calls.askAll(busMethod.SURVEY, payload);

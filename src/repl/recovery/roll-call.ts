@@ -19,6 +19,9 @@
  * down completely starts as soon as a majority is up. A node that reaches no other node has no quorum anyway; it still
  * serves the levels that need only one replica (`one`, `available`).
  *
+ * The neighbours (cluster/neighbours.ts) are asked before the other members. Only they are sure to be connected to a
+ * running process with this node's identity, so a copy of its directory is refused before it leaves traces elsewhere.
+ *
  * A rollback goes undetected while every member that saw the lost part of the run is unreachable.
  *
  * A member whose release does not know RUN counts as having answered, because it reports a later run in its first
@@ -83,6 +86,8 @@ export class RollCall {
   private timer: Timer | undefined = undefined;
   private stopListening: (() => void) | undefined = undefined;
   private rounds = 0;
+  /** Whether the first request to each neighbour has ended. */
+  private hasAskedNeighbours = false;
   private isClosed = false;
 
   constructor(options: RollCallOptions) {
@@ -108,7 +113,7 @@ export class RollCall {
   reached(name: string): void {
     const id = this.options.view.topology?.members.find(({ identity }) => identity === name)?.id;
     const called = id === undefined ? undefined : this.called.get(id);
-    if (id !== undefined && called?.isUnderway === false && !this.isClosed) this.call(id, called);
+    if (id !== undefined && called !== undefined && !this.isClosed) this.call(id, called);
   }
 
   /**
@@ -149,15 +154,16 @@ export class RollCall {
    * neighbours, and to the members that have missed a request.
    */
   private round(): void {
-    const { env, recall, view } = this.options;
+    const { env, recall } = this.options;
     if (this.isClosed) return;
-    const members = (view.topology?.members ?? []).map(({ id }) => id).filter((id) => id !== view.self);
+    const members = this.others();
     const isWaiting = this.isWaiting;
+    this.hasAskedNeighbours ||= this.haveNeighboursEnded();
     for (const id of members) {
       const called = this.called.get(id) ?? { state: 'asked', isUnderway: false, isAnswered: false };
       this.called.set(id, called);
       const isDue = isWaiting ? called.state !== 'none' : !called.isAnswered || this.options.isNeighbour(id);
-      if (isDue && !called.isUnderway) this.call(id, called);
+      if (isDue) this.call(id, called);
     }
     this.confirmSlots();
     if (recall.unconfirmedSlots > 0 && ++this.rounds === WARN_AFTER_ROUNDS) {
@@ -168,7 +174,7 @@ export class RollCall {
         },
       );
     }
-    this.timer = env.timers.after(this.isWaiting ? RETRY_MS : REPORT_INTERVAL_MS, () => this.round());
+    this.timer = env.timers.after(this.isWaiting || !this.hasAskedNeighbours ? RETRY_MS : REPORT_INTERVAL_MS, () => this.round());
   }
 
   /**
@@ -180,7 +186,20 @@ export class RollCall {
     return recall.unconfirmedSlots > 0 || !this.mayVote(view.topology?.voters);
   }
 
+  private others(): MemberId[] {
+    const { topology, self } = this.options.view;
+    return (topology?.members ?? []).map(({ id }) => id).filter((id) => id !== self);
+  }
+
+  /** It is true at once if there are no other members than the neighbours, since nobody has to wait for them then. */
+  private haveNeighboursEnded(): boolean {
+    const others = this.others();
+    const neighbours = others.filter((id) => this.options.isNeighbour(id));
+    return neighbours.length === others.length || neighbours.every((id) => (this.called.get(id)?.state ?? 'asked') !== 'asked');
+  }
+
   private call(id: MemberId, called: Called): void {
+    if (called.isUnderway || !(this.hasAskedNeighbours || this.options.isNeighbour(id))) return;
     called.isUnderway = true;
     this.options.ask(id, (answer) => {
       called.isUnderway = false;

@@ -162,7 +162,7 @@ export class RangeTable {
   }
 
   private endRequestIfDone(): void {
-    if (!this.all.some((range) => this.isRequested(range))) this.requested = undefined;
+    if (this.requested !== undefined && !this.all.some((range) => this.isRequested(range))) this.requested = undefined;
   }
 }
 

@@ -292,6 +292,7 @@ export class SchedulerCore {
    */
   private nextRange(priority: RangePriority, view: SchedulerView, nowMs: number): Job | undefined {
     const { ranges, limits } = this;
+    if (priority === 'manual' && ranges.progress === undefined) return undefined;
     const isPaced = priority === 'periodic' && ranges.all.length > limits.rangesPerPeriod;
     if (isPaced && !this.hasCome(this.periodicAtMs, nowMs)) return undefined;
     let next: SharedRange | undefined;

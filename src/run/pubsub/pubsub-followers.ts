@@ -16,7 +16,7 @@ import { interestStep, writeChange, writeEverything } from './pubsub-interest.ts
 import { type Subscriber, type TopicKind, topicKind, type Topics } from './pubsub-topics.ts';
 
 /** A node with more topics than this asks for every message, which bounds the memory and the work of its followers. */
-export const MAX_CHANNELS = 65_536;
+const MAX_CHANNELS = 65_536;
 export const MAX_PATTERNS = 1_024;
 
 /** How often a follower with an outdated copy is told so. */
@@ -26,8 +26,13 @@ export interface FollowersDeps {
   readonly timers: Pick<Timers, 'after' | 'atTurnEnd'>;
   readonly topics: Pick<Topics<Subscriber>, 'count' | 'names'>;
   isHealthy(member: NodeName): boolean;
-  /** Sends an INTEREST request. `answered` gets undefined if it fails. */
-  ask(member: NodeName, payload: Uint8Array, answered: (answer: Uint8Array | undefined) => void): void;
+  /**
+   * Connects to the members that this process has not met yet, since they may still follow the previous one. Returns a
+   * promise for each.
+   */
+  meetAll(): Promise<unknown>[];
+  /** Sends an INTEREST request. Resolves to whether the member goes on following, or to undefined if the request fails. */
+  ask(member: NodeName, payload: Uint8Array): Promise<boolean | undefined>;
 }
 
 interface Follower {
@@ -43,8 +48,9 @@ export class PubSubFollowers {
   private readonly followers = new Map<NodeName, Follower>();
   /** The changes that have not been sent yet. */
   private changes: ByteWriter | undefined = undefined;
-  private readonly unanswered = new Set<Promise<void>>();
+  private readonly unanswered = new Set<Promise<unknown>>();
   private retry: Timer | undefined = undefined;
+  private hasAnnounced = false;
 
   constructor(deps: FollowersDeps) {
     this.deps = deps;
@@ -80,6 +86,8 @@ export class PubSubFollowers {
 
   /** Resolves when the followers know all subscriptions so far. Returns undefined if they do already. */
   announce(): Promise<unknown> | undefined {
+    if (!this.hasAnnounced) for (const met of this.deps.meetAll()) this.confirmAfter(met);
+    this.hasAnnounced = true;
     this.flush();
     this.cancelOutdated();
     return this.unanswered.size === 0 ? undefined : Promise.all(this.unanswered);
@@ -131,17 +139,18 @@ export class PubSubFollowers {
   private send(member: NodeName, follower: Follower, changes: Uint8Array): void {
     const step = follower.state === 'outdated' ? interestStep.CANCEL : interestStep.CHANGES;
     const payload = new ByteWriter().u8(step).u32(follower.serial).raw(changes).finish();
-    let resolve = (): void => {};
-    const answered = new Promise<void>((resolved) => (resolve = resolved));
-    this.unanswered.add(answered);
     follower.asked++;
-    this.deps.ask(member, payload, (answer) => {
+    const answered = this.deps.ask(member, payload).then((goesOn) => {
       follower.asked--;
-      this.unanswered.delete(answered);
-      resolve();
       if (this.followers.get(member) !== follower) return;
-      if (answer === undefined) this.outdate(follower);
-      else if (answer[0] !== 1) this.followers.delete(member);
+      if (goesOn === undefined) this.outdate(follower);
+      else if (!goesOn) this.followers.delete(member);
     });
+    this.confirmAfter(answered);
+  }
+
+  private confirmAfter(answered: Promise<unknown>): void {
+    this.unanswered.add(answered);
+    void answered.then(() => this.unanswered.delete(answered));
   }
 }

@@ -21,7 +21,7 @@ import type { TopicKind } from './pubsub-topics.ts';
 const MAX_HELD_BYTES = 1024 * 1024;
 
 /** A node that has published nothing for this long stops following, so that subscribers need not wait for it. */
-export const UNUSED_MS = 60_000;
+const UNUSED_MS = 60_000;
 
 export interface Publication {
   readonly kind: TopicKind;
@@ -35,8 +35,8 @@ export interface RoutesDeps {
   members(): readonly NodeName[];
   /** Whether the member is healthy, and its release answers INTEREST. */
   mayFollow(member: NodeName): boolean;
-  /** Sends an INTEREST request, and calls `ended` when it has been answered or has failed. */
-  ask(member: NodeName, payload: Uint8Array, ended: () => void): void;
+  /** Sends an INTEREST request, and resolves when it has been answered or has failed. */
+  ask(member: NodeName, payload: Uint8Array): Promise<unknown>;
   publish(member: NodeName, payload: Uint8Array): void;
   /** How often this process has been paused. */
   pauses(): number;
@@ -106,10 +106,10 @@ export class PubSubRoutes {
     const route: Route = { serial: deps.newSerial(), interest: undefined, held: [], heldBytes: 0 };
     routes.set(member, route);
     // The member sends its interest before it answers.
-    deps.ask(member, new ByteWriter().u8(interestStep.FOLLOW).u32(route.serial).finish(), () => {
+    void deps.ask(member, new ByteWriter().u8(interestStep.FOLLOW).u32(route.serial).finish()).then(() => {
       if (routes.get(member) === route && route.interest === undefined) this.forget(member);
     });
-    return routes.get(member);
+    return route;
   }
 
   private hold(member: NodeName, route: Route, publication: Publication): void {

@@ -16,6 +16,7 @@ const HELP = `npm run sim:scale -- [options]
   --members N,N,...    sizes of the clusters that have only the bus, gossip and the topology (default 10,100,1000)
   --placement N,N,...  sizes for which placement and the topology document are timed (default 10,100,1000)
   --seconds S          how long an idle cluster is watched, in simulated time (default 10)
+  --failures N         how many nodes lose power at once (default 1)
   --seed S             (default 1)
 If a list of sizes is given, the other lists are empty by default. The exit code is 1 if a target is missed.
 `;
@@ -28,10 +29,11 @@ const { values } = commandLine(
       members: { type: 'string' },
       placement: { type: 'string' },
       seconds: { type: 'string', default: '10' },
+      failures: { type: 'string', default: '1' },
       seed: { type: 'string', default: '1' },
     },
   },
-  ['seconds', 'seed'],
+  ['seconds', 'failures', 'seed'],
 );
 const seed = Number(values.seed);
 const seconds = Number(values.seconds);
@@ -44,7 +46,7 @@ const MAX_FAILURE_MS = 10_000;
 /** The time that a cluster gets after its start, in which gossip dies down and the first connections are closed. */
 const SETTLE_MS = 8_000;
 
-const OPERATIONS_PER_NODE = 50;
+const OPERATIONS_PER_NODE = 30;
 
 const firstFigures = new Map<string, number>();
 
@@ -77,8 +79,10 @@ async function showIdle(cluster: LargeCluster, kind: string): Promise<void> {
 }
 
 async function showFailure(cluster: LargeCluster): Promise<void> {
-  const tookMs = await cluster.fail([cluster.random.below(cluster.identities.length)]);
-  console.log(`  a power cut is known to every node after ${(tookMs / 1_000).toFixed(1)} s`);
+  // Identities are random, so consecutive members are as good as any.
+  const failing = [...cluster.identities.keys()].slice(-Number(values.failures));
+  const tookMs = await cluster.fail(failing);
+  console.log(`  a power cut of ${failing.length} is known to every node after ${(tookMs / 1_000).toFixed(1)} s`);
   if (tookMs > MAX_FAILURE_MS) miss('the failure was known too late');
 }
 
