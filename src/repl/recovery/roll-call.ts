@@ -174,7 +174,9 @@ export class RollCall {
         },
       );
     }
-    this.timer = env.timers.after(this.isWaiting || !this.hasAskedNeighbours ? RETRY_MS : REPORT_INTERVAL_MS, () => this.round());
+    this.timer = env.timers.after(this.isWaiting || !this.hasAskedNeighbours ? RETRY_MS : REPORT_INTERVAL_MS, () =>
+      this.round(),
+    );
   }
 
   /**
@@ -195,7 +197,10 @@ export class RollCall {
   private haveNeighboursEnded(): boolean {
     const others = this.others();
     const neighbours = others.filter((id) => this.options.isNeighbour(id));
-    return neighbours.length === others.length || neighbours.every((id) => (this.called.get(id)?.state ?? 'asked') !== 'asked');
+    return (
+      neighbours.length === others.length ||
+      neighbours.every((id) => (this.called.get(id)?.state ?? 'asked') !== 'asked')
+    );
   }
 
   private call(id: MemberId, called: Called): void {

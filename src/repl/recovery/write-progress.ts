@@ -75,18 +75,25 @@ export interface WriteProgressOptions {
   tell(member: MemberId, report: Uint8Array): void;
 }
 
+/** For each member, the WAL sequence numbers of the first and the last write that it is waiting to hear of. */
+type Debts = Map<MemberId, { readonly first: number; last: number }>;
+
+function addDebt(debts: Debts, member: MemberId, sequence: number): void {
+  const debt = debts.get(member);
+  if (debt === undefined) debts.set(member, { first: sequence, last: sequence });
+  else debt.last = sequence;
+}
+
 export class WriteProgress implements RowListener {
   private readonly options: WriteProgressOptions;
   /** The members whose release understands this node's reports of how far it has written. */
   private readonly listeners = new Set<MemberId>();
   /** For each member, this node's WAL sequence number at the last write that the member proposed or was sent. */
   private readonly shared = new Map<MemberId, number>();
-  /**
-   * For each member, a WAL sequence number of this node that must be reported to the member as soon as it is durable.
-   */
-  private readonly owed = new Map<MemberId, number>();
+  /** For each member, the writes that must be reported to it as soon as they are durable. */
+  private readonly owed: Debts = new Map();
   /** Like `owed`, but for the witnesses, whose reports may wait for the end of a pause. */
-  private readonly due = new Map<MemberId, number>();
+  private readonly due: Debts = new Map();
   /** The replica sets of the rows that were written since the last report. Used only in a large cluster. */
   private readonly touched = new Set<Owners>();
   /** The members whose last report names a member that is down. They rely on getting every later report. */
@@ -141,7 +148,7 @@ export class WriteProgress implements RowListener {
     if (isListening) this.listeners.add(member);
     else this.listeners.delete(member);
     this.reported.delete(member);
-    this.due.set(member, this.written);
+    addDebt(this.due, member, this.written);
     this.report();
   }
 
@@ -168,7 +175,7 @@ export class WriteProgress implements RowListener {
       // In a large cluster nothing is recorded in `shared`, so assume that every member took part in every write.
       for (const member of others) {
         this.shared.set(member, this.written);
-        this.due.set(member, this.written);
+        addDebt(this.due, member, this.written);
       }
     }
     this.isSmall = isSmall;
@@ -196,17 +203,17 @@ export class WriteProgress implements RowListener {
       const proposer = memberWithActor(view.topology, actor);
       if (proposer === undefined) continue;
       this.shared.set(proposer, written);
-      this.owed.set(proposer, written);
+      addDebt(this.owed, proposer, written);
     }
     for (const owners of new Set(slots.map((slot) => view.owners(slot)))) {
-      for (const member of distinctOwners(owners)) this.owed.set(member, written);
+      for (const member of distinctOwners(owners)) addDebt(this.owed, member, written);
     }
   }
 
   private noteWitnesses(): void {
     const { due, written } = this;
-    for (const member of this.isSmall ? this.listeners : this.relying) due.set(member, written);
-    for (const owners of this.touched) for (const member of distinctOwners(owners)) due.set(member, written);
+    for (const member of this.isSmall ? this.listeners : this.relying) addDebt(due, member, written);
+    for (const owners of this.touched) for (const member of distinctOwners(owners)) addDebt(due, member, written);
     this.touched.clear();
     due.delete(this.options.view.self);
   }
@@ -215,23 +222,25 @@ export class WriteProgress implements RowListener {
     const { store, timers } = this.options;
     this.noteProposers();
     const sequence = Math.min(this.written, store.durableSequence);
-    for (const [member, owed] of this.owed) {
-      this.tell(member, sequence);
-      if (owed <= sequence) this.owed.delete(member);
-    }
+    this.pay(this.owed, sequence);
     if (this.pause !== undefined) return;
     this.noteWitnesses();
     const witnesses = this.due.size;
-    let isAnyReported = false;
-    for (const [member, due] of this.due) {
-      isAnyReported = this.tell(member, sequence) || isAnyReported;
-      if (due <= sequence) this.due.delete(member);
-    }
-    if (!isAnyReported) return;
+    if (!this.pay(this.due, sequence)) return;
     this.pause = timers.after(PAUSE_MS_PER_MEMBER * (witnesses + 1), () => {
       this.pause = undefined;
       this.report();
     });
+  }
+
+  /** Reports `sequence` to the members that are waiting for a write up to it. Returns whether any was sent a report. */
+  private pay(debts: Debts, sequence: number): boolean {
+    let isAnyReported = false;
+    for (const [member, { first, last }] of debts) {
+      if (first <= sequence && this.tell(member, sequence)) isAnyReported = true;
+      if (last <= sequence) debts.delete(member);
+    }
+    return isAnyReported;
   }
 
   /**

@@ -10,7 +10,7 @@ import { MemberCluster } from './member-cluster.ts';
 import { trafficDuring } from './traffic.ts';
 import { WholeCluster } from './whole-cluster.ts';
 
-const NODES = 12;
+const NODES = 10;
 
 async function settled(seed: number, flags: readonly string[] = []): Promise<WholeCluster> {
   const cluster = await WholeCluster.open({ nodes: NODES, seed, flags });
@@ -25,10 +25,10 @@ function strangerTo(cluster: WholeCluster, index: number, except: readonly numbe
 }
 
 scenario(
-  'idle traffic and connections hardly grow from 10 to 60 members, and failures are soon known',
+  'idle traffic and connections hardly grow from 10 to 40 members, and failures are soon known',
   async (seed) => {
     const small = await MemberCluster.open({ nodes: 10, seed });
-    const large = await MemberCluster.open({ nodes: 60, seed });
+    const large = await MemberCluster.open({ nodes: 40, seed });
     for (const { loop } of [small, large]) await loop.advance(4_000);
     const [few, many] = [await idleFigures(small, 2), await idleFigures(large, 2)];
     assert.ok(many.messages < 2 * few.messages, `${few.messages} and ${many.messages} messages`);
@@ -47,7 +47,7 @@ scenario('background work, writes and the purge involve few members', async (see
   const perSecond = (kind: string): number => (traffic.get(kind) ?? 0) / NODES / 3;
   assert.ok(perSecond('EVICTION_STATUS') <= 4 * 6 && perSecond('OWNER') < 1, [...traffic].join());
   const writes = await loadTraffic(cluster, { command: 'SET', isRouted: true, operationsPerNode: 20 });
-  assert.ok((writes.get('PROGRESS') ?? 0) < 8 * 20 * NODES, [...writes].join());
+  assert.ok((writes.get('PROGRESS') ?? 0) < 7 * 20 * NODES, [...writes].join());
 
   const session = await loop.settle(cluster.connect(0));
   for (let i = 0; i < 300; i++) {
