@@ -18,6 +18,7 @@ const HELP = `npm run bench -- shards [options]
   --clients N       connections for each node process (default 50)
   --requests N      requests of one round without pipelining; five times as many with it (default 100000)
   --rounds N        rounds of each row, after one that warms up (default 3)
+  --warm-up N       seconds for which the first row warms up, since each process compiles its own code (default 40)
 `;
 
 /** The words of redis-benchmark for each kind of client. */
@@ -36,8 +37,15 @@ export async function run(words: readonly string[]): Promise<void> {
     clients: { type: 'string', default: '50' },
     requests: { type: 'string', default: '100000' },
     rounds: { type: 'string', default: '3' },
+    'warm-up': { type: 'string', default: '40' },
   } as const;
-  const { values } = commandLine(HELP, { args: words, options }, ['shards', 'clients', 'requests', 'rounds']);
+  const { values } = commandLine(HELP, { args: words, options }, [
+    'shards',
+    'clients',
+    'requests',
+    'rounds',
+    'warm-up',
+  ]);
   const shards = Number(values.shards);
   const kinds = values.kinds.split(',');
   if (shards < 2) refuse('--shards needs at least 2');
@@ -48,6 +56,7 @@ export async function run(words: readonly string[]): Promise<void> {
     servers.push(await startMachine(shards));
     const [single, sharded] = servers as [ServerProcess, ServerProcess];
     const lines: string[][] = [];
+    const warmAtMs = performance.now() + 1_000 * Number(values['warm-up']);
     for (const test of values.tests.split(',')) {
       for (const pipeline of values.pipelines.split(',').map(Number)) {
         const requests = Number(values.requests) * (pipeline > 1 ? PIPELINED_FACTOR : 1);
@@ -61,8 +70,12 @@ export async function run(words: readonly string[]): Promise<void> {
             return cpuPerRequest(sharded, its, ['-t', test, ...(KINDS[kind] ?? [])]);
           }),
         ];
+        while (performance.now() < warmAtMs) await inTurns(sides, 0);
         const [alone = [], ...others] = await inTurns(sides, Number(values.rounds));
-        const cells = others.flatMap((figures) => [fixed(median(figures), 2), fixed(median(ratios(figures, alone)), 2)]);
+        const cells = others.flatMap((figures) => [
+          fixed(median(figures), 2),
+          fixed(median(ratios(figures, alone)), 2),
+        ]);
         lines.push([`${test.toUpperCase()} P${pipeline}`, fixed(median(alone), 2), ...cells]);
       }
     }
