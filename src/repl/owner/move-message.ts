@@ -70,20 +70,35 @@ export interface MoveOwner {
    * yet.
    */
   raisePromises(slots: readonly SlotRange[], version: Version): boolean;
+  /** Whether one of these slots is moving to replicas none of which has it now. */
+  isInherited(slots: readonly SlotRange[]): boolean;
+  /** Resolves when everything that this replica has stored is fsynced. Rejects if the disk fails. */
+  sync(): Promise<void>;
 }
 
 /** Answers MOVE. `epochInForce` is the epoch of this node's topology. Throws `DamagedError` or `EngineError`. */
-export function answerMove(payload: Uint8Array, epoch: number, epochInForce: number, owner: MoveOwner): Uint8Array {
+export function answerMove(
+  payload: Uint8Array,
+  epoch: number,
+  epochInForce: number,
+  owner: MoveOwner,
+): Uint8Array | Promise<Uint8Array> {
   const request = decodeMoveRequest(payload);
   if (epochInForce < epoch) return NOT_YET;
   if (request.kind === 'raise') {
-    return owner.raisePromises(request.slots, request.version) ? Uint8Array.of(YES) : NOT_YET;
+    if (!owner.raisePromises(request.slots, request.version)) return NOT_YET;
+    if (!owner.isInherited(request.slots)) return Uint8Array.of(YES);
+    // All former replicas delete their rows next. Under `appendfsync everysec`, a power failure would then cost keys of
+    // any age, unless this replica has them on its disk.
+    if (!votesOnAll(owner, request.slots)) return NOT_YET;
+    return owner.sync().then(
+      () => Uint8Array.of(YES),
+      () => NOT_YET,
+    );
   }
   // A recovering replica must not confirm the fence, the first step of a move. The move would then rely on this
   // replica's list of rows, which might lack rows that were chosen with its vote.
-  for (const { from, end } of request.slots) {
-    for (let slot = from; slot < end; slot++) if (!owner.recall.votes(slot)) return NOT_YET;
-  }
+  if (!votesOnAll(owner, request.slots)) return NOT_YET;
   if (!owner.journals.endWide()) return NOT_YET;
   // The move waits for transactions that have uploaded a large value here ahead of their commit. A move copies only
   // rows, so the incoming replicas would lack the value and could not finish such a transaction.
@@ -92,4 +107,11 @@ export function answerMove(payload: Uint8Array, epoch: number, epochInForce: num
   answer[0] = YES;
   writeVersion(answer, 1, owner.highestPromise(request.slots));
   return answer;
+}
+
+function votesOnAll({ recall }: MoveOwner, slots: readonly SlotRange[]): boolean {
+  for (const { from, end } of slots) {
+    for (let slot = from; slot < end; slot++) if (!recall.votes(slot)) return false;
+  }
+  return true;
 }

@@ -30,9 +30,9 @@
 import { assert } from '../../util/assert.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
-import { isCurrent } from '../../cluster/topology.ts';
+import { isCurrent, type SlotEntry } from '../../cluster/topology.ts';
 import { EngineError, isCorruption } from '../../engine/engine-error.ts';
-import { lookup, type Store } from '../../engine/store.ts';
+import { lookup, type Store, syncStore } from '../../engine/store.ts';
 import type { Env } from '../../env/env.ts';
 import { Acceptor } from '../register/acceptor.ts';
 import type { CellMemory } from '../../keyspace/cells/cell-memory.ts';
@@ -534,6 +534,17 @@ export class Owner {
       for (let slot = from; slot < end; slot++) highest = maxVersion(highest, this.promises.highestIn(slot));
     }
     return highest;
+  }
+
+  isInherited(slots: readonly SlotRange[]): boolean {
+    const entries = this.view.topology?.slots ?? [];
+    const keepsNone = ({ owners: { current, incoming } }: SlotEntry): boolean =>
+      incoming.length > 0 && !incoming.some((id) => current.includes(id));
+    return slots.some(({ from, end }) => entries.slice(from, end).some(keepsNone));
+  }
+
+  sync(): Promise<void> {
+    return syncStore(this.store);
   }
 
   hasUploadBefore(slots: readonly SlotRange[], epoch: number): boolean {

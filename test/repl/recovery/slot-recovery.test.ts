@@ -84,7 +84,7 @@ void test('a suspect owner votes on nothing, moves nothing, takes what others ho
   assert.deepEqual(askNow(owner, late), amnesia);
   assert.equal(owner.held(row), undefined);
   const fence = encodeMoveRequest({ kind: 'fence', slots: [{ from: 0, end: 16_384 }] });
-  assert.deepEqual([...answerMove(fence, 1, 9, owner)], [0]);
+  assert.deepEqual([...(await answerMove(fence, 1, 9, owner))], [0]);
   // Below what it promised, as what others took from coordinators of before.
   const state = stringState('value', ballot(7));
   assert.ok(await owner.recall.restore(row, ballot(7), state));
@@ -98,7 +98,7 @@ void test('a suspect owner votes on nothing, moves nothing, takes what others ho
   assert.equal(Buffer.compare(held.value ?? new Uint8Array(), state), 0);
   const conflict = askNow(owner, { kind: 'prepare', row, ballot: ballot(40), have: ZERO_VERSION });
   assert.equal(conflict.kind, 'conflict', 'it promised that no more');
-  assert.notDeepEqual([...answerMove(fence, 1, 9, owner)], [0]);
+  assert.notDeepEqual([...(await answerMove(fence, 1, 9, owner))], [0]);
 });
 
 function collection(count: number, modified: Version): Uint8Array {

@@ -1,7 +1,7 @@
 /** The only replica of a key runs commands on its store. `npm run sim -- --one-copy` does the same under faults. */
 
 import assert from 'node:assert/strict';
-import { TRANSFER } from './centres.ts';
+import { KEYS, machineOf, TRANSFER } from './centres.ts';
 import { scenario } from './scenario.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
@@ -52,4 +52,21 @@ scenario('no increment at the only replica is lost beside transactions across no
   await stage.loop.advance(5_000);
   assert.equal(new Set((await Promise.all(replies)).filter((reply) => reply?.startsWith(':'))).size, 80);
   assert.equal(await stage.ask(owner, 'GET', 'k'), '$80');
+});
+
+scenario('a power failure right after a move of single copies loses no old key', async (seed) => {
+  const stage = await Stage.open({ seed, nodes: 2, later: 1, replicas: 1, appendfsync: 'everysec' });
+  await stage.askAll(
+    0,
+    KEYS.map((key) => ['SET', key, key]),
+  );
+  await stage.loop.advance(3_000);
+  machineOf(stage, 2).start();
+  const hasMoved = (): boolean => KEYS.some((key) => stage.ownersOf(key)[0] === 2) && stage.movingSlots(0) === 0;
+  await stage.until(hasMoved, 'keys have moved');
+  for (const machine of stage.machines) machine.end('power cut');
+  for (const machine of stage.machines) machine.start();
+  await stage.settled([0, 1, 2], 3);
+  await stage.loop.advance(3_000);
+  for (const key of KEYS) assert.equal(await stage.ask(0, 'GET', key), `$${key}`);
 });
