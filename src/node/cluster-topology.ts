@@ -108,7 +108,7 @@ export class ClusterTopology {
       looked: (outlook) => progress.looked(outlook),
     });
     const { features } = options.server.keyspace;
-    this.rebalance = new RebalanceControl({ env, keeper, register, features, progress, planning: { timers, measure } });
+    this.rebalance = new RebalanceControl({ env, keeper, register, features, progress, planning: { env, measure } });
     features.agreement = new TopologyFeatures({ env, keeper, register, bus });
     // Each member also lists the cluster's features in its own manifest, from which checkpoints and backups take them.
     keeper.onTopology((next) => {

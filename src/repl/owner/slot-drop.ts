@@ -32,6 +32,9 @@ const SLOTS_IN_BATCH = 64;
 /** The most cursor seeks in one tick. This many take about a millisecond. */
 const SEEKS_PER_TICK = 256;
 
+/** The pause after each batch, unless a slot is urgent. Nobody waits for the others, whereas clients wait for the CPU. */
+const PAUSE_MS = 5;
+
 /** The delay before a retry when the engine refuses writes. */
 const RETRY_MS = 500;
 
@@ -172,7 +175,7 @@ export class SlotDrop {
       cursor.close();
     }
     this.write(batch, dropped);
-    await turnEnd(this.env.timers);
+    await (this.urgentCount > 0 ? turnEnd(this.env.timers) : sleep(this.env.timers, PAUSE_MS));
   }
 
   /** Takes a slot that was found empty off the list of slots to delete, provided that `wanted` has a 1 for it. */

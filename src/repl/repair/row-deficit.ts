@@ -55,9 +55,15 @@ export class RowDeficit {
   private byOwner(): Map<MemberId, number[]> {
     const { view, slots } = this.options;
     const byOwner = new Map<MemberId, number[]>();
+    const entries = view.topology?.slots ?? [];
+    let owners: readonly MemberId[] | undefined;
+    let other: MemberId | undefined;
     for (const slot of slots()) {
-      const owners = view.topology?.slots[slot]?.owners.current ?? [];
-      const other = owners.find((id) => id !== view.self && view.isHealthy(id));
+      // Most slots have the replicas of the one before them.
+      if (entries[slot]?.owners.current !== owners) {
+        owners = entries[slot]?.owners.current;
+        other = owners?.find((id) => id !== view.self && view.isHealthy(id));
+      }
       if (other === undefined) continue;
       const known = byOwner.get(other);
       if (known === undefined) byOwner.set(other, [slot]);

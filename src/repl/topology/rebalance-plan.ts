@@ -1,10 +1,13 @@
 /** Plans the moves for a topology document without holding up clients, and estimates how much they will copy. */
 
 import type { MemberId } from '../../cluster/member.ts';
-import { hasQuorumWithout, sameMembers } from '../../cluster/owners.ts';
-import { isAnyMoving } from '../../cluster/slot-runs.ts';
+import { hasQuorumWithout, sameList, sameMembers } from '../../cluster/owners.ts';
+import { isAnyMoving, runsOf } from '../../cluster/slot-runs.ts';
 import { type Move, planMovesInSteps, type SlotEntry, type Topology } from '../../cluster/topology.ts';
-import { type Timers, turnEnd } from '../../env/env.ts';
+import { type Env, monotonicMs, sleep, turnEnd } from '../../env/env.ts';
+
+/** Planning pauses for this long whenever it has worked for this long, so that it does not occupy a whole core. */
+const SLICE_MS = 2;
 
 /** The estimated bytes of one replica of each slot. */
 export type SlotBytes = ArrayLike<number>;
@@ -17,7 +20,7 @@ export interface RebalancePlan {
 }
 
 export interface PlanDeps {
-  readonly timers: Pick<Timers, 'atTurnEnd'>;
+  readonly env: Pick<Env, 'clock' | 'timers'>;
   /** Asks the replicas for the sizes of their slots. Never rejects. */
   measure(): Promise<SlotBytes>;
 }
@@ -32,7 +35,12 @@ export async function planRebalance(topology: Topology, deps: PlanDeps): Promise
   if (topology.members.every(({ weight }) => weight === 0)) return { moves: [], slotBytes: [] };
   const steps = planMovesInSteps(topology);
   let step = steps.next();
-  for (; step.done !== true; step = steps.next()) await turnEnd(deps.timers);
+  const { clock, timers } = deps.env;
+  for (let restedMs = monotonicMs(clock); step.done !== true; step = steps.next()) {
+    const isDue = monotonicMs(clock) - restedMs >= SLICE_MS;
+    await (isDue ? sleep(timers, SLICE_MS) : turnEnd(timers));
+    if (isDue) restedMs = monotonicMs(clock);
+  }
   const moves = step.value;
   const isMoving = isAnyMoving(topology.slots);
   return { moves, slotBytes: moves.length > 0 || isMoving ? await deps.measure() : [] };
@@ -42,11 +50,15 @@ export async function planRebalance(topology: Topology, deps: PlanDeps): Promise
 export function transfersLeft({ slots }: Topology, planned: readonly Move[]): Transfer[] {
   const transfers: Transfer[] = [];
   const add = (slot: number, from: readonly MemberId[], to: readonly MemberId[]): void => {
-    transfers.push({ slot, from, to, gaining: to.filter((id) => !from.includes(id)) });
+    const last = transfers.at(-1);
+    // Most slots move like the one before them.
+    const isAlike = last?.from === from && sameList(last.to, to);
+    transfers.push({ slot, from, to, gaining: isAlike ? last.gaining : to.filter((id) => !from.includes(id)) });
   };
-  slots.forEach(({ owners }, slot) => {
-    if (owners.incoming.length > 0) add(slot, owners.current, owners.incoming);
-  });
+  for (const { from, end, entry } of runsOf(slots)) {
+    const { current, incoming } = entry.owners;
+    if (incoming.length > 0) for (let slot = from; slot < end; slot++) add(slot, current, incoming);
+  }
   for (const { slot, to } of planned) {
     const { current, incoming } = (slots[slot] as SlotEntry).owners;
     if (incoming.length === 0 && !sameMembers(current, to)) add(slot, current, to);

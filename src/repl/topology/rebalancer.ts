@@ -117,7 +117,7 @@ export class Rebalancer {
   private async plan(topology: Topology): Promise<void> {
     const wanted: Rebalancer['latest'] = { topology, moves: undefined };
     this.latest = wanted;
-    const { moves, slotBytes } = await planRebalance(topology, { timers: this.env.timers, measure: this.measure });
+    const { moves, slotBytes } = await planRebalance(topology, { env: this.env, measure: this.measure });
     if (this.latest !== wanted) return;
     wanted.moves = moves;
     this.slotBytes = slotBytes;
