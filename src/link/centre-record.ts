@@ -191,3 +191,8 @@ export function decodeRecord(bytes: Uint8Array): CentreRecord {
   reader.finish();
   return record;
 }
+
+/** Whether the record can have developed from `earlier`. If not, the restore of a backup has replaced it. */
+export function continues(record: CentreRecord, earlier: CentreRecord): boolean {
+  return record.id === earlier.id && record.serial >= earlier.serial;
+}

@@ -2,7 +2,7 @@
  * Reads and changes the centre's record, and keeps this node's copy of it. A single node stores it like any key of the
  * system database. In a cluster it is one register, so changes through different nodes are serialized.
  *
- * Invariant: the copy only moves forward. On a single node it is fsynced before anything else sees it.
+ * Invariant: the copy only moves forward, unless the restore of a backup has replaced the record. On a single node it is fsynced before anything else sees it.
  */
 
 import { CommandError } from '../commands/errors.ts';
@@ -17,7 +17,7 @@ import { untilLoaded } from '../run/search/waiting.ts';
 import type { Server } from '../run/server-state.ts';
 import { must } from '../util/assert.ts';
 import { copyOf, equalBytes, utf8 } from '../util/bytes.ts';
-import { type CentreRecord, decodeRecord, encodeRecord, factsOf, newRecord } from './centre-record.ts';
+import { type CentreRecord, continues, decodeRecord, encodeRecord, factsOf, newRecord } from './centre-record.ts';
 import type { Site, ValueChange } from './site.ts';
 
 const KEY = utf8('centre');
@@ -51,12 +51,13 @@ export class RecordStore {
   async refresh(): Promise<CentreRecord> {
     if (this.known === undefined) return await this.load();
     if (!this.site.isShared) return this.known;
-    return this.adopt(await this.site.readShared(RECORD_ROW));
+    const { known } = this;
+    return this.adoptStored(await this.site.readShared(RECORD_ROW), known);
   }
 
   /** Resolves to the record after the change. Rejects with a `CommandError`, an `EngineError`, or what `change` throws. */
   async change(change: RecordChange): Promise<CentreRecord> {
-    const { server, site } = this;
+    const { server, site, known } = this;
     if (site.nodes().length === 0) throw new CommandError(NOT_JOINED);
     // A new record would be newer than the one that the backup brings.
     if (server.restore?.isOn === true) throw new CommandError(RESTORING);
@@ -77,6 +78,12 @@ export class RecordStore {
     };
     const value = await (site.isShared ? site.changeShared(RECORD_ROW, changeValue) : this.changeOwn(changeValue));
     if (failure !== undefined) throw failure.thrown;
+    return this.adoptStored(value, known);
+  }
+
+  /** Takes a value that was read after the copy was `earlier`. Only a restore can have made it older than that. */
+  private adoptStored(value: Uint8Array | undefined, earlier: CentreRecord | undefined): CentreRecord {
+    if (value !== undefined && earlier !== undefined && !continues(decodeRecord(value), earlier)) this.forget();
     return this.adopt(value);
   }
 

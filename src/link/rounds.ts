@@ -10,7 +10,7 @@ import { syncStore } from '../engine/store.ts';
 import type { CentreId } from '../keyspace/rows/centre.ts';
 import { type Hlc, STAMPS_PER_MS } from '../keyspace/versions/hlc.ts';
 import type { LinkState } from '../run/link-control.ts';
-import type { CentreRecord } from './centre-record.ts';
+import { type CentreRecord, continues } from './centre-record.ts';
 import { afterGreetings, afterRound, fenceFor, nextGeneration, type NodeReport } from './floor-core.ts';
 import { lastBeat, withBeat } from './history.ts';
 import type { LinkDeps } from './link-deps.ts';
@@ -55,6 +55,7 @@ export class Rounds {
     const silent = nodes.filter((_, i) => answers[i] === undefined);
     this.haveAllAnswered = silent.length === 0;
     await records.change((record) => {
+      if (!continues(record, base)) return record;
       let next = record;
       // A new policy may link keys that are already stored, which only a comparison finds.
       if (policies !== record.policies) next = nextGeneration({ ...record, policies });
