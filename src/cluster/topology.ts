@@ -32,6 +32,7 @@ import { planTable, planTableInSteps, type SlotTable, type Steps } from './place
 import type { Policy } from './policy.ts';
 import { rackName } from './share.ts';
 import { SLOT_COUNT } from './slot.ts';
+import { changedRuns } from './slot-runs.ts';
 import { layoutText, NOT_STEERED, positionOf, type Steering } from './steering.ts';
 
 /** Far more than any intended cluster. The limit bounds the memory that a document from a peer can use. */
@@ -230,18 +231,25 @@ function startMoves(topology: Topology, moves: readonly Move[]): SlotEntry[] {
   assert(!topology.steering.isPaused, 'no move starts while rebalancing is paused');
   const slots = [...topology.slots];
   const shared = new Map<string, Owners>();
+  let last: { readonly entry: SlotEntry; readonly to: readonly MemberId[]; readonly moved: SlotEntry } | undefined;
   for (const { slot, to } of moves) {
     const entry = slots[slot];
     assert(
       entry !== undefined && entry.owners.incoming.length === 0,
       'a slot that starts to move is not moving already',
     );
+    // Most slots move like the one before them.
+    if (last?.entry === entry && sameList(last.to, to)) {
+      slots[slot] = last.moved;
+      continue;
+    }
     const current = entry.owners.current;
     const reorders = sameMembers(current, to);
     const name = `${reorders ? '' : current.join()}>${to.join()}`;
     const owners = shared.get(name) ?? (reorders ? { current: to, incoming: [] } : { current, incoming: to });
     shared.set(name, owners);
-    slots[slot] = { owners, since: reorders ? entry.since : topology.epoch };
+    last = { entry, to, moved: { owners, since: reorders ? entry.since : topology.epoch } };
+    slots[slot] = last.moved;
   }
   return slots;
 }
@@ -252,14 +260,19 @@ function endMoves(
   ownersAfter: (owners: Owners) => readonly MemberId[],
 ): SlotEntry[] {
   const slots = [...topology.slots];
-  const shared = new Map<string, Owners>();
+  const shared = new Map<string, SlotEntry>();
+  const after = new Map<Owners, SlotEntry>();
   for (const slot of ended) {
     const entry = slots[slot];
     assert(entry !== undefined && entry.owners.incoming.length > 0, 'a slot whose move ends is moving');
-    const current = ownersAfter(entry.owners);
-    const owners = shared.get(current.join()) ?? { current, incoming: [] };
-    shared.set(current.join(), owners);
-    slots[slot] = { owners, since: topology.epoch };
+    let next = after.get(entry.owners);
+    if (next === undefined) {
+      const current = ownersAfter(entry.owners);
+      next = shared.get(current.join()) ?? { owners: { current, incoming: [] }, since: topology.epoch };
+      shared.set(current.join(), next);
+      after.set(entry.owners, next);
+    }
+    slots[slot] = next;
   }
   return slots;
 }
@@ -342,13 +355,13 @@ export function isCurrent(topology: Topology, slot: number, epoch: number): bool
 /** Returns the decoded document `next`, reusing the `Owners` objects of `previous` where nothing has changed. */
 export function adoptTopology(previous: Topology | undefined, next: Topology): Topology {
   if (previous === undefined) return next;
-  const slots = next.slots.map((entry, slot) => {
-    const before = previous.slots[slot] as SlotEntry;
-    return before.since === entry.since && sameOwners(before.owners, entry.owners) ? before : entry;
-  });
+  const changed = changedRuns(next.slots, previous.slots).filter(
+    ({ entry, before }) => entry.since !== before.since || !sameOwners(entry.owners, before.owners),
+  );
+  const slots = changed.length === 0 ? undefined : [...previous.slots];
+  for (const { from, end, entry } of changed) slots?.fill(entry, from, end);
   const voters = sameOwners(previous.voters, next.voters) ? previous.voters : next.voters;
-  const isSame = slots.every((entry, slot) => entry === previous.slots[slot]);
-  return { ...next, slots: isSame ? previous.slots : slots, voters };
+  return { ...next, slots: slots ?? previous.slots, voters };
 }
 
 /** Throws if the document violates an invariant. */

@@ -106,8 +106,9 @@ export class ProgressDisplay {
     const { state, bytesTotal, bytesMoved, slotsTotal, slotsLeft } = status;
     const text = progressText(status);
     if (this.bar !== undefined) {
-      const done = bytesTotal > 0 ? bytesMoved / bytesTotal : (slotsTotal - slotsLeft) / Math.max(1, slotsTotal);
-      this.bar.update(done, { text });
+      // If the sample has missed large keys, the bytes reach their estimate while slots are still left.
+      const ofSlots = (slotsTotal - slotsLeft) / Math.max(1, slotsTotal);
+      this.bar.update(bytesMoved < bytesTotal ? bytesMoved / bytesTotal : ofSlots, { text });
       return;
     }
     const nowMs = monotonicMs(this.parts.clock);
