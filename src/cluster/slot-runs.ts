@@ -3,7 +3,13 @@
  * of a node look at each new document while clients wait, so they go through its runs, and not through 16,384 slots.
  */
 
-import type { SlotEntry } from './topology.ts';
+import type { Owners } from './owners.ts';
+
+export interface SlotEntry {
+  readonly owners: Owners;
+  /** Epoch in which `owners` last changed. */
+  readonly since: number;
+}
 
 /** The slots from `from` up to `end`, which is not included. */
 export interface SlotRun {

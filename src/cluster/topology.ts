@@ -32,7 +32,7 @@ import { planTable, planTableInSteps, type SlotTable, type Steps } from './place
 import type { Policy } from './policy.ts';
 import { rackName } from './share.ts';
 import { SLOT_COUNT } from './slot.ts';
-import { changedRuns } from './slot-runs.ts';
+import { changedRuns, type SlotEntry } from './slot-runs.ts';
 import { layoutText, NOT_STEERED, positionOf, type Steering } from './steering.ts';
 
 /** Far more than any intended cluster. The limit bounds the memory that a document from a peer can use. */
@@ -44,11 +44,7 @@ const MAX_LOST_MEMBERS = 2 * MAX_MEMBERS;
 /** A cluster with at least this many machines has five voters instead of three. */
 const MACHINES_FOR_FIVE_VOTERS = 7;
 
-export interface SlotEntry {
-  readonly owners: Owners;
-  /** Epoch in which `owners` last changed. */
-  readonly since: number;
-}
+export type { SlotEntry };
 
 export type LostMember = Pick<Member, 'identity' | 'dataCentre'>;
 
