@@ -20,7 +20,7 @@ const HELP = `npm run bench -- refill [options]
   --fields N       store the values in hashes with this many fields (default 0: in strings)
   --limit N        the limit of the row "limited", in MB a second (default 25)
   --only LIST      of grow,refill,limited (default all); the cluster grows in any case
-  --flags WORDS    further directives for every node, such as "--memory-budget 256mb"
+  --budget SIZE    the memory-budget of every node, such as 256mb (default: that of the server)
 `;
 
 const MB = 1e6;
@@ -205,20 +205,24 @@ async function replace(cluster: ClusterProcess, flags: readonly string[], data: 
 }
 
 export async function run(words: readonly string[]): Promise<void> {
-  const { values } = commandLine(HELP, {
-    args: words,
-    options: {
-      megabytes: { type: 'string', default: '2000' },
-      bytes: { type: 'string', default: '1000' },
-      fields: { type: 'string', default: '0' },
-      limit: { type: 'string', default: '25' },
-      only: { type: 'string', default: 'grow,refill,limited' },
-      flags: { type: 'string', default: '' },
+  const { values } = commandLine(
+    HELP,
+    {
+      args: words,
+      options: {
+        megabytes: { type: 'string', default: '2000' },
+        bytes: { type: 'string', default: '1000' },
+        fields: { type: 'string', default: '0' },
+        limit: { type: 'string', default: '25' },
+        only: { type: 'string', default: 'grow,refill,limited' },
+        budget: { type: 'string' },
+      },
     },
-  });
+    ['megabytes', 'bytes', 'fields', 'limit'],
+  );
   const data = new Dataset(Number(values.megabytes), Number(values.bytes), Number(values.fields));
   const wanted = values.only.split(',');
-  const flags = values.flags.split(' ').filter((word) => word !== '');
+  const flags = values.budget === undefined ? [] : ['--memory-budget', values.budget];
   console.log(
     `${await machine()}\n${whole(data.values)} values of ${data.valueBytes} bytes in ${whole(data.keys)} keys\n`,
   );

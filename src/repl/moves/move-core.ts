@@ -5,8 +5,8 @@
  * ```
  * 1         the topology says {O → O'}: a quorum is now a majority of O and a majority of O'   (before this core starts)
  * 2  FENCE  a majority of O has that epoch, and so refuses requests from earlier epochs
- * 3  COPY   whole slots on which a majority of O agrees go to the new replicas in bulk                   (bulk-copy.ts)
- *           in the others, each row that O lists is *settled*, so that a majority of O' has its last chosen version:
+ * 3  COPY   whole slots on which a majority of O agrees go to the new replicas in bulk (bulk-copy.ts). In the others,
+ *           each row that O lists is *settled*, so that a majority of O' has its last chosen version:
  *           - if a majority of O lists the same version, it is copied to the members of O' that lack it
  *           - otherwise, or if that fails, the row gets a no-op write under the joint quorum; the rest of O'
  *             receives it later, from a hint or from anti-entropy (repair/)
