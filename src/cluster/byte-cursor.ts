@@ -90,9 +90,13 @@ export class ByteWriter {
 
   /** UTF-8 after a length of one byte. Requires: at most 255 bytes. */
   text(value: string): this {
-    const bytes = utf8(value);
-    assert(bytes.length <= 0xff, 'a text of at most 255 bytes');
-    return this.u8(bytes.length).raw(bytes);
+    const length = Buffer.byteLength(value);
+    assert(length <= 0xff, 'a text of at most 255 bytes');
+    if (length !== value.length) return this.u8(length).raw(utf8(value));
+    // ASCII needs no encoder, which would allocate an array for each of the many names in gossip.
+    this.u8(length).reserve(length);
+    this.end = writeLatin1(this.bytes, this.end, value);
+    return this;
   }
 
   /** Bytes after a length of four bytes. */

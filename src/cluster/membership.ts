@@ -22,7 +22,7 @@ import type { DurableValues } from './durable-values.ts';
 import { priority } from './frame.ts';
 import { type MemberPorts, portsOf, portWords } from './member-ports.ts';
 import { decodeSwim, encodeSwim } from './swim-codec.ts';
-import { MAX_CALLED, type SwimConfig } from './swim-config.ts';
+import type { SwimConfig } from './swim-config.ts';
 import { SwimCore } from './swim-core.ts';
 import type { Known, News, NodeName, SwimEffect } from './swim-message.ts';
 import { WakeTimer } from './wake-timer.ts';
@@ -123,7 +123,7 @@ export class Membership {
   start(seeds: readonly string[]): void {
     if (this.state !== 'new') return;
     this.state = 'running';
-    const others = seeds.filter((seed) => seed !== this.address).slice(0, MAX_CALLED);
+    const others = seeds.filter((seed) => seed !== this.address);
     this.carryOut(this.core.step({ kind: 'start', seeds: others }, this.nowMs()));
     let expectedMs = this.nowMs() + LOOP_CHECK_MS;
     this.loopTimer = this.env.timers.every(LOOP_CHECK_MS, () => {

@@ -53,7 +53,7 @@ interface Probe {
 }
 
 type Alarm =
-  | { readonly kind: 'probe' | 'gossip' | 'compare' | 'reconnect' }
+  | { readonly kind: 'probe' | 'gossip' | 'compare' | 'reconnect' | 'ask-again' }
   | { readonly kind: 'no-answer' | 'give-up'; readonly probe: number }
   | { readonly kind: 'suspicion'; readonly name: NodeName; readonly incarnation: number };
 
@@ -132,7 +132,7 @@ export class SwimCore {
         this.contactUnknownSeeds();
         break;
       case 'message':
-        this.receive(event.address, event.message, nowMs);
+        this.receive(event, nowMs);
         break;
       case 'wake':
         this.wake(nowMs);
@@ -175,9 +175,14 @@ export class SwimCore {
     this.alarms.add(nowMs + this.random() * gossipIntervalMs, { kind: 'gossip' });
     this.alarms.add(nowMs + this.random() * pushPullIntervalMs, { kind: 'compare' });
     this.alarms.add(nowMs + this.random() * reconnectIntervalMs, { kind: 'reconnect' });
+    this.alarms.add(nowMs + gossipIntervalMs, { kind: 'ask-again' });
     this.tell(this.self, this.name);
     this.seeds = seeds;
-    for (const seed of seeds) this.compareWith(seed, true);
+    this.contactFirstSeeds();
+  }
+
+  private contactFirstSeeds(): void {
+    for (const seed of this.seeds.slice(0, MAX_CALLED)) this.compareWith(seed, true);
   }
 
   /** Contacts the seeds that are not the address of any known member. */
@@ -214,6 +219,13 @@ export class SwimCore {
           this.alarms.add(nowMs + this.config.reconnectIntervalMs, alarm);
           break;
         }
+        case 'ask-again': {
+          // If many nodes have started together, the seeds' first answers lacked most of them.
+          const first = this.seeds.slice(0, MAX_CALLED);
+          const [seed] = this.pick(1, ({ address }) => first.includes(address));
+          if (seed !== undefined) this.compareWith(seed.address, true);
+          break;
+        }
         case 'no-answer':
           this.askOthers(alarm.probe);
           break;
@@ -232,7 +244,7 @@ export class SwimCore {
     const target = this.nextTarget();
     if (target === undefined) {
       // No live member is known: the seeds missed the first message, or are down.
-      for (const seed of this.seeds) this.compareWith(seed, true);
+      this.contactFirstSeeds();
       return;
     }
     this.probe(target, false, nowMs);
@@ -304,8 +316,13 @@ export class SwimCore {
 
   // --- messages ----------------------------------------------------------------------------------------------------
 
-  private receive(address: string, message: SwimMessage, nowMs: number): void {
-    for (const news of message.news) this.learn(news, message.kind === 'compare', nowMs);
+  private receive({ from, address, message }: Extract<SwimEvent, { kind: 'message' }>, nowMs: number): void {
+    for (const news of message.news) {
+      // A member that is new only to this node is no news. A starting node would otherwise gossip the whole cluster.
+      const isCatchingUp = message.kind === 'compare' && news.name !== from && !this.members.has(news.name);
+      this.learn(news, message.kind === 'compare', nowMs);
+      if (isCatchingUp) this.news.drop(news.name);
+    }
     switch (message.kind) {
       case 'probe':
         this.send(address, { kind: 'ack', probe: message.probe, news: this.takeNews() });

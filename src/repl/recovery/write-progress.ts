@@ -210,9 +210,9 @@ export class WriteProgress implements RowListener {
     }
   }
 
-  private noteWitnesses(): void {
+  private noteReplicas(): void {
     const { due, written } = this;
-    for (const member of this.isSmall ? this.listeners : this.relying) addDebt(due, member, written);
+    if (this.touched.size === 0) return;
     for (const owners of this.touched) for (const member of distinctOwners(owners)) addDebt(due, member, written);
     this.touched.clear();
     due.delete(this.options.view.self);
@@ -223,8 +223,9 @@ export class WriteProgress implements RowListener {
     this.noteProposers();
     const sequence = Math.min(this.written, store.durableSequence);
     this.pay(this.owed, sequence);
+    this.noteReplicas();
     if (this.pause !== undefined) return;
-    this.noteWitnesses();
+    for (const member of this.isSmall ? this.listeners : this.relying) addDebt(this.due, member, this.written);
     const witnesses = this.due.size;
     if (!this.pay(this.due, sequence)) return;
     this.pause = timers.after(PAUSE_MS_PER_MEMBER * (witnesses + 1), () => {
@@ -237,7 +238,8 @@ export class WriteProgress implements RowListener {
   private pay(debts: Debts, sequence: number): boolean {
     let isAnyReported = false;
     for (const [member, { first, last }] of debts) {
-      if (first <= sequence && this.tell(member, sequence)) isAnyReported = true;
+      const isWaiting = first <= sequence && (this.reported.get(member) ?? 0) < last;
+      if (isWaiting && this.tell(member, sequence)) isAnyReported = true;
       if (last <= sequence) debts.delete(member);
     }
     return isAnyReported;

@@ -38,17 +38,31 @@ const { values } = commandLine(
 const seed = Number(values.seed);
 const seconds = Number(values.seconds);
 
-/** The targets, relative to the first size of a list. */
+/** The target for idle messages, relative to the first size of a list. */
 const MAX_IDLE_GROWTH = 3;
-const MAX_OPERATION_GROWTH = 1.1;
 const MAX_FAILURE_MS = 10_000;
 
+/**
+ * The messages that an operation needs in a cluster of any size. A small one needs fewer, because the client's node is
+ * often a replica, and reports of progress to the same node are combined. A write has two requests with their answers,
+ * and two reports from each replica. Forwarding it adds a request, its answer, and two records of its outcome.
+ */
+const LOADS = [
+  { command: 'SET', isRouted: true, bound: 10 },
+  { command: 'GET', isRouted: true, bound: 2 },
+  { command: 'SET', isRouted: false, bound: 14 },
+  { command: 'GET', isRouted: false, bound: 4 },
+] as const;
+
+/** The allowance for background traffic and new connections during the load, in messages per operation. */
+const BACKGROUND_MESSAGES = 1;
+
 /** The time that a cluster gets after its start, in which gossip dies down and the first connections are closed. */
-const SETTLE_MS = 8_000;
+const SETTLE_MS = 6_000;
 
 const OPERATIONS_PER_NODE = 30;
 
-const firstFigures = new Map<string, number>();
+const firstIdleMessages = new Map<string, number>();
 
 function sizesOf(given: string | undefined, byDefault: readonly number[]): readonly number[] {
   if (given === undefined) return (values.whole ?? values.members ?? values.placement) === undefined ? byDefault : [];
@@ -62,12 +76,6 @@ function miss(what: string): void {
   process.exitCode = 1;
 }
 
-function checkGrowth(name: string, figure: number, most: number): void {
-  const first = firstFigures.get(name) ?? figure;
-  firstFigures.set(name, first);
-  if (figure > most * first) miss(`${name} grew ${(figure / first).toFixed(2)} times`);
-}
-
 async function showIdle(cluster: LargeCluster, kind: string): Promise<void> {
   await cluster.loop.advance(SETTLE_MS);
   const { traffic, messages, connections, cpuMs } = await idleFigures(cluster, seconds);
@@ -75,7 +83,9 @@ async function showIdle(cluster: LargeCluster, kind: string): Promise<void> {
     `  idle, per node: ${messages.toFixed(1)} messages/s, ${connections.toFixed(1)} connections, ` +
       `${cpuMs.toFixed(2)} ms of CPU/s\n    ${trafficText(traffic, cluster.identities.length * seconds)}`,
   );
-  checkGrowth(`idle messages of ${kind}`, messages, MAX_IDLE_GROWTH);
+  const first = firstIdleMessages.get(kind) ?? messages;
+  firstIdleMessages.set(kind, first);
+  if (messages > MAX_IDLE_GROWTH * first) miss(`idle messages grew ${(messages / first).toFixed(2)} times`);
 }
 
 async function showFailure(cluster: LargeCluster): Promise<void> {
@@ -92,16 +102,13 @@ async function showWhole(nodes: number): Promise<void> {
   await showIdle(cluster, 'whole nodes');
   // Open the connections that the load needs.
   await loadTraffic(cluster, { command: 'GET', isRouted: false, operationsPerNode: nodes });
-  for (const isRouted of [true, false]) {
-    for (const command of ['SET', 'GET'] as const) {
-      const traffic = await loadTraffic(cluster, { command, isRouted, operationsPerNode: OPERATIONS_PER_NODE });
-      const operations = nodes * OPERATIONS_PER_NODE;
-      const name = `${command} at ${isRouted ? "the key's coordinator" : 'any node'}`;
-      const messages = totalOf(traffic) / operations;
-      console.log(`  ${name}: ${messages.toFixed(2)} messages\n    ${trafficText(traffic, operations)}`);
-      // At any node the figure rises towards a bound, as it gets less likely that the node is a replica of the key.
-      if (isRouted) checkGrowth(`messages per ${name}`, messages, MAX_OPERATION_GROWTH);
-    }
+  for (const { command, isRouted, bound } of LOADS) {
+    const traffic = await loadTraffic(cluster, { command, isRouted, operationsPerNode: OPERATIONS_PER_NODE });
+    const operations = nodes * OPERATIONS_PER_NODE;
+    const name = `${command} at ${isRouted ? "the key's coordinator" : 'any node'}`;
+    const messages = totalOf(traffic) / operations;
+    console.log(`  ${name}: ${messages.toFixed(2)} messages\n    ${trafficText(traffic, operations)}`);
+    if (messages > bound + BACKGROUND_MESSAGES) miss(`more than the ${bound} messages that do not depend on the size`);
   }
   console.log(`  under that load, per node: ${cluster.connections.toFixed(1)} connections`);
   await showFailure(cluster);

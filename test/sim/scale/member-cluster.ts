@@ -15,6 +15,9 @@ import type { Life } from '../event-loop.ts';
 import type { Host } from '../node/network.ts';
 import { BUS_PORT, hostOf, LargeCluster, type Mesh, plannedTopology } from './large-cluster.ts';
 
+/** The time within which all nodes start. */
+const STARTING_MS = 100;
+
 interface Station {
   readonly host: Host;
   readonly values: DurableValues;
@@ -37,6 +40,7 @@ export class MemberCluster extends LargeCluster {
       };
       stations.push({ host: network.addHost(hostOf(index), true), values, running: undefined });
       await cluster.start(index);
+      await cluster.loop.advance(STARTING_MS / nodes);
     }
     await cluster.untilAllAreUp();
     return cluster;
