@@ -229,13 +229,23 @@ export class Dispatcher {
     }
   }
 
-  private route(client: Client, command: AnyCommand, args: Args): Reply | Promise<Reply> | PendingReply {
+  /** `hasWaited`: the command has been delayed already, for example to load a block. */
+  private route(
+    client: Client,
+    command: AnyCommand,
+    args: Args,
+    hasWaited = false,
+  ): Reply | Promise<Reply> | PendingReply {
     const { cluster } = this;
     if (cluster?.takes(command) === true) {
       const { sole } = cluster;
       const own =
         sole?.admits(client, command, args) === true ? this.runAsSoleReplica(sole, client, command, args) : undefined;
-      if (own !== undefined) return own;
+      if (own instanceof Miss) {
+        // A miss may keep a cursor open until it is loaded. A failure to load shows again in the next attempt.
+        const loaded = own.load().catch(() => undefined);
+        if (!hasWaited) return this.runLater(client, command, args.copy(), loaded);
+      } else if (own !== undefined) return own;
       this.endedUs = 0;
       if (client.tracking !== undefined) this.server.tracking.noteShared(client, command, args);
       const reply = this.startShared(cluster, client, command, args);
@@ -267,10 +277,15 @@ export class Dispatcher {
   }
 
   /**
-   * Like `runNow`, for a key of which this node is the only replica. Returns undefined, without any effect, unless the
-   * command succeeds within this tick. Its usual route then finds the same error, or waits for the disk.
+   * Like `runNow`, for a key of which this node is the only replica. If the command does not succeed within this tick,
+   * it has no effect, and the result is the `Miss` or undefined. Its usual route then finds the same error, if any.
    */
-  private runAsSoleReplica(sole: SoleReplica, client: Client, command: AnyCommand, args: Args): Reply | undefined {
+  private runAsSoleReplica(
+    sole: SoleReplica,
+    client: Client,
+    command: AnyCommand,
+    args: Args,
+  ): Reply | Miss | undefined {
     const { server, view } = this;
     const startUs = this.endedUs > 0 ? this.endedUs : server.env.clock.monotonicUs();
     this.begin(view, command, client, this.wallMs(startUs));
@@ -283,9 +298,7 @@ export class Dispatcher {
       reply = this.runHandler(view, command, args, client.context) as Reply;
       if (!sole.mayCommit(view)) return undefined;
     } catch (thrown) {
-      // A miss may keep a cursor open until it is loaded.
-      if (thrown instanceof Miss) thrown.load().catch(() => undefined);
-      return undefined;
+      return thrown instanceof Miss ? thrown : undefined;
     }
     view.showsBytes = mayShowRows(command, reply);
     try {
@@ -612,7 +625,7 @@ export class Dispatcher {
     if (refused !== undefined) return refuseQueued(client, command, refused);
     client.cluster.once = once;
     this.endedUs = 0;
-    const reply = this.route(client, command, args);
+    const reply = this.route(client, command, args, true);
     client.cluster.once = undefined;
     if (reply instanceof Promise) return await reply;
     if (reply instanceof PendingReply) return await whenSettled(reply);
