@@ -34,9 +34,9 @@ function keepCounting(port: number): () => Promise<void> {
   const client = new Redis({ port, maxRetriesPerRequest: 0, autoResendUnfulfilledCommands: false });
   client.on('error', () => {});
   const counters = Array.from({ length: 16 }, (_, i) => ({ key: `counter:${port}:${i}`, acknowledged: 0, sent: 0 }));
-  let isOver = false;
+  const over = new AbortController();
   const counting = (async () => {
-    while (!isOver) {
+    while (!over.signal.aborted) {
       for (const counter of counters) {
         counter.sent++;
         counter.acknowledged += await client.incr(counter.key).then(
@@ -48,7 +48,7 @@ function keepCounting(port: number): () => Promise<void> {
     }
   })();
   return async () => {
-    isOver = true;
+    over.abort();
     await counting;
     client.disconnect();
     for (const { key, acknowledged, sent } of counters) {

@@ -70,7 +70,7 @@ export class ShardProcess {
     const refusal = await serving?.call('stop', now).catch(messageOf);
     process?.kill();
     const isClean = await process?.exited;
-    if (serving !== undefined && isClean === false) throw new Error(`shard ${this.index}: ${refusal}`);
+    if (serving !== undefined && isClean === false) throw new Error(`shard ${this.index}: ${String(refusal)}`);
   }
 
   /** Resolves when the new process serves. */

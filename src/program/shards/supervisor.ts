@@ -170,7 +170,10 @@ export class Supervisor implements Served {
   private async moveMachine(asking: number, address: string): Promise<void> {
     await this.starting;
     const { moved } = await this.resharding.beginMove(address);
-    if (asking === 0) return await moved;
+    if (asking === 0) {
+      await moved;
+      return;
+    }
     // Any other shard is retired on the way, so it must answer its client first.
     moved.catch((error: unknown) => {
       this.options.env.log.error('failed to join the other cluster', { at: address, reason: messageOf(error) });
