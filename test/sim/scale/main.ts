@@ -58,7 +58,7 @@ const LOADS = [
 const BACKGROUND_MESSAGES = 1;
 
 /** The time that a cluster gets after its start, in which gossip dies down and the first connections are closed. */
-const SETTLE_MS = 6_000;
+const SETTLE_MS = 4_000;
 
 const OPERATIONS_PER_NODE = 30;
 
@@ -118,7 +118,6 @@ async function showWhole(nodes: number): Promise<void> {
 async function showMembers(nodes: number): Promise<void> {
   console.log(`${nodes} members with only the bus, gossip and the topology`);
   const cluster = await MemberCluster.open({ nodes, seed });
-  console.log(`  started together, they all know each other after ${(cluster.loop.nowUs / 1e6).toFixed(1)} s`);
   await showIdle(cluster, 'members');
   await showFailure(cluster);
   console.log(`  a new topology reaches every node after ${((await cluster.spreadEpoch()) / 1_000).toFixed(1)} s`);

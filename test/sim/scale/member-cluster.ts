@@ -4,7 +4,9 @@ import { Bus } from '../../../src/cluster/bus.ts';
 import { busMethod } from '../../../src/cluster/bus-method.ts';
 import { OWN_DIGEST } from '../../../src/cluster/capabilities.ts';
 import type { DurableValues } from '../../../src/cluster/durable-values.ts';
+import { messageType, priority } from '../../../src/cluster/frame.ts';
 import { Membership } from '../../../src/cluster/membership.ts';
+import { encodeSwim } from '../../../src/cluster/swim-codec.ts';
 import { applyChanges } from '../../../src/cluster/topology.ts';
 import { encodeTopology } from '../../../src/cluster/topology-codec.ts';
 import { connectMesh } from '../../../src/node/cluster-mesh.ts';
@@ -14,9 +16,6 @@ import { silent } from '../../support/silent-log.ts';
 import type { Life } from '../event-loop.ts';
 import type { Host } from '../node/network.ts';
 import { BUS_PORT, hostOf, LargeCluster, type Mesh, plannedTopology } from './large-cluster.ts';
-
-/** The time within which all nodes start. */
-const STARTING_MS = 100;
 
 interface Station {
   readonly host: Host;
@@ -39,9 +38,9 @@ export class MemberCluster extends LargeCluster {
         setValue: async (name, value) => void stored.set(name, value),
       };
       stations.push({ host: network.addHost(hostOf(index), true), values, running: undefined });
-      await cluster.start(index);
-      await cluster.loop.advance(STARTING_MS / nodes);
+      await cluster.start(index, { hasSeeds: false });
     }
+    cluster.introduce();
     await cluster.untilAllAreUp();
     return cluster;
   }
@@ -58,7 +57,7 @@ export class MemberCluster extends LargeCluster {
   }
 
   /** Starts a node, whose parts are connected as in node/cluster.ts. */
-  async start(index: number): Promise<void> {
+  async start(index: number, { hasSeeds } = { hasSeeds: true }): Promise<void> {
     const { loop, network } = this;
     const station = must(this.stations[index], 'the node exists');
     const { host, values } = station;
@@ -82,8 +81,23 @@ export class MemberCluster extends LargeCluster {
     bus.onNotice(busMethod.SWIM, membership.onNotice);
     bus.onRequest(busMethod.TOPOLOGY_GET, keeper.onGet);
     await bus.listen({ host: host.name, port: BUS_PORT });
-    membership.start(must(keeper.topology, 'the node has a topology').members.map(busAddress));
+    membership.start(hasSeeds ? must(keeper.topology, 'the node has a topology').members.map(busAddress) : []);
     station.running = { life, mesh: { bus, keeper, membership } };
+  }
+
+  /**
+   * Gives every node the full state of gossip, as a seed of a running cluster would. Nodes that all start together
+   * gossip about each other for many seconds, which would take most of a run's time.
+   */
+  private introduce(): void {
+    const { running } = this;
+    const records = running.flatMap(({ membership }) => membership.all());
+    const news = records.map((record) => ({ ...record, from: record.name }));
+    const { name: from, address } = must(records[0], 'there is a node');
+    const payload = encodeSwim({ from, address, message: { kind: 'compare', reply: false, news } });
+    const header = { type: messageType.NOTICE, priority: priority.CONTROL, requestId: 0, timeLeftMs: 0, epoch: 0 };
+    const message = { ...header, method: busMethod.SWIM, payload };
+    for (const { membership } of running) membership.onNotice({ from, address, message, isLate: false });
   }
 
   /** Gives one node the next topology, and returns the milliseconds until every node uses it. */
