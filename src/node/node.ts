@@ -229,7 +229,10 @@ export class Node {
       areSystemKeysConfirmed: () => this.cluster?.systemStamps.areConfirmed === true,
     });
     server.shutdown = async ({ now }) => {
-      if (machine.shard !== undefined) return await machine.shard.shutDown(now);
+      if (machine.shard !== undefined) {
+        await machine.shard.shutDown(now);
+        return;
+      }
       await this.close(now ? 0 : SHUTDOWN_GRACE_MS);
       options.onShutdown(false);
     };

@@ -104,6 +104,8 @@ export class SlotMove {
       case 'settle':
         this.settle(core, driver, effect);
         break;
+      case 'bulk-copy':
+        throw new Error('this driver copies row by row, so the move must not ask for a bulk copy');
       case 'done':
         this.complete();
         break;

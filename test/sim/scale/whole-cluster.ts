@@ -29,7 +29,9 @@ export class WholeCluster extends LargeCluster {
     const { nodes, seed, flags = [] } = options;
     const cluster = new WholeCluster(seed);
     const { errors, identities, loop, machines, network, random } = cluster;
-    const note = (event: string): void => void (event.includes(' error: ') && errors.push(event));
+    const note = (event: string): void => {
+      if (event.includes(' error: ')) errors.push(event);
+    };
     const world = { loop, network, random, note, violation: (what: string) => void errors.push(what) };
     const setting = { nodes, replicas: 3, appendfsync: 'everysec', requestTimeoutMs: 2_000, copyThreshold: 1 << 20 };
     for (let index = 0; index < nodes; index++) {
