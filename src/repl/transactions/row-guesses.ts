@@ -20,6 +20,7 @@ import {
   decodeRowState,
   encodeRowState,
   hasCausalHistory,
+  isDeletedState,
   isDelta,
   isLockedState,
   unlockedState,
@@ -108,9 +109,17 @@ export class RowGuesses {
   private isSame(guessed: Uint8Array | undefined, found: Uint8Array | undefined, nowMs: number): boolean {
     const wasLive = markOfState(guessed, this.madeAtMs).live;
     if (wasLive !== markOfState(found, nowMs).live) return false;
-    if (!wasLive && !hasCausalHistory(guessed) && !hasCausalHistory(found)) return true;
+    if (isBlank(guessed) && isBlank(found)) return true;
     return guessed !== undefined && found !== undefined && equalBytes(comparable(guessed), comparable(found));
   }
+}
+
+/**
+ * Whether commands treat the row like one that was never written. An expired row is not blank, because the command that
+ * finds it deletes it and publishes the `expired` event.
+ */
+function isBlank(state: Uint8Array | undefined): boolean {
+  return state === undefined || (isDeletedState(state) && !hasCausalHistory(state));
 }
 
 /** Clears the generation in the state of a large collection, because it differs between replicas of the same version. */

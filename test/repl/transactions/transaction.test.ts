@@ -325,6 +325,20 @@ void test('a row whose deadline has passed since the guess is read again', async
   assert.equal(walked.runs, 2);
 });
 
+void test('an expired row is read again if it has been deleted since the guess, so that it expires only once', async () => {
+  const world = new World();
+  const modified = { stamp: 5, actor: 1 };
+  const state = encodeRowState({ type: rowType.STRING, expiresAtMs: 999, modified, value: Buffer.from('expired') });
+  world.rows.set(ROW, { version: modified, state });
+  const walked = walk(world, ROW);
+  world.before = () => {
+    if (world.rows.get(ROW)?.state === state) world.rows.delete(ROW);
+  };
+  const run = { rows: new Map([[ROW, []]]), deadlineMs: 20_000, body: walked.body, scouts: true };
+  assert.equal(await new Transactions(world).run(run), 'committed');
+  assert.deepEqual([walked.runs, walked.seen], [2, ['']]);
+});
+
 void test('rows without a copy here are taken for absent: a script that looks for one that is there ends all the same', async () => {
   const world = new World();
   let runs = 0;
