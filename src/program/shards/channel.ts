@@ -13,7 +13,8 @@ type Message =
   | { readonly id: number; readonly result: unknown }
   | { readonly id: number; readonly error: string };
 
-type Functions<T> = { readonly [Name in keyof T]: (...args: never[]) => unknown };
+/** A function of a channel has at most three parameters. */
+type Functions<T> = { readonly [Name in keyof T]: (first: never, second: never, third: never) => unknown };
 
 /** The other process ended before it answered. */
 export class ChannelClosed extends Error {
@@ -58,12 +59,9 @@ export class Channel<Theirs extends Functions<Theirs>> {
     const { id } = message;
     if ('name' in message) {
       try {
-        const result: unknown = await Reflect.apply(
-          Reflect.get(this.own, message.name) as () => unknown,
-          this.own,
-          message.args,
-        );
-        this.send({ id, result });
+        const method = Reflect.get(this.own, message.name) as (...args: unknown[]) => unknown;
+        const [first, second, third] = message.args;
+        this.send({ id, result: await method.call(this.own, first, second, third) });
       } catch (error) {
         this.send({ id, error: messageOf(error) });
       }

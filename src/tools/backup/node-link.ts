@@ -42,7 +42,12 @@ export class NodeLink {
 
   /** Like `call`, for what a slow disk may delay. */
   callDisk(...words: readonly (string | Uint8Array)[]): Promise<Answer> {
-    return this.inTurn((client) => client.call(...words), 1, DISK_PATIENCE_MS);
+    return this.callDiskList(words);
+  }
+
+  /** Like `callDisk`, for any number of words. */
+  callDiskList(words: readonly (string | Uint8Array)[]): Promise<Answer> {
+    return this.inTurn((client) => client.callList(words), 1, DISK_PATIENCE_MS);
   }
 
   /** Like `call`, for a question that may be asked again when the connection is lost. */

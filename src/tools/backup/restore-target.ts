@@ -103,7 +103,7 @@ export class RestoreTarget {
   async setUp(links: readonly NodeLink[], name: string, list: BackupList): Promise<void> {
     const policies = JSON.stringify(topologyOf(list)?.policies ?? []);
     const features = new Set(list.nodes.flatMap((node) => node.features ?? []));
-    for (const link of links) await link.callDisk('KV.RESTORE', 'SETUP', name, policies, ...features);
+    for (const link of links) await link.callDiskList(['KV.RESTORE', 'SETUP', name, policies, ...features]);
   }
 
   /** Asks all nodes at once, since none can finish without a majority. */

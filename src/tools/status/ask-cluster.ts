@@ -82,7 +82,7 @@ async function askNode(parts: AskParts, at: Address, login: Login, member: Membe
   };
   try {
     return await withNode(parts, at, login, async (server) => {
-      const info = fieldsIn(await server.call(...infoCommand(member)));
+      const info = fieldsIn(await server.callList(infoCommand(member)));
       const id = info.get('node_id');
       if (member !== undefined && !isThere({ member }) && id !== undefined && id !== member.id) {
         return failed('replaced', 'another node runs at its address');
