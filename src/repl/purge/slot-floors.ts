@@ -32,6 +32,9 @@ export class SlotFloors {
   private readonly confirmed = new Float64Array(SLOT_COUNT);
   private readonly values: DurableValues;
   private clusterId = '';
+  /** The latest write that has begun. It never rejects. */
+  private writing: Promise<unknown> = Promise.resolve();
+  private nextWrite: Promise<void> | undefined = undefined;
 
   /**
    * `inForce` holds the purge watermark in effect for each slot. The caller shares the array, and this class updates it
@@ -95,7 +98,21 @@ export class SlotFloors {
     return true;
   }
 
-  private async write(): Promise<void> {
+  /**
+   * Makes the watermarks durable. Callers share a write that has not begun yet, because a purge sends one request for
+   * each replica set, and a large cluster has hundreds of them at each node.
+   */
+  private write(): Promise<void> {
+    this.nextWrite ??= this.writing.then(() => {
+      this.nextWrite = undefined;
+      const written = this.values.setValue(SLOT_FLOORS, this.encode());
+      this.writing = written.catch(() => undefined);
+      return written;
+    });
+    return this.nextWrite;
+  }
+
+  private encode(): Uint8Array {
     const value = new Uint8Array(2 * BYTES + this.clusterId.length);
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const agreed = this.agreed[slot] as number;
@@ -106,7 +123,7 @@ export class SlotFloors {
       writeU64(value, BYTES + 8 * slot, confirmed);
     }
     value.set(Buffer.from(this.clusterId, 'latin1'), 2 * BYTES);
-    await this.values.setValue(SLOT_FLOORS, value);
+    return value;
   }
 }
 
