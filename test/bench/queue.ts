@@ -93,8 +93,10 @@ export async function run(words: readonly string[]): Promise<void> {
     const referenceOf = (i: number): number => (beside === undefined ? 0 : i % references.length);
     const samples = contenders.map((): Rates[] => []);
     for (let round = -Number(values.warm); round < Number(values.rounds); round++) {
-      for (const [i, { port, prefix }] of contenders.entries()) {
-        const rates = await measure(port, prefix, `q${round}`, Number(values.jobs));
+      for (const [i, { name, port, prefix }] of contenders.entries()) {
+        const rates = await measure(port, prefix, `q${round}`, Number(values.jobs)).catch((cause: unknown) => {
+          throw new Error(`a job failed at "${name}"`, { cause });
+        });
         if (round >= 0) samples[i]?.push(rates);
       }
     }

@@ -40,6 +40,12 @@ export interface StartOptions {
   readonly killAfterMs?: number;
 }
 
+/** A test that fails must not leave its servers behind. */
+const running = new Set<ChildProcess>();
+process.once('exit', () => {
+  for (const child of running) child.kill('SIGKILL');
+});
+
 /** A running server. */
 export class ServerProcess {
   readonly port: number;
@@ -60,10 +66,8 @@ export class ServerProcess {
     const keep = (chunk: Buffer): void => {
       this.text = (this.text + chunk.toString()).slice(-OUTPUT_KEPT);
     };
-    // A test that fails must not leave its servers behind.
-    const killAtExit = (): void => void child.kill('SIGKILL');
-    process.once('exit', killAtExit);
-    child.once('close', () => process.off('exit', killAtExit));
+    running.add(child);
+    child.once('close', () => running.delete(child));
     child.stdout?.on('data', keep);
     child.stderr?.on('data', keep);
     this.exited = new Promise((resolve) => {
