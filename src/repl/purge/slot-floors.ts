@@ -16,6 +16,7 @@
 
 import { assert } from '../../util/assert.ts';
 import { latin1 } from '../../util/bytes.ts';
+import { SharedWrite } from '../../util/shared-write.ts';
 import { readU64, writeU64 } from '../../cluster/big-endian.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
@@ -31,10 +32,9 @@ export class SlotFloors {
   /** Each slot's purge watermark to which all members have agreed. It comes into force once it is durable here. */
   private readonly confirmed = new Float64Array(SLOT_COUNT);
   private readonly values: DurableValues;
+  /** A purge sends one request for each replica set, and a large cluster has hundreds of them at each node. */
+  private readonly writes = new SharedWrite(() => this.write());
   private clusterId = '';
-  /** The latest write that has begun. It never rejects. */
-  private writing: Promise<unknown> = Promise.resolve();
-  private nextWrite: Promise<void> | undefined = undefined;
 
   /**
    * `inForce` holds the purge watermark in effect for each slot. The caller shares the array, and this class updates it
@@ -80,7 +80,7 @@ export class SlotFloors {
   /** Records that all rows of these slots at or below the purge watermark `floor` are durable at this node. */
   async agree(slots: readonly SlotRange[], floor: number): Promise<void> {
     raise(this.agreed, slots, floor);
-    await this.write();
+    await this.writes.request();
   }
 
   /**
@@ -91,28 +91,14 @@ export class SlotFloors {
     if (!this.hasAgreed(slots, floor)) return false;
     const { clusterId } = this;
     raise(this.confirmed, slots, floor);
-    await this.write();
+    await this.writes.request();
     // This node may have joined another cluster during the write. The old cluster's watermark must not apply there.
     if (this.clusterId !== clusterId) return false;
     raise(this.inForce, slots, floor);
     return true;
   }
 
-  /**
-   * Makes the watermarks durable. Callers share a write that has not begun yet, because a purge sends one request for
-   * each replica set, and a large cluster has hundreds of them at each node.
-   */
-  private write(): Promise<void> {
-    this.nextWrite ??= this.writing.then(() => {
-      this.nextWrite = undefined;
-      const written = this.values.setValue(SLOT_FLOORS, this.encode());
-      this.writing = written.catch(() => undefined);
-      return written;
-    });
-    return this.nextWrite;
-  }
-
-  private encode(): Uint8Array {
+  private async write(): Promise<void> {
     const value = new Uint8Array(2 * BYTES + this.clusterId.length);
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const agreed = this.agreed[slot] as number;
@@ -123,7 +109,7 @@ export class SlotFloors {
       writeU64(value, BYTES + 8 * slot, confirmed);
     }
     value.set(Buffer.from(this.clusterId, 'latin1'), 2 * BYTES);
-    return value;
+    await this.values.setValue(SLOT_FLOORS, value);
   }
 }
 

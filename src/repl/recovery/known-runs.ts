@@ -23,6 +23,7 @@
  * fails, the node answers anyway and keeps the run only in memory.
  */
 
+import { SharedWrite } from '../../util/shared-write.ts';
 import { readU64, writeU64 } from '../../cluster/big-endian.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
@@ -77,9 +78,8 @@ export class KnownRuns {
   private readonly runs = new Map<NodeName, KnownRun>();
   /** For each member, the newest upper bound on its clock (clock ceiling, hlc.ts) that this node has stored on disk. */
   private readonly written = new Map<NodeName, number>();
-  /** The latest write, and the one that waits for it and has not begun yet. */
-  private writing: Promise<unknown> = Promise.resolve();
-  private waiting: Promise<void> | undefined = undefined;
+  /** Runs that arrive during a write share the next one, because all members report theirs when a cluster starts. */
+  private readonly writes = new SharedWrite(() => this.write());
 
   constructor(options: { values: DurableValues; log: Log }) {
     this.values = options.values;
@@ -115,7 +115,7 @@ export class KnownRuns {
       answer(0);
       return;
     }
-    this.writeSoon().then(
+    this.writes.request().then(
       () => answer(0),
       (error: unknown) => {
         // Answer although the write has failed. This node still remembers the peer's run in memory until it restarts.
@@ -126,17 +126,6 @@ export class KnownRuns {
         answer(0);
       },
     );
-  }
-
-  /** Runs that arrive during a write share the next one, because all members report theirs when a cluster starts. */
-  private writeSoon(): Promise<void> {
-    if (this.waiting !== undefined) return this.waiting;
-    const waiting = this.writing.then(() => {
-      this.waiting = undefined;
-      return this.write();
-    });
-    this.writing = waiting.catch(() => undefined);
-    return (this.waiting = waiting);
   }
 
   private async write(): Promise<void> {
