@@ -10,7 +10,7 @@ import type { BusOutcome } from './bus-core.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from './bus-method.ts';
 
 /** The releases, oldest first. `next` is the one being built. */
-const RELEASES = ['967697f', 'f7e18b6', 'next'] as const;
+const RELEASES = ['967697f', 'f7e18b6', '9acbb08', 'next'] as const;
 type Release = (typeof RELEASES)[number];
 
 /** Each capability, with the first release that has it. The names are sent to peers, so they never change. */
@@ -20,43 +20,43 @@ const FIRST_RELEASE = {
   /** Takes part in leases, and does not mistake a journal for an ordinary row: repl/lease/. */
   leases: 'f7e18b6',
   /** Understands the flags on requests at levels below quorum: repl/handoff/parked-writes.ts. */
-  'eventual-requests': 'next',
+  'eventual-requests': '9acbb08',
   /** Serves the requests of a series in order, which keeps the order of a pipeline: repl/register/owner-codec.ts. */
-  series: 'next',
+  series: '9acbb08',
   /** Records links and answers OUTCOME: repl/forwarding/outcomes.ts. */
-  'write-outcomes': 'next',
+  'write-outcomes': '9acbb08',
   /** Answers CLIENT_LIST: repl/owner/client-lists.ts. */
-  'client-lists': 'next',
+  'client-lists': '9acbb08',
   /** Answers LOST_WRITE: repl/eventual/lost-writes.ts. */
-  'lost-writes': 'next',
+  'lost-writes': '9acbb08',
   /** Refuses writes and stops expiring keys while another member follows a Redis server (REPLICAOF). */
-  following: 'next',
+  following: '9acbb08',
   /** Reads strings that are stored in pieces. */
-  'string-pieces': 'next',
+  'string-pieces': '9acbb08',
   /** Reads JSON documents. */
-  json: 'next',
+  json: '9acbb08',
   /** Maintains secondary indexes and answers queries. */
-  search: 'next',
+  search: '9acbb08',
   /** Answers LOST_CENTRE, and refuses the members that the topology lists as lost: repl/topology/centre-forget.ts. */
-  'lost-centres': 'next',
+  'lost-centres': '9acbb08',
   /** Obeys the operator's settings for rebalancing, and answers REBALANCE and SLOT_SIZES: repl/topology/. */
-  steering: 'next',
+  steering: '9acbb08',
   /** Stores linked keys, and answers LINK: link/. */
-  linked: 'next',
+  linked: '9acbb08',
   /** Merges sibling sets, and reads their explicit dots and the tombstones that keep their causal context. */
-  'sibling-merges': 'next',
+  'sibling-merges': '9acbb08',
   /** Answers EVICTION_STATUS and EVICT, and takes KEY_USES: run/eviction/. */
-  eviction: 'next',
+  eviction: '9acbb08',
   /** Needs no heartbeats from members that are not its neighbours, and answers IDLE: cluster/bus-idle.ts. */
-  'on-demand': 'next',
+  'on-demand': '9acbb08',
   /** Answers INTEREST, so that it is sent only the messages that its subscribers want: run/pubsub/pubsub-routes.ts. */
-  'pubsub-interest': 'next',
+  'pubsub-interest': '9acbb08',
   /** Evicts only the keys under a policy with EVICTABLE: run/eviction/evictable.ts. */
-  'evictable-prefixes': 'next',
+  'evictable-prefixes': '9acbb08',
   /** Answers BULK_COPY and BULK_PART: repl/moves/bulk-copy.ts. */
-  'bulk-copy': 'next',
+  'bulk-copy': '9acbb08',
   /** Places no two replicas of a slot on the shards of one machine: cluster/machines.ts. */
-  machines: 'next',
+  machines: '9acbb08',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;

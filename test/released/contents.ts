@@ -56,6 +56,8 @@ class Reader {
     switch (type) {
       case 'string':
         return this.ask('GET', key);
+      case 'ReJSON-RL':
+        return this.ask('JSON.GET', key);
       case 'list':
         return this.ask('LRANGE', key, '0', '-1');
       case 'set':
@@ -86,9 +88,21 @@ class Reader {
     const told = value.length > WHOLE_CHARACTERS ? `${value.length}:${digest}` : value;
     return JSON.stringify([database, key, type, await this.ask('PEXPIRETIME', key), told]);
   }
+
+  /** Runs a query of each kind on the index `people`, which the data of 9acbb08 and later has. */
+  async searches(): Promise<string[]> {
+    if ((await this.ask('EXISTS', 'person:0')) === 0) return [];
+    const origin = Buffer.from(Float32Array.of(20.2, 1).buffer).toString('latin1');
+    const options = ['NOCONTENT', 'SORTBY', 'age', 'LIMIT', '0', '20', 'PARAMS', '2', 'at', origin, 'DIALECT', '2'];
+    const lines: string[] = [];
+    for (const query of ['@city:{c2}', '@age:[10 14]', 'run', '*=>[KNN 3 @v $at]']) {
+      lines.push(JSON.stringify([query, await this.ask('FT.SEARCH', 'people', query, ...options)]));
+    }
+    return lines;
+  }
 }
 
-/** Reads every key of the server, a function, a user and, of a cluster, the policies. */
+/** Reads every key of the server, a function, a user, an index and, of a cluster, the policies. */
 export async function readContents(port: number, isCluster: boolean): Promise<string[]> {
   const client = await RawClient.connect({ port, bulk: 'buffer' });
   const reader = new Reader(client);
@@ -101,7 +115,10 @@ export async function readContents(port: number, isCluster: boolean): Promise<st
     }
     await reader.ask('SELECT', '0');
     const user = (await reader.list('ACL', 'GETUSER', 'reader')).flat(9).join(' ');
-    lines.push(JSON.stringify(['FCALL', await reader.ask('FCALL', 'twice', '0', '21'), 'ACL', user]));
+    lines.push(
+      JSON.stringify(['FCALL', await reader.ask('FCALL', 'twice', '0', '21'), 'ACL', user]),
+      ...(await reader.searches()),
+    );
     if (isCluster) {
       const policies = (await reader.list('KV.POLICY', 'LIST')).map((policy) => JSON.stringify(policy));
       lines.push(JSON.stringify(['POLICY', sorted(policies)]));

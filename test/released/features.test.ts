@@ -1,4 +1,4 @@
-/** The latest release can take over until a new stored format is used, and is refused afterwards. */
+/** A release without stored features can take over until one is used, and is refused afterwards. */
 
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';

@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
 
-export const RELEASES: readonly string[] = ['967697f', 'f7e18b6'];
+export const RELEASES: readonly string[] = ['967697f', 'f7e18b6', '9acbb08'];
 
 /** The nodes of `cluster.tar.gz` know each other by these ports. Their folders are named after them. */
 export const CLUSTER_PORTS: readonly number[] = [7811, 7812, 7813];

@@ -12,7 +12,8 @@ import { KVORUM_MAIN, startKvorum } from '../support/server-process.ts';
 import { readContents } from './contents.ts';
 import { linesOf, releasedMain, unpack } from './release.ts';
 
-const RELEASE = 'f7e18b6';
+/** The releases that have `kvorum backup --cluster`. */
+const RELEASES = ['f7e18b6', '9acbb08'];
 
 const root = mkdtempSync(join(tmpdir(), 'kvorum-released-restore-'));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -23,26 +24,28 @@ async function runs(main: string, ...words: string[]): Promise<string> {
   return stdout;
 }
 
-test(`a backup of ${RELEASE} is restored into two nodes, in two parts`, needs('tar'), async () => {
-  const main = releasedMain(RELEASE, 'restore');
-  const place = join(root, 'backups');
-  unpack(RELEASE, 'stopped.tar.gz', root);
-  const old = await startKvorum({ main, directory: join(root, '7801') });
-  try {
-    await runs(main, 'backup', '--cluster', `127.0.0.1:${old.port}`, place);
-  } finally {
-    await old.stop();
-  }
+for (const release of RELEASES) {
+  test(`a backup of ${release} is restored into two nodes, in two parts`, needs('tar'), async () => {
+    const main = releasedMain(release, 'restore');
+    const place = join(root, release, 'backups');
+    unpack(release, 'stopped.tar.gz', join(root, release));
+    const old = await startKvorum({ main, directory: join(root, release, '7801') });
+    try {
+      await runs(main, 'backup', '--cluster', `127.0.0.1:${old.port}`, place);
+    } finally {
+      await old.stop();
+    }
 
-  const cluster = await startCluster({ nodes: 2, flags: ['--replicas', '1', '--request-timeout', '30000'] });
-  try {
-    const { port } = cluster.node(1);
-    const restore = ['restore', place, '--cluster', `127.0.0.1:${port}`];
-    assert.match(await runs(KVORUM_MAIN, ...restore, '--part', '1/2'), /until other parts have loaded slots 8192-/);
-    await assert.rejects(readContents(port, false), /LOADING/);
-    assert.match(await runs(KVORUM_MAIN, ...restore), /loading 8192 slots into 2 nodes.*serves clients/s);
-    assert.deepEqual(await readContents(port, false), linesOf(RELEASE, 'one-node.jsonl'));
-  } finally {
-    await cluster.stop();
-  }
-});
+    const cluster = await startCluster({ nodes: 2, flags: ['--replicas', '1', '--request-timeout', '30000'] });
+    try {
+      const { port } = cluster.node(1);
+      const restore = ['restore', place, '--cluster', `127.0.0.1:${port}`];
+      assert.match(await runs(KVORUM_MAIN, ...restore, '--part', '1/2'), /until other parts have loaded slots 8192-/);
+      await assert.rejects(readContents(port, false), /LOADING/);
+      assert.match(await runs(KVORUM_MAIN, ...restore), /loading 8192 slots into 2 nodes.*serves clients/s);
+      assert.deepEqual(await readContents(port, false), linesOf(release, 'one-node.jsonl'));
+    } finally {
+      await cluster.stop();
+    }
+  });
+}

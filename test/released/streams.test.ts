@@ -10,7 +10,10 @@ import { freePort } from '../support/free-port.ts';
 import { needs } from '../support/programs.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { startKvorum } from '../support/server-process.ts';
-import { releasedMain, RELEASES } from './release.ts';
+import { releasedMain } from './release.ts';
+
+/** The releases that lack these commands. */
+const RELEASES = ['967697f', 'f7e18b6'];
 
 type Call = (line: string) => Promise<string>;
 
