@@ -61,12 +61,13 @@ export class Client {
   queue: QueuedCommand[] | undefined = undefined;
   /** A command was refused while queueing: EXEC answers EXECABORT. */
   queueFailed = false;
-  /** Replies of queued commands that touch no row, by position, kept while EXEC waits for the disk and runs again. */
-  execReplies: Map<number, Reply | Promise<Reply>> | undefined = undefined;
-  /** An EXEC in which a script pauses: the replies so far, the client's database, and the one before EXEC. */
-  execRested:
-    | { readonly before: number; readonly database: number; readonly replies: (Reply | Promise<Reply>)[] }
-    | undefined = undefined;
+  /**
+   * What EXEC needs to start over after it has waited for the disk: the client's database before it, and the replies of
+   * the queued commands that touch no row, by position.
+   */
+  execBegun: { readonly before: number; readonly kept: Map<number, Reply | Promise<Reply>> } | undefined = undefined;
+  /** An EXEC in which a script pauses: the replies so far, and the client's database. */
+  execRested: { readonly database: number; readonly replies: (Reply | Promise<Reply>)[] } | undefined = undefined;
   watched: WatchedKey[] = [];
   /** The databases and keys in `watched`, once they are too many to search. */
   watchedNames: Set<string> | undefined = undefined;

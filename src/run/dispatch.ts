@@ -324,7 +324,7 @@ export class Dispatcher {
       this.forgetRun();
       reply = this.runHandler(view, command, args, context);
       view.showsBytes = mayShowRows(command, reply);
-      this.commit(view, command);
+      this.commit(view, client, command);
       const parked = this.park(view, client, command, args, reply);
       if (parked !== undefined) return parked;
       this.observeQueued(client);
@@ -358,7 +358,8 @@ export class Dispatcher {
     return this.lastWallMs;
   }
 
-  private commit(view: View, command: AnyCommand): void {
+  /** Throws `Miss` before it has changed anything, and the command then starts over. */
+  private commit(view: View, client: Client, command: AnyCommand): void {
     this.sequence = view.sequenceSeen;
     if (command.access === 'read') {
       if (countHits(this.server, view) && this.cluster?.isAlone !== false) endExpired(this.server, view);
@@ -367,6 +368,7 @@ export class Dispatcher {
     }
     if (this.cluster?.isAlone === false && changesRows(view)) throw new CommandError(localOnly(command.name));
     const written = this.keyspace.commit(view);
+    if (command.runs === 'queue') forgetTransaction(client);
     if (written > this.sequence) this.sequence = written;
     if (written > 0) this.committed(view);
     else this.server.notify.committed();
@@ -483,7 +485,7 @@ export class Dispatcher {
   /** Throws `Miss`, `Resting`. */
   private runOnce(client: Client, command: AnyCommand, args: Args, view: View): Done {
     const reply = this.runHandler(view, command, args, client.context);
-    this.commit(view, command);
+    this.commit(view, client, command);
     const parked = this.park(view, client, command, args, reply);
     if (parked !== undefined) return { reply: null, sequence: 0, parked };
     this.observeQueued(client);

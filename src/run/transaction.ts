@@ -29,7 +29,7 @@ export type RunQueued = (view: View, queued: QueuedCommand, context: ClientConte
 export function forgetTransaction(client: Client): void {
   client.queue = undefined;
   client.queueFailed = false;
-  client.execReplies = undefined;
+  client.execBegun = undefined;
   client.execRested = undefined;
   forgetWatches(client);
 }
@@ -176,10 +176,12 @@ function nameOf({ database, key }: WatchedKey): string {
 }
 
 function unwatch(_view: View, _args: Args, { client }: ClientContext): Reply {
-  forgetWatches(client);
+  // An EXEC that starts over must check its watches again. It ends them itself.
+  if (client.queue === undefined) forgetWatches(client);
   return OK;
 }
 
+/** The transaction outlasts this handler, because the commit may throw `Miss` too. The dispatcher then ends it. */
 function exec(view: View, context: ClientContext, runQueued: RunQueued): Reply | Promise<Reply> {
   const { client } = context;
   const queue = client.queue;
@@ -193,11 +195,11 @@ function exec(view: View, context: ClientContext, runQueued: RunQueued): Reply |
     throw new CommandError('EXECABORT Transaction discarded because keys to WATCH could not be read.');
   }
   if (client.execRested === undefined && client.watched.some((watched) => isChanged(view, watched))) {
+    client.database = client.execBegun?.before ?? client.database;
     forgetTransaction(client);
     return NULL_ARRAY;
   }
   const replies = runQueue(view, queue, context, runQueued);
-  forgetTransaction(client);
   return replies.some((reply) => reply instanceof Promise)
     ? Promise.all(replies.map(async (reply) => reply))
     : (replies as Reply[]);
@@ -215,8 +217,7 @@ function runQueue(
   runQueued: RunQueued,
 ): (Reply | Promise<Reply>)[] {
   const { client } = context;
-  const before = client.execRested?.before ?? client.database;
-  const kept = (client.execReplies ??= new Map());
+  const { before, kept } = (client.execBegun ??= { before: client.database, kept: new Map() });
   const replies = client.execRested?.replies ?? [];
   client.database = client.execRested?.database ?? before;
   client.execRested = undefined;
@@ -239,7 +240,7 @@ function runQueue(
     done = true;
     return replies;
   } catch (thrown) {
-    if (thrown instanceof Resting) client.execRested = { before, database: client.database, replies };
+    if (thrown instanceof Resting) client.execRested = { database: client.database, replies };
     throw thrown;
   } finally {
     if (!done) client.database = before;
