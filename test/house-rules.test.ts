@@ -192,6 +192,17 @@ void test('imports inside src/repl/ go down only', () => {
   none(problems, 'a folder of src/repl/ imports only from lower layers');
 });
 
+void test('one folder decides what a user may do', () => {
+  const outside = sources.filter(({ path }) => !path.startsWith('run/acl/') && path !== 'run/client.ts');
+  const reading = outside.filter(({ text }) =>
+    /\.permissions\b|\bpermissions\b[^=\n]*\} = |\.denial\('/.test(withoutComments(text)),
+  );
+  none(
+    reading.map(({ path }) => path),
+    'only run/acl/ reads the permissions of a client, so that every kind of caller gets the same answer',
+  );
+});
+
 void test('the world comes in through env.ts only', () => {
   const problems = sources.flatMap((file) => {
     if (isWorld(file.path)) return [];

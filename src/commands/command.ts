@@ -100,6 +100,8 @@ export interface Context {
   cacheCount(key: Uint8Array): void;
   /** For KV.RANGE: whether the client's user may read a key that the command `name` has found. */
   mayRead(name: string, key: Uint8Array): boolean;
+  /** The same for SCAN and the other commands that list names, which `acl-keyspace-commands` may exempt. */
+  mayList(name: string, key: Uint8Array): boolean;
 }
 
 export interface KeyUsage {
@@ -208,6 +210,8 @@ export interface CommandRow {
    * Undefined if these arguments show none.
    */
   readonly needsAllKeys?: (args: Args) => string | undefined;
+  /** It changes whole databases, so its user needs the permission to write every key (FLUSHALL). */
+  readonly changesAllKeys?: true;
   /** ACL categories without the `@`; `slow` or `fast` and `read` or `write` follow from the flags. */
   readonly categories: readonly string[];
   readonly doc: CommandDoc;
@@ -220,6 +224,8 @@ export interface CommandRow {
   readonly keyFlags?: string | readonly [first: string, others: string];
   /** The same for one call, if its options matter: SET with GET also reads. */
   readonly keyFlagsOf?: (args: Args) => string;
+  /** Its user needs the permission to read its keys, although Redis's key flags lack `access` (XCLAIM). */
+  readonly showsValues?: true;
   /** "Command tips": what a client or proxy in front of several nodes may assume. */
   readonly tips?: readonly CommandTip[];
   /** Whether a missing key is an event (`keymiss`); default: if it only reads. */

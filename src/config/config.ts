@@ -267,7 +267,7 @@ export class Config {
       } else reading.problems.push({ place, message: unknownDirective(given, ALL_NAMES) });
     } catch (error) {
       if (!(error instanceof OptionError)) throw error;
-      const shown = SECRET.has(given) ? given : [given, ...words.map(quoteWord)].join(' ');
+      const shown = isSecretDirective(given) ? given : [given, ...words.map(quoteWord)].join(' ');
       const odd = oddCharacter(words);
       reading.problems.push({ place, message: `'${shown}': ${error.message}${odd === undefined ? '' : `; ${odd}`}` });
     }
@@ -332,6 +332,11 @@ interface NamedOption {
 /** Returns the name of the option that has this name or alias, in any case. */
 export function optionName(given: string): string | undefined {
   return optionOf(given)?.name;
+}
+
+/** Whether the value of the directive with this name or alias must never be shown. */
+export function isSecretDirective(given: string): boolean {
+  return SECRET.has(optionName(given) ?? given.toLowerCase());
 }
 
 /** The option with this name or alias, in any case. */

@@ -377,6 +377,11 @@ export const options = {
   }),
   'notify-keyspace-events': single<string>({ initial: '', parse: parseEvents, format: formatEvents }),
   'acl-pubsub-default': choice({ initial: 'resetchannels', choices: ['allchannels', 'resetchannels'] }),
+  'acl-keyspace-commands': choice({
+    initial: 'patterns',
+    choices: ['patterns', 'allkeys'],
+    summary: "patterns: a user's key patterns also limit SCAN, KEYS, FLUSHALL and the like; allkeys: as in Redis",
+  }),
   'memory-budget': memory({
     initial: 0,
     change: 'start',
@@ -451,6 +456,7 @@ export const optionGroups: Readonly<Record<string, readonly OptionName[]>> = {
     'requirepass',
     'protected-mode',
     'aclfile',
+    'acl-keyspace-commands',
     'maxclients',
     'timeout',
     'max-queue-wait',

@@ -1,10 +1,12 @@
 /**
  * What the console adds to a user's ACL: it runs only the commands that its page needs, and it hides the names of keys
- * that the user may not read. In Redis, and so at the client port, SCAN and SLOWLOG ignore key patterns.
+ * that the user may not read. At the client port, administrative commands such as SLOWLOG ignore key patterns, and
+ * SCAN may be configured to.
  */
 
 import { bytesOf } from '../util/bytes.ts';
-import type { AclUser } from '../run/acl/acl-user.ts';
+import { mayRead, mayReadAll } from '../run/acl/key-access.ts';
+import type { Client } from '../run/client.ts';
 import type { Value, Words } from './api.ts';
 
 const COMMANDS: ReadonlySet<string> = new Set(
@@ -33,10 +35,10 @@ export function allowedName([command = '', subcommand = '']: Words): string | un
 type List = readonly Value[];
 
 /** Removes from the reply of a command what it says about keys that the user may not read. */
-export function withoutHiddenKeys(name: string, reply: Value, user: AclUser | undefined): Value {
-  if (user === undefined || !Array.isArray(reply) || user.readsAll(name)) return reply;
+export function withoutHiddenKeys(name: string, reply: Value, client: Client): Value {
+  if (!Array.isArray(reply) || mayReadAll(client, name)) return reply;
   const items = reply as List;
-  const isShown = (key: Value | undefined): boolean => typeof key === 'string' && user.readsKey(name, bytesOf(key));
+  const isShown = (key: Value | undefined): boolean => typeof key === 'string' && mayRead(client, name, bytesOf(key));
   switch (name) {
     case 'scan':
       return items.with(1, (items[1] as List).filter(isShown));

@@ -72,8 +72,7 @@ export class ConsoleSession {
     }
     if (database !== 0) await this.call(['SELECT', String(database)]);
     const values = guard === undefined ? await this.pipeline(commands, offset) : await this.transact(commands, guard);
-    const { permissions } = this.client;
-    return commands.map((words, i) => withoutHiddenKeys(allowedName(words) ?? '', values[i] ?? null, permissions));
+    return commands.map((words, i) => withoutHiddenKeys(allowedName(words) ?? '', values[i] ?? null, this.client));
   }
 
   /** Runs any command. Throws `Refusal` with the HTTP status `failure` if its reply is an error. */
@@ -86,7 +85,7 @@ export class ConsoleSession {
   private async transact(commands: readonly Words[], { key, command, reply }: Guard): Promise<readonly Value[]> {
     await this.call(['WATCH', key]);
     const found = await this.call(command);
-    const present = withoutHiddenKeys(allowedName(command) ?? '', found, this.client.permissions);
+    const present = withoutHiddenKeys(allowedName(command) ?? '', found, this.client);
     if (JSON.stringify(present) !== JSON.stringify(reply)) throw new Refusal(httpStatus.CONFLICT, CHANGED);
     for (const words of [['MULTI'], ...commands]) await this.call(words);
     const values = await this.call(['EXEC']);
@@ -127,7 +126,7 @@ export class ConsoleSession {
     const { server, dispatcher } = this.node;
     if (server.isClosing) return new ErrorReply('ERR the node is shutting down');
     if (!this.client.connection.isOpen) return new ErrorReply('ERR the client has been killed');
-    return server.transfer?.refusal(args) ?? dispatcher.execute(this.client, args);
+    return dispatcher.execute(this.client, args);
   }
 
   private async durable(value: Value, sequence: number): Promise<Value> {

@@ -6,7 +6,8 @@ import type { RowMark } from '../keyspace/rows/row.ts';
 import type { Args } from '../commands/args.ts';
 import type { Command, Context, KeyUsage } from '../commands/command.ts';
 import type { ScanTokens } from '../commands/keys/scan-tokens.ts';
-import type { Reply } from '../commands/reply.ts';
+import type { ErrorReply, Reply } from '../commands/reply.ts';
+import { mayList, mayRead } from './acl/key-access.ts';
 import type { AclUser } from './acl/acl-user.ts';
 import type { ClientConnection } from './client-connection.ts';
 import { ClientCluster } from './cluster/client-cluster.ts';
@@ -25,6 +26,8 @@ export type AnyCommand = Command<ClientContext>;
 export interface QueuedCommand {
   readonly command: AnyCommand;
   readonly args: Args;
+  /** Set if the permission for it was revoked before EXEC. The command then does not run, and this is its reply. */
+  readonly denied?: ErrorReply;
 }
 
 export interface WatchedKey {
@@ -46,10 +49,10 @@ export class Client {
   libraryName = '';
   libraryVersion = '';
   user = 'default';
-  /** Its permissions. Undefined if it may do everything. */
+  /** Its permissions. Undefined if it may do everything. Only acl/ reads them. */
   permissions: AclUser | undefined = undefined;
-  /** Whether it runs the commands of scripts. */
-  isOfScript = false;
+  /** Set if it runs the commands of a script: the client whose script that is, and whose permissions apply. */
+  caller: Client | undefined = undefined;
   /** Whether it applies what the source of REPLICAOF has sent (following.ts). */
   isSource = false;
   /** A write that its last read has caused, and that its next command waits for (count-cache.ts). */
@@ -109,6 +112,10 @@ export class Client {
     this.authenticated = options.authenticated;
   }
 
+  get isOfScript(): boolean {
+    return this.caller !== undefined;
+  }
+
   /** Pushed data is limited if the client does not read it; a client that only listens is not idle. */
   noteFeeds(): void {
     const isFed = this.monitor || this.subscriptions !== undefined;
@@ -165,7 +172,11 @@ class PresentContext implements ClientContext {
   }
 
   mayRead(name: string, key: Uint8Array): boolean {
-    return this.client.permissions?.readsKey(name, key) ?? true;
+    return mayRead(this.client, name, key);
+  }
+
+  mayList(name: string, key: Uint8Array): boolean {
+    return mayList(this.server.config, this.client, name, key);
   }
 
   get databases(): number {

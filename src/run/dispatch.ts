@@ -121,7 +121,7 @@ export class Dispatcher {
     const cluster = make({
       server,
       table,
-      refusal: (client, command, args) => this.refusals.of(client, command, args),
+      admit: (client, args, run) => this.admitInner(client, args, run),
       runLocally: (queued, context) => this.runQueued(this.view, queued, context),
       orError: (promised) => this.orError(promised),
     });
@@ -156,16 +156,42 @@ export class Dispatcher {
     if (this.cluster?.mustWait(client, command, args) === true) return AFTER_PENDING;
     const ofLinks = this.keyspace.linking.isOn ? server.links?.writes.check(client, command, args) : undefined;
     if (typeof ofLinks === 'object') return this.reject(client, command, ofLinks);
-    const delay =
-      server.observer.before(client, command, args) ??
-      client.afterRead ??
-      this.pace.untilWritable(command) ??
-      server.eviction.untilRoom(client, command) ??
-      server.blocked.shared?.holdsBack(client, command, args);
+    const delay = this.delayOf(client, command, args);
     if (ofLinks !== undefined) return ofLinks(this.runLater(client, command, args.copy(), delay));
     if (delay !== undefined || this.waitsForScript(client, command))
       return this.runLater(client, command, args.copy(), delay);
     return this.route(client, command, args);
+  }
+
+  private delayOf(client: Client, command: AnyCommand, args: Args): Promise<void> | undefined {
+    const { server } = this;
+    return (
+      server.observer.before(client, command, args) ??
+      client.afterRead ??
+      this.pace.untilWritable(command) ??
+      server.eviction.untilRoom(client, command) ??
+      server.blocked.shared?.holdsBack(client, command, args)
+    );
+  }
+
+  /** Takes the inner command of KV.EXPLAIN through the checks and delays of `execute`, and then calls `run`. */
+  private async admitInner(client: Client, given: Args, run: Parameters<ClusterDeps['admit']>[2]): Promise<Reply> {
+    const { server, refusals } = this;
+    const args = server.renamed?.withOwnName(given) ?? given;
+    const command = this.table.resolve(args);
+    const refusal = refusals.of(client, command, args);
+    if (refusal !== undefined || command === undefined) return refusal ?? unknownCommand(args);
+    const ofLinks = this.keyspace.linking.isOn ? server.links?.writes.check(client, command, args) : undefined;
+    if (typeof ofLinks === 'object') return ofLinks;
+    const { once } = client.cluster;
+    const runDelayed = (): Reply | Promise<Reply> => {
+      client.cluster.once = once;
+      const reply = refusals.afterWait(client, command, args) ?? run(command, args);
+      client.cluster.once = undefined;
+      return reply;
+    };
+    const reply = this.delayOf(client, command, args)?.then(runDelayed) ?? run(command, args);
+    return await (ofLinks?.(reply) ?? reply);
   }
 
   /**
@@ -237,6 +263,7 @@ export class Dispatcher {
     hasWaited = false,
   ): Reply | Promise<Reply> | PendingReply {
     const { cluster } = this;
+    if (command.runs === 'queue') this.refusals.markRevoked(client);
     if (cluster?.takes(command) === true) {
       const { sole } = cluster;
       const own =
@@ -621,9 +648,7 @@ export class Dispatcher {
     await this.pace.untilWritable(command);
     const { busy, env } = this.server;
     while (this.waitsForScript(client, command) && !busy.isTold(env.clock.monotonicUs())) await busy.whenWoken();
-    const { refusals } = this;
-    const refused =
-      refusals.ofMemory(client, command, args) ?? refusals.ofWrite(client, command) ?? refusals.ofBusyScript(command);
+    const refused = this.refusals.afterWait(client, command, args);
     if (refused !== undefined) return refuseQueued(client, command, refused);
     client.cluster.once = once;
     this.endedUs = 0;
@@ -669,7 +694,8 @@ export class Dispatcher {
   }
 
   private runQueued(view: View, queued: QueuedCommand, context: ClientContext): Reply | Promise<Reply> {
-    const { command, args } = queued;
+    const { command, args, denied } = queued;
+    if (denied !== undefined) return denied;
     const { clock, log } = this.server.env;
     const { notify } = this.server;
     const startUs = clock.monotonicUs();

@@ -1,6 +1,7 @@
-/** Why a command is refused before it runs, with Redis's texts. */
+/** The gate that every command of a client passes: why it is refused before it runs, with Redis's texts. */
 
-import { deny } from './acl/acl-deny.ts';
+import { deny } from './acl/access.ts';
+import { isRestricted } from './acl/key-access.ts';
 import { USERS_KEY } from './acl/acl-users.ts';
 import { isWrite } from '../commands/command.ts';
 import type { Args } from '../commands/args.ts';
@@ -51,21 +52,52 @@ export class Refusals {
       return new ErrorReply(wrongArity(this.fullName(command, args)));
     }
     if (!client.authenticated && !command.flags.includes('no_auth')) return new ErrorReply(NO_AUTH);
-    if (client.permissions !== undefined && !command.flags.includes('no_auth')) {
-      // ACL LOG shows the client with the command that it was refused.
-      client.lastCommand = command;
-      const denied = deny(this.server, client, this.fullName(command, args), command, args);
-      if (denied !== undefined) return denied;
-    }
+    const denied = this.ofUser(client, command, args);
+    if (denied !== undefined) return denied;
     if (client.queue !== undefined && command.flags.includes('no_multi')) {
       return new ErrorReply('ERR Command not allowed inside a transaction');
     }
-    if (this.server.restore?.isOn === true && !worksWithoutKeys(command)) return new ErrorReply(RESTORING);
+    const incomplete = this.ofIncompleteData(client, command, args);
+    if (incomplete !== undefined) return incomplete;
     if (isRefusedToSubscriber(client, command)) return new ErrorReply(onlySubscribing(this.fullName(command, args)));
+    return this.ofState(client, command, args);
+  }
+
+  /** Like `of`, for a command that has passed it and then waited. */
+  afterWait(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined {
+    return this.ofUser(client, command, args) ?? this.ofState(client, command, args);
+  }
+
+  /** Marks the commands in the client's MULTI queue that its user may no longer run. */
+  markRevoked(client: Client): void {
+    if (!isRestricted(client) || client.queueFailed) return;
+    client.queue = client.queue?.map((queued) => {
+      const { command, args } = queued;
+      const denied = deny(this.server, client, { name: this.fullName(command, args), command, args }, 'exec');
+      return denied === undefined ? queued : { ...queued, denied };
+    });
+  }
+
+  private ofUser(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined {
+    if (!isRestricted(client)) return undefined;
+    // ACL LOG shows the client with the command that it was refused.
+    client.lastCommand = command;
+    return deny(this.server, client, { name: this.fullName(command, args), command, args }, 'request');
+  }
+
+  /** While a backup is restored, or the source of REPLICAOF is copied, the node has only a part of its keys. */
+  private ofIncompleteData(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined {
+    const { restore, transfer } = this.server;
+    if (restore?.isOn === true && !worksWithoutKeys(command)) return new ErrorReply(RESTORING);
+    // The node's own clients, which make the copy, have no id.
+    return client.id === 0 ? undefined : transfer?.refusal(args);
+  }
+
+  private ofState(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined {
     return this.ofMemory(client, command, args) ?? this.ofWrite(client, command) ?? this.ofBusyScript(command);
   }
 
-  ofMemory(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined {
+  private ofMemory(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined {
     const { eviction, scripts } = this.server;
     return eviction.isFull && isRefusedWhenFull(scripts, client, command, args) ? new ErrorReply(OOM) : undefined;
   }
@@ -76,7 +108,7 @@ export class Refusals {
   }
 
   /** Why the command cannot write now. Returns undefined if it can, or is not a write. */
-  ofWrite(client: Client, command: AnyCommand): ErrorReply | undefined {
+  private ofWrite(client: Client, command: AnyCommand): ErrorReply | undefined {
     const writes =
       command.runs === 'queue' ? client.queue?.some((queued) => isWrite(queued.command)) : isWrite(command);
     if (writes !== true) return undefined;

@@ -15,6 +15,7 @@ import { ClientTraffic } from './client-connection.ts';
 import type { ClusterFacade } from './cluster/layout/cluster-facade.ts';
 import type { SharedRows } from './cluster/shared-rows.ts';
 import { AclLog } from './acl/acl-log.ts';
+import { mayTrack } from './acl/key-access.ts';
 import { AclUsers } from './acl/acl-users.ts';
 import type { SyncedCopies } from './cluster/synced-copies.ts';
 import { CountCache } from './count-cache.ts';
@@ -86,12 +87,12 @@ export class Server {
   readonly hotKeys: HotKeys;
   readonly keyUses: UseTracker;
   readonly eviction: Eviction;
-  readonly monitors = new MonitorFeed();
+  readonly monitors: MonitorFeed = new MonitorFeed(this);
   readonly pubsub = new PubSubFeed();
   /** Keyspace notifications. */
   readonly notify: NotifyFeed;
   /** Client-side caches. */
-  readonly tracking = new TrackingFeed(this.clients);
+  readonly tracking = new TrackingFeed(this.clients, (client, key) => mayTrack(this.config, client, key));
   /** Clients whose commands wait for rows. */
   readonly blocked: BlockedClients;
   /** The long-running script that blocks others, and its end. */

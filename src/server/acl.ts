@@ -4,6 +4,7 @@ import type { View } from '../keyspace/rows/view.ts';
 import { bytesOfText } from '../config/byte-text.ts';
 import { DiskError, messageOf } from '../env/env.ts';
 import { givesAllChannels, readAclFile, writeAclFile } from './acl-file.ts';
+import { denialOf } from '../run/acl/access.ts';
 import { AclUser, joinSelectors, type Denial } from '../run/acl/acl-user.ts';
 import { DEFAULT_USER, linesOf, parseUser, USERS_KEY } from '../run/acl/acl-users.ts';
 import type { Args } from '../commands/args.ts';
@@ -198,7 +199,7 @@ function dryRun(view: View, args: Args, { server }: ServerContext): Reply {
   if (command.arity > 0 ? words.count !== command.arity : words.count < -command.arity) {
     return new ErrorReply(wrongArity(name));
   }
-  const denial = user.denial(name, command, words);
+  const denial = denialOf(server.config, user, { name, command, args: words });
   return denial === undefined ? OK : dryRunText(denial);
 }
 

@@ -163,7 +163,7 @@ function countKeysInSlot(view: View, args: Args): Reply {
   return view.sizeOfSlot(slot);
 }
 
-function* getKeysInSlot(view: View, args: Args): Sliced<Reply> {
+function* getKeysInSlot(view: View, args: Args, { client }: ServerContext): Sliced<Reply> {
   const slot = clampedIntegerOf(args, 2);
   const count = clampedIntegerOf(args, 3);
   if (slot < 0 || slot >= SLOT_COUNT || count < 0) throw new CommandError('ERR Invalid slot or number of keys');
@@ -174,7 +174,8 @@ function* getKeysInSlot(view: View, args: Args): Sliced<Reply> {
       const step = scan.next();
       if (step === scanStep.ABSENT) break;
       if (step === scanStep.MISS) yield scan.load();
-      else if (step === scanStep.FOUND) keys.push(scan.key);
+      else if (step === scanStep.FOUND && client.context.mayList('cluster|getkeysinslot', scan.key))
+        keys.push(scan.key);
     }
   } finally {
     scan.close();

@@ -7,6 +7,8 @@ import { DiskError } from '../env/env.ts';
 import { aclLines } from './acl-file.ts';
 import { DEFAULT_USER } from '../run/acl/acl-users.ts';
 import type { Args } from '../commands/args.ts';
+import type { Setting } from '../run/machine.ts';
+import type { Server } from '../run/server-state.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError, SYNTAX_ERROR } from '../commands/errors.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
@@ -33,19 +35,22 @@ async function set(_view: View, args: Args, { server }: ServerContext): Promise<
   if (server.users.find(DEFAULT_USER)?.hasOwnPassword === true && pairs.some(([name]) => isPassword(name))) {
     throw new CommandError(OWN_PASSWORD);
   }
-  const { shard } = server.machine;
-  if (shard !== undefined) {
-    const refusal = await shard.setConfig(pairs);
+  await setDirectives(server, pairs);
+  return OK;
+}
+
+/** Sets directives on the whole machine, which may have several shards. Rejects with a `CommandError`. */
+export async function setDirectives({ machine, config, env }: Server, settings: readonly Setting[]): Promise<void> {
+  if (machine.shard !== undefined) {
+    const refusal = await machine.shard.setConfig(settings);
     if (refusal !== undefined) throw new CommandError(refusal);
-    return OK;
+    return;
   }
   try {
-    for (const note of await server.config.set(pairs)) server.env.log.warn(note);
+    for (const note of await config.set(settings)) env.log.warn(note);
   } catch (error) {
-    if (error instanceof ConfigSetError) throw new CommandError(error.message);
-    throw error;
+    throw error instanceof ConfigSetError ? new CommandError(error.message) : error;
   }
-  return OK;
 }
 
 function rewrite(_view: View, _args: Args, { server }: ServerContext): Reply {

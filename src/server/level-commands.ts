@@ -262,7 +262,7 @@ const rows: readonly PlainRow[] = [
     name: 'kv.explain',
     arity: -2,
     syntax: 'command [arg]...',
-    flags: ['no_multi'],
+    flags: ['no_multi', 'noscript'],
     since: '0.1.0',
     summary:
       'Runs a single-key command and reports its route, its level and the version on each replica. ' +

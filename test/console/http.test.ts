@@ -159,7 +159,9 @@ test('the names of keys outside a user’s patterns appear nowhere', async () =>
 
 test('a hot key is shown only to a user who may read it', () => {
   const hot = ['app:shown', 'hidden'].map((key) => ['key', key, 'db', 0]);
-  assert.deepEqual(withoutHiddenKeys('kv.hotkeys', hot, parseUser('app +@all ~app:*', new Map())), hot.slice(0, 1));
+  const { server, client } = new CommandRunner();
+  server.users.become(client, parseUser('app +@all ~app:*', new Map()));
+  assert.deepEqual(withoutHiddenKeys('kv.hotkeys', hot, client), hot.slice(0, 1));
 });
 
 test('a member runs the commands of another member’s console with the rights of the user', async () => {

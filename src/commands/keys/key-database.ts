@@ -1,5 +1,6 @@
 /** Whole databases: DBSIZE FLUSHDB FLUSHALL SWAPDB RANDOMKEY. */
 
+import { slotOf } from '../../cluster/slot.ts';
 import { INDEXED_DATABASE } from '../../keyspace/indexes/local-indexes.ts';
 import { DATABASE_LIMIT } from '../../keyspace/rows/keyspace.ts';
 import { boundAt, type KeyBound, type ScanOptions, scanStep } from '../../keyspace/rows/row-scan.ts';
@@ -35,6 +36,7 @@ export const databaseCommands: readonly Command[] = [
     flags: ['write'],
     categories: ['keyspace', 'dangerous'],
     access: 'transaction',
+    changesAllKeys: true,
     doc: { ...keyDoc('Deletes all keys of the database.', '1.0.0'), group: 'server' },
     run: flushDatabase,
   }),
@@ -46,6 +48,7 @@ export const databaseCommands: readonly Command[] = [
     flags: ['write'],
     categories: ['keyspace', 'dangerous'],
     access: 'transaction',
+    changesAllKeys: true,
     doc: { ...keyDoc('Deletes all keys of all databases.', '1.0.0'), group: 'server' },
     run: flushAll,
   }),
@@ -56,6 +59,7 @@ export const databaseCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     categories: ['keyspace', 'dangerous'],
     access: 'transaction',
+    changesAllKeys: true,
     needsUnsharedRows: true,
     doc: { ...keyDoc('Swaps two databases.', '4.0.0'), group: 'server' },
     run: swapDatabases,
@@ -120,14 +124,24 @@ const LISTED_WALK_ROWS = 250_000;
 /** Bytes after the common prefix from which a random position between two keys is drawn: below 2^48, so exact. */
 const DRAWN_BYTES = 6;
 
+/** If the user may not see the key that was drawn, the reply is the next key that it may see. */
+function* randomKey(view: View, _args: Args, context: Context): Sliced<Reply> {
+  const isShown = (key: Uint8Array): boolean => context.mayList('randomkey', key);
+  const drawn = yield* drawKey(view, context);
+  if (drawn === undefined || isShown(drawn)) return drawn ?? null;
+  const slot = slotOf(drawn, 0, drawn.length);
+  const later = yield* rowAfter(view, { slot }, 0, isShown);
+  return later ?? (slot === 0 ? undefined : yield* rowAfter(view, { endSlot: slot }, 0, isShown)) ?? null;
+}
+
 /**
  * Draws the index of a row in the database, finds its slot by the counts, and walks to it: every key is equally
  * likely as long as no slot has more than RANDOM_WALK_ROWS keys. In a fuller slot the walk starts at a random
  * position between its first and last key.
  */
-function* randomKey(view: View, _args: Args, { random }: Context): Sliced<Reply> {
+function* drawKey(view: View, { random }: Context): Walk {
   const size = view.size();
-  if (size <= 0) return null;
+  if (size <= 0) return undefined;
   const { slot, row } = view.slotOfRow(Math.floor(random.next() * size));
   if (view.isGiven) {
     // The lists of other nodes begin at the first row only, but are long.
@@ -138,11 +152,11 @@ function* randomKey(view: View, _args: Args, { random }: Context): Sliced<Reply>
     const found = yield* rowAfter(view, { slot, endSlot: slot + 1, ...lower }, row % RANDOM_WALK_ROWS);
     if (found !== undefined) return found;
   }
-  return (yield* rowAfter(view, { slot }, row % RANDOM_WALK_ROWS)) ?? (yield* rowAfter(view, {}, 0)) ?? null;
+  return (yield* rowAfter(view, { slot }, row % RANDOM_WALK_ROWS)) ?? (yield* rowAfter(view, {}, 0));
 }
 
 /** The live row after `skip` others, or the last one of the walk. Returns undefined if there is none. */
-function* rowAfter(view: View, options: ScanOptions, skip: number): Walk {
+function* rowAfter(view: View, options: ScanOptions, skip: number, counts?: (key: Uint8Array) => boolean): Walk {
   const rows = view.scan({ ...options, budget: SLICE_CELLS });
   try {
     let found: Uint8Array | undefined;
@@ -151,7 +165,7 @@ function* rowAfter(view: View, options: ScanOptions, skip: number): Walk {
       if (step === scanStep.MISS) yield rows.load();
       else if (step === scanStep.PAUSE) yield undefined;
       else if (step === scanStep.ABSENT) break;
-      else {
+      else if (counts?.(rows.key) !== false) {
         found = rows.key;
         seen++;
       }

@@ -79,7 +79,8 @@ export interface ScanFilter extends ScanBounds {
   type: string | undefined;
 }
 
-function* scan(view: View, args: Args, { scanTokens }: Context): Sliced<Reply> {
+function* scan(view: View, args: Args, context: Context): Sliced<Reply> {
+  const { scanTokens } = context;
   const cursor = cursorOf(args);
   const filter = scanFilter(args);
   const options = scanStart(view, cursor, filter, scanTokens);
@@ -88,7 +89,7 @@ function* scan(view: View, args: Args, { scanTokens }: Context): Sliced<Reply> {
   const budget = Math.min(limit, SLICE_CELLS);
   const rows = view.scan({ ...options, budget, wanted: filter.count });
   try {
-    return yield* scanRows(rows, filter, scanTokens, { budget, limit });
+    return yield* scanRows(rows, filter, context, { budget, limit });
   } finally {
     rows.close();
   }
@@ -97,9 +98,10 @@ function* scan(view: View, args: Args, { scanTokens }: Context): Sliced<Reply> {
 function* scanRows(
   rows: RowScan,
   filter: ScanFilter,
-  tokens: ScanTokens,
+  context: Context,
   { budget, limit }: { budget: number; limit: number },
 ): Sliced<Reply> {
+  const tokens = context.scanTokens;
   const found: Reply[] = [];
   let seen = 0;
   let cells = 0;
@@ -122,7 +124,9 @@ function* scanRows(
       return [String(next), found];
     } else {
       if (++seen === filter.count) last = rows.physicalKey;
-      if (isWanted(rows, filter)) found.push(rows.key);
+      if (!isWanted(rows, filter)) continue;
+      const { key } = rows;
+      if (context.mayList('scan', key)) found.push(key);
     }
   }
 }
@@ -183,7 +187,7 @@ function isWanted(rows: RowScan, filter: ScanFilter): boolean {
   return filter.pattern === undefined || globMatches(filter.pattern, rows.key);
 }
 
-function* keys(view: View, args: Args): Sliced<Reply> {
+function* keys(view: View, args: Args, context: Context): Sliced<Reply> {
   const pattern = args.at(1);
   const all = matchesAll(pattern);
   const only = slotOfPattern(pattern);
@@ -198,7 +202,7 @@ function* keys(view: View, args: Args): Sliced<Reply> {
       else if (step === scanStep.ABSENT) return found;
       else {
         const key = rows.key;
-        if (!all && !globMatches(pattern, key)) continue;
+        if ((!all && !globMatches(pattern, key)) || !context.mayList('keys', key)) continue;
         if (found.length === KEYS_MAX) throw new CommandError(`ERR more than ${KEYS_MAX} keys match: use SCAN`);
         found.push(key);
       }

@@ -49,6 +49,7 @@ export const pendingStreamCommands: readonly Command[] = [
     syntax:
       'key group consumer min-idle-time id... [IDLE ms:i] [TIME unix-time-milliseconds:u] [RETRYCOUNT count:i] [FORCE] [JUSTID] [LASTID lastid]',
     keyFlags: 'RW update',
+    showsValues: true,
     tips: ['nondeterministic_output'],
     events: namesConsumer,
     arity: -6,
@@ -61,6 +62,7 @@ export const pendingStreamCommands: readonly Command[] = [
     name: 'xautoclaim',
     syntax: 'key group consumer min-idle-time start [COUNT count:i] [JUSTID]',
     keyFlags: 'RW delete',
+    showsValues: true,
     tips: ['nondeterministic_output'],
     events: namesConsumer,
     arity: -6,

@@ -78,6 +78,10 @@ class Permissions {
     return first !== undefined && first.reads && first.writes && isAll(first.pattern);
   }
 
+  private get writesAll(): boolean {
+    return this.keys.some(({ pattern, writes }) => writes && isAll(pattern));
+  }
+
   private get hasAllChannels(): boolean {
     const [first] = this.channels;
     return first !== undefined && isAll(first);
@@ -89,9 +93,9 @@ class Permissions {
     return this.keys.some(({ pattern, reads }) => reads && isAll(pattern));
   }
 
-  /** Whether the command is allowed and may read this key. */
-  readsKey(name: string, key: Uint8Array): boolean {
-    if (this.allowed !== undefined && !this.allowed.has(name)) return false;
+  /** Whether the command is allowed and may read this key. Without a name, only the key patterns count. */
+  readsKey(name: string | undefined, key: Uint8Array): boolean {
+    if (name !== undefined && this.allowed !== undefined && !this.allowed.has(name)) return false;
     return this.keys.some(({ pattern, reads }) => reads && globMatches(pattern, key));
   }
 
@@ -220,11 +224,12 @@ class Permissions {
     return [this.keyText, channels, this.commandText].filter((word) => word !== '').join(' ');
   }
 
-  /** Why a call is not allowed. Returns undefined if it is. */
-  denial(name: string, command: Command<never>, args: Args): Denial | undefined {
+  /** Why a call is not allowed. Returns undefined if it is. `limitsKeyspace`: key patterns also limit FLUSHALL. */
+  denial(name: string, command: Command<never>, args: Args, limitsKeyspace: boolean): Denial | undefined {
     // HELLO and AUTH, which are possible before any password, cannot be refused to anybody.
     const isAllowed = this.allowed === undefined || this.allowed.has(name) || command.flags.includes('no_auth');
     if (!isAllowed && !this.allowsCall(name, args)) return { reason: 'command', object: name };
+    if (limitsKeyspace && command.changesAllKeys === true && !this.writesAll) return { reason: 'key', object: '*' };
     return this.keyDenial(name, command, args) ?? this.channelDenial(command.name, args);
   }
 
@@ -238,7 +243,7 @@ class Permissions {
     for (const [position, i] of keyIndexes(command, args).entries()) {
       const flags = keyFlagsOfCall(command, args, position);
       if (flags.includes('not_key')) continue;
-      const reads = flags.includes('access');
+      const reads = flags.includes('access') || command.showsValues === true;
       const writes = flags.some((flag) => CHANGES.has(flag));
       const key = args.at(i);
       const isAllowed = this.keys.some(
@@ -254,13 +259,15 @@ class Permissions {
     if (words === undefined) return undefined;
     const last = words.last < 0 ? args.count - 1 : words.last;
     for (let i = 1; i <= last; i++) {
-      const channel = args.at(i);
-      const isAllowed = this.channels.some(
-        (each) => isAll(each) || (words.literal ? Buffer.compare(each, channel) === 0 : globMatches(each, channel)),
-      );
-      if (!isAllowed) return { reason: 'channel', object: args.text(i) };
+      if (!this.hasChannel(args.at(i), words.literal)) return { reason: 'channel', object: args.text(i) };
     }
     return undefined;
+  }
+
+  hasChannel(channel: Uint8Array, isPattern: boolean): boolean {
+    return this.channels.some(
+      (each) => isAll(each) || (isPattern ? Buffer.compare(each, channel) === 0 : globMatches(each, channel)),
+    );
   }
 }
 
@@ -412,11 +419,11 @@ export class AclUser {
    * Returns why a call is not allowed, or undefined if it is. With several selectors, the reason comes from the one
    * that got furthest.
    */
-  denial(name: string, command: Command<never>, args: Args): Denial | undefined {
-    let worst = this.root.denial(name, command, args);
+  denial(name: string, command: Command<never>, args: Args, limitsKeyspace: boolean): Denial | undefined {
+    let worst = this.root.denial(name, command, args, limitsKeyspace);
     for (const selector of this.selectors) {
       if (worst === undefined) return undefined;
-      const denial = selector.denial(name, command, args);
+      const denial = selector.denial(name, command, args, limitsKeyspace);
       if (denial === undefined) return undefined;
       if (worst.reason === 'command') worst = denial;
     }
@@ -429,13 +436,18 @@ export class AclUser {
   }
 
   /** Whether a command, by its full name, may show this key to this user. */
-  readsKey(name: string, key: Uint8Array): boolean {
+  readsKey(name: string | undefined, key: Uint8Array): boolean {
     return this.root.readsKey(name, key) || this.selectors.some((selector) => selector.readsKey(name, key));
   }
 
   /** Whether a command may read, or also write, every key that begins with the prefix. */
   coversPrefix(name: string, prefix: Uint8Array, writes: boolean): boolean {
     return [this.root, ...this.selectors].some((each) => each.coversPrefix(name, prefix, writes));
+  }
+
+  /** Whether this user may stay subscribed to a channel, or to a pattern of channels. */
+  hasChannel(channel: Uint8Array, isPattern: boolean): boolean {
+    return [this.root, ...this.selectors].some((each) => each.hasChannel(channel, isPattern));
   }
 
   /** As ACL LIST shows it, without `user` and the name. */

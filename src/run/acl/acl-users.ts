@@ -16,8 +16,7 @@ import type { View } from '../../keyspace/rows/view.ts';
 import { AclUser, type CommandNames, joinSelectors } from './acl-user.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { isPassword, passwordHash } from './password-hash.ts';
-import type { Config } from '../../config/config.ts';
-import type { Clock } from '../../env/env.ts';
+import { revokeLost, type RevokingServer } from './revocation.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 
 export const DEFAULT_USER = 'default';
@@ -28,10 +27,8 @@ const OWN_PASSWORD = 'resetpass';
 export const USERS_KEY: Uint8Array = utf8('users');
 
 /** What it needs of the server. */
-interface UsersServer {
-  readonly env: { readonly clock: Clock };
+interface UsersServer extends RevokingServer {
   readonly keyspace: Keyspace;
-  readonly config: Config;
   readonly clients: ReadonlyMap<number, Client>;
   /** The table of commands; empty until it is complete. */
   readonly commands: readonly AnyCommand[];
@@ -193,13 +190,14 @@ export class AclUsers {
     }
   }
 
-  /** Clients whose user is gone or off lose their connection; the others get their present permissions. */
+  /** Clients get the present permissions of their user. If the user is gone, they lose all, and their connection. */
   private followClients(): void {
     for (const client of this.server.clients.values()) {
       if (!client.authenticated) continue;
       const user = this.users.get(client.user);
+      client.permissions = user?.isEverything === true ? undefined : (user ?? new AclUser(client.user));
+      if (client.permissions !== undefined) revokeLost(this.server, client);
       if (user === undefined) client.connection.closeAfterReply();
-      else client.permissions = user.isEverything ? undefined : user;
     }
   }
 }

@@ -222,6 +222,13 @@ export class BlockedClients {
     return true;
   }
 
+  /** Ends the client's wait, if it waits and `why` returns an error for its command. */
+  refuse(client: Client, why: (waiter: Waiter) => ErrorReply | undefined): void {
+    const waiter = this.byClient.get(client);
+    const error = waiter && why(waiter);
+    if (waiter !== undefined && error !== undefined) this.endWithout(waiter, error);
+  }
+
   /** The node becomes a replica: every wait ends with an error. */
   unblockAll(): void {
     for (const waiter of this.byClient.values()) this.endWithout(waiter, new ErrorReply(BECAME_REPLICA));

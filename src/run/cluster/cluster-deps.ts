@@ -2,7 +2,7 @@
 
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand } from '../client.ts';
-import type { ErrorReply, Reply } from '../../commands/reply.ts';
+import type { Reply } from '../../commands/reply.ts';
 import type { Server } from '../server-state.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { ClientCommand, RunDeps } from './client-command.ts';
@@ -13,8 +13,8 @@ import type { CommandTable } from '../../commands/table.ts';
 export interface ClusterDeps {
   readonly server: Server;
   readonly table: CommandTable<ClientContext>;
-  /** Returns the error if the client may not run the command. */
-  refusal(client: Client, command: AnyCommand | undefined, args: Args): ErrorReply | undefined;
+  /** Calls `run` once the client may run the command, with the command's own name. Resolves to the error if it may not. */
+  admit(client: Client, args: Args, run: (command: AnyCommand, args: Args) => Promise<Reply>): Promise<Reply>;
   /** Resolves to the reply in `promised`, or to an error reply if `promised` rejects. */
   orError(promised: Promise<Reply>): Promise<Reply>;
   /** Runs a command from a MULTI queue that touches no key. */

@@ -58,7 +58,6 @@ import { showsUses } from '../eviction/use-tracker.ts';
 import { countHits } from '../hits.ts';
 import { standInFor } from '../no-connection.ts';
 import { type PendingReply, whenSettled } from '../pending-reply.ts';
-import { unknownCommand } from '../refusals.ts';
 import { ErrorReply, MapReply, OK, type Reply } from '../../commands/reply.ts';
 import { TOLD } from '../observe/observer.ts';
 import { type Order, orderOf } from './pipeline-order.ts';
@@ -460,10 +459,11 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     return command.categories.includes('keyspace') ? FLUSH_AT_MAJORITY : atMajority(command.name);
   }
 
-  async explain(client: Client, args: Args): Promise<Reply> {
-    const command = this.host.table.resolve(args);
-    const refusal = this.host.refusal(client, command, args);
-    if (refusal !== undefined || command === undefined) return refusal ?? unknownCommand(args);
+  explain(client: Client, given: Args): Promise<Reply> {
+    return this.host.admit(client, given, (command, args) => this.explainAdmitted(client, command, args));
+  }
+
+  private async explainAdmitted(client: Client, command: AnyCommand, args: Args): Promise<Reply> {
     const planned = new Planned();
     planOf(command, args, planned);
     const { view, coordinator, routeView } = this;

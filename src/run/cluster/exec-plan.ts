@@ -58,7 +58,11 @@ export function planExec(
     if (marks === undefined) part.rows.set(row, [mark]);
     else marks.push(mark);
   }
-  for (const { command, args } of queue) {
+  for (const { command, args, denied } of queue) {
+    if (denied !== undefined) {
+      part.places.push(HERE);
+      continue;
+    }
     planOf(command, args, planned);
     if (planned.kind === plan.LOCAL) {
       if (command.selectsDatabase === true) database = databaseAfter(args, database, options.databases);

@@ -35,6 +35,7 @@ import {
   readTransactionReply,
   type TransactionReply,
 } from './codecs/transaction-codec.ts';
+import { isRestricted } from '../acl/key-access.ts';
 import { standInFor } from '../no-connection.ts';
 import { asksForParts } from './large-values.ts';
 import { isScript, LocalTransaction } from './local-transaction.ts';
@@ -343,8 +344,7 @@ export function transactionWrite(client: Client, rows: MarkedRows, calls: readon
  * because only this node is known to have the function library or the ACL user.
  */
 export function mustRunHere(client: Client, calls: readonly RowCommand[]): boolean {
-  const isRestricted = client.permissions !== undefined;
-  return calls.some(({ command }) => callsFunctions(command) || (isRestricted && isScript(command)));
+  return calls.some(({ command }) => callsFunctions(command) || (isRestricted(client) && isScript(command)));
 }
 
 function firstRowOf(rows: MarkedRows): RowName {

@@ -4,11 +4,17 @@ import { latin1 } from '../../util/bytes.ts';
 import type { Args } from '../../commands/args.ts';
 import type { Client } from '../client.ts';
 import type { ClientConnection } from '../client-connection.ts';
+import type { RenamedCommands } from '../renamed-commands.ts';
 import { hiddenWords } from './hidden-words.ts';
 import { SimpleString } from '../../commands/reply.ts';
 
 export class MonitorFeed {
   private readonly watchers = new Set<Client>();
+  private readonly server: { readonly renamed: RenamedCommands | undefined };
+
+  constructor(server: MonitorFeed['server']) {
+    this.server = server;
+  }
 
   /** Checked before each command, so that nothing is done if no client is in MONITOR. */
   get active(): boolean {
@@ -29,7 +35,7 @@ export class MonitorFeed {
 
   /** Sends the line to every watcher. `timeUs` since 1970. */
   show(client: MonitoredClient, args: Args, timeUs: number): void {
-    const line = new SimpleString(monitorLine(client, args, timeUs));
+    const line = new SimpleString(monitorLine(client, args, timeUs, this.server.renamed));
     for (const watcher of this.watchers) watcher.connection.push(line);
   }
 }
@@ -40,8 +46,8 @@ interface MonitoredClient extends Pick<Client, 'database'> {
 }
 
 /** `1339518083.107412 [0 127.0.0.1:60866] "set" "k" "v"`. */
-export function monitorLine(client: MonitoredClient, args: Args, timeUs: number): string {
-  const hidden = hiddenWords(args);
+export function monitorLine(client: MonitoredClient, args: Args, timeUs: number, renamed?: RenamedCommands): string {
+  const hidden = hiddenWords(args, renamed);
   const seconds = Math.floor(timeUs / 1_000_000);
   const micros = String(Math.floor(timeUs % 1_000_000)).padStart(6, '0');
   let line = `${seconds}.${micros} [${client.database} ${client.connection.peer}]`;

@@ -12,6 +12,7 @@ import type { HotKeys } from './hot-keys.ts';
 import type { LatencyMonitor } from './latency-monitor.ts';
 import type { MonitorFeed } from './monitor-feed.ts';
 import type { Pause } from '../pause.ts';
+import type { RenamedCommands } from '../renamed-commands.ts';
 import type { Slowlog } from './slowlog-ring.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
@@ -42,6 +43,7 @@ interface ObservedServer {
   readonly keyUses: UseTracker;
   readonly wallClockUs: { now(): number };
   readonly scripts: { isReadOnlyCall(command: AnyCommand, args: Args): boolean };
+  readonly renamed: RenamedCommands | undefined;
   commandsRun: number;
 }
 
@@ -126,7 +128,7 @@ export class ServerObserver implements CommandObserver {
   private recordSlow(client: Client, args: Args, durationUs: number): void {
     const time = Math.floor(this.server.env.clock.wallMs() / 1000);
     const entry = { time, durationUs, peer: client.connection.peer, clientName: client.name };
-    this.server.slowlog.record(args, entry, hiddenWords(args));
+    this.server.slowlog.record(args, entry, hiddenWords(args, this.server.renamed));
   }
 
   traced({ line, calls }: ScriptTrace): void {

@@ -52,6 +52,7 @@ export class TrackingFeed {
   /** Clients with tracking on. */
   readonly clients = new Set<Client>();
   private readonly all: ReadonlyMap<number, Client>;
+  private readonly mayTell: (client: Client, key: Uint8Array) => boolean;
   /** By key: ids of the clients that have read it. */
   private readonly readers = new Map<string, Set<number>>();
   private readonly prefixes = new Map<string, Prefix>();
@@ -61,8 +62,9 @@ export class TrackingFeed {
   shared: SharedChanges | undefined = undefined;
   private isFlushPlanned = false;
 
-  /** `all`: every client by its id. */
-  constructor(all: ReadonlyMap<number, Client>) {
+  /** `all`: every client by its id. `mayTell`: whether a client may learn the name of a key that it has not read. */
+  constructor(all: ReadonlyMap<number, Client>, mayTell: TrackingFeed['mayTell']) {
+    this.mayTell = mayTell;
     this.all = all;
   }
 
@@ -210,11 +212,8 @@ export class TrackingFeed {
       for (const client of clients) {
         const isNoLoop = client.tracking?.isNoLoop === true;
         const told = isNoLoop ? sorted.filter(([, by]) => by !== client) : sorted;
-        if (told.length > 0)
-          this.send(
-            client,
-            told.map(([key]) => Buffer.from(key, 'latin1')),
-          );
+        const keys = told.map(([key]) => Buffer.from(key, 'latin1')).filter((key) => this.mayTell(client, key));
+        if (keys.length > 0) this.send(client, keys);
       }
     }
   }

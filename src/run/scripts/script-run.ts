@@ -16,7 +16,8 @@ import { heapGuard } from '../../keyspace/rows/heap-guard.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { ScriptInTheWay } from '../../keyspace/rows/paused-view.ts';
 import type { View } from '../../keyspace/rows/view.ts';
-import { type DenyingServer, denyScript } from '../acl/acl-deny.ts';
+import { type AccessServer, deny } from '../acl/access.ts';
+import { isRestricted } from '../acl/key-access.ts';
 import type { Args } from '../../commands/args.ts';
 import { type AnyCommand, Client, type DataServer } from '../client.ts';
 import { CommandError } from '../../commands/errors.ts';
@@ -52,7 +53,7 @@ const LONG_REPLY_BYTES = 2 ** 24;
 const LOG_LEVELS = ['debug', 'debug', 'info', 'warn'] as const;
 
 /** What scripts need of the server. */
-interface ScriptServer extends DataServer, DenyingServer, TableServer {
+interface ScriptServer extends DataServer, AccessServer, TableServer {
   readonly env: Env;
   readonly busy: BusyScript;
   readonly eviction: { readonly isFull: boolean };
@@ -105,7 +106,6 @@ export class ScriptRunner {
     const { server } = context;
     this.commands ??= new ScriptCommands(server);
     this.client ??= new Client({ id: 0, server, connection: NO_CONNECTION, nowMs: 0, authenticated: true });
-    this.client.isOfScript = true;
     this.client.database = view.database;
     this.client.noTouch = context.client.noTouch;
     const isScript = 'sha' in what;
@@ -215,6 +215,8 @@ class CallingScript implements ScriptWorld {
     if (known === undefined) return UNKNOWN;
     const { env, keyUses, renamed } = this.context.server;
     const args = renamed?.withOwnName(given) ?? given;
+    // All scripts share the client, and others may have run while this one was paused.
+    this.client.caller = this.context.client;
     const refused = this.refusal(known, args);
     if (refused !== undefined) {
       this.note(known, args, 0, 'rejected');
@@ -234,19 +236,24 @@ class CallingScript implements ScriptWorld {
   }
 
   private refusal(known: KnownCommand, args: Args): ErrorReply | undefined {
-    const { command, fullName, isAllowed, mayReplicate } = known;
+    const { command, isAllowed, mayReplicate } = known;
     const { arity } = command;
     if (arity > 0 ? args.count !== arity : args.count < -arity) return WRONG_NUMBER;
     if (!isAllowed) return NOT_ALLOWED;
     if (this.isReadOnly && mayReplicate) return READ_ONLY;
-    const { server, client } = this.context;
-    // Without permissions of its own a client may do everything.
-    const denied = client.permissions && denyScript(server, client, fullName, command, args);
+    const denied = this.denial(known, args);
     if (denied !== undefined) return denied;
     // As in Redis, a script that has begun to write may finish.
     if (this.lacksRoom && !this.hasWritten && command.flags.includes('denyoom')) return new ErrorReply(OOM);
     return known.mayWait && wouldWait(command, args)
       ? new ErrorReply(`ERR ${args.text(0)} command is not allowed with BLOCK option from scripts`)
+      : undefined;
+  }
+
+  private denial({ fullName, command }: KnownCommand, args: Args): ErrorReply | undefined {
+    const { client } = this;
+    return isRestricted(client)
+      ? deny(this.context.server, client, { name: fullName, command, args }, 'script')
       : undefined;
   }
 
@@ -277,9 +284,8 @@ class CallingScript implements ScriptWorld {
   mayCall(given: Args): boolean | undefined {
     const known = this.commands.find(given, given.text(0));
     if (known === undefined) return undefined;
-    const { server, client } = this.context;
-    const args = server.renamed?.withOwnName(given) ?? given;
-    return denyScript(server, client, known.fullName, known.command, args) === undefined;
+    this.client.caller = this.context.client;
+    return this.denial(known, this.context.server.renamed?.withOwnName(given) ?? given) === undefined;
   }
 
   /** The message goes out with the commit: this run may be abandoned, and the next one publishes again. */

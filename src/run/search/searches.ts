@@ -14,7 +14,8 @@ import type { IndexDefinition } from '../../search/definition.ts';
 import type { Search } from '../../search/search.ts';
 import { must } from '../../util/assert.ts';
 import { bytesOf } from '../../util/bytes.ts';
-import type { AclLog } from '../acl/acl-log.ts';
+import { type AccessServer, record } from '../acl/access.ts';
+import { forbiddenPrefix } from '../acl/key-access.ts';
 import type { Client } from '../client.ts';
 import {
   type CatalogChange,
@@ -34,6 +35,7 @@ import type { Caller, Index, Load, Matches, Page, PageRequest, SearchService } f
 import { awaited, untilLoaded } from './waiting.ts';
 
 const NO_PERMISSION = 'NOPERM User does not have the required permissions to query the index';
+const NO_PERMISSION_TO_CHANGE = 'NOPERM User does not have the required permissions to change the index';
 
 /** So many random bytes never repeat, whatever was flushed, restored or merged into a cluster in between. */
 const ID_BYTES = 12;
@@ -50,10 +52,9 @@ const MAX_COUNTED_IN_BACKFILL = 10_000;
 const DROP_ALL: CatalogChange = (catalog) => (catalog.length === 0 ? catalog : NO_INDEXES);
 
 /** What it needs of the server. */
-export interface SearchServer {
+export interface SearchServer extends AccessServer {
   readonly env: Pick<Env, 'clock' | 'timers' | 'random'>;
   readonly keyspace: Keyspace;
-  readonly aclLog: AclLog;
 }
 
 export class Searches implements SearchService {
@@ -79,7 +80,7 @@ export class Searches implements SearchService {
 
   *list(caller: Caller): Sliced<readonly Index[]> {
     const catalog = yield* this.catalog.read(caller, () => true);
-    return catalog.filter(({ definition }) => forbiddenPrefix(caller, definition, false) === undefined);
+    return catalog.filter(({ definition }) => closedPrefix(caller, definition, false) === undefined);
   }
 
   *info(caller: Caller, index: Index): Sliced<IndexFigures> {
@@ -93,7 +94,7 @@ export class Searches implements SearchService {
 
   *create(caller: Caller, definition: IndexDefinition): Sliced<void> {
     this.catalog.checkCaller(caller);
-    this.checkAccess(caller, definition);
+    this.checkAccess(caller, definition, true);
     const change = withIndex(this.newId(), definition);
     // Some clients try to create their indexes before every write. A trial run refuses that at the cost of a read.
     change(yield* this.catalog.read(caller, () => false), false);
@@ -110,6 +111,7 @@ export class Searches implements SearchService {
     this.catalog.checkCaller(caller);
     const index = yield* this.find(caller, name);
     if (index === undefined) throw new CommandError(UNKNOWN_INDEX_TO_DROP);
+    this.checkAccess(caller, index.definition, true);
     // The keys go first, so that the command can be repeated if it fails half way.
     if (deletesKeys) yield* this.deleteMatches(caller, index);
     yield* this.catalog.change(caller, withoutIndex(index));
@@ -152,12 +154,12 @@ export class Searches implements SearchService {
     return must(this.clusterSource, 'a node that runs commands in a cluster can ask replicas')(client, query);
   }
 
-  /** Changes the catalog, if the user may access the indexes that have this name or alias. */
+  /** Changes the catalog, if the user may write the keys of the indexes that have this name or alias. */
   private *changeIndex(caller: Caller, name: ByteText, change: CatalogChange, alias = name): Sliced<void> {
     this.catalog.checkCaller(caller);
     yield* this.catalog.change(caller, (catalog, isRepeated) => {
       for (const index of [findIndex(catalog, name), findIndex(catalog, alias)]) {
-        if (index !== undefined) this.checkAccess(caller, index.definition);
+        if (index !== undefined) this.checkAccess(caller, index.definition, true);
       }
       return change(catalog, isRepeated);
     });
@@ -165,7 +167,6 @@ export class Searches implements SearchService {
 
   private *deleteMatches(caller: Caller, index: Index): Sliced<void> {
     const { view, client } = caller;
-    this.checkAccess(caller, index.definition, true);
     const matches = this.matches(index, everything(index), () => undefined);
     for (let hits = yield* matches.next(caller); hits !== undefined; hits = yield* matches.next(caller)) {
       const keys = hits.map(({ key }) => bytesOf(key));
@@ -183,13 +184,10 @@ export class Searches implements SearchService {
   }
 
   private checkAccess(caller: Caller, definition: IndexDefinition, writes = false): void {
-    const prefix = forbiddenPrefix(caller, definition, writes);
+    const prefix = closedPrefix(caller, definition, writes);
     if (prefix === undefined) return;
-    const { client } = caller;
-    const { aclLog, env } = this.server;
-    const context = client.isOfScript ? 'lua' : client.queue === undefined ? 'toplevel' : 'multi';
-    aclLog.add(client, env.clock.wallMs(), { reason: 'key', context, object: `${prefix}*`, username: client.user });
-    throw new CommandError(NO_PERMISSION);
+    record(this.server, caller.client, { reason: 'key', object: `${prefix}*` });
+    throw new CommandError(writes ? NO_PERMISSION_TO_CHANGE : NO_PERMISSION);
   }
 
   private newId(): string {
@@ -201,15 +199,8 @@ export class Searches implements SearchService {
  * Returns a prefix of the index under which the user may not access every key. Filtering the hits instead would still
  * reveal other keys through totals and scores.
  */
-function forbiddenPrefix(
-  { client, args }: Caller,
-  { prefixes }: IndexDefinition,
-  writes: boolean,
-): ByteText | undefined {
-  const { permissions } = client;
-  if (permissions === undefined) return undefined;
-  const name = args.text(0).toLowerCase();
-  return prefixes.find((prefix) => !permissions.coversPrefix(name, bytesOf(prefix), writes));
+function closedPrefix({ client, args }: Caller, { prefixes }: IndexDefinition, writes: boolean): ByteText | undefined {
+  return forbiddenPrefix(client, args.text(0).toLowerCase(), prefixes, writes);
 }
 
 function everything({ definition }: Index): Search {

@@ -3,9 +3,9 @@
 import type { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { MapReply, OK, type Reply } from '../../commands/reply.ts';
-import { ConfigSetError } from '../../config/config.ts';
 import { globMatches } from '../../config/text-glob.ts';
 import type { View } from '../../keyspace/rows/view.ts';
+import { setDirectives } from '../config-commands.ts';
 import type { ServerCommand, ServerContext } from '../server-command.ts';
 import { ADMIN, container, plainRow } from '../server-row.ts';
 
@@ -25,11 +25,7 @@ function get(_view: View, args: Args, { server, client }: ServerContext): Reply 
 async function set(_view: View, args: Args, { server }: ServerContext): Promise<Reply> {
   const directive = DIRECTIVES.find(([name]) => name === args.upper(2))?.[1];
   if (directive === undefined) throw new CommandError(`Invalid option: ${args.text(2)} is not supported`);
-  try {
-    await server.config.set([[directive, args.utf8(3)]]);
-  } catch (error) {
-    throw error instanceof ConfigSetError ? new CommandError(error.message) : error;
-  }
+  await setDirectives(server, [[directive, args.utf8(3)]]);
   return OK;
 }
 

@@ -1,7 +1,6 @@
 /** FT.SPELLCHECK. Like FT.TAGVALS it reads every document, since replicas cannot confirm each other's entries. */
 
-import { Args } from '../../commands/args.ts';
-import { dictionaryWords, dumpDictionaryCommand } from '../../commands/collections/set-dictionaries.ts';
+import { dictionaryWords } from '../../commands/collections/set-dictionaries.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { DecimalReply, MapReply, type Reply } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
@@ -47,8 +46,7 @@ function parseOptions(call: Call): SpellingOptions {
 
 /** A dictionary is a key, so the user needs the right to read it. */
 function* readDictionary(call: Call, index: Index, name: ByteText): Sliced<readonly ByteText[]> {
-  const dump = Args.ofList([dumpDictionaryCommand.name, bulk(name)]);
-  if (call.client.permissions?.denial('ft.spellcheck', dumpDictionaryCommand, dump) !== undefined) {
+  if (!call.client.context.mayRead('ft.spellcheck', bulk(name))) {
     throw new CommandError('NOPERM User does not have the required permissions to read the dictionary');
   }
   const [words = []] = yield* call.server.search.read(call, index, [name], dictionaryWords);
