@@ -84,9 +84,12 @@ export class Comparison {
 
   /** Whether a pass is running, or the floor waits for one. */
   get isPending(): boolean {
-    const progress = this.deps.records.known?.progress;
-    const isRequired = progress !== undefined && progress.compared < progress.generation;
-    return this.pass !== undefined || (isRequired && !this.hasCompared(progress.generation));
+    const { records, greetings } = this.deps;
+    if (this.pass !== undefined || records.known === undefined) return true;
+    const { policies, progress } = records.known;
+    // New policies begin their generation only with the next round.
+    if (policies !== greetings.policies) return true;
+    return progress.compared < progress.generation && !this.hasCompared(progress.generation);
   }
 
   hasCompared(generation: number): boolean {
@@ -192,6 +195,8 @@ export class Comparison {
     const header = linkHeaderOf(head);
     // A key that was written before its policy has no digest yet. Marking it converts it.
     if (header === undefined) return linking.covers(key, key.length) && isLinkable(head) ? ALWAYS : undefined;
+    // The digest of a collection that is being converted covers only a part of it.
+    if (header.adoptedAt !== 0) return ALWAYS;
     // Digests leave out cuts. If a cut reached only this centre, a third one could meanwhile send the entry to a peer
     // that had neither, and so looked equal.
     return kind === 'required' && hasCuts(head) ? ALWAYS : header.digest;

@@ -40,6 +40,7 @@ import type { Site } from './site.ts';
 import { answerHere, encodeDifferences, readQuestion } from './trees.ts';
 import { UnsentRows } from './unsent-rows.ts';
 import { WriteRules } from './write-rules.ts';
+import { SLOT_COUNT } from '../cluster/slot.ts';
 
 const TICK_MS = 100;
 
@@ -184,7 +185,11 @@ export class Links implements LinkControl {
     const { records } = this.deps;
     if (!this.isInUse) return undefined;
     await records.load();
-    return this.statusFrom(await this.sharesOfAll());
+    const { shares, isComplete } = await this.sharesOfAll();
+    // An operator retires a centre when nothing is unsent or being compared, so a missing count must not look like that.
+    return this.statusFrom(
+      isComplete ? shares : shares.map((share) => ({ ...share, figures: { ...share.figures, comparing: 1 } })),
+    );
   }
 
   ownStatus(): CentreStatus | undefined {
@@ -236,13 +241,21 @@ export class Links implements LinkControl {
     return [...this.peers].map(([id, link]) => link.share(this.receiver.counts.get(id)));
   }
 
-  /** Gives the reachable nodes this node's copy of the record, and returns their shares of the links. */
-  private async sharesOfAll(): Promise<LinkShare[]> {
+  /**
+   * Gives the reachable nodes this node's copy of the record, and returns their shares of the links. They are complete
+   * unless a node that sends the rows of some slot has not answered.
+   */
+  private async sharesOfAll(): Promise<{ shares: LinkShare[]; isComplete: boolean }> {
     const { site, records } = this.deps;
     const request = encodeStatusRequest(await records.load());
     const others = site.nodes().filter(({ id }) => id !== site.self);
     const answers = await Promise.all(others.map(({ id }) => site.ask(id, request, STATUS_TIMEOUT_MS)));
-    return [...this.shares(), ...answers.flatMap((answer) => (answer ? readShares(new ByteReader(answer)) : []))];
+    const shares = [...this.shares(), ...answers.flatMap((each) => (each ? readShares(new ByteReader(each)) : []))];
+    const silent = new Set(others.flatMap(({ id }, i) => (answers[i] === undefined ? [id] : [])));
+    let isComplete = true;
+    for (let slot = 0; silent.size > 0 && slot < SLOT_COUNT; slot++)
+      isComplete &&= !silent.has(site.coordinatorOf(slot));
+    return { shares, isComplete };
   }
 
   forgetRecord(): void {

@@ -12,9 +12,11 @@ export class PeerLink {
   readonly sender: Sender;
   readonly comparison: Comparison;
   private readonly peer: CentreId;
+  private readonly deps: LinkDeps;
 
   constructor(deps: LinkDeps, peer: CentreId) {
     this.peer = peer;
+    this.deps = deps;
     this.connection = new PeerConnection(deps, peer, () => this.sender.check());
     this.sender = new Sender(deps, peer, this.connection);
     this.comparison = new Comparison(deps, peer, this.connection);
@@ -34,7 +36,7 @@ export class PeerLink {
         receivedKeys: received?.rows ?? 0,
         conflicts: received?.conflicts ?? 0,
         rttMs: Math.round(connection.rttMs),
-        comparing: Number(comparison.isPending),
+        comparing: Number(comparison.isPending || !this.deps.unsent.isCounted),
       },
     };
   }

@@ -31,11 +31,12 @@ class Tally {
 export class UnsentRows {
   /** Called for each new mark. */
   onMarked: (peer: CentreId, head: Uint8Array, since: number) => void = () => undefined;
+  /** False while the counts lack the entries of earlier runs. */
+  isCounted = false;
   private readonly store: Store;
   private readonly timers: Timers;
   private readonly rows: Pick<LinkedRows, 'dropIfStale'>;
   private readonly tallies = new Map<CentreId, Tally>();
-  private isCounted = false;
 
   constructor(options: { store: Store; timers: Timers; rows: Pick<LinkedRows, 'dropIfStale'> }) {
     this.store = options.store;

@@ -22,10 +22,12 @@ import type { View } from '../../keyspace/rows/view.ts';
 import { decodeSiblings } from '../../keyspace/versions/sibling-codec.ts';
 import { type SiblingRow, soleSibling } from '../../keyspace/versions/siblings.ts';
 import { kindToWrite, writeDeadline } from './element-writes.ts';
-import { NO_ENTRIES, writeEntry } from './entries.ts';
-import { isSingle, kindOfType } from './kinds.ts';
-import { dropTag, LinkedRow } from './linked-row.ts';
+import { ZERO } from './decimal.ts';
+import { addedBy, adoptedEntries, type Entries, type Entry, removeEntries, writeEntry } from './entries.ts';
+import { isSingle, kindOfType, shownValue } from './kinds.ts';
+import { dropTag, type LinkedElement, LinkedRow } from './linked-row.ts';
 import { entriesOfSiblings } from './sibling-entries.ts';
+import { maxOf } from '../../util/arrays.ts';
 
 /** A write converts this many elements of a collection that is older than its policy. The sweeper does the rest. */
 const ADOPTED_BY_A_WRITE = 128;
@@ -75,7 +77,7 @@ function adoptSingle(linked: LinkedRow, kind: Kind, stamp: number): void {
   const { view, row } = linked;
   const { before } = row;
   const value = row.replaced ? (row.link?.string?.original as Uint8Array) : view.string(row);
-  let entries = writeEntry(NO_ENTRIES, linked.centre.id, stamp, value);
+  let entries = adoptedEntries(linked.centre.id, stamp, value);
   if (kind === elementKind.SIBLINGS) {
     const siblings = ordinarySiblings(view, row) ?? soleSibling({ stamp, actor: before.modifiedActor }, value);
     entries = entriesOfSiblings(siblings, stamp);
@@ -94,6 +96,26 @@ export function finishAdoption(linked: LinkedRow): void {
     for (const tag of [DEADLINE, DUE]) dropTag(elements, tag);
   }
   linked.adopt(ADOPTED_BY_A_WRITE);
+}
+
+/**
+ * Returns the element's entries, to which `received` are about to be joined. A value that another centre has converted may
+ * contain the additions of runs that began before it, because that centre had them until its policy was removed. They would
+ * count twice. So this centre first replaces its entries with a write of their total, and the later of the two values wins.
+ */
+export function withoutRivalAdditions(linked: LinkedRow, { kind, entries }: LinkedElement, received: Entries): Entries {
+  const hasRival = received.some(({ centre, run, isAdopted }) => {
+    if (isAdopted !== true) return false;
+    const earlier = entries.find((own) => own.centre === centre);
+    if (earlier !== undefined && earlier.run >= run) return false;
+    // An earlier run proves that the key was linked there before, whatever the clocks say.
+    const mayContain = (own: Entry): boolean => own.centre !== centre && (own.run <= run || earlier !== undefined);
+    return entries.some((own) => mayContain(own) && addedBy(own) !== ZERO);
+  });
+  if (!hasRival) return entries;
+  const modified = maxOf(entries.map(({ last }) => last));
+  const total = shownValue(kind, entries) as Uint8Array;
+  return writeEntry(removeEntries(entries, linked.stamp), linked.centre.id, modified + 1, total);
 }
 
 /** Converts a linked row to the ordinary format if its policy has been removed. Returns true if it did. */

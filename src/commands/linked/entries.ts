@@ -36,6 +36,8 @@ export interface Entry {
   readonly last: number;
   readonly sum: Decimal;
   readonly cut: Cut | undefined;
+  /** Whether the value was converted from an ordinary key, and so may contain additions that it has not cut. */
+  readonly isAdopted?: boolean;
 }
 
 /** In ascending order of centres. */
@@ -66,12 +68,16 @@ export function writeEntry(entries: Entries, centre: CentreId, stamp: number, va
   });
 }
 
+/** Returns the entries of a value that was last written at this stamp, in the ordinary format. */
+export function adoptedEntries(centre: CentreId, stamp: number, value: Uint8Array): Entries {
+  return [{ centre, run: stamp, value, last: stamp, sum: ZERO, cut: undefined, isAdopted: true }];
+}
+
 export function addToEntries(entries: Entries, centre: CentreId, stamp: number, amount: Decimal): Entries {
   const own = entries.find((entry) => entry.centre === centre);
   if (own === undefined || !isLive(own))
     return withEntry(entries, { centre, run: stamp, value: undefined, last: stamp, sum: amount, cut: undefined });
-  const { run, value, cut } = own;
-  return withEntry(entries, { centre, run, value, last: stamp, sum: addDecimals(own.sum, amount), cut });
+  return withEntry(entries, { ...own, last: stamp, sum: addDecimals(own.sum, amount) });
 }
 
 /** Returns `own` itself if `other` has nothing new. */
@@ -91,7 +97,7 @@ function joinEntry(a: Entry, b: Entry): Entry {
   const cut = furtherCut(a.cut, b.cut);
   if (cut === a.cut && a.last >= b.last) return a;
   const { last, sum } = a.last >= b.last ? a : b;
-  return { centre: a.centre, run: a.run, value: cut === undefined ? a.value : undefined, last, sum, cut };
+  return { ...a, value: cut === undefined ? a.value : undefined, last, sum, cut };
 }
 
 function furtherCut(a: Cut | undefined, b: Cut | undefined): Cut | undefined {

@@ -1,7 +1,8 @@
 /**
  * The background work on one linked row. The floor proves that every centre has every change up to it, and that no older
  * state is accepted any more. So a cut up to the floor has done its work, and a deadline up to it can no longer be
- * extended by a write that was made in time.
+ * extended by a write that was made in time. But a later write may have replaced that deadline, and entries that followed
+ * it may have arrived first. So an expired key is deleted only when the floor has passed all its stamps.
  */
 
 import { elementKind } from '../../keyspace/linked/link-header.ts';
@@ -19,7 +20,7 @@ export function tidy(linked: LinkedRow, floor: number): boolean {
   const endAt = row.live ? 0 : endsAt(header);
   // The row's own cuts stay until they have been sent, even if they are older than the floor.
   const limit = Math.min(floor, header.unsentSince - 1);
-  if (endAt !== 0 && endAt <= floor) linked.clear();
+  if (endAt !== 0 && Math.max(endAt, header.clock) <= floor) linked.clear();
   else if (header.adoptedAt !== 0) linked.adopt(SLICE_ELEMENTS);
   else if (header.garbageAt !== 0 && header.garbageAt <= limit) collect(linked, limit);
   else return false;

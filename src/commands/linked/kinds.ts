@@ -11,7 +11,7 @@ import { addDecimals, type Decimal, parseDecimal, subtractDecimals, ZERO } from 
 import { addedBy, type Entries, type Entry, isLive, joinEntries, newestWrite, removeEntries } from './entries.ts';
 import { joinSiblingEntries, removeSiblingEntries, visibleOfEntries } from './sibling-entries.ts';
 
-/** A row has at most one element of each of these kinds, with an empty key. They are not in its log. */
+/** A row has at most one element of each of these kinds, with an empty key. They are not in its log. DEADLINE is last. */
 export const SINGLE_KINDS: readonly Kind[] = [
   elementKind.STRING,
   elementKind.JSON,

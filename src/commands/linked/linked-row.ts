@@ -39,7 +39,7 @@ import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { memberOf } from '../collections/member-key.ts';
 import { ORDER, scoreOf, SortedSet } from '../sorted-sets/sorted-set-row.ts';
-import { type Entries, garbageAt, isLive, NO_ENTRIES, writeEntry } from './entries.ts';
+import { adoptedEntries, type Entries, garbageAt, isLive, NO_ENTRIES } from './entries.ts';
 import { isSingle, removeOfKind, shownValue, SINGLE_KINDS, typeOfKind } from './kinds.ts';
 import { encodeRecord, readEntries, toggleDigest } from './record.ts';
 
@@ -129,7 +129,7 @@ export class LinkedRow {
     const record = this.elements.get(RECORD, id);
     if (record === undefined) {
       const isAdopted = header.adoptedAt !== 0 && shown !== undefined;
-      const entries = isAdopted ? writeEntry(NO_ENTRIES, this.centre.id, header.adoptedAt, shown) : NO_ENTRIES;
+      const entries = isAdopted ? adoptedEntries(this.centre.id, header.adoptedAt, shown) : NO_ENTRIES;
       return { kind, key, id, entries, hasRecord: false, position: 0, localAt: 0 };
     }
     const from = new ByteReader(record);

@@ -9,7 +9,8 @@
  * receipt   u8 is the last part | u64 since | u64 clock | u64 position | u64 stamp and u64 position of the last clear
  * ```
  *
- * The string and the deadline travel in the last part, so a collection cannot expire at the peer while it is arriving.
+ * The string travels in the last part. The deadline travels with every live entry, whichever centre has set it. So a peer
+ * never holds an entry under a deadline that had been replaced when the entry was written.
  */
 
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
@@ -17,11 +18,12 @@ import { SCATTER_BYTES } from '../../keyspace/cells/scattered-key.ts';
 import { elementKind, type Kind, type UnsentMark, WHOLE } from '../../keyspace/linked/link-header.ts';
 import type { CentreId } from '../../keyspace/rows/centre.ts';
 import { scoreOf } from '../sorted-sets/sorted-set-row.ts';
-import type { Entries } from './entries.ts';
+import { type Entries, isLive } from './entries.ts';
 import { isKind, isSingle, joinOfKind, type Loser, losersOf, SINGLE_KINDS } from './kinds.ts';
 import type { LinkedElement, LinkedRow } from './linked-row.ts';
 import { readEntries, writeEntries } from './record.ts';
 import { siblingsOfEntries } from './sibling-entries.ts';
+import { withoutRivalAdditions } from './conversion.ts';
 
 const FORMAT = 1;
 const RECEIPT_BYTES = 41;
@@ -46,8 +48,12 @@ export function readPart(linked: LinkedRow, { since, sentUpTo }: UnsentMark): Pa
   const { header } = linked;
   const out = new ByteWriter().u8(FORMAT).u64(header.clock).u8(header.kinds.length);
   for (const { kind, newest } of header.kinds) out.u8(kind).u64(newest);
-  const put = ({ id, entries, hasRecord, localAt }: LinkedElement): void => {
-    if (hasRecord && (since === WHOLE || localAt >= since)) writeEntries(out.block(id), entries);
+  const isUnsent = ({ localAt }: LinkedElement): boolean => since === WHOLE || localAt >= since;
+  const sent = { hasLiveEntry: false };
+  const put = (element: LinkedElement, isWanted = isUnsent(element)): void => {
+    if (!element.hasRecord || !isWanted) return;
+    writeEntries(out.block(element.id), element.entries);
+    sent.hasLiveEntry ||= element.entries.some(isLive);
   };
   const log = linked.logAfter(sentUpTo, PART_ELEMENTS);
   let [position, taken] = [sentUpTo, 0];
@@ -57,10 +63,14 @@ export function readPart(linked: LinkedRow, { since, sentUpTo }: UnsentMark): Pa
     position = next.position;
     taken++;
   }
-  const isLast = taken === log.length && taken < PART_ELEMENTS;
-  if (isLast) {
-    position = header.position;
-    for (const kind of SINGLE_KINDS) if (header.kinds.some((total) => total.kind === kind)) put(linked.load(kind));
+  const endsLog = taken === log.length && taken < PART_ELEMENTS;
+  if (endsLog) position = header.position;
+  // A collection that is being converted has elements that are not in the log yet.
+  const isLast = endsLog && header.adoptedAt === 0;
+  for (const kind of SINGLE_KINDS) {
+    if (!header.kinds.some((total) => total.kind === kind)) continue;
+    if (kind === elementKind.DEADLINE && sent.hasLiveEntry) put(linked.load(kind), true);
+    else if (isLast) put(linked.load(kind));
   }
   const clear = header.clears.at(-1) ?? { at: 0, position: 0 };
   const receipt = new ByteWriter(RECEIPT_BYTES).u8(Number(isLast)).u64(since).u64(header.clock).u64(position);
@@ -71,7 +81,8 @@ export function readPart(linked: LinkedRow, { since, sentUpTo }: UnsentMark): Pa
  * Advances or removes the mark after the peer has merged a part. Returns false, and changes nothing, if the receipt is for
  * an earlier mark. Throws `DamagedError`.
  */
-export function confirmPart({ header }: LinkedRow, mark: UnsentMark, receipt: Uint8Array): boolean {
+export function confirmPart(linked: LinkedRow, mark: UnsentMark, receipt: Uint8Array): boolean {
+  const { header } = linked;
   const from = new ByteReader(receipt);
   const [isLast, since, clock, position] = [from.u8() === 1, from.u64(), from.u64(), from.u64()];
   const [clearedAt, clearedPosition] = [from.u64(), from.u64()];
@@ -86,6 +97,8 @@ export function confirmPart({ header }: LinkedRow, mark: UnsentMark, receipt: Ui
   mark.sentUpTo = Math.max(mark.sentUpTo, wasCleared ? Math.min(position, clearedPosition) : position);
   // An element in the rest of the log may have an old unsent change, so `since` advances only at the end.
   if (isLast) mark.since = clock + 1;
+  // The sweeper would convert the rest too, but only once there is a floor.
+  if (mark.sentUpTo >= header.position) linked.adopt(PART_ELEMENTS);
   return true;
 }
 
@@ -115,10 +128,11 @@ export function mergePart(linked: LinkedRow, payload: Uint8Array): Conflict[] | 
     const received = readEntries(from);
     checkElement(kindOf(id[0] ?? 0), id.length - 1, received);
     const element = linked.loadId(id);
-    const entries = joinOfKind(element.kind, element.entries, received);
+    const own = withoutRivalAdditions(linked, element, received);
+    const entries = joinOfKind(element.kind, own, received);
     if (entries === element.entries) continue;
     changed.push({ element, entries, wasHidden: element.kind !== header.shownKind });
-    linked.save(element, entries, false);
+    linked.save(element, entries, own !== element.entries);
   }
   if (changed.length === 0 && !hasNewer) return undefined;
   const conflicts: Conflict[] = [];

@@ -11,6 +11,7 @@
  * ```
  *
  * With flag SHOWN, the entry's value is the one that commands see, and is not stored a second time. Only records have it.
+ * Flag ADOPTED says that the value was converted from an ordinary key. Release 9acbb08 ignores it.
  */
 
 import { type Bytes, equalBytes } from '../../util/bytes.ts';
@@ -20,7 +21,7 @@ import { elementKind } from '../../keyspace/linked/link-header.ts';
 import { parseDecimal, ZERO } from './decimal.ts';
 import { type Cut, type Entries, type Entry, isLive } from './entries.ts';
 
-const flag = { VALUE: 1, SHOWN: 2, ADDED: 4, CUT: 8, PARTLY_CUT: 16 } as const;
+const flag = { VALUE: 1, SHOWN: 2, ADDED: 4, CUT: 8, PARTLY_CUT: 16, ADOPTED: 32 } as const;
 
 /** Room for a record with two entries and no value. */
 const RECORD_BYTES = 80;
@@ -37,6 +38,7 @@ export function writeEntries(out: ByteWriter, entries: Entries, shown?: Bytes): 
     const { centre, run, value, last, sum, cut } = entry;
     let flags = 0;
     if (value !== undefined) flags = shown !== undefined && equalBytes(value, shown) ? flag.SHOWN : flag.VALUE;
+    if (value !== undefined && entry.isAdopted === true) flags |= flag.ADOPTED;
     if (last !== run || sum !== ZERO) flags |= flag.ADDED;
     if (cut !== undefined) flags |= isLive(entry) ? flag.CUT | flag.PARTLY_CUT : flag.CUT;
     out.u32(centre).u64(run).u8(flags);
@@ -62,7 +64,8 @@ export function readEntries(from: ByteReader, shown?: Bytes): Entries {
       const at = from.u64();
       cut = (flags & flag.PARTLY_CUT) === 0 ? { upTo: last, sum, at } : { upTo: from.u64(), sum: readSum(from), at };
     }
-    entries.push({ centre, run, value: (flags & flag.SHOWN) === 0 ? stored : shown, last, sum, cut });
+    const entry = { centre, run, value: (flags & flag.SHOWN) === 0 ? stored : shown, last, sum, cut };
+    entries.push((flags & flag.ADOPTED) === 0 ? entry : { ...entry, isAdopted: true });
   }
   return entries;
 }
