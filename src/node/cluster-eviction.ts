@@ -9,6 +9,7 @@ import { readUses, UseFeed } from '../run/eviction/use-feed.ts';
 import type { Server } from '../run/server-state.ts';
 import type { MemberCalls } from './cluster-calls.ts';
 import type { ClusterRows } from './cluster-rows.ts';
+import type { DurableValues } from '../cluster/durable-values.ts';
 
 export interface ClusterEvictionOptions {
   readonly server: Server;
@@ -16,14 +17,16 @@ export interface ClusterEvictionOptions {
   readonly bus: Bus;
   readonly calls: MemberCalls;
   readonly rows: ClusterRows;
+  readonly values: DurableValues;
 }
 
-export function connectEviction({ server, view, bus, calls, rows }: ClusterEvictionOptions): void {
+export function connectEviction({ server, view, bus, calls, rows, values }: ClusterEvictionOptions): void {
   const { env, eviction, keyUses } = server;
   const cluster = new ClusterEviction({
     env,
     view,
     host: eviction,
+    values,
     coordinator: rows.coordinator,
     coordinatorOf: (slot) => rows.forwarder.coordinatorOf(slot),
     isNeighbour: (member) => bus.neighbours.has(member),

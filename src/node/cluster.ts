@@ -452,7 +452,7 @@ export class NodeCluster {
       isRecovering: () => this.isRecovering,
     });
     connectSearch({ run: rows, view: this.keeper, calls, owner: this.owner, locked: this.options.state.locked });
-    connectEviction({ server, view: this.keeper, bus: this.bus, calls, rows: this.rows });
+    connectEviction({ server, view: this.keeper, bus: this.bus, calls, rows: this.rows, values: this.options.engine });
     connectRestore(this.options, { view: this.keeper, owner: this.owner, systemRows: rows.systemRows });
     rows.systemRows.rereadElsewhere = () => calls.askAll(busMethod.REREAD, EMPTY);
   }

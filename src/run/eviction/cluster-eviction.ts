@@ -10,7 +10,7 @@
  * The members also exchange their status (member-statuses.ts), and the uses of keys (use-feed.ts).
  */
 
-import { EMPTY } from '../../util/bytes.ts';
+import { EMPTY, textOf, utf8 } from '../../util/bytes.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -29,6 +29,7 @@ import type { RemovalHost } from './local-removal.ts';
 import { decodeStatus, encodeStatus, LEASE_MS, MemberStatuses, type Status, type Verdict } from './member-statuses.ts';
 import type { Room } from './pressure.ts';
 import type { Victim } from './victims.ts';
+import type { DurableValues } from '../../cluster/durable-values.ts';
 
 /** The interval of EVICTION_STATUS. A node also sends it at once when its status changes. */
 const POLL_MS = 250;
@@ -42,6 +43,9 @@ const DELETE_TIMEOUT_MS = 1_000;
 /** How often `untilObeyed` asks the members, and how long it waits for a majority of them. */
 const FENCE_POLL_MS = 20;
 const FENCE_TIMEOUT_MS = 5_000;
+
+/** The name of the durable value that holds `MemberStatuses.scopes`, as a JSON list of pairs. */
+const STORED_SCOPES = 'eviction-scopes';
 
 /** What this class needs from the node's `Eviction`. */
 export interface ClusterEvictionHost extends RemovalHost {
@@ -59,6 +63,7 @@ export interface ClusterEvictionDeps {
   readonly env: Pick<Env, 'clock' | 'timers'>;
   readonly view: ClusterView;
   readonly host: ClusterEvictionHost;
+  readonly values: DurableValues;
   readonly coordinator: Pick<Coordinator, 'changeHead'>;
   coordinatorOf(slot: number): MemberId;
   isNeighbour(member: NodeName): boolean;
@@ -77,7 +82,10 @@ export class ClusterEviction {
   readonly view: ClusterView;
   verdict: Verdict;
   private readonly deps: ClusterEvictionDeps;
-  private readonly statuses = new MemberStatuses();
+  private readonly statuses: MemberStatuses;
+  /** The text of STORED_SCOPES. */
+  private storedScopes: string;
+  private isStoring = false;
   /** The batches of evictions that this node coordinates, oldest first, each with the epoch at its start. */
   private readonly inFlight = new Set<{ readonly epoch: number }>();
   private announced: Status;
@@ -90,6 +98,8 @@ export class ClusterEviction {
   constructor(deps: ClusterEvictionDeps) {
     this.deps = deps;
     this.view = deps.view;
+    this.storedScopes = textOf(deps.values.getValue(STORED_SCOPES) ?? utf8('[]'));
+    this.statuses = new MemberStatuses(JSON.parse(this.storedScopes) as [NodeName, Scope][]);
     this.verdict = this.judge();
     this.announced = this.status();
   }
@@ -173,6 +183,21 @@ export class ClusterEviction {
     const needsAll = deps.host.isAboveTarget || this.nowMs() < this.renewUntilMs;
     this.ask((member) => needsAll || !informed.has(member) || deps.isNeighbour(member));
     this.update();
+    if (deps.host.isOn && !this.isStoring) void this.storeScopes();
+  }
+
+  private async storeScopes(): Promise<void> {
+    const text = JSON.stringify([...this.statuses.scopes]);
+    if (text === this.storedScopes) return;
+    this.isStoring = true;
+    try {
+      await this.deps.values.setValue(STORED_SCOPES, utf8(text));
+      this.storedScopes = text;
+    } catch {
+      // The disk is full, which the engine reports. The next poll tries again.
+    } finally {
+      this.isStoring = false;
+    }
   }
 
   private ask(isAsked: (member: NodeName) => boolean): void {
@@ -205,7 +230,8 @@ export class ClusterEviction {
     const { host } = this.deps;
     const { epoch } = this;
     const [oldest] = this.inFlight;
-    return { scope: host.ownScope, room: host.roomForOthers, epoch, evictingEpoch: oldest?.epoch ?? epoch };
+    const { heardScope } = this.statuses;
+    return { scope: host.ownScope, room: host.roomForOthers, epoch, evictingEpoch: oldest?.epoch ?? epoch, heardScope };
   }
 
   private others(): NodeName[] {
@@ -284,7 +310,7 @@ function deletionOf(victim: Victim, head: Uint8Array, host: RemovalHost): RowCha
 
 /** Whether both statuses say the same about their node's configuration and data. */
 function isSame(a: Status, b: Status): boolean {
-  return a.scope === b.scope && a.room === b.room;
+  return a.scope === b.scope && a.room === b.room && a.heardScope === b.heardScope;
 }
 
 function statusIn(answer: Uint8Array): Status | undefined {

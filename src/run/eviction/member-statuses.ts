@@ -5,10 +5,12 @@
  *
  * ```
  * u8 scope (evictable.ts) | u8 room (pressure.ts) | u64 BE topology epoch | u64 BE epoch of its oldest eviction
+ * u8 the strictest scope that other members have told it; release 9acbb08 leaves this out
  * ```
  *
  * Invariants:
- * - A key is evicted only if the last known configuration of every member allows it.
+ * - A key is evicted only if the last known configuration of every member allows it. A node stores the scopes that it
+ *   has heard, and holds no lease until it has one of every member.
  * - A node evicts only under a *lease*: a majority of the members have answered requests that it sent within the last
  *   LEASE_MS, and none of them knows a newer topology. So once a majority has a new prefix policy, no node starts an
  *   eviction under the old one for longer than LEASE_MS, even if it is cut off.
@@ -18,6 +20,7 @@ import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { type Scope, scope } from './evictable.ts';
 import { type Room, room } from './pressure.ts';
+import { minOf } from '../../util/arrays.ts';
 
 export const LEASE_MS = 1_500;
 
@@ -27,18 +30,23 @@ export interface Status {
   readonly epoch: number;
   /** The lowest epoch under which one of its evictions in flight began, or `epoch` if it has none. */
   readonly evictingEpoch: number;
+  /** The strictest scope that other members have told it. This node may have been down when one of them last spoke. */
+  readonly heardScope: Scope;
 }
 
 export function encodeStatus(status: Status): Uint8Array {
-  return new ByteWriter().u8(status.scope).u8(status.room).u64(status.epoch).u64(status.evictingEpoch).finish();
+  const writer = new ByteWriter().u8(status.scope).u8(status.room).u64(status.epoch).u64(status.evictingEpoch);
+  return writer.u8(status.heardScope).finish();
 }
 
 /** Ignores trailing bytes, which a later release may add. Throws `DamagedError`. */
 export function decodeStatus(payload: Uint8Array): Status {
   const reader = new ByteReader(payload);
   const status = { scope: reader.u8(), room: reader.u8(), epoch: reader.u64(), evictingEpoch: reader.u64() };
-  if (status.scope > scope.ALL || status.room > room.FULL) throw new DamagedError('an eviction status is malformed');
-  return status as Status;
+  const heardScope = reader.left > 0 ? reader.u8() : scope.ALL;
+  if (Math.max(status.scope, heardScope) > scope.ALL || status.room > room.FULL)
+    throw new DamagedError('an eviction status is malformed');
+  return { ...status, heardScope } as Status;
 }
 
 interface Heard {
@@ -58,27 +66,41 @@ export interface Verdict {
 /** The argument `others` lists all members but this node. Times are on the monotonic clock. */
 export class MemberStatuses {
   private readonly heard = new Map<NodeName, Heard>();
+  /** The scope that each member has last announced, also to earlier processes of this node. */
+  readonly scopes: Map<NodeName, Scope>;
+
+  constructor(stored: Iterable<readonly [NodeName, Scope]> = []) {
+    this.scopes = new Map(stored);
+  }
+
+  get heardScope(): Scope {
+    return minOf([scope.ALL, ...this.scopes.values()]) as Scope;
+  }
 
   /** Records a member's status. `askedAtMs` is given if the status is the answer to a request of this node. */
   note(member: NodeName, status: Status, nowMs: number, askedAtMs = -Infinity): void {
+    this.scopes.set(member, status.scope);
     const earlier = this.heard.get(member)?.askedAtMs ?? -Infinity;
     this.heard.set(member, { status, atMs: nowMs, askedAtMs: Math.max(earlier, askedAtMs) });
   }
 
   verdict(others: readonly NodeName[], epoch: number, nowMs: number): Verdict {
     const members = new Set(others);
-    for (const member of this.heard.keys()) if (!members.has(member)) this.heard.delete(member);
-    let strictest: Scope = scope.ALL;
+    for (const known of [this.heard, this.scopes])
+      for (const member of known.keys()) if (!members.has(member)) known.delete(member);
+    let strictest = this.heardScope;
     let fullest: Room = room.FREE;
     const askedAtMs = [Infinity];
     for (const { status, atMs, askedAtMs: asked } of this.heard.values()) {
-      if (status.scope < strictest) strictest = status.scope;
-      // A member that has gone silent takes no writes, so it need not hold them back.
-      if (status.room > fullest && nowMs - atMs < LEASE_MS) fullest = status.room;
       if (status.epoch <= epoch) askedAtMs.push(asked);
+      // A member that has gone silent takes no writes, so it need not hold them back, and its hearsay may be outdated.
+      if (nowMs - atMs >= LEASE_MS) continue;
+      if (status.room > fullest) fullest = status.room;
+      if (status.heardScope < strictest) strictest = status.heardScope;
     }
     const renewedAtMs = askedAtMs.toSorted((a, b) => b - a)[majorityOf(others) - 1] ?? -Infinity;
-    return { scope: strictest, room: fullest, leaseEndsAtMs: renewedAtMs + LEASE_MS };
+    const knowsAll = this.scopes.size === members.size;
+    return { scope: strictest, room: fullest, leaseEndsAtMs: knowsAll ? renewedAtMs + LEASE_MS : -Infinity };
   }
 
   /** Whether a majority has the topology of this epoch, or a later one. Requires: this node has it. */

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { rowType } from '../../../src/keyspace/rows/head.ts';
 import { headKey } from '../../../src/keyspace/rows/row-key.ts';
 import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
-import { Evictable, scope } from '../../../src/run/eviction/evictable.ts';
+import { Evictable, scope, type Scope } from '../../../src/run/eviction/evictable.ts';
 import { hashOfHead, hashOfKey, KeyUses } from '../../../src/run/eviction/key-uses.ts';
 import { LEASE_MS, MemberStatuses } from '../../../src/run/eviction/member-statuses.ts';
 import { Pressure, room } from '../../../src/run/eviction/pressure.ts';
@@ -102,11 +102,25 @@ void test('writes go on while a lowered limit is reached, and fail if eviction f
 void test('a lease needs answers from a majority that knows no newer topology', () => {
   const statuses = new MemberStatuses();
   const others = ['b', 'c', 'd', 'e'];
-  const status = { scope: scope.ALL, room: room.FREE, epoch: 7, evictingEpoch: 7 };
+  const status = { scope: scope.ALL, room: room.FREE, epoch: 7, evictingEpoch: 7, heardScope: scope.ALL };
   const leaseEnd = (epoch: number): number => statuses.verdict(others, epoch, 300).leaseEndsAtMs;
+  statuses.note('e', status, 0);
   statuses.note('b', status, 110, 100);
   statuses.note('c', status, 120);
   assert.equal(leaseEnd(7), -Infinity, 'a request may have been delayed for any time');
   statuses.note('d', { ...status, epoch: 8 }, 210, 200);
   assert.deepEqual([leaseEnd(7), leaseEnd(8)], [-Infinity, 100 + LEASE_MS]);
+});
+
+void test('a member that is down counts with its last scope, and nothing is evicted while that is unknown', () => {
+  const status = { scope: scope.ALL, room: room.FREE, epoch: 7, evictingEpoch: 7, heardScope: scope.ALL };
+  const verdictOf = (statuses: MemberStatuses, heardScope: Scope): unknown[] => {
+    statuses.note('up', { ...status, heardScope }, 110, 100);
+    const verdict = statuses.verdict(['up', 'down'], 7, 120);
+    return [verdict.scope, verdict.leaseEndsAtMs > 120];
+  };
+  assert.deepEqual(verdictOf(new MemberStatuses(), scope.ALL), [scope.ALL, false]);
+  assert.deepEqual(verdictOf(new MemberStatuses([['down', scope.ALL]]), scope.ALL), [scope.ALL, true]);
+  assert.deepEqual(verdictOf(new MemberStatuses([['down', scope.VOLATILE]]), scope.ALL), [scope.VOLATILE, true]);
+  assert.deepEqual(verdictOf(new MemberStatuses([['down', scope.ALL]]), scope.NONE), [scope.NONE, true], 'hearsay');
 });
