@@ -14,10 +14,7 @@ export interface ClusterView {
   readonly topology: Topology | undefined;
   /** This node's member number, or 0 if it is not a member. */
   readonly self: MemberId;
-  /**
-   * Whether writes go through replication, because there are several members or a slot is moving. The only member of a
-   * cluster writes locally instead.
-   */
+  /** Whether commands run through the replication protocols: see `isReplicated` in topology.ts. */
   readonly isShared: boolean;
   /**
    * Returns the replicas of a slot, or the voters for the pseudo slot of the topology's own row. It returns the same

@@ -44,6 +44,8 @@ const MAX_LOST_MEMBERS = 2 * MAX_MEMBERS;
 /** A cluster with at least this many machines has five voters instead of three. */
 const MACHINES_FOR_FIVE_VOTERS = 7;
 
+const SECOND_ID = 2;
+
 export type { SlotEntry };
 
 export type LostMember = Pick<Member, 'identity' | 'dataCentre'>;
@@ -106,7 +108,7 @@ export function foundTopology(clusterId: string, founder: Omit<Member, 'id'>, re
     epoch: 1,
     replicas,
     members: [{ ...founder, id: 1 }],
-    nextId: 2,
+    nextId: SECOND_ID,
     voters: owners,
     policies: [],
     features: [],
@@ -122,6 +124,15 @@ export function applyChanges(topology: Topology, changes: readonly TopologyChang
   for (const change of changes) next = rememberLayout(next, apply(next, change));
   checkTopology(next);
   return next;
+}
+
+/**
+ * Whether the members must run commands through the replication protocols. Only a founder that has always been alone may
+ * use its store directly, unless it has a policy that those protocols enforce. Once true, this stays true: the protocols
+ * leave locks, journals and pending writes behind, which only they resolve.
+ */
+export function isReplicated({ nextId, policies }: Topology): boolean {
+  return nextId > SECOND_ID || policies.some(({ ttlMs, conflict }) => ttlMs !== undefined || conflict === 'siblings');
 }
 
 /** Records the layout that a steered cluster leaves, unless it is still on its way from an earlier one. */
@@ -173,8 +184,11 @@ function apply(topology: Topology, change: TopologyChange): Topology {
     case 'steer':
       assert(topology.features.includes('steering'), 'steering needs its feature');
       return { ...topology, steering: { ...topology.steering, ...change.settings } };
-    case 'set-policies':
-      return { ...topology, policies: change.policies };
+    case 'set-policies': {
+      // A skipped member number keeps `isReplicated` true when the policy that has made it so is removed.
+      const nextId = Math.max(topology.nextId, SECOND_ID + Number(isReplicated(topology)));
+      return { ...topology, nextId, policies: change.policies };
+    }
     case 'add-feature':
       assert(!topology.features.includes(change.feature), 'a feature is switched on once');
       return { ...topology, features: [...topology.features, change.feature] };

@@ -29,8 +29,8 @@ import { priority } from '../../cluster/frame.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
 import { type Owners, OwnersBySlot } from '../../cluster/owners.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
-import { isAnyMoving, runsOf } from '../../cluster/slot-runs.ts';
-import { adoptTopology, type Topology } from '../../cluster/topology.ts';
+import { runsOf } from '../../cluster/slot-runs.ts';
+import { adoptTopology, isReplicated, type Topology } from '../../cluster/topology.ts';
 import { decodeTopology, encodeTopology } from '../../cluster/topology-codec.ts';
 import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
@@ -359,12 +359,7 @@ export class TopologyKeeper implements ClusterView {
     this.self = next.members.find((member) => member.identity === this.identity)?.id ?? 0;
     const centre = this.members.get(this.self)?.dataCentre;
     this.remote = next.members.filter(({ dataCentre }) => dataCentre !== centre);
-    // `isShared` sends requests through the replication protocols instead of straight to local storage. That also
-    // applies to a node that CLUSTER FORGET has removed (`self` is 0): it owns nothing, so it must ask the members. And
-    // it applies to the only survivor after the loss of a data centre: its rows may still have transaction locks and
-    // open lease journals, which only those protocols resolve.
-    const isMoving = isAnyMoving(next.slots);
-    this.isShared = next.members.length > 1 || isMoving || this.self === 0 || next.lost.length > 0;
+    this.isShared = isReplicated(next);
     const wasMember = previous?.members.some((member) => member.identity === this.identity) === true;
     if (wasMember && this.self === 0) {
       this.env.log.warn('this node was removed from its cluster by CLUSTER FORGET', { epoch: next.epoch });

@@ -10,7 +10,7 @@ import type { SharedWrites } from '../backups.ts';
 import type { ClusterLevels } from './cluster-levels.ts';
 
 export interface SharedRows {
-  /** Whether the cluster has other members. */
+  /** Whether commands run through the replication protocols (`isReplicated` in cluster/topology.ts). */
   readonly isShared: boolean;
   readonly levels: ClusterLevels;
   readonly levelRun: LevelRun;
