@@ -6,7 +6,7 @@ import { ELEMENT } from '../../keyspace/cells/elements.ts';
 import { LONG_ELEMENTS, LongChange } from '../../keyspace/cells/long-change.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
-import type { Row } from '../../keyspace/rows/row.ts';
+import { KEEP_DEADLINE, type Row } from '../../keyspace/rows/row.ts';
 import { eachSliced } from './collection-row.ts';
 import { eachStepSliced, WRITTEN_ELEMENTS } from './collection-steps.ts';
 import { addListed, List } from './list-row.ts';
@@ -47,7 +47,7 @@ export function editList(
     const indexes = made.answer as readonly number[];
     const { cells } = made;
     if (!cells.isBegun) changeInPlace(list, indexes, edit);
-    else view.setWritten(row, rowType.LIST, cells, row.expiresAtMs);
+    else view.setWritten(row, rowType.LIST, cells, KEEP_DEADLINE);
     return indexes;
   }
   if (!view.mayTakeTurns || list.length <= LONG_ELEMENTS) {

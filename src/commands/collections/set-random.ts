@@ -22,6 +22,7 @@ import { type Reply, SetReply } from '../reply.ts';
 import { membersAt, setCommand, setDoc } from './set-row.ts';
 import { inOneGo, type Sliced } from '../sliced.ts';
 import { each } from '../events.ts';
+import { KEEP_DEADLINE } from '../../keyspace/rows/row.ts';
 
 export const randomSetCommands: readonly Command[] = [
   setCommand({
@@ -67,7 +68,7 @@ function pop(view: View, args: Args, { random }: Context): Reply {
   }
   const made = view.made(row);
   if (made !== undefined) {
-    view.setWritten(row, rowType.SET, made.cells, row.expiresAtMs);
+    view.setWritten(row, rowType.SET, made.cells, KEEP_DEADLINE);
     return made.answer as Reply;
   }
   if (view.mayTakeTurns && Math.min(count, members.count) > mostInPlace(members.count)) {

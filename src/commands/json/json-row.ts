@@ -9,7 +9,7 @@ import { encodeDocument } from '../../json/serialize.ts';
 import { Draft } from '../../json/draft.ts';
 import { type Json, JsonError, MAX_SIGNED } from '../../json/value.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
-import type { Row } from '../../keyspace/rows/row.ts';
+import { KEEP_DEADLINE, type Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command, Context } from '../command.ts';
@@ -54,7 +54,7 @@ export function storeDocument(view: View, row: Row, document: Json): void {
 /** Like `storeDocument`, for the result of `encodeDocument`. */
 export function storeText(view: View, row: Row, text: Uint8Array): void {
   requireFeature(view, 'json');
-  view.setJson(row, text, row.live ? row.expiresAtMs : 0);
+  view.setJson(row, text, KEEP_DEADLINE);
 }
 
 /** Replaces a row of any type by the document in another server's text. Throws `Miss` and `CommandError`. */

@@ -9,7 +9,7 @@ import type { TagRange } from '../../keyspace/cells/element-steps.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { LongChange, mostInPlace } from '../../keyspace/cells/long-change.ts';
 import type { View } from '../../keyspace/rows/view.ts';
-import type { Row } from '../../keyspace/rows/row.ts';
+import { KEEP_DEADLINE, type Row } from '../../keyspace/rows/row.ts';
 import { BulksReply } from '../collections/bulks-reply.ts';
 import { eachStepSliced, WRITTEN_ELEMENTS } from '../collections/collection-steps.ts';
 import type { Sliced } from '../sliced.ts';
@@ -58,7 +58,7 @@ export function takeScoredBulks(view: View, row: Row, selection: Selection): rea
 function take(view: View, row: Row, selection: Selection, told: Told): Taken {
   const made = view.made(row);
   if (made !== undefined) {
-    view.setWritten(row, rowType.SORTED_SET, made.cells, row.expiresAtMs);
+    view.setWritten(row, rowType.SORTED_SET, made.cells, KEEP_DEADLINE);
     return made.answer as Taken;
   }
   const { range, skip, most } = selection;

@@ -1,7 +1,7 @@
 /** The commands on HyperLogLogs: PFADD, PFCOUNT, PFMERGE, PFDEBUG, PFSELFTEST. */
 
 import type { View } from '../../keyspace/rows/view.ts';
-import type { Row } from '../../keyspace/rows/row.ts';
+import { KEEP_DEADLINE, type Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import type { Command, CommandDoc, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
@@ -101,7 +101,7 @@ function add(view: View, args: Args): Reply {
   for (let i = 2; i < args.count; i++) if (sketch.add(args.at(i))) changed = true;
   if (changed) sketch.invalidate();
   else if (known !== undefined) return 0;
-  view.setString(row, sketch.bytes, row.expiresAtMs);
+  view.setString(row, sketch.bytes, KEEP_DEADLINE);
   return 1;
 }
 
@@ -132,7 +132,7 @@ function merge(view: View, args: Args): Reply {
   if (isDense) target.makeDense();
   for (let i = 0; i < REGISTERS; i++) if (ranks[i] !== 0) target.raise(i, ranks[i] as number);
   target.invalidate();
-  view.setString(row, target.bytes, row.expiresAtMs);
+  view.setString(row, target.bytes, KEEP_DEADLINE);
   return OK;
 }
 
@@ -146,7 +146,7 @@ export function cacheCount(view: View, args: Args): Reply {
   // On a linked key this would count as a write, and undo a concurrent DEL in another centre.
   if (sketch === undefined || sketch.cached() !== undefined || row.link !== undefined) return OK;
   sketch.cache(cardinalityOf(sketch));
-  view.setString(row, sketch.bytes, row.expiresAtMs);
+  view.setString(row, sketch.bytes, KEEP_DEADLINE);
   return OK;
 }
 
@@ -177,7 +177,7 @@ function debug(view: View, args: Args): Reply {
 function toDense(view: View, row: Row, sketch: Sketch): boolean {
   if (sketch.isDense) return false;
   sketch.makeDense();
-  view.setString(row, sketch.bytes, row.expiresAtMs);
+  view.setString(row, sketch.bytes, KEEP_DEADLINE);
   return true;
 }
 

@@ -9,6 +9,7 @@ import type { Reply } from '../reply.ts';
 import { addLongDouble, formatLongDouble, isFinite, type LongDouble, parseLongDouble } from './string-long-double.ts';
 import { numberText, stringCommand, stringDoc, stringRowAt } from './string-row.ts';
 import { each } from '../events.ts';
+import { KEEP_DEADLINE } from '../../keyspace/rows/row.ts';
 
 export const counterCommands: readonly Command[] = [
   stringCommand({
@@ -73,7 +74,7 @@ function add(view: View, args: Args, increment: number | bigint): Reply {
   }
   const sum = addInt64(current, increment);
   if (sum === undefined) throw new CommandError(OVERFLOW);
-  view.setSum(row, integerBytes(sum), row.expiresAtMs);
+  view.setSum(row, integerBytes(sum), KEEP_DEADLINE);
   return sum;
 }
 
@@ -90,7 +91,7 @@ function addFloat(view: View, args: Args): Reply {
   const sum = current === undefined ? undefined : addLongDouble(current, increment);
   if (sum === undefined || !isFinite(sum)) throw new CommandError('ERR increment would produce NaN or Infinity');
   const text = formatLongDouble(sum);
-  view.setSum(row, Buffer.from(text, 'latin1'), row.expiresAtMs);
+  view.setSum(row, Buffer.from(text, 'latin1'), KEEP_DEADLINE);
   return text;
 }
 

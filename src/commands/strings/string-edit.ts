@@ -1,7 +1,7 @@
 /** Changes parts of a string, whether it is stored in one record or in pieces (keyspace/cells/string-pieces.ts). */
 
 import { type Bytes, pooledBytes } from '../../util/bytes.ts';
-import type { Row } from '../../keyspace/rows/row.ts';
+import { KEEP_DEADLINE, type Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 import type { Context } from '../command.ts';
@@ -26,7 +26,7 @@ export function editString(view: View, row: Row, least: number, context: Context
   if (least > context.maxBulkBytes) throw new CommandError(TOO_LONG);
   const length = Math.max(least, row.live ? view.stringLength(row) : 0);
   if ((row.isInPieces || length > view.keyspace.pieceSizes.pieceBytes) && view.mayHavePieces(row)) {
-    if (!row.isInPieces) view.setInPieces(row, stringOrEmpty(view, row), row.expiresAtMs);
+    if (!row.isInPieces) view.setInPieces(row, stringOrEmpty(view, row), KEEP_DEADLINE);
     const pieces = view.pieces(row);
     pieces.growTo(length);
     return pieces;
@@ -34,7 +34,7 @@ export function editString(view: View, row: Row, least: number, context: Context
   checkWholeLength(context, length);
   const whole = pooledBytes(length);
   whole.set(stringOrEmpty(view, row));
-  view.setString(row, whole, row.expiresAtMs);
+  view.setString(row, whole, KEEP_DEADLINE);
   return { write: (offset, bytes) => whole.set(bytes, offset) };
 }
 

@@ -20,6 +20,7 @@ import {
   parseLongDouble,
 } from './string-long-double.ts';
 import { numberText, stringCommand, stringDoc, stringRowAt } from './string-row.ts';
+import { KEEP_DEADLINE } from '../../keyspace/rows/row.ts';
 
 /** The arithmetic of BYINT or BYFLOAT. */
 interface Arithmetic<T> {
@@ -162,8 +163,9 @@ function increment<T>(arithmetic: Arithmetic<T>, view: View, args: Args, options
   if (arithmetic.isInfinite(applied)) throw new CommandError(arithmetic.overflow);
 
   const currentMs = row.live ? row.expiresAtMs : 0;
-  const deadlineMs = wantedMs === undefined || (options.ENX !== undefined && currentMs !== 0) ? currentMs : wantedMs;
-  if (deadlineMs === 0 || deadlineMs > view.expiryMs) view.setSum(row, bytesOf(arithmetic.text(value)), deadlineMs);
+  const sum = bytesOf(arithmetic.text(value));
+  if (wantedMs === undefined || (options.ENX !== undefined && currentMs !== 0)) view.setSum(row, sum, KEEP_DEADLINE);
+  else if (wantedMs === 0 || wantedMs > view.expiryMs) view.setSum(row, sum, wantedMs);
   else if (row.live) view.remove(row);
   return [arithmetic.reply(value), arithmetic.reply(applied)];
 }

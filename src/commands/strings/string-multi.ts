@@ -3,7 +3,7 @@
 import { rowType } from '../../keyspace/rows/head.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import type { View } from '../../keyspace/rows/view.ts';
-import type { Row } from '../../keyspace/rows/row.ts';
+import { KEEP_DEADLINE, type Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import type { Command, KeyFinder, KeyRange } from '../command.ts';
 import { CommandError, wrongArity } from '../errors.ts';
@@ -148,7 +148,7 @@ function setManyWithOptions(view: View, args: Args): Reply {
     rows.push(row);
   }
   rows.forEach((row, i) => {
-    setUnlessPast(view, row, args.at(3 + 2 * i), options.expiry === 'keep' ? row.expiresAtMs : deadlineMs);
+    setUnlessPast(view, row, args.at(3 + 2 * i), options.expiry === 'keep' ? KEEP_DEADLINE : deadlineMs);
   });
   return 1;
 }

@@ -1,7 +1,7 @@
 /** Commands that set and get whole strings: SET, GET and others. */
 
 import type { View } from '../../keyspace/rows/view.ts';
-import type { Row } from '../../keyspace/rows/row.ts';
+import { KEEP_DEADLINE, type Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import type { Command } from '../command.ts';
 import { EX, PX, type ExpiryUnit, positiveDeadlineOf } from '../options.ts';
@@ -143,7 +143,7 @@ function setWithOptions(view: View, args: Args, options: StringOptions): Reply {
   if (holds && options.get) writeAhead(view, row, args.at(2));
   const old = options.get && row.live ? stringReply(view, row) : null;
   if (!holds) return old;
-  setUnlessPast(view, row, args.at(2), options.expiry === 'keep' ? row.expiresAtMs : deadlineMs);
+  setUnlessPast(view, row, args.at(2), options.expiry === 'keep' ? KEEP_DEADLINE : deadlineMs);
   return options.get ? old : OK;
 }
 

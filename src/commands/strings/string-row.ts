@@ -3,7 +3,7 @@
 import { type Bytes, EMPTY } from '../../util/bytes.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
-import type { Row } from '../../keyspace/rows/row.ts';
+import { KEEP_DEADLINE, type Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import type { Command, CommandDoc, KeyRange } from '../command.ts';
 import { CommandError, WRONG_TYPE } from '../errors.ts';
@@ -45,7 +45,7 @@ export function numberText(view: View, row: Row): Bytes {
 
 /** Sets a string like `setArgument`; if its deadline has already passed, it expires at once. */
 export function setUnlessPast(view: View, row: Row, value: Uint8Array, deadlineMs: number): void {
-  if (deadlineMs === 0 || deadlineMs > view.expiryMs) {
+  if (deadlineMs === 0 || deadlineMs === KEEP_DEADLINE || deadlineMs > view.expiryMs) {
     setArgument(view, row, value, deadlineMs);
     return;
   }

@@ -20,6 +20,9 @@ export function isRowChanged(then: RowMark, now: RowMark): boolean {
   return now.stamp !== then.stamp || now.actor !== then.actor;
 }
 
+/** In place of a deadline, says that a write changes a key's value instead of overwriting the key. */
+export const KEEP_DEADLINE = -1;
+
 /** One row as a view sees it: `type`, `expiresAtMs` and the value include the staged changes. */
 export class Row {
   /** Physical key of the head: head[0, headLength). */
@@ -53,6 +56,8 @@ export class Row {
   dirty = false;
   /** The value or the existence has changed, not just the deadline. */
   replaced = false;
+  /** Whether this view has created or overwritten the key, so that it has not kept a deadline or the lack of one. */
+  isNew = false;
   /** Whether WATCH and client-side caches see the change. They do not see changes to a stream's consumer groups. */
   isSeen = false;
   /** The row's cells are already in the store (cells-ahead.ts), under a generation that no head refers to yet. */
@@ -82,6 +87,7 @@ export class Row {
     this.siblings = undefined;
     this.dirty = false;
     this.replaced = false;
+    this.isNew = false;
     this.isSeen = false;
     this.isWrittenAhead = false;
     this.link = undefined;

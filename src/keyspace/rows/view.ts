@@ -51,7 +51,7 @@ import {
   SYSTEM_DATABASE,
   writeHeadKeyOf,
 } from './row-key.ts';
-import { Row } from './row.ts';
+import { KEEP_DEADLINE, Row } from './row.ts';
 import { type RowScan, type ScannedKeyspace, type ScanOptions, StoredRows } from './row-scan.ts';
 import { type RowSource, WholeDatabase } from './row-source.ts';
 import { decodeSiblings, visibleSibling } from '../versions/sibling-codec.ts';
@@ -418,9 +418,9 @@ export class View {
     return new Elements(row, base instanceof PackedElements ? base.copy() : base, count, copyOf(meta));
   }
 
-  /** Makes the row an empty collection without a deadline, whatever it was. */
-  create(row: Row, type: RowType): Elements {
-    this.setWhole(row, EMPTY, 0);
+  /** Makes the row an empty collection, whatever it was. */
+  create(row: Row, type: RowType, expiresAtMs = 0): Elements {
+    this.setWhole(row, EMPTY, expiresAtMs);
     row.type = type;
     row.value = undefined;
     const elements = new Elements(row, PackedElements.NONE, 0, EMPTY);
@@ -442,8 +442,8 @@ export class View {
   }
 
   /**
-   * Makes the row a string with this value and deadline (0: none), whatever it was. `value` is copied at commit. For a
-   * long value it throws like `mayHavePieces`, before it stages anything.
+   * Makes the row a string with this value and deadline (0 for none, or KEEP_DEADLINE), whatever it was. `value` is
+   * copied at commit. For a long value it throws like `mayHavePieces`, before it stages anything.
    */
   setString(row: Row, value: Uint8Array, expiresAtMs: number): void {
     const { length } = value;
@@ -474,13 +474,16 @@ export class View {
   }
 
   private setWhole(row: Row, value: Uint8Array, expiresAtMs: number): void {
+    if (expiresAtMs !== KEEP_DEADLINE || !row.live) {
+      row.expiresAtMs = expiresAtMs === KEEP_DEADLINE ? 0 : expiresAtMs;
+      row.isNew = true;
+    }
     row.live = true;
     row.expired = false;
     row.type = rowType.STRING;
     row.value = value;
     row.elements = undefined;
     row.siblings = undefined;
-    row.expiresAtMs = expiresAtMs;
     row.replaced = true;
     row.dirty = true;
     row.isSeen = true;

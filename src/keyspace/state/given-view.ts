@@ -47,9 +47,8 @@ export class GivenView extends View {
   /** A long value is cut into pieces only when they are read, which for an upload is over many ticks. */
   override setInPieces(row: Row, value: Bytes, expiresAtMs: number): void {
     const cut = new CutValue(value, this.keyspace.pieceSizes.pieceBytes);
-    this.create(row, rowType.STRING);
+    this.create(row, rowType.STRING, expiresAtMs);
     row.elements = new Elements(row, cut, cut.count(), piecesMeta(value.length, cut.pieceBytes));
-    row.expiresAtMs = expiresAtMs;
   }
 
   /** A copy of a row in cells reads no element: it refers to the cells of its source until `detach` or an upload. */

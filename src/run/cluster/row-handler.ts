@@ -494,10 +494,10 @@ export class RowHandler {
     }
   }
 
-  /** Gives a key that was written without a deadline that of its policy. */
+  /** Gives a key that was created or overwritten without a deadline that of its policy. */
   private applyTtl(row: Row): void {
     const { ttlMsOf } = this;
-    if (ttlMsOf === undefined || !row.live || !row.replaced || row.expiresAtMs !== 0) return;
+    if (ttlMsOf === undefined || !row.live || !row.isNew || row.expiresAtMs !== 0) return;
     const ttlMs = row.link?.isSealed === true ? 0 : ttlMsOf(recurringText(row.head, 0, row.headLength));
     if (ttlMs > 0) row.expiresAtMs = this.view.nowMs + ttlMs;
   }
