@@ -26,7 +26,7 @@ const SLOW = { count: 16, seconds: 60 };
 const NODE_COMMANDS = [
   ['LATENCY', 'HISTOGRAM'],
   ['CLUSTER', 'INFO'],
-  ['SLOWLOG', 'GET', String(SLOW.count)],
+  ['SLOWLOG', 'GET', String(SLOW.count), 'BLOCKING'],
   ['KV.HOTKEYS'],
 ];
 

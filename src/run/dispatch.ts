@@ -49,6 +49,8 @@ const MAX_ROUNDS = 100_000;
 
 /** The outcome of a command on the slow path; `parked`: it waits for other clients. */
 interface Done {
+  /** When the last run of the handler began. Absent for a script, which holds up others from its start. */
+  readonly sinceUs?: number;
   readonly reply: Reply | Promise<Reply>;
   readonly sequence: number;
   readonly parked?: Promise<Reply>;
@@ -434,16 +436,19 @@ export class Dispatcher {
   ): Promise<Reply> {
     let settled: Reply;
     let sequence = 0;
+    const { clock } = this.server.env;
+    let blockedUs = clock.monotonicUs() - startUs;
     try {
       const reply = await this.untilDone(client, command, args, cause, startUs);
       if (reply.parked !== undefined) return await reply.parked;
+      blockedUs = Math.max(blockedUs, clock.monotonicUs() - (reply.sinceUs ?? startUs));
       sequence = reply.sequence;
       settled = reply.reply instanceof Promise ? await reply.reply : reply.reply;
     } catch (thrown) {
       settled = this.failed(client, command, thrown);
     }
     await whenDurable(this.store, sequence);
-    this.server.observer.after(client, command, args, startUs, settled);
+    this.server.observer.after(client, command, args, startUs, settled, undefined, blockedUs);
     return settled;
   }
 
@@ -477,7 +482,8 @@ export class Dispatcher {
         let load: Promise<void> | undefined;
         try {
           this.forgetRun();
-          return this.runOnce(client, command, args, view);
+          const sinceUs = env.clock.monotonicUs();
+          return { ...this.runOnce(client, command, args, view), sinceUs };
         } catch (thrown) {
           view.closeStreams();
           if (thrown instanceof Resting) return await this.untilScriptEnds(client, command, args, thrown, startUs);
@@ -636,9 +642,10 @@ export class Dispatcher {
     startUs: number,
   ): Promise<Reply> {
     const sequence = this.sequence;
+    const blockedUs = this.server.env.clock.monotonicUs() - startUs;
     const reply = await this.orError(promised);
     await whenDurable(this.store, sequence);
-    this.server.observer.after(client, command, args, startUs, reply);
+    this.server.observer.after(client, command, args, startUs, reply, undefined, blockedUs);
     return reply;
   }
 

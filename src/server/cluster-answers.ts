@@ -178,6 +178,7 @@ export function memberMaps(cluster: ClusterFacade, topology: Topology): Reply {
       ['shard-tls-address', tlsPort === 0 ? '' : at(cluster.portFor(member, TLS_PORT))],
       ['machine', machineOf(member)],
       ['shards', machines.get(machineOf(member))?.length ?? 1],
+      ['recovering', new BooleanReply(cluster.isRecovering(id))],
     ]);
   });
 }

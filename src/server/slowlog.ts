@@ -11,10 +11,11 @@ const DEFAULT_COUNT = 10;
 const FLAGS: readonly CommandFlag[] = ['admin', 'loading', 'stale'];
 
 function get(_view: View, args: Args, { server }: ServerContext): Reply {
-  if (args.count > 3) throw wrongSubcommand(args);
+  const onlyBlocking = args.count === 4 && args.upper(3) === 'BLOCKING';
+  if (args.count > 3 && !onlyBlocking) throw wrongSubcommand(args);
   const message = 'ERR count should be greater than or equal to -1';
   const count = args.count > 2 ? integerOf(args, 2, message, -1) : DEFAULT_COUNT;
-  const entries = server.slowlog.latest(count === -1 ? server.slowlog.length : count);
+  const entries = server.slowlog.latest(count === -1 ? server.slowlog.length : count, onlyBlocking);
   return entries.map((entry) => [entry.id, entry.time, entry.durationUs, entry.words, entry.peer, entry.clientName]);
 }
 

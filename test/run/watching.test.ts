@@ -14,7 +14,7 @@ import type { Env } from '../../src/env/env.ts';
 const NOBODY = new Set<number>();
 
 function entry(durationUs: number): Parameters<Slowlog['record']>[1] {
-  return { time: 1, durationUs, peer: '127.0.0.1:1', clientName: 'me' };
+  return { time: 1, blockedUs: durationUs, durationUs, peer: '127.0.0.1:1', clientName: 'me' };
 }
 
 function texts(words: readonly Uint8Array[]): string[] {

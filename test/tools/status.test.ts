@@ -2,6 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Args } from '../../src/commands/args.ts';
+import { Slowlog } from '../../src/run/observe/slowlog-ring.ts';
 import { findingsOf } from '../../src/tools/status/findings.ts';
 import {
   type ClusterFacts,
@@ -81,12 +83,12 @@ void test('a healthy cluster has a line for each node and nothing to say', () =>
   assert.match(text, /nothing is wrong$/);
 });
 
-void test('a dead node is named, with its id for CLUSTER FORGET', () => {
+void test('a dead node is named, with the command that replaces it', () => {
   const gone = { ...ABSENT, member: member('b:1', DEAD) };
   const facts = cluster([node('a:1'), node('b:1', {}, gone)], { cluster_slots_short_of_replicas: '16384' });
   const [first, ...more] = findingsOf(facts, NOW_MS);
   assert.equal(first?.what, 'b:1 is dead');
-  assert.match(first?.remedy ?? '', /redis-cli -h a -p 1 CLUSTER FORGET id-of-b:1/);
+  assert.match(first?.remedy ?? '', /kvorum cluster replace b:1 NEW --via a:1/);
   assert.deepEqual(more, [
     {
       isProblem: true,
@@ -131,7 +133,7 @@ void test('a dead member whose address has a new node is to be forgotten, not st
   assert.deepEqual(finding, {
     isProblem: true,
     what: 'b:1 was restarted without its data and has a new id; the old id is still a member',
-    remedy: 'redis-cli -h a -p 1 CLUSTER FORGET old',
+    remedy: 'kvorum cluster remove old --via a:1 removes it',
   });
   assert.deepEqual(more, []);
   const stranger = found(cluster([node('a:1'), node('b:1', {}, old)]));
@@ -380,4 +382,56 @@ void test('a node that follows a source shows its progress, its lag, or why its 
   assert.deepEqual(found(down).problems, ['the link from a:1 to its source s:2 has been down for 9 s: WRONGPASS']);
   const skipped = following({ master_link_status: 'up', refused_commands: '2' });
   assert.deepEqual(found(skipped).problems, ['a:1 has skipped 2 commands of its source s:2']);
+});
+
+void test('while a second node waits for its slots, each key has one live copy', () => {
+  const weighted = (address: string, slots: number): NodeFacts =>
+    node(address, {}, { member: member(address, { weight: 1, slots }) });
+  const info = { cluster_size: '1', cluster_slots_short_of_replicas: '16384', cluster_slots_moving: '16384' };
+  const facts = cluster([weighted('a:1', 16_384), weighted('b:1', 0)], info);
+  const text = statusText(facts, []);
+  assert.match(text, /2 nodes, fewer than 2 live copies of each key/);
+  assert.match(text, /^b:1 +joining /m);
+  assert.deepEqual(found(facts).problems, []);
+});
+
+void test('a recovering node and a lost majority of voters are problems', () => {
+  const recovering = node('b:1', {}, { member: member('b:1', { isRecovering: true }) });
+  const facts = cluster([node('a:1'), recovering, node('c:1')]);
+  assert.match(found(facts).problems.join(), /^b:1 is recovering/);
+  assert.match(statusText(facts, []), /^b:1 +recovering /m);
+  const voters = (inReach: string): string[] =>
+    found(cluster([node('a:1')], { cluster_voters: '3', cluster_voters_in_reach: inReach })).problems;
+  assert.deepEqual(voters('2'), []);
+  assert.match(voters('1').join(), /only 1 of the 3 voters/);
+});
+
+void test('a maxmemory that is exceeded while eviction is off is reported', () => {
+  const at = (info: Record<string, string>): ReturnType<typeof found> => found(cluster([node('a:1', info)]));
+  const over = { maxmemory: String(GIB / 2) };
+  const what = 'a:1 stores 1.0 GiB, more than its maxmemory of 512.0 MiB, which is ignored because eviction is off';
+  assert.deepEqual(at(over), { problems: [], notices: [what] });
+  assert.deepEqual(at({ ...over, maxmemory_policy: 'allkeys-lru' }), { problems: [what], notices: [] });
+  assert.deepEqual(at({ ...over, eviction_enabled: '1' }), { problems: [], notices: [] });
+  assert.deepEqual(at({ maxmemory: String(2 * GIB) }), { problems: [], notices: [] });
+  assert.match(at({ ...over, eviction_enabled: '1', eviction_refusing_writes: '1' }).problems.join(), /refuses writes/);
+});
+
+void test('a damaged table needs kvorum repair only if no other node has its keys', () => {
+  const remedy = (size: string): string | undefined =>
+    findingsOf(cluster([node('a:1', { tables_damaged: '1' })], { cluster_size: size }), NOW_MS)[0]?.remedy;
+  assert.match(remedy('3') ?? '', /^leave it running/);
+  assert.match(remedy('1') ?? '', /kvorum repair/);
+});
+
+void test('the slow log can leave out the time for which a command only waited', () => {
+  const log = new Slowlog();
+  const entry = { time: 1, durationUs: 2_000_000, peer: '', clientName: '' };
+  const args = { count: 1, at: () => Buffer.from('DBSIZE') } as unknown as Args;
+  for (const blockedUs of [0, 50, 300_000]) log.record(args, { ...entry, blockedUs }, new Set());
+  assert.equal(log.latest(10).length, 3);
+  assert.deepEqual(
+    log.latest(10, true).map(({ durationUs }) => durationUs),
+    [300_000],
+  );
 });

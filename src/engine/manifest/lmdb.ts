@@ -53,6 +53,19 @@ const TABLE = 'table/';
 const VALUE = 'value/';
 const TWO_32 = 0x1_0000_0000;
 
+/** LMDB's messages that say nothing about the content of the file, with their codes and the advice for each. */
+const OF_THE_SYSTEM: readonly (readonly [RegExp, DiskError['code'], string])[] = [
+  [
+    /permission denied|not permitted/i,
+    'EACCES',
+    '; the files of the data directory must belong to the user who runs the server (chown -R)',
+  ],
+  [/read-only file system/i, 'EACCES', ''],
+  [/too many open files/i, 'EMFILE', '; raise ulimit -n'],
+  [/no space left|quota exceeded/i, 'ENOSPC', ''],
+  [/cannot allocate memory|no locks available|not supported|no such device/i, 'OTHER', ''],
+];
+
 /**
  * A transaction is durable when its promise settles. Batching by tick would make a promise of its own for each tick's
  * writes, which fails with them and whose rejection cannot be handled.
@@ -82,7 +95,10 @@ export class LmdbManifest implements ManifestStore {
     try {
       database = open<Buffer, string>({ path, encoding: 'binary', ...DURABLY });
     } catch (error) {
-      throw manifestDamage(path, `LMDB cannot open it (${messageOf(error)})`, error);
+      const reason = messageOf(error);
+      const denial = OF_THE_SYSTEM.find(([pattern]) => pattern.test(reason));
+      if (denial !== undefined) throw new DiskError(denial[1], path, `cannot open ${path}: ${reason}${denial[2]}`);
+      throw manifestDamage(path, `LMDB cannot open it (${reason})`, error);
     }
     try {
       return new LmdbManifest(database, path);

@@ -592,7 +592,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     if (isChange) writes.underWay++;
     try {
       const reply = await work(words);
-      this.server.observer.after(client, command, words, startUs, reply, workUs);
+      this.server.observer.after(client, command, words, startUs, reply, workUs, workUs ?? 0);
       return reply;
     } finally {
       if (isChange) writes.underWay--;

@@ -18,9 +18,18 @@ export interface CommandObserver {
   before(client: Client, command: AnyCommand, args: Args): Promise<void> | undefined;
   /**
    * Called after the reply. `startUs`: on the monotonic clock. `workUs`: the time for the slow log, which as in Redis
-   * excludes waiting; default: all the time since `startUs`. Returns the time at which the command ended.
+   * excludes waiting; default: all the time since `startUs`. `blockedUs`: how much of that was spent without a break
+   * in which others were served; default: all of it. Returns the time at which the command ended.
    */
-  after(client: Client, command: AnyCommand, args: Args, startUs: number, reply: Reply, workUs?: number): number;
+  after(
+    client: Client,
+    command: AnyCommand,
+    args: Args,
+    startUs: number,
+    reply: Reply,
+    workUs?: number,
+    blockedUs?: number,
+  ): number;
   /**
    * The command has kept this node busy for so long as part of a transaction, perhaps for a client of another node. `after`
    * follows where the client is, with `TOLD` for its time.

@@ -71,7 +71,15 @@ export class ServerObserver implements CommandObserver {
     return undefined;
   }
 
-  after(client: Client, command: AnyCommand, args: Args, startUs: number, reply: Reply, workUs?: number): number {
+  after(
+    client: Client,
+    command: AnyCommand,
+    args: Args,
+    startUs: number,
+    reply: Reply,
+    workUs?: number,
+    blockedUs?: number,
+  ): number {
     const { server } = this;
     const endUs = server.env.clock.monotonicUs();
     const us = endUs - startUs;
@@ -85,7 +93,7 @@ export class ServerObserver implements CommandObserver {
     server.keyUses.after(client, command, args, reply, endUs);
     if (client.tracking?.isNamed === true) this.forgetCaching(client, command);
     const { latency } = server;
-    this.worked(client, command, args, workUs ?? us);
+    this.worked(client, command, args, workUs ?? us, blockedUs);
     if (latency.thresholdMs > 0 && us >= latency.thresholdMs * 1000) {
       const event = command.flags.includes('fast') ? 'fast-command' : 'command';
       latency.record(event, Math.round(us / 1000), Math.floor(server.env.clock.wallMs() / 1000));
@@ -93,11 +101,11 @@ export class ServerObserver implements CommandObserver {
     return endUs;
   }
 
-  worked(client: Client, command: AnyCommand, args: Args, workUs: number): void {
+  worked(client: Client, command: AnyCommand, args: Args, workUs: number, blockedUs = workUs): void {
     const { slowlog, commandStats } = this.server;
     if (workUs < slowlog.thresholdUs || slowlog.thresholdUs < 0 || command.flags.includes('skip_slowlog')) return;
-    commandStats.of(command).slowUs += workUs;
-    this.recordSlow(client, args, workUs);
+    commandStats.of(command).slowUs += blockedUs;
+    this.recordSlow(client, args, workUs, blockedUs);
   }
 
   /** CLIENT CACHING applies to one command or transaction; other CLIENT commands in between do not count. */
@@ -125,9 +133,9 @@ export class ServerObserver implements CommandObserver {
     client.connection.close();
   }
 
-  private recordSlow(client: Client, args: Args, durationUs: number): void {
+  private recordSlow(client: Client, args: Args, durationUs: number, blockedUs: number): void {
     const time = Math.floor(this.server.env.clock.wallMs() / 1000);
-    const entry = { time, durationUs, peer: client.connection.peer, clientName: client.name };
+    const entry = { time, durationUs, blockedUs, peer: client.connection.peer, clientName: client.name };
     this.server.slowlog.record(args, entry, hiddenWords(args, this.server.renamed));
   }
 

@@ -11,6 +11,8 @@ export interface SlowlogEntry {
   /** Seconds since 1970. */
   readonly time: number;
   readonly durationUs: number;
+  /** The part of that time in which no other client was served. It is less if the command waited or ran in slices. */
+  readonly blockedUs: number;
   readonly words: readonly Uint8Array[];
   readonly peer: string;
   readonly clientName: string;
@@ -37,9 +39,14 @@ export class Slowlog {
     this.trim();
   }
 
-  /** Newest first. */
-  latest(count: number): SlowlogEntry[] {
-    return this.kept.slice(Math.max(0, this.kept.length - count)).reverse();
+  /** Newest first. `onlyBlocking`: only the time for which a command blocked other clients counts as its duration. */
+  latest(count: number, onlyBlocking = false): SlowlogEntry[] {
+    const kept = onlyBlocking
+      ? this.kept
+          .filter(({ blockedUs }) => blockedUs > 0 && blockedUs >= this.thresholdUs)
+          .map((entry) => ({ ...entry, durationUs: entry.blockedUs }))
+      : this.kept;
+    return kept.slice(Math.max(0, kept.length - count)).reverse();
   }
 
   get length(): number {

@@ -96,6 +96,8 @@ export async function changeCluster(request: ClusterRequest, parts: StatusParts)
     const { address, shards } = removed[0] as ClusterMember;
     if (removed.length < shards)
       parts.print(`removed ${counted(removed.length, 'shard')} of ${address} from the cluster`);
+    else if (nodes.added.some((node) => node.address === address) || staying.some((node) => node.address === address))
+      parts.print(`removed the old member at ${address} from the cluster; the node that runs there now stays`);
     else parts.print(`removed ${address} from the cluster; stop it if it is still running`);
   }
 }

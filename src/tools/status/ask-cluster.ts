@@ -88,7 +88,10 @@ async function askNode(parts: AskParts, at: Address, login: Login, member: Membe
         return failed('replaced', 'another node runs at its address');
       }
       const isPiling = numberIn(info, 'client_recent_max_output_buffer') >= UNREAD_BYTES;
-      const slow = await server.call('SLOWLOG', 'GET', String(SLOW.count));
+      const slowLog = ['SLOWLOG', 'GET', String(SLOW.count)];
+      // A node of an older release cannot leave out the commands that only waited.
+      const slow =
+        (await server.callList([...slowLog, 'BLOCKING']).catch(whenRefused)) || (await server.callList(slowLog));
       return {
         ...node,
         info,

@@ -23,3 +23,12 @@ export function cli(address: string): string {
   const { host, port } = addressIn(address);
   return `redis-cli -h ${host} -p ${port}`;
 }
+
+/** `kvorum cluster` with these operands. `asked` is a node that answers, if there is one. */
+export function clusterTool(
+  verb: string,
+  operands: string | undefined,
+  asked: { readonly address: string } | undefined,
+): string {
+  return `kvorum cluster ${verb} ${operands}${asked === undefined ? '' : ` --via ${asked.address}`}`;
+}

@@ -3,12 +3,12 @@
  * a function of the facts.
  */
 
-import { maxOf } from '../../util/arrays.ts';
+import { maxOf, pushAll } from '../../util/arrays.ts';
 import { bytesText } from '../../util/bytes.ts';
 import { HOT_PER_SECOND } from '../../config/hot-keys.ts';
 import { counted } from '../tool.ts';
 import { ofCentres } from './centres.ts';
-import { cli, type Finding, notice, problem } from './finding.ts';
+import { cli, clusterTool, type Finding, notice, problem } from './finding.ts';
 import { ofFollowing } from './following.ts';
 import { ofLinks } from './links.ts';
 import { isShardDown, ofMachines } from './machines.ts';
@@ -17,6 +17,7 @@ import {
   copiesIn,
   hasSuccessor,
   isBusy,
+  isLoading,
   isThere,
   keysIn,
   type NodeFacts,
@@ -24,6 +25,7 @@ import {
   type SlowCommand,
   type SlowReader,
 } from './node-facts.ts';
+import { ofFewCopies, ofLostCopies, ofMoves, ofNotServing, ofUnservedSlots, ofVoters } from './slots.ts';
 
 /** A disk with less free space than this share of the data may be full after the next compaction. */
 const FREE_SHARE = 0.25;
@@ -52,17 +54,19 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
     ...ofCluster(facts),
     ...ofCentres(facts),
     ...ofLinks(facts),
-    ...ofMachines(nodes),
-    ...nodes.flatMap((node) => (isShardDown(node, nodes) ? [] : ofNode(node, nodes, asked))),
+    ...ofMachines(nodes, asked),
+    ...nodes.flatMap((node) => (isShardDown(node, nodes) ? [] : ofNode(node, facts, asked))),
     ...ofNotServing(facts),
     ...ofLostCopies(facts),
+    ...ofVoters(facts),
     ...ofFewCopies(facts),
     ...ofComparing(nodes),
     ...ofBackups(facts, nowMs),
   ].sort((a, b) => Number(b.isProblem) - Number(a.isProblem));
 }
 
-function ofCluster({ cluster, nodes, outsider }: ClusterFacts): Finding[] {
+function ofCluster(facts: ClusterFacts): Finding[] {
+  const { nodes, outsider } = facts;
   const found: Finding[] = [];
   if (outsider !== undefined) {
     found.push(
@@ -72,16 +76,8 @@ function ofCluster({ cluster, nodes, outsider }: ClusterFacts): Finding[] {
       ),
     );
   }
-  const unserved = numberIn(cluster, 'cluster_slots_fail');
-  if (unserved > 0) {
-    found.push(
-      problem(
-        `${counted(unserved, 'slot')} cannot be written: a majority of their replicas is unreachable`,
-        'start the missing nodes',
-      ),
-    );
-  }
-  if (nodes.some(({ info }) => numberIn(info, 'loading') > 0)) {
+  pushAll(found, ofUnservedSlots(facts));
+  if (nodes.some(isLoading)) {
     found.push(
       problem(
         'clients are refused, because a backup is being restored',
@@ -89,82 +85,12 @@ function ofCluster({ cluster, nodes, outsider }: ClusterFacts): Finding[] {
       ),
     );
   }
-  const short = numberIn(cluster, 'cluster_slots_short_of_replicas');
-  const moving = numberIn(cluster, 'cluster_slots_moving');
-  const areAllThere = nodes.every(isThere);
-  const isPaused = numberIn(cluster, 'cluster_rebalance_paused') > 0;
-  if (isPaused) {
-    const what =
-      short > 0 ? `rebalancing is paused, and ${counted(short, 'slot')} lack copies` : 'rebalancing is paused';
-    found.push((short > 0 ? problem : notice)(what, 'run KV.REBALANCE RESUME to let slots move again'));
-  } else if (short > 0 && moving === 0 && areAllThere) {
-    found.push(
-      problem(
-        `${counted(short, 'slot')} have fewer copies than the ${cluster.get('cluster_replicas')} they should have`,
-        'add nodes, and do not stop any until then',
-      ),
-    );
-  }
-  if (moving > 0) {
-    const until = short > 0 && areAllThere ? `; until then ${short} have fewer copies than they should` : '';
-    found.push(notice(`${counted(moving, 'slot')} are moving to other nodes${until}`, 'wait'));
-  }
+  pushAll(found, ofMoves(facts));
   const versions = new Set(nodes.flatMap(({ member }) => (member?.version ? [member.version] : [])));
   if (versions.size > 1) {
     found.push(notice(`nodes run versions ${[...versions].sort().join(' and ')}`, 'finish the upgrade, node by node'));
   }
   return [...found, ...ofHotKeys(nodes)];
-}
-
-/** Each node is judged by its own view, which may be worse than that of the node that was asked. */
-function ofNotServing({ cluster, nodes }: ClusterFacts): Finding[] {
-  if (numberIn(cluster, 'cluster_slots_fail') > 0) return [];
-  return nodes
-    .filter(({ clusterState }) => clusterState === 'fail')
-    .map(({ address, member }) =>
-      member === undefined
-        ? problem(
-            `${address} has not joined its cluster, and refuses all keys`,
-            'its log says why; check that join names a member, that its bus port is open, and that cluster-secret is the same',
-          )
-        : problem(
-            `${address} does not serve every slot: it reports cluster_state:fail`,
-            `${cli(address)} KV.MEMBERS shows which nodes it cannot reach, and its log says more`,
-          ),
-    );
-}
-
-/** A majority of fewer copies than this is all of them. */
-const TOLERANT_COPIES = 3;
-
-/** A cluster that is too small or configured so, although no node is missing. */
-function ofFewCopies({ cluster, nodes }: ClusterFacts): Finding[] {
-  const unit = nodes.some(({ member }) => member?.machine !== undefined) ? 'machine' : 'node';
-  const wanted = numberIn(cluster, 'cluster_replicas');
-  const copies = copiesIn(cluster);
-  if (copies === 0 || copies >= Math.max(wanted, TOLERANT_COPIES)) return [];
-  const instead = copies < wanted ? ` instead of ${wanted}` : '';
-  const risk = copies < TOLERANT_COPIES ? `: the loss of any one ${unit} makes keys unavailable` : '';
-  return [
-    notice(
-      `each key has only ${copies === 1 ? '1 copy' : `${copies} copies`}${instead}${risk}`,
-      copies < wanted
-        ? `add ${counted(wanted - copies, `more ${unit}`)}`
-        : `a cluster created with replicas ${TOLERANT_COPIES} survives that`,
-    ),
-  ];
-}
-
-/** What the loss of nodes means for the keys; the nodes themselves are named before. */
-function ofLostCopies({ cluster, nodes }: ClusterFacts): Finding[] {
-  const short = numberIn(cluster, 'cluster_slots_short_of_replicas');
-  if (short === 0 || nodes.every(isThere)) return [];
-  return [
-    problem(
-      `${counted(short, 'slot')} have fewer live copies than the ${cluster.get('cluster_replicas')} they should have`,
-      'do not stop further nodes until they have them again',
-    ),
-  ];
 }
 
 /** Nodes that were away do not know of the newest one. */
@@ -211,13 +137,15 @@ function ofHotKeys(nodes: readonly NodeFacts[]): Finding[] {
 }
 
 /** `asked`: a node that answers. */
-function ofNode(node: NodeFacts, nodes: readonly NodeFacts[], asked: NodeFacts | undefined): Finding[] {
+function ofNode(node: NodeFacts, { cluster, nodes }: ClusterFacts, asked: NodeFacts | undefined): Finding[] {
   const { address, contact, failure = '', info } = node;
   if (contact === 'answers') {
     return [
       ...ofLostNode(node),
+      ...ofRecovery(node),
       ...ofFollowing(address, info),
-      ...ofDisk(address, info),
+      ...ofDisk(address, info, copiesIn(cluster) > 1),
+      ...ofMaxmemory(address, info),
       ...ofCopies(address, info),
       ...ofLoad(node),
     ];
@@ -226,7 +154,7 @@ function ofNode(node: NodeFacts, nodes: readonly NodeFacts[], asked: NodeFacts |
     return [
       problem(
         `${address} was restarted without its data and has a new id; the old id is still a member`,
-        forgetWith(asked, node),
+        `${clusterTool('remove', node.member?.id, asked)} removes it`,
       ),
     ];
   }
@@ -239,11 +167,17 @@ function ofNode(node: NodeFacts, nodes: readonly NodeFacts[], asked: NodeFacts |
     ];
   }
   if (contact === 'refuses' || isThere(node)) return [ofFailure(address, failure)];
-  return [ofGoneNode(node, forgetWith(asked, node))];
+  return [ofGoneNode(node, asked)];
 }
 
-function forgetWith(asked: NodeFacts | undefined, { member }: NodeFacts): string {
-  return `${asked === undefined ? '' : `${cli(asked.address)} `}CLUSTER FORGET ${member?.id}`;
+function ofRecovery({ address, member }: NodeFacts): Finding[] {
+  if (member?.isRecovering !== true) return [];
+  return [
+    problem(
+      `${address} is recovering writes that it may have lost, and does not count for quorums yet`,
+      'wait, and do not stop another node meanwhile; it needs the other replicas of its keys, so start any that are missing',
+    ),
+  ];
 }
 
 /** A node that answers here, but not the node that was asked: to start it again would only make things worse. */
@@ -266,17 +200,25 @@ function ofLostNode(node: NodeFacts): Finding[] {
   ];
 }
 
-function ofGoneNode({ address, member, contact }: NodeFacts, forget: string): Finding {
+function ofGoneNode({ address, member, contact }: NodeFacts, asked: NodeFacts | undefined): Finding {
   if (contact === 'replaced') {
     return problem(
       `another node, which is not a member, runs at ${address}`,
-      `if it should replace the old node: ${forget}, then let it join`,
+      `if it should replace the old node: ${clusterTool('replace', `${member?.id} ${address}`, asked)}`,
     );
   }
   const state = member?.status === 'alive' ? 'is unreachable from the node that was asked' : `is ${member?.status}`;
+  const what = `${address} ${member?.status === 'left' ? 'was stopped' : state}`;
+  if (member?.weight === 0) {
+    const drained = member.slots === 0 ? 'has no slots' : 'is being drained';
+    return problem(
+      `${what}, and ${drained}`,
+      `start it again, or finish its removal: ${clusterTool('remove', member.id, asked)}`,
+    );
+  }
   return problem(
-    `${address} ${member?.status === 'left' ? 'was stopped' : state}`,
-    `start it again; if its disk is lost: ${forget}, then let a new node join`,
+    what,
+    `start it again; if its disk is lost, start a new node and run ${clusterTool('replace', `${address} NEW`, asked)}`,
   );
 }
 
@@ -296,7 +238,8 @@ function ofFailure(address: string, failure: string): Finding {
   );
 }
 
-function ofDisk(address: string, info: ReadonlyMap<string, string>): Finding[] {
+/** `hasReplicas`: other nodes have copies of its keys. */
+function ofDisk(address: string, info: ReadonlyMap<string, string>, hasReplicas: boolean): Finding[] {
   const refused = info.get('writes_refused') ?? 'no';
   const freeBytes = info.get('disk_free_bytes');
   const free = freeBytes === undefined ? '' : `, ${bytesText(Number(freeBytes))} are free`;
@@ -324,11 +267,41 @@ function ofDisk(address: string, info: ReadonlyMap<string, string>): Finding[] {
     found.push(
       problem(
         `${address} has ${counted(damaged, 'damaged table')}`,
-        'stop it and run kvorum repair on its dir; check the disk itself',
+        hasReplicas
+          ? 'leave it running: it fetches the keys once all their replicas are reachable; replace the disk if this happens again'
+          : 'stop it and run kvorum repair on its dir; check the disk itself',
       ),
     );
   }
   return found;
+}
+
+function ofMaxmemory(address: string, info: ReadonlyMap<string, string>): Finding[] {
+  const limit = numberIn(info, 'maxmemory');
+  if (numberIn(info, 'eviction_refusing_writes') > 0) {
+    return [
+      problem(
+        `${address} refuses writes: it is above its maxmemory of ${bytesText(limit)}, and cannot evict keys`,
+        'raise maxmemory, delete keys, or choose a maxmemory-policy that may evict them',
+      ),
+    ];
+  }
+  if (limit === 0 || numberIn(info, 'eviction_enabled') > 0) return [];
+  const stored = ['tables_bytes', 'memtable_bytes', 'memtables_frozen_bytes'].reduce(
+    (sum, name) => sum + numberIn(info, name),
+    0,
+  );
+  const used = numberIn(info, 'used_memory');
+  if (Math.max(stored, used) <= limit) return [];
+  // Whoever has chosen a policy expects a cache, and has not planned for data that grows until the disk is full.
+  const expectsEviction = stored > limit && (info.get('maxmemory_policy') ?? 'noeviction') !== 'noeviction';
+  const amount = stored > limit ? `stores ${bytesText(stored)}` : `uses ${bytesText(used)} of memory`;
+  return [
+    (expectsEviction ? problem : notice)(
+      `${address} ${amount}, more than its maxmemory of ${bytesText(limit)}, which is ignored because eviction is off`,
+      'set eviction yes to bound the data, or maxmemory 0 to keep every key; memory-budget bounds the memory of the process',
+    ),
+  ];
 }
 
 function ofCopies(address: string, info: ReadonlyMap<string, string>): Finding[] {

@@ -2,7 +2,7 @@
 
 import { groupBy, maxOf } from '../../util/arrays.ts';
 import { counted } from '../tool.ts';
-import { type Finding, problem } from './finding.ts';
+import { clusterTool, type Finding, problem } from './finding.ts';
 import { hasSuccessor, isThere, keysIn, type NodeFacts, numberIn } from './node-facts.ts';
 
 /** The fields of INFO that the table of `kvorum status` adds up. */
@@ -41,7 +41,7 @@ export function isShardDown(node: NodeFacts, nodes: readonly NodeFacts[]): boole
   return node.member?.machine !== undefined && isAbsent && !isThere(node) && !hasSuccessor(node, nodes);
 }
 
-export function ofMachines(nodes: readonly NodeFacts[]): Finding[] {
+export function ofMachines(nodes: readonly NodeFacts[], asked: NodeFacts | undefined): Finding[] {
   return machinesIn(nodes).flatMap((shards) => {
     const down = shards.filter((shard) => isShardDown(shard, nodes));
     const address = down[0]?.member?.machine?.address;
@@ -51,6 +51,11 @@ export function ofMachines(nodes: readonly NodeFacts[]): Finding[] {
       return [problem(what, 'its supervisor keeps restarting the others; its log says why they end')];
     }
     const what = `${address} ${down.every(({ member }) => member?.status === 'left') ? 'was stopped' : 'is down'}`;
-    return [problem(what, `start it again; if its disk is lost, use kvorum cluster replace ${address} NEW`)];
+    return [
+      problem(
+        what,
+        `start it again; if its disk is lost, start a new machine and run ${clusterTool('replace', `${address} NEW`, asked)}`,
+      ),
+    ];
   });
 }

@@ -18,6 +18,10 @@ export interface Member {
   readonly votes: boolean;
   /** Absent if the node has no `data-centre`. */
   readonly dataCentre?: string;
+  /** 0 for a node that is to have no slots. */
+  readonly weight?: number;
+  /** Set while it fetches writes that it may have lost. */
+  readonly isRecovering?: true;
   readonly slots: number;
   /** Share of the slots of which it has a copy, 0 to 1. */
   readonly slotsShare: number;
@@ -93,6 +97,14 @@ export function copiesIn(cluster: ClusterFacts['cluster']): number {
   return Math.min(wanted, Number(cluster.get('cluster_machines') ?? cluster.get('cluster_size') ?? wanted));
 }
 
+/** The copies that each key will have once all slots have moved. A node that has just joined holds no data yet. */
+export function plannedCopiesIn({ cluster, nodes }: ClusterFacts): number {
+  const weighted = nodes.flatMap(({ member }) => (member?.weight ? [member.machine?.id ?? member.id] : []));
+  return weighted.length === 0
+    ? copiesIn(cluster)
+    : Math.min(numberIn(cluster, 'cluster_replicas'), new Set(weighted).size);
+}
+
 /** Whether the node that was asked reaches it too. */
 export function isThere({ member }: Pick<NodeFacts, 'member'>): boolean {
   return member === undefined || (member.isReachable && member.status === 'alive');
@@ -101,6 +113,10 @@ export function isThere({ member }: Pick<NodeFacts, 'member'>): boolean {
 /** Whether a node that is gone runs again at its address, under a new id: without its data. */
 export function hasSuccessor(node: NodeFacts, nodes: readonly NodeFacts[]): boolean {
   return !isThere(node) && nodes.some((other) => other.address === node.address && isThere(other));
+}
+
+export function isLoading({ info }: NodeFacts): boolean {
+  return numberIn(info, 'loading') > 0;
 }
 
 /** Other nodes consider a node down if it is unresponsive for this long. */
@@ -174,6 +190,8 @@ export function membersIn(reply: Answer, isTls = false): Member[] {
       isReachable: text('reachable') === '1',
       votes: text('votes') === '1',
       ...(text('data-centre') === '' ? {} : { dataCentre: text('data-centre') }),
+      ...(text('weight') === '' ? {} : { weight: Number(text('weight')) }),
+      ...(text('recovering') === '1' ? { isRecovering: true as const } : {}),
       slots: Number(text('slots')),
       slotsShare: Number(text('slots-share')),
       version: text('version'),

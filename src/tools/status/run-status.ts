@@ -88,7 +88,7 @@ async function show(line: StatusLine, parts: StatusParts, before: string): Promi
 
 /** The commands that a remedy suggests need the TLS options that this one was given. */
 function withOptions(finding: Finding, options: string): Finding {
-  const commands = /\bredis-cli(?= -h)|\bkvorum (?:backup|compare|cutover)(?= )/g;
+  const commands = /\bredis-cli(?= -h)|\bkvorum (?:backup|compare|cutover|cluster \w+)(?= )/g;
   return { ...finding, remedy: finding.remedy.replaceAll(commands, (command) => command + options) };
 }
 

@@ -18,6 +18,8 @@ import {
   keysIn,
   type NodeFacts,
   numberIn,
+  plannedCopiesIn,
+  isLoading,
 } from './node-facts.ts';
 
 const COLUMNS = [
@@ -50,18 +52,23 @@ export function statusText(facts: ClusterFacts, findings: readonly Finding[]): s
   return lines.map(oneLine).join('\n');
 }
 
-function headline({ cluster, nodes }: ClusterFacts): string {
+function headline(facts: ClusterFacts): string {
+  const { cluster, nodes } = facts;
   if (!cluster.has('cluster_id')) {
+    if (nodes[0]?.contact !== 'answers') return 'a node that DOES NOT REPORT its state';
     return nodes[0]?.clusterState === 'fail' ? 'a node that HAS NOT JOINED its cluster' : 'a standalone node';
   }
-  const state = cluster.get('cluster_state') === 'ok' ? 'every slot is served' : 'NOT EVERY SLOT IS SERVED';
-  return `cluster ${cluster.get('cluster_id')}: ${sizeText(nodes)}, ${copiesOf(cluster)}, ${state}`;
+  let state = cluster.get('cluster_state') === 'ok' ? 'every slot is served' : 'NOT EVERY SLOT IS SERVED';
+  if (nodes.some(isLoading)) state = 'CLIENTS ARE REFUSED during a restore';
+  return `cluster ${cluster.get('cluster_id')}: ${sizeText(nodes)}, ${copiesOf(facts)}, ${state}`;
 }
 
-function copiesOf(cluster: ClusterFacts['cluster']): string {
+function copiesOf(facts: ClusterFacts): string {
+  const { cluster } = facts;
   const copies = copiesIn(cluster);
   const short = numberIn(cluster, 'cluster_slots_short_of_replicas');
-  if (short > 0) return `fewer than ${copies} live copies of ${short === SLOT_COUNT ? 'each key' : 'some keys'}`;
+  if (short > 0)
+    return `fewer than ${plannedCopiesIn(facts)} live copies of ${short === SLOT_COUNT ? 'each key' : 'some keys'}`;
   return `${copies === 1 ? '1 copy' : `${copies} copies`} of each key`;
 }
 
@@ -104,7 +111,11 @@ function stateOf(node: NodeFacts): string {
   const isUp = contact === 'answers' || contact === 'refuses';
   if (!isThere(node)) return member?.status === 'alive' || isUp ? 'unreachable' : `${member?.status}`;
   if (contact !== 'answers') return 'no answer';
+  if (member?.isRecovering) return 'recovering';
   if (node.clusterState === 'fail') return member === undefined ? 'not joined' : 'not serving';
+  if (isLoading(node)) return 'restoring';
+  if (member?.weight === 0) return member.slots > 0 ? 'draining' : 'drained';
+  if (member?.slots === 0) return 'joining';
   return linkStateOf(node.info) ?? 'ok';
 }
 
