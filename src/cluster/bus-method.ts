@@ -114,6 +114,8 @@ export const busMethod = {
   INTEREST: 153,
   /** Tells a neighbour which versions of the users and the index catalog the sender has. */
   SYSTEM_STAMPS: 154,
+  /** Asks a member that is about to be removed to take no more writes that only it would store. */
+  LEAVE: 168,
 } as const;
 
 /** The method of a successful answer. */

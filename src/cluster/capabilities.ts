@@ -57,6 +57,8 @@ const FIRST_RELEASE = {
   'bulk-copy': '9acbb08',
   /** Places no two replicas of a slot on the shards of one machine: cluster/machines.ts. */
   machines: '9acbb08',
+  /** Answers LEAVE: repl/topology/leaving.ts. */
+  leaving: 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;

@@ -39,6 +39,8 @@ import type { MemberCalls } from './cluster-calls.ts';
 import { newLostWrites } from './cluster-ledger.ts';
 import { newOutcomes } from './cluster-outcomes.ts';
 import { NodeRepair } from './cluster-repair.ts';
+import { newLeaving } from './cluster-leaving.ts';
+import type { Leaving } from '../repl/topology/leaving.ts';
 import { newPendingRun, newPendingWrites } from './cluster-siblings.ts';
 import type { PendingWrites } from '../repl/handoff/pending-writes.ts';
 import type { PendingRun } from '../run/cluster/pending-run.ts';
@@ -98,6 +100,7 @@ export class ClusterRows {
   readonly levelRun: LevelRun;
   readonly pending: PendingWrites;
   readonly pendingRun: PendingRun;
+  readonly leaving: Leaving;
   readonly forwarder: Forwarder;
   private readonly options: ClusterRowsOptions;
   private readonly ledger = new Ledger();
@@ -125,6 +128,7 @@ export class ClusterRows {
     this.serveClientLists();
     this.expiry = this.newExpiry();
     this.levelRun = this.newLevelRun();
+    this.leaving = newLeaving(options, this);
     this.pending = newPendingWrites(options, this);
     this.pendingRun = newPendingRun(options, this);
     options.bus.onHealth((name, healthy) => {
@@ -321,7 +325,7 @@ export class ClusterRows {
   // --- what others have missed -------------------------------------------------------------------------------------
 
   private newHints(): Hints {
-    const { engine, env, keeper } = this.options;
+    const { engine, env, keeper, server } = this.options;
     return new Hints({
       env,
       store: engine,
@@ -329,10 +333,11 @@ export class ClusterRows {
       view: keeper,
       send: (to, request, answered) => {
         const isWeak = this.hints.looseVersion(to, request.row) !== undefined;
-        this.lostWrites.deliver(to, request, isWeak, answered);
+        this.lostWrites.deliver(to, request, isWeak, (answer) => server.backups.afterMoment(() => answered(answer)));
       },
       settle: (row) => this.coordinator.repairByNoOpWrite(row),
-      bring: (target, hint, done) => this.repair.late.bring(target, hint, done),
+      bring: (target, hint, done) =>
+        this.repair.late.bring(target, hint, (isDone) => server.backups.afterMoment(() => done(isDone))),
     });
   }
 
@@ -343,7 +348,8 @@ export class ClusterRows {
       return true;
     }
     if (loose === true) this.lostWrites.noteMissed(target, row, version);
-    const isKept = !this.repair.isFenced(row, version) && this.hints.keep(target, row, version, rowState, loose);
+    const isRefused = this.repair.isFenced(row, version) || (loose === true && this.leaving.isOn);
+    const isKept = !isRefused && this.hints.keep(target, row, version, rowState, loose);
     if (!isKept) this.repair.suspect(target, [slotOfRow(row)]);
     return isKept;
   };

@@ -9,6 +9,7 @@ import type { LevelRun } from '../repl/eventual/level-run.ts';
 import type { Owner } from '../repl/owner/owner.ts';
 import { PendingWrites } from '../repl/handoff/pending-writes.ts';
 import { hasHealthyMajority } from '../repl/register/quorum.ts';
+import type { Leaving } from '../repl/topology/leaving.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import { PendingDelivery } from '../run/cluster/pending-delivery.ts';
 import { PendingRun } from '../run/cluster/pending-run.ts';
@@ -32,6 +33,7 @@ interface Parts {
   readonly levelRun: LevelRun;
   readonly repair: NodeRepair;
   readonly pending: PendingWrites;
+  readonly leaving: Leaving;
 }
 
 export function newPendingWrites({ env, engine, server, keeper }: SiblingOptions, rows: Parts): PendingWrites {
@@ -50,8 +52,12 @@ export function newPendingWrites({ env, engine, server, keeper }: SiblingOptions
     store: engine,
     write: (batch) => rows.owner.remembered.writeLocalRecords(batch),
     hasMajority: (row) => hasMajority(keeper, row),
+    isLeaving: () => rows.leaving.isOn,
     onWrite: () => rows.repair.weakWrites.announce(),
-    deliver: (due) => delivery.deliver(due),
+    deliver: async (due) => {
+      const version = await delivery.deliver(due);
+      return new Promise((resolve) => server.backups.afterMoment(() => resolve(version)));
+    },
   });
 }
 

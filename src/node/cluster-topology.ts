@@ -7,7 +7,7 @@
  * ```
  */
 
-import { textOf } from '../util/bytes.ts';
+import { textOf, utf8 } from '../util/bytes.ts';
 import type { Bus } from '../cluster/bus.ts';
 import { busMethod } from '../cluster/bus-method.ts';
 import type { Policy } from '../cluster/policy.ts';
@@ -110,10 +110,13 @@ export class ClusterTopology {
     const { features } = options.server.keyspace;
     this.rebalance = new RebalanceControl({ env, keeper, register, features, progress, planning: { env, measure } });
     features.agreement = new TopologyFeatures({ env, keeper, register, bus });
-    // Each member also lists the cluster's features in its own manifest, from which checkpoints and backups take them.
+    // Each member also lists the cluster's features and policies in its own manifest, from which checkpoints and backups
+    // of one node take them.
     keeper.onTopology((next) => {
       for (const feature of next.features) void features.enable(feature);
+      listPolicies(engine, next.policies);
     });
+    if (keeper.topology !== undefined) listPolicies(engine, keeper.topology.policies);
     const ownRows = new OwnRows(options);
     this.joining = new TopologyJoin({
       env,
@@ -156,4 +159,11 @@ export class ClusterTopology {
 function restoredPolicies(engine: Engine): readonly Policy[] {
   const stored = engine.getValue(RESTORED_POLICIES);
   return stored === undefined ? [] : (JSON.parse(textOf(stored)) as Policy[]);
+}
+
+function listPolicies(engine: Engine, policies: readonly Policy[]): void {
+  const json = JSON.stringify(policies);
+  if (json === JSON.stringify(restoredPolicies(engine))) return;
+  // After a failure, the next document or the next start tries again.
+  engine.setValue(RESTORED_POLICIES, utf8(json)).catch(() => undefined);
 }

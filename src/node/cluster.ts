@@ -238,6 +238,7 @@ export class NodeCluster {
       register: this.topology.register,
       centres: this.topology.centres,
       rebalance: this.topology.rebalance,
+      leaving: this.rows.leaving,
       bus,
       version: server.version,
       ports: () => this.reach.told(),

@@ -36,6 +36,7 @@ import { RESTORED_POLICIES } from '../repl/topology/topology-join.ts';
 import { Features } from '../keyspace/rows/features.ts';
 import { Keyspace } from '../keyspace/rows/keyspace.ts';
 import { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
+import { mergeUndelivered } from './merge-undelivered.ts';
 import { mending, readOwnRows } from './mend-at-start.ts';
 import { RECOUNT, recountRows } from '../keyspace/rows/recount.ts';
 import { rowFilterState } from '../keyspace/rows/row-filter-state.ts';
@@ -128,6 +129,7 @@ export class Node {
     }
     try {
       const isOwn = config.get('join').length === 0 && engine.getValue(TOPOLOGY_KNOWN) === undefined;
+      if (isOwn) await mergeUndelivered(node.server, engine, state);
       await takeOverUsers(node.server, isOwn);
       await node.openCluster(options, state, identity);
       node.openLinks(state, identity);

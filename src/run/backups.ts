@@ -13,6 +13,7 @@
  */
 
 import type { DurableValues } from '../cluster/durable-values.ts';
+import type { Policy } from '../cluster/policy.ts';
 import type { Topology } from '../cluster/topology.ts';
 import { sleep, type Env, type Timer } from '../env/env.ts';
 import type { RetainedTables, Store } from '../engine/store.ts';
@@ -41,6 +42,8 @@ const NO_WRITES: SharedWrites = { underWay: 0, transactions: 0 };
 export interface AtMoment {
   /** Undefined if the node is alone. */
   readonly topology: Topology | undefined;
+  /** They are in the topology, if there is one. */
+  readonly policies: readonly Policy[];
   readonly mayLackWrites: boolean;
 }
 
@@ -74,6 +77,8 @@ export class Backups {
   private heldSinceUs = 0;
   /** Whether writes are paused. `release` ends the pause, and reports whether it lasted until then. */
   private isHolding = false;
+  /** Set from the end of `hold` until writes resume, with what `afterMoment` has put off. */
+  private moment: { readonly timer: Timer; readonly waiting: (() => void)[] } | undefined = undefined;
 
   constructor(options: BackupsOptions) {
     this.options = options;
@@ -111,18 +116,36 @@ export class Backups {
       pause.release();
       return false;
     }
+    this.moment?.timer.cancel();
+    this.moment = { timer: env.timers.after(ms, () => this.endMoment()), waiting: this.moment?.waiting ?? [] };
     return true;
   }
 
+  /**
+   * Calls `run` now, or once the nodes have taken their tables. A node must not remove a pending write or a hint in
+   * between, because the replica to which it has delivered the write may have taken its tables first.
+   */
+  afterMoment(run: () => void): void {
+    if (this.moment === undefined) run();
+    else this.moment.waiting.push(run);
+  }
+
+  private endMoment(): void {
+    const { moment } = this;
+    this.moment = undefined;
+    moment?.timer.cancel();
+    for (const run of moment?.waiting ?? []) run();
+  }
+
   /** Returns the name under which the tables can be had. */
-  take(topology: Topology | undefined): string {
+  take(topology: Topology | undefined, policies: readonly Policy[]): string {
     const { env, store } = this.options;
     const name = Buffer.from(env.random.bytes(8)).toString('hex');
     const tables = store.retainTables();
     const { mayLackWrites } = this;
     const { transactions } = this.shared;
     const progress = { takenMs: env.clock.wallMs(), bytes: 0, readBytes: 0 };
-    const taken = { ...progress, tables, topology, mayLackWrites, transactions, lease: this.lease(name) };
+    const taken = { ...progress, tables, topology, policies, mayLackWrites, transactions, lease: this.lease(name) };
     this.taken.set(name, taken);
     tables.then(
       ({ placed }) => (taken.bytes = placed.reduce((sum, { table }) => sum + table.bytes, 0)),
@@ -140,6 +163,7 @@ export class Backups {
     const { env, pause } = this.options;
     const wasHeld = pause.release() && this.isHolding;
     this.isHolding = false;
+    this.endMoment();
     const taken = name === undefined ? undefined : this.taken.get(name);
     const isStill = taken === undefined || taken.transactions === this.shared.transactions;
     return wasHeld && isStill ? (env.clock.monotonicUs() - this.heldSinceUs) / 1000 : undefined;
@@ -186,6 +210,7 @@ export class Backups {
   }
 
   close(): void {
+    this.moment?.timer.cancel();
     for (const name of this.taken.keys()) this.letGo(name);
   }
 

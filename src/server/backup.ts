@@ -13,6 +13,7 @@ import { CommandError } from '../commands/errors.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
 import { RESTORING } from '../run/restore/node-restore.ts';
 import type { Server } from '../run/server-state.ts';
+import { utf8 } from '../util/bytes.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { ADMIN, container, integerOf, type PlainRow, plainRow } from './server-row.ts';
 
@@ -47,7 +48,7 @@ async function hold(_view: View, args: Args, { server }: ServerContext): Promise
 function take(_view: View, _args: Args, { server }: ServerContext): Reply {
   refuseWhileRestoring(server);
   const topology = server.cluster?.topology;
-  return [server.backups.take(topology), topology?.epoch ?? 0];
+  return [server.backups.take(topology, server.keyspace.linking.policies), topology?.epoch ?? 0];
 }
 
 /** KV.BACKUP RELEASE [name]: replies for how many microseconds writes were paused, or null if the pause ended early. */
@@ -69,7 +70,7 @@ async function tables(_view: View, args: Args, context: ServerContext): Promise<
   const moment = server.backups.momentOf(args.text(2));
   const { placed } = await tablesAt(args, context);
   if (moment === undefined) throw new CommandError(NOT_THERE);
-  const { topology, mayLackWrites } = moment;
+  const { topology, policies, mayLackWrites } = moment;
   return new MapReply([
     ['node', server.nodeId],
     ['version', server.version],
@@ -78,6 +79,7 @@ async function tables(_view: View, args: Args, context: ServerContext): Promise<
     ['topology', topology === undefined ? null : encodeTopology(topology)],
     ['tables', placed.map(encodeTable)],
     ['features', server.keyspace.features.names],
+    ['policies', utf8(JSON.stringify(topology?.policies ?? policies))],
   ]);
 }
 

@@ -88,6 +88,11 @@ function limitIn(args: Args): number {
   return limit;
 }
 
+function leave(_view: View, _args: Args, context: ServerContext): Promise<Reply> {
+  topologyOf(context);
+  return facadeOf(context).leaving.begin();
+}
+
 const CHANGES = 'REPLICAS replicas:i|{WEIGHT node weight:d}|{RACK node rack}';
 
 const ROWS: readonly Omit<PlainRow, 'flags' | 'since'>[] = [
@@ -124,6 +129,7 @@ const ROWS: readonly Omit<PlainRow, 'flags' | 'since'>[] = [
     summary: 'Limits the rate at which the cluster moves data.',
     run: steering((control, args) => control.limit(limitIn(args))),
   },
+  { name: 'leave', arity: 2, summary: 'Prepares this node for its removal from the cluster.', run: leave },
 ];
 
 export const rebalanceCommand: ServerCommand = container({
@@ -147,5 +153,7 @@ export const rebalanceCommand: ServerCommand = container({
     '    Returns to the replication factor, weights and racks from before the current rebalance.',
     'LIMIT <bytes-per-second>',
     '    Limits all moves together, for example to 50mb. 0 removes the limit.',
+    'LEAVE',
+    '    Makes this node take no more writes that only it would store. Returns how many keys still have such writes.',
   ],
 });

@@ -100,7 +100,9 @@ function stringRow(view: View, args: Args): Row {
 /** The row of a key whose policy keeps siblings, and the context in argument 2. Throws `CommandError`. */
 function siblingRow(view: View, args: Args, server: Server): { row: Row; context: CausalContext } {
   const row = stringRow(view, args);
-  const isLinked = row.link !== undefined && view.keyspace.linking.conflictOf(row.head, row.headLength) === 'siblings';
+  const hasPolicy = view.keyspace.linking.conflictOf(row.head, row.headLength) === 'siblings';
+  if (hasPolicy && server.rows === undefined) server.localPolicies.requireLinking();
+  const isLinked = hasPolicy && row.link !== undefined;
   if (!isLinked && server.rows?.keepsSiblings(nameOf(row)) !== true) throw new CommandError(NO_SIBLINGS);
   return { row, context: contextArgument(args, nameOf(row)) };
 }

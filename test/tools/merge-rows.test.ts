@@ -7,6 +7,8 @@ import { SLOT_COUNT } from '../../src/cluster/slot.ts';
 import { lookup } from '../../src/engine/store.ts';
 import { packCollection, PackedElements, readCollectionHead } from '../../src/keyspace/cells/element-pack.ts';
 import { ELEMENT } from '../../src/keyspace/cells/elements.ts';
+import { HINT_PREFIX } from '../../src/repl/handoff/hints.ts';
+import { UndeliveredWrites } from '../../src/repl/handoff/undelivered.ts';
 import { HeldRows } from '../../src/repl/owner/held-rows.ts';
 import { OwnerRows } from '../../src/repl/owner/owner-rows.ts';
 import { deltaState } from '../../src/keyspace/state/row-delta.ts';
@@ -124,7 +126,7 @@ async function restored(
   const target = new Copy(1_000_000);
   for (const { store } of copies) store.chill();
   const sources = await Promise.all(copies.map(({ store }, i) => RowSource.open(store, (slot) => owns(i, slot))));
-  const rows = new RestoredRows(target.store, target.state, timers, databases);
+  const rows = new RestoredRows(target.store, target.state, timers, () => databases);
   const slots: number[] = [];
   const locked = await mergeRows(sources, rows, (slot) => slots.push(slot));
   assert.deepEqual(
@@ -291,4 +293,35 @@ void test('nothing is there of a transaction that was aborted or not decided', a
     assert.equal(target.read(C), undefined);
     assert.equal(target.state.counts.total(0), 2);
   }
+});
+
+void test('the hint of an eventual write is merged, unless the row has a later write or has been flushed', async () => {
+  const [holder, target] = [new Copy(), new Copy()];
+  const [absent, later, flushed] = [A, B, C];
+  const older = rowOf('d{1}');
+  const stateAt = (stamp: number, value: string): Uint8Array =>
+    encodeRowState({ type: rowType.STRING, expiresAtMs: 0, modified: at(stamp), value: Buffer.from(value) });
+  // A repair has given the older value a newer version, which does not make it a later write.
+  target.put(older, 90, stateAt(10, 'older'));
+  target.put(later, 60, stateAt(60, 'later'));
+  const batch = holder.store.newBatch();
+  for (const row of [absent, older, later, flushed]) {
+    const key = Buffer.concat([HINT_PREFIX, Uint8Array.of(0, 0, 0, 2), Buffer.from(row, 'latin1')]);
+    const hasStateAndIsLoose = 3;
+    batch.put(key, Buffer.concat([Buffer.alloc(12), Uint8Array.of(hasStateAndIsLoose), stateAt(50, 'hinted')]));
+  }
+  holder.store.write(batch);
+  const writes = new UndeliveredWrites();
+  await writes.read(holder.store);
+  const merging = {
+    rows: target.rows,
+    nowMs: 0,
+    newVersion: () => at(100),
+    isFlushed: (row: RowName) => row === flushed,
+  };
+  for (const row of writes.rows) assert.ok(await writes.merge(row, merging));
+  assert.deepEqual(
+    [absent, older, later, flushed].map((row) => target.valueOf(row)),
+    ['hinted', 'hinted', 'later', undefined],
+  );
 });

@@ -50,8 +50,8 @@ const LOADED_PER_TICK = 2_000;
 /** The most hints that `hasUpTo` scans. The number is limited because the scan blocks the event loop. */
 const MAX_SCANNED = 20_000;
 
-const PREFIX = localKey('hint:');
-const NAME_AT = PREFIX.length + 4;
+export const HINT_PREFIX = localKey('hint:');
+const NAME_AT = HINT_PREFIX.length + 4;
 const VALUE_HEADER = VERSION_BYTES + 1;
 
 export interface HintsOptions {
@@ -121,9 +121,9 @@ export class Hints {
 
   /** Loads the hints that an earlier run stored. Rejects with an `EngineError` if a read fails. */
   async load(): Promise<void> {
-    const upper = PREFIX.slice();
+    const upper = HINT_PREFIX.slice();
     upper[upper.length - 1] = (upper.at(-1) ?? 0) + 1;
-    const cursor = this.store.cursor({ lower: PREFIX, upper });
+    const cursor = this.store.cursor({ lower: HINT_PREFIX, upper });
     try {
       for (let count = 1; !this.isClosed; count++) {
         const step = cursor.next();
@@ -140,7 +140,7 @@ export class Hints {
 
   private take(key: Uint8Array, value: Uint8Array): void {
     if (key.length <= NAME_AT || value.length < VALUE_HEADER) return;
-    const target = readU32(key, PREFIX.length);
+    const target = readU32(key, HINT_PREFIX.length);
     const row = latin1(key, NAME_AT);
     const bytes = value.length - VALUE_HEADER;
     const loose = ((value[VERSION_BYTES] as number) & LOOSE) !== 0;
@@ -198,6 +198,24 @@ export class Hints {
     return (
       this.waiting > MAX_SCANNED || this.core.some((row, version) => version.stamp <= stamp && isAmong(slotOfRow(row)))
     );
+  }
+
+  /**
+   * Counts the keys with an eventual write that must be delivered before this node is removed: a reachable replica lacks
+   * it, or all replicas do. A hint for a replica that is down does not count if another replica has the write.
+   */
+  undelivered(): number {
+    const rows = new Set<RowName>();
+    this.core.some((row) => {
+      const replicas = this.ownersOf(row);
+      const lacking = replicas.filter((id) => this.core.looseVersion(id, row) !== undefined);
+      const isDisplaced = (id: MemberId): boolean =>
+        !replicas.includes(id) && this.core.looseVersion(id, row) !== undefined;
+      const isOwed = lacking.length === replicas.length || lacking.some((id) => this.view.isHealthy(id));
+      if (isOwed || [...this.displaced].some(isDisplaced)) rows.add(row);
+      return false;
+    });
+    return rows.size;
   }
 
   /** The number of hints stored for all targets. */
@@ -454,10 +472,16 @@ const LOOSE = 2;
 const ACCEPTED = { kind: 'accepted' } as const;
 const REFUSED = { kind: 'unable', reason: 'refused' } as const;
 
+/** Returns the write in a stored record if it is the hint of an eventual write. `state` is a view into `value`. */
+export function looseHintIn(key: Uint8Array, value: Uint8Array): { row: RowName; state: Uint8Array } | undefined {
+  if (key.length <= NAME_AT || value[VERSION_BYTES] !== (HAS_STATE | LOOSE)) return undefined;
+  return { row: latin1(key, NAME_AT), state: value.subarray(VALUE_HEADER) };
+}
+
 function keyOf(target: MemberId, row: RowName): Uint8Array {
   const key = Buffer.allocUnsafe(NAME_AT + row.length);
-  key.set(PREFIX);
-  writeU32(key, PREFIX.length, target);
+  key.set(HINT_PREFIX);
+  writeU32(key, HINT_PREFIX.length, target);
   key.write(row, NAME_AT, 'latin1');
   return key;
 }

@@ -36,7 +36,7 @@ const WAKE_INTERVAL_MS = 100;
  */
 const PURGE_MARGIN_MS = 10_000;
 
-const PREFIX = localKey('pending:');
+export const PENDING_PREFIX = localKey('pending:');
 
 export type Delivery = Extract<PendingEffect, { kind: 'deliver' }>;
 
@@ -46,6 +46,8 @@ export interface PendingWritesOptions {
   /** Writes a batch of node-local records. Throws `EngineError`. */
   write(batch: Batch): void;
   hasMajority(row: RowName): boolean;
+  /** Whether this node is about to be removed from its cluster, and so must not store further writes. */
+  isLeaving(): boolean;
   /** Called for each write. The tombstone purge must know that members store writes (purge/weak-writes.ts). */
   onWrite(): void;
   /** Merges the writes into the row's register. Resolves to the version of that write, or to undefined on failure. */
@@ -74,13 +76,13 @@ export class PendingWrites {
 
   /** Loads the records that an earlier run stored. Rejects with an `EngineError` if a read fails. */
   async load(): Promise<void> {
-    const upper = PREFIX.slice();
+    const upper = PENDING_PREFIX.slice();
     upper[upper.length - 1] = (upper.at(-1) as number) + 1;
-    const cursor = this.options.store.cursor({ lower: PREFIX, upper });
+    const cursor = this.options.store.cursor({ lower: PENDING_PREFIX, upper });
     try {
       for (let step = cursor.next(); step !== lookup.ABSENT; step = cursor.next()) {
         if (step === lookup.MISS) await cursor.load();
-        else this.found(latin1(cursor.key, PREFIX.length), copyOf(cursor.value));
+        else this.found(latin1(cursor.key, PENDING_PREFIX.length), copyOf(cursor.value));
       }
     } finally {
       cursor.close();
@@ -95,6 +97,11 @@ export class PendingWrites {
     this.step({ kind: 'found', row, pending: decodePending(record), bytes: row.length + record.length });
   }
 
+  /** The number of keys with pending writes. */
+  get size(): number {
+    return this.core.size;
+  }
+
   pendingOf(row: RowName): PendingSiblings | undefined {
     return this.core.pendingOf(row);
   }
@@ -106,11 +113,12 @@ export class PendingWrites {
 
   /**
    * Stores a write, which is durable as soon as all of the engine's writes so far are. Returns false if there is no
-   * room for it. Otherwise `delivered` is called once: after the first attempt to deliver the write, or at once if no
-   * attempt can be made now.
+   * room for it, or if this node is leaving. Otherwise `delivered` is called once: after the first attempt to deliver
+   * the write, or at once if no attempt can be made now.
    */
   add(row: RowName, write: PendingSiblings, delivered: Waiter): boolean {
     const { core } = this;
+    if (this.options.isLeaving()) return false;
     const record = encodePending(core.recordWith(row, write));
     const bytes = row.length + record.length;
     const isFull = core.size >= MAX_PENDING_KEYS || core.bytes + bytes > MAX_PENDING_BYTES;
@@ -144,6 +152,11 @@ export class PendingWrites {
   /** Stops delivery. The records stay on disk for the next start. */
   close(): void {
     this.isClosed = true;
+    if (this.size > 0) {
+      const message =
+        'this node stops with undelivered writes to keys with siblings; they are lost unless it starts again';
+      this.options.env.log.warn(message, { keys: this.size });
+    }
     this.timer?.cancel();
   }
 
@@ -189,7 +202,7 @@ export class PendingWrites {
   /** Writes or deletes the row's record. Returns false if the engine refuses. */
   private put(row: RowName, record: Uint8Array | undefined): boolean {
     const { batch } = this;
-    const key = Buffer.concat([PREFIX, Buffer.from(row, 'latin1')]);
+    const key = Buffer.concat([PENDING_PREFIX, Buffer.from(row, 'latin1')]);
     batch.clear();
     if (record === undefined) batch.delete(key);
     else batch.put(key, record);

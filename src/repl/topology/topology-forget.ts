@@ -1,6 +1,7 @@
 /**
  * CLUSTER FORGET: removes a member from the topology permanently. A running member must have been drained (weight 0)
- * first. A dead one is drained now: its slots are copied to other members from the remaining replicas.
+ * first, and must deliver the writes that only it has (leaving.ts). A dead one is drained now: its slots are copied to
+ * other members from the remaining replicas.
  *
  * All progress is recorded in the topology document. So after a failure the command can be repeated, and continues
  * where it stopped.
@@ -10,17 +11,21 @@ import { centreText, lossOf, membersIn, unreachableCentres } from '../../cluster
 import type { Member } from '../../cluster/member.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import type { Topology, TopologyChange } from '../../cluster/topology.ts';
+import type { Leaving } from './leaving.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyPlan, type TopologyRegister } from './topology-register.ts';
 
 export interface ForgetOptions {
   readonly keeper: Pick<TopologyKeeper, 'topology' | 'onTopology' | 'isHealthy'>;
   readonly register: Pick<TopologyRegister, 'change'>;
+  readonly leaving: Pick<Leaving, 'askOf'>;
   readonly name: NodeName;
   /** The deadline of the command, on the monotonic clock. */
   readonly deadlineMs: number;
   /** Resolves at the deadline, unless the node stops first. */
   timeUp(): Promise<void>;
+  /** Waits a moment, and resolves to false if the deadline has passed. */
+  rest(): Promise<boolean>;
 }
 
 /**
@@ -52,10 +57,27 @@ export async function forgetMember(options: ForgetOptions): Promise<void> {
         `the node's slots are moving to other members and ${left} remain; try again soon`,
       );
   }
-  for (;;) {
-    const next = await register.change(removing(name), deadlineMs);
+  for (let { epoch } = keeper.topology; ;) {
+    const promised = epoch;
+    await untilDelivered(options, member, promised);
+    const plan: TopologyPlan = (topology) => (topology.epoch === promised ? removing(name)(topology) : []);
+    const next = await register.change(plan, deadlineMs);
     if (!next.members.some((each) => each.identity === name)) return;
+    ({ epoch } = next);
   }
+}
+
+/** Waits until a running member has promised for this epoch, and has delivered the writes that only it has. */
+async function untilDelivered(options: ForgetOptions, member: Member, epoch: number): Promise<void> {
+  const { keeper, leaving } = options;
+  if (!keeper.isHealthy(member.id)) return;
+  let reason = 'the node is running, but has not confirmed that it has delivered all its writes';
+  do {
+    const keys = keeper.isHealthy(member.id) ? await leaving.askOf(member, epoch) : undefined;
+    if (keys === 0) return;
+    if (keys !== undefined) reason = `the node has yet to deliver acknowledged writes to ${keys} keys`;
+  } while (await options.rest());
+  throw new TopologyError('no-quorum', `${reason}; try again soon`);
 }
 
 /**

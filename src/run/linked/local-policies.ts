@@ -7,8 +7,10 @@
 import { textOf, utf8 } from '../../util/bytes.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import type { Policy } from '../../cluster/policy.ts';
+import { featureError } from '../../commands/features.ts';
 import { NO_EPOCH } from '../../keyspace/linked/linking.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import { Miss } from '../../keyspace/rows/miss.ts';
 import { RESTORED_POLICIES } from '../../repl/topology/topology-join.ts';
 
 export class LocalPolicies {
@@ -16,6 +18,7 @@ export class LocalPolicies {
   private readonly values: DurableValues;
   /** The last change. Each waits for the previous one, so that none is lost. */
   private changing: Promise<unknown> = Promise.resolve();
+  private mayLink = false;
 
   constructor(keyspace: Keyspace, values: DurableValues) {
     this.keyspace = keyspace;
@@ -36,8 +39,21 @@ export class LocalPolicies {
     return changed;
   }
 
+  /**
+   * A standalone node keeps siblings only in linked rows. Restored policies do not switch that format on, so the first
+   * write of siblings does. Throws `Miss`, after which the handler runs again, or `CommandError`.
+   */
+  requireLinking(): void {
+    if (this.mayLink) return;
+    const obstacle = this.keyspace.features.refusal('linked');
+    if (obstacle !== undefined) throw featureError('linked', obstacle);
+    this.follow(this.keyspace.linking.policies);
+    throw new Miss(() => Promise.resolve());
+  }
+
   private follow(policies: readonly Policy[]): void {
     const { linking, features } = this.keyspace;
-    linking.follow(policies, NO_EPOCH, features.isOn('linked'));
+    this.mayLink = features.isOn('linked');
+    linking.follow(policies, NO_EPOCH, this.mayLink);
   }
 }

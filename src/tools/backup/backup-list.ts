@@ -15,9 +15,10 @@ import { textOf, utf8 } from '../../util/bytes.ts';
 import { encodeTable, readTable } from '../../engine/manifest/manifest.ts';
 import type { Placed } from '../../engine/manifest/version.ts';
 import { VarintReader } from '../../engine/varint.ts';
+import type { Policy } from '../../cluster/policy.ts';
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import type { Topology } from '../../cluster/topology.ts';
-import { BACKUPS, type BackupPlace } from './place.ts';
+import { BACKUPS, type BackupPlace, TABLES } from './place.ts';
 
 const FORMAT = 'kvorum-backup 1';
 const SUFFIX = '.list';
@@ -53,6 +54,8 @@ export interface BackupList {
   readonly nodes: readonly ListedNode[];
   /** The topology document, base64; absent: the node was alone. */
   readonly topology?: string;
+  /** The policies of a node that was alone. Absent in backups of earlier releases. */
+  readonly policies?: readonly Policy[];
 }
 
 export function listedTable(file: string, placed: Placed): ListedTable {
@@ -66,6 +69,18 @@ export function placedOf({ record }: ListedTable): Placed {
 
 export function topologyOf({ topology }: BackupList): Topology | undefined {
   return topology === undefined ? undefined : decodeTopology(Buffer.from(topology, 'base64'));
+}
+
+export function policiesOf(list: BackupList): readonly Policy[] {
+  return topologyOf(list)?.policies ?? list.policies ?? [];
+}
+
+/** Rejects with an error for the operator unless the place has every table of the backup. */
+export async function refuseMissingTables(place: BackupPlace, name: string, list: BackupList): Promise<void> {
+  const sizes = await place.list(TABLES);
+  const missing = list.nodes.flatMap(({ tables }) => tables).find(({ file, bytes }) => sizes.get(file) !== bytes);
+  if (missing !== undefined)
+    throw new Error(`backup ${name} is damaged: ${missing.file} is missing or has the wrong size`);
 }
 
 /** Returns a test for the slots whose rows count in this node's tables. */

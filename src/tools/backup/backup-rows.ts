@@ -2,10 +2,12 @@
  * Reads the rows of a backup, a range of slots at a time, as they are once every transaction has ended.
  *
  * Nearly all rows come straight from the merge of the nodes' copies. A few are unsettled, because a node died while a
- * transaction had locked them, or while its lease's journal had an entry that the other replicas had not applied. These go
- * through a scratch store, in which the transaction is ended.
+ * transaction had locked them, or while its lease's journal had an entry that the other replicas had not applied. Others have
+ * writes that a node had acknowledged but not delivered yet. These rows go through a scratch store, in which the
+ * transaction is ended and the writes are merged.
  */
 
+import { type MergeTarget, UndeliveredWrites } from '../../repl/handoff/undelivered.ts';
 import { EntryRows } from '../../repl/owner/entry-rows.ts';
 import { HeldRows } from '../../repl/owner/held-rows.ts';
 import { decodeEntry, decodeJournal, type Entry } from '../../repl/owner/journal-state.ts';
@@ -16,17 +18,23 @@ import { PromiseTable } from '../../repl/register/promise-table.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
+import { keyOfHead } from '../../keyspace/rows/row-key.ts';
 import { journalRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { must } from '../../util/assert.ts';
 import { latin1 } from '../../util/bytes.ts';
+import { printable } from '../tool.ts';
 import { type BackupList, clockCeilingOf, ownershipOf } from './backup-list.ts';
 import { FetchedTables } from './fetched-tables.ts';
-import { mergeRows, type RowSink } from './merge-rows.ts';
+import { isFlushed, mergeRows, type RowSink } from './merge-rows.ts';
 import type { BackupPlace } from './place.ts';
-import { cacheBytesOf, closeAll, databasesOf, openNewStore, type RestoreParts } from './restore-cluster.ts';
+import { cacheBytesOf, closeAll, databasesOf, openNewStore, type RestoreParts } from './restore-parts.ts';
 import { RestoredRows } from './restored-rows.ts';
 import { newestString, RowSource } from './row-source.ts';
 import { LockEnding } from './settle-locks.ts';
+
+/** How many rows get their undelivered writes before the scratch store may catch up. */
+const ROWS_PER_TICK = 64;
 
 interface Scratch {
   readonly store: Engine;
@@ -37,6 +45,8 @@ interface Scratch {
 export class BackupRows {
   /** The number that clients use for each physical database, if SWAPDB may have changed it. Set by `read`. */
   databases: Uint8Array | undefined = undefined;
+  /** No version of the rows that have been read is above this stamp. */
+  newestStamp: number;
   private readonly parts: RestoreParts;
   private readonly list: BackupList;
   private readonly directory: string;
@@ -46,6 +56,7 @@ export class BackupRows {
   private readonly states: KeyspaceState[] = [];
   /** The last entries of the journals that may cover any slot. */
   private wideEntries: readonly Entry[] | undefined = undefined;
+  private undelivered: UndeliveredWrites | undefined = undefined;
   private scratch: Scratch | undefined = undefined;
 
   /** `directory` is created, and removed by `close`. */
@@ -53,6 +64,7 @@ export class BackupRows {
     this.parts = parts;
     this.list = list;
     this.directory = directory;
+    this.newestStamp = clockCeilingOf(list);
     this.tables = new FetchedTables(parts.env, place, directory);
     this.owners = list.nodes.map(({ node }) => ownershipOf(list, node));
     parts.disk.makeDirectory(directory);
@@ -72,12 +84,19 @@ export class BackupRows {
       this.databases = databasesOf(sources);
       const entries = await this.pendingEntries(sources, slots);
       const written = new Set(entries.flatMap(({ writes }) => [...writes.keys()]));
+      this.undelivered ??= await undeliveredIn(sources);
+      for (const row of this.undelivered.rows) {
+        if (slots.from <= slotOfRow(row) && slotOfRow(row) < slots.end) written.add(row);
+      }
+      const isWritten = (key: Uint8Array): boolean => written.size > 0 && written.has(latin1(key));
       const copy = (source: RowSource): Promise<void> | undefined =>
-        source.head.lock !== undefined || (written.size > 0 && written.has(latin1(source.key as Uint8Array)))
+        source.head.lock !== undefined || isWritten(source.key as Uint8Array)
           ? this.openScratch().then(({ rows }) => rows.copy(source))
           : sink.copy(source);
-      const locked = await mergeRows(sources, { copy }, reached);
-      if (locked.length + written.size > 0) await this.settle(sources, entries, [...locked, ...written], sink);
+      // A tombstone says which of the undelivered writes have been deleted since.
+      const locked = await mergeRows(sources, { copy, wantsTombstone: isWritten }, reached);
+      const unsettled = [...new Set([...locked, ...written])];
+      if (unsettled.length > 0) await this.settle(sources, entries, unsettled, sink);
     } finally {
       await closeAll(sources);
       await this.closeScratch();
@@ -99,7 +118,7 @@ export class BackupRows {
     }));
   }
 
-  /** Applies the journal entries, as a replica would that revokes the lease, and then ends the locks. */
+  /** Applies the journal entries, as a replica would that revokes the lease, ends the locks, and delivers the writes. */
   private async settle(
     sources: readonly RowSource[],
     entries: readonly Entry[],
@@ -107,10 +126,7 @@ export class BackupRows {
     sink: RowSink,
   ): Promise<void> {
     const { store, state, rows } = await this.openScratch();
-    let stamp = clockCeilingOf(this.list);
-    const remembered = new HeldRows(store, new PromiseTable({ promisedBefore: ZERO_VERSION }).rows);
-    const ownerRows = new OwnerRows({ store, state, remembered, newGeneration: () => ++stamp });
-    const journal = new EntryRows({ rows: ownerRows, copies: undefined, isThere: () => true });
+    const journal = new EntryRows({ rows: this.newOwnerRows(store, state), copies: undefined, isThere: () => true });
     for (const entry of entries) {
       for (let blocker = journal.write(entry); blocker !== undefined; blocker = journal.write(entry)) {
         if (blocker === 'lacking')
@@ -118,8 +134,10 @@ export class BackupRows {
         await blocker;
       }
     }
-    const locks = new LockEnding({ sources, store, state, stamp, rest: () => rows.rest() });
+    const locks = new LockEnding({ sources, store, state, stamp: this.newestStamp, rest: () => rows.rest() });
     for (const row of unsettled) await locks.end(row);
+    this.newestStamp = locks.newest;
+    await this.deliver(sources, unsettled, this.newOwnerRows(store, state), () => rows.rest());
     await rows.rest();
     const settled = await RowSource.open(store, () => true, undefined, state);
     try {
@@ -129,6 +147,33 @@ export class BackupRows {
     } finally {
       settled.close();
     }
+  }
+
+  private async deliver(
+    sources: readonly RowSource[],
+    names: readonly RowName[],
+    rows: OwnerRows,
+    rest: () => Promise<void>,
+  ): Promise<void> {
+    const undelivered = must(this.undelivered, 'the undelivered writes have been read');
+    const target: MergeTarget = {
+      rows,
+      nowMs: this.list.moment,
+      newVersion: () => ({ stamp: ++this.newestStamp, actor: 0 }),
+      isFlushed: (row, version) => isFlushed(sources, Buffer.from(row, 'latin1'), version),
+    };
+    for (const [i, row] of names.entries()) {
+      if (i % ROWS_PER_TICK === 0) await rest();
+      if (await undelivered.merge(row, target)) continue;
+      const key = printable(keyOfHead(Buffer.from(row, 'latin1')));
+      this.parts.print(`discarded the pending writes to ${key}, because the key has become another type`);
+    }
+  }
+
+  /** Each instance remembers the rows that it has seen, so it must not be used after another has written. */
+  private newOwnerRows(store: Engine, state: KeyspaceState): OwnerRows {
+    const remembered = new HeldRows(store, new PromiseTable({ promisedBefore: ZERO_VERSION }).rows);
+    return new OwnerRows({ store, state, remembered, newGeneration: () => ++this.newestStamp });
   }
 
   private get scratchDirectory(): string {
@@ -157,6 +202,13 @@ export class BackupRows {
     for (const name of disk.list(directory)) disk.unlink(`${directory}/${name}`);
     disk.removeDirectory(directory);
   }
+}
+
+/** A node stores these writes whether or not it is a replica of their keys. */
+async function undeliveredIn(sources: readonly RowSource[]): Promise<UndeliveredWrites> {
+  const writes = new UndeliveredWrites();
+  for (const { store } of sources) await writes.read(store);
+  return writes;
 }
 
 /** Returns the last entry of each open journal that is stored in one of these slots. */

@@ -83,7 +83,12 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<void
     const copy = new TableCopy({ ...parts, rate: options.rate }, place);
     const copied = await copy.run(nodes);
     if (copied.length === 0) throw new Error('no node could be copied');
-    for (const { link, mayLackWrites } of nodes) {
+    for (const { link, mayLackWrites, policies, features } of nodes) {
+      // A standalone node switches this feature on with its first policy.
+      if (topology === undefined && policies === undefined && features.includes('linked')) {
+        const advice = 'save the reply of KV.POLICY LIST, or upgrade the server';
+        parts.print(`THIS BACKUP LACKS THE POLICIES: the release of ${link.address} does not report them; ${advice}`);
+      }
       if (mayLackWrites) parts.print(`${link.address} is still recovering writes that it may have lost in a crash`);
     }
     const sound = copied.filter(({ from }) => !from.mayLackWrites).map(({ from }) => from.node);
@@ -272,7 +277,9 @@ function listOf(made: {
       const { node, version, clockCeiling, features, link } = from;
       return { node, address: link.address, version, clockCeiling, tables, features };
     }),
-    ...(topology === undefined ? {} : { topology: Buffer.from(topology).toString('base64') }),
+    ...(topology === undefined
+      ? { policies: copied[0]?.from.policies ?? [] }
+      : { topology: Buffer.from(topology).toString('base64') }),
   };
 }
 

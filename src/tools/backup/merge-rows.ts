@@ -4,9 +4,9 @@
  * later one. Deleted rows are left out: no other copy exists that could bring them back.
  */
 
-import { compareVersions } from '../../keyspace/versions/version.ts';
+import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import { compareBytes, latin1 } from '../../util/bytes.ts';
-import { isMarkRow, type RowName } from '../../keyspace/rows/row-name.ts';
+import { isJournalRow, isMarkRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { databaseOfHead, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import type { RowSource } from './row-source.ts';
@@ -17,6 +17,8 @@ const LANE = Buffer.from('tx:');
 export interface RowSink {
   /** Takes the source's current row. The source does not move until the result, if any, has resolved. */
   copy(source: RowSource): Promise<void> | undefined;
+  /** Whether it wants this row even if it is deleted. */
+  wantsTombstone?(key: Uint8Array): boolean;
 }
 
 /** Returns the names of the rows that a transaction had locked. `reached` is called with each slot that has rows. */
@@ -33,8 +35,9 @@ export async function mergeRows(
     if (key === undefined) return locked;
     if (slotOfHead(key) !== slot) reached((slot = slotOfHead(key)));
     const newest = newestOf(same);
-    const isWanted = newest.head.type !== rowType.DELETED || newest.head.lock !== undefined;
-    if (isWanted && !isOfCluster(key) && !isFlushed(sources, newest, key)) {
+    const isWanted =
+      newest.head.type !== rowType.DELETED || newest.head.lock !== undefined || target.wantsTombstone?.(key) === true;
+    if (isWanted && !isOfCluster(key) && !isRowFlushed(sources, newest, key)) {
       if (newest.head.lock !== undefined) locked.push(latin1(key));
       await target.copy(newest);
     }
@@ -61,17 +64,21 @@ function newestOf(same: readonly RowSource[]): RowSource {
   return same.reduce((best, each) => (compareVersions(each.head, best.head) > 0 ? each : best));
 }
 
-/** Rows by which the nodes of the former cluster agreed on something: lanes, and flush marks. */
+/** Rows that describe the former cluster, and not its data: lanes, flush marks, journals, and the state of its nodes. */
 function isOfCluster(key: Uint8Array): boolean {
   if (databaseOfHead(key) !== SYSTEM_DATABASE) return false;
-  return isMarkRow(latin1(key)) || LANE.every((byte, i) => key[3 + i] === byte);
+  const row = latin1(key);
+  if (isMarkRow(row) || isJournalRow(row) || ['following\0', 'weak-writes\0'].includes(row.slice(3))) return true;
+  return LANE.every((byte, i) => key[3 + i] === byte);
+}
+
+function isRowFlushed(sources: readonly RowSource[], { head, state }: RowSource, key: Uint8Array): boolean {
+  return state.isFlushed(databaseOfHead(key), slotOfHead(key), head.stamp, head.actor) || isFlushed(sources, key, head);
 }
 
 /** A flush that only some replicas have heard of counts, as any other write. */
-function isFlushed(sources: readonly RowSource[], newest: RowSource, key: Uint8Array): boolean {
+export function isFlushed(sources: readonly RowSource[], key: Uint8Array, { stamp, actor }: Version): boolean {
   const slot = slotOfHead(key);
   const database = databaseOfHead(key);
-  const { stamp, actor } = newest.head;
-  if (newest.state.isFlushed(database, slot, stamp, actor)) return true;
   return sources.some(({ owns, state }) => owns(slot) && state.slotMarks.covers(slot, database, stamp, actor));
 }

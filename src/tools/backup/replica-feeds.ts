@@ -5,12 +5,11 @@ import { cellRange } from '../../keyspace/cells/element-cells.ts';
 import { ELEMENT_HEADER, Head, headFlag, headLength, isAbsentType, writeHead } from '../../keyspace/rows/head.ts';
 import { readNow } from '../../keyspace/rows/read-now.ts';
 import { databaseOfHead, elementKey, keyOfHead, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
-import { isJournalRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { entryKind } from '../../repl/moves/bulk-part.ts';
 import type { SlotRange } from '../../repl/owner/slot-list.ts';
-import { type Bytes, bytesText, latin1 } from '../../util/bytes.ts';
+import { type Bytes, bytesText } from '../../util/bytes.ts';
 import { printable } from '../tool.ts';
 import type { RowSink } from './merge-rows.ts';
 import type { NodeLink } from './node-link.ts';
@@ -24,11 +23,6 @@ const MAX_QUEUED_REQUESTS = 16;
 
 /** The other flags of a head describe its last write or its lock. */
 const KEPT_FLAGS = headFlag.EXPIRES | headFlag.CELLS | headFlag.APART | headFlag.SIBLINGS;
-
-/** Whether a row of the system database describes the former cluster, and not its data. */
-function isOfFormerCluster(row: RowName): boolean {
-  return isJournalRow(row) || ['following\0', 'weak-writes\0'].includes(row.slice(3));
-}
 
 export interface Replica {
   readonly link: NodeLink;
@@ -93,7 +87,6 @@ export class ReplicaFeeds implements RowSink {
     const { type, flags } = source.head;
     const key = source.key as Uint8Array;
     const isSystem = databaseOfHead(key) === SYSTEM_DATABASE;
-    if (isSystem && isOfFormerCluster(latin1(key))) return undefined;
     if (!isSystem && !isAbsentType(type)) this.keys++;
     if (slotOfHead(key) !== this.slot) {
       this.slot = slotOfHead(key);

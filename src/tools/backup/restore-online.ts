@@ -16,11 +16,11 @@ import { maxVersion } from '../../keyspace/versions/version.ts';
 import { type SlotRange, slotCount, slotRanges } from '../../repl/owner/slot-list.ts';
 import { bytesText } from '../../util/bytes.ts';
 import { counted } from '../tool.ts';
-import { type BackupList, bytesOfList } from './backup-list.ts';
+import { type BackupList, bytesOfList, refuseMissingTables } from './backup-list.ts';
 import { BackupRows } from './backup-rows.ts';
-import { type BackupPlace, TABLES } from './place.ts';
+import type { BackupPlace } from './place.ts';
 import { ReplicaFeeds } from './replica-feeds.ts';
-import type { RestoreParts } from './restore-cluster.ts';
+import type { RestoreParts } from './restore-parts.ts';
 import { isLoading, type NodeStatus, type RestoreTarget } from './restore-target.ts';
 import { slotsText } from './slot-cover.ts';
 
@@ -59,8 +59,8 @@ export class OnlineRestore {
 
   /** Rejects with an error for the operator. */
   async run(): Promise<void> {
-    const { target, name, list } = this.options;
-    await this.refuseMissingTables();
+    const { target, place, name, list } = this.options;
+    await refuseMissingTables(place, name, list);
     const nodes = await this.begin();
     try {
       if (nodes.some(({ loaded }) => loaded.includes(0))) {
@@ -76,14 +76,6 @@ export class OnlineRestore {
       const advice = 'the cluster refuses clients until you repeat this command, or give up with --cancel';
       throw new Error(`${messageOf(error)}\n${advice}`, { cause: error });
     }
-  }
-
-  private async refuseMissingTables(): Promise<void> {
-    const { place, name, list } = this.options;
-    const sizes = await place.list(TABLES);
-    const missing = list.nodes.flatMap(({ tables }) => tables).find(({ file, bytes }) => sizes.get(file) !== bytes);
-    if (missing !== undefined)
-      throw new Error(`backup ${name} is damaged: ${missing.file} is missing or has the wrong size`);
   }
 
   /** Begins the restore, or finds it in progress. Returns the nodes that are loading. */

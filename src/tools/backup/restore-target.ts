@@ -8,7 +8,7 @@ import { type Address, addressIn } from '../address.ts';
 import type { Answer, Login } from '../ask-server.ts';
 import { fieldIn, progressText, statusIn } from '../cluster/rebalance-text.ts';
 import { membersIn } from '../status/node-facts.ts';
-import { type BackupList, clockCeilingOf, topologyOf } from './backup-list.ts';
+import { type BackupList, clockCeilingOf, policiesOf } from './backup-list.ts';
 import { type LinkParts, NodeError, NodeLink } from './node-link.ts';
 
 /** How long a cluster may take to become ready: a new one has to place its slots, and leases have to end. */
@@ -101,7 +101,7 @@ export class RestoreTarget {
 
   /** One node after another, because the first changes the topology for all. */
   async setUp(links: readonly NodeLink[], name: string, list: BackupList): Promise<void> {
-    const policies = JSON.stringify(topologyOf(list)?.policies ?? []);
+    const policies = JSON.stringify(policiesOf(list));
     const features = new Set(list.nodes.flatMap((node) => node.features ?? []));
     for (const link of links) await link.callDiskList(['KV.RESTORE', 'SETUP', name, policies, ...features]);
   }

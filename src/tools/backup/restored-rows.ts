@@ -27,7 +27,7 @@ export class RestoredRows {
   private readonly store: Store;
   private readonly state: KeyspaceState;
   private readonly timers: Timers;
-  private readonly databases: Uint8Array | undefined;
+  private readonly databases: () => Uint8Array | undefined;
   private readonly writer: RowWriter;
   private readonly cells: Batch;
   private ofTurn = 0;
@@ -36,7 +36,7 @@ export class RestoredRows {
    * `state`: that of the store. `databases`: where SWAPDB has put a database, by its place; default: nowhere else. A node
    * keeps that for itself, so others that join it would see other databases.
    */
-  constructor(store: Store, state: KeyspaceState, timers: Timers, databases?: Uint8Array) {
+  constructor(store: Store, state: KeyspaceState, timers: Timers, databases = (): Uint8Array | undefined => undefined) {
     this.store = store;
     this.state = state;
     this.timers = timers;
@@ -101,7 +101,7 @@ export class RestoredRows {
   /** The key in the database that clients see. */
   private renamed(key: Uint8Array): Uint8Array {
     const physical = key[2] as number;
-    const logical = this.databases?.[physical] ?? physical;
+    const logical = this.databases()?.[physical] ?? physical;
     if (logical === physical) return key;
     const renamed = key.slice();
     renamed[2] = logical;

@@ -6,7 +6,7 @@ import { resolve } from 'node:path';
 import type { Env } from '../../env/env.ts';
 import type { Address } from '../address.ts';
 import { counted, dataFiles, type ToolParts } from '../tool.ts';
-import { type BackupList, backupNamesIn, readList, topologyOf } from './backup-list.ts';
+import { type BackupList, backupNamesIn, readList, refuseMissingTables, topologyOf } from './backup-list.ts';
 import { type Bucket, BucketPlace } from './bucket-place.ts';
 import { backupCluster } from './cluster-backup.ts';
 import { FolderPlace } from './folder-place.ts';
@@ -102,7 +102,8 @@ export async function restoreCluster(
 ): Promise<void> {
   const { print } = parts;
   await inPlace(source, parts, false, async (place) => {
-    const { list } = await openBackup(place, only, parts);
+    const { name, list } = await openBackup(place, only, parts);
+    await refuseMissingTables(place, name, list);
     const { rows, bytes } = await new ClusterRestore(parts, place, list, target).run();
     print(`${counted(rows, 'key')}, ${bytesText(bytes)}, in ${target}`);
     const replicas = topologyOf(list)?.replicas;

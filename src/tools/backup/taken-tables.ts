@@ -1,6 +1,7 @@
 /** What a node has taken for a backup: its tables, and what is to be known of the node. */
 
 import type { BytesAnswer } from '../ask-server.ts';
+import type { Policy } from '../../cluster/policy.ts';
 import { readTable } from '../../engine/manifest/manifest.ts';
 import type { Placed } from '../../engine/manifest/version.ts';
 import { VarintReader } from '../../engine/varint.ts';
@@ -18,6 +19,8 @@ export interface TakenTables extends Taken {
   readonly placed: readonly Placed[];
   /** The features that the node's data may use. Earlier releases report none. */
   readonly features: readonly string[];
+  /** Undefined if the node's release does not report them. */
+  readonly policies: readonly Policy[] | undefined;
 }
 
 /** Rejects if the node does not answer, or could not write its tables. */
@@ -41,6 +44,7 @@ export async function tablesOf(taken: Taken): Promise<TakenTables> {
     topology: topology instanceof Uint8Array ? topology : undefined,
     placed: strings('tables').map((record) => readTable(new VarintReader(record))),
     features: strings('features').map((name) => textOf(name)),
+    policies: fields.has('policies') ? (JSON.parse(text('policies')) as Policy[]) : undefined,
   };
 }
 

@@ -4,7 +4,7 @@
  *
  * ```
  * PLAN ─▶ PAUSE, CLUSTER MEET for each new node ─▶ APPLY ─▶ RESUME ─▶ STATUS until idle
- *      ─▶ INFO until no write is pending, CLUSTER FORGET for each old node
+ *      ─▶ LEAVE until no write is pending, CLUSTER FORGET for each old node
  * ```
  */
 
@@ -13,7 +13,7 @@ import { RemoteError } from '../../transfer/remote-server.ts';
 import { groupBy } from '../../util/arrays.ts';
 import { addressIn } from '../address.ts';
 import type { Login } from '../ask-server.ts';
-import { mapsIn, numberIn } from '../status/node-facts.ts';
+import { mapsIn } from '../status/node-facts.ts';
 import type { StatusParts } from '../status/run-status.ts';
 import { counted } from '../tool.ts';
 import { ClusterClient, type ClusterMember } from './cluster-client.ts';
@@ -90,8 +90,15 @@ export async function changeCluster(request: ClusterRequest, parts: StatusParts)
   if (staying.length === 0) cluster.contacts = request.adding;
   for (const removed of groupBy(nodes.drained, ({ machine }) => machine).values()) {
     for (const node of removed) {
-      await untilDelivered(cluster, node, node.isSelf && node.shards === 1 ? request.via : node.contact, parts);
+      const contact = node.isSelf && node.shards === 1 ? request.via : node.contact;
+      const takesMore = await untilDelivered(cluster, node, contact, parts);
       await forget(cluster, node);
+      if (!takesMore) continue;
+      await untilDelivered(cluster, node, contact, parts);
+      const advice = 'move its clients to other nodes, and stop it once pending_sibling_keys in its INFO is 0';
+      parts.printError(
+        `warning: ${node.address} did not accept KV.REBALANCE LEAVE, so it may still take pending writes: ${advice}`,
+      );
     }
     const { address, shards } = removed[0] as ClusterMember;
     if (removed.length < shards)
@@ -203,23 +210,26 @@ async function untilBalanced(cluster: ClusterClient, parts: StatusParts): Promis
   parts.print('the cluster is balanced');
 }
 
-/** Waits until the node has delivered its pending writes, which are acknowledged and have no other copy. */
+/**
+ * Waits until the node has delivered its pending writes, which are acknowledged and have no other copy. Returns true if
+ * it may still take more. The tool asks the node itself, because CLUSTER FORGET cannot if the members do not reach it.
+ */
 async function untilDelivered(
   cluster: ClusterClient,
   { id, address }: ClusterMember,
   contact: string,
   parts: StatusParts,
-): Promise<void> {
+): Promise<boolean> {
   for (let isWaiting = false; ; isWaiting = true) {
-    const info = await cluster.infoOf(id, contact);
-    if (info === undefined) {
-      if (isWaiting) throw new Error(`${address} has pending writes and no longer answers, so it was not removed`);
+    const undelivered = await cluster.prepareRemoval(id, contact);
+    if (undelivered === undefined) {
+      if (isWaiting) throw new Error(`${address} has pending writes and no longer answers: start it again`);
       parts.printError(`warning: ${address} does not answer; if it has pending writes of siblings, they are lost`);
-      return;
+      return false;
     }
-    const keys = numberIn(info, 'pending_sibling_keys');
-    if (keys === 0) return;
-    if (!isWaiting) parts.print(`waiting for ${address} to deliver its pending writes (pending_sibling_keys:${keys})`);
+    const { keys, takesMore } = undelivered;
+    if (keys === 0) return takesMore;
+    if (!isWaiting) parts.print(`waiting for ${address} to deliver its pending writes to ${counted(keys, 'key')}`);
     await sleep(parts.timers, POLL_MS);
   }
 }

@@ -5,7 +5,7 @@ import { RemoteError } from '../../transfer/remote-server.ts';
 import { addressIn } from '../address.ts';
 import { type Answer, inTime, type Login, ServerClient } from '../ask-server.ts';
 import type { AskParts } from '../status/ask-cluster.ts';
-import { fieldsIn, mapsIn, type Member, membersIn } from '../status/node-facts.ts';
+import { fieldsIn, numberIn, mapsIn, type Member, membersIn } from '../status/node-facts.ts';
 
 const CONNECT_TIMEOUT_MS = 3_000;
 
@@ -32,6 +32,12 @@ export interface ClusterMember {
   readonly rack: string;
   readonly dataCentre: string;
   readonly isSelf: boolean;
+}
+
+/** The keys with acknowledged writes that only one node has, and whether that node still takes such writes. */
+export interface Undelivered {
+  readonly keys: number;
+  readonly takesMore: boolean;
 }
 
 export class ClusterClient {
@@ -71,14 +77,24 @@ export class ClusterClient {
   }
 
   /**
-   * Returns the INFO fields of the member with this id, or undefined if it does not answer at the address. Rejects if it
-   * replies with an error.
+   * Tells the member with this id that it is about to be removed. Returns undefined if it does not answer at the address.
+   * Rejects if it replies with an error.
    */
-  async infoOf(id: string, address: string): Promise<Map<string, string> | undefined> {
+  async prepareRemoval(id: string, address: string): Promise<Undelivered | undefined> {
     try {
       // A new node may have taken over the address.
       if (String(await this.callAt(address, ['CLUSTER', 'MYID'])) !== id) return undefined;
-      return fieldsIn(await this.callAt(address, ['INFO']));
+      const keys = await this.callAt(address, ['KV.REBALANCE', 'LEAVE']).catch((error: unknown) => {
+        // A user who was set up for an earlier release may be allowed only the subcommands of that release.
+        if (error instanceof RemoteError && /^(?:ERR unknown (?:sub)?command|NOPERM)/.test(error.message))
+          return undefined;
+        throw error;
+      });
+      if (keys !== undefined) return { keys: Number(keys), takesMore: false };
+      return {
+        keys: numberIn(fieldsIn(await this.callAt(address, ['INFO'])), 'pending_sibling_keys'),
+        takesMore: true,
+      };
     } catch (error) {
       if (error instanceof RemoteError) throw new Error(`${address}: ${error.message}`, { cause: error });
       return undefined;

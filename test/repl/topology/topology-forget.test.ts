@@ -73,6 +73,8 @@ class Desk {
       name: identityOf(number),
       deadlineMs: Infinity,
       timeUp: () => timeUp,
+      leaving: { askOf: () => Promise.resolve(0) },
+      rest: () => Promise.resolve(false),
     });
   }
 

@@ -1,8 +1,7 @@
 /** KV.REBALANCE on whole nodes under load. The long scenarios take a minute, and run with `npm run sim:rebalance`. */
 
 import assert from 'node:assert/strict';
-import { NodeDisk } from '../../../src/env/disk.ts';
-import { runCluster } from '../../../src/tools/cluster/run-cluster.ts';
+import { runTool } from './cluster-tool.ts';
 import { addressOf, RebalanceScene, VALUE_BYTES } from './rebalance-scene.ts';
 import { scenario } from './scenario.ts';
 
@@ -93,26 +92,6 @@ longScenario('moves cause no error, however often they interrupt writes of share
   assert.equal(await scene.judge(1), undefined);
 });
 
-/** Runs `kvorum cluster` on the simulated network, and returns its exit code and what it has printed. */
-async function runTool({ stage }: RebalanceScene, ...argv: string[]): Promise<string> {
-  const { loop, network } = stage;
-  const life = loop.life();
-  const lines: string[] = [];
-  const print = (line: string): void => void lines.push(line);
-  const parts = {
-    network: network.of(network.addHost(`tool at ${loop.nowUs}`, false), life),
-    timers: life,
-    clock: loop.clock,
-    disk: new NodeDisk(),
-    print,
-    printError: print,
-    password: undefined,
-    isTerminal: false,
-  };
-  const code = await loop.settle(runCluster([...argv, '--via', addressOf(1)], parts));
-  return `${code}: ${lines.join('\n')}`;
-}
-
 longScenario('kvorum cluster replaces a dead node, and a weight that it sets outlasts a restart', async (seed) => {
   const scene = await RebalanceScene.open({ seed, nodes: 3, later: 1, keys: 200 });
   const { stage } = scene;
@@ -149,6 +128,6 @@ scenario('kvorum cluster removes a node only after it has delivered its pending 
   await stage.loop.advance(2_000);
   assert.match((await stage.ask(2, 'KV.WITH', 'one', 'KV.SET', 'cart:1', '', 'milk')) ?? '', /^\$/);
   stage.loop.life().after(5_000, () => stage.network.mendAll());
-  assert.match(await runTool(scene, 'remove', addressOf(2)), /^0: .*waiting for .*pending_sibling_keys:1.*removed/s);
+  assert.match(await runTool(scene, 'remove', addressOf(2)), /^0: .*waiting for .*to 1 key.*removed/s);
   assert.equal(await stage.ask(1, 'GET', 'cart:1'), '$milk');
 });

@@ -8,9 +8,10 @@ import type { MemberStatus } from '../../../cluster/swim-message.ts';
 import type { Topology } from '../../../cluster/topology.ts';
 import type { PortKind } from '../../client-connection.ts';
 import { formatHostPort } from '../../../config/cluster-options.ts';
-import { monotonicMs, type Env } from '../../../env/env.ts';
+import { monotonicMs, sleep, type Env } from '../../../env/env.ts';
 import type { CentreForget } from '../../../repl/topology/centre-forget.ts';
 import type { RebalanceControl } from '../../../repl/topology/rebalance-control.ts';
+import type { Leaving } from '../../../repl/topology/leaving.ts';
 import { draining, forgetMember } from '../../../repl/topology/topology-forget.ts';
 import type { TopologyJoin } from '../../../repl/topology/topology-join.ts';
 import type { TopologyKeeper } from '../../../repl/topology/topology-keeper.ts';
@@ -18,6 +19,9 @@ import type { TopologyRegister } from '../../../repl/topology/topology-register.
 
 /** How long CLUSTER FORGET waits for slots to move before it replies that they are moving. */
 export const FORGET_TIMEOUT_MS = 15_000;
+
+/** How often CLUSTER FORGET asks a running member whether it has delivered its writes. */
+const FORGET_POLL_MS = 250;
 
 /**
  * How long a member must be unreachable before clients are sent to other nodes. The delay keeps the slot map that
@@ -43,6 +47,7 @@ export interface ClusterFacadeOptions {
   readonly register: TopologyRegister;
   readonly centres: Pick<CentreForget, 'dryRun' | 'forget'>;
   readonly rebalance: RebalanceControl;
+  readonly leaving: Leaving;
   readonly bus: Pick<Bus, 'metrics' | 'onHealth'>;
   readonly version: string;
   /** Where clients reach this node. */
@@ -56,6 +61,7 @@ export class ClusterFacade {
   readonly centres: ClusterFacadeOptions['centres'];
   /** Implements KV.REBALANCE. */
   readonly rebalance: RebalanceControl;
+  readonly leaving: Leaving;
   readonly joining: TopologyJoin;
   private readonly env: ClusterFacadeOptions['env'];
   private readonly keeper: TopologyKeeper;
@@ -76,6 +82,7 @@ export class ClusterFacade {
     this.register = options.register;
     this.centres = options.centres;
     this.rebalance = options.rebalance;
+    this.leaving = options.leaving;
     this.bus = options.bus;
     this.version = options.version;
     this.ownPorts = () => options.ports();
@@ -189,7 +196,9 @@ export class ClusterFacade {
       new Promise((resolve) => {
         this.env.timers.after(FORGET_TIMEOUT_MS, resolve);
       });
-    return forgetMember({ keeper: this.keeper, register: this.register, name, deadlineMs, timeUp });
+    const rest = (): Promise<boolean> => sleep(this.env.timers, FORGET_POLL_MS).then(() => this.nowMs() < deadlineMs);
+    const { keeper, register, leaving } = this;
+    return forgetMember({ keeper, register, leaving, name, deadlineMs, timeUp, rest });
   }
 
   nowMs(): number {
