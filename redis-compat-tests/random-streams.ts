@@ -49,6 +49,8 @@ export function drawSketch(random: SeededRandom): string[] {
 export function drawStream(random: SeededRandom, key: string): string[] {
   const stream = random.next() < 0.93 ? `s${random.below(3)}` : key;
   const id = (): string => `${random.below(40)}-${random.below(3)}`;
+  // Above every id that XDEL gets, because Redis 7.0 accepts a lower one and later versions do not.
+  const lastId = (): string => `${40 + random.below(20)}-${random.below(3)}`;
   const start = (): string => random.pick(['-', '0', id(), id(), `(${id()}`, String(random.below(40))]);
   const end = (): string => random.pick(['+', '+', id(), `(${id()}`, String(random.below(40))]);
   const count = (): string[] => (random.next() < 0.5 ? [] : ['COUNT', String(random.below(8) - 1)]);
@@ -64,7 +66,7 @@ export function drawStream(random: SeededRandom, key: string): string[] {
     () => ['XREVRANGE', stream, end(), start(), ...count()],
     () => ['XDEL', stream, id(), id()],
     () => ['XTRIM', stream, random.pick(['MAXLEN', 'MINID']), String(random.below(30))],
-    () => ['XSETID', stream, id(), ...random.pick([[], [], ['ENTRIESADDED', '30'], ['MAXDELETEDID', id()]])],
+    () => ['XSETID', stream, lastId(), ...random.pick([[], [], ['ENTRIESADDED', '30'], ['MAXDELETEDID', id()]])],
     () => ['XREAD', ...count(), 'STREAMS', stream, `s${random.below(3)}`, id(), random.pick([id(), '$', '0'])],
     () => ['XGROUP', 'CREATE', stream, group(), random.pick(['$', '0', id()]), ...random.pick([[], ['MKSTREAM']])],
     () => ['XGROUP', 'SETID', stream, group(), random.pick(['$', '0', id()])],

@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { removeTree } from '../env/env.ts';
 import { COMMON } from '../rdb/format.ts';
 import { WritePace } from '../run/write-pace.ts';
-import { EVERYTHING, FileImport, isWanted, type RowFilter } from '../transfer/file-import.ts';
+import { EVERYTHING, FileImport, isWanted, type RowFilter, wantsIndexes } from '../transfer/file-import.ts';
 import { eachLocalRow, libraryCodesOf } from '../transfer/local-rows.ts';
 import { LocalStream } from '../transfer/local-stream.ts';
 import { TransferProgress } from '../transfer/progress.ts';
@@ -116,6 +116,7 @@ class Import {
     // Report the keys that exist after the replay, not those that were written along the way.
     const { counts } = sink;
     counts.written = 0;
+    counts.indexes = (await stream.indexes()).length;
     const { keyspace, config } = node.server;
     for (let database = 0; database < config.get('databases'); database++) {
       const keys = keyspace.size(keyspace.physicalDatabase(database));
@@ -155,6 +156,9 @@ class Import {
       const startUs = env.clock.monotonicUs();
       if (request.filter === EVERYTHING) {
         for (const code of await libraryCodesOf(node.server)) await sink.library(code);
+      }
+      if (wantsIndexes(request.filter)) {
+        for (const index of await new LocalStream(node.server, node.dispatcher).indexes()) await sink.index(index);
       }
       await eachLocalRow(node.server, new WritePace(node.server.keyspace.store, env.timers), async (row) => {
         if (!isWanted(request.filter, row.database, row.key)) return;

@@ -334,10 +334,11 @@ async function intoLocked(parts: FolderParts, directory: string, request: Import
 
 function report({ counts, seconds, commands, refused }: Imported, what: string): number {
   endLine();
-  const { written, kept, expired, leftOut, libraries, highestDatabase } = counts;
+  const { written, kept, expired, leftOut, libraries, indexes, highestDatabase } = counts;
   const rate = seconds > 1 ? ` in ${seconds.toFixed(1)} s` : '';
   console.log(`${written.toLocaleString('en')} keys ${what}${rate}`);
   if (libraries > 0) console.log(`${libraries} function libraries`);
+  if (indexes > 0) console.log(`${indexes} search indexes`);
   if (commands > 0)
     console.log(`${commands.toLocaleString('en')} commands of the append-only file, of which ${refused} were refused`);
   if (expired > 0) console.log(`${expired.toLocaleString('en')} keys had expired`);

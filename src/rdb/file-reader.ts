@@ -4,8 +4,8 @@
  * ```
  * magic (format.ts) | items | 255 | u64 LE CRC-64 of everything before it, 0: not calculated       (none before version 5)
  *
- * 0 … 36   a key: string, value (value.ts)
- * 241 …    opcodes, of which some say something about the next key: see `opcode`
+ * 0 … 32   a key: string, value (value.ts)
+ * 107, 242 …   opcodes, of which some say something about the next key: see `opcode`
  * ```
  *
  * A collection that is longer than a part of the window comes in parts, so that memory depends on the limits here and
@@ -16,23 +16,38 @@ import { DamagedError } from '../cluster/byte-cursor.ts';
 import { equalBytes, latin1 } from '../util/bytes.ts';
 import type { FileWindow } from './file-window.ts';
 import { type Dialect, type Format, formatOf, formatOfMagic, MAGIC_BYTES, NEWEST } from './format.ts';
-import { moduleName, skipModuleParts } from './foreign.ts';
+import { moduleName, moduleVersion, skipModuleParts } from './foreign.ts';
+import { type HashTemplates, isTemplateForm, readTemplate, TEMPLATE_OPCODE } from './hash-templates.ts';
 import { KEY_META_OPCODE, skipKeyMeta } from './key-meta.ts';
 import { FUNCTION_OPCODE } from './payload.ts';
-import { CutError } from './reader.ts';
+import { CutError, RdbReader } from './reader.ts';
+import {
+  DICTIONARY_MODULE,
+  readDictionaries,
+  readIndexes,
+  type SavedDictionary,
+  type SavedIndex,
+  SEARCH_MODULE,
+} from './redisearch.ts';
 import type { RdbRow } from './row.ts';
-import { isEmpty, readForm } from './value.ts';
+import { checkForm, isEmpty, readForm } from './value.ts';
 import { isLargeForm, ValueParts } from './value-parts.ts';
 
 export type RdbItem =
   | RdbRow
   | { readonly kind: 'library'; readonly code: Uint8Array }
+  | { readonly kind: 'indexes'; readonly indexes: readonly SavedIndex[] }
+  | { readonly kind: 'dictionaries'; readonly dictionaries: readonly SavedDictionary[] }
   /** What the server says of itself and of the file. */
   | { readonly kind: 'about'; readonly name: string; readonly value: Uint8Array }
   /** Something that is not taken over. */
-  | { readonly kind: 'left-out'; readonly what: string };
+  | { readonly kind: 'left-out'; readonly what: string; readonly isOfSearch?: true };
 
 const opcode = {
+  /** Redis Enterprise on flash. Length: the rank of the next key among those in memory. */
+  FLASH_RANK: 107,
+  /** Redis: hash-templates.ts. */
+  HASH_TEMPLATE: TEMPLATE_OPCODE,
   /** Valkey: string job, length ranges, each: length first, length last slot. Redis: key-meta.ts. */
   SLOT_IMPORT: KEY_META_OPCODE,
   /** Length slot, length keys, length keys with deadlines. */
@@ -67,10 +82,6 @@ const CHECKSUM_BYTES = 8;
 /** With this much of a collection in the window, and no end of it, it is read in parts. */
 const LARGE_BYTES = 4 * 2 ** 20;
 
-/** The module type under which Redis saves the definitions of its search indexes. */
-const SEARCH_INDEXES = 'ft_index0';
-const NO_INDEXES = 'the definitions of search indexes: create them again with FT.CREATE';
-
 export class RdbFileReader {
   /** Known as soon as the magic was read. */
   format: Format | undefined = undefined;
@@ -78,6 +89,7 @@ export class RdbFileReader {
   isDone = false;
   private readonly window: FileWindow;
   private readonly largeBytes: number;
+  private readonly templates: HashTemplates = new Map();
   private database = 0;
   private expiresAtMs = 0;
   private parts: ValueParts | undefined = undefined;
@@ -139,12 +151,16 @@ export class RdbFileReader {
   private read(): RdbItem | undefined {
     const { from } = this.window;
     const form = from.u8();
-    if (form >= FIRST_OPCODE) return this.readOpcode(form);
+    if (form >= FIRST_OPCODE || form === opcode.FLASH_RANK) return this.readOpcode(form);
+    // What follows an unknown byte need not be a key, and reading it as one could make a whole file look truncated.
+    checkForm(form, this.dialect);
     const key = from.string();
     this.key = key;
     const valueAt = from.at;
-    const value = readForm(form, from, this.dialect);
-    const body = value.kind === 'string' ? NONE : from.bytes.subarray(valueAt, from.at);
+    const value = readForm(form, from, this.dialect, this.templates);
+    // These values are encoded again for a payload, which has no templates, and whose reader may be an earlier release.
+    const isEncodedAgain = value.kind === 'string' || value.kind === 'json' || isTemplateForm(form);
+    const body = isEncodedAgain ? NONE : from.bytes.subarray(valueAt, from.at);
     const { database, expiresAtMs } = this;
     this.expiresAtMs = 0;
     // Earlier versions of Redis could save a collection without elements. Redis skips such a key.
@@ -193,6 +209,7 @@ export class RdbFileReader {
         this.database = from.length();
         return undefined;
       case opcode.IDLE:
+      case opcode.FLASH_RANK:
         from.length();
         return undefined;
       case opcode.FREQUENCY:
@@ -235,23 +252,47 @@ export class RdbFileReader {
           kind: 'left-out',
           what: "slots that were being migrated from another node: import that node's file too",
         };
-      case opcode.MODULE_AUX: {
-        const name = moduleName(from.length64());
-        // The first part says whether the module wrote this before or after the keys.
-        from.length();
-        from.length();
-        if (!skipModuleParts(from)) return undefined;
-        return {
-          kind: 'left-out',
-          what: name === SEARCH_INDEXES ? NO_INDEXES : `auxiliary data of the module ${name}`,
-        };
-      }
+      case opcode.MODULE_AUX:
+        return this.readModuleData();
+      case opcode.HASH_TEMPLATE:
+        if (this.dialect !== 'redis') throw new DamagedError(`unknown opcode ${code}`);
+        readTemplate(from, this.templates);
+        return undefined;
       case opcode.FUNCTION_BEFORE_7_0:
         throw new DamagedError(
           'functions in the format of a Redis 7.0 release candidate: save the file again with a newer Redis',
         );
       default:
         throw new DamagedError(`unknown opcode ${code}`);
+    }
+  }
+
+  private readModuleData(): RdbItem | undefined {
+    const { from } = this.window;
+    const id = from.length64();
+    const name = moduleName(id);
+    // The first part says whether the module wrote this before or after the keys.
+    from.length();
+    from.length();
+    const start = from.at;
+    if (!skipModuleParts(from)) return undefined;
+    if (name !== SEARCH_MODULE && name !== DICTIONARY_MODULE) {
+      return { kind: 'left-out', what: `auxiliary data of the module ${name}` };
+    }
+    const data = new RdbReader(from.bytes, start, from.at);
+    try {
+      if (name === DICTIONARY_MODULE) return { kind: 'dictionaries', dictionaries: readDictionaries(data) };
+      return { kind: 'indexes', indexes: readIndexes(data, moduleVersion(id)) };
+    } catch (error) {
+      if (!(error instanceof DamagedError)) throw error;
+      // The parts are well-formed, so the keys can still be read.
+      const [things, command] =
+        name === SEARCH_MODULE ? ['definitions of search indexes', 'FT.CREATE'] : ['dictionaries', 'FT.DICTADD'];
+      return {
+        kind: 'left-out',
+        what: `the ${things} (${error.message}): create them with ${command}`,
+        isOfSearch: true,
+      };
     }
   }
 

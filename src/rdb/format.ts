@@ -5,7 +5,7 @@
  * | server | version | file begins with |
  * |---|---:|---|
  * | Redis 2.6, 3.2, 5 and 6, 7.0, 7.2 | 6, 7, 9, 10, 11 | `REDIS0006` … `REDIS0011` |
- * | Redis 7.4 and 8.0, 8.6, 8.8 | 12, 13, 14 | `REDIS0012` … `REDIS0014` |
+ * | Redis 7.4 and 8.0, 8.6, 8.8, 8.10 | 12, 13, 14, 15 | `REDIS0012` … `REDIS0015` |
  * | Valkey 7.2 to 8 | 11 | `REDIS0011` |
  * | Valkey 9 | 80 | `VALKEY080` |
  */
@@ -18,7 +18,7 @@ export interface Format {
 }
 
 /** The newest versions that are known. */
-export const NEWEST: Readonly<Record<Dialect, number>> = { redis: 14, valkey: 80 };
+export const NEWEST: Readonly<Record<Dialect, number>> = { redis: 15, valkey: 80 };
 
 /** The first version that only Valkey writes; Redis has announced to stay below. */
 const FIRST_OF_VALKEY = 80;
@@ -37,6 +37,9 @@ export const REDIS_IDEMPOTENT: Format = { dialect: 'redis', version: 13 };
 
 /** The first in which streams have pending entries that XNACK has released. */
 export const REDIS_NACKED: Format = { dialect: 'redis', version: 14 };
+
+/** The first in which hashes have templates, and in which a payload may lack its checksum. */
+export const REDIS_TEMPLATES: Format = { dialect: 'redis', version: 15 };
 
 /** The format of a payload of this version. Returns undefined if it is not known. */
 export function formatOf(version: number): Format | undefined {

@@ -11,7 +11,7 @@
 
 import { DamagedError } from '../cluster/byte-cursor.ts';
 import { writeCrc64 } from './crc64.ts';
-import { COMMON, type Format, formatOf } from './format.ts';
+import { COMMON, type Format, formatOf, REDIS_TEMPLATES } from './format.ts';
 import { skipKeyMeta } from './key-meta.ts';
 import { RdbReader } from './reader.ts';
 import { formatOfValue, type RdbValue, readValue, writeValue } from './value.ts';
@@ -84,9 +84,17 @@ export function payloadFormat(payload: Uint8Array): Format | undefined {
   return formatOf((payload[end] as number) | ((payload[end + 1] as number) << 8));
 }
 
+/** Redis 8.10 replicates HIMPORT as a RESTORE whose payload has zeros in place of the checksum. */
+export function omitsChecksum(payload: Uint8Array): boolean {
+  const format = payloadFormat(payload);
+  const mayOmit = format?.dialect === 'redis' && format.version >= REDIS_TEMPLATES.version;
+  return mayOmit && payload.subarray(2 - FOOTER_BYTES).every((byte) => byte === 0);
+}
+
 /** Whether version and checksum of a payload are right. */
 export function isIntact(payload: Uint8Array): boolean {
   if (payloadFormat(payload) === undefined) return false;
+  if (omitsChecksum(payload)) return true;
   const end = payload.length - FOOTER_BYTES;
   const crc = new Uint8Array(8);
   writeCrc64(crc, 0, payload, end + 2);

@@ -3,6 +3,7 @@
  * a module's value are described in foreign.ts.
  *
  * ```
+ * version 4   string: the document in CBOR (cbor-json.ts)
  * version 3   string: the JSON text
  * version 2   string: the JSON text | parts about an index, which are ignored
  * version 0   a node (RedisJSON 1.0): integer kind, then by kind
@@ -18,13 +19,16 @@ import { DamagedError } from '../cluster/byte-cursor.ts';
 import { MAX_DEPTH } from '../json/limits.ts';
 import { serializeJson } from '../json/serialize.ts';
 import type { Json, JsonArray, JsonObject } from '../json/value.ts';
+import { jsonOfCbor } from './cbor-json.ts';
 import { MODULE, moduleId, moduleName, modulePart, moduleVersion, skipModuleParts } from './foreign.ts';
+import { doublePart, integerPart, stringPart } from './module-parts.ts';
 import type { RdbReader } from './reader.ts';
 import type { RdbWriter } from './writer.ts';
 
 const NAME = 'ReJSON-RL';
 const TREE_VERSION = 0;
 const TEXT_VERSIONS: ReadonlySet<number> = new Set([2, 3]);
+const CBOR_VERSION = 4;
 const WRITTEN_ID = moduleId(NAME, 3);
 
 const nodeKind = {
@@ -44,19 +48,23 @@ export function writeJson(out: RdbWriter, text: Uint8Array): void {
 
 /**
  * Reads a module's value after its first byte, and returns its JSON text, which is not checked. Returns undefined, and
- * reads nothing, if it is not a value of RedisJSON in a known version. Throws `DamagedError`.
+ * reads nothing, if it is not a value of RedisJSON in a known version. Throws `DamagedError`, or after
+ * reading the value a `JsonError` if the document exceeds a limit.
  */
 export function readJson(from: RdbReader): Uint8Array | undefined {
   const start = from.at;
   const id = from.length64();
   const version = moduleVersion(id);
-  if (moduleName(id) !== NAME || (version !== TREE_VERSION && !TEXT_VERSIONS.has(version))) {
+  if (
+    moduleName(id) !== NAME ||
+    (version !== TREE_VERSION && version !== CBOR_VERSION && !TEXT_VERSIONS.has(version))
+  ) {
     from.at = start;
     return undefined;
   }
-  const text = version === TREE_VERSION ? Buffer.from(serializeJson(readNode(from, 0))) : stringPart(from);
+  const bytes = version === TREE_VERSION ? Buffer.from(serializeJson(readNode(from, 0))) : stringPart(from);
   skipModuleParts(from);
-  return text;
+  return version === CBOR_VERSION ? jsonOfCbor(bytes) : bytes;
 }
 
 function readNode(from: RdbReader, depth: number): Json {
@@ -67,8 +75,7 @@ function readNode(from: RdbReader, depth: number): Json {
     case nodeKind.STRING:
       return textOf(stringPart(from));
     case nodeKind.DOUBLE:
-      expectPart(from, modulePart.DOUBLE);
-      return from.double();
+      return doublePart(from);
     case nodeKind.INTEGER:
       return integerPart(from);
     case nodeKind.BOOLEAN:
@@ -89,19 +96,4 @@ function readNode(from: RdbReader, depth: number): Json {
     default:
       throw new DamagedError('a JSON value is of an unknown kind');
   }
-}
-
-/** Redis writes signed integers with the opcode of unsigned ones, but reads both. */
-function integerPart(from: RdbReader): bigint {
-  expectPart(from, modulePart.SIGNED, modulePart.UNSIGNED);
-  return Buffer.from(from.length64()).readBigInt64BE();
-}
-
-function stringPart(from: RdbReader): Uint8Array {
-  expectPart(from, modulePart.STRING);
-  return from.string();
-}
-
-function expectPart(from: RdbReader, ...expected: readonly number[]): void {
-  if (!expected.includes(from.length())) throw new DamagedError('a JSON value has a part of the wrong type');
 }

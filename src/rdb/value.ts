@@ -16,6 +16,7 @@
  * 25 hash     i64 LE earliest deadline, string: listpack of field, value and deadline (0: none)
  * 22, 23      as 24 and 25, without the earliest deadline (release candidates of Redis 7.4)
  * 28 array    foreign.ts
+ * 29 to 32    hash     hash-templates.ts
  *
  * only Valkey:
  * 22 hash     length, then each: field, value strings, i64 LE deadline (-1: none)
@@ -29,10 +30,12 @@ import { minOf } from '../util/arrays.ts';
 import { assert } from '../util/assert.ts';
 import { latin1 } from '../util/bytes.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
+import { JsonError } from '../json/value.ts';
 import { readIntset, readListpack, readZiplist, readZipmap } from './listpack.ts';
 import type { RdbReader } from './reader.ts';
 import { COMMON, type Dialect, type Format, hasFieldDeadlines, REDIS_FIELD_DEADLINES } from './format.ts';
 import { MODULE, skipForeign } from './foreign.ts';
+import { type HashTemplates, isTemplateForm, readTemplateHash } from './hash-templates.ts';
 import { readJson, writeJson } from './rejson.ts';
 import { formatOfStream, isStreamForm, readStream, type StreamImage, writeStream } from './stream.ts';
 import type { RdbWriter } from './writer.ts';
@@ -67,6 +70,9 @@ export const rdbForm = {
   HASH_WITH_DEADLINES: 24,
   HASH_WITH_DEADLINES_OF_VALKEY: 22,
 } as const;
+
+const UNUSED_FORM = 8;
+const LAST_FORM: Readonly<Record<Dialect, number>> = { redis: 32, valkey: 22 };
 
 const PLAIN_NODE = 1;
 const PACKED_NODE = 2;
@@ -160,15 +166,19 @@ export function isEmpty(value: RdbValue): boolean {
   return (value.kind === 'set' || value.kind === 'sorted-set') && value.members.length === 0;
 }
 
+/** Throws `DamagedError` unless a value can begin with this byte. */
+export function checkForm(form: number, dialect: Dialect): void {
+  if (form === UNUSED_FORM || form > LAST_FORM[dialect]) throw new DamagedError(`unknown value type ${form}`);
+}
+
 /** Reads a value after its first byte. It may be an empty collection. Throws `DamagedError`. */
-export function readForm(form: number, from: RdbReader, dialect: Dialect): RdbValue {
+export function readForm(form: number, from: RdbReader, dialect: Dialect, templates?: HashTemplates): RdbValue {
   if (form === 0) return { kind: 'string', value: from.string() };
   if (isStreamForm(form)) return { kind: 'stream', stream: readStream(from, form) };
+  if (isTemplateForm(form) && dialect === 'redis') return hash(readTemplateHash(form, from, templates));
   switch (form) {
-    case MODULE: {
-      const text = readJson(from);
-      return text === undefined ? foreignValue(form, from, dialect) : { kind: 'json', text };
-    }
+    case MODULE:
+      return moduleValue(from, dialect);
     case 1:
       return { kind: 'list', values: strings(from, from.count()) };
     case 10:
@@ -185,6 +195,16 @@ export function readForm(form: number, from: RdbReader, dialect: Dialect): RdbVa
       return { kind: 'set', members: readListpack(from.string()) };
     default:
       return readPairs(form, from) ?? readDeadlines(form, from, dialect) ?? foreignValue(form, from, dialect);
+  }
+}
+
+function moduleValue(from: RdbReader, dialect: Dialect): RdbValue {
+  try {
+    const text = readJson(from);
+    return text === undefined ? foreignValue(MODULE, from, dialect) : { kind: 'json', text };
+  } catch (error) {
+    if (!(error instanceof JsonError)) throw error;
+    return { kind: 'foreign', what: `a JSON document beyond a limit (${error.message})` };
   }
 }
 

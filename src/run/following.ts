@@ -17,6 +17,16 @@ export const LEASE_MS = 3_000;
 /** An expiry clock at which no deadline has passed. */
 const NEVER = 0;
 
+const INDEX_DEFINITION = /^ft\.(?:create|alter|dropindex|drop|aliasadd|aliasupdate|aliasdel|synupdate)$/;
+
+/**
+ * Whether the command changes the definition of an index. A follower allows that, so that the application finds its
+ * indexes at the cut-over even if the source cannot supply them.
+ */
+export function definesIndex({ name }: AnyCommand): boolean {
+  return INDEX_DEFINITION.test(name);
+}
+
 /** The member of a cluster that follows a source. */
 export interface FollowingMember {
   /** Its identity. */
@@ -36,6 +46,11 @@ export interface FollowClaims {
   claim(needsAll: boolean): Promise<void>;
   /** Records whether the copy is partial. Returns false if this node is no longer named. */
   renew(copy: { readonly isPartial: boolean }): Promise<boolean>;
+  /**
+   * Passes REPLICAOF NO ONE on to the follower if that is another shard of this machine, because a client cannot choose
+   * its shard. Returns false if it is not, or does not answer. Rejects with that shard's error.
+   */
+  promoteShard(): Promise<boolean>;
   /** Names this node in place of a member that is down. Returns whether that member was loading a copy. */
   takeOver(): Promise<boolean>;
   /** Names no member, if this node is named. */

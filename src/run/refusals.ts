@@ -9,7 +9,7 @@ import type { AnyCommand, Client, ClientContext } from './client.ts';
 import { NO_AUTH, onlySubscribing, wrongArity } from '../commands/errors.ts';
 import { ErrorReply } from '../commands/reply.ts';
 import { isRefusedWhenFull, OOM } from './eviction/oom.ts';
-import { READ_ONLY } from './following.ts';
+import { definesIndex, READ_ONLY } from './following.ts';
 import { RESTORING } from './restore/node-restore.ts';
 import type { Server } from './server-state.ts';
 import type { CommandTable } from '../commands/table.ts';
@@ -112,7 +112,8 @@ export class Refusals {
     const writes =
       command.runs === 'queue' ? client.queue?.some((queued) => isWrite(queued.command)) : isWrite(command);
     if (writes !== true) return undefined;
-    if (this.server.following.isOn && !client.isSource && !isOnUsers(command)) return new ErrorReply(READ_ONLY);
+    if (this.server.following.isOn && !client.isSource && !isOnUsers(command) && !definesIndex(command))
+      return new ErrorReply(READ_ONLY);
     const refused = this.server.keyspace.store.refusal;
     // An overload is temporary: the command waits for it (`untilWritable`).
     if (refused === undefined || refused.code === 'overloaded') return undefined;

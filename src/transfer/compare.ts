@@ -1,13 +1,15 @@
-/** Compares two servers or clusters: numbers of keys, each key's type, content and deadline, and the functions. */
+/** Compares two servers or clusters: numbers of keys, each key's type, content and deadline, the functions, and the names of the indexes. */
 
 import { equalBytes, textOf } from '../util/bytes.ts';
 import type { Env } from '../env/env.ts';
 import { sleep } from '../env/env.ts';
 import { oneLine } from '../util/one-line.ts';
 import type { RowFilter } from './file-import.ts';
+import { indexName } from './index-words.ts';
 import { differenceOf } from './key-difference.ts';
 import type { RemoteDataset } from './remote-dataset.ts';
 import type { RemoteKey } from './remote-keys.ts';
+import { RemoteError } from './remote-server.ts';
 import { rowName } from './row-sink.ts';
 
 export interface CompareOptions {
@@ -26,7 +28,7 @@ export interface CompareOptions {
 export interface Compared {
   /** Keys that were compared. */
   keys: number;
-  /** Keys and libraries that differ or are on one side only. */
+  /** Keys, libraries and indexes that differ or are on one side only. */
   different: number;
 }
 
@@ -44,7 +46,7 @@ export async function compareServers(options: CompareOptions): Promise<Compared>
     for (const dataset of [source, target]) await dataset.select(database);
     await new DatabaseCompare(options, database, total).run();
   }
-  if (!isFiltered(filter)) total.different += await compareLibraries(options);
+  if (!isFiltered(filter)) total.different += (await compareLibraries(options)) + (await compareIndexes(options));
   for (const dataset of [source, target]) await dataset.checkSlotsUnchanged();
   return total;
 }
@@ -69,6 +71,21 @@ async function compareLibraries({ source, target, tell }: CompareOptions): Promi
     tell(`the function library ${oneLine(name)} is missing in the target, or has different code`);
   }
   return missing.length;
+}
+
+/** Returns the number of the source's indexes that the target lacks. A definition may differ on purpose. */
+async function compareIndexes({ source, target, tell }: CompareOptions): Promise<number> {
+  try {
+    const wanted = await source.indexNames();
+    const present = wanted.length === 0 ? [] : await target.indexNames();
+    const missing = wanted.filter((name) => !present.includes(name));
+    for (const name of missing) tell(`${indexName(name)} is missing in the target`);
+    return missing.length;
+  } catch (error) {
+    if (!(error instanceof RemoteError)) throw error;
+    tell(`the search indexes were not compared: ${oneLine(error.message)}`);
+    return 0;
+  }
 }
 
 class DatabaseCompare {
@@ -118,7 +135,9 @@ class DatabaseCompare {
     const { source, target, filter } = this.options;
     for await (const keys of target.keys(filter)) {
       const known = await source.exist(keys);
-      const suspects = keys.filter((_, i) => known[i] === false);
+      const added = keys.filter((_, i) => known[i] === false);
+      const isDictionary = this.database === 0 ? await Promise.all(added.map((key) => source.hasDictionary(key))) : [];
+      const suspects = added.filter((_, i) => isDictionary[i] !== true);
       if (suspects.length > 0) await this.compare(suspects);
     }
   }

@@ -1,7 +1,10 @@
 /** Counts rows by their type, and writes nothing. */
 
-import type { Clock } from '../env/env.ts';
+import { type Clock, messageOf } from '../env/env.ts';
+import type { SavedIndex } from '../rdb/redisearch.ts';
 import type { RdbRow } from '../rdb/row.ts';
+import { parseCreate } from '../search/create-parser.ts';
+import { createCommand, indexName } from './index-words.ts';
 import { isTaken, RowCounts, type RowOptions, type RowSink } from './row-sink.ts';
 
 export class CountingSink implements RowSink {
@@ -25,6 +28,25 @@ export class CountingSink implements RowSink {
 
   library(): Promise<void> {
     this.counts.libraries++;
+    return Promise.resolve();
+  }
+
+  index(index: SavedIndex): Promise<void> {
+    const leaveOut = (what: string): void => {
+      this.counts.leftOut++;
+      this.tell(what);
+    };
+    try {
+      parseCreate(createCommand(index, leaveOut).slice(1));
+      this.counts.indexes++;
+    } catch (error) {
+      leaveOut(`${indexName(index.name)} would be refused: ${messageOf(error)}`);
+    }
+    return Promise.resolve();
+  }
+
+  dictionary(): Promise<void> {
+    this.counts.written++;
     return Promise.resolve();
   }
 

@@ -3,6 +3,7 @@
  * but without words, checks and replies. Requires: no client is served meanwhile, or none that writes.
  */
 
+import type { SavedDictionary, SavedIndex } from '../rdb/redisearch.ts';
 import type { RdbRow } from '../rdb/row.ts';
 import type { RdbValue } from '../rdb/value.ts';
 import { CommandError } from '../commands/errors.ts';
@@ -75,6 +76,16 @@ export class DirectRows implements RowSink {
 
   library(code: Uint8Array): Promise<void> {
     return this.others.library(code);
+  }
+
+  async index(index: SavedIndex): Promise<void> {
+    await this.write();
+    await this.others.index(index);
+  }
+
+  async dictionary(dictionary: SavedDictionary): Promise<void> {
+    await this.write();
+    await this.others.dictionary(dictionary);
   }
 
   release(): Promise<void> | undefined {

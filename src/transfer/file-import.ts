@@ -1,14 +1,17 @@
 /** Reads the files of a source (source-files.ts) and hands over what is in them. */
 
 import { latin1 } from '../util/bytes.ts';
+import { DamagedError } from '../cluster/byte-cursor.ts';
 import { globMatches } from '../commands/glob.ts';
 import { type Disk, type DiskFile, messageOf } from '../env/env.ts';
 import { AofReader } from '../rdb/aof-reader.ts';
 import { RdbFileReader, type RdbItem } from '../rdb/file-reader.ts';
 import { FileWindow } from '../rdb/file-window.ts';
 import type { Format } from '../rdb/format.ts';
+import type { SavedDictionary, SavedIndex } from '../rdb/redisearch.ts';
 import { SYSTEM_DATABASE } from '../keyspace/rows/row-key.ts';
 import { type CommandStream, type Outcome, wordsOf } from './command-stream.ts';
+import { bytesOfWords, createCommand, isIndexCommand, laterCommands, translate } from './index-words.ts';
 import { rowName, type RowOptions, type RowSink } from './row-sink.ts';
 import type { Source, SourceFile } from './source-files.ts';
 
@@ -34,6 +37,8 @@ export interface ImportParts {
   readonly commands?: CommandStream;
   readonly filter: RowFilter;
   readonly tell: RowOptions['tell'];
+  /** Replaces `tell` for search indexes that cannot be read. */
+  readonly tellOfSearch?: RowOptions['tell'];
   /** So many bytes more were read. */
   readonly advance: (bytes: number) => void;
 }
@@ -112,9 +117,18 @@ export class FileImport {
     }
   }
 
-  private leaveOut(what: string): void {
-    this.parts.sink.counts.leftOut++;
-    this.parts.tell(`not imported: ${what}`);
+  private leaveOut(what: string, isOfSearch = false): void {
+    const { sink, tell, tellOfSearch = tell } = this.parts;
+    sink.counts.leftOut++;
+    (isOfSearch ? tellOfSearch : tell)(`not imported: ${what}`);
+  }
+
+  private async takeIndexes(indexes: readonly SavedIndex[]): Promise<void> {
+    for (const index of indexes) await this.parts.sink.index(index);
+  }
+
+  private async takeDictionaries(dictionaries: readonly SavedDictionary[]): Promise<void> {
+    for (const dictionary of dictionaries) await this.parts.sink.dictionary(dictionary);
   }
 
   private take(item: RdbItem): Promise<void> | undefined {
@@ -127,8 +141,12 @@ export class FileImport {
         return undefined;
       case 'library':
         return filter === EVERYTHING ? sink.library(item.code) : undefined;
+      case 'indexes':
+        return wantsIndexes(filter) ? this.takeIndexes(item.indexes) : undefined;
+      case 'dictionaries':
+        return filter === EVERYTHING ? this.takeDictionaries(item.dictionaries) : undefined;
       case 'left-out':
-        this.leaveOut(item.what);
+        this.leaveOut(item.what, item.isOfSearch);
         return undefined;
       default:
         return undefined;
@@ -164,7 +182,26 @@ export class FileImport {
         throw new Error(`SELECT ${database} at byte ${at}: ${TOO_HIGH}`);
       if (name === 'MULTI') openAt = at;
       else if (name === 'EXEC') openAt = -1;
-      await this.runCommand(commands, database, words, at);
+      for (const each of isIndexCommand(name) ? this.indexCommands(words) : [words]) {
+        await this.runCommand(commands, database, each, at);
+      }
+    }
+  }
+
+  private indexCommands(words: readonly Uint8Array[]): Uint8Array[][] {
+    const { sink, tell } = this.parts;
+    const differs = (how: string): void => {
+      sink.counts.leftOut++;
+      tell(how);
+    };
+    try {
+      const change = translate(words, differs);
+      if (Array.isArray(change)) return [bytesOfWords(change)];
+      return [createCommand(change, differs).with(0, 'FT._CREATEIFNX'), ...laterCommands(change)].map(bytesOfWords);
+    } catch (error) {
+      if (!(error instanceof DamagedError)) throw error;
+      this.leaveOut(`the definition of a search index (${error.message})`);
+      return [];
     }
   }
 
@@ -198,6 +235,11 @@ export class FileImport {
     const busy = commands?.send(undefined, words, done);
     if (busy !== undefined) await busy;
   }
+}
+
+/** Indexes belong to database 0. */
+export function wantsIndexes({ databases }: RowFilter): boolean {
+  return databases?.has(0) !== false;
 }
 
 export function isWanted({ databases, match }: RowFilter, database: number, key: Uint8Array): boolean {

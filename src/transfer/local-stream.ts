@@ -6,6 +6,7 @@ import { Args } from '../commands/args.ts';
 import { turnEnd } from '../env/env.ts';
 import { CommandError } from '../commands/errors.ts';
 import { ErrorReply, NullArray, ownBytes, type Reply } from '../commands/reply.ts';
+import type { SavedIndex } from '../rdb/redisearch.ts';
 import { QUORUM } from '../repl/coordinator/level.ts';
 import { Client } from '../run/client.ts';
 import type { Dispatcher } from '../run/dispatch.ts';
@@ -13,6 +14,7 @@ import { NO_CONNECTION } from '../run/no-connection.ts';
 import { AfterPending, PendingReply, whenSettled } from '../run/pending-reply.ts';
 import type { Server } from '../run/server-state.ts';
 import { type CommandStream, type Outcome, wordsOf } from './command-stream.ts';
+import { savedIndexOf } from './index-words.ts';
 
 /** Commands in progress at most; beyond it the sender must wait. */
 const MAX_UNDER_WAY = 1000;
@@ -78,6 +80,13 @@ export class LocalStream implements CommandStream {
       cursor = next instanceof Uint8Array ? latin1(next) : String(next);
       yield found;
     } while (cursor !== '0');
+  }
+
+  /** The search indexes as they are now. Rejects with a `CommandError` if they cannot be read. */
+  async indexes(): Promise<SavedIndex[]> {
+    // This makes the node read the catalog, at quorum in a cluster.
+    await this.ask(0, wordsOf(['FT._LIST']));
+    return (this.server.search.catalog.known ?? []).map(savedIndexOf);
   }
 
   async drain(): Promise<void> {

@@ -7,6 +7,7 @@ import { restoreValue } from '../rdb/payload.ts';
 import { EVERYTHING, type RowFilter } from './file-import.ts';
 import { type ClusterShard, mastersAt } from './follow/source-shards.ts';
 import type { LocalRow } from './local-rows.ts';
+import { remoteIndexNames } from './remote-indexes.ts';
 import { databasesOf, forEachKey, keysOf, readKeys, type RemoteKey, remoteLibraries } from './remote-keys.ts';
 import { RemoteError, type RemoteReply, RemoteServer, type ServerAddress } from './remote-server.ts';
 import { rowName } from './row-sink.ts';
@@ -141,6 +142,23 @@ export class RemoteDataset {
   async libraries(): Promise<Uint8Array[]> {
     const all = await Promise.all(this.masters.map(({ server }) => remoteLibraries(server)));
     return [...new Map(all.flat().map((code) => [Buffer.from(code).toString('latin1'), code])).values()];
+  }
+
+  /** The names of the search indexes, which every master has. Rejects with a `RemoteError` if they may not be listed. */
+  indexNames(): Promise<string[]> {
+    const [first] = this.masters;
+    return first === undefined ? Promise.resolve([]) : remoteIndexNames((name = '') => replyOf(first.server, name));
+  }
+
+  /** Whether a dictionary of FT.SPELLCHECK has this name. In Redis that is no key, and every master has it. */
+  async hasDictionary(name: Uint8Array): Promise<boolean> {
+    try {
+      const words = await this.masters[0]?.server.call('FT.DICTDUMP', name);
+      return Array.isArray(words) && words.length > 0;
+    } catch (error) {
+      if (error instanceof RemoteError) return false;
+      throw error;
+    }
   }
 
   /** Rejects if slots have moved since `open`: a scan misses keys that move to a master which it has already passed. */

@@ -6,17 +6,20 @@
 import { copyOf, latin1 } from '../util/bytes.ts';
 import { type Clock, type Env, sleep, type Timers } from '../env/env.ts';
 import type { RdbRow } from '../rdb/row.ts';
-import type { Format } from '../rdb/format.ts';
+import { type Format, REDIS_NACKED, REDIS_TEMPLATES } from '../rdb/format.ts';
+import type { SavedDictionary, SavedIndex } from '../rdb/redisearch.ts';
 import { dumpValue, payloadOf } from '../rdb/payload.ts';
 import type { StreamId, StreamImage } from '../rdb/stream.ts';
 import type { RdbValue } from '../rdb/value.ts';
 import { type CommandStream, type Outcome, outcomeOf, wordsOf, type Word } from './command-stream.ts';
+import { bytesOfWords, createCommand, dictionaryCommand, indexName, laterCommands } from './index-words.ts';
 import { isTaken, RowCounts, rowName, type RowOptions, type RowSink } from './row-sink.ts';
 
 /** Elements in one command. */
 const MAX_ELEMENTS = 500;
 
 const BUSY_KEY = 'BUSYKEY';
+const INDEX_EXISTS = 'Index already exists';
 
 /** A cluster under load, or one that has just lost a node, says this: the row is sent again. */
 const PASSING = /^(?:UNCERTAIN|NOQUORUM|CLUSTERDOWN|TRYAGAIN|LOADING|BUSY |MISCONF|ERR too many requests)/;
@@ -90,6 +93,39 @@ export class RowCommands implements RowSink {
     else this.refused('a function library', error);
   }
 
+  async index(index: SavedIndex): Promise<void> {
+    const { counts, options } = this;
+    const run = async (words: readonly string[]): Promise<string | undefined> =>
+      (await outcomeOf(this.stream, 0, bytesOfWords(words))).error;
+    const create = createCommand(index, (how) => {
+      counts.leftOut++;
+      options.tell(how);
+    });
+    let error = await run(create);
+    // The arguments are checked first, so an index is never dropped for one that would be refused.
+    if (error === INDEX_EXISTS && options.replaces)
+      error = (await run(['FT.DROPINDEX', index.name])) ?? (await run(create));
+    if (error !== undefined) {
+      this.refused(indexName(index.name), error === INDEX_EXISTS ? `${error}; see --replace` : error);
+      return;
+    }
+    counts.indexes++;
+    for (const words of laterCommands(index)) {
+      // Without --replace, an alias stays with the index that has it.
+      const refusal = await run(
+        words[0] === 'FT.ALIASUPDATE' && !options.replaces ? words.with(0, 'FT.ALIASADD') : words,
+      );
+      if (refusal !== undefined) this.refused(`${words[0]} for ${indexName(index.name)}`, refusal);
+    }
+  }
+
+  async dictionary(dictionary: SavedDictionary): Promise<void> {
+    await this.drain();
+    const { error } = await outcomeOf(this.stream, 0, bytesOfWords(dictionaryCommand(dictionary)));
+    if (error === undefined) this.counts.written++;
+    else this.refused(`the dictionary ${JSON.stringify(dictionary.name)}, which is a key in Kvorum,`, error);
+  }
+
   release(): undefined {
     return undefined;
   }
@@ -118,7 +154,9 @@ export class RowCommands implements RowSink {
   }
 
   private restoreWords({ key, expiresAtMs, form, body, value }: RdbRow): Word[] {
-    const payload = body.length > 0 ? payloadOf(form, body, this.format().version) : dumpValue(value);
+    // A value without a template is the same in the previous version, which more servers read.
+    const { version } = this.format().version === REDIS_TEMPLATES.version ? REDIS_NACKED : this.format();
+    const payload = body.length > 0 ? payloadOf(form, body, version) : dumpValue(value);
     const words: Word[] = ['RESTORE', key, expiresAtMs, payload, 'ABSTTL'];
     if (this.options.replaces) words.push('REPLACE');
     return words;

@@ -2,6 +2,7 @@
 
 import { latin1 } from '../util/bytes.ts';
 import { oneLine } from '../util/one-line.ts';
+import type { SavedDictionary, SavedIndex } from '../rdb/redisearch.ts';
 import type { RdbRow } from '../rdb/row.ts';
 
 export interface RowSink {
@@ -10,6 +11,10 @@ export interface RowSink {
   row(row: RdbRow): Promise<void> | undefined;
   /** A library of functions. */
   library(code: Uint8Array): Promise<void>;
+  /** The definition of a search index. */
+  index(index: SavedIndex): Promise<void>;
+  /** A dictionary of FT.SPELLCHECK. */
+  dictionary(dictionary: SavedDictionary): Promise<void>;
   /** After this nothing refers to the bytes of earlier rows. */
   release(): Promise<void> | undefined;
   /** Resolves when everything is written, and as durable as `appendfsync` asks. */
@@ -35,6 +40,7 @@ export class RowCounts {
   /** Keys, and other things, that were not taken over, or not wholly. */
   leftOut = 0;
   libraries = 0;
+  indexes = 0;
   /** The highest one that had a row. */
   highestDatabase = 0;
 }

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { describe, test, type TestContext } from 'node:test';
+import { isSettled } from '../support/cluster-process.ts';
 import { needs } from '../support/programs.ts';
 import { runProgram } from '../support/redis-process.ts';
 import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-process.ts';
@@ -139,5 +140,16 @@ describe('kvorum cutover', { ...needs('redis-server'), concurrency: 2 }, () => {
     assert.deepEqual(await closed, [1, null]);
     assert.match(output, /interrupted\nThe target was not promoted, and the source takes writes again/);
     assert.equal(await ask(source, 'SET', 'k', 1), 'OK');
+  });
+
+  test('the client port of a machine with shards stands for the shard that follows', async (context) => {
+    const flags = ['--shards', '2', '--request-timeout', '30000'];
+    const [source, target] = await Promise.all([owned(context, startSource()), owned(context, startKvorum({ flags }))]);
+    await until('the shards are ready', () => isSettled({ port: target.port }, 2));
+    await ask(source, 'SET', 'a', 1);
+    // Connections take turns among the shards, and the last one of `follow` has reached the follower.
+    await follow(target, source);
+    assert.match(await cutover(source, target), /is promoted.*exit 0$/s);
+    assert.equal(await ask(target, 'INCR', 'a'), 2);
   });
 });

@@ -14,7 +14,7 @@ import { eachStepSliced, WRITTEN_ELEMENTS } from '../collections/collection-step
 import { addListed } from '../collections/list-row.ts';
 import { memberKey, memberOf } from '../collections/member-key.ts';
 import { COMMON } from '../../rdb/format.ts';
-import { payloadFormat } from '../../rdb/payload.ts';
+import { omitsChecksum, payloadFormat } from '../../rdb/payload.ts';
 import { Crc64 } from '../../rdb/crc64.ts';
 import { RdbReader } from '../../rdb/reader.ts';
 import { listNode, rdbForm, readScored } from '../../rdb/value.ts';
@@ -125,6 +125,7 @@ export function slicedTypeOf(payload: Uint8Array): RowType | undefined {
 /** Like `isIntact`. */
 export function* isIntactSliced(payload: Uint8Array): Sliced<boolean> {
   if (payloadFormat(payload) === undefined) return false;
+  if (omitsChecksum(payload)) return true;
   const end = payload.length - CRC_BYTES;
   const crc = new Crc64();
   for (let at = 0; at < end; at += SLICE_BYTES) {

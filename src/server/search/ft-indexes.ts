@@ -3,6 +3,7 @@
 import { CommandError } from '../../commands/errors.ts';
 import { MapReply, OK, type Reply, SetReply } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
+import { READ_ONLY } from '../../run/following.ts';
 import { UNKNOWN_INDEX } from '../../run/search/catalog.ts';
 import { alterDefinition, parseCreate } from '../../search/create-parser.ts';
 import { SearchError } from '../../search/search-error.ts';
@@ -35,6 +36,7 @@ function hasOption({ args }: Call, option: string): boolean {
 
 function* drop(call: Call, mayDelete: boolean): Sliced<Reply> {
   const deletesKeys = mayDelete && call.args.text(call.args.count - 1) !== KEYS_FOLLOW;
+  if (deletesKeys && call.server.following.isOn && !call.client.isSource) throw new CommandError(READ_ONLY);
   yield* call.server.search.drop(call, call.args.text(1), { deletesKeys });
   return OK;
 }

@@ -23,6 +23,9 @@ import { type CloseMethod, WriteGate } from './write-gate.ts';
 
 const POLL_MS = 20;
 
+/** Other clients connect too, so the next connection need not get the next shard. */
+const CONNECTIONS_PER_SHARD = 20;
+
 export interface CutoverDeps {
   readonly env: Pick<Env, 'clock' | 'timers' | 'network'>;
   readonly print: (line: string) => void;
@@ -90,7 +93,7 @@ function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
 class Cutover {
   private readonly request: CutoverRequest;
   private readonly deps: CutoverDeps;
-  private readonly target: NodeLink;
+  private target: NodeLink;
   private gates: readonly WriteGate[] = [];
   private hasBegunToClose = false;
 
@@ -120,6 +123,7 @@ class Cutover {
     const { print, signal } = this.deps;
     const shards = await this.findMasters();
     this.gates = gatesOf(source, shards, this.deps);
+    await this.findFollower();
     const before = await this.goal();
     checkFollows(before, [source, ...shards]);
     // Most of the backlog is applied while the application can still write.
@@ -147,6 +151,21 @@ class Cutover {
     // Keys that expire are deleted on a closed source too.
     await this.catchUp({ ...after, rounds: 1 });
     signal.throwIfAborted();
+  }
+
+  /**
+   * The shards of a machine share its client port, and only one of them follows the source. The tool connects again until
+   * it gets that one, because the shards' own ports may not be reachable from here.
+   */
+  private async findFollower(): Promise<void> {
+    const { target } = this.request;
+    for (let connections = 1; ; connections++) {
+      const info = await infoOf(this.target);
+      const shards = numberIn(info, 'shard_count');
+      if (!info.has('following_node') || shards < 2 || connections >= CONNECTIONS_PER_SHARD * shards) return;
+      this.target.close();
+      this.target = new NodeLink(this.deps.env, target, target);
+    }
   }
 
   private async findMasters(): Promise<ClusterShard[]> {

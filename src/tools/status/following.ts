@@ -58,9 +58,21 @@ export function ofFollowing(address: string, info: Info): Finding[] {
     ];
   }
   return [
+    ...ofIndexes(address, info),
     notice(
       `${address} follows ${source} and refuses writes: ${lagOf(info)}`,
       `kvorum cutover ${source} ${address} completes the migration`,
+    ),
+  ];
+}
+
+/** It is no problem, because the count remains after the operator has created the index. */
+function ofIndexes(address: string, info: Info): Finding[] {
+  if (numberIn(info, 'index_errors') === 0) return [];
+  return [
+    notice(
+      `${address} has not copied all search indexes of its source: ${info.get('last_index_error')}`,
+      'its log lists them; create what the application needs with FT.CREATE before you cut over',
     ),
   ];
 }

@@ -2,8 +2,10 @@
 
 import { latin1 } from '../../util/bytes.ts';
 import { wordsOf } from '../command-stream.ts';
+import { isIndexCommand } from '../index-words.ts';
 import type { LocalStream } from '../local-stream.ts';
 import { failureOf, type FollowDeps, sourceStream } from './follow-deps.ts';
+import type { IndexCopier } from './index-copier.ts';
 import { checkDatabase } from './key-copier.ts';
 import type { SourceCommand } from './received-stream.ts';
 
@@ -16,9 +18,11 @@ const SHOWN_BYTES = 100;
 export class CommandApplier {
   private readonly deps: FollowDeps;
   private readonly stream: LocalStream;
+  private readonly indexes: IndexCopier;
   private failure: Error | undefined = undefined;
 
-  constructor(deps: FollowDeps) {
+  constructor(deps: FollowDeps, indexes: IndexCopier) {
+    this.indexes = indexes;
     this.deps = deps;
     this.stream = sourceStream(deps);
   }
@@ -31,9 +35,9 @@ export class CommandApplier {
     const [first] = commands;
     if (this.failure !== undefined) throw this.failure;
     if (first === undefined) return undefined;
-    if (commands.length === 1) return this.send(first.database, first);
+    if (commands.length === 1) return isOnIndex(first) ? this.changeIndex(first) : this.send(first.database, first);
     // Only the first error of a transaction is reported, and a harmless one must not hide another.
-    const mayFail = commands.some(({ harmlessError }) => harmlessError !== undefined);
+    const mayFail = commands.some((command) => command.harmlessError !== undefined || isOnIndex(command));
     return mayFail ? this.oneByOne(commands) : this.transaction(commands);
   }
 
@@ -46,6 +50,12 @@ export class CommandApplier {
   /** Resolves when no command is running any more, whatever the outcome. */
   idle(): Promise<void> {
     return this.stream.drain();
+  }
+
+  /** The commands before it must be complete, because dropping an index may delete its keys. */
+  private async changeIndex({ words }: SourceCommand): Promise<void> {
+    await this.drain();
+    await this.indexes.apply(words);
   }
 
   private async oneByOne(commands: readonly SourceCommand[]): Promise<void> {
@@ -93,4 +103,8 @@ export class CommandApplier {
       argument === undefined ? name : `${name} ${JSON.stringify(latin1(argument.subarray(0, SHOWN_BYTES)))}`;
     this.failure ??= failureOf(`cannot apply the source's command ${shown}`, error);
   }
+}
+
+function isOnIndex({ name }: SourceCommand): boolean {
+  return isIndexCommand(name);
 }

@@ -3,6 +3,7 @@
 import type { Dispatcher } from '../../run/dispatch.ts';
 import type { Server } from '../../run/server-state.ts';
 import { LocalStream } from '../local-stream.ts';
+import type { IndexCopier } from './index-copier.ts';
 
 export interface FollowDeps {
   readonly server: Server;
@@ -19,6 +20,7 @@ export interface FollowDeps {
 export interface LocalCopy {
   /** Whether it holds everything that the source had at some time. */
   readonly isComplete: boolean;
+  readonly indexes: IndexCopier;
   /** Deletes all keys and functions. Clients get LOADING until `complete` is called. */
   clear(): Promise<void>;
   complete(): Promise<void>;

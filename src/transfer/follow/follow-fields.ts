@@ -9,7 +9,7 @@ type Fields = (readonly [name: string, value: string | number])[];
 
 /** `upAtMs`: when the link was last seen up, or when following began. */
 export function followFields(follower: Follower, nowMs: number, upAtMs: number): Fields {
-  const { source, stream, rounds, isUp, isHalted, failure } = follower;
+  const { source, stream, rounds, isUp, isHalted, failure, indexes } = follower;
   const feeds = stream?.feeds ?? [];
   const isSyncing = feeds.some(({ isLinked, stream: received }) => isLinked && received?.isLoaded === false);
   const seconds = (sinceMs: number): number => Math.floor((nowMs - sinceMs) / 1000);
@@ -41,7 +41,9 @@ export function followFields(follower: Follower, nowMs: number, upAtMs: number):
     // The number of keys in a stale slot is not known; it counts as one.
     ['lag_keys', slots === undefined ? 0 : slots.staleKeys + slots.staleSlots.size],
     ['refused_commands', Number(isHalted)],
+    ['index_errors', indexes.errors],
   );
+  if (indexes.lastError !== undefined) fields.push(['last_index_error', indexes.lastError.replaceAll(/\s+/g, ' ')]);
   for (const [i, feed] of feeds.entries()) {
     const { host, port } = feed.address;
     const link = feed.isLinked && feed.stream?.isLoaded === true ? 'up' : 'down';

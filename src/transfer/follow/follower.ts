@@ -23,6 +23,7 @@ import {
   Wakeup,
 } from './follow-deps.ts';
 import type { FollowState, SavedPlace } from './follow-state.ts';
+import { IndexCopier } from './index-copier.ts';
 import { RoundsFollower } from './rounds.ts';
 import { type Endpoint, SourceConnections } from './source-connections.ts';
 import { acceptsPsync } from './source-feed.ts';
@@ -49,6 +50,7 @@ export interface FollowerOptions {
 
 export class Follower implements LocalCopy {
   readonly source: Endpoint;
+  readonly indexes: IndexCopier;
   isPartial: boolean;
   isComplete: boolean;
   /** Following has stopped with an error, and does not continue by itself. */
@@ -75,6 +77,7 @@ export class Follower implements LocalCopy {
     this.options = options;
     this.deps = options.deps;
     this.source = { host, port };
+    this.indexes = new IndexCopier(options.deps);
     this.isPartial = isPartial;
     this.isComplete = isComplete;
     this.places = streams;
@@ -129,7 +132,7 @@ export class Follower implements LocalCopy {
     this.options.changed();
     // This time it tells the other members that the data is partial.
     await this.options.confirm();
-    await clearData(this.deps);
+    await clearData(this.deps, this.indexes);
   }
 
   async complete(): Promise<void> {
@@ -261,11 +264,13 @@ export class Follower implements LocalCopy {
   }
 }
 
-/** Deletes all keys and functions. */
-export async function clearData(deps: FollowDeps): Promise<void> {
+/** Deletes all keys and functions, and keeps the definitions of the indexes. */
+export async function clearData(deps: FollowDeps, indexes = new IndexCopier(deps)): Promise<void> {
   const stream = sourceStream(deps);
-  for (const words of [['FLUSHALL'], ['FUNCTION', 'FLUSH']]) {
-    const { error } = await outcomeOf(stream, 0, wordsOf(words));
-    if (error !== undefined) throw failureOf(`${words.join(' ')} failed`, error);
-  }
+  await indexes.keepThrough(async () => {
+    for (const words of [['FLUSHALL'], ['FUNCTION', 'FLUSH']]) {
+      const { error } = await outcomeOf(stream, 0, wordsOf(words));
+      if (error !== undefined) throw failureOf(`${words.join(' ')} failed`, error);
+    }
+  });
 }

@@ -10,6 +10,7 @@ import { EVERYTHING, FileImport } from '../file-import.ts';
 import { localSink } from '../local-sink.ts';
 import type { RowSink } from '../row-sink.ts';
 import { failureOf, type FollowDeps } from './follow-deps.ts';
+import type { IndexCopier } from './index-copier.ts';
 import { checkDatabase } from './key-copier.ts';
 import type { ReceivedStream } from './received-stream.ts';
 
@@ -17,6 +18,7 @@ import type { ReceivedStream } from './received-stream.ts';
 const HEADER_BYTES = 64 * 1024;
 
 export interface LoadHooks {
+  readonly indexes: IndexCopier;
   /** Throws if the load is no longer wanted. */
   check(): void;
   /** Takes the row, or passes it on to `sink`. */
@@ -52,12 +54,15 @@ export async function loadSnapshot(deps: FollowDeps, stream: ReceivedStream, hoo
         return row.database < deps.server.settings.databases ? hooks.row(row, sink) : undefined;
       },
       library: (code) => sink.library(code),
+      index: (index) => hooks.indexes.put(index),
+      dictionary: (dictionary) => sink.drain().then(() => hooks.indexes.putDictionary(dictionary)),
       release: () => sink.release(),
       drain: () => sink.drain(),
     },
     filter: EVERYTHING,
     // What a module stores besides its keys is no reason to stop: Redis 8 writes some even if the module is unused.
     tell: (what) => log.warn(what),
+    tellOfSearch: (what) => hooks.indexes.fail(what),
     advance: (length) => {
       hooks.check();
       stream.loadedBytes += length;

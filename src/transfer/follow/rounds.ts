@@ -7,6 +7,8 @@
 import { equalBytes } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
+import { bytesOfWords, indexName } from '../index-words.ts';
+import { type AskServer, remoteIndex, remoteIndexNames } from '../remote-indexes.ts';
 import { RemoteError, type RemoteReply } from '../remote-server.ts';
 import type { FollowDeps, LocalCopy } from './follow-deps.ts';
 import { KeyCopier } from './key-copier.ts';
@@ -30,6 +32,8 @@ export class RoundsFollower {
   private isCleared = false;
   /** The payload of FUNCTION DUMP that was restored last. */
   private functions: Uint8Array | undefined = undefined;
+  /** The indexes that the source had in the last round. */
+  private indexNames: readonly string[] = [];
 
   constructor(deps: FollowDeps, connections: SourceConnections, copy: LocalCopy) {
     this.deps = deps;
@@ -50,6 +54,7 @@ export class RoundsFollower {
     if (!this.copy.isComplete && !this.isCleared) await this.copy.clear();
     this.isCleared = true;
     await this.copyFunctions(sources[0] as Endpoint);
+    await this.copyIndexes(sources[0] as Endpoint);
     this.keys = 0;
     for (const [i, source] of sources.entries()) {
       for (const database of databases[i] ?? []) await this.copyDatabase(source, database);
@@ -75,6 +80,28 @@ export class RoundsFollower {
     if (this.functions !== undefined && equalBytes(payload, this.functions)) return;
     await this.copier.run(0, ['FUNCTION', 'RESTORE', payload, 'FLUSH']);
     this.functions = payload;
+  }
+
+  private async copyIndexes(source: Endpoint): Promise<void> {
+    const { indexes } = this.copy;
+    const ask: AskServer = async (...words) =>
+      (await this.connections.pipeline(source, 0, [bytesOfWords(words)]))[0] ?? null;
+    const unlessRefused = async (what: string, work: () => Promise<void>): Promise<void> => {
+      try {
+        await work();
+      } catch (error) {
+        if (!(error instanceof RemoteError)) throw error;
+        indexes.fail(`the source refuses to ${what}: ${error.message}`);
+      }
+    };
+    await unlessRefused('list its indexes', async () => {
+      const names = await remoteIndexNames(ask);
+      for (const name of this.indexNames) if (!names.includes(name)) await indexes.drop(name);
+      this.indexNames = names;
+    });
+    for (const name of this.indexNames) {
+      await unlessRefused(`describe ${indexName(name)}`, async () => indexes.put(await remoteIndex(ask, name)));
+    }
   }
 
   private async copyDatabase(source: Endpoint, database: number): Promise<void> {

@@ -62,7 +62,7 @@ export class StreamFollower {
     this.deps = deps;
     this.seed = seed;
     this.copy = copy;
-    this.applier = new CommandApplier(deps);
+    this.applier = new CommandApplier(deps, copy.indexes);
     this.caughtUpMs = deps.nowMs();
     if ('masters' in start) {
       if (start.masters.length > 0) this.cluster = new ClusterSource(deps, seed, start.masters);
@@ -222,7 +222,11 @@ export class StreamFollower {
       for (const [i, feed] of feeds.entries()) {
         check();
         const row = (each: RdbRow, sink: RowSink): Promise<void> | undefined => this.takeRow(feed, each, sink);
-        const loaded = await loadSnapshot(deps, streams[i] as ReceivedStream, { check, row });
+        const loaded = await loadSnapshot(deps, streams[i] as ReceivedStream, {
+          check,
+          row,
+          indexes: this.copy.indexes,
+        });
         databases.push(loaded.database);
         failure ??= loaded.failure;
         keys += loaded.keys;

@@ -105,8 +105,8 @@ export class Transfer implements TransferControl {
         await this.promote(follower);
         return;
       }
+      if (this.parts.server.following.member === undefined || (await this.claims?.promoteShard()) === true) return;
       // The member that follows may be gone for good.
-      if (this.parts.server.following.member === undefined) return;
       const wasPartial = await this.claims?.takeOver();
       if (wasPartial === true) await this.clearPartial();
       await this.claims?.release();

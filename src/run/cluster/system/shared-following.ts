@@ -19,11 +19,13 @@
  * or empty if the cluster follows no source.
  */
 
-import { EMPTY, utf8 } from '../../../util/bytes.ts';
+import { must } from '../../../util/assert.ts';
+import { EMPTY, textOf, utf8 } from '../../../util/bytes.ts';
 import { allSupport, type ClusterView } from '../../../cluster/cluster-view.ts';
 import type { DurableValues } from '../../../cluster/durable-values.ts';
+import { machineOf } from '../../../cluster/machines.ts';
 import { formatHostPort } from '../../../config/cluster-options.ts';
-import { sleep, type Timer } from '../../../env/env.ts';
+import { messageOf, sleep, type Timer } from '../../../env/env.ts';
 import { QUORUM } from '../../../repl/coordinator/level.ts';
 import { rowNameOf } from '../../../keyspace/rows/row-namer.ts';
 import type { RowChange } from '../../../repl/coordinator/row-tasks.ts';
@@ -42,12 +44,17 @@ const POLL_MS = 1_000;
 /** How long another member may take to read and store which node follows the Redis server. */
 const ANSWER_MS = 5_000;
 
+/** How long another shard may take to apply what it has received, before it is promoted. */
+const PROMOTE_MS = 600_000;
+
 /**
  * Payloads of the bus method REREAD. `PING` only asks for an answer. `READ` asks a member to read again which node
- * follows the Redis server. `DONE` is the answer to both.
+ * follows the Redis server. `PROMOTE` is REPLICAOF NO ONE; only the shards of one machine, which run the same release,
+ * send it to each other. `DONE` is the answer to all three, and a failed promotion is answered with its error text.
  */
 const PING = Uint8Array.of(0);
 const READ = Uint8Array.of(1);
+const PROMOTE = Uint8Array.of(2);
 const DONE = Uint8Array.of(1);
 
 export interface SharedFollowingOptions {
@@ -107,6 +114,20 @@ export class SharedFollowing implements FollowClaims {
     return before?.name === this.ownName;
   }
 
+  async promoteShard(): Promise<boolean> {
+    const { view, ask } = this.options;
+    const name = (await this.read())?.name;
+    const members = view.topology?.members ?? [];
+    const [own, follower] = [this.ownName, name].map((each) => members.find(({ identity }) => identity === each));
+    if (own === undefined || follower === undefined || own === follower) return false;
+    if (machineOf(own) !== machineOf(follower) || !view.isHealthy(follower.id)) return false;
+    const answer = await new Promise<string | undefined>((resolve) => {
+      ask(follower.identity, PROMOTE, (bytes) => resolve(bytes && textOf(bytes)), PROMOTE_MS);
+    });
+    if (answer !== undefined && answer !== textOf(DONE)) throw new Error(answer);
+    return answer !== undefined;
+  }
+
   async takeOver(): Promise<boolean> {
     const member = await this.read();
     // Do not take over from a follower that still answers a ping. It is only slow, and would lose the data that it has
@@ -126,10 +147,17 @@ export class SharedFollowing implements FollowClaims {
     await Promise.all([this.read(), this.askOthers(READ)]);
   }
 
-  /** Answers another member's ping, or its request to read again which node follows the Redis server. */
+  /** Answers one of the requests above. */
   serve(payload: Uint8Array, answer: (payload: Uint8Array) => void): void {
     if (payload[0] === PING[0]) answer(DONE);
-    else {
+    else if (payload[0] === PROMOTE[0]) {
+      must(this.options.run.server.transfer, 'a node that serves the bus can follow')
+        .leave()
+        .then(
+          () => answer(DONE),
+          (error: unknown) => answer(utf8(messageOf(error).replace(/^ERR /, ''))),
+        );
+    } else {
       this.read().then(
         () => answer(DONE),
         () => answer(EMPTY),
