@@ -132,12 +132,12 @@ test('an index has its stop words, synonyms and aliases', () => {
 
 test('every option of an index becomes an argument that FT.CREATE takes', () => {
   const index: Part[] = [
-    ...['all', 0x80 | 0x200, 4],
-    ...['title', 1, '$.title', 1, 0x36b | 0x80, 0, 0, { double: 0.5 }],
-    ...['tags', 1, '$.tags[*]', 8, 0, -1, 3, bytes([0])],
-    ...['price', 1, '$.price', 2, 5, 1, 'place', 1, '$.place', 4, 0, -1],
-    ...['JSON', 2, 'a:', 'b:', 1, '@price>0', 1, '$.lang', 1, '$.score', 0, { double: 0.25 }, 9, 60_000, 0],
-  ];
+    ['all', 0x80 | 0x200, 4],
+    ['title', 1, '$.title', 1, 0x36b | 0x80, 0, 0, { double: 0.5 }],
+    ['tags', 1, '$.tags[*]', 8, 0, -1, 3, bytes([0])],
+    ['price', 1, '$.price', 2, 5, 1, 'place', 1, '$.place', 4, 0, -1],
+    ['JSON', 2, 'a:', 'b:', 1, '@price>0', 1, '$.lang', 1, '$.score', 0, { double: 0.25 }, 9, 60_000, 0],
+  ].flat();
   const words = definitionOf(23, index);
   assert.equal(
     words,

@@ -60,9 +60,9 @@ export const AREA_SHAPE: readonly Part[] = ['area', 0, 32, 0, -1, 1];
 
 /** `bikes`, with the alias `cycles`, the stop word `red`, and the synonyms `fast` and `quick`. */
 export const BIKES: readonly Part[] = [
-  ...['bikes', 0x53 | 0x08 | 0x100, 2, ...KIND_TAG, 'about', 0, 1, 0, -1, 0, { double: 2 }],
-  ...['HASH', 1, 'bike:', 0, 0, 0, 0, { double: 1 }, 0, 0],
-  ...[1, bytes('red'), 2, 'fast', 1, 'speed', 'quick', 1, 'speed', 0, 1, 'cycles'],
-];
+  ['bikes', 0x53 | 0x08 | 0x100, 2, ...KIND_TAG, 'about', 0, 1, 0, -1, 0, { double: 2 }],
+  ['HASH', 1, 'bike:', 0, 0, 0, 0, { double: 1 }, 0, 0],
+  [1, bytes('red'), 2, 'fast', 1, 'speed', 'quick', 1, 'speed', 0, 1, 'cycles'],
+].flat();
 
 export const BIKE_KEY = bytes([4], string('bike:1'), [2], ...['kind', 'road', 'about', 'fast'].map(string));

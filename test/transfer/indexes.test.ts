@@ -108,7 +108,9 @@ for (const [shape, flags] of [
         'HSET TEMPORARY:1 price 5 name big',
         ['_FT._RESTOREIFNX', 'SCHEMA', 27, moduleParts(plainIndex('moved', KIND_TAG))],
         // Redis 7.0 accepts an id below a deleted one, so a follower must too.
-        ...['XADD s 1-1 f v', 'XDEL s 1-1', 'XSETID s 1-0'],
+        'XADD s 1-1 f v',
+        'XDEL s 1-1',
+        'XSETID s 1-0',
         'MULTI',
         '_FT._DROPINDEXIFX bikes _FORCEKEEPDOCS',
         'SET done 1',

@@ -58,9 +58,11 @@ export async function forgetMember(options: ForgetOptions): Promise<void> {
       );
   }
   for (let { epoch } = keeper.topology; ;) {
-    const promised = epoch;
-    await untilDelivered(options, member, promised);
-    const plan: TopologyPlan = (topology) => (topology.epoch === promised ? removing(name)(topology) : []);
+    // A dead member promises nothing, so the changes of a rebalance need not hold up its removal.
+    const promised = keeper.isHealthy(member.id) ? epoch : undefined;
+    if (promised !== undefined) await untilDelivered(options, member, promised);
+    const plan: TopologyPlan = (topology) =>
+      promised === undefined || topology.epoch === promised ? removing(name)(topology) : [];
     const next = await register.change(plan, deadlineMs);
     if (!next.members.some((each) => each.identity === name)) return;
     ({ epoch } = next);
@@ -70,7 +72,6 @@ export async function forgetMember(options: ForgetOptions): Promise<void> {
 /** Waits until a running member has promised for this epoch, and has delivered the writes that only it has. */
 async function untilDelivered(options: ForgetOptions, member: Member, epoch: number): Promise<void> {
   const { keeper, leaving } = options;
-  if (!keeper.isHealthy(member.id)) return;
   let reason = 'the node is running, but has not confirmed that it has delivered all its writes';
   do {
     const keys = keeper.isHealthy(member.id) ? await leaving.askOf(member, epoch) : undefined;

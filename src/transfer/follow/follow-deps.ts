@@ -3,7 +3,6 @@
 import type { Dispatcher } from '../../run/dispatch.ts';
 import type { Server } from '../../run/server-state.ts';
 import { LocalStream } from '../local-stream.ts';
-import type { IndexCopier } from './index-copier.ts';
 
 export interface FollowDeps {
   readonly server: Server;
@@ -14,18 +13,6 @@ export interface FollowDeps {
   nowMs(): number;
   /** `repl-timeout`: a source that is silent for longer counts as down. */
   timeoutSeconds(): number;
-}
-
-/** The data that a method of following replaces. */
-export interface LocalCopy {
-  /** Whether it holds everything that the source had at some time. */
-  readonly isComplete: boolean;
-  readonly indexes: IndexCopier;
-  /** Deletes all keys and functions. Clients get LOADING until `complete` is called. */
-  clear(): Promise<void>;
-  complete(): Promise<void>;
-  /** Waits while it is unknown whether another member of the cluster was promoted, as after a pause of this process. */
-  untilWritable(): Promise<void>;
 }
 
 /** The source has a command or key that this node cannot apply. Trying again would not help, so following stops. */

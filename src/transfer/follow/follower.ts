@@ -13,15 +13,8 @@ import { formatHostPort } from '../../config/cluster-options.ts';
 import { messageOf } from '../../env/env.ts';
 import { outcomeOf, wordsOf } from '../command-stream.ts';
 import type { ServerAddress } from '../remote-server.ts';
-import {
-  CannotApply,
-  failureOf,
-  type FollowDeps,
-  type LocalCopy,
-  NoReplication,
-  sourceStream,
-  Wakeup,
-} from './follow-deps.ts';
+import { CannotApply, failureOf, type FollowDeps, NoReplication, sourceStream, Wakeup } from './follow-deps.ts';
+import type { LocalCopy } from './local-copy.ts';
 import type { FollowState, SavedPlace } from './follow-state.ts';
 import { IndexCopier } from './index-copier.ts';
 import { RoundsFollower } from './rounds.ts';

@@ -14,7 +14,9 @@ function entryOf(number: number, weight = 1) {
 
 /** All moves that are wanted, at once. */
 function moved(topology: Topology): Topology {
-  const started = applyChanges(topology, [{ kind: 'start-moves', moves: planMoves(topology) }]);
+  const moves = planMoves(topology);
+  if (moves.length === 0) return topology;
+  const started = applyChanges(topology, [{ kind: 'start-moves', moves }]);
   const moving = started.slots.flatMap(({ owners }, slot) => (owners.incoming.length > 0 ? [slot] : []));
   return moving.length === 0 ? started : applyChanges(started, [{ kind: 'finish-moves', slots: moving }]);
 }
