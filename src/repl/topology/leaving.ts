@@ -11,7 +11,7 @@
  * Invariants:
  * - The promise is durable before it is answered, so it holds across a restart.
  * - It ends only when a later document gives the member a weight. The removal can then no longer be chosen, because
- *   CLUSTER FORGET proposes it only as the successor of the promised epoch (topology-forget.ts).
+ *   CLUSTER FORGET proposes it only if no document since the promised epoch has given it one (topology-forget.ts).
  */
 
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';

@@ -57,15 +57,36 @@ export async function forgetMember(options: ForgetOptions): Promise<void> {
         `the node's slots are moving to other members and ${left} remain; try again soon`,
       );
   }
-  for (let { epoch } = keeper.topology; ;) {
-    // A dead member promises nothing, so the changes of a rebalance need not hold up its removal.
-    const promised = keeper.isHealthy(member.id) ? epoch : undefined;
-    if (promised !== undefined) await untilDelivered(options, member, promised);
-    const plan: TopologyPlan = (topology) =>
-      promised === undefined || topology.epoch === promised ? removing(name)(topology) : [];
-    const next = await register.change(plan, deadlineMs);
-    if (!next.members.some((each) => each.identity === name)) return;
-    ({ epoch } = next);
+  await removeDrained(options, member);
+}
+
+/**
+ * Takes a member without slots out of the voters and the document. The steps follow each other without a pause, in which
+ * the rebalancer would make the member a voter again. So the member is asked again only if its promise may have ended.
+ */
+async function removeDrained(options: ForgetOptions, member: Member): Promise<void> {
+  const { keeper, register, name, deadlineMs } = options;
+  /** The last epoch in which the member's promise is known to hold. */
+  let promised = Number.NEGATIVE_INFINITY;
+  const keepsPromise = ({ epoch, members }: Topology): boolean =>
+    epoch === promised || (epoch === promised + 1 && !members.some(({ id, weight }) => id === member.id && weight > 0));
+  const stop = keeper.onTopology((topology) => {
+    if (keepsPromise(topology)) promised = topology.epoch;
+  });
+  try {
+    if (keeper.isHealthy(member.id) && member.weight > 0) await register.change(draining(name), deadlineMs);
+    for (;;) {
+      const isRunning = keeper.isHealthy(member.id);
+      if (isRunning && keeper.topology !== undefined && keeper.topology.epoch !== promised) {
+        promised = keeper.topology.epoch;
+        await untilDelivered(options, member, promised);
+      }
+      const plan: TopologyPlan = (topology) => (!isRunning || keepsPromise(topology) ? removing(name)(topology) : []);
+      const next = await register.change(plan, deadlineMs);
+      if (!next.members.some((each) => each.identity === name)) return;
+    }
+  } finally {
+    stop();
   }
 }
 

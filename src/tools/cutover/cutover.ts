@@ -160,7 +160,7 @@ class Cutover {
   private async findFollower(): Promise<void> {
     const { target } = this.request;
     for (let connections = 1; ; connections++) {
-      const info = await infoOf(this.target);
+      const info = fieldsIn(String(await this.target.read('INFO', 'replication', 'shard')));
       const shards = numberIn(info, 'shard_count');
       if (!info.has('following_node') || shards < 2 || connections >= CONNECTIONS_PER_SHARD * shards) return;
       this.target.close();
