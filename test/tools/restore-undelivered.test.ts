@@ -91,11 +91,11 @@ for (const [what, place] of [
 }
 
 test('the backup of a cluster is restored into a running cluster', async () => {
-  const cluster = await startCluster({ nodes: 1, flags: ['--replicas', '1', ...PATIENT] });
+  const node = await startKvorum({ flags: ['--cluster-enabled', 'yes', ...PATIENT] });
   try {
-    await kvorum('restore', ofCluster, '--cluster', `127.0.0.1:${cluster.node(0).port}`);
-    await expectRestored(cluster.node(0).port);
+    await kvorum('restore', ofCluster, '--cluster', `127.0.0.1:${node.port}`);
+    await expectRestored(node.port);
   } finally {
-    await cluster.stop();
+    await node.stop();
   }
 });
