@@ -1,7 +1,7 @@
 /** The Containerfile, the Compose file and the Helm chart pass their linters, and their clusters work. */
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -84,7 +84,8 @@ interface Manifest {
   readonly kind: string;
   readonly data?: Record<string, string>;
   readonly stringData?: Record<string, string>;
-  readonly spec?: { template?: { spec: { containers: PodContainer[] } } };
+  readonly spec?: { template?: { spec: { containers: PodContainer[] } }; selector?: unknown; updateStrategy?: unknown };
+  readonly rules?: Record<'verbs' | 'resources' | 'resourceNames', string[]>[];
 }
 
 async function renderChart(): Promise<{ container: PodContainer; files: Container['files'] }> {
@@ -93,12 +94,35 @@ async function renderChart(): Promise<{ container: PodContainer; files: Containe
   const find = (kind: string): Manifest | undefined => manifests.find((manifest) => manifest.kind === kind);
   const container = find('StatefulSet')?.spec?.template?.spec.containers[0] ?? assert.fail('no container');
   const secrets = find('Secret')?.stringData?.['secrets.conf'] ?? assert.fail('no secrets');
-  return { container, files: { ...find('ConfigMap')?.data, 'secrets.conf': secrets } };
+  return {
+    container,
+    files: { ...manifests.find(({ data }) => data?.['cluster.conf'] !== undefined)?.data, 'secrets.conf': secrets },
+  };
 }
 
 void test('the chart passes its linter', async () => {
   await run('helm', ['lint', '--strict', CHART]);
   await run('helm', ['lint', '--strict', CHART, '--set', 'nodes=5,auth.existingSecret=mine,config=hz 20']);
+});
+
+void test('on every Kubernetes version, only evictions stop the pods of the chart, and its budget allows one', async () => {
+  for (const version of ['1.25.0', '1.35.0']) {
+    const text = await run('helm', ['template', 'kvorum', CHART, '--kube-version', version]);
+    const manifests = parseAllDocuments(text).map((document) => document.toJS() as Manifest);
+    const find = (kind: string): Manifest => manifests.find((each) => each.kind === kind) ?? assert.fail(kind);
+    const [nodes, budget] = [find('StatefulSet').spec, find('PodDisruptionBudget').spec];
+    assert.deepEqual(nodes?.updateStrategy, { type: 'OnDelete', rollingUpdate: null });
+    assert.equal(nodes?.template?.spec.containers[0]?.readinessProbe.httpGet.path, '/ready');
+    assert.deepEqual(budget, { maxUnavailable: 1, selector: nodes?.selector });
+    assert.notDeepEqual(find('Deployment').spec?.selector, nodes?.selector);
+    const pods = 'kvorum-0,kvorum-1,kvorum-2';
+    assert.deepEqual(
+      find('Role').rules?.map(({ verbs, resources, resourceNames }) => [verbs, resources, resourceNames].join(' ')),
+      ['get statefulsets kvorum', `get pods ${pods}`, `create pods/eviction ${pods}`],
+    );
+    const program = manifests.map(({ data }) => data?.['updater.mjs']).find((each) => each !== undefined);
+    assert.equal(program, readFileSync(join(CHART, 'files/updater.mjs'), 'utf8'));
+  }
 });
 
 void test("the chart's pods make one cluster, and keep it at new addresses and after the loss of a volume", async () => {

@@ -45,6 +45,17 @@ zones:
 # Two pods on one machine could fail together and take a majority with them. Turn this off only for a test.
 onePodPerMachine: true
 
+# The updater replaces outdated pods one at a time, and never while another pod is down. It may read and evict the pods of
+# this release. Without it, a change takes effect only in the pods that you evict.
+updater:
+  enabled: true
+  resources:
+    requests:
+      cpu: 10m
+      memory: 64Mi
+    limits:
+      memory: 256Mi
+
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []

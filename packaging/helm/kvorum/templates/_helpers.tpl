@@ -9,6 +9,12 @@ app.kubernetes.io/name: kvorum
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
+{{/* It differs from the selector of the nodes, so that neither the Services nor the disruption budget count the updater. */}}
+{{- define "kvorum.updaterSelector" -}}
+app.kubernetes.io/name: kvorum-updater
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
 {{- define "kvorum.labels" -}}
 {{ include "kvorum.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}

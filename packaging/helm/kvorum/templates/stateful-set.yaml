@@ -6,9 +6,12 @@ metadata:
 spec:
   serviceName: {{ include "kvorum.name" . }}-nodes
   replicas: {{ .Values.nodes }}
-  # The pods need each other to found the cluster and to recover, so they start together. Updates still go one by one.
+  # The pods need each other to found the cluster and to recover, so they start together.
   podManagementPolicy: Parallel
-  # Gives a restarted pod time to receive the writes that it missed, before the next one stops.
+  # A rolling update of parallel pods may stop one while another is down, so the updater replaces them instead. The null
+  # removes the default that Kubernetes has added to a StatefulSet with rolling updates.
+  updateStrategy: { type: OnDelete, rollingUpdate: null }
+  # The updater stops the next pod only when the others have been ready for this long.
   minReadySeconds: 30
   selector:
     matchLabels: {{- include "kvorum.selector" . | nindent 6 }}
