@@ -26,6 +26,7 @@ import { metricsOf } from '../server/metrics/metrics-page.ts';
 import { ClientListeners } from './client-listeners.ts';
 import { type ConsoleListener, openConsole } from './console-listener.ts';
 import { type Background, startBackground } from './background.ts';
+import { CatchingUp } from './catching-up.ts';
 import { type Identity, identify } from './identity.ts';
 import { applyMemoryPlan, engineMemory, governMemory } from './memory.ts';
 import { hasRows } from './own-rows.ts';
@@ -87,6 +88,7 @@ export class Node {
   private governor: Timer | undefined = undefined;
   private switches: Timer | undefined = undefined;
   private closingClients: Promise<void> | undefined = undefined;
+  private readonly catchingUp = new CatchingUp();
   private closing: Promise<void> | undefined = undefined;
 
   /** Opens the data and serves clients. Rejects with an error for the operator. */
@@ -314,13 +316,16 @@ export class Node {
   }
 
   /**
-   * Returns why clients should use another node for now, or undefined if this one is ready. The state of the other
-   * nodes does not count: a load balancer must not take every node out of service because some slots lack a majority.
+   * Returns why clients should use another node for now, or undefined if this one is ready. Once it has caught up, the
+   * other nodes do not count: a load balancer must not take every node out of service because some slots lack a majority.
    */
   whyNotReady(): string | undefined {
     if (this.closingClients !== undefined) return 'the node is shutting down';
     if (this.cluster?.keeper.self === 0) return 'the node is not a member of a cluster';
-    return this.cluster?.isRecovering === true ? 'the node is recovering its keys from other replicas' : undefined;
+    const { cluster, server } = this;
+    if (cluster === undefined || server.cluster === undefined) return undefined;
+    if (cluster.isRecovering) return 'the node is recovering its keys from other replicas';
+    return this.catchingUp.whyBehind(server.cluster, cluster.rows.repair.rowsToCopy);
   }
 
   /** Sends finished replies, makes the data durable and closes the files. */
