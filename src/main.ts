@@ -5,7 +5,9 @@
  */
 
 import { currentBundle } from './env/bundle.ts';
+import { endOnUnhandledSignals } from './env/first-process.ts';
 
+endOnUnhandledSignals();
 const bundle = currentBundle();
 if (bundle === undefined) await import('./program/program.ts');
 else await import(bundle);
