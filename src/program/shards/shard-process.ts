@@ -9,6 +9,7 @@ import cluster from 'node:cluster';
 import { type Env, messageOf, monotonicMs, type Timer } from '../../env/env.ts';
 import { SHARD_FLAG, type ShardCalls, type ShardSetup, type SupervisorCalls } from './calls.ts';
 import { Channel, ChannelClosed } from './channel.ts';
+import { closeLostHandovers } from './handover.ts';
 
 /** The delay before a restart doubles from the first to the longest, as long as the shard keeps failing. */
 const FIRST_DELAY_MS = 100;
@@ -79,6 +80,7 @@ export class ShardProcess {
     cluster.schedulingPolicy = cluster.SCHED_RR;
     cluster.setupPrimary({ exec: program, args: [SHARD_FLAG, String(index)], serialization: 'advanced' });
     const worker = cluster.fork();
+    closeLostHandovers(worker.process);
     const kill = (): void => void worker.process.kill('SIGKILL');
     /** Why the process could not start. */
     let refusal: string | undefined;
