@@ -264,7 +264,7 @@ export class Config {
         if (given === 'rename-command' && words.length > 2) reading.commented.push({ place });
         const instead = insteadOf(given);
         if (instead !== undefined) reading.noEffect.push({ place, name: given, words, instead, isDefault: false });
-      } else reading.problems.push({ place, message: unknownDirective(given, ALL_NAMES) });
+      } else reading.problems.push({ place, message: unknownDirective(withoutSecret(given), ALL_NAMES) });
     } catch (error) {
       if (!(error instanceof OptionError)) throw error;
       const shown = isSecretDirective(given) ? given : [given, ...words.map(quoteWord)].join(' ');
@@ -337,6 +337,12 @@ export function optionName(given: string): string | undefined {
 /** Whether the value of the directive with this name or alias must never be shown. */
 export function isSecretDirective(given: string): boolean {
   return SECRET.has(optionName(given) ?? given.toLowerCase());
+}
+
+/** Cuts the value off a mistake such as `requirepass=word`, which is read as one name. */
+function withoutSecret(given: string): string {
+  const end = given.search(/[=:]/);
+  return end > 0 && isSecretDirective(given.slice(0, end)) ? given.slice(0, end + 1) : given;
 }
 
 /** The option with this name or alias, in any case. */

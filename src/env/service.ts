@@ -1,8 +1,23 @@
-/** How the process announces that it is running: the pid file, systemd, upstart, syslog. */
+/** How the process announces that it is running: its command line, the pid file, systemd, upstart, syslog. */
 
 import { type ChildProcess, spawn } from 'node:child_process';
-import { unlinkSync, writeFileSync } from 'node:fs';
+import { readFileSync, unlinkSync, writeFileSync } from 'node:fs';
 import { type Log, messageOf } from './env.ts';
+
+const PROCESS_NAME_FILE = '/proc/self/comm';
+
+/** Replaces the arguments after the program's name, as `ps` shows them. What exceeds the old length is cut off. */
+export function setCommandLine(args: readonly string[]): void {
+  const title = [process.argv0, ...process.execArgv, process.argv[1], ...args].join(' ');
+  try {
+    // Node.js renames the process too, which would hide it from `pidof` and start-stop-daemon.
+    const name = readFileSync(PROCESS_NAME_FILE, 'utf8').trimEnd();
+    process.title = title;
+    writeFileSync(PROCESS_NAME_FILE, name);
+  } catch {
+    process.title = title;
+  }
+}
 
 /** Writes the process id to `path`. Returns the reason if that fails. */
 export function writePidFile(path: string): string | undefined {

@@ -6,6 +6,7 @@
 import { fileURLToPath } from 'node:url';
 import { helpText, parseCommandLine } from './cli.ts';
 import { NodeDisk } from '../env/disk.ts';
+import { hideSecrets } from './process-title.ts';
 import { readVersion } from './version.ts';
 
 /** What starts the program again: main.ts. */
@@ -15,6 +16,7 @@ const NARROWEST_COLUMNS = 80;
 const WIDEST_COLUMNS = 120;
 
 async function main(argv: readonly string[]): Promise<void> {
+  hideSecrets(argv);
   const line = parseCommandLine(argv);
   const version = readVersion(new NodeDisk());
   if (line.kind === 'version') console.log(`kvorum ${version}`);

@@ -67,7 +67,9 @@ function userOf(server: Server, place: string, name: string, rules: readonly str
     for (const rule of joinSelectors(rules)) user.apply(rule, server.users.names);
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    throw new Error(`${place}: user ${name}: ${error.reply.message}`, { cause: error });
+    // The message quotes the wrong rule, and is logged.
+    const message = error.reply.message.replace(/'([<>#!]).*'(?=: )/s, "'$1(redacted)'");
+    throw new Error(`${place}: user ${name}: ${message}`, { cause: error });
   }
   user.hasOwnPassword = name === DEFAULT_USER;
   return user;
