@@ -94,6 +94,15 @@ export class BusLink implements ConnectionEvents {
     return this.handshake.claimed;
   }
 
+  get isSameMachine(): boolean {
+    return this.handshake.isSameMachine;
+  }
+
+  /** Whether the other side has shown a certificate that is not valid for a server. */
+  get hasClientCertificate(): boolean {
+    return this.connection.certificate?.isClientOnly === true;
+  }
+
   /** Continues the handshake after `judge` has returned `later`. */
   decide(judged: Judgement): void {
     if (!this.isClosed) this.follow(this.handshake.decide(judged));

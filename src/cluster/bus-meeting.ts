@@ -84,6 +84,9 @@ export interface DuplicateNode {
  */
 export type Admission = 'member' | 'guest' | 'lost' | 'unknown';
 
+/** The credentials of a node that wants to connect, apart from the cluster secret. */
+export type Applicant = Pick<BusLink, 'isSameMachine' | 'hasClientCertificate'>;
+
 const ADMISSION_REFUSALS: Readonly<Partial<Record<Admission, Refusal>>> = {
   lost: { code: refusal.LOST, reason: 'the data centre of the refused node was declared lost with KV.FORGETCENTRE' },
   unknown: { code: refusal.NO_MEMBER, reason: 'the refused node is not known as a member of this cluster' },
@@ -100,6 +103,7 @@ export interface MeetingHost {
   /** The features that every peer must support. */
   features(): readonly Feature[];
   admission(name: NodeName, clusterId: string | undefined): Admission;
+  checkCredentials(applicant: Applicant): Refusal | undefined;
   /** Called when a member refuses this node because its data centre was declared lost. */
   foundLost(): void;
   nowMs(): number;
@@ -285,6 +289,8 @@ export class BusMeeting implements LinkOwner {
   }
 
   judge(link: BusLink, hello: HelloPeer): Judgement {
+    const untrusted = this.host.checkCredentials(link);
+    if (untrusted !== undefined) return untrusted;
     const { identity } = hello;
     if (identity === this.identity) return judgeOwn(link, hello);
     const keptOut = this.refusalOf(identity, hello.clusterId);

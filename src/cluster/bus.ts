@@ -27,6 +27,7 @@ import { BusCounters } from './bus-counters.ts';
 import type { BusLink } from './bus-link.ts';
 import {
   type Admission,
+  type Applicant,
   BusMeeting,
   type EndedAt,
   type AddressedMessage,
@@ -39,7 +40,7 @@ import { BusQueue } from './bus-queue.ts';
 import { ListeningClock, ROUND_MS } from './bus-silence.ts';
 import { type CapabilitySet, type Feature, OWN_CAPABILITIES } from './capabilities.ts';
 import { FrameWriter, messageType, type Message } from './frame.ts';
-import { INSTANCE_BYTES, newInstance, type HelloPeer, type HelloSelf } from './hello.ts';
+import { INSTANCE_BYTES, newInstance, type HelloPeer, type HelloSelf, type Refusal } from './hello.ts';
 import type { NodeName } from './swim-message.ts';
 
 /** The length of the operating system's accept queue. */
@@ -61,6 +62,8 @@ export interface BusOptions {
   readonly address: string;
   /** The cluster secret, which nodes prove to each other in the handshake. Empty if there is none. */
   readonly secret: string;
+  /** What the shards of this node's machine prove to each other instead (hello.ts). */
+  readonly machineSecret?: string | undefined;
   /** If set, connections use mutual TLS. Otherwise they are not encrypted. */
   readonly tls?: TlsIdentity;
   /** What this node announces in the handshake. The default is every capability of this release. */
@@ -69,6 +72,8 @@ export interface BusOptions {
   clusterId(): string | undefined;
   /** Returns the features that the cluster has switched on. A node that lacks one is refused in the handshake. */
   features?(): readonly Feature[];
+  /** Returns the refusal for a node that the cluster secret alone does not make trustworthy. */
+  checkCredentials?(applicant: Applicant): Refusal | undefined;
   /** Decides whether a node may connect. By default every node may. */
   admission?(name: NodeName, clusterId: string | undefined): Admission;
   /** Called when a member refuses this node because its data centre was declared lost. */
@@ -519,6 +524,7 @@ export class Bus {
       hello: () => this.hello(),
       features: () => this.options.features?.() ?? [],
       admission: (name, clusterId) => this.options.admission?.(name, clusterId) ?? 'guest',
+      checkCredentials: (applicant) => this.options.checkCredentials?.(applicant),
       foundLost: () => this.options.onLost?.(),
       nowMs: () => this.clockMs(),
       listeningMs: () => this.listening.nowMs,
@@ -533,8 +539,9 @@ export class Bus {
   }
 
   private hello(): HelloSelf {
-    const { identity, address, secret, capabilities = OWN_CAPABILITIES } = this.options;
-    return { identity, address, secret, capabilities, clusterId: this.options.clusterId(), instance: this.instance };
+    const { identity, address, secret, machineSecret, capabilities = OWN_CAPABILITIES } = this.options;
+    const clusterId = this.options.clusterId();
+    return { identity, address, secret, machineSecret, capabilities, clusterId, instance: this.instance };
   }
 
   private alias(address: string, name: NodeName): void {

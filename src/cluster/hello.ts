@@ -15,6 +15,7 @@
  * HELLO (1)    u16 lowest version | u16 highest version | 32 bytes nonce | 8 bytes instance
  *              | text identity | text address | text cluster id, empty: none
  *              | u8 count | text capability, for each           absent in releases 967697f and f7e18b6
+ *              | 16 bytes machine tag                           absent or zero unless the node has a machine secret
  * PROOF (2)    32 bytes HMAC-SHA256(secret, text "kvorum caller" or "kvorum called"
  *              | u32 length | HELLO of the caller | u32 length | HELLO of the called)
  * REFUSAL (3)  u8 code | text reason, for an operator
@@ -23,12 +24,15 @@
  * A HELLO is valid if it has these fields and a non-empty identity. Trailing bytes belong to a later release; they are
  * ignored, but covered by the proofs. Both sides then use the highest version that both know.
  *
+ * The shards of a machine may share a *machine secret*, of which the machine tag is a hash. Two nodes with the same tag
+ * prove that secret instead of the cluster's, so a shard can tell its own machine from other processes.
+ *
  * The caller proves first, so that connecting to a node yields nothing against which to guess the secret. The nonces
  * prevent replay, and the roles keep a proof from being reflected to its sender. Later traffic is neither encrypted nor
  * signed unless TLS is used. A refusal that makes a node exit (OLDER_LIFE, LOST) counts only if it has a valid proof.
  */
 
-import { createHmac, timingSafeEqual } from 'node:crypto';
+import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import { copyOf, EMPTY } from '../util/bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from './byte-cursor.ts';
 import type { CapabilitySet } from './capabilities.ts';
@@ -40,6 +44,7 @@ const BUS_VERSION = { lowest: 1, highest: 1 } as const;
 export const NONCE_BYTES = 32;
 export const INSTANCE_BYTES = 8;
 const PROOF_BYTES = 32;
+const MACHINE_TAG_BYTES = 16;
 
 /** Larger than any HELLO. It limits the memory that an unauthenticated connection can use. */
 export const MAX_HELLO_FRAME_BYTES = 4_096;
@@ -93,6 +98,8 @@ export interface HelloSelf {
    */
   readonly instance: Uint8Array;
   readonly secret: string;
+  /** A random text that only the shards of this node's machine know. */
+  readonly machineSecret?: string | undefined;
   /** If absent or empty, the HELLO has no such field. */
   readonly capabilities?: CapabilitySet;
   readonly versions?: { readonly lowest: number; readonly highest: number };
@@ -126,6 +133,7 @@ export interface HandshakeStep {
 interface Hello extends HelloPeer {
   readonly lowest: number;
   readonly highest: number;
+  readonly machineTag: Uint8Array;
 }
 
 export type HandshakeRole = 'caller' | 'called';
@@ -141,6 +149,8 @@ export class Handshake {
   /** The other side's HELLO, encoded and decoded. */
   private others: Uint8Array | undefined = undefined;
   private peer: HelloPeer | undefined = undefined;
+  /** Set if both sides have the same machine tag. */
+  private machineSecret: string | undefined = undefined;
 
   /**
    * `judge` is called when the peer is known, right before this node's proof is sent (on the called side, after the
@@ -156,6 +166,11 @@ export class Handshake {
   /** What the other side sent in its HELLO, whether or not it has been authenticated yet. */
   get claimed(): HelloPeer | undefined {
     return this.peer;
+  }
+
+  /** Whether the other side claims to be a shard of this machine. If so, the handshake succeeds only if it is one. */
+  get isSameMachine(): boolean {
+    return this.machineSecret !== undefined;
   }
 
   /** The caller's first message. */
@@ -184,6 +199,10 @@ export class Handshake {
     if (version < Math.max(lowest, hello.lowest)) {
       const reason = `no version of the bus in common: ${hello.lowest} to ${hello.highest} and ${lowest} to ${highest}`;
       return refuse({ code: refusal.VERSION, reason });
+    }
+    const { machineSecret } = this.self;
+    if (machineSecret !== undefined && machineTagOf(machineSecret).equals(hello.machineTag)) {
+      this.machineSecret = machineSecret;
     }
     const { identity, address, clusterId, instance, capabilities } = hello;
     this.peer = { identity, address, clusterId, instance, version, ...(capabilities && { capabilities }) };
@@ -230,7 +249,9 @@ export class Handshake {
     const [caller, called] = this.role === 'caller' ? [this.own, others] : [others, this.own];
     const said = new ByteWriter().text(`kvorum ${role}`).block(caller).block(called);
     if (refused !== undefined) said.block(refused);
-    return createHmac('sha256', this.self.secret).update(said.written()).digest();
+    return createHmac('sha256', this.machineSecret ?? this.self.secret)
+      .update(said.written())
+      .digest();
   }
 }
 
@@ -247,6 +268,10 @@ function refuse(refused: Refusal, proof: Uint8Array = EMPTY): HandshakeStep {
   };
 }
 
+function machineTagOf(machineSecret: string): Buffer {
+  return createHash('sha256').update(machineSecret).digest().subarray(0, MACHINE_TAG_BYTES);
+}
+
 function encodeHello(self: HelloSelf, nonce: Uint8Array): Uint8Array {
   const { lowest, highest } = self.versions ?? BUS_VERSION;
   const writer = new ByteWriter().u16(lowest).u16(highest).raw(nonce).raw(self.instance);
@@ -254,10 +279,12 @@ function encodeHello(self: HelloSelf, nonce: Uint8Array): Uint8Array {
     .text(self.identity)
     .text(self.address)
     .text(self.clusterId ?? '');
-  if (self.capabilities !== undefined && self.capabilities.size > 0) {
-    writer.u8(self.capabilities.size);
-    for (const name of self.capabilities) writer.text(name);
+  const { capabilities = new Set<string>(), machineSecret } = self;
+  if (capabilities.size > 0 || machineSecret !== undefined) {
+    writer.u8(capabilities.size);
+    for (const name of capabilities) writer.text(name);
   }
+  if (machineSecret !== undefined) writer.raw(machineTagOf(machineSecret));
   return writer.finish();
 }
 
@@ -280,6 +307,7 @@ function decodeHello(payload: Uint8Array): Hello {
     clusterId: clusterId === '' ? undefined : clusterId,
     instance,
     version: highest,
+    machineTag: reader.raw(Math.min(reader.left, MACHINE_TAG_BYTES)),
     ...(capabilities && { capabilities }),
   };
 }

@@ -47,6 +47,11 @@ export const tlsOptions = {
     change: 'restart',
     summary: 'use TLS between nodes, with certificates signed by one CA',
   }),
+  'tls-cluster-ca-cert-file': text({
+    initial: '',
+    change: 'start',
+    summary: 'CA certificate that signs only the certificates of nodes, PEM; empty: the bus trusts the CA of clients',
+  }),
   'tls-replication': yesNo({
     initial: false,
     change: 'restart',

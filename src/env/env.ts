@@ -168,8 +168,12 @@ export interface Connection {
   /** `address:port` of the peer and of this side, as in CLIENT LIST. */
   readonly peer: string;
   readonly local: string;
-  /** The names in the valid certificate that the peer has shown. */
-  readonly certificate?: { readonly CN: string | undefined; readonly URI: string | undefined };
+  /** The names in the valid certificate that the peer has shown, and whether its issuer forbids its use by a server. */
+  readonly certificate?: {
+    readonly CN: string | undefined;
+    readonly URI: string | undefined;
+    readonly isClientOnly: boolean;
+  };
   /** Bytes passed to `write` that the operating system has not accepted yet. */
   readonly unsentBytes: number;
   /**

@@ -5,7 +5,7 @@ import { createServer as createHttpsServer, Server as HttpsServer } from 'node:h
 import { TLSSocket } from 'node:tls';
 import type { HttpRequest, HttpResponse, Listener, TlsServerIdentity } from './env.ts';
 import { bindReason, plainAddress } from './network.ts';
-import { checkedContextOf, hasInvalidCertificate, namesInCertificate, serverOptionsOf } from './tls.ts';
+import { checkedContextOf, hasInvalidCertificate, describeCertificate, serverOptionsOf } from './tls.ts';
 
 /** A browser opens at most six connections. */
 const MAX_CONNECTIONS = 256;
@@ -63,7 +63,7 @@ function requestOf(message: IncomingMessage): HttpRequest {
     headers: message.headers as HttpRequest['headers'],
     peer: plainAddress(socket.remoteAddress, socket.remotePort),
     local: plainAddress(socket.localAddress, socket.localPort),
-    certificate: socket instanceof TLSSocket && socket.authorized ? namesInCertificate(socket) : undefined,
+    certificate: socket instanceof TLSSocket && socket.authorized ? describeCertificate(socket) : undefined,
     body: (maxBytes) => readBody(message, maxBytes),
   };
 }

@@ -32,7 +32,7 @@ import {
   messageOf,
 } from './env.ts';
 import { makeWayForSocket } from './socket-file.ts';
-import { checkedContextOf, connectTls, createTlsServer, namesInCertificate } from './tls.ts';
+import { checkedContextOf, connectTls, createTlsServer, describeCertificate } from './tls.ts';
 
 /** Bytes per read: enough for a deep pipeline, small enough for the processor's cache. */
 const READ_BUFFER_SIZE_BYTES = 64 * 1024;
@@ -91,7 +91,7 @@ class NodeConnection implements Connection {
   constructor(socket: Socket, copies = false) {
     this.#socket = socket;
     this.#copies = copies;
-    if (socket instanceof TLSSocket && socket.authorized) this.certificate = namesInCertificate(socket);
+    if (socket instanceof TLSSocket && socket.authorized) this.certificate = describeCertificate(socket);
   }
 
   /** Requires: the socket is connected. `file`: it has come by this socket file. */

@@ -6,6 +6,7 @@ import {
   connect,
   createSecureContext,
   createServer,
+  type PeerCertificate,
   type SecureContextOptions,
   type Server,
   type TlsOptions,
@@ -24,6 +25,13 @@ const MAX_VERSION = 'TLSv1.3';
 const DEFAULT_SESSION_SECONDS = 300;
 
 const CERTIFICATE = /-----BEGIN [A-Z0-9 ]*CERTIFICATE-----[^]*?-----END .*-----/g;
+
+/** The extended key usage serverAuth. */
+const SERVER_AUTH = '1.3.6.1.5.5.7.3.1';
+
+/** Node.js does not decode nsCertType. This is its DER in hexadecimal: the OID, an optional "critical", and the bits. */
+const NS_CERT_TYPE = /06096086480186f8420101(?:0101ff)?04040302..(..)/g;
+const NS_SERVER = 0x40;
 
 /** `onSocket` gets connections whose peer has shown a valid certificate, or need not show one; all others are closed. */
 export function createTlsServer(
@@ -83,11 +91,19 @@ export function connectTls(
 }
 
 /** Requires: the peer has shown a valid one, or need not. */
-export function namesInCertificate(socket: TLSSocket): NonNullable<Connection['certificate']> {
-  const { subject, subjectaltname } = socket.getPeerCertificate();
+export function describeCertificate(socket: TLSSocket): NonNullable<Connection['certificate']> {
+  const certificate = socket.getPeerCertificate();
+  const { subject, subjectaltname } = certificate;
   const uri = /(?:^|, )URI:([^,]+)/.exec(subjectaltname ?? '');
   const names = subject?.CN;
-  return { CN: Array.isArray(names) ? names.at(-1) : names, URI: uri?.[1] };
+  return { CN: Array.isArray(names) ? names.at(-1) : names, URI: uri?.[1], isClientOnly: isClientOnly(certificate) };
+}
+
+/** An issuer restricts a certificate by its extended key usage, or by the older extension nsCertType. */
+function isClientOnly({ ext_key_usage: usages, raw }: Partial<PeerCertificate>): boolean {
+  if (usages !== undefined && !usages.includes(SERVER_AUTH)) return true;
+  const types = [...(raw?.toString('hex') ?? '').matchAll(NS_CERT_TYPE)];
+  return types.some(([, bits = '']) => (Number.parseInt(bits, 16) & NS_SERVER) === 0);
 }
 
 /** If a certificate is optional, node:tls also accepts a client that has shown an invalid one. */

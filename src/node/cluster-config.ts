@@ -34,10 +34,22 @@ function newSecret(random: Random): string {
   return Buffer.from(random.bytes(SECRET_BYTES)).toString('hex');
 }
 
-/** Returns the secret of a machine's shards. A machine that is not meant for a cluster makes one up if it needs one. */
-export function secretForShards(config: Config, random: Random): string {
-  const isAlone = !config.get('cluster-enabled') && config.get('join').length === 0;
-  return isAlone && unprotectedHost(config) !== undefined ? newSecret(random) : secretOf(config);
+/** The secrets that the shards of a machine prove on the bus. */
+export interface ShardSecrets {
+  readonly secret: string;
+  readonly machineSecret?: string;
+}
+
+/**
+ * A machine that has no secret and is not meant for a cluster makes one up. Beyond loopback it is the cluster secret,
+ * so nobody can join. On loopback it only identifies the shards, and bus-access.ts decides about other processes.
+ */
+export function secretsForShards(config: Config, random: Random): ShardSecrets {
+  const secret = secretOf(config);
+  if (secret !== '' || config.get('cluster-enabled') || config.get('join').length > 0) return { secret };
+  return unprotectedHost(config) === undefined
+    ? { secret, machineSecret: newSecret(random) }
+    : { secret: newSecret(random) };
 }
 
 /** Throws, with a message for the operator, if the bus would accept unauthenticated nodes from the network. */

@@ -42,6 +42,7 @@ import { busTls, followCertificates, isBusTls } from './tls.ts';
 import { ShardReach } from './shard-reach.ts';
 import { SystemStamps } from './system-stamps.ts';
 import { listenOnAll } from './binding.ts';
+import { BusAccess } from './bus-access.ts';
 import { callFormer, formerAddress, duplicateText } from './duplicate-node.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
 import type { OwnerEndpoint } from '../repl/owner/owner-endpoint.ts';
@@ -101,6 +102,7 @@ export class NodeCluster {
   private readonly following: SharedFollowing;
   private readonly forwardServer: ForwardServer;
   private readonly log: ClusterLog;
+  private readonly access: BusAccess;
   private readonly seeds: readonly string[];
   private isOutdated = false;
   /** The timer that reloads the bus's certificates. */
@@ -125,11 +127,15 @@ export class NodeCluster {
       cluster?: NodeCluster;
       duplicate?: DuplicateNode;
     } = {};
+    const access = new BusAccess(server);
+    server.busExposure = () => access.exposure();
     const bus = new Bus({
       env,
       identity: identity.nodeId,
       address,
       secret: secretOf(config),
+      machineSecret: server.machine.shard?.machineSecret,
+      checkCredentials: (applicant) => access.refusalOf(applicant),
       ...busTls(config, env.disk),
       clusterId: () => made.keeper?.clusterId,
       features: () => made.keeper?.topology?.features ?? [],
@@ -175,19 +181,27 @@ export class NodeCluster {
       outdated: () => made.cluster?.outdated(),
     });
     made.membership = membership;
-    made.cluster = new NodeCluster(options, { bus, keeper, lostMembers, membership, entry });
+    made.cluster = new NodeCluster(options, { bus, access, keeper, lostMembers, membership, entry });
     await made.cluster.rows.uploads.load();
     return made.cluster;
   }
 
   private constructor(
     options: NodeClusterOptions,
-    made: { bus: Bus; keeper: TopologyKeeper; lostMembers: LostMembers; membership: Membership; entry: Entry },
+    made: {
+      bus: Bus;
+      access: BusAccess;
+      keeper: TopologyKeeper;
+      lostMembers: LostMembers;
+      membership: Membership;
+      entry: Entry;
+    },
   ) {
     const { env, config, engine, identity, dispatcher, server } = options;
     const { bus, keeper, lostMembers, membership, entry } = made;
     this.options = options;
     this.bus = bus;
+    this.access = made.access;
     this.keeper = keeper;
     this.membership = membership;
     this.calls = new MemberCalls({ env, bus, keeper });
@@ -290,6 +304,7 @@ export class NodeCluster {
     const port = busPortOf(config);
     await listenOnAll(config.get('bind'), env.log, (host) => this.bus.listen({ host, port }));
     this.followCertificates();
+    this.access.start();
     this.rows.rollCall.start();
     if (this.options.mayHaveLostWrites) void this.recover();
     // SWIM does not know a node that was added by CLUSTER MEET until it contacts it.
@@ -374,6 +389,7 @@ export class NodeCluster {
     server.restore?.close();
     server.keyUses.feed?.close();
     this.reloads?.cancel();
+    this.access.close();
     this.news.follower.stop();
     this.topology.stopMoves();
     if (this.isShared && !atOnce) await this.handOver();

@@ -56,7 +56,11 @@ export function busTls(config: Config, disk: Disk): { readonly tls?: TlsIdentity
   if (!isBusTls(config)) return {};
   const needer = config.get('tls-cluster') ? 'tls-cluster' : 'tls-replication';
   const own = ownTls(config, disk, needer);
-  return { tls: { ...own, ca: authorities(config, disk, needer), ...clientCertificate(config, disk, needer) } };
+  const ca =
+    config.get('tls-cluster-ca-cert-file') === ''
+      ? authorities(config, disk, needer)
+      : fileOf(config, disk, 'tls-cluster-ca-cert-file', needer);
+  return { tls: { ...own, ca, ...clientCertificate(config, disk, needer) } };
 }
 
 /**
@@ -159,6 +163,7 @@ const KINDS = {
   'tls-cert-file': 'CERTIFICATE',
   'tls-key-file': 'PRIVATE KEY',
   'tls-ca-cert-file': 'CERTIFICATE',
+  'tls-cluster-ca-cert-file': 'CERTIFICATE',
   'tls-client-cert-file': 'CERTIFICATE',
   'tls-client-key-file': 'PRIVATE KEY',
   'tls-dh-params-file': 'PARAMETERS',

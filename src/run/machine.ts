@@ -20,6 +20,8 @@ export interface MachineShard {
   /** From 0. It is `count` or more for a shard that is being retired. */
   readonly index: number;
   readonly count: number;
+  /** Set if the machine has no cluster secret and is not meant for a cluster. Only its shards know it. */
+  readonly machineSecret?: string | undefined;
   /** The process id of the supervisor. */
   readonly supervisorId: number;
   /** Sets options at every shard. Resolves to the error reply if they are refused. */

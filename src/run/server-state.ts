@@ -69,6 +69,9 @@ export interface ShutdownRequest {
 /** Called by SHUTDOWN. Settles if the shutdown failed or was aborted, never if it succeeded. */
 export type Shutdown = (request: ShutdownRequest) => Promise<void>;
 
+/** Who can bypass the login of clients by joining the cluster (node/bus-access.ts). */
+export type BusExposure = 'none' | 'local-processes' | 'client-certificates';
+
 export class Server {
   readonly env: Env;
   readonly keyspace: Keyspace;
@@ -118,6 +121,8 @@ export class Server {
   readonly version: string;
   /** This node's part in a cluster, if it is configured for one. */
   cluster: ClusterFacade | undefined = undefined;
+  /** Set by the node if a cluster is configured. */
+  busExposure: () => BusExposure = () => 'none';
   /** Moves data between this node and servers of Redis; set by the node. */
   transfer: TransferControl | undefined = undefined;
   /** The links to other centres; set by the node. */

@@ -47,7 +47,11 @@ function clusterFields(server: Server): InfoFields {
   const enabled = ['cluster_enabled', Number(cluster !== undefined)] as const;
   if (cluster?.topology === undefined) return [enabled];
   const { shortOfReplicas } = slotCountsOf(cluster, cluster.topology);
-  return [enabled, ['cluster_slots_short_of_replicas', shortOfReplicas]];
+  return [
+    enabled,
+    ['cluster_slots_short_of_replicas', shortOfReplicas],
+    ['cluster_bus_exposure', server.busExposure()],
+  ];
 }
 
 function keyspaceFor(server: Server, client?: Client): InfoFields {

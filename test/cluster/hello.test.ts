@@ -22,6 +22,7 @@ import {
 
 interface SideOptions {
   readonly secret?: string;
+  readonly machineSecret?: string;
   readonly clusterId?: string;
   readonly versions?: { lowest: number; highest: number };
   readonly judge?: (peer: HelloPeer) => Judgement;
@@ -37,6 +38,7 @@ function side(role: HandshakeRole, options: SideOptions = {}): Handshake {
     clusterId: options.clusterId,
     instance: new Uint8Array(INSTANCE_BYTES).fill(name.charCodeAt(0)),
     secret: options.secret ?? 'secret',
+    machineSecret: options.machineSecret,
     ...(options.capabilities && { capabilities: options.capabilities }),
     ...(options.versions === undefined ? {} : { versions: options.versions }),
   };
@@ -220,4 +222,18 @@ void test('what a later version writes behind a HELLO is no hindrance', () => {
   assert.equal(outcome(meet(side('caller', own), side('called', own), longer).called), `refused ${refusal.SECRET}`);
   const step = side('called').take(longer(side('caller', own).begin(), 0));
   assert.equal(step.send?.method, helloStep.HELLO);
+});
+
+test('shards of one machine prove their machine secret, and use the cluster secret with others', () => {
+  const outcome = (caller: Handshake, called: Handshake): boolean[] => [
+    meet(caller, called).caller.at(-1)?.met !== undefined,
+    caller.isSameMachine,
+    called.isSameMachine,
+  ];
+  const shard = { machineSecret: 'ours' };
+  assert.deepEqual(outcome(side('caller', { ...shard, secret: 'x' }), side('called', shard)), [true, true, true]);
+  for (const other of [{}, { machineSecret: 'theirs' }]) {
+    assert.deepEqual(outcome(side('caller', other), side('called', shard)), [true, false, false]);
+    assert.deepEqual(outcome(side('caller', shard), side('called', other)), [true, false, false]);
+  }
 });

@@ -7,7 +7,7 @@ import type { Metric } from '../../server/metrics/exposition.ts';
 /** The supervisor starts a shard with this argument, followed by its index. */
 export const SHARD_FLAG = '--shard';
 
-export interface ShardSetup extends Pick<MachineShard, 'count'> {
+export interface ShardSetup extends Pick<MachineShard, 'count' | 'machineSecret'> {
   /** The configuration as the supervisor read it. The file may have been edited since. */
   readonly source: ConfigSource;
   /** What CONFIG SET has changed since. */

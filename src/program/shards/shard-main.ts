@@ -44,12 +44,13 @@ class Shard implements ShardCalls {
     void this.supervisor.call('loaded');
   }
 
-  async start({ source, changes, count, secret, supervised }: ShardSetup): Promise<void> {
+  async start({ source, changes, count, secret, machineSecret, supervised }: ShardSetup): Promise<void> {
     const { index, version, supervisor } = this;
     const config = (this.config = Config.of(source));
     const shard: MachineShard = {
       index,
       count,
+      machineSecret,
       supervisorId: process.ppid,
       setConfig: (settings) => supervisor.call('setConfig', settings),
       runOnOthers: (words, waits) => supervisor.call('runOnOthers', words, waits),

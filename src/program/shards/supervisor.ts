@@ -8,7 +8,7 @@ import type { Config } from '../../config/config.ts';
 import { type Env, messageOf, sleep } from '../../env/env.ts';
 import { type DirectoryLock, lockDirectory } from '../../env/lock.ts';
 import { makeWayForSocket } from '../../env/socket-file.ts';
-import { secretForShards } from '../../node/cluster-config.ts';
+import { secretsForShards, type ShardSecrets } from '../../node/cluster-config.ts';
 import { FIXED_OPTIONS } from './shard-config.ts';
 import type { ShardReply } from '../../run/machine.ts';
 import { type Metric, mergeMetrics } from '../../server/metrics/exposition.ts';
@@ -47,7 +47,7 @@ export class Supervisor implements Served {
   private readonly shards = new Map<number, ShardProcess>();
   private readonly settings: MachineConfig;
   private readonly resharding: Resharding;
-  private readonly secret: string;
+  private readonly secrets: ShardSecrets;
   private lock: DirectoryLock | undefined = undefined;
   private starting: Promise<void> | undefined = undefined;
   private isOpen = false;
@@ -56,7 +56,7 @@ export class Supervisor implements Served {
   constructor(options: SupervisorOptions) {
     const { env, config, count } = options;
     this.options = options;
-    this.secret = secretForShards(config, env.random);
+    this.secrets = secretsForShards(config, env.random);
     config.freeze(FIXED_OPTIONS);
     this.settings = new MachineConfig(config, env.log, async (settings) => {
       const asked = [...this.shards.values()].map(({ configured }) =>
@@ -136,7 +136,7 @@ export class Supervisor implements Served {
       source,
       changes: this.settings.changes,
       count,
-      secret: this.secret,
+      ...this.secrets,
       supervised,
     });
     const shard = new ShardProcess({

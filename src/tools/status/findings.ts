@@ -7,6 +7,7 @@ import { maxOf, pushAll } from '../../util/arrays.ts';
 import { bytesText } from '../../util/bytes.ts';
 import { HOT_PER_SECOND } from '../../config/hot-keys.ts';
 import { counted } from '../tool.ts';
+import { ofBusExposure } from './bus-exposure.ts';
 import { ofCentres } from './centres.ts';
 import { cli, clusterTool, type Finding, notice, problem } from './finding.ts';
 import { ofFollowing } from './following.ts';
@@ -54,6 +55,7 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
     ...ofCluster(facts),
     ...ofCentres(facts),
     ...ofLinks(facts),
+    ...ofBusExposure(nodes),
     ...ofMachines(nodes, asked),
     ...nodes.flatMap((node) => (isShardDown(node, nodes) ? [] : ofNode(node, facts, asked))),
     ...ofNotServing(facts),
