@@ -1,7 +1,7 @@
 /** `npm run shards`: machines with shards as real processes, through the changes and faults of their life. */
 
 import assert from 'node:assert/strict';
-import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -85,6 +85,43 @@ test('the directory of a release gets shards, and loses them again', async (cont
   context.after(() => single.stop());
   await checkKeys(port, KEYS);
   assert.equal(shardProcesses(single).size, 0);
+});
+
+test('a shard that was being retired gets its share back', async (context) => {
+  const [directory, port] = [scratch(), await freePorts(2)];
+  const [second, copy] = [join(directory, 'shards/1'), join(scratch(), 'copy')];
+  const run = async (shards: number, work: (machine: ServerProcess) => Promise<unknown>): Promise<void> => {
+    const machine = await machineFor(context, shards, { port, directory });
+    await work(machine);
+    assert.equal((await machine.stop()).code, 0);
+  };
+  const members = async (): Promise<string> => JSON.stringify(await call(port, 'KV.MEMBERS'));
+  const untilDivided = (): Promise<void> =>
+    until('both shards have their share', async () => (await members()).match(/"slots",8\d{3},/g)?.length === 2);
+
+  await run(2, async () => {
+    await untilDivided();
+    await call(port, 'KV.REBALANCE', 'PAUSE');
+  });
+  await run(1, () => until('the shard is drained', async () => /"weight","?0\b/.test(await members())));
+  await run(2, async () => {
+    await until('the shard has its weight', async () => !/"weight","?0\b/.test(await members()));
+    await call(port, 'KV.REBALANCE', 'RESUME');
+    await untilDivided();
+  });
+
+  // This time the machine stops after the shard has left the cluster, but before its directory is deleted.
+  cpSync(second, copy, { recursive: true });
+  await run(1, async () => {
+    await until('the shard is retired', async () => !existsSync(second));
+    await writeKeys(port, KEYS);
+  });
+  renameSync(copy, second);
+  await run(2, async (machine) => {
+    await until('the shard is replaced', async () => machine.output.includes('joined a cluster'));
+    await untilDivided();
+    await checkKeys(port, KEYS);
+  });
 });
 
 test('one machine grows to three, outlives one of them, and has it replaced', async (context) => {

@@ -51,6 +51,8 @@ export interface ShardCalls {
   whyNoShards(): Promise<string | undefined>;
   /** Sets the weight of the shard with this id to 0. */
   drain(nodeId: string): Promise<void>;
+  /** Undoes `drain`. Returns false if it is too late, because the shard has been forgotten. */
+  keep(nodeId: string): Promise<boolean>;
   forget(nodeId: string): Promise<void>;
   /** Joins the cluster of the member at this bus address. Requires: it is the only member of its own. */
   moveAlone(address: string): Promise<void>;

@@ -4,6 +4,7 @@
  * ```
  * add       the first shard can admit it ─▶ start it on an empty directory ─▶ it joins ─▶ slots move to it
  * retire    weight 0 ─▶ its slots move away ─▶ forget it ─▶ stop it ─▶ delete its directory
+ * keep      after an interrupted retirement: give it its weight back or, if it is forgotten, finish and add it again
  * move      retire all but the first ─▶ the first joins the other cluster ─▶ add the others again
  * ```
  *
@@ -13,6 +14,7 @@
  */
 
 import { type Env, messageOf, sleep } from '../../env/env.ts';
+import { must } from '../../util/assert.ts';
 import type { ShardCalls } from './calls.ts';
 import type { Channel } from './channel.ts';
 import type { ShardProcess } from './shard-process.ts';
@@ -38,6 +40,8 @@ export interface ReshardingOptions {
 export class Resharding {
   private readonly options: ReshardingOptions;
   private isMoving = false;
+  /** Settles once no shard is being kept any more. */
+  private keeping: Promise<unknown> = Promise.resolve();
 
   constructor(options: ReshardingOptions) {
     this.options = options;
@@ -56,8 +60,36 @@ export class Resharding {
     if (!this.isMoving) await Promise.all(missing().map((index) => this.options.startShard(index).started));
   }
 
+  /** Retires the surplus shards, and keeps the others. `found` are those that had a directory at the start. */
+  async resume(found: readonly number[]): Promise<void> {
+    const { count } = this.options;
+    const kept = found.filter((index) => index < count).map((index) => this.keep(index));
+    this.keeping = Promise.allSettled(kept);
+    await Promise.all([...kept, this.retireFrom(count)]);
+  }
+
+  /** An earlier run may have begun to retire this shard. */
+  private async keep(index: number): Promise<void> {
+    const { env, shards } = this.options;
+    const isMember = await this.persist(`cannot confirm yet that shard ${index} is a member`, async () => {
+      const { nodeId } = await this.channelOf(index).call('state');
+      return await this.channelOf(0).call('keep', nodeId);
+    });
+    if (isMember) return;
+    env.log.info('a shard has left the cluster; replacing it with a new one', { shard: index });
+    await this.untilEmpty(index);
+    await this.options.removeShard(must(shards.get(index), 'only this method removes a shard that is being kept'));
+    await this.addMissing();
+  }
+
+  private untilEmpty(index: number): Promise<void> {
+    return this.persist(`waiting to retire shard ${index}`, async () => {
+      if ((await this.channelOf(index).call('state')).holdsData) throw new Error('it still holds keys');
+    });
+  }
+
   /** Retires the shards from this index on. */
-  async retireFrom(first: number): Promise<void> {
+  private async retireFrom(first: number): Promise<void> {
     const { env, shards } = this.options;
     const retired = [...shards.values()].filter(({ index }) => index >= first);
     if (retired.length === 0) return;
@@ -67,16 +99,12 @@ export class Resharding {
         const { nodeId } = await this.channelOf(index).call('state');
         await this.channelOf(0).call(step, nodeId);
       });
-    const emptied = (index: number): Promise<void> =>
-      this.persist(`waiting to retire shard ${index}`, async () => {
-        if ((await this.channelOf(index).call('state')).holdsData) throw new Error('it still holds keys');
-      });
     for (const { index } of retired) await tell('drain', index);
     for (const { index } of retired) {
-      await emptied(index);
+      await this.untilEmpty(index);
       await tell('forget', index);
     }
-    await Promise.all(retired.map((shard) => emptied(shard.index).then(() => this.options.removeShard(shard))));
+    await Promise.all(retired.map((shard) => this.untilEmpty(shard.index).then(() => this.options.removeShard(shard))));
     env.log.info('the retired shards are gone', { shards: shards.size });
   }
 
@@ -97,6 +125,7 @@ export class Resharding {
   /** A key that is written in the meantime moves to the first shard, which then refuses to leave. */
   private async move(address: string): Promise<void> {
     try {
+      await this.keeping;
       await this.retireFrom(1);
       await this.channelOf(0).call('moveAlone', address);
     } finally {
@@ -113,13 +142,12 @@ export class Resharding {
   }
 
   /** Repeats `step` until it succeeds. Rejects only if the machine is stopping. */
-  private async persist(what: string, step: () => Promise<void>): Promise<void> {
+  private async persist<T>(what: string, step: () => Promise<T>): Promise<T> {
     const { timers, log } = this.options.env;
     let logged = '';
     for (let delayMs = FIRST_RETRY_MS; !this.options.isStopping(); delayMs = Math.min(LONGEST_RETRY_MS, 2 * delayMs)) {
       try {
-        await step();
-        return;
+        return await step();
       } catch (error) {
         const reason = messageOf(error);
         if (delayMs >= LOGGED_RETRY_MS && reason !== logged) log.warn(what, { reason: (logged = reason) });

@@ -125,6 +125,10 @@ class Shard implements ShardCalls {
     return this.cluster.drain(nodeId);
   }
 
+  keep(nodeId: string): Promise<boolean> {
+    return this.cluster.keepShard(nodeId);
+  }
+
   forget(nodeId: string): Promise<void> {
     return this.cluster.forget(nodeId);
   }

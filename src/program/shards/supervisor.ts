@@ -93,10 +93,8 @@ export class Supervisor implements Served {
     this.lock = await lockDirectory(shardsDirectory(directory));
     if (config.get('unixsocket') !== '') await makeWayForSocket(resolve(config.get('unixsocket')));
     const first = this.startShard(0).started;
-    const stored = Promise.all([
-      first,
-      ...storedShards(env.disk, directory).map((index) => this.startShard(index).started),
-    ]);
+    const found = storedShards(env.disk, directory);
+    const stored = Promise.all([first, ...found.map((index) => this.startShard(index).started)]);
     await Promise.race([first, stored]);
     const added = first.then(() => this.resharding.addMissing());
     await Promise.race([
@@ -107,8 +105,8 @@ export class Supervisor implements Served {
     this.isOpen = true;
     const staying = [...this.shards.values()].filter(({ index }) => index < count);
     await Promise.all(staying.map(async ({ serving }) => serving?.call('openClients')));
-    this.resharding.retireFrom(count).catch((error: unknown) => {
-      if (!this.isStopping) env.log.error('failed to retire a shard', { reason: messageOf(error) });
+    this.resharding.resume(found).catch((error: unknown) => {
+      if (!this.isStopping) env.log.error('failed to change the number of shards', { reason: messageOf(error) });
     });
   }
 
@@ -152,7 +150,8 @@ export class Supervisor implements Served {
   }
 
   private async removeShard(shard: ShardProcess): Promise<void> {
-    await shard.stop(false);
+    // It does not matter how the process ends, because it holds no data.
+    await shard.stop(false).catch(() => {});
     this.shards.delete(shard.index);
     discardShard(this.options.env.disk, this.options.config.get('dir'), shard.index);
   }

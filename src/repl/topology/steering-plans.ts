@@ -120,6 +120,18 @@ export function addingShard(
   return [added, steer({ configured: [...steering.configured, { ...configured, id: nextId }] })];
 }
 
+/**
+ * Ends the retirement of a shard that its machine wants to keep after all, by giving it the weight of the machine's first
+ * shard again. A machine that has been drained as a whole stays drained. This plan does not need the feature `steering`.
+ */
+export function keepingShard(identity: string): TopologyPlan {
+  return ({ members }) => {
+    const shard = members.find((member) => member.identity === identity);
+    const weight = members.find((member) => member.identity === shard?.machine)?.weight ?? 0;
+    return shard?.weight === 0 && weight > 0 ? [{ kind: 'change-member', member: { ...shard, weight } }] : [];
+  };
+}
+
 /** `members` has the new entry of each member of the document, in the same order. */
 function changesTo(topology: Topology, replicas: number, members: readonly Member[]): TopologyChange[] {
   const changes: TopologyChange[] = replicas === topology.replicas ? [] : [{ kind: 'set-replicas', replicas }];

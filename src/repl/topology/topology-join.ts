@@ -269,6 +269,8 @@ export class TopologyJoin {
   private warnOfNoWeight({ members }: Topology): void {
     const own = members.find(({ id }) => id === this.keeper.self);
     if (own?.weight !== 0 || this.options.entry.weight === 0) return;
+    // The supervisor has drained this shard, and either retires it or gives it its weight back.
+    if (members.some(({ identity, weight }) => identity === own.machine && weight > 0)) return;
     this.env.log.warn(
       'this node was drained and keeps weight 0; to use it again, give it a weight with kvorum cluster add',
     );

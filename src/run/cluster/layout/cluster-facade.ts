@@ -12,6 +12,7 @@ import { monotonicMs, sleep, type Env } from '../../../env/env.ts';
 import type { CentreForget } from '../../../repl/topology/centre-forget.ts';
 import type { RebalanceControl } from '../../../repl/topology/rebalance-control.ts';
 import type { Leaving } from '../../../repl/topology/leaving.ts';
+import { keepingShard } from '../../../repl/topology/steering-plans.ts';
 import { draining, forgetMember } from '../../../repl/topology/topology-forget.ts';
 import type { TopologyJoin } from '../../../repl/topology/topology-join.ts';
 import type { TopologyKeeper } from '../../../repl/topology/topology-keeper.ts';
@@ -187,6 +188,14 @@ export class ClusterFacade {
   /** Sets a member's weight to 0. Rejects with `TopologyError`. */
   async drain(name: string): Promise<void> {
     await this.register.change(draining(name), this.nowMs() + FORGET_TIMEOUT_MS);
+  }
+
+  /** Undoes `drain` for a shard. Resolves to false if it has been forgotten already. Rejects with `TopologyError`. */
+  async keepShard(name: string): Promise<boolean> {
+    // The shards of a machine that has been removed from its cluster stay as they are.
+    if (this.self === 0) return true;
+    const { members } = await this.register.change(keepingShard(name), this.nowMs() + FORGET_TIMEOUT_MS);
+    return members.some(({ identity }) => identity === name);
   }
 
   /** Implements CLUSTER FORGET for another member. Rejects with `TopologyError`. */
