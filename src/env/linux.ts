@@ -7,7 +7,7 @@
 
 import { createRequire } from 'node:module';
 import { constants } from 'node:os';
-import type Koffi from 'koffi';
+import { messageOf } from './env.ts';
 
 export const PAGE_BYTES = 4096;
 
@@ -33,8 +33,15 @@ const UNSUPPORTED: ReadonlySet<number> = new Set([
 
 type Call = (...args: readonly (number | bigint | ArrayBufferView)[]) => number;
 
+/** The part of koffi that is used. Its own types are not imported, so that the project also builds without it. */
+interface Koffi {
+  load(path: null): { func(prototype: string): Call };
+  address(bytes: Uint8Array): bigint;
+  errno(): number;
+}
+
 export class Linux {
-  readonly #koffi: typeof Koffi;
+  readonly #koffi: Koffi;
   readonly #preadv2: Call;
   readonly #fadvise: Call;
   readonly #syncFileRange: Call;
@@ -47,9 +54,9 @@ export class Linux {
   /** One `struct iovec`: an address and a length. */
   readonly #vector = new BigUint64Array(2);
 
-  constructor(koffi: typeof Koffi) {
+  constructor(koffi: Koffi) {
     const library = koffi.load(null);
-    const declare = (prototype: string): Call => library.func(prototype) as Call;
+    const declare = (prototype: string): Call => library.func(prototype);
     this.#koffi = koffi;
     this.#preadv2 = declare('long preadv2(int, void *, int, int64_t, int)');
     this.#fadvise = declare('int posix_fadvise(int, int64_t, int64_t, int)');
@@ -121,20 +128,28 @@ export class Linux {
   }
 }
 
-let loaded: { readonly calls: Linux | undefined } | undefined;
+/** The calls, or the reason why there are none. */
+let loaded: Linux | string | undefined;
 
 /** Loads the calls on first use, once in each thread. */
 export function linux(): Linux | undefined {
-  loaded ??= { calls: load() };
-  return loaded.calls;
+  loaded ??= load();
+  return typeof loaded === 'string' ? undefined : loaded;
 }
 
-function load(): Linux | undefined {
+/** Returns why `linux()` returns undefined, in one line, or undefined if it does not. */
+export function whyNoKoffi(): string | undefined {
+  loaded ??= load();
+  return typeof loaded === 'string' ? loaded : undefined;
+}
+
+function load(): Linux | string {
+  const { platform, arch } = process;
   // The constants and the layout of `struct iovec` above are those of these two architectures.
-  if (process.platform !== 'linux' || !['x64', 'arm64'].includes(process.arch)) return undefined;
+  if (platform !== 'linux' || !['x64', 'arm64'].includes(arch)) return `Kvorum does not use it on ${platform} ${arch}`;
   try {
-    return new Linux(createRequire(import.meta.url)('koffi') as typeof Koffi);
-  } catch {
-    return undefined;
+    return new Linux(createRequire(import.meta.url)('koffi') as Koffi);
+  } catch (error) {
+    return messageOf(error).replace(/[\r\n].*/s, '');
   }
 }

@@ -5,7 +5,7 @@ import { arch, constants, networkInterfaces, release, setPriority, totalmem, typ
 import { getHeapStatistics } from 'node:v8';
 import type { Machine, MachineShard } from '../run/machine.ts';
 import { readBootId, readFileLimit, readThreadCpu } from '../env/boot.ts';
-import { linux } from '../env/linux.ts';
+import { linux, whyNoKoffi } from '../env/linux.ts';
 import { collectGarbage } from '../env/v8-flags.ts';
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' };
@@ -26,6 +26,7 @@ export function readMachine(supervisor: string, budgetBytes = 0, shard?: Machine
     system: `${type()} ${release()} ${ARCHITECTURES[arch()] ?? arch()}`,
     executable: process.execPath,
     runtime: `node ${process.version}`,
+    koffiError: whyNoKoffi(),
     totalMemoryBytes: totalmem(),
     memoryLimitBytes,
     heapLimitBytes: Math.min(getHeapStatistics().heap_size_limit, memoryLimitBytes),

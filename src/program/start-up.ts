@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import type { Config } from '../config/config.ts';
 import { OptionError } from '../config/option.ts';
 import type { Log } from '../env/env.ts';
+import { whyNoKoffi } from '../env/linux.ts';
 import { localHostOf } from '../node/cluster-config.ts';
 import type { Node } from '../node/node.ts';
 
@@ -42,6 +43,7 @@ export function announce(log: Log, node: Node, config: Config, version: string):
     appendfsync: config.get('appendfsync'),
     keys: countRows(node),
   });
+  warnOfNoKoffi(log);
   const [address] = node.addresses;
   if (address === undefined) {
     log.info('port is 0: not listening for clients');
@@ -63,7 +65,14 @@ export function announceShards(log: Log, config: Config, { version, count }: { v
     appendfsync: config.get('appendfsync'),
     shards: count,
   });
+  warnOfNoKoffi(log);
   announceReady(log, config, localHostOf(config), port);
+}
+
+function warnOfNoKoffi(log: Log): void {
+  const reason = whyNoKoffi();
+  if (reason === undefined) return;
+  log.warn('the optional native module koffi did not load; reads that miss the block cache will be slower', { reason });
 }
 
 function passwordFlag(config: Config): string {

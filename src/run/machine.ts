@@ -44,6 +44,8 @@ export interface Machine {
   readonly system: string;
   readonly executable: string;
   readonly runtime: string;
+  /** Why the optional native module koffi did not load, if it did not. */
+  readonly koffiError?: string | undefined;
   readonly totalMemoryBytes: number;
   /** What the process may use: the least of the machine's memory, its container's limit and `memory-budget`. */
   readonly memoryLimitBytes: number;

@@ -349,6 +349,8 @@ export function kvorumFields(server: Server): InfoFields {
     ['kvorum_version', server.version],
     ['node_id', server.nodeId],
     ['runtime', server.machine.runtime],
+    ['koffi_loaded', Number(server.machine.koffiError === undefined)],
+    ['koffi_error', server.machine.koffiError ?? ''],
     ['stored_features', server.keyspace.features.names.join(',')],
     ['appendfsync', server.config.get('appendfsync')],
     ['writes_refused', server.keyspace.store.refusal?.code ?? 'no'],

@@ -18,6 +18,7 @@ const MICROSECONDS = 1e-6;
 const MILLISECONDS = 1e-3;
 
 const FIELDS: Readonly<Record<string, Described>> = {
+  koffi_loaded: { type: 'gauge', help: '0 if the native module koffi did not load, which makes reads slower' },
   rows_to_copy: { type: 'gauge', help: 'keys that this node still has to copy from other replicas' },
   slots_to_compare: { type: 'gauge', help: 'slots that still have to be compared with other replicas' },
   hints_waiting: { type: 'gauge', help: 'hints stored on this node for unreachable replicas' },
@@ -138,6 +139,7 @@ const LEFT_OUT = new Set([
   'kvorum_version',
   'node_id',
   'runtime',
+  'koffi_error',
   'stored_features',
   'appendfsync',
   'cluster_id',
