@@ -114,6 +114,8 @@ export class SystemRows {
    * undefined if the read fails.
    */
   private async valueOf(key: Uint8Array): Promise<{ value: Uint8Array; stamp: number } | undefined> {
+    // A member may ask a node to read again that is still joining.
+    if (this.server.cluster?.topology === undefined) return undefined;
     const row = rowNameOf(SYSTEM_DATABASE, key, 0, key.length);
     const read = await this.reader.readLater(row, { level: QUORUM, elements: 'whole', deadlineMs: this.deadlineMs() });
     if (read.kind !== 'done') return undefined;
