@@ -1,7 +1,7 @@
 /**
  * The guarantee of SCAN: what is there from the start of a scan to its end is returned at least once, and what never was
  * there is not, whatever else is written meanwhile. On Kvorum also across a kill -9 in the middle of the scan. With
- * KVORUM_TEST_ORACLE=1 the program runs on redis-server as well.
+ * `npm run check` the program runs on redis-server as well.
  */
 
 import assert from 'node:assert/strict';

@@ -1,6 +1,6 @@
 /**
  * BullMQ and Bull in full, on one node and on three: each step must say what it says on redis-server, which runs the same
- * program first with KVORUM_TEST_ORACLE=1. KVORUM_QUEUE_JOBS: jobs of each kind.
+ * program first in `npm run check`. KVORUM_QUEUE_JOBS: jobs of each kind.
  */
 
 import assert from 'node:assert/strict';
@@ -9,6 +9,7 @@ import { type ClusterProcess, startCluster } from '../support/cluster-process.ts
 import { startRedis } from '../support/redis-process.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { bullmqRange, bullRange, type Transcript } from './queue-programs.ts';
+import { AS_ORACLE } from './both-servers.ts';
 
 const JOBS = Number(process.env['KVORUM_QUEUE_JOBS'] ?? 30);
 const TIMEOUT_MS = 120_000 + 1_000 * JOBS;
@@ -99,16 +100,14 @@ function queues(prefix: string, port: () => number): void {
   });
 }
 
-if (process.env['KVORUM_TEST_ORACLE'] === '1') {
-  describe('on redis-server', () => {
-    let server: ServerProcess;
-    before(async () => {
-      server = await startRedis({ flags: [] });
-    });
-    after(() => server.stop());
-    queues('bull', () => server.port);
+describe('on redis-server', AS_ORACLE, () => {
+  let server: ServerProcess;
+  before(async () => {
+    server = await startRedis({ flags: [] });
   });
-}
+  after(() => server.stop());
+  queues('bull', () => server.port);
+});
 
 describe('on one node', () => {
   let server: ServerProcess;

@@ -10,12 +10,13 @@ import { startCluster } from '../support/cluster-process.ts';
 import { loadScript, runBlockOn } from '../support/command-script.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { long } from '../support/long-tests.ts';
 
 /** Too long to be stored in the head. */
 const LONG = `{"n":1,"text":"${'x'.repeat(200_000)}"}`;
 
 /** Forming a cluster takes longer than all other tests here together. */
-const skip = process.env['KVORUM_JSON_CLUSTER'] === undefined && 'set KVORUM_JSON_CLUSTER=1 to run it';
+const { skip } = long();
 
 let server: ServerProcess;
 let client: RawClient;

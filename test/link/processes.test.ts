@@ -12,9 +12,10 @@ import { RawClient } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
 import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { trusted } from '../support/tls-identity.ts';
+import { long } from '../support/long-tests.ts';
 
 const PASSWORD = 'for-clients';
-const skip = process.env['KVORUM_LINK_TESTS'] !== 'all' && 'it runs with KVORUM_LINK_TESTS=all';
+const { skip } = long();
 const directory = mkdtempSync(join(tmpdir(), 'kvorum-links-'));
 const servers: ServerProcess[] = [];
 

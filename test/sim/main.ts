@@ -8,13 +8,14 @@ import { commandLine, refuse } from '../support/command-line.ts';
 import { applyMutant, hunt, useSlots } from './node/mutant-run.ts';
 import { mutantOf, mutants } from './node/mutants.ts';
 import { transactionMutants } from './transaction/mutants.ts';
+import { combinedMutants } from './node/combined-mutants.ts';
 
 const HELP = `npm run sim -- [options]
   --nodes N        whole nodes of the product; without it the engine alone
   --slots N        a power of two: so many slots instead of 16384, which saves most of a seed's time
   --purges         whole nodes, long absences, late hints and deleted rows that are removed
   --one-copy       whole nodes with a replication factor of 1, as the shards of a single machine are
-  --combined       whole nodes; each seed combines workloads with power loss, clean stops and snapshots, on 3 or 5 nodes
+  --combined       whole nodes; each seed combines features and faults, on 3 or 5 nodes or in linked centres
   --transactions   transactions over simulated rows
   --seed S         the first seed (default 1)
   --seeds N        how many (default 1000 of the engine, else 100)
@@ -59,9 +60,16 @@ async function run(): Promise<boolean> {
   }
   if (mutant === 'all') return huntAll(seeds);
   if (mutant !== undefined) {
-    breakProduct(mutant, mutants);
+    breakProduct(mutant, combined ? { ...mutants, ...combinedMutants } : mutants);
     const { huntSeeds } = await import('./node/main.ts');
-    return huntSeeds({ ...common, seeds, mutant: mutantOf(mutant), trace, combined });
+    return huntSeeds({
+      ...common,
+      seeds,
+      mutant: mutantOf(mutant),
+      trace,
+      combined,
+      needs: combinedMutants[mutant]?.needs,
+    });
   }
   if ((values.nodes !== undefined || combined) && !values.engine) {
     const { runNodeSeeds } = await import('./node/main.ts');

@@ -14,6 +14,8 @@ interface Probe {
   /** What the command must print. */
   readonly output?: RegExp;
   readonly debianPackage: string;
+  /** Whether only suites of `npm run check` need it. */
+  readonly isForSuites?: boolean;
 }
 
 const PROBES = {
@@ -31,9 +33,18 @@ const PROBES = {
   promtool: { command: ['promtool', '--version'], debianPackage: 'prometheus' },
   stdbuf: { command: ['stdbuf', '--version'], debianPackage: 'coreutils' },
   tar: { command: ['tar', '--version'], debianPackage: 'tar' },
+  chromium: { command: ['chromium', '--version'], debianPackage: 'chromium', isForSuites: true },
+  /** They also need root. */
+  'network namespaces': {
+    command: ['unshare', '--net', 'ip', 'link'],
+    debianPackage: 'iproute2',
+    isForSuites: true,
+  },
 } as const satisfies Record<string, Probe>;
 
 export type Program = keyof typeof PROBES;
+
+const OF_TESTS = (Object.keys(PROBES) as Program[]).filter((program) => !('isForSuites' in PROBES[program]));
 
 export const PROGRAMS_ARE_REQUIRED = process.env['KVORUM_TEST_REQUIRE_PROGRAMS'] === '1';
 
@@ -51,7 +62,7 @@ export function isInstalled(program: Program): boolean {
 }
 
 /** Names the missing ones among `programs` and says how to install them. Returns undefined if none is missing. */
-export function describeMissing(programs = Object.keys(PROBES) as readonly Program[]): string | undefined {
+export function describeMissing(programs: readonly Program[] = OF_TESTS): string | undefined {
   const missing = programs.filter((program) => !isInstalled(program));
   if (missing.length === 0) return undefined;
   const packages = new Set(missing.map((program) => PROBES[program].debianPackage));

@@ -1,14 +1,17 @@
 /** Linked centres in directed scenarios, and one run with random faults. */
 
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
 import type { Machine } from '../node/machine.ts';
 import { patched } from '../node/mutant-loader.ts';
-import { scenario } from '../node/scenario.ts';
+import { longScenario, scenario } from '../node/scenario.ts';
 import { linkMutants } from './mutants.ts';
 import { runScene, settingOf } from './scene.ts';
 import { addressOf, type Centre, fieldsOf, World } from './world.ts';
+import { long } from '../../support/long-tests.ts';
 
 async function pair(seed: number, isCluster = false): Promise<{ world: World; a: Centre; b: Centre }> {
   const world = new World(seed);
@@ -192,47 +195,46 @@ scenario('a forgotten centre stays out, and what it had sent to one peer spreads
 });
 
 // A cluster costs more than the other scenarios together.
-if (process.env['KVORUM_LINK_TESTS'] === 'all') {
-  scenario('a link leaves a node that is cut off from its cluster', async (seed) => {
-    const { world, a, b } = await pair(seed, true);
-    for (const isolated of a.machines) {
-      const others = { ...a, machines: a.machines.filter((machine) => machine !== isolated) };
-      world.cut({ ...a, machines: [isolated] }, others);
-      await world.insist(b, 'SET', 'crdt:key', isolated.name);
-      await world.until('it arrives', async () => (await world.ask(others, 'GET', 'crdt:key')) === isolated.name);
-      world.network.mendAll();
-    }
-  });
+longScenario('a link leaves a node that is cut off from its cluster', async (seed) => {
+  const { world, a, b } = await pair(seed, true);
+  for (const isolated of a.machines) {
+    const others = { ...a, machines: a.machines.filter((machine) => machine !== isolated) };
+    world.cut({ ...a, machines: [isolated] }, others);
+    await world.insist(b, 'SET', 'crdt:key', isolated.name);
+    await world.until('it arrives', async () => (await world.ask(others, 'GET', 'crdt:key')) === isolated.name);
+    world.network.mendAll();
+  }
+});
 
-  scenario('unsent keys move with their slots, and the floor rises afterwards', async (seed) => {
-    const { world, a: before, b } = await pair(seed, true);
-    await assertRefused(world, before, 'FLUSHALL', /is linked/);
-    await world.insist(before, 'KV.LINK', 'PAUSE', 'b');
-    const keys = Array.from({ length: 40 }, (_, i) => `crdt:${i}`);
-    await world.insist(before, 'MSET', ...keys.flatMap((key) => [key, key]));
-    const a = await world.grow(before);
-    assert.equal((await world.linksOf(a))[0]?.get('unsent-keys'), keys.length);
-    await world.insist(a, 'KV.LINK', 'RESUME', 'b');
-    await world.converge([a, b]);
-    assert.deepEqual(await world.ask(b, 'MGET', ...keys), keys);
-    await world.passFloor([a, b]);
-  });
+longScenario('unsent keys move with their slots, and the floor rises afterwards', async (seed) => {
+  const { world, a: before, b } = await pair(seed, true);
+  await assertRefused(world, before, 'FLUSHALL', /is linked/);
+  await world.insist(before, 'KV.LINK', 'PAUSE', 'b');
+  const keys = Array.from({ length: 40 }, (_, i) => `crdt:${i}`);
+  await world.insist(before, 'MSET', ...keys.flatMap((key) => [key, key]));
+  const a = await world.grow(before);
+  assert.equal((await world.linksOf(a))[0]?.get('unsent-keys'), keys.length);
+  await world.insist(a, 'KV.LINK', 'RESUME', 'b');
+  await world.converge([a, b]);
+  assert.deepEqual(await world.ask(b, 'MGET', ...keys), keys);
+  await world.passFloor([a, b]);
+});
 
-  scenario('a link survives the loss of the node whose address was given', async (seed) => {
-    const { world, a, b } = await pair(seed, true);
-    a.machines[0]?.end('power cut');
-    const keys = Array.from({ length: 12 }, (_, i) => `crdt:${i}`);
-    for (const key of keys) for (const centre of [a, b]) await world.insist(centre, 'SADD', key, centre.name);
-    await world.converge([a, b]);
-    for (const key of keys) for (const centre of [a, b]) assert.equal(await world.ask(centre, 'SCARD', key), 2);
-    const holders = fieldsOf(await world.ask(a, 'KV.LINK', 'STATUS')).get('floor-held-by');
-    assert.match(String(holders), /node 10.0.0.1:6379/);
-  });
-}
+longScenario('a link survives the loss of the node whose address was given', async (seed) => {
+  const { world, a, b } = await pair(seed, true);
+  a.machines[0]?.end('power cut');
+  const keys = Array.from({ length: 12 }, (_, i) => `crdt:${i}`);
+  for (const key of keys) for (const centre of [a, b]) await world.insist(centre, 'SADD', key, centre.name);
+  await world.converge([a, b]);
+  for (const key of keys) for (const centre of [a, b]) assert.equal(await world.ask(centre, 'SCARD', key), 2);
+  const holders = fieldsOf(await world.ask(a, 'KV.LINK', 'STATUS')).get('floor-held-by');
+  assert.match(String(holders), /node 10.0.0.1:6379/);
+});
 
 scenario('three single nodes agree after a short run with random faults', async (seed) => {
   const setting = {
     ...settingOf(seed),
+    centres: 3,
     hasCluster: false,
     hasLargeSet: false,
     losesCentre: false,
@@ -250,3 +252,11 @@ void test('every mutant fits the compiled product', () => {
     assert.notEqual(patched(source, mutant), source);
   }
 });
+
+for (const [name, { seed }] of Object.entries(linkMutants)) {
+  void test(`the wrong product ${name} is caught`, long(), () => {
+    const main = fileURLToPath(new URL('main.js', import.meta.url));
+    const words = [main, '--mutant', name, '--seed', String(seed), '--seeds', '40'];
+    assert.match(spawnSync(process.execPath, words, { encoding: 'utf8' }).stdout, /^seed \d+ fails:/m);
+  });
+}

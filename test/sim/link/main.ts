@@ -6,7 +6,7 @@ import { linkMutants } from './mutants.ts';
 
 const HELP = `npm run sim:links -- [--seed S] [--seeds N] [--slots N] [--mutant NAME] [--trace]
 
-Simulates three linked centres. It stops at the first seed that fails, and then exits with 1.
+Simulates two or three linked centres. It stops at the first seed that fails, and then exits with 1.
 Mutants: ${Object.keys(linkMutants).join(', ')}`;
 
 const { values } = commandLine(

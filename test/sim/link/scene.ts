@@ -1,4 +1,4 @@
-/** One run with three linked centres: clients write everywhere while faults are injected, and then all must agree. */
+/** One run with two or three linked centres: clients write everywhere while faults are injected, and then all must agree. */
 
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import { sleep } from '../../../src/env/env.ts';
@@ -11,8 +11,9 @@ import { must } from '../../../src/util/assert.ts';
 import { latin1 } from '../../../src/util/bytes.ts';
 import type { Machine } from '../node/machine.ts';
 import { Prng } from '../prng.ts';
-import { Workload } from './workload.ts';
+import { CREATE_INDEX, Workload } from './workload.ts';
 import { type Centre, World } from './world.ts';
+import { RELINKED_PREFIX } from './transitions.ts';
 
 /** Longer than a connection may be silent, plus the time that the floor needs to pass a change. */
 const LONG_FAULT_MS = 25_000;
@@ -21,11 +22,15 @@ const LONG_FAULT_MS = 25_000;
 const UNSYNCED_MS = 3_000;
 
 export interface Setting {
+  readonly centres: number;
   readonly hasCluster: boolean;
   readonly hasProxies: boolean;
   readonly hasLargeSet: boolean;
   /** One centre is destroyed, forgotten and replaced by an empty one. */
   readonly losesCentre: boolean;
+  /** The policy of some counters is removed and set again. */
+  readonly relinks: boolean;
+  readonly missChance: number;
   readonly appendfsync: string;
   readonly oneWayMs: number;
   readonly thinkMs: number;
@@ -37,11 +42,15 @@ export interface Setting {
 
 export function settingOf(seed: number): Setting {
   const random = new Prng(seed).split('setting');
+  const centres = random.pick([2, 3, 3, 3]);
   return {
+    centres,
     hasCluster: random.chance(0.4),
     hasProxies: random.chance(0.6),
     hasLargeSet: random.chance(0.3),
-    losesCentre: random.chance(0.3),
+    losesCentre: centres === 3 && random.chance(0.3),
+    relinks: random.chance(0.4),
+    missChance: random.pick([0, 0.02, 0.3]),
     appendfsync: random.pick(['always', 'everysec']),
     oneWayMs: random.pick([1, 30, 100]),
     thinkMs: random.pick([150, 400]),
@@ -86,10 +95,17 @@ class Scene {
   async run(): Promise<string[]> {
     const { world, workload, centres, setting } = this;
     // Clients write from the start, so a centre already has data when it is linked.
-    for (const name of ['a', 'b', 'c']) await this.join(name, name === 'a' && setting.hasCluster);
-    if (setting.runMs >= LONG_FAULT_MS) this.faults.push(this.cutOneWay(...this.twoCentres(), LONG_FAULT_MS));
+    for (const name of ['a', 'b', 'c'].slice(0, setting.centres))
+      await this.join(name, name === 'a' && setting.hasCluster);
+    this.clients.push(this.refillSets());
+    if (setting.runMs >= LONG_FAULT_MS) {
+      // The first sets have expired by then, and some of them are refilled behind the cut.
+      await world.loop.advance(this.random.between(0, 8_000));
+      this.faults.push(this.cutOneWay(...this.twoCentres(), LONG_FAULT_MS));
+    }
     await this.inject(setting.runMs / 2);
     if (setting.losesCentre) await this.replaceCentre();
+    if (setting.relinks) this.clients.push(workload.transitions.relink(centres));
     await this.inject(setting.runMs / 2);
     this.isRunning = false;
     await world.loop.settle(Promise.all([...this.clients, ...this.faults]));
@@ -102,6 +118,15 @@ class Scene {
     return [...(await workload.judge(centres)), ...(await this.leftovers())];
   }
 
+  private async refillSets(): Promise<void> {
+    const refills: Promise<void>[] = [];
+    while (this.isRunning) {
+      refills.push(this.workload.transitions.refill(this.centres, refills.length));
+      await sleep(this.world.life, this.random.between(200, 2_000));
+    }
+    await Promise.all(refills);
+  }
+
   private async join(name: string, isCluster: boolean): Promise<void> {
     const { world, setting, centres, random } = this;
     const centre = await world.open(name, {
@@ -109,7 +134,10 @@ class Scene {
       appendfsync: setting.appendfsync,
       directives: { 'link-compare-interval': String(setting.compareSeconds) },
       skewMs: random.between(-100, 100),
+      missChance: setting.missChance,
     });
+    await world.insist(centre, 'KV.POLICY', 'SET', RELINKED_PREFIX, 'conflict', 'crdt');
+    await world.insist(centre, ...CREATE_INDEX);
     const others = [...centres];
     centres.push(centre);
     this.clients.push(this.workload.run(centre, setting.thinkMs, () => this.isRunning && centres.includes(centre)));

@@ -106,6 +106,15 @@ export const LARGE_SET: TokenType = {
   removeOne: (key, token) => ['SREM', key, token + PADDING],
 };
 
+/** A set that has expired, and is filled again. Its member `old` is no token. */
+export const REFILLED: TokenType = {
+  ...collection,
+  name: 'crdt:refilled',
+  add: (key, tokens) => ['SADD', key, ...tokens.map(String)],
+  read: (key) => ['SMEMBERS', key],
+  tokensIn: (reply) => numbersIn(reply).filter((token) => !Number.isNaN(token)),
+};
+
 /** A key that is written with a deadline. Its one token counts as added once some centre has removed the deadline. */
 export const RENEWED: TokenType = {
   name: 'crdt:renewed',

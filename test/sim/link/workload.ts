@@ -5,10 +5,14 @@ import type { Machine } from '../node/machine.ts';
 import type { Prng } from '../prng.ts';
 import { LARGE_SET, RENEWED, TOKEN_TYPES, TokenKey } from './tokens.ts';
 import type { Centre, Command, World } from './world.ts';
+import { Transitions } from './transitions.ts';
 
 /** Keys that change their type, and keys that expire. Only the agreement of the centres is checked for them. */
 const MIXED = ['crdt:mixed:0', 'crdt:mixed:1'];
 const EXPIRING = ['crdt:expiring:0', 'crdt:expiring:1'];
+
+const INDEXED = ['crdt:doc:0', 'crdt:doc:1', 'crdt:doc:2'];
+export const CREATE_INDEX = 'FT.CREATE colours ON HASH PREFIX 1 crdt:doc: SCHEMA colour TAG'.split(' ');
 
 /** Every write gives this key a deadline, so it must be gone in the end. */
 const DOOMED = 'crdt:doomed';
@@ -19,11 +23,13 @@ const READS: Readonly<Record<string, (key: string) => Command>> = {
   string: (key) => ['GET', key],
   hash: (key) => ['HGETALL', key],
   set: (key) => ['SMEMBERS', key],
+  'ReJSON-RL': (key) => ['JSON.GET', key],
   zset: (key) => ['ZRANGE', key, '0', '-1', 'WITHSCORES'],
 };
 
 export class Workload {
   acknowledged = 0;
+  readonly transitions: Transitions;
   private readonly world: World;
   private readonly random: Prng;
   private readonly keys: TokenKey[];
@@ -32,6 +38,7 @@ export class Workload {
 
   constructor(world: World, hasLargeSet: boolean) {
     this.world = world;
+    this.transitions = new Transitions(world);
     this.random = world.random.split('workload');
     const types = [...TOKEN_TYPES, ...TOKEN_TYPES, ...(hasLargeSet ? [LARGE_SET] : [])];
     this.keys = types.map((type, i) => new TokenKey(type, `${type.name}:${i}`));
@@ -53,7 +60,7 @@ export class Workload {
 
   /** A centre may have lost the changes that it has acknowledged since `sinceMs`. */
   doubt(centre: Centre, sinceMs: number): void {
-    for (const { changes } of [...this.keys, ...this.renewed]) {
+    for (const { changes } of this.tokenKeys) {
       for (const change of changes)
         if (change.centre === centre.name && change.endedMs >= sinceMs) change.isCertain = false;
     }
@@ -66,13 +73,13 @@ export class Workload {
 
   /** Returns what is wrong with the keys. Requires: all is sent, and no deadline is left. */
   async judge(centres: readonly Centre[]): Promise<string[]> {
-    const wrong: string[] = [];
+    const wrong = await this.transitions.judge(centres);
     const compare = async (key: string, read: (centre: Centre) => Promise<string>): Promise<void> => {
       const shown: string[] = [];
       for (const centre of centres) shown.push(await read(centre));
       if (new Set(shown).size > 1) wrong.push(`${key} differs: ${shown.map((text) => text.slice(0, 200)).join(' | ')}`);
     };
-    for (const tokenKey of [...this.keys, ...this.renewed]) {
+    for (const tokenKey of this.tokenKeys) {
       const { key, type } = tokenKey;
       await compare(key, async (centre) => {
         const tokens = type.tokensIn(await this.world.ask(centre, ...type.read(key)));
@@ -80,13 +87,27 @@ export class Workload {
         return tokens.toSorted((a, b) => a - b).join();
       });
     }
-    for (const key of [...MIXED, ...EXPIRING]) await compare(key, (centre) => this.describe(centre, key));
+    for (const key of [...MIXED, ...EXPIRING, ...INDEXED]) await compare(key, (centre) => this.describe(centre, key));
     await compare('DBSIZE', async (centre) => String(await this.world.ask(centre, 'DBSIZE')));
     for (const centre of centres) {
+      wrong.push(...(await this.judgeIndex(centre)));
       if ((await this.world.ask(centre, 'EXISTS', DOOMED)) !== 0)
         wrong.push(`in ${centre.name}, ${DOOMED} has not expired`);
     }
     return wrong;
+  }
+
+  private get tokenKeys(): TokenKey[] {
+    return [...this.keys, ...this.renewed, ...this.transitions.refilled];
+  }
+
+  /** The index of each centre must find exactly the hashes that merges, expiry and deletions have left red. */
+  private async judgeIndex(centre: Centre): Promise<string[]> {
+    const red: string[] = [];
+    for (const key of INDEXED) if ((await this.world.ask(centre, 'HGET', key, 'colour')) === 'red') red.push(key);
+    const reply = await this.world.ask(centre, 'FT.SEARCH', 'colours', '@colour:{red}', 'NOCONTENT');
+    const found = Array.isArray(reply) ? reply.slice(1).map(String).toSorted().join() : String(reply);
+    return found === red.join() ? [] : [`in ${centre.name}, the index finds ${found} instead of ${red.join()}`];
   }
 
   private async describe(centre: Centre, key: string): Promise<string> {
@@ -102,12 +123,23 @@ export class Workload {
     const ttl = String(random.between(100, MAX_TTL_MS));
     const [mixed, expiring] = [random.pick(MIXED), random.pick(EXPIRING)];
     const del = ['DEL', mixed];
+    const indexed = random.pick(INDEXED);
     return random.pick([
       [['SET', mixed, value]],
       [['INCR', mixed]],
       [del, ['SADD', mixed, value]],
       [del, ['HSET', mixed, value, value]],
       [del, ['ZADD', mixed, value, 'member']],
+      [del, ['JSON.SET', mixed, '$', `{"n":${value}}`]],
+      [['SETRANGE', mixed, '2000', value]],
+      [['HSET', indexed, 'colour', 'red']],
+      [['HSET', indexed, 'colour', random.pick(['red', 'blue'])]],
+      [
+        random.pick([
+          ['DEL', indexed],
+          ['PEXPIRE', indexed, ttl],
+        ]),
+      ],
       [['SET', expiring, value, 'PX', ttl]],
       [['INCR', expiring]],
       [['PEXPIRE', expiring, ttl]],
@@ -138,7 +170,7 @@ export class Workload {
     const choice = random.next();
     if (choice < 0.65 && tokenKey.issued + type.atOnce <= type.capacity) {
       const tokens = Array.from({ length: type.atOnce }, () => tokenKey.issued++);
-      record(false, tokens, await world.send(machine, [type.add(key, tokens)]));
+      record(false, tokens, await world.write(machine, [type.add(key, tokens)]));
     } else if (choice < 0.9 && type.removeOne !== undefined) {
       // Recent tokens are those whose addition may still be on its way.
       const token = tokenKey.issued - 1 - random.below(4);
@@ -148,7 +180,7 @@ export class Workload {
       const read = await world.send(machine, [type.read(key)]);
       if (isSuccess(read)) record(true, type.tokensIn(read), await world.send(machine, [type.removeRead(key, read)]));
     } else if (choice >= 0.8) {
-      const reply = await world.send(machine, [['MULTI'], type.read(key), type.removeAll(key), ['EXEC']]);
+      const reply = await world.write(machine, [['MULTI'], type.read(key), type.removeAll(key), ['EXEC']]);
       const isDone = Array.isArray(reply) && reply.every(isSuccess);
       record(true, isDone ? type.tokensIn(reply[0]) : undefined, isDone ? reply : undefined);
     }

@@ -12,6 +12,8 @@ import { RespClient } from '../node/resp-client.ts';
 import { argumentsOf, CLIENT_PORT, machineName } from '../node/setting.ts';
 import { Prng } from '../prng.ts';
 import { Proxy } from './proxy.ts';
+import { sleep } from '../../../src/env/env.ts';
+import { CERTAIN_REFUSALS, UNKNOWN } from '../node/client.ts';
 
 const ANSWER_MS = 8_000;
 const WAITING_MS = 60_000;
@@ -32,6 +34,8 @@ export interface CentreOptions {
   readonly isCluster?: boolean;
   readonly appendfsync?: string;
   readonly skewMs?: number;
+  /** The chance that a lookup misses the cache. */
+  readonly missChance?: number;
   /** More directives, which override the usual ones. */
   readonly directives?: Readonly<Record<string, string>>;
 }
@@ -94,10 +98,10 @@ export class World implements MachineWorld {
     const { isCluster = false, appendfsync = 'always', skewMs = 0 } = options;
     const nodes = isCluster ? NODES : 1;
     const setting = { index, nodes, replicas: nodes, appendfsync, requestTimeoutMs: 2_000, copyThreshold: 1 << 20 };
-    const args = argumentsOf({ ...setting, seeds: [machineName((index + 1) % NODES)] });
     const directives = { 'link-secret': 'simulated', 'link-compare-interval': '0', ...options.directives };
-    for (const [directive, value] of Object.entries(directives)) args.push(`--${directive}`, value);
+    const args = argumentsOf({ ...setting, directives, seeds: [machineName((index + 1) % NODES)] });
     const machine = new Machine(this, { name: machineName(index), args, skewMs, drift: 0, image });
+    machine.missChance = options.missChance ?? 0;
     this.machines.push(machine);
     machine.start();
     return machine;
@@ -138,6 +142,15 @@ export class World implements MachineWorld {
     this.eachPath(from, to, (a, b) => this.network.cut(a, b));
   }
 
+  /** Like `send`, and reports an error that neither says that nothing happened, nor that the outcome is unknown. */
+  async write(machine: Machine, commands: readonly Command[]): Promise<unknown> {
+    const reply = await this.send(machine, commands);
+    const error = reply instanceof Error ? `-${reply.message}` : undefined;
+    if (error !== undefined && !CERTAIN_REFUSALS.test(error) && !UNKNOWN.test(error))
+      this.violation(`${commands.map((words) => words.slice(0, 2).join(' ')).join('; ')} is answered ${error}`);
+    return reply;
+  }
+
   /** Sends commands to a node, and resolves to the last reply, or to undefined without one. The caller drives the loop. */
   send(machine: Machine, commands: readonly Command[]): Promise<unknown> {
     let replies = 0;
@@ -173,6 +186,15 @@ export class World implements MachineWorld {
       if (reply instanceof Error) this.note(`${centre.name}: ${words.join(' ')}: ${reply.message}`);
       return reply !== undefined && !(reply instanceof Error);
     });
+  }
+
+  /** Like `insist`, for a caller that does not drive the loop. */
+  async repeat(centre: Centre, words: Command): Promise<void> {
+    for (const untilMs = this.nowMs + WAITING_MS; this.nowMs < untilMs; await sleep(this.life, STEP_MS)) {
+      const reply = await this.send(this.random.pick(centre.machines), [words]);
+      if (reply !== undefined && !(reply instanceof Error)) return;
+    }
+    this.violation(`${words.join(' ')} never succeeds in ${centre.name}`);
   }
 
   async linksOf(centre: Centre): Promise<LinkFields[]> {

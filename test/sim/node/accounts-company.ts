@@ -33,6 +33,10 @@ export class AccountsCompany extends Company {
     this.audit(elementsOf(await checker.askSurely(LOOK)), 'at the end');
   }
 
+  override async auditCopy(checker: Talker): Promise<void> {
+    this.audit(elementsOf(await checker.askSurely(LOOK)), 'in a backup');
+  }
+
   protected async turn(talker: Talker): Promise<void> {
     const { random } = this;
     const [from, to] = random.shuffle([...accounts]) as [Account, Account];

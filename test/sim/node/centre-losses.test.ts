@@ -1,11 +1,9 @@
-/** Rarer ways to lose a data centre. They form several clusters, so they run only with KVORUM_SIM_CENTRES=all. */
+/** Rarer ways to lose a data centre. They form several clusters, so `npm test` skips them. */
 
 import assert from 'node:assert/strict';
 import { Centres, incrementAll, machineOf, topologyAt, Transfers } from './centres.ts';
-import { scenario as everyRun } from './scenario.ts';
+import { longScenario } from './scenario.ts';
 import type { Stage } from './stage.ts';
-
-const scenario: typeof everyRun = process.env['KVORUM_SIM_CENTRES'] === 'all' ? everyRun : () => undefined;
 
 const DONE = /^\[\$dry-run :0/;
 
@@ -18,7 +16,7 @@ async function destroy({ stage }: Centres, indices: readonly number[]): Promise<
   await stage.loop.advance(1_000);
 }
 
-scenario(
+longScenario(
   'the only survivor of three centres ends the wide lease of a lost node, also after a restart',
   async (seed) => {
     const centres = await Centres.open({ seed, centres: ['a', 'b', 'c'], replicas: 3 });
@@ -38,7 +36,7 @@ scenario(
   },
 );
 
-scenario('with four copies, two commands at once agree, and no acknowledged write is lost', async (seed) => {
+longScenario('with four copies, two commands at once agree, and no acknowledged write is lost', async (seed) => {
   const centres = await Centres.open({ seed, centres: ['a', 'a', 'b', 'b'], replicas: 4 });
   const { stage } = centres;
   stage.isolate(3, 'both');
@@ -53,7 +51,7 @@ scenario('with four copies, two commands at once agree, and no acknowledged writ
   assert.deepEqual(topologyAt(stage, 2), topologyAt(stage, 3));
 });
 
-scenario('with five copies, the lost members are drained, and a second command removes them', async (seed) => {
+longScenario('with five copies, the lost members are drained, and a second command removes them', async (seed) => {
   const centres = await Centres.open({ seed, centres: ['a', 'a', 'b', 'b', 'c'], replicas: 5 });
   const { stage } = centres;
   await incrementAll(stage, 0, 1);
@@ -67,7 +65,7 @@ scenario('with five copies, the lost members are drained, and a second command r
   await incrementAll(stage, 4, 3);
 });
 
-scenario(
+longScenario(
   'a node that joined the lost side is kept out, and so are two sides that declare each other lost',
   async (seed) => {
     const centres = await Centres.open({ seed, centres: ['a', 'a', 'b', 'b', 'a'], replicas: 3, later: 1 });
@@ -91,7 +89,7 @@ scenario(
   },
 );
 
-scenario('a centre is lost while slots are moving to a new node', async (seed) => {
+longScenario('a centre is lost while slots are moving to a new node', async (seed) => {
   const centres = await Centres.open({ seed, centres: ['a', 'a', 'b', 'b', 'b'], replicas: 3, later: 1 });
   const { stage } = centres;
   await incrementAll(stage, 0, 1);
@@ -104,7 +102,7 @@ scenario('a centre is lost while slots are moving to a new node', async (seed) =
   await incrementAll(stage, 2, 3);
 });
 
-scenario('the command finishes although the centre has come back after the first fence', async (seed) => {
+longScenario('the command finishes although the centre has come back after the first fence', async (seed) => {
   const centres = await Centres.open({ seed, centres: ['a', 'a', 'b', 'b'], replicas: 3 });
   const { stage } = centres;
   await incrementAll(stage, 0, 1);

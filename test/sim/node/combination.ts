@@ -1,12 +1,14 @@
 /**
  * Runs in which features meet (`--combined`). Each seed draws a set of workloads, a sequence of episodes (episodes.ts) and the
- * faults that go on in the background, for three or five nodes.
+ * faults that go on in the background, for three or five nodes. Some seeds run linked centres instead (../link/).
  */
 
 import { noFaults } from '../disk.ts';
 import { Prng } from '../prng.ts';
+import type { CombinedMutant } from './combined-mutants.ts';
 import { calmNetwork } from './network-faults.ts';
 import { collections, type CompanyName, drawLargeValues, type EpisodeName, type Swarm, workloads } from './swarm.ts';
+import { type Setting, settingOf } from '../link/scene.ts';
 
 /** The share of the seeds that have each company, except for those of `drawLargeValues`. */
 const COMPANY_CHANCES = {
@@ -20,7 +22,27 @@ const COMPANY_CHANCES = {
   queues: 0.1,
   streams: 0.1,
   flushes: 0.12,
+  policies: 0.35,
+  queries: 0.12,
+  cache: 0.15,
 } as const satisfies Partial<Record<CompanyName, number>>;
+
+export function hasLinkedCentres(seed: number): boolean {
+  return new Prng(seed).split('shape').chance(0.2);
+}
+
+/** A run of linked centres lasts a simulated minute and more, so these have less load than those of `npm run sim:links`. */
+export function drawLinkedCentres(seed: number): Setting {
+  const random = new Prng(seed).split('combined centres');
+  return {
+    ...settingOf(seed),
+    hasCluster: random.chance(0.15),
+    hasLargeSet: random.chance(0.1),
+    thinkMs: random.pick([500, 1_000]),
+    compareSeconds: random.pick([0, 0, 10]),
+    runMs: 25_000,
+  };
+}
 
 export function nodesOfCombination(seed: number): number {
   return new Prng(seed).split('nodes').pick([3, 5]);
@@ -29,15 +51,21 @@ export function nodesOfCombination(seed: number): number {
 export function drawCombination(seed: number): Partial<Swarm> {
   const random = new Prng(seed).split('combination');
   const isDurable = random.chance(0.35);
-  const kinds: EpisodeName[] = ['outage', 'snapshot', 'stops', 'minority', 'powerCut'];
+  const kinds: EpisodeName[] = ['outage', 'snapshot', 'stops', 'minority', 'powerCut', 'shrink', 'backup'];
   const episodes = Array.from({ length: random.pick([1, 1, 2]) }, () => random.pick(kinds));
   // A write below quorum may be at one replica only, so these episodes may lose it.
-  const forgets = episodes.includes('snapshot') || (!isDurable && episodes.includes('powerCut'));
+  const forgets =
+    episodes.includes('snapshot') || episodes.includes('shrink') || (!isDurable && episodes.includes('powerCut'));
   const losesWrites = !isDurable && episodes.includes('outage') && random.chance(0.4);
   const keepsWeakWrites = !forgets && !losesWrites;
   const names = Object.keys(COMPANY_CHANCES) as (keyof typeof COMPANY_CHANCES)[];
   const hasTrouble = random.chance(0.5);
-  const companies = names.filter((name) => random.chance(COMPANY_CHANCES[name]));
+  const drawn = names.filter((name) => random.chance(COMPANY_CHANCES[name]));
+  // These two episodes need transactions to judge. Without a majority nothing is evicted, so a minority could not write.
+  const needsAccounts = episodes.includes('shrink') || episodes.includes('backup');
+  const companies = [...new Set([...drawn, ...(needsAccounts ? (['accounts'] as const) : [])])].filter(
+    (name) => name !== 'cache' || !episodes.includes('minority'),
+  );
   return {
     episodes,
     losesWrites,
@@ -48,7 +76,8 @@ export function drawCombination(seed: number): Partial<Swarm> {
     clients: 2,
     sessions: keepsWeakWrites ? random.pick([0, 0, 1]) : 0,
     hintWriters: keepsWeakWrites ? random.pick([0, 0, 1]) : 0,
-    padding: random.pick([0, 0, 400, 1_500]),
+    // Padded durable values alone could exceed the `maxmemory` of a cache.
+    padding: random.pick([0, 0, 400, 1_500]) * Number(!companies.includes('cache')),
     thinkMs: random.pick([15, 30, 50]),
     clientTimeoutMs: random.pick([400, 1_500]),
     requestTimeoutMs: random.pick([300, 1_000]),
@@ -59,6 +88,7 @@ export function drawCombination(seed: number): Partial<Swarm> {
     purges: random.chance(0.25),
     // Longer than a write below quorum takes.
     purgeMarginsMs: [1_200, 2_000],
+    missChance: random.pick([0, 0, 0.02, 0.3]),
     // The plain runs have these faults. Beside an episode they could destroy the last copy of a write.
     disk: noFaults(),
     joins: false,
@@ -71,4 +101,10 @@ export function drawCombination(seed: number): Partial<Swarm> {
     jumpMs: 0,
     drift: 0,
   };
+}
+
+export function hasDrawn(seed: number, wanted: CombinedMutant['needs']): boolean {
+  if (hasLinkedCentres(seed)) return wanted === 'linked centres';
+  const { companies = [], episodes = [] } = drawCombination(seed);
+  return [...companies, ...episodes].some((name) => name === wanted);
 }

@@ -8,6 +8,10 @@ import { Talker, type RawReply, type TalkerWorld } from './talker.ts';
 
 /** Operations of one company: judges compare them with one another. */
 const MAX_TURNS = 250;
+const MORE_TURNS = 100;
+
+/** Features can be switched on only once the nodes have heard from each other. */
+export const MEETING_MS = 1_000;
 
 export abstract class Company {
   /** Its rows, for the check that their owners come to hold the same. */
@@ -49,6 +53,15 @@ export abstract class Company {
 
   /** Says what is wrong. Nothing goes wrong any more, and nobody works. */
   abstract finish(checker: Talker): Promise<void>;
+
+  /** Checks what holds at every moment, at a node that was restored from a backup. */
+  async auditCopy(_checker: Talker): Promise<void> {}
+
+  /** Lets its clients go on working, even if they have had all their turns. */
+  prolong(): void {
+    this.turns = Math.min(this.turns, MAX_TURNS - MORE_TURNS);
+    if (this.isIdle) this.start();
+  }
 
   /** What one client does next. */
   protected abstract turn(talker: Talker): Promise<void>;

@@ -4,19 +4,23 @@
  * at a time has lost writes, and no acknowledged write may be missing, unless the swarm says `losesWrites`.
  */
 
+import type { Node } from '../../../src/node/node.ts';
 import { must } from '../../../src/util/assert.ts';
 import type { Life } from '../event-loop.ts';
 import type { Prng } from '../prng.ts';
+import { Backups } from './backups.ts';
+import type { Company } from './company.ts';
 import { keyName } from './client.ts';
-import { hasJournalFor, memberOf, ownersOf, votesOnAll } from './inside.ts';
-import type { Machine } from './machine.ts';
+import { hasJournalFor, idOf, isSettled, memberOf, ownersOf, topologyOf, votesOnAll } from './inside.ts';
+import type { Machine, MachineWorld } from './machine.ts';
 import { calmNetwork } from './network-faults.ts';
 import type { Swarm } from './swarm.ts';
-import { Talker, type TalkerWorld } from './talker.ts';
+import { ADMINISTERING, Talker, type TalkerWorld } from './talker.ts';
 import { TALLY_TAG } from './tallies-company.ts';
 import type { Trouble } from './trouble.ts';
 
-export interface EpisodesWorld extends TalkerWorld {
+export interface EpisodesWorld extends TalkerWorld, MachineWorld {
+  readonly companies: readonly Company[];
   readonly machines: readonly Machine[];
   readonly swarm: Swarm;
 }
@@ -43,13 +47,16 @@ export class Episodes {
   private readonly life: Life;
   /** The hash tag of the slot that the current episode is about. */
   private tag = '';
-  private client: Talker | undefined = undefined;
+  private readonly client: Talker;
+  private readonly backups: Backups;
 
   constructor(world: EpisodesWorld, trouble: Trouble, random: Prng) {
     this.world = world;
     this.trouble = trouble;
     this.random = random;
     this.life = world.loop.life();
+    this.client = new Talker(world, { name: 'weak', random: random.split('weak') });
+    this.backups = new Backups(world);
   }
 
   /** Requires: all nodes serve. */
@@ -140,7 +147,7 @@ export class Episodes {
       else this.isolate(machine);
     }
     await this.sleep(DETECTION_MS, DETECTION_MS);
-    const client = (this.client ??= new Talker(world, { name: 'weak', random: random.split('weak') }));
+    const { client } = this;
     const { name: target } = random.pick(world.machines.filter((machine) => !lost.includes(machine)));
     const key = `{${this.tag}}weak`;
     const value = `one${this.counts.episodes}`;
@@ -152,6 +159,57 @@ export class Episodes {
     for (const level of ['one', 'available']) await this.expect(client, target, ['KV.WITH', level, 'GET', key], value);
     await this.recover('after two replicas were lost');
     for (const { name } of replicas) await this.expect(client, name, ['GET', key], value);
+  }
+
+  /** All members but one are drained and removed while their clients work. Then their machines join again, empty. */
+  private async shrink([survivor]: Replicas): Promise<void> {
+    const { machines, companies, swarm } = this.world;
+    await this.recover('before the cluster shrinks');
+    const leaving = machines.filter((machine) => machine !== survivor);
+    const ids = leaving.map(({ node }) => must(idOf(node), 'it serves'));
+    await this.order(survivor, ['KV.REBALANCE', 'APPLY', 'REPLICAS', '1', ...ids.flatMap((id) => ['WEIGHT', id, '0'])]);
+    const hasAll = ({ node }: Machine): boolean => {
+      const slots = (node && topologyOf(node)?.slots) ?? [];
+      return slots.every(
+        ({ owners }) => [...owners.current, ...owners.incoming].join() === `${memberOf(node as Node)}`,
+      );
+    };
+    await this.until(() => hasAll(survivor), 'the members are not drained');
+    for (const id of ids) {
+      for (const company of id === ids.at(-1) ? companies : []) company.prolong();
+      const isGone = (): boolean =>
+        topologyOf(survivor.node as Node)?.members.every((it) => it.identity !== id) === true;
+      await this.order(survivor, ['CLUSTER', 'FORGET', id], isGone);
+    }
+    await this.sleep(0, this.random.pick([5, 300]));
+    for (const machine of leaving) machine.end('killed');
+    if (this.random.chance(0.5)) survivor.end('killed');
+    await this.serve(survivor);
+    await this.sleep(200, 900);
+    for (const machine of leaving) {
+      machine.loseDisk();
+      machine.start();
+    }
+    const nodes = (): (Node | undefined)[] => machines.map(({ node }) => node);
+    await this.until(() => isSettled(nodes(), machines.length), 'the cluster does not grow again');
+    await this.order(survivor, ['KV.REBALANCE', 'APPLY', 'REPLICAS', String(swarm.replicas)]);
+    await this.until(() => isSettled(nodes(), machines.length), 'the slots do not get their replicas back');
+  }
+
+  /** The cluster is backed up while its clients work. The restored copy must show one moment, and all earlier writes. */
+  private async backup([member]: Replicas): Promise<void> {
+    const { client, world } = this;
+    await this.recover('before a backup');
+    const marker = `{${this.tag}}backup${this.counts.episodes}`;
+    await this.expect(client, member.name, ['SET', marker, 'before'], 'OK');
+    await this.order(member, ['KV.POLICY', 'SET', marker, 'LEVEL', 'all']);
+    const copy = await this.backups.copy(member.name);
+    await this.serve(copy);
+    const reader = new Talker({ ...world, targets: [copy.name] }, { name: `reader of ${marker}`, random: this.random });
+    if ((await reader.askSurely([['GET', marker]])) !== 'before') world.violation('a backup lacks an earlier write');
+    if ((await reader.askSurely([['KV.POLICY', 'GET', marker]])) === null) world.violation('a backup lacks a policy');
+    for (const company of world.companies) await company.auditCopy(reader);
+    copy.end('killed');
   }
 
   // --- steps -------------------------------------------------------------------------------------------------------
@@ -231,6 +289,15 @@ export class Episodes {
       await this.sleep(200, 200);
     }
     throw new Error(`${words.join(' ')} is never answered ${expected} at ${target}`);
+  }
+
+  /** Repeats an operator's command until it succeeds, or turns out to have succeeded. */
+  private async order({ name }: Machine, words: readonly string[], isDone = (): boolean => false): Promise<void> {
+    for (const untilUs = this.world.loop.nowUs + PATIENCE_MS * 1000; !isDone(); await this.sleep(200, 200)) {
+      if (this.world.loop.nowUs > untilUs) throw new Error(`${words.join(' ')} never succeeds at ${name}`);
+      this.client.move(name);
+      if ((await this.client.ask([words], ADMINISTERING)).kind === 'done') return;
+    }
   }
 
   private drawReplicas(): Replicas {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../../src/util/assert.ts';
 import { Prng } from '../prng.ts';
 import { together } from './company.ts';
-import { scenario } from './scenario.ts';
+import { longScenario, scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 type Commands = (readonly string[])[];
@@ -12,11 +12,6 @@ type Commands = (readonly string[])[];
 const VALUE = 'v'.repeat(1_000);
 const LIMIT = 100_000;
 const OOM = "-OOM command not allowed when used memory > 'maxmemory'.";
-
-/** Declares a scenario that only `npm run sim:scenarios` runs. */
-function longScenario(name: string, run: (seed: number) => Promise<void>): void {
-  scenario(name, run, 0);
-}
 
 function open(nodes: number, seed: number, policy: string, limit = LIMIT): Promise<Stage> {
   const flags = ['--eviction', 'yes', '--maxmemory', String(limit), '--maxmemory-policy', policy];

@@ -11,7 +11,7 @@ import { rowOf, TestCentre } from '../../commands/linked/centres.ts';
 import { KEYS, randomCommand, withPrefix } from '../../commands/linked/random-commands.ts';
 import { Prng } from '../prng.ts';
 import { hasJournalFor } from './inside.ts';
-import { scenario } from './scenario.ts';
+import { longScenario, scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 import type { RespClient } from './resp-client.ts';
 
@@ -20,9 +20,6 @@ const LINKED = withPrefix('k:', KEYS);
 
 /** Runs its arguments as a command, on keys that it has not declared. */
 const UNDECLARED = 'return redis.pcall(unpack(ARGV))';
-
-/** These take several seconds each, so only `npm run sim:scenarios` and `npm run sim:linked-keys` run them. */
-const longScenario = process.env['KVORUM_SCENARIO_SEEDS'] === undefined ? () => undefined : scenario;
 
 function nodeOf(stage: Stage, index: number): Node {
   return must(stage.machines[index]?.node, 'a running node');

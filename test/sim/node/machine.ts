@@ -17,6 +17,7 @@ import type { Prng } from '../prng.ts';
 import { SimThreads } from '../threads.ts';
 import { MachineClock } from './machine-clock.ts';
 import type { Host, SimNetwork } from './network.ts';
+import { ColdCache } from './cold-cache.ts';
 
 export interface MachineWorld {
   readonly loop: EventLoop;
@@ -55,6 +56,9 @@ export class Machine {
   /** The product, while it serves. */
   node: Node | undefined;
   diskFaults: DiskFaults = noFaults();
+  /** The chance that a lookup of something that was not used lately misses (cold-cache.ts). It counts from the next start. */
+  missChance = 0;
+  misses = 0;
   life: Life;
   lives = 0;
   fatals = 0;
@@ -120,6 +124,7 @@ export class Machine {
       (node) => {
         if (!life.alive) return;
         this.node = node;
+        if (this.missChance > 0) this.chill(node, life);
         world.note(`${this.name} serves`);
         for (const listener of this.listeners) listener();
       },
@@ -220,6 +225,13 @@ export class Machine {
     return lines.join('\n');
   }
 
+  /** Runs a tool on this machine. Requires: the process is down. */
+  async runTool(tool: (env: Env) => Promise<void>): Promise<void> {
+    const life = this.world.loop.life();
+    if (!this.host.hasPower) this.world.network.powerOn(this.host);
+    await tool(this.env(life)).finally(() => life.kill());
+  }
+
   /** Nothing goes wrong with the disk any more. */
   heal(): void {
     this.diskFaults = noFaults();
@@ -228,6 +240,12 @@ export class Machine {
     this.disk.crashAtOperation = Number.POSITIVE_INFINITY;
     this.clock.heal();
     this.resume();
+  }
+
+  private chill(node: Node, life: Life): void {
+    const random = this.random.split(`cache of life ${this.lives}`);
+    const misses = (): boolean => random.chance(this.missChance) && ++this.misses > 0;
+    new ColdCache({ loop: this.world.loop, life, random, misses }).cover(node.server.keyspace.store);
   }
 
   /** As main.ts: the process ends when the disk has failed for good, and something starts it again. */

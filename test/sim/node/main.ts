@@ -5,12 +5,15 @@
 
 import { setImmediate } from 'node:timers/promises';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
-import { drawCombination, nodesOfCombination } from './combination.ts';
+import { runScene as runCentres } from '../link/scene.ts';
+import { drawCombination, drawLinkedCentres, hasDrawn, hasLinkedCentres, nodesOfCombination } from './combination.ts';
+import type { CombinedMutant } from './combined-mutants.ts';
 import type { Mutant } from './mutants.ts';
 import { drawPurges } from './purge-swarm.ts';
 import { runScene, type SceneOptions, type SceneResult } from './scene.ts';
 import { schedules } from './schedules.ts';
 import type { Swarm } from './swarm.ts';
+import { must } from '../../../src/util/assert.ts';
 
 export interface NodeRunOptions {
   /** If left out, each seed draws three or five. */
@@ -39,25 +42,43 @@ export async function runNodeSeeds(options: NodeRunOptions): Promise<boolean> {
   let shownMs = startMs;
   let failures = 0;
   const results: SceneResult[] = [];
+  const linked = { seeds: 0, acknowledged: 0 };
   for (let seed = first; seed < first + seeds && performance.now() - startMs < seconds * 1000; seed++) {
-    const onNote = trace ? { onNote: (line: string) => console.log(line) } : {};
-    const result = await runScene({ ...sceneOf(seed, options), ...onNote });
-    results.push({ ...result, notes: [] });
+    if (combined && options.nodes === undefined && hasLinkedCentres(seed)) {
+      const { wrong, acknowledged } = await runLinked(seed, trace);
+      linked.seeds++;
+      linked.acknowledged += acknowledged;
+      if (wrong.length > 0) {
+        failures++;
+        console.log(`seed ${seed}: ${JSON.stringify(drawLinkedCentres(seed))}`);
+        printViolations(wrong, `--slots ${SLOT_COUNT} --combined --seeds 1 --seed ${seed}`);
+      }
+    } else {
+      const onNote = trace ? { onNote: (line: string) => console.log(line) } : {};
+      const result = await runScene({ ...sceneOf(seed, options), ...onNote });
+      results.push({ ...result, notes: [] });
+      if (result.violations.length > 0) {
+        failures++;
+        const mode = combined ? ' --combined' : purges ? ' --purges' : options.oneCopy === true ? ' --one-copy' : '';
+        printFailure(result, `--nodes ${result.swarm.nodes} --slots ${SLOT_COUNT}${mode}`);
+      } else if (seeds === 1) console.log({ ...result, notes: result.notes.length });
+    }
     // What a WeakRef has seen is kept until the real event loop turns, which it never does within a run.
     await setImmediate();
-    if (result.violations.length > 0) {
-      failures++;
-      const mode = combined ? ' --combined' : purges ? ' --purges' : options.oneCopy === true ? ' --one-copy' : '';
-      printFailure(result, `--nodes ${result.swarm.nodes} --slots ${SLOT_COUNT}${mode}`);
-      if (!keep) break;
-    } else if (seeds === 1) console.log({ ...result, notes: result.notes.length });
+    if (failures > 0 && !keep) break;
     if (performance.now() - shownMs > PROGRESS_MS) {
       shownMs = performance.now();
-      console.log(`… ${results.length} seeds, ${failures} failed`);
+      console.log(`… ${results.length + linked.seeds} seeds, ${failures} failed`);
     }
   }
-  printSummary(results, { first, failures, seconds: (performance.now() - startMs) / 1000 });
+  printSummary(results, { first, failures, linked, seconds: (performance.now() - startMs) / 1000 });
   return failures === 0;
+}
+
+async function runLinked(seed: number, trace: boolean): Promise<{ wrong: readonly string[]; acknowledged: number }> {
+  const result = await runCentres(seed, drawLinkedCentres(seed));
+  if (trace) console.log(result.events.join('\n'));
+  return result;
 }
 
 /** No disk may lose anything, since no other replica has it. A node joins in every other run, so that slots move. */
@@ -84,58 +105,61 @@ export async function huntSeeds(options: {
   readonly trace: boolean;
   /** Looks with the runs of combination.ts instead of the mutant's own schedule or swarm. */
   readonly combined: boolean;
+  readonly needs?: CombinedMutant['needs'] | undefined;
 }): Promise<boolean> {
-  const { seed: first, seeds, seconds, mutant, trace, combined } = options;
-  if (mutant === undefined) return false;
+  const { seed: first, seeds, seconds, mutant, trace, combined, needs } = options;
   const startMs = performance.now();
   let seed = first;
   for (; seed < first + seeds && performance.now() - startMs < seconds * 1000; seed++) {
-    const wrong = combined ? undefined : await runSchedule(mutant, seed);
-    if (wrong === 'none') continue;
-    if (wrong !== undefined) {
-      console.log(`caught by seed ${seed}: ${wrong}`);
-      return true;
-    }
-    const onNote = trace ? { onNote: (line: string) => console.log(line) } : {};
-    const own = { seed, nodes: mutant.nodes, swarm: mutant.swarm };
-    const scene = combined ? sceneOf(seed, { nodes: undefined, purges: false, combined }) : own;
-    const { violations } = await runScene({ ...scene, ...onNote });
+    if (needs !== undefined && !hasDrawn(seed, needs)) continue;
+    const wrong = await firstViolation(seed, combined ? undefined : must(mutant, 'the mutant exists'), trace);
     await setImmediate();
-    if (violations.length === 0) continue;
-    console.log(`caught by seed ${seed}: ${violations[0]?.split('\n')[0]}`);
+    if (wrong === undefined) continue;
+    console.log(`caught by seed ${seed}: ${wrong.split('\n')[0]}`);
     return true;
   }
   console.log(`not caught by seeds ${first} to ${seed - 1}`);
   return false;
 }
 
-/** What the mutant's directed schedule found, `none` for nothing; undefined: it has no schedule. */
-async function runSchedule(mutant: Mutant, seed: number): Promise<string | undefined> {
-  if (mutant.schedule === undefined) return undefined;
-  return (await schedules[mutant.schedule](seed)) ?? 'none';
+/** Runs the mutant's directed schedule or its swarm. Without a mutant, it runs the seed's combination. */
+async function firstViolation(seed: number, mutant: Mutant | undefined, trace: boolean): Promise<string | undefined> {
+  if (mutant?.schedule !== undefined) return await schedules[mutant.schedule](seed);
+  if (mutant === undefined && hasLinkedCentres(seed)) return (await runLinked(seed, trace)).wrong[0];
+  const scene =
+    mutant === undefined
+      ? sceneOf(seed, { nodes: undefined, purges: false, combined: true })
+      : { seed, nodes: mutant.nodes, swarm: mutant.swarm };
+  const onNote = trace ? { onNote: (line: string) => console.log(line) } : {};
+  return (await runScene({ ...scene, ...onNote })).violations[0];
 }
 
 function printFailure(result: SceneResult, words: string): void {
   console.log(`seed ${result.seed}: ${JSON.stringify(result.swarm)}`);
   for (const line of result.notes) console.log(line);
-  for (const violation of result.violations) console.log(`VIOLATION ${violation}`);
-  console.log(`replay: npm run sim -- ${words} --seeds 1 --seed ${result.seed} --trace`);
+  printViolations(result.violations, `${words} --seeds 1 --seed ${result.seed}`);
+}
+
+function printViolations(violations: readonly string[], words: string): void {
+  for (const violation of violations) console.log(`VIOLATION ${violation}`);
+  console.log(`replay: npm run sim -- ${words} --trace`);
 }
 
 function printSummary(
   results: readonly SceneResult[],
-  run: { first: number; failures: number; seconds: number },
+  run: { first: number; failures: number; seconds: number; linked: { seeds: number; acknowledged: number } },
 ): void {
   const total = (pick: (result: SceneResult) => number): number =>
     results.reduce((sum, result) => sum + pick(result), 0);
-  const { first, failures, seconds } = run;
+  const { first, failures, seconds, linked } = run;
   const nodes = [...new Set(results.map(({ swarm }) => swarm.nodes))].sort((a, b) => a - b).join(' or ');
   console.log(
-    `${results.length} seeds of ${nodes} nodes from ${first}: ${failures} failed; ` +
+    `${results.length + linked.seeds} seeds of ${nodes} nodes from ${first}: ${failures} failed; ` +
+      (linked.seeds === 0 ? '' : `${linked.seeds} of linked centres, with ${linked.acknowledged} changes; `) +
       `${total((r) => r.operations)} operations and ${total((r) => r.sessionOperations)} of sessions, ${total((r) => r.answered)} answered, ${total((r) => r.unknown)} unknown, ` +
       `${total((r) => r.togetherOperations)} on several keys, ${total((r) => r.togetherAnswered)} answered, ` +
       `${total((r) => r.undecided)} keys undecided, ${total((r) => r.repaired)} repaired; ${total((r) => r.crashes)} crashes, ${total((r) => r.pauses)} pauses, ` +
-      `${total((r) => r.cuts)} cuts, ${total((r) => r.fatals)} failed disks, ${total((r) => r.injected)} faults; ` +
+      `${total((r) => r.cuts)} cuts, ${total((r) => r.fatals)} failed disks, ${total((r) => r.injected)} faults, ${total((r) => r.misses)} cache misses; ` +
       `${total((r) => r.episodes)} episodes, ${total((r) => r.episodesWithJournal)} with a journal open; ` +
       `${total((r) => r.virtualMs)} ms virtual, ${total((r) => r.events)} events in ${seconds.toFixed(1)} s, ` +
       `${cpuSeconds().toFixed(1)} s of CPU`,

@@ -3,6 +3,7 @@
 import { spawn } from 'node:child_process';
 import { register } from 'node:module';
 import type { Patch } from './mutant-loader.ts';
+import { SIMULATION_FLAGS } from '../../check/steps.ts';
 
 /** Breaks the product in one place. Must be called before anything of `src/` is loaded. */
 export function applyMutant(name: string, among: Readonly<Record<string, Patch>>): void {
@@ -19,6 +20,12 @@ export function useSlots(count: number): void {
     file: 'cluster/slot.js',
     find: 'const SLOT_COUNT = ',
     replace: `const SLOT_COUNT = ${count}; // `,
+    // A query names its buckets in the encoding of slots.
+    also: {
+      file: 'run/cluster/search/bucket-layout.js',
+      find: 'const TARGET_BUCKETS = ',
+      replace: `const TARGET_BUCKETS = ${Math.min(count, 256)}; // `,
+    },
   };
   // A module of its own, since a mutant may be there too.
   register<Patch>(new URL(`mutant-loader.js?slots=${count}`, import.meta.url), { data });
@@ -35,7 +42,7 @@ export function hunt(
   const main = new URL('../main.js', import.meta.url).pathname;
   const words = ['--mutant', name, '--seed', String(options.seed), '--seeds', String(options.seeds)];
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [main, ...words, ...(options.words ?? [])], {
+    const child = spawn(process.execPath, [...SIMULATION_FLAGS, main, ...words, ...(options.words ?? [])], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     let output = '';

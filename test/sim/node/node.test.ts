@@ -14,6 +14,7 @@ import { scenario } from './scenario.ts';
 import { runScene, type SceneResult } from './scene.ts';
 import { Stage } from './stage.ts';
 import { calmSwarm } from './swarm.ts';
+import { long } from '../../support/long-tests.ts';
 
 const SEEDS = Number(process.env['KVORUM_SIM_SEEDS'] ?? 12);
 const CLUSTER_SEEDS = Math.ceil(SEEDS / 4);
@@ -153,9 +154,8 @@ void test('every wrong product is still a change of the product', () => {
 /** The seed that is written down may have changed its meaning a little since. */
 const SEEDS_AFTER_FIRST = 10;
 const MUTANTS_IN_TEST: readonly MutantName[] = ['answersClientsBeforeDurable', 'readsOwnCopy'];
-const chosen = process.env['KVORUM_SIM_MUTANTS'] === 'all' ? (Object.keys(mutants) as MutantName[]) : MUTANTS_IN_TEST;
-for (const name of chosen) {
-  void test(`the wrong product ${name} is caught`, async () => {
+for (const name of Object.keys(mutants) as MutantName[]) {
+  void test(`the wrong product ${name} is caught`, long(MUTANTS_IN_TEST.includes(name)), async () => {
     const { seed } = mutants[name];
     const { caught, output } = await hunt(name, { seed, seeds: SEEDS_AFTER_FIRST });
     assert.ok(caught, output);

@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { patched } from './mutant-loader.ts';
 import { outcomeMutants } from './outcome-mutants.ts';
+import { long } from '../../support/long-tests.ts';
 
 const MAIN = fileURLToPath(new URL('outcome-main.js', import.meta.url));
 
@@ -28,9 +29,8 @@ void test('every wrong way to find an outcome is still a change of the product',
   }
 });
 
-const all = Object.entries(outcomeMutants);
-for (const [name, { seed }] of process.env['KVORUM_SIM_MUTANTS'] === 'all' ? all : all.slice(0, 1)) {
-  void test(`the wrong product ${name} is caught`, () => {
+for (const [i, [name, { seed }]] of Object.entries(outcomeMutants).entries()) {
+  void test(`the wrong product ${name} is caught`, long(i === 0), () => {
     const { output } = run(['--mutant', name, '--seed', String(seed), '--seeds', '2']);
     assert.match(output, /^seed \d+ fails/m);
     assert.match(output, /increment/);

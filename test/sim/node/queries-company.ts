@@ -4,7 +4,7 @@
  * index must be known everywhere once it is created, and nowhere once it is dropped, and only one client can create it.
  */
 
-import { Company, elementsOf, numberOf, together } from './company.ts';
+import { Company, elementsOf, MEETING_MS, numberOf, together } from './company.ts';
 import { type Answer, type Doc, type Query, QueryHistory } from './query-history.ts';
 import { type RawReply, Talker, type Told } from './talker.ts';
 
@@ -13,9 +13,6 @@ const COLORS = ['red', 'blue'];
 const RANKS = 40;
 const MAIN = 'main';
 const SCHEMA = ['ON', 'HASH', 'PREFIX', '1', 'doc:', 'SCHEMA', 'color', 'TAG', 'rank', 'NUMERIC', 'SORTABLE'];
-
-/** The feature `search` can be switched on only once the nodes have heard from each other. */
-const MEETING_MS = 1_000;
 
 /** Longer than a transaction waits for its writes before it replies. */
 const CUT_US = 200_000;

@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { patched, type Patch } from './mutant-loader.ts';
 import { queryMutants } from './query-mutants.ts';
+import { long } from '../../support/long-tests.ts';
 
 const MAIN = fileURLToPath(new URL('query-main.js', import.meta.url));
 
@@ -30,11 +31,9 @@ void test('every wrong way to answer a query is still a change of the product', 
   }
 });
 
-if (process.env['KVORUM_SIM_MUTANTS'] === 'all') {
-  for (const [name, { seed }] of Object.entries(queryMutants)) {
-    void test(`the wrong product ${name} is caught`, () => {
-      const { output } = run(['--mutant', name, '--seed', String(seed), '--seeds', '100']);
-      assert.match(output, /^seed \d+ fails.*\n {2}FT\./m);
-    });
-  }
+for (const [name, { seed }] of Object.entries(queryMutants)) {
+  void test(`the wrong product ${name} is caught`, long(), () => {
+    const { output } = run(['--mutant', name, '--seed', String(seed), '--seeds', '100']);
+    assert.match(output, /^seed \d+ fails.*\n {2}FT\./m);
+  });
 }

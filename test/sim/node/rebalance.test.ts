@@ -1,11 +1,9 @@
-/** KV.REBALANCE on whole nodes under load. The long scenarios take a minute, and run with `npm run sim:rebalance`. */
+/** KV.REBALANCE on whole nodes under load. The long scenarios take a minute, so `npm test` skips them. */
 
 import assert from 'node:assert/strict';
 import { runTool } from './cluster-tool.ts';
 import { addressOf, RebalanceScene, VALUE_BYTES } from './rebalance-scene.ts';
-import { scenario } from './scenario.ts';
-
-const longScenario: typeof scenario = process.env['KVORUM_SIM_REBALANCE'] === 'all' ? scenario : () => undefined;
+import { longScenario, scenario } from './scenario.ts';
 
 const KEYS = 1_000;
 

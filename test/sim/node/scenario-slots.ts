@@ -1,5 +1,5 @@
 /**
- * Loaded ahead of each simulation test (scripts/test.js). A file of directed scenarios runs with 256 slots, because
+ * Loaded ahead of each simulation test (test/check/steps.ts). A file of directed scenarios runs with 256 slots, because
  * most of a scenario's time otherwise goes into repairing and recovering slots that it never uses.
  * KVORUM_SCENARIO_SLOTS names another power of two, such as 16384.
  */

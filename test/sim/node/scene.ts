@@ -45,6 +45,8 @@ import { ChurnCompany } from './churn-company.ts';
 import { PiecesCompany } from './pieces-company.ts';
 import { TalliesCompany } from './tallies-company.ts';
 import { Trouble } from './trouble.ts';
+import { CACHE_DIRECTIVES, CacheCompany } from './cache-company.ts';
+import { PoliciesCompany } from './policies-company.ts';
 
 export interface SceneOptions {
   readonly seed: number;
@@ -80,6 +82,7 @@ export interface SceneResult {
   readonly cuts: number;
   readonly injected: number;
   readonly fatals: number;
+  readonly misses: number;
   readonly events: number;
   readonly virtualMs: number;
   /** The last things that happened. */
@@ -100,6 +103,8 @@ const companyOf = {
   pieces: PiecesCompany,
   churn: ChurnCompany,
   queries: QueriesCompany,
+  policies: PoliciesCompany,
+  cache: CacheCompany,
 } as const satisfies Readonly<Record<CompanyName, unknown>>;
 
 /** Within this the product must serve at first, and again once nothing goes wrong. */
@@ -209,7 +214,11 @@ class Scene {
     this.operator = { network: this.network, host: this.network.addHost('operator', false), life: this.loop.life() };
     this.checker = new SimClient(world, { name: 'c99', random: root.split('checker') });
     this.trouble = new Trouble(world, root.split('trouble'));
-    this.episodes = new Episodes(world, this.trouble, root.split('episodes'));
+    this.episodes = new Episodes(
+      { ...world, random: root.split('copies'), companies: this.companies },
+      this.trouble,
+      root.split('episodes'),
+    );
     this.purging = new Purging(world, root.split('purging'));
   }
 
@@ -247,7 +256,7 @@ class Scene {
     const { swarm, random } = this;
     const names = Array.from({ length: swarm.nodes }, (_, each) => machineName(each));
     const name = machineName(index);
-    return new Machine(
+    const machine = new Machine(
       {
         loop: this.loop,
         network: this.network,
@@ -260,6 +269,7 @@ class Scene {
         args: argumentsOf({
           ...swarm,
           hasSmallPieces: swarm.companies.includes('pieces'),
+          directives: swarm.companies.includes('cache') ? CACHE_DIRECTIVES : {},
           index,
           seeds: names.filter((each) => each !== name),
         }),
@@ -268,6 +278,8 @@ class Scene {
         image: formation?.images[index],
       },
     );
+    machine.missChance = swarm.missChance;
+    return machine;
   }
 
   /** All machines come up while nothing goes wrong. */
@@ -495,6 +507,7 @@ class Scene {
       cuts: this.trouble.cuts,
       injected: sum(this.network.injected) + this.machines.reduce((total, { disk }) => total + sum(disk.injected), 0),
       fatals: this.machines.reduce((total, { fatals }) => total + fatals, 0),
+      misses: this.machines.reduce((total, { misses }) => total + misses, 0),
       events: this.loop.eventCount,
       virtualMs: Math.round(this.loop.nowUs / 1000),
       notes: this.notes.slice(-SHOWN_NOTES),

@@ -20,6 +20,8 @@ export interface Setting {
   readonly isDirect?: boolean;
   /** Strings of a few hundred bytes are stored in pieces. */
   readonly hasSmallPieces?: boolean;
+  /** More directives, which override the usual ones. */
+  readonly directives?: Readonly<Record<string, string>>;
   /** The `data-centre` of each machine, by index. */
   readonly centres?: readonly string[] | undefined;
   /** Nodes to join at; a node without any founds a cluster, unless its disk knows one. */
@@ -38,6 +40,7 @@ export function argumentsOf(setting: Setting): string[] {
     ...(setting.hasSmallPieces === true ? SMALL_PIECES : {}),
     ...(setting.centres === undefined ? {} : { 'data-centre': setting.centres[setting.index] ?? '' }),
     ...clusterDirectives(setting),
+    ...setting.directives,
   };
   return Object.entries(directives).flatMap(([name, value]) => [`--${name}`, value]);
 }

@@ -14,6 +14,7 @@ import { scenario } from './scenario.ts';
 import { siblingMutants } from './sibling-mutants.ts';
 import { heal, pendingKeys, replyOf } from './sibling-scene.ts';
 import { Stage } from './stage.ts';
+import { long } from '../../support/long-tests.ts';
 
 /** Until members see who is away. */
 const NOTICED_MS = 2_000;
@@ -147,14 +148,12 @@ void test('every wrong way to merge siblings is still a change of the product', 
   }
 });
 
-if (process.env['KVORUM_SIM_MUTANTS'] === 'all') {
-  const main = fileURLToPath(new URL('sibling-main.js', import.meta.url));
-  for (const [name, { seed }] of Object.entries(siblingMutants)) {
-    void test(`the wrong product ${name} is caught`, () => {
-      const { stdout } = spawnSync(process.execPath, [main, '--mutant', name, '--seed', String(seed)], {
-        encoding: 'utf8',
-      });
-      assert.match(stdout, /^seed \d+ fails:\n {2}cart:/m);
+const main = fileURLToPath(new URL('sibling-main.js', import.meta.url));
+for (const [name, { seed }] of Object.entries(siblingMutants)) {
+  void test(`the wrong product ${name} is caught`, long(), () => {
+    const { stdout } = spawnSync(process.execPath, [main, '--mutant', name, '--seed', String(seed)], {
+      encoding: 'utf8',
     });
-  }
+    assert.match(stdout, /^seed \d+ fails:\n {2}cart:/m);
+  });
 }

@@ -28,10 +28,12 @@ export type CompanyName =
   | 'tallies'
   | 'listings'
   | 'flushes'
-  | 'queries';
+  | 'queries'
+  | 'policies'
+  | 'cache';
 
 /** Faults that take several steps: see episodes.ts. */
-export type EpisodeName = 'outage' | 'powerCut' | 'snapshot' | 'stops' | 'minority';
+export type EpisodeName = 'outage' | 'powerCut' | 'snapshot' | 'stops' | 'minority' | 'shrink' | 'backup';
 
 /** Of the seeds so many have each of the later companies. */
 const LATER_COMPANY_CHANCE = 0.2;
@@ -70,6 +72,8 @@ export interface Swarm {
   readonly appendfsync: 'always' | 'everysec';
   readonly network: NetworkFaults;
   readonly disk: DiskFaults;
+  /** The chance that a lookup misses the cache: see cold-cache.ts. */
+  readonly missChance: number;
   /** Mean time between troubles. */
   readonly troubleMs: number;
   readonly kills: boolean;
@@ -217,6 +221,7 @@ function drawFaults(random: Prng, nodes: number): Omit<Swarm, 'rots'> {
     purges: nodes > 1 && random.split('purges').chance(0.6),
     purgeMarginsMs: PURGE_MARGINS_MS,
     hintWriters: 0,
+    missChance: 0,
     episodes: [],
     losesWrites: false,
     downMs: DOWN_MS,
@@ -267,6 +272,7 @@ export function calmSwarm(nodes: number): Swarm {
     purges: nodes > 1,
     purgeMarginsMs: PURGE_MARGINS_MS,
     hintWriters: 0,
+    missChance: 0,
     episodes: [],
     losesWrites: false,
     downMs: DOWN_MS,

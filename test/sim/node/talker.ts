@@ -38,6 +38,14 @@ export interface TalkerWorld {
   violation(what: string): void;
 }
 
+export interface AskOptions {
+  readonly waitMs?: number;
+  readonly refusal?: string | RegExp;
+}
+
+/** A change of the topology takes longer than other commands, and may fail in many ways. */
+export const ADMINISTERING: AskOptions = { waitMs: 10_000, refusal: /^-/ };
+
 const FINAL_TRIES = 200;
 const FINAL_PAUSE_MS = 50;
 
@@ -80,10 +88,7 @@ export class Talker {
    * `waitMs`: longer than usual, for commands that block. `refusal`: an error that says that nothing happened. Unless it
    * was answered, the next commands go to another node.
    */
-  async ask(
-    commands: readonly (readonly string[])[],
-    options: { readonly waitMs?: number; readonly refusal?: string } = {},
-  ): Promise<Told> {
+  async ask(commands: readonly (readonly string[])[], options: AskOptions = {}): Promise<Told> {
     this.asked++;
     const told = await this.tell(commands, options);
     const words = unpadded(commands.map((each) => each.join(' ')).join('; '));
@@ -116,19 +121,16 @@ export class Talker {
   }
 
   /** Asks until it is answered. For times when nothing goes wrong. */
-  async askSurely(commands: readonly (readonly string[])[]): Promise<RawReply> {
+  async askSurely(commands: readonly (readonly string[])[], options: AskOptions = {}): Promise<RawReply> {
     for (let tries = 0; tries < FINAL_TRIES; tries++) {
-      const told = await this.ask(commands);
+      const told = await this.ask(commands, options);
       if (told.kind === 'done') return told.reply;
       await this.sleep(FINAL_PAUSE_MS);
     }
     throw new Error(`no answer though nothing goes wrong: ${commands.map((words) => words.join(' ')).join('; ')}`);
   }
 
-  private async tell(
-    commands: readonly (readonly string[])[],
-    { waitMs = 0, refusal }: { readonly waitMs?: number; readonly refusal?: string },
-  ): Promise<Told> {
+  private async tell(commands: readonly (readonly string[])[], { waitMs = 0, refusal }: AskOptions): Promise<Told> {
     if (!(await this.connect())) return { kind: 'nothing', why: 'not connected' };
     const replies = await this.exchange(commands, waitMs);
     const reply = replies?.at(-1);
@@ -136,7 +138,8 @@ export class Talker {
     const failure = failureOf(reply);
     if (failure === undefined) return { kind: 'done', reply, replies };
     if (UNKNOWN.test(failure)) return { kind: 'unknown' };
-    if (CERTAIN_REFUSALS.test(failure) || failure === refusal) return { kind: 'nothing', why: failure };
+    const isExpected = refusal instanceof RegExp ? refusal.test(failure) : failure === refusal;
+    if (CERTAIN_REFUSALS.test(failure) || isExpected) return { kind: 'nothing', why: failure };
     this.world.violation(`${this.name} was answered ${failure}`);
     return { kind: 'unknown' };
   }

@@ -4,6 +4,7 @@ import { hunt } from '../node/mutant-run.ts';
 import { runScene } from './scene.ts';
 import { type Operation, violations } from './history.ts';
 import { transactionMutants } from './mutants.ts';
+import { long } from '../../support/long-tests.ts';
 
 const SEEDS = 30;
 
@@ -24,12 +25,10 @@ void test('a seed replays exactly', async () => {
   assert.deepEqual(await runScene(7), await runScene(7));
 });
 
-const wanted =
-  process.env['KVORUM_SIM_MUTANTS'] === 'all' ? Object.keys(transactionMutants) : ['locksAnyway', 'changesUnderLock'];
+const SHORT_MUTANTS = ['locksAnyway', 'changesUnderLock'];
 
-for (const name of wanted) {
-  const { seed, why } = transactionMutants[name as keyof typeof transactionMutants];
-  void test(`mutant ${name} is caught from seed ${seed} on: ${why}`, async () => {
+for (const [name, { seed, why }] of Object.entries(transactionMutants)) {
+  void test(`mutant ${name} is caught from seed ${seed} on: ${why}`, long(SHORT_MUTANTS.includes(name)), async () => {
     const { caught, output } = await hunt(name, { seed, seeds: MUTANT_SEEDS, words: ['--transactions'] });
     assert.ok(caught, output);
   });

@@ -1,0 +1,52 @@
+/** Runs `kvorum backup --cluster` and `kvorum restore` on a simulated machine of the operator, and starts a node there. */
+
+import { FileManifest } from '../../../src/engine/manifest/file.ts';
+import {
+  type ClusterToolParts,
+  restoreCluster,
+  runClusterBackup,
+} from '../../../src/tools/backup/run-cluster-backup.ts';
+import { noProgress } from '../../../src/tools/progress.ts';
+import { Machine, type MachineWorld } from './machine.ts';
+import { argumentsOf, CLIENT_PORT, machineName } from './setting.ts';
+
+/** Above the indexes of a cluster's machines. */
+const FIRST_INDEX = 100;
+
+export class Backups {
+  private readonly world: MachineWorld;
+  private count = 0;
+
+  constructor(world: MachineWorld) {
+    this.world = world;
+  }
+
+  /** Backs up the cluster of this member, and returns a machine that is down and has the restored data. */
+  async copy(member: string): Promise<Machine> {
+    const index = FIRST_INDEX + this.count++;
+    const setting = { nodes: 1, replicas: 1, appendfsync: 'everysec', requestTimeoutMs: 0, copyThreshold: 0 };
+    const args = argumentsOf({ ...setting, index, seeds: [] });
+    const machine = new Machine(this.world, { name: machineName(index), args, skewMs: 0, drift: 0 });
+    await machine.runTool(async (env) => {
+      const { disk } = env;
+      const parts: ClusterToolParts = {
+        env,
+        disk,
+        openManifest: (directory) => FileManifest.open(disk, directory),
+        print: (line) => this.world.note(`backup: ${line}`),
+        progress: noProgress,
+        lock: () => Promise.resolve({ release: () => {} }),
+        openBucket: () => {
+          throw new Error('the simulation has no buckets');
+        },
+        temporary: '/tmp',
+        isTerminal: false,
+      };
+      const cluster = { at: [{ host: member, port: CLIENT_PORT }], login: { user: '', password: '' } };
+      await runClusterBackup({ ...cluster, target: '/backups', keep: undefined, force: false, rate: 0 }, parts);
+      disk.makeDirectory('/data');
+      await restoreCluster('/backups', undefined, '/data', parts);
+    });
+    return machine;
+  }
+}

@@ -1,0 +1,51 @@
+/** Faults where features meet, which only the combined runs look for. mutant-loader.ts applies them. */
+
+import type { Patch } from './mutant-loader.ts';
+import type { CompanyName, EpisodeName } from './swarm.ts';
+
+export interface CombinedMutant extends Patch {
+  /** What is broken, and what it costs. */
+  readonly why: string;
+  /** The search leaves out the seeds that have not drawn this, which keeps it short. */
+  readonly needs: 'linked centres' | CompanyName | EpisodeName;
+}
+
+export const combinedMutants: Readonly<Record<string, CombinedMutant>> = {
+  expiresRefill: {
+    why: 'a centre deletes an expired key at the floor, with the members that another centre has added since',
+    file: 'commands/linked/garbage.js',
+    find: 'Math.max(endAt, header.clock) <= floor',
+    replace: 'endAt <= floor',
+    also: { file: 'commands/linked/parts.js', find: ' && sent.hasLiveEntry', replace: ' && false' },
+    needs: 'linked centres',
+  },
+  lastMemberIgnoresLocks: {
+    why: 'a cluster that has shrunk to one member runs commands on its store, which tears transactions',
+    file: 'repl/topology/topology-keeper.js',
+    find: 'isReplicated(next)',
+    replace:
+      'next.members.length > 1 || this.self === 0 || next.slots.some(({ owners }) => owners.incoming.length > 0)',
+    needs: 'shrink',
+  },
+  endsTransactionEarly: {
+    why: 'EXEC drops its queue before the commit, and fails when the commit of a linked key misses the cache',
+    file: 'run/transaction.js',
+    find: 'return replies.some(',
+    replace: 'forgetTransaction(client); return replies.some(',
+    needs: 'linked centres',
+  },
+  addsRelinkedCounters: {
+    why: 'a counter whose policy is set again is added to the increments that it contains',
+    file: 'commands/linked/conversion.js',
+    find: 'if (!hasRival)',
+    replace: 'if (true)',
+    needs: 'linked centres',
+  },
+  expiresChangedKeys: {
+    why: "a policy's TTL is given to an existing key that is changed",
+    file: 'run/cluster/row-handler.js',
+    find: '!row.isNew',
+    replace: '!row.replaced',
+    needs: 'policies',
+  },
+};
