@@ -390,12 +390,13 @@ export class Engine implements Store {
     this.#onDisk(() => this.#wal.secure(this.#walFile, end));
   }
 
-  /** Runs the preparation of a write; a full disk becomes a refusal, and any other error of the disk the end. */
+  /** Runs the preparation of a write; a lack of space or descriptors becomes a refusal, and any other error the end. */
   #onDisk(prepare: () => void): void {
     try {
       prepare();
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
+      if (error.code === 'EMFILE') throw new EngineError('refused', `too many open files: ${error.message}`, error);
       const isFull = error.code === 'ENOSPC';
       if (isFull) this.#space.noteFull(error);
       else this.#fail(new EngineError('io', `the WAL cannot be written: ${error.message}`, error));

@@ -293,6 +293,8 @@ class UncachedFile extends NodeDiskFile {
   }
 }
 
+const DESCRIPTOR_RETRY_MS = 50;
+
 const flags = {
   read: constants.O_RDONLY,
   create: constants.O_RDWR | constants.O_CREAT | constants.O_EXCL,
@@ -305,6 +307,17 @@ export class NodeDisk implements Disk {
       path,
       guarded(path, mode === 'create' ? 'create' : 'open', () => openSync(path, flags[mode], FILE_MODE)),
     );
+  }
+
+  async openWhenPossible(path: string, mode: 'read' | 'create' | 'write'): Promise<DiskFile> {
+    for (;;) {
+      try {
+        return this.open(path, mode);
+      } catch (error) {
+        if (!(error instanceof DiskError) || error.code !== 'EMFILE') throw error;
+      }
+      await new Promise((resolve) => setTimeout(resolve, DESCRIPTOR_RETRY_MS));
+    }
   }
 
   openForLookups(path: string): Promise<DiskFile> {

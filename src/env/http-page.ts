@@ -3,6 +3,7 @@
 import { createServer } from 'node:http';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import type { LoopDelay } from './env.ts';
+import { limitConnections, TIMEOUTS } from './http-server.ts';
 
 export interface HttpPage {
   readonly status: number;
@@ -13,12 +14,9 @@ export interface HttpPage {
 /** The function that renders each page, by path. */
 export type HttpPages = ReadonlyMap<string, () => Promise<HttpPage>>;
 
-/** A client that needs longer for its request is disconnected. */
-const REQUEST_TIMEOUT_MS = 10_000;
-
 /** Serves the pages as long as the process lives. Rejects if the address cannot be bound. */
 export function servePages(host: string, port: number, pages: HttpPages): Promise<void> {
-  const server = createServer({ requestTimeout: REQUEST_TIMEOUT_MS }, (request, response) => {
+  const server = createServer(TIMEOUTS, (request, response) => {
     const [path = ''] = (request.url ?? '').split('?');
     const render = pages.get(path);
     if (render === undefined) {
@@ -32,14 +30,13 @@ export function servePages(host: string, port: number, pages: HttpPages): Promis
       });
     }
   });
+  limitConnections(server);
   // It must not keep the process alive.
   server.unref();
   return new Promise((resolve, reject) => {
-    server.once('error', reject);
-    server.listen({ host, port }, () => {
-      server.off('error', reject);
-      resolve();
-    });
+    // The listener stays, so that a later failure to accept a connection does not end the process.
+    server.on('error', reject);
+    server.listen({ host, port }, resolve);
   });
 }
 

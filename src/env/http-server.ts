@@ -1,17 +1,25 @@
 /** An HTTP or HTTPS server for the web console. */
 
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createHttpsServer, Server as HttpsServer } from 'node:https';
 import { TLSSocket } from 'node:tls';
 import type { HttpRequest, HttpResponse, Listener, TlsServerIdentity } from './env.ts';
 import { bindReason, plainAddress } from './network.ts';
 import { checkedContextOf, hasInvalidCertificate, describeCertificate, serverOptionsOf } from './tls.ts';
+import { Handshakes } from './accept-guard.ts';
 
 /** A browser opens at most six connections. */
 const MAX_CONNECTIONS = 256;
 
 /** A client that needs longer for its request is disconnected. */
-const TIMEOUTS = { headersTimeout: 10_000, requestTimeout: 30_000, connectionsCheckingInterval: 5_000 };
+export const TIMEOUTS = { headersTimeout: 10_000, requestTimeout: 30_000, connectionsCheckingInterval: 5_000 };
+
+/** Connections that have sent no request may take only half of the places, so they cannot keep a real client out. */
+export function limitConnections(server: Server): void {
+  server.maxConnections = MAX_CONNECTIONS;
+  const handshakes = new Handshakes(server, { most: MAX_CONNECTIONS / 2 });
+  server.prependListener('request', ({ socket }: IncomingMessage) => handshakes.done(socket));
+}
 
 export interface HttpServerOptions {
   readonly host: string;
@@ -36,7 +44,7 @@ export async function listenHttp({ host, port, tls, respond }: HttpServerOptions
     tls === undefined
       ? createServer(TIMEOUTS, serve)
       : createHttpsServer({ ...TIMEOUTS, ...serverOptionsOf(tls) }, serve);
-  server.maxConnections = MAX_CONNECTIONS;
+  limitConnections(server);
   await new Promise<void>((resolve, reject) => {
     // The listener stays, so that a later failure to accept a connection does not end the process.
     server.on('error', (error) => reject(new Error(bindReason(error, host, port), { cause: error })));

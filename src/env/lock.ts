@@ -109,9 +109,10 @@ function bind(path: string): Promise<Server | 'taken' | 'unsupported'> {
   return new Promise((resolve, reject) => {
     const server = createServer((socket) => {
       socket.on('error', () => socket.destroy());
-      socket.end(String(process.pid));
+      socket.end(String(process.pid), () => socket.destroy());
     });
-    server.once('error', (error: NodeJS.ErrnoException) => {
+    // The listener stays, so that a later failure to accept a connection does not end the process.
+    server.on('error', (error: NodeJS.ErrnoException) => {
       if (error.code === 'EADDRINUSE') resolve('taken');
       else if (error.code === 'EPERM' || error.code === 'EOPNOTSUPP' || error.code === 'ENOTSUP')
         resolve('unsupported');

@@ -33,6 +33,7 @@ import {
 } from './env.ts';
 import { makeWayForSocket } from './socket-file.ts';
 import { checkedContextOf, connectTls, createTlsServer, describeCertificate } from './tls.ts';
+import { NO_DESCRIPTORS, takesKeptDescriptor } from './accept-guard.ts';
 
 /** Bytes per read: enough for a deep pipeline, small enough for the processor's cache. */
 const READ_BUFFER_SIZE_BYTES = 64 * 1024;
@@ -230,7 +231,7 @@ export class NodeNetwork implements Network {
       const place = file === undefined ? { host, port, ipv6Only: true } : { path: file.path };
       server.listen({ ...place, backlog, exclusive: !isShared }, () => {
         server.off('error', refused);
-        server.on('error', (error) => this.#acceptFailed(error));
+        server.on('error', (error) => this.#acceptFailed(error.message));
         resolve();
       });
     });
@@ -284,7 +285,13 @@ export class NodeNetwork implements Network {
     const { tls, file, keepAliveSeconds = KEEP_ALIVE_SECONDS } = options;
     const events = (connection: Connection): ConnectionEvents => options.onConnection(connection);
     const alive = { noDelay: true, keepAlive: keepAliveSeconds > 0, keepAliveInitialDelay: keepAliveSeconds * 1000 };
-    if (tls !== undefined) return createTlsServer(tls, alive, (socket) => openTls(socket, events));
+    if (tls !== undefined)
+      return createTlsServer(
+        tls,
+        alive,
+        (socket) => openTls(socket, events),
+        (reason) => this.#acceptFailed(reason),
+      );
     // A socket file has no TCP.
     const accepting = file === undefined ? { ...alive, pauseOnConnect: true } : { pauseOnConnect: true };
     return createServer(accepting, (carrier) => this.#accept(carrier, events, file?.path));
@@ -318,6 +325,11 @@ export class NodeNetwork implements Network {
     const handle = owner._handle;
     // The peer may have gone already; then node:net has closed the handle.
     if (handle === null || handle === undefined) return;
+    if (takesKeptDescriptor(carrier)) {
+      this.#acceptFailed(NO_DESCRIPTORS);
+      carrier.destroy();
+      return;
+    }
     owner._handle = null;
     const opened: { connection?: NodeConnection } = {};
     const socketOptions: HandleSocketOptions = {
@@ -334,10 +346,10 @@ export class NodeNetwork implements Network {
     assert(socket.listenerCount('close') > 0, 'a connection must have a close listener');
   }
 
-  #acceptFailed(error: Error): void {
+  #acceptFailed(reason: string): void {
     const nowMs = performance.now();
     if (nowMs - this.#acceptErrorAtMs < ACCEPT_ERROR_LOG_INTERVAL_MS) return;
     this.#acceptErrorAtMs = nowMs;
-    this.#log.warn('a connection could not be accepted', { reason: error.message });
+    this.#log.warn('a connection could not be accepted', { reason });
   }
 }

@@ -1,8 +1,8 @@
 /**
  * Threads: worker_threads behind `Threads`.
  *
- * Messages to a thread: `{job}`, finally `{close: true}`. Messages back: one `Outcome` per job, in order. Nothing is
- * transferred: SharedArrayBuffers are shared, all else is copied.
+ * Messages to a thread: `{job}`, finally `{close: true}`. Messages back: one `Outcome` per job, in order. A result that
+ * is a whole buffer of bytes is transferred, SharedArrayBuffers are shared, and all else is copied.
  */
 
 import { Worker } from 'node:worker_threads';
@@ -96,6 +96,10 @@ class NodeThread<Job, Result> implements Thread<Job, Result> {
     });
   }
 
+  get hasDied(): boolean {
+    return this.#failure !== undefined && !this.#closing;
+  }
+
   run(job: Job): Promise<Result> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#closing) return Promise.reject(threadClosed(this.#name, 'is closing'));
@@ -129,8 +133,28 @@ class NodeThread<Job, Result> implements Thread<Job, Result> {
   }
 }
 
+/** A thread that has died, for example because it found no descriptor for its modules, is started again for the next job. */
+class RestartingThread<Job, Result> implements Thread<Job, Result> {
+  readonly #start: () => NodeThread<Job, Result>;
+  #thread: NodeThread<Job, Result>;
+
+  constructor(start: () => NodeThread<Job, Result>) {
+    this.#start = start;
+    this.#thread = start();
+  }
+
+  run(job: Job): Promise<Result> {
+    if (this.#thread.hasDied) this.#thread = this.#start();
+    return this.#thread.run(job);
+  }
+
+  close(): Promise<void> {
+    return this.#thread.close();
+  }
+}
+
 export class NodeThreads implements Threads {
   start<Job, Result>(moduleUrl: string, name: string, { yields } = { yields: false }): Thread<Job, Result> {
-    return new NodeThread<Job, Result>(moduleUrl, name, yields);
+    return new RestartingThread(() => new NodeThread<Job, Result>(moduleUrl, name, yields));
   }
 }

@@ -13,9 +13,7 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import type { Connection, TlsServerIdentity, TlsIdentity } from './env.ts';
-
-/** Time limit for the handshake: when all clients reconnect at once, each waits for those before it. */
-const HANDSHAKE_MS = 10_000;
+import { HANDSHAKE_MS, Handshakes } from './accept-guard.ts';
 
 /** Nodes have addresses that no certificate names: what counts is who signed it (as in Redis's bus). */
 const MIN_VERSION = 'TLSv1.2';
@@ -38,13 +36,16 @@ export function createTlsServer(
   tls: TlsServerIdentity,
   options: { readonly noDelay: boolean; readonly keepAlive: boolean; readonly keepAliveInitialDelay: number },
   onSocket: (socket: TLSSocket) => void,
+  onRefused: (reason: string) => void,
 ): Server {
   const server = createServer({ ...serverOptionsOf(tls), ...options }, (socket) => {
+    handshakes.done(socket);
     // Resets and similar errors are followed by `close`, which is all that matters.
     socket.on('error', () => {});
     if (hasInvalidCertificate(socket)) socket.destroy();
     else onSocket(socket);
   });
+  const handshakes = new Handshakes(server, { onRefused });
   server.on('tlsClientError', (_error, socket) => socket.destroy());
   return server;
 }

@@ -81,7 +81,10 @@ export class SlotFile {
     const bytes = new Uint8Array(HEADER_BYTES + content.length);
     bytes.set(header);
     bytes.set(content, HEADER_BYTES);
-    const file = this.#disk.open(slotPath(this.#path, this.#written), 'write');
+    const disk = this.#disk;
+    const path = slotPath(this.#path, this.#written);
+    const file =
+      disk.openWhenPossible === undefined ? disk.open(path, 'write') : await disk.openWhenPossible(path, 'write');
     try {
       await file.write(bytes, 0);
       await file.sync();
