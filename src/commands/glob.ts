@@ -6,6 +6,8 @@
  * whatever the pattern (Redis's recursive matcher can take exponential time).
  */
 
+import { budget, work } from '../util/budget.ts';
+
 const STAR = 0x2a;
 const QUESTION = 0x3f;
 const OPEN = 0x5b;
@@ -13,6 +15,15 @@ const CLOSE = 0x5d;
 const CARET = 0x5e;
 const DASH = 0x2d;
 const BACKSLASH = 0x5c;
+
+/** The work to compare one byte of a pattern, in the budget's nanoseconds. */
+const STEP_COST = 15;
+
+/** Like `globMatches`, for a command that can fail. Throws `OverBudget` if one comparison would delay other clients. */
+export function globMatchesInTime(pattern: Uint8Array, text: Uint8Array): boolean {
+  if (pattern.length * text.length * STEP_COST < work.STEP) return globMatches(pattern, text);
+  return budget.atOnce(() => globMatches(pattern, text));
+}
 
 /** Whether the whole text matches the pattern. An empty text matches only an empty pattern, as in Redis. */
 export function globMatches(pattern: Uint8Array, text: Uint8Array): boolean {
@@ -32,6 +43,7 @@ export function globMatches(pattern: Uint8Array, text: Uint8Array): boolean {
       at = next;
       textAt++;
     } else if (starAt >= 0) {
+      budget.spend((at - starAt + 1) * STEP_COST);
       at = starAt;
       textAt = ++starTextAt;
     } else return false;
@@ -68,6 +80,7 @@ function matchClass(pattern: Uint8Array, start: number, byte: number): number {
       at++;
     }
   }
+  budget.spend((at - start) * STEP_COST);
   return inside === inverted ? -1 : Math.min(at + 1, pattern.length);
 }
 

@@ -158,11 +158,14 @@ export class Replies {
   }
 }
 
-/** These bytes as they are: a part of an RDB file. */
+/** These bytes as they are: a part of an RDB file, or a reply that is encoded already. */
 export class RawReply {
   readonly bytes: Uint8Array;
-  constructor(bytes: Uint8Array) {
+  /** The bytes never change, so they need not be copied. */
+  readonly isLasting: boolean;
+  constructor(bytes: Uint8Array, isLasting = false) {
     this.bytes = bytes;
+    this.isLasting = isLasting;
   }
 }
 

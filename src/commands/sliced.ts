@@ -1,8 +1,8 @@
 /** Work in slices, so that long work does not block the event loop: see `runSliced` of command.ts. */
 
 import { turnEnd, type Timers } from '../env/env.ts';
-import { heapGuard } from '../keyspace/rows/heap-guard.ts';
 import { Miss } from '../keyspace/rows/miss.ts';
+import { budget } from '../util/budget.ts';
 
 /** Work in slices: yields a promise to wait for the disk, and `undefined` to let others run. */
 export type Sliced<T> = Generator<Promise<void> | undefined, T>;
@@ -36,7 +36,8 @@ export async function overTurns<T>(
   try {
     for (let awaited = wait, count = 1; ; count++) {
       await (awaited ?? turnEnd(timers));
-      if (count % CHECK_SLICES === 0) heapGuard.check();
+      budget.begin();
+      if (count % CHECK_SLICES === 0) budget.check();
       const step = slices.next();
       if (step.done === true) return step.value;
       awaited = step.value;

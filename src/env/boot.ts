@@ -22,10 +22,13 @@ export function readFileLimit(): number {
 /** Linux shows programs times in this unit, whatever the kernel counts in. */
 const TICK_US = 10_000;
 
-/** Returns the CPU time of a thread of this process, or undefined on systems other than Linux. */
-export function readThreadCpu(thread: number): { userUs: number; systemUs: number } | undefined {
+/** Returns the CPU time of a thread, by default one of this process, or undefined on systems other than Linux. */
+export function readThreadCpu(
+  thread: number,
+  owner: number | 'self' = 'self',
+): { userUs: number; systemUs: number } | undefined {
   try {
-    const line = readFileSync(`/proc/self/task/${thread}/stat`, 'latin1');
+    const line = readFileSync(`/proc/${owner}/task/${thread}/stat`, 'latin1');
     // The name, in brackets, may contain blanks. The 12th and 13th word behind it are the times.
     const words = line.slice(line.lastIndexOf(')') + 2).split(' ');
     return { userUs: Number(words[11]) * TICK_US, systemUs: Number(words[12]) * TICK_US };

@@ -4,6 +4,7 @@
  */
 
 import { constants, getPriority, setPriority } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
 import { parentPort, workerData } from 'node:worker_threads';
 import { must } from '../util/assert.ts';
 import type { Disk } from './env.ts';
@@ -61,13 +62,21 @@ function outcomeOf(job: unknown): Outcome {
   }
 }
 
+/** Copying a long result would delay the event loop that receives it. */
+function handedOver(outcome: Outcome): ArrayBuffer[] {
+  if (!('result' in outcome) || !(outcome.result instanceof Uint8Array)) return [];
+  const { buffer, byteLength } = outcome.result;
+  return buffer instanceof ArrayBuffer && buffer.byteLength === byteLength ? [buffer] : [];
+}
+
 port.on('message', (message: ThreadMessage) => {
   if ('close' in message) {
     port.close();
     return;
   }
-  port.postMessage(outcomeOf(message.job), []);
-  if (process.memoryUsage().external < liveBufferBytes + GARBAGE_BYTES) return;
+  const outcome = outcomeOf(message.job);
+  port.postMessage(outcome, handedOver(outcome));
+  if (getHeapStatistics().external_memory < liveBufferBytes + GARBAGE_BYTES) return;
   collectGarbage();
-  liveBufferBytes = process.memoryUsage().external;
+  liveBufferBytes = getHeapStatistics().external_memory;
 });

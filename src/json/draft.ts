@@ -1,9 +1,10 @@
 /** Changes a document at the places that `locate` has found. */
 
 import { assert } from '../util/assert.ts';
-import { MAX_DOCUMENT_BYTES, MAX_VALUES, TOO_LONG, TOO_MANY_VALUES } from './limits.ts';
+import { cost, MAX_DOCUMENT_BYTES, MAX_VALUES, TOO_LONG, TOO_MANY_VALUES } from './limits.ts';
 import type { Match } from './select.ts';
 import { cloneJson, countValues, isArray, isObject, type Json, type JsonArray, JsonError } from './value.ts';
+import { budget } from '../util/budget.ts';
 
 /** A document that one command changes in place. */
 export class Draft {
@@ -50,6 +51,7 @@ export class Draft {
         continue;
       }
       assert(isArray(container), 'the root of a document cannot be removed');
+      budget.spend(container.length * cost.COPIED);
       let kept = 0;
       for (const [index, item] of container.entries()) if (!keys.has(index)) container[kept++] = item;
       container.length = kept;
@@ -61,8 +63,12 @@ export class Draft {
 export function outermost(matches: readonly Match[]): readonly Match[] {
   if (matches.length <= 1) return matches;
   const matched = keysByParent(matches);
-  const isWithinMatch = ({ parent }: Match): boolean =>
-    parent !== undefined && (matched.get(parent.parent?.value)?.has(parent.key) === true || isWithinMatch(parent));
+  const isWithinMatch = ({ parent }: Match): boolean => {
+    budget.spend(cost.VISIT);
+    return (
+      parent !== undefined && (matched.get(parent.parent?.value)?.has(parent.key) === true || isWithinMatch(parent))
+    );
+  };
   // Deleting a place succeeds only once, which drops its repetitions.
   return matches
     .filter((match) => !isWithinMatch(match))
@@ -72,6 +78,7 @@ export function outermost(matches: readonly Match[]): readonly Match[] {
 function keysByParent(matches: readonly Match[]): Map<Json | undefined, Set<number | string>> {
   const byParent = new Map<Json | undefined, Set<number | string>>();
   for (const { parent, key } of matches) {
+    budget.spend(3 * cost.VISIT);
     byParent.set(parent?.value, (byParent.get(parent?.value) ?? new Set<number | string>()).add(key));
   }
   return byParent;

@@ -1,6 +1,8 @@
 /** Rounds arrays of numbers to a binary floating-point format, for the option FPHA of JSON.SET. */
 
 import { isArray, isNumber, isObject, type Json, JsonError } from './value.ts';
+import { budget } from '../util/budget.ts';
+import { cost } from './limits.ts';
 
 export interface FloatFormat {
   readonly name: string;
@@ -31,6 +33,7 @@ export function roundArrays(value: Json, format: FloatFormat): void {
 /** The number with the fewest digits that the format cannot tell from `value`, so that 0.1 stays 0.1. */
 function shortest(value: number, format: FloatFormat): number {
   if (format.fractionBits === DOUBLE_FRACTION_BITS || value === 0) return value;
+  budget.spend(cost.ROUNDED);
   const rounded = round(value, format);
   if (Math.abs(rounded) >= 2 ** (format.maxExponent + 1)) throw new JsonError(`value out of range for ${format.name}`);
   for (let digits = 1; ; digits++) {

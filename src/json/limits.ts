@@ -1,4 +1,4 @@
-/** The limits on documents and paths. A command reads a whole document in one tick, so they bound its time and memory. */
+/** The limits on documents and paths. Time and memory are also charged to the budget of the request (util/budget.ts). */
 
 import { bytesText } from '../util/bytes.ts';
 
@@ -28,6 +28,19 @@ export const MAX_PATH_VISITS = 3 * MAX_VALUES;
 
 /** The length of a regular expression in a filter. The time to match is proportional to it. */
 export const MAX_PATTERN_LENGTH = 1024;
+
+/** The work of the steps in this folder, in the budget's nanoseconds. */
+export const cost = {
+  PARSED_BYTE: 4,
+  PARSED_VALUE: 100,
+  PATH_CHARACTER: 150,
+  VISIT: 60,
+  COMPARED: 30,
+  WRITTEN_VALUE: 100,
+  WRITTEN_CHARACTER: 4,
+  COPIED: 60,
+  ROUNDED: 3000,
+} as const;
 
 export const TOO_DEEP = `recursion limit exceeded: a JSON document may be at most ${MAX_DEPTH} levels deep`;
 export const TOO_LONG = `a JSON document may be at most ${bytesText(MAX_DOCUMENT_BYTES)} long`;

@@ -2,7 +2,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { textOf } from '../util/bytes.ts';
-import { MAX_DEPTH, MAX_TEXT_BYTES, MAX_VALUES, TOO_LONG, TOO_MANY_VALUES } from './limits.ts';
+import { cost, MAX_DEPTH, MAX_TEXT_BYTES, MAX_VALUES, TOO_LONG, TOO_MANY_VALUES } from './limits.ts';
 import {
   type Json,
   type JsonArray,
@@ -12,6 +12,7 @@ import {
   MAX_INTEGER,
   MIN_INTEGER,
 } from './value.ts';
+import { budget } from '../util/budget.ts';
 
 const TAB = 0x09;
 const LINE_FEED = 0x0a;
@@ -55,6 +56,8 @@ export const ESCAPES: ReadonlyMap<string, string> = new Map([
 /** Parses text, or its UTF-8 bytes. Of two equal keys the later one gives the value. Throws `JsonError`. */
 export function parseJson(source: string | Uint8Array): Json {
   if (source.length > MAX_TEXT_BYTES) throw new JsonError(TOO_LONG);
+  budget.spend(source.length * cost.PARSED_BYTE);
+  budget.allocate(2 * source.length);
   if (typeof source !== 'string' && !isUtf8(source)) throw new JsonError('the JSON text is not valid UTF-8');
   return new Parser(typeof source === 'string' ? source : textOf(source)).document();
 }
@@ -90,6 +93,7 @@ class Parser {
   /** `depth` is the number of arrays and objects around the value. */
   private value(depth: number): Json {
     if (++this.values > MAX_VALUES) throw new JsonError(TOO_MANY_VALUES);
+    budget.spend(cost.PARSED_VALUE);
     const code = this.skipSpace();
     switch (code) {
       case QUOTE:
@@ -127,6 +131,7 @@ class Parser {
     if (this.take(CLOSE_OBJECT)) return members;
     for (;;) {
       if (this.skipSpace() !== QUOTE) this.unexpected('key must be a string', 'an object');
+      budget.spend(cost.PARSED_VALUE);
       const key = this.string();
       if (!this.take(COLON)) this.unexpected('expected `:`', 'an object');
       members.set(key, this.value(depth));
@@ -161,6 +166,7 @@ class Parser {
 
   /** Half of a surrogate pair is refused, because UTF-8 cannot represent it. */
   private skipEscape(): void {
+    budget.spend(cost.PARSED_VALUE);
     const letter = this.text.charAt(++this.at);
     if (letter !== 'u') {
       if (!ESCAPES.has(letter)) this.unexpected('invalid escape', 'a string');

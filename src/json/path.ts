@@ -13,9 +13,10 @@
  * ```
  */
 
-import { MAX_PATH_DEPTH, MAX_PATH_LENGTH } from './limits.ts';
+import { cost, MAX_PATH_DEPTH, MAX_PATH_LENGTH } from './limits.ts';
 import { ESCAPES, numberOf } from './parse.ts';
 import { type Json, JsonError, JsonSyntaxError } from './value.ts';
+import { budget } from '../util/budget.ts';
 
 export interface JsonPath {
   /** The path as the client wrote it. */
@@ -76,6 +77,7 @@ const QUOTED_LENGTH = 64;
 /** Throws `JsonError`, which names the position of a syntax error. */
 export function compilePath(text: string): JsonPath {
   if (text.length > MAX_PATH_LENGTH) throw new JsonError(`a JSON path may have at most ${MAX_PATH_LENGTH} characters`);
+  budget.spend((text.length + 1) * cost.PATH_CHARACTER);
   const isLegacy = !(text === '$' || text.startsWith('$.') || text.startsWith('$['));
   let normalized = text;
   if (text === '.') normalized = '$';

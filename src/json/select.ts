@@ -2,9 +2,10 @@
 
 import { unreachable } from '../util/assert.ts';
 import { compare, Patterns } from './compare.ts';
-import { MAX_PATH_VISITS } from './limits.ts';
+import { cost, MAX_PATH_VISITS } from './limits.ts';
 import type { Condition, JsonPath, Operand, Selector, Slice, Step } from './path.ts';
 import { isArray, isObject, type Json, JsonError } from './value.ts';
+import { budget } from '../util/budget.ts';
 
 /** A value and its place in the document. */
 export interface Match {
@@ -43,6 +44,7 @@ class Selection {
   follow(start: Json, steps: readonly Step[]): Match[] {
     let matches: Match[] = [{ value: start, parent: undefined, key: '' }];
     for (const step of steps) {
+      budget.spend(cost.VISIT + matches.length * cost.COMPARED);
       const next: Match[] = [];
       for (const match of matches) this.step(match, step, next);
       matches = next;
@@ -61,6 +63,7 @@ class Selection {
     const container = parent.value;
     switch (selector.kind) {
       case 'name': {
+        budget.spend(selector.name.length >> 2);
         const value = isObject(container) ? container.get(selector.name) : undefined;
         if (value !== undefined) found.push({ value, parent, key: selector.name });
         return;
@@ -105,6 +108,7 @@ class Selection {
       case 'and':
         return condition.conditions.every((each) => this.holds(each, current));
       case 'not':
+        budget.spend(cost.COMPARED);
         return !this.holds(condition.condition, current);
       case 'exists': {
         const { operand } = condition;
@@ -138,6 +142,7 @@ class Selection {
   }
 
   private visit(): void {
+    budget.spend(cost.VISIT);
     if (++this.visits > MAX_PATH_VISITS) throw new JsonError(`a JSON path may visit at most ${MAX_PATH_VISITS} values`);
   }
 }

@@ -1,6 +1,7 @@
 /** Turns a tree into JSON text, with numbers spelled as RedisJSON spells them. */
 
 import {
+  cost,
   MAX_DEPTH,
   MAX_DOCUMENT_BYTES,
   MAX_OUTPUT_LENGTH,
@@ -11,6 +12,7 @@ import {
   TOO_MANY_VALUES,
 } from './limits.ts';
 import { isArray, type Json, type JsonArray, JsonError, type JsonObject } from './value.ts';
+import { budget } from '../util/budget.ts';
 
 /** The white space of JSON.GET. */
 export interface Layout {
@@ -54,11 +56,21 @@ export function floatText(value: number): string {
   return Number.isInteger(value) ? `${value}.0` : String(value);
 }
 
+const RESERVED_AT_ONCE = 1024 * 1024;
+
+function quoted(text: string): string {
+  budget.spend(cost.WRITTEN_VALUE + text.length);
+  budget.allocate(4 * text.length);
+  return JSON.stringify(text);
+}
+
 class Writer {
   private readonly layout: Layout;
   private readonly bounds: Bounds;
   private values = 0;
   private length = 0;
+  /** The length up to which the heap is known to have room. */
+  private reserved = RESERVED_AT_ONCE;
 
   constructor(layout: Layout, bounds: Bounds) {
     this.layout = layout;
@@ -68,7 +80,8 @@ class Writer {
   /** `depth` is the number of arrays and objects around the value. */
   text(value: Json, depth: number): string {
     if (++this.values > this.bounds.values) throw new JsonError(TOO_MANY_VALUES);
-    if (typeof value === 'string') return this.counted(JSON.stringify(value));
+    budget.spend(typeof value === 'number' ? 3 * cost.WRITTEN_VALUE : cost.WRITTEN_VALUE);
+    if (typeof value === 'string') return this.counted(quoted(value));
     if (typeof value === 'number') return this.counted(floatText(value));
     if (typeof value !== 'object' || value === null) return this.counted(String(value));
     if (depth >= this.bounds.depth) throw new JsonError(TOO_DEEP);
@@ -79,7 +92,10 @@ class Writer {
     if (items.length === 0) return this.counted('[]');
     const line = this.lineStart(depth + 1, items.length);
     const texts = items.map((item) => this.text(item, depth + 1));
-    return `[${line}${texts.join(`,${line}`)}${this.lineStart(depth, 1)}]`;
+    const joined = texts.join(`,${line}`);
+    // Each level copies the text of the levels below it.
+    budget.spend(joined.length >> 1);
+    return `[${line}${joined}${this.lineStart(depth, 1)}]`;
   }
 
   private object(members: JsonObject, depth: number): string {
@@ -87,7 +103,7 @@ class Writer {
     const line = this.lineStart(depth + 1, members.size);
     let text = '';
     for (const [key, member] of members) {
-      const name = this.counted(`${JSON.stringify(key)}:${this.layout.space}`);
+      const name = this.counted(`${quoted(key)}:${this.layout.space}`);
       text += `${text === '' ? '{' : ','}${line}${name}${this.text(member, depth + 1)}`;
     }
     return `${text}${this.lineStart(depth, 1)}}`;
@@ -108,5 +124,10 @@ class Writer {
   private count(length: number): void {
     this.length += length;
     if (this.length > this.bounds.length) throw new JsonError(this.bounds.tooLong);
+    budget.spend(length * cost.WRITTEN_CHARACTER);
+    if (this.length <= this.reserved) return;
+    this.reserved = this.length + RESERVED_AT_ONCE;
+    // In the end the parts are copied into one string, which may have two bytes for each character.
+    budget.allocate(2 * this.reserved);
   }
 }

@@ -9,6 +9,9 @@
  * | object | `Map`, in the order in which its keys were added |
  */
 
+import { budget } from '../util/budget.ts';
+import { cost } from './limits.ts';
+
 export type Json = null | boolean | bigint | number | string | JsonArray | JsonObject;
 export type JsonArray = Json[];
 export type JsonObject = Map<string, Json>;
@@ -49,6 +52,7 @@ export function isNumber(value: Json | undefined): value is bigint | number {
 
 /** Returns a copy that shares no array or object with `value`. */
 export function cloneJson(value: Json): Json {
+  budget.spend(isObject(value) ? 4 * cost.COPIED : cost.COPIED);
   if (isArray(value)) return value.map(cloneJson);
   if (!isObject(value)) return value;
   const copy: JsonObject = new Map();
@@ -59,16 +63,21 @@ export function cloneJson(value: Json): Json {
 /** The number of values in the tree, including arrays and objects. */
 export function countValues(value: Json): number {
   let count = 1;
+  budget.spend(cost.COMPARED);
   if (isArray(value) || isObject(value)) for (const child of value.values()) count += countValues(child);
   return count;
 }
 
 /** Deep equality. The order of keys does not matter, and `1` differs from `1.0`. */
 export function equalJson(a: Json, b: Json | undefined): boolean {
+  budget.spend(typeof a === 'string' ? cost.COMPARED + (a.length >> 2) : cost.COMPARED);
   if (isArray(a)) return isArray(b) && a.length === b.length && a.every((item, i) => equalJson(item, b[i]));
   if (!isObject(a)) return a === b;
   if (!isObject(b) || a.size !== b.size) return false;
-  for (const [key, member] of a) if (!equalJson(member, b.get(key))) return false;
+  for (const [key, member] of a) {
+    budget.spend(cost.VISIT + (key.length >> 2));
+    if (!equalJson(member, b.get(key))) return false;
+  }
   return true;
 }
 
@@ -77,6 +86,7 @@ export function mergePatch(target: Json | undefined, patch: Json): Json {
   if (!isObject(patch)) return patch;
   const merged: JsonObject = isObject(target) ? target : new Map();
   for (const [key, member] of patch) {
+    budget.spend(cost.COPIED);
     if (member === null) merged.delete(key);
     else merged.set(key, mergePatch(merged.get(key), member));
   }

@@ -7,13 +7,15 @@ import type { Machine, MachineShard } from '../run/machine.ts';
 import { readBootId, readFileLimit, readThreadCpu } from '../env/boot.ts';
 import { linux, whyNoKoffi } from '../env/linux.ts';
 import { collectGarbage } from '../env/v8-flags.ts';
+import { readCgroupMemory } from '../env/cores.ts';
+import type { HeapGauge } from '../util/budget.ts';
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' };
 
 /** Returns the memory of the container or, if that has no limit, of the machine. */
 export function readMemoryLimit(): number {
-  // Node.js reads the limit of cgroup v1 or v2. It reports 0 or a huge number if there is none.
-  return Math.min(totalmem(), process.constrainedMemory() || Infinity);
+  // Node.js reads the limit of the process's own cgroup only. It reports 0 or a huge number if there is none.
+  return Math.min(totalmem(), process.constrainedMemory() || Infinity, readCgroupMemory());
 }
 
 /** `budgetBytes` is this process's `memory-budget`, or 0 if it is not set. */
@@ -32,10 +34,7 @@ export function readMachine(supervisor: string, budgetBytes = 0, shard?: Machine
     heapLimitBytes: Math.min(getHeapStatistics().heap_size_limit, memoryLimitBytes),
     fileLimit: readFileLimit(),
     bootId: readBootId(),
-    memory() {
-      const { rss, heapUsed, heapTotal, external } = process.memoryUsage();
-      return { residentBytes: rss, heapBytes: heapUsed, heapTotalBytes: heapTotal, externalBytes: external };
-    },
+    memory: readMemory,
     collect: collectGarbage,
     trim: () => linux()?.trimMalloc(),
     runTool,
@@ -44,6 +43,29 @@ export function readMachine(supervisor: string, budgetBytes = 0, shard?: Machine
       return { userUs: user, systemUs: system };
     },
     mainThreadCpu: () => readThreadCpu(process.pid),
+  };
+}
+
+/** The last resident size that could be read. */
+let residentBytes = 0;
+
+function readMemory(): ReturnType<Machine['memory']> {
+  try {
+    residentBytes = process.memoryUsage.rss();
+  } catch {
+    // Linux reports it in a file, which cannot be opened while the process has no descriptor left.
+  }
+  const { used_heap_size: heapBytes, total_heap_size: heapTotalBytes, external_memory } = getHeapStatistics();
+  return { residentBytes, heapBytes, heapTotalBytes, externalBytes: external_memory };
+}
+
+/** Measures the heap of a worker thread, which may be as large as that of the event loop. */
+export function threadGauge(heapLimitBytes: number): HeapGauge {
+  return {
+    heapLimitBytes: Math.min(getHeapStatistics().heap_size_limit, heapLimitBytes),
+    totalMemoryBytes: totalmem(),
+    memory: () => ({ heapBytes: getHeapStatistics().used_heap_size }),
+    collect: collectGarbage,
   };
 }
 

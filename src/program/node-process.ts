@@ -8,7 +8,8 @@ import { followLoopDelay } from '../env/http-page.ts';
 import { lockDirectory } from '../env/lock.ts';
 import { createNodeEnv } from '../env/node-env.ts';
 import { tuneV8 } from '../env/v8-flags.ts';
-import { heapGuard } from '../keyspace/rows/heap-guard.ts';
+import { offload } from '../keyspace/rows/offload.ts';
+import { budget } from '../util/budget.ts';
 import { Node } from '../node/node.ts';
 import { importAtStart } from '../node/start-import.ts';
 import { randomizeRowHash } from '../repl/register/row-records.ts';
@@ -16,6 +17,8 @@ import type { Machine } from '../run/machine.ts';
 import { warmUpLua } from '../run/scripts/lua-warm-up.ts';
 import type { Served } from './served.ts';
 import { boundClients } from './start-up.ts';
+
+const REQUEST_THREAD = import.meta.url.replace(/program\/node-process(\.\w+)$/, 'node/request-thread$1');
 
 export interface NodeProcessOptions {
   readonly config: Config;
@@ -45,7 +48,12 @@ export async function startNodeProcess(options: NodeProcessOptions): Promise<Nod
       'cannot lock the data directory, since its file system does not support sockets: ' +
         'a second process could open it',
     );
-  heapGuard.watch(machine);
+  budget.watch(machine);
+  offload.attach({
+    timers: env.timers,
+    log,
+    startThread: () => env.threads.start(REQUEST_THREAD, 'requests'),
+  });
   const openManifest = (directory: string): LmdbManifest => LmdbManifest.open(env.disk, directory);
   try {
     await importAtStart({ env, openManifest }, config);

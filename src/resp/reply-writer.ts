@@ -28,8 +28,9 @@ import {
 } from '../commands/reply.ts';
 import { doubleText } from '../commands/double-text.ts';
 import { StreamedBulk } from '../commands/streamed-bulk.ts';
-import { OWN_CHUNK_BULK_BYTES } from './limits.ts';
-import type { Output } from './output.ts';
+import { OWN_CHUNK_BULK_BYTES, POOL_LARGEST_BYTES } from './limits.ts';
+import { BufferPool } from './buffer-pool.ts';
+import { Output } from './output.ts';
 
 export type Protocol = 2 | 3;
 
@@ -81,6 +82,28 @@ export function writeReply(out: Output, reply: Reply, protocol: Protocol): void 
   else writeAscii(out, `:${reply}\r\n`);
 }
 
+/** The pool of `encodeReplies`, whose callers keep the buffers. */
+const NO_POOL = new BufferPool(0);
+
+/** Returns the bytes of the replies. Requires: none is streamed. */
+export function encodeReplies(replies: readonly Reply[], protocol: Protocol): Uint8Array[] {
+  const out = new Output(NO_POOL);
+  for (const reply of replies) writeReply(out, reply, protocol);
+  out.seal();
+  const chunks: Uint8Array[] = [];
+  for (let chunk = out.first(); chunk !== undefined; chunk = out.first()) {
+    chunks.push(chunk.buffer.subarray(0, chunk.length));
+    out.shift(false);
+  }
+  return chunks;
+}
+
+/** A chunk that the pool could take is copied, since the pool would write to it. */
+function writeEncoded(out: Output, { bytes, isLasting }: RawReply): void {
+  if (!isLasting || bytes.length <= POOL_LARGEST_BYTES) writeRaw(out, bytes);
+  else out.addChunk(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
+}
+
 type OtherReply = Exclude<Reply, Uint8Array | string | number | bigint | null>;
 
 function writeOther(out: Output, reply: OtherReply, protocol: Protocol): void {
@@ -99,7 +122,7 @@ function writeOther(out: Output, reply: OtherReply, protocol: Protocol): void {
   else if (reply instanceof SetReply) writeItems(out, isResp3 ? type.SET : type.ARRAY, reply.members, protocol);
   else if (reply instanceof PushReply) writeItems(out, isResp3 ? type.PUSH : type.ARRAY, reply.items, protocol);
   else if (reply instanceof Replies) for (const each of reply.replies) writeReply(out, each, protocol);
-  else if (reply instanceof RawReply) writeRaw(out, reply.bytes);
+  else if (reply instanceof RawReply) writeEncoded(out, reply);
   else if (reply instanceof VerbatimReply) writeVerbatim(out, reply, isResp3);
   else if (reply instanceof BigNumberReply) writeBigNumber(out, reply.digits, isResp3);
   else assert(reply instanceof NoReply, 'a reply must be one of the kinds in reply.ts');

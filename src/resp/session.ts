@@ -47,7 +47,7 @@ import {
   type SessionLimits,
 } from './limits.ts';
 import { Output } from './output.ts';
-import { writeErrorBytes, writeReply, type Protocol } from './reply-writer.ts';
+import { encodeReplies, writeErrorBytes, writeReply, type Protocol } from './reply-writer.ts';
 import { ReplyQueue } from './reply-queue.ts';
 import { parsed, RequestParser } from './request-parser.ts';
 
@@ -121,6 +121,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   readonly local: string;
   readonly certificate: Connection['certificate'];
   readonly takesStreams = true;
+  readonly encode = encodeReplies;
   protocol: Protocol = 2;
   replyMode: ReplyMode = 'on';
   outputClass: OutputClass = 'normal';

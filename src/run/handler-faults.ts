@@ -16,8 +16,11 @@ import { DiskError, type Log } from '../env/env.ts';
 import { heapGuard, mebibytes, OutOfMemory } from '../keyspace/rows/heap-guard.ts';
 import { WholeDatabase } from '../keyspace/rows/row-source.ts';
 import { WholeWanted } from './scripts/script-wholes.ts';
+import { OverBudget, TOO_MUCH_WORK } from '../util/budget.ts';
 
 export const INTERNAL_ERROR = 'ERR the command was abandoned after an internal error; see the server log';
+
+const OVER_BUDGET = `ERR ${TOO_MUCH_WORK}; no data was changed`;
 
 /** Callers handle these. A failed assertion of the engine or of a protocol ends the process, whose state is in doubt. */
 const EXPECTED = [CommandError, AssertionError, EngineError, DiskError, DamagedError, WholeDatabase, WholeWanted];
@@ -39,6 +42,10 @@ export function asFault(thrown: unknown, command: string, log: Log): unknown {
     log.warn('refused a command for lack of memory', { command, reason: thrown.message });
     return new HandlerFault(`OOM ${thrown.message}; no data was changed`);
   }
+  if (thrown instanceof OverBudget) {
+    log.warn('refused a command that needs too much processor time', { command });
+    return new HandlerFault(OVER_BUDGET);
+  }
   log.error('a command failed with an unexpected exception; this is a bug', { command, stack: thrown.stack });
   return new HandlerFault(INTERNAL_ERROR);
 }
@@ -56,7 +63,7 @@ export async function guarded(promised: Promise<Reply>, command: string, log: Lo
 
 /** Whether this is the text of a `HandlerFault`. */
 export function isFaultText(message: string): boolean {
-  return message === INTERNAL_ERROR || message.startsWith('OOM ');
+  return message === INTERNAL_ERROR || message === OVER_BUDGET || message.startsWith('OOM ');
 }
 
 /** Throws `OutOfMemory` if the heap has no room for a handler with these arguments. */

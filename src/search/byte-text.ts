@@ -3,7 +3,12 @@
  * the engine's order, and can be keys of a `Map`. They are decoded only where letters matter.
  */
 
+import { budget } from '../util/budget.ts';
+
 export type ByteText = string;
+
+/** The work to decode, fold and encode one byte. */
+const DECODING_COST = 30;
 
 const NOT_ASCII = /[\u0080-\uffff]/;
 
@@ -24,6 +29,8 @@ export function encodeText(text: string): ByteText {
 /** Converts to lower case. If the bytes are not UTF-8, only ASCII letters change, so that distinct values stay distinct. */
 export function foldCase(text: ByteText): ByteText {
   if (isAscii(text)) return text.toLowerCase();
+  budget.spend(DECODING_COST * (text.length + 20));
+  budget.allocate(8 * text.length);
   const decoded = decodeText(text);
   if (encodeText(decoded) === text) return encodeText(decoded.toLowerCase());
   return text.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());

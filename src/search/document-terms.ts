@@ -8,6 +8,8 @@ import { soundOf, stemOf } from './languages.ts';
 import { MISSING, numberTerm, pointTerm, SOUND, STEM, textTerm, VALUE } from './term-format.ts';
 import type { Term } from './term.ts';
 import { wordsOf } from './words.ts';
+import { budget } from '../util/budget.ts';
+import { cost } from './limits.ts';
 
 /** The terms are distinct, and ordered by attribute. */
 export function termsOf(definition: IndexDefinition, document: Document): Term[] {
@@ -24,6 +26,7 @@ export function termsOf(definition: IndexDefinition, document: Document): Term[]
     }
     const values = termValues(attribute, value);
     for (const term of values.length > 1 ? new Set(values) : values) {
+      budget.spend(cost.VALUE);
       terms.push({ attribute: i, value: term, occurrences: undefined });
     }
   }
@@ -34,11 +37,11 @@ function termValues(attribute: Attribute, value: Exclude<AttributeValue, TextVal
   if (value === undefined) return attribute.indexesMissing ? [MISSING] : [];
   switch (value.type) {
     case 'TAG':
-      return value.tags.map((tag) => textTerm(VALUE, tag));
+      return charged(value.tags, (tag) => textTerm(VALUE, tag));
     case 'NUMERIC':
-      return value.numbers.map(numberTerm);
+      return charged(value.numbers, numberTerm);
     case 'GEO':
-      return value.points.map(pointTerm);
+      return charged(value.points, pointTerm);
     case 'VECTOR':
       return value.vectors.length > 0 ? [VALUE] : [];
     default:
@@ -46,11 +49,19 @@ function termValues(attribute: Attribute, value: Exclude<AttributeValue, TextVal
   }
 }
 
+function charged<T>(values: readonly T[], termOf: (value: T) => ByteText): ByteText[] {
+  return values.map((value) => {
+    budget.spend(cost.TERM);
+    return termOf(value);
+  });
+}
+
 /** The terms of a text's words, stems and sounds, with the number of words that have each. */
 function countTerms(attribute: TextAttribute, { positions }: Words, language: string): Map<ByteText, number> {
   const counts = new Map<ByteText, number>();
   const add = (term: ByteText, occurrences: number): unknown => counts.set(term, (counts.get(term) ?? 0) + occurrences);
   for (const [word, { length }] of positions) {
+    budget.spend(cost.TERM);
     add(textTerm(VALUE, word), length);
     const stem = attribute.isStemmed ? stemOf(word, language) : word;
     if (stem !== word) add(textTerm(STEM, stem), length);

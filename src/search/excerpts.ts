@@ -5,6 +5,8 @@ import { scoredNodes } from './compile.ts';
 import { matchesWord } from './occurrences.ts';
 import type { Search } from './search.ts';
 import { forEachWord } from './words.ts';
+import { budget } from '../util/budget.ts';
+import { cost } from './limits.ts';
 
 export interface Highlight {
   /** Empty for all TEXT attributes. */
@@ -22,6 +24,11 @@ export interface Summary {
   readonly separator: ByteText;
 }
 
+export interface Excerpts {
+  readonly highlight: Highlight | undefined;
+  readonly summary: Summary | undefined;
+}
+
 interface Token {
   readonly start: number;
   readonly end: number;
@@ -29,12 +36,7 @@ interface Token {
 }
 
 /** Returns the text of a field as the reply shows it. Only TEXT attributes change. */
-export function excerptOf(
-  search: Search,
-  options: { readonly highlight: Highlight | undefined; readonly summary: Summary | undefined },
-  source: ByteText,
-  text: ByteText,
-): ByteText {
+export function excerptOf(search: Search, options: Excerpts, source: ByteText, text: ByteText): ByteText {
   const { attributes, language } = search.definition;
   const position = attributes.findIndex(
     ({ type, name, identifier }) => type === 'TEXT' && (name === source || identifier === source),
@@ -46,9 +48,9 @@ export function excerptOf(
   const [highlight, summary] = [applies(options.highlight), applies(options.summary)];
   if (highlight === undefined && summary === undefined) return text;
 
-  const nodes = scoredNodes(search.root).flatMap((node) =>
-    node.kind === 'text' && node.attributes.includes(position) ? [node] : [],
-  );
+  const scored = scoredNodes(search.root);
+  budget.spend(scored.length * cost.VALUE);
+  const nodes = scored.flatMap((node) => (node.kind === 'text' && node.attributes.includes(position) ? [node] : []));
   const tokens: Token[] = [];
   forEachWord(text, (word, start, end) => {
     tokens.push({ start, end, isMatch: nodes.some((node) => matchesWord(node, attribute, word, language)) });
@@ -84,8 +86,10 @@ function marked(
   let at = span.start;
   for (const { start, end, isMatch } of tokens) {
     if (!isMatch || highlight === undefined) continue;
+    budget.spend(cost.WORD + highlight.open.length + highlight.close.length);
     result += text.slice(at, start) + highlight.open + text.slice(start, end) + highlight.close;
     at = end;
   }
+  budget.allocate(2 * result.length);
   return result + text.slice(at, span.end);
 }

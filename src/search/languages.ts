@@ -5,6 +5,8 @@ import { doubleMetaphone } from 'double-metaphone';
 import { stem as stemEnglish } from 'porter2';
 import { type ByteText, decodeText, encodeText } from './byte-text.ts';
 import { notSupported, SearchError } from './search-error.ts';
+import { budget } from '../util/budget.ts';
+import { cost } from './limits.ts';
 
 /**
  * Stems and phonetic codes are stored in index entries, so package.json pins the exact versions of the packages that
@@ -68,6 +70,8 @@ function stemmerOf(language: string): Stemmer {
 /** Requires: the word is in lower case, and `isLanguage(language)`. */
 export function stemOf(word: ByteText, language: string): ByteText {
   if (word.length < MIN_STEM_LENGTH || word.length > MAX_STEM_LENGTH) return word;
+  // A cached stem is charged too, so that the same request always costs the same.
+  budget.spend(cost.STEM);
   const { stem, cache } = stemmerOf(language);
   let found = cache.get(word);
   if (found === undefined) {
@@ -83,5 +87,6 @@ export function stemOf(word: ByteText, language: string): ByteText {
 /** The primary Double Metaphone code of the word, if it has one. */
 export function soundOf(word: ByteText): ByteText | undefined {
   if (word.length < MIN_PHONETIC_LENGTH || word.length > MAX_STEM_LENGTH) return undefined;
+  budget.spend(cost.SOUND);
   return doubleMetaphone(decodeText(word))[0] || undefined;
 }

@@ -1,4 +1,20 @@
-/** The limits on definitions and queries. A document is matched within one tick, so they bound the time of that. */
+/** The limits on definitions and queries. Time and memory are also charged to the budget of the request (util/budget.ts). */
+
+/** The work of the steps in this folder, in the budget's nanoseconds. */
+export const cost = {
+  READ_BYTE: 2,
+  VALUE: 100,
+  FOLDED_BYTE: 8,
+  WORD: 200,
+  TERM: 300,
+  STEM: 1_500,
+  SOUND: 3_000,
+  CLAUSE: 30,
+  POSITION: 20,
+  POINT: 300,
+  PARSED_BYTE: 50,
+  QUERY_BYTE: 15,
+} as const;
 
 /** Attributes in an index, as in Redis. */
 export const MAX_ATTRIBUTES = 1024;

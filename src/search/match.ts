@@ -5,13 +5,14 @@ import { type ByteText, foldCase } from './byte-text.ts';
 import type { IndexDefinition } from './definition.ts';
 import type { Document } from './document.ts';
 import { isInCircle } from './geo.ts';
-import { MAX_SORT_BYTES } from './limits.ts';
-import { areClose, frequencyOf } from './occurrences.ts';
+import { cost, MAX_SORT_BYTES } from './limits.ts';
+import { areClose, frequencyOf, POSITION_BYTES } from './occurrences.ts';
 import { matchesPattern } from './patterns.ts';
 import type { AndNode, NumericNode, QueryNode, TextNode, VectorQuery } from './query.ts';
 import { documentScore, scorerOf, wordScore } from './scorers.ts';
 import type { Match, Order, Search, SortValue, Statistics } from './search.ts';
 import { distanceBetween } from './vectors.ts';
+import { budget } from '../util/budget.ts';
 
 /** Returns undefined if the document does not match. The statistics affect only the score. */
 export function matchDocument(
@@ -64,7 +65,8 @@ export function attributeSortValue({ attributes }: IndexDefinition, { values }: 
   const value = values[i];
   if (value === undefined || value.type === 'VECTOR') return null;
   if (value.type === 'NUMERIC') return value.numbers[0] ?? null;
-  if (value.type === 'GEO') return value.points.map((point) => `${point.longitude},${point.latitude}`)[0] ?? null;
+  if (value.type === 'GEO')
+    return value.points.slice(0, 1).map((point) => `${point.longitude},${point.latitude}`)[0] ?? null;
   const text = value.type === 'TAG' ? value.first : value.texts[0];
   if (text === undefined) return null;
   const isFolded = attributes[i]?.isSortable === true && !attributes[i].isUnnormalized;
@@ -95,6 +97,7 @@ class Evaluation {
    */
   scoreOf(node: QueryNode, positions: number[] | undefined): number | undefined {
     const { values } = this.document;
+    budget.spend(cost.CLAUSE);
     switch (node.kind) {
       case 'all':
         return 1;
@@ -121,11 +124,15 @@ class Evaluation {
       }
       case 'numeric': {
         const value = values[node.attribute];
-        return value?.type === 'NUMERIC' && value.numbers.some((number) => isInRange(node, number)) ? 0 : undefined;
+        if (value?.type !== 'NUMERIC') return undefined;
+        budget.spend(value.numbers.length * cost.POSITION);
+        return value.numbers.some((number) => isInRange(node, number)) ? 0 : undefined;
       }
       case 'geo': {
         const value = values[node.attribute];
-        return value?.type === 'GEO' && value.points.some((point) => isInCircle(node, point)) ? 0 : undefined;
+        if (value?.type !== 'GEO') return undefined;
+        budget.spend(value.points.length * cost.POINT);
+        return value.points.some((point) => isInCircle(node, point)) ? 0 : undefined;
       }
       case 'text':
         return this.scoreOfWord(node, positions);
@@ -160,7 +167,12 @@ class Evaluation {
       if (own !== undefined && own.length > 0) lists.push(own);
     }
     if (proximity !== undefined && !areClose(lists, proximity)) return undefined;
-    if (positions !== undefined) for (const position of lists.flat()) positions.push(position);
+    if (positions === undefined) return sum;
+    for (const list of lists) {
+      budget.spend(list.length * cost.POSITION);
+      budget.allocate((positions.length + list.length) * POSITION_BYTES);
+      for (const position of list) positions.push(position);
+    }
     return sum;
   }
 
@@ -179,6 +191,7 @@ class Evaluation {
     const frequency = frequencyOf(search.definition, document, node, positions);
     if (frequency === undefined) return undefined;
     if (!search.isRanked) return 0;
+    budget.spend(search.scoredWords.length + cost.TERM);
     const holders = statistics.frequencies[search.scoredWords.indexOf(node)] ?? 0;
     return wordScore(search, statistics, document, { frequency, holders });
   }

@@ -7,6 +7,8 @@ import { soundOf, stemOf } from './languages.ts';
 import { matchesPattern } from './patterns.ts';
 import type { Proximity, TextNode } from './query.ts';
 import { wordsOf } from './words.ts';
+import { budget } from '../util/budget.ts';
+import { cost } from './limits.ts';
 
 /** Whether a word of a document matches a word of the query, directly or by its stem or sound. */
 export function matchesWord(node: TextNode, attribute: TextAttribute, word: ByteText, language: string): boolean {
@@ -19,6 +21,12 @@ export function matchesWord(node: TextNode, attribute: TextAttribute, word: Byte
 /** The positions in each attribute begin at a multiple of this, so that words of different attributes are never close. */
 const ATTRIBUTE_SPAN = 2 ** 32;
 
+/** Appending this many positions at once may double a long array. */
+const MANY_POSITIONS = 10_000;
+
+/** A position in an array that grows or is sorted. */
+export const POSITION_BYTES = 32;
+
 /**
  * Returns how often the word occurs, weighted by attribute, or undefined if it does not. If `positions` is given, it
  * appends those of the occurrences, in no particular order.
@@ -30,6 +38,7 @@ export function frequencyOf(
   positions?: number[],
 ): number | undefined {
   let frequency: number | undefined;
+  budget.spend(node.attributes.length * cost.POSITION);
   for (const i of node.attributes) {
     const attribute = definition.attributes[i];
     const value = document.values[i];
@@ -40,7 +49,10 @@ export function frequencyOf(
       const found = matchesWord(node, attribute, word, document.language) ? words.get(word) : undefined;
       if (found === undefined) continue;
       frequency = (frequency ?? 0) + found.length * attribute.weight;
-      if (positions !== undefined) for (const position of found) positions.push(i * ATTRIBUTE_SPAN + position);
+      if (positions === undefined) continue;
+      budget.spend(found.length * cost.POSITION);
+      if (found.length > MANY_POSITIONS) budget.allocate(POSITION_BYTES * (positions.length + found.length));
+      for (const position of found) positions.push(i * ATTRIBUTE_SPAN + position);
     }
   }
   return frequency;
@@ -49,13 +61,18 @@ export function frequencyOf(
 /** Whether one position can be chosen from each list so that they are close enough. Sorts the lists, which are not empty. */
 export function areClose(lists: readonly number[][], { slop, isInOrder }: Proximity): boolean {
   if (lists.length < 2) return true;
-  for (const list of lists) list.sort((a, b) => a - b);
+  for (const list of lists) {
+    budget.spend(list.length * cost.WORD);
+    budget.allocate(list.length * POSITION_BYTES);
+    list.sort((a, b) => a - b);
+  }
   const width = slop + lists.length - 1;
   const next = lists.map(() => 0);
   const current = (i: number): number => lists[i]?.[next[i] as number] ?? Infinity;
   const advance = (i: number): number => (next[i] = (next[i] as number) + 1);
   // Each round looks at the narrowest window that begins at the earliest remaining position, and then drops that position.
   for (;;) {
+    budget.spend(lists.length * cost.POSITION);
     let first = 0;
     let end = current(0);
     for (let i = 1; i < lists.length && end < Infinity; i++) {

@@ -3,8 +3,13 @@
 import { unreachable } from '../util/assert.ts';
 import { type ByteText, decodeText, isAscii } from './byte-text.ts';
 import type { Pattern } from './query.ts';
+import { budget } from '../util/budget.ts';
+import { cost } from './limits.ts';
 
 export function matchesPattern(pattern: Pattern, text: ByteText): boolean {
+  budget.spend(
+    cost.CLAUSE + ((pattern.kind === 'infix' ? 8 * text.length : Math.min(pattern.text.length, text.length)) >> 2),
+  );
   switch (pattern.kind) {
     case 'exact':
       return text === pattern.text;
@@ -31,7 +36,11 @@ export function fixedPrefixOf(pattern: Pattern): ByteText {
 }
 
 function charactersOf(text: ByteText): ArrayLike<string> {
-  return isAscii(text) ? text : Array.from(decodeText(text));
+  budget.spend(cost.CLAUSE + text.length);
+  if (isAscii(text)) return text;
+  budget.spend(cost.TERM + text.length * cost.CLAUSE);
+  budget.allocate(16 * text.length);
+  return Array.from(decodeText(text));
 }
 
 /** After a mismatch only the last `*` takes one more character, so the time is at most the product of the lengths. */
@@ -40,6 +49,7 @@ function matchesWildcard(pattern: ArrayLike<string>, text: ArrayLike<string>): b
   let afterStar = -1;
   let starEnd = 0;
   for (let t = 0; t < text.length;) {
+    budget.spend(cost.POSITION);
     const isEscaped = pattern[p] === '\\' && p + 1 < pattern.length;
     if (pattern[p] === '*') {
       afterStar = ++p;
@@ -60,7 +70,9 @@ function matchesWildcard(pattern: ArrayLike<string>, text: ArrayLike<string>): b
 /** Whether the Levenshtein distance of a[i…] and b[j…] is at most `edits`. It branches at most 3^edits times. */
 function isWithinDistance(a: ArrayLike<string>, b: ArrayLike<string>, edits: number, i = 0, j = 0): boolean {
   if (Math.abs(a.length - i - (b.length - j)) > edits) return false;
+  budget.spend(cost.CLAUSE);
   while (i < a.length && a[i] === b[j]) {
+    budget.spend(cost.FOLDED_BYTE);
     i++;
     j++;
   }

@@ -20,7 +20,7 @@
 import { type ByteText, foldCase } from './byte-text.ts';
 import { attributeNamed, type IndexDefinition } from './definition.ts';
 import { soundOf, stemOf } from './languages.ts';
-import { MAX_QUERY_DEPTH, MAX_QUERY_WORDS } from './limits.ts';
+import { cost, MAX_QUERY_DEPTH, MAX_QUERY_WORDS } from './limits.ts';
 import { parseAttributes, slopOf, withAttributes, withProximity } from './query-attributes.ts';
 import { affixPattern, type Field, FilterParser, NEEDS_INDEXEMPTY, NOTHING } from './query-filters.ts';
 import { QueryScanner } from './query-scanner.ts';
@@ -29,6 +29,7 @@ import { SearchError } from './search-error.ts';
 import type { SearchRequest } from './search.ts';
 import { synonymsOf } from './synonyms.ts';
 import { forEachWord, stopWordsOf } from './words.ts';
+import { budget } from '../util/budget.ts';
 
 type Clause = QueryNode | undefined;
 
@@ -42,7 +43,10 @@ const ENDS_OF_OPTIONAL = `${ENDS}~`;
 
 /** Throws `SearchError`. A syntax error names its offset in bytes. */
 export function parseQuery(definition: IndexDefinition, request: SearchRequest): Query {
-  return new QueryParser(definition, request).query();
+  return budget.atOnce(() => {
+    budget.spend(request.query.length * cost.QUERY_BYTE);
+    return new QueryParser(definition, request).query();
+  });
 }
 
 class QueryParser {

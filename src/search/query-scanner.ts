@@ -2,10 +2,11 @@
 
 import { parseNumber } from './argument-reader.ts';
 import type { ByteText } from './byte-text.ts';
-import { MAX_QUERY_CLAUSES } from './limits.ts';
+import { cost, MAX_QUERY_CLAUSES } from './limits.ts';
 import { SearchError } from './search-error.ts';
 import type { SearchRequest } from './search.ts';
 import { isWordByte, unescape, wordEnd } from './words.ts';
+import { budget } from '../util/budget.ts';
 
 const OPERATORS = '(){}[]|-~%*:;"';
 const NUMBER = /[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?|inf(?:inity)?)/iy;
@@ -108,6 +109,7 @@ export class QueryScanner {
   valueOf(parameter: ByteText): ByteText {
     const value = this.params.get(parameter);
     if (value === undefined) throw new SearchError(`No such parameter \`${parameter}\``);
+    budget.spend(value.length * cost.READ_BYTE);
     return value;
   }
 

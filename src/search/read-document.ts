@@ -14,6 +14,8 @@ import { filterOf } from './index-filter.ts';
 import { isLanguage } from './languages.ts';
 import { SearchError } from './search-error.ts';
 import { decodeVector, vectorBytes, vectorOf } from './vectors.ts';
+import { budget } from '../util/budget.ts';
+import { cost } from './limits.ts';
 
 export type DocumentSource =
   | { readonly on: 'hash'; field(name: ByteText): Uint8Array | undefined }
@@ -102,12 +104,19 @@ function scalarAt(
   if (identifier === undefined) return undefined;
   if (source.on === 'hash') {
     const bytes = source.field(identifier);
-    return bytes && latin1(bytes);
+    return bytes && textOfField(bytes);
   }
   const selected = selectAt(definition, source.root, identifier);
   const first = typeof selected === 'string' ? undefined : selected[0];
   if (typeof first === 'boolean') return first ? '1' : '0';
   return typeof first === 'string' || isNumber(first) ? encodeText(String(first)) : undefined;
+}
+
+/** The value of a hash field as text, which is charged to the budget. */
+export function textOfField(bytes: Uint8Array): ByteText {
+  budget.spend(cost.VALUE + bytes.length * cost.READ_BYTE);
+  budget.allocate(bytes.length);
+  return latin1(bytes);
 }
 
 /** A value in an error message is cut to this length. */
@@ -117,10 +126,11 @@ function hashValue(attribute: Attribute, bytes: Uint8Array | undefined): Attribu
   if (bytes === undefined) return undefined;
   if (attribute.type === 'VECTOR') {
     const expected = vectorBytes(attribute);
+    budget.spend(expected);
     if (bytes.length === expected) return { type: 'VECTOR', vectors: [decodeVector(attribute, bytes)] };
     return `Could not add vector with blob size ${bytes.length} (expected size ${expected})`;
   }
-  const text = latin1(bytes);
+  const text = textOfField(bytes);
   if (attribute.type !== 'NUMERIC') return valueOfTexts(attribute, [text]);
   const number = parseNumber(text);
   if (number === undefined) return `Invalid numeric value: '${text.slice(0, QUOTED_BYTES)}'`;
@@ -136,6 +146,7 @@ function jsonValue(attribute: Attribute, selected: Json[] | Problem): AttributeV
   const numbers: number[] = [];
   for (const value of selected) {
     for (const item of isArray(value) ? value : [value]) {
+      budget.spend(cost.VALUE + (typeof item === 'string' ? item.length * cost.READ_BYTE : 0));
       if (item === null) continue;
       if (attribute.type === 'NUMERIC' && isNumber(item)) numbers.push(Number(item));
       else if (attribute.type !== 'NUMERIC' && typeof item === 'string') texts.push(encodeText(item));
@@ -150,6 +161,7 @@ function jsonVectors(attribute: VectorAttribute, selected: readonly Json[]): Att
   const vectors = [];
   for (const value of selected) {
     for (const item of isArray(value) && !isNumber(value[0]) ? value : [value]) {
+      budget.spend(attribute.dimensions * cost.CLAUSE);
       if (item === null) continue;
       if (!isArray(item) || item.length !== attribute.dimensions || !item.every(isNumber)) {
         return `Invalid vector: expected an array of ${attribute.dimensions} numbers`;
@@ -170,6 +182,7 @@ function valueOfTexts(
     case 'TEXT':
       return { type: 'TEXT', texts: texts.filter((text) => text !== '' || attribute.indexesEmpty), words: undefined };
     case 'GEO': {
+      budget.spend(texts.length * cost.POINT);
       const points = texts.map(parsePoint);
       return points.every((point) => point !== undefined) ? { type: 'GEO', points } : 'Invalid geo string';
     }
@@ -181,9 +194,14 @@ function valueOfTexts(
 function tagsOf({ separator, isCaseSensitive, indexesEmpty }: TagAttribute, texts: readonly ByteText[]): ByteText[] {
   const tags: ByteText[] = [];
   for (const text of texts) {
-    for (const part of separator !== '' && text.includes(separator) ? text.split(separator) : [text]) {
-      const tag = trimSpaces(part);
+    budget.spend(text.length * cost.FOLDED_BYTE);
+    for (let start = 0; ;) {
+      budget.spend(cost.VALUE);
+      const found = separator === '' ? -1 : text.indexOf(separator, start);
+      const tag = trimSpaces(text.slice(start, found < 0 ? text.length : found));
       if (tag !== '' || indexesEmpty) tags.push(isCaseSensitive ? tag : foldCase(tag));
+      if (found < 0) break;
+      start = found + separator.length;
     }
   }
   return tags;

@@ -5,6 +5,8 @@ import type { ByteText } from './byte-text.ts';
 import type { Document } from './document.ts';
 import type { Scorer, Search, Statistics } from './search.ts';
 import { forEachText, lengthOf } from './words.ts';
+import { budget } from '../util/budget.ts';
+import { cost } from './limits.ts';
 
 export const SCORERS: readonly Scorer[] = [
   'BM25STD',
@@ -73,6 +75,7 @@ function highestFrequency({ definition }: Search, document: Document): number {
   const frequencies = new Map<ByteText, number>();
   let highest = 0;
   forEachText(definition, document, ({ positions }, weight) => {
+    budget.spend(positions.size * cost.VALUE);
     for (const [word, { length }] of positions) {
       const frequency = (frequencies.get(word) ?? 0) + length * weight;
       frequencies.set(word, frequency);

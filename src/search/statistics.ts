@@ -28,3 +28,11 @@ export class StatisticsCounter {
     return { documents: this.documents, totalLength: this.totalLength, frequencies: [...this.frequencies] };
   }
 }
+
+export function addStatistics(a: Statistics, b: Statistics): Statistics {
+  return {
+    documents: a.documents + b.documents,
+    totalLength: a.totalLength + b.totalLength,
+    frequencies: a.frequencies.map((frequency, i) => frequency + (b.frequencies[i] ?? 0)),
+  };
+}

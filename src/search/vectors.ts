@@ -3,6 +3,7 @@
 import { unreachable } from '../util/assert.ts';
 import type { VectorAttribute, VectorElement } from './definition.ts';
 import type { Vector } from './query.ts';
+import { budget } from '../util/budget.ts';
 
 const ELEMENT_BYTES: Readonly<Record<VectorElement, number>> = {
   FLOAT64: 8,
@@ -58,6 +59,7 @@ export function vectorOf({ element }: VectorAttribute, numbers: readonly number[
  * Requires: the elements of `query` never change.
  */
 export function distanceBetween({ metric, element }: VectorAttribute, query: Vector, other: Vector): number {
+  budget.spend(2 * query.length);
   const round = element === 'FLOAT64' ? Number : Math.fround;
   const similarity = metric === 'IP' ? innerProduct : cosine;
   const distance = round(metric === 'L2' ? squaredDistance(query, other) : 1 - round(similarity(query, other)));

@@ -3,6 +3,8 @@
 import { type ByteText, foldCase } from './byte-text.ts';
 import type { IndexDefinition } from './definition.ts';
 import type { Document, TextValue, Words } from './document.ts';
+import { budget } from '../util/budget.ts';
+import { cost } from './limits.ts';
 
 const DEFAULT_STOP_WORDS: ReadonlySet<ByteText> = new Set(
   (
@@ -35,14 +37,21 @@ export function wordEnd(text: ByteText, start: number): number {
 }
 
 export function unescape(text: ByteText): ByteText {
-  return text.includes('\\') ? text.replaceAll(/\\(.)/gs, '$1') : text;
+  if (!text.includes('\\')) return text;
+  budget.spend(text.length * cost.PARSED_BYTE);
+  budget.allocate(16 * text.length);
+  return text.replaceAll(/\\(.)/gs, '$1');
 }
 
 /** Calls `visit` with each word, in lower case, and with its place in the text. Stop words are included. */
 export function forEachWord(text: ByteText, visit: (word: ByteText, start: number, end: number) => void): void {
+  budget.spend(text.length * cost.FOLDED_BYTE);
   for (let start = 0; start < text.length; start++) {
     const end = wordEnd(text, start);
-    if (end > start) visit(foldCase(unescape(text.slice(start, end))), start, end);
+    if (end > start) {
+      budget.spend(cost.WORD);
+      visit(foldCase(unescape(text.slice(start, end))), start, end);
+    }
     start = end;
   }
 }
@@ -84,6 +93,7 @@ export function forEachText(
   document: Document,
   visit: (words: Words, weight: number) => void,
 ): void {
+  budget.spend(definition.attributes.length * cost.POSITION);
   definition.attributes.forEach((attribute, i) => {
     const value = document.values[i];
     if (attribute.type !== 'TEXT' || !attribute.isIndexed || value?.type !== 'TEXT') return;

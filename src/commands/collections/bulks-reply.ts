@@ -58,6 +58,12 @@ export class BulksReply {
     this.length = at;
   }
 
+  /** Adds `count` items of any kind, which are encoded already. Requires: the reply goes straight to the client. */
+  addEncoded(count: number, chunks: readonly Uint8Array[]): void {
+    this.count += count;
+    for (const chunk of chunks) this.append(chunk);
+  }
+
   /** Length of all strings, encoded. */
   get byteLength(): number {
     return this.full.reduce((sum, { length }) => sum + length, this.length);

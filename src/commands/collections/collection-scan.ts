@@ -18,7 +18,7 @@ import { BulksReply } from './bulks-reply.ts';
 import { SLICED_FROM, typedRowAt } from './collection-row.ts';
 import { eachStepSliced, type Walkable } from './collection-steps.ts';
 import type { Command } from '../command.ts';
-import { globMatches } from '../glob.ts';
+import { globMatchesInTime } from '../glob.ts';
 import { FIRST_KEY } from '../key-row.ts';
 import { memberOf, SCATTER_RANGE, scatterKey, scatterOf } from './member-key.ts';
 import { optionName, syntaxError } from '../options.ts';
@@ -127,7 +127,7 @@ function* step(scan: ScanRow, view: View, args: Args, shown: Shown): Sliced<stri
     }
     seen++;
     last = scatter;
-    if (pattern === undefined || globMatches(pattern, memberOf(key)))
+    if (pattern === undefined || globMatchesInTime(pattern, memberOf(key)))
       scan.show(shown, key, value, withValues, elements);
     return true;
   });

@@ -6,6 +6,7 @@
 import type { ElementSteps, TagRange } from '../../keyspace/cells/element-steps.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import type { Sliced } from '../sliced.ts';
+import { Pacer } from '../../util/budget.ts';
 
 /** Elements of one tag that can be counted and walked over. */
 export interface Walkable {
@@ -33,6 +34,7 @@ export function* eachStepSliced(
   sliceElements = SLICE_ELEMENTS,
 ): Sliced<void> {
   let seen = 0;
+  const pacer = new Pacer();
   try {
     for (;;) {
       try {
@@ -44,7 +46,7 @@ export function* eachStepSliced(
         continue;
       }
       if (visit(steps.key, steps.value) === false) return;
-      if (++seen % sliceElements === 0) yield undefined;
+      if (++seen % sliceElements === 0 || pacer.isDue) yield* pacer.rest(undefined);
     }
   } finally {
     steps.close();

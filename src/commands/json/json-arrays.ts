@@ -1,34 +1,34 @@
 /** JSON.ARRAPPEND, ARRINSERT, ARRPOP, ARRTRIM, ARRINDEX and ARRLEN. A negative index counts from the end. */
 
-import { MAX_VALUES, TOO_MANY_VALUES } from '../../json/limits.ts';
+import { cost, MAX_VALUES, TOO_MANY_VALUES } from '../../json/limits.ts';
 import { serializeJson } from '../../json/serialize.ts';
 import { countValues, equalJson, isArray, type Json, type JsonArray, JsonError } from '../../json/value.ts';
-import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
-import type { Command } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { clampedIntegerOf } from '../number.ts';
 import type { Reply } from '../reply.ts';
 import { missingPath, OUT_OF_BOUNDS, unsuitablePath, wrongValueType } from './json-errors.ts';
 import { changeMatches, readMatches, resultsReply } from './json-matches.ts';
-import { jsonReader, jsonRowAt, jsonWriter, pathAt, valueAt } from './json-row.ts';
+import { jsonReader, jsonKeyAt, jsonWriter, pathAt, valueAt } from './json-row.ts';
+import type { Documents, JsonCommand } from './json-job.ts';
+import { budget } from '../../util/budget.ts';
 
 const NOT_AN_ARRAY = 'not an array';
 
-export const jsonArrayCommands: readonly Command[] = [
+export const jsonArrayCommands: readonly JsonCommand[] = [
   jsonWriter({
     name: 'json.arrappend',
     arity: -4,
     syntax: 'key path value...',
     summary: 'Appends values to the arrays at a path.',
-    run: (view, args) => insert(view, args, undefined, 3),
+    run: (documents, args) => insert(documents, args, undefined, 3),
   }),
   jsonWriter({
     name: 'json.arrinsert',
     arity: -5,
     syntax: 'key path index:i value...',
     summary: 'Inserts values before an index of the arrays at a path.',
-    run: (view, args) => insert(view, args, clampedIntegerOf(args, 3), 4),
+    run: (documents, args) => insert(documents, args, clampedIntegerOf(args, 3), 4),
   }),
   jsonWriter({
     name: 'json.arrpop',
@@ -66,13 +66,14 @@ export const jsonArrayCommands: readonly Command[] = [
 ];
 
 /** Inserts the arguments from `first` on. Without an index it appends them. */
-function insert(view: View, args: Args, index: number | undefined, first: number): Reply {
+function insert(documents: Documents, args: Args, index: number | undefined, first: number): Reply {
   const path = pathAt(args, 2);
   const values = valuesFrom(args, first);
-  const results = changeMatches(view, args, path, ({ value: array }, draft) => {
+  const results = changeMatches(documents, args, path, ({ value: array }, draft) => {
     if (!isArray(array)) return undefined;
     const at = index === undefined ? array.length : fromStart(index, array);
     if (at < 0 || at > array.length) throw new CommandError(OUT_OF_BOUNDS);
+    budget.spend((array.length - at) * cost.COMPARED);
     const rest = array.splice(at);
     for (const value of values) array.push(draft.copyOf(value));
     for (const value of rest) array.push(value);
@@ -92,22 +93,24 @@ function valuesFrom(args: Args, first: number): Json[] {
   });
 }
 
-function pop(view: View, args: Args): Reply {
+function pop(documents: Documents, args: Args): Reply {
   const path = pathAt(args, 2);
   const index = args.count > 3 ? clampedIntegerOf(args, 3) : -1;
-  const results = changeMatches(view, args, path, ({ value: array }) => {
+  const results = changeMatches(documents, args, path, ({ value: array }) => {
     if (!isArray(array)) return undefined;
+    budget.spend(array.length - nearest(index, array));
     return array.length === 0 ? null : serializeJson(array.splice(nearest(index, array), 1)[0] as Json);
   });
   return resultsReply(path, results, NOT_AN_ARRAY);
 }
 
-function trim(view: View, args: Args): Reply {
+function trim(documents: Documents, args: Args): Reply {
   const path = pathAt(args, 2);
   const start = clampedIntegerOf(args, 3);
   const stop = clampedIntegerOf(args, 4);
-  const results = changeMatches(view, args, path, ({ value: array }) => {
+  const results = changeMatches(documents, args, path, ({ value: array }) => {
     if (!isArray(array)) return undefined;
+    budget.spend(array.length);
     const first = Math.max(fromStart(start, array), 0);
     array.splice(nearest(stop, array) + 1);
     array.splice(0, first);
@@ -117,13 +120,13 @@ function trim(view: View, args: Args): Reply {
 }
 
 /** `stop` is exclusive, and 0 stands for the end. */
-function indexOf(view: View, args: Args): Reply {
+function indexOf(documents: Documents, args: Args): Reply {
   const path = pathAt(args, 2);
   const wanted = valueAt(args, 3);
   const start = args.count > 4 ? clampedIntegerOf(args, 4) : 0;
   const stop = args.count > 5 ? clampedIntegerOf(args, 5) : 0;
-  if (!jsonRowAt(view, args, 1).live) throw missingPath(path);
-  return readMatches(view, args, path, {
+  if (!jsonKeyAt(documents, 1).live) throw missingPath(path);
+  return readMatches(documents, args, path, {
     read: (array) => {
       if (!isArray(array)) return undefined;
       const end = stop === 0 ? array.length : Math.min(fromStart(stop, array), array.length);
@@ -134,9 +137,9 @@ function indexOf(view: View, args: Args): Reply {
   });
 }
 
-function length(view: View, args: Args): Reply {
+function length(documents: Documents, args: Args): Reply {
   const path = pathAt(args, 2);
-  return readMatches(view, args, path, {
+  return readMatches(documents, args, path, {
     read: (array) => (isArray(array) ? array.length : undefined),
     wrongType: () => unsuitablePath(path, NOT_AN_ARRAY),
   });

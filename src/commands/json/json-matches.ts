@@ -8,12 +8,16 @@ import type { Draft } from '../../json/draft.ts';
 import type { JsonPath } from '../../json/path.ts';
 import { locate, type Match, select } from '../../json/select.ts';
 import type { Json } from '../../json/value.ts';
-import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { CommandError } from '../errors.ts';
 import type { Reply } from '../reply.ts';
 import { missingPath, unsuitablePath } from './json-errors.ts';
-import { documentOf, draftOf, existingRow, jsonRowAt, storeDocument } from './json-row.ts';
+import { documentOf, draftOf, existingKey, jsonKeyAt, storeDocument } from './json-row.ts';
+import type { Documents } from './json-job.ts';
+import { budget } from '../../util/budget.ts';
+
+/** The work to answer for one match, and to send that answer. */
+export const MATCH_COST = 150;
 
 interface Reading {
   /** Returns the reply for one value, or undefined if it has the wrong type. */
@@ -25,10 +29,11 @@ interface Reading {
 }
 
 /** Reads the document in argument 1. A missing key is null for a legacy path, and an error for a JSONPath. */
-export function readMatches(view: View, args: Args, path: JsonPath, reading: Reading): Reply {
-  const row = path.isLegacy ? jsonRowAt(view, args, 1) : existingRow(view, args);
-  if (!row.live) return null;
-  const values = select(documentOf(view, row), path);
+export function readMatches(documents: Documents, args: Args, path: JsonPath, reading: Reading): Reply {
+  const key = path.isLegacy ? jsonKeyAt(documents, 1) : existingKey(documents);
+  if (!key.live) return null;
+  const values = select(documentOf(key), path);
+  budget.spend(values.length * MATCH_COST);
   if (!path.isLegacy) return values.map((value) => reading.read(value) ?? null);
   const [first] = values;
   if (first === undefined) {
@@ -44,11 +49,18 @@ export function readMatches(view: View, args: Args, path: JsonPath, reading: Rea
 type Change<T> = (match: Match, draft: Draft) => T | null | undefined;
 
 /** Changes the document in argument 1, which must exist. Returns one result per match. */
-export function changeMatches<T>(view: View, args: Args, path: JsonPath, change: Change<T>): (T | null | undefined)[] {
-  const row = existingRow(view, args);
-  const draft = draftOf(view, row);
-  const results = locate(draft.root, path).map((match) => change(match, draft));
-  if (results.some((result) => result !== undefined && result !== null)) storeDocument(view, row, draft.root);
+export function changeMatches<T>(
+  documents: Documents,
+  args: Args,
+  path: JsonPath,
+  change: Change<T>,
+): (T | null | undefined)[] {
+  const key = existingKey(documents);
+  const draft = draftOf(key);
+  const matches = locate(draft.root, path);
+  budget.spend(matches.length * MATCH_COST);
+  const results = matches.map((match) => change(match, draft));
+  if (results.some((result) => result !== undefined && result !== null)) storeDocument(documents, key, draft.root);
   return results;
 }
 

@@ -6,21 +6,18 @@ import type { JsonPath } from '../../json/path.ts';
 import { select, selectEach } from '../../json/select.ts';
 import { COMPACT, encodeDocument, type Layout, serializeJson } from '../../json/serialize.ts';
 import { countValues, isArray, isNumber, isObject, type Json, JsonError, typeOf } from '../../json/value.ts';
-import { rowType } from '../../keyspace/rows/head.ts';
-import type { Row } from '../../keyspace/rows/row.ts';
-import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
-import type { Command, Context } from '../command.ts';
 import { CommandError, wrongArity } from '../errors.ts';
-import { rowAt } from '../key-row.ts';
 import { type Reply, SimpleString } from '../reply.ts';
 import { missingPath, unsuitablePath, wrongValueType } from './json-errors.ts';
-import { readMatches } from './json-matches.ts';
-import { documentOf, jsonReader, jsonRowAt, numberReply, pathAt, ROOT } from './json-row.ts';
+import { MATCH_COST, readMatches } from './json-matches.ts';
+import { documentOf, jsonReader, jsonKeyAt, numberReply, pathAt, ROOT } from './json-row.ts';
+import type { Documents, JsonCommand, StoredKey } from './json-job.ts';
+import { budget } from '../../util/budget.ts';
 
 const DEBUG_HELP = ['MEMORY <key> [path] - reports memory usage', 'HELP                - this message'];
 
-export const jsonReadCommands: readonly Command[] = [
+export const jsonReadCommands: readonly JsonCommand[] = [
   jsonReader({
     name: 'json.get',
     arity: -2,
@@ -85,7 +82,7 @@ const LAYOUT_OPTIONS: ReadonlyMap<string, keyof Layout> = new Map([
   ['SPACE', 'space'],
 ]);
 
-function get(view: View, args: Args): Reply {
+function get(documents: Documents, args: Args): Reply {
   let layout = COMPACT;
   const paths: JsonPath[] = [];
   for (let i = 2; i < args.count; i++) {
@@ -98,11 +95,11 @@ function get(view: View, args: Args): Reply {
       throw new CommandError('ERR the option FORMAT of JSON.GET is not supported');
     } else if (word !== 'NOESCAPE') paths.push(pathAt(args, i));
   }
-  const row = jsonRowAt(view, args, 1);
-  if (!row.live) return null;
-  if (paths.length > 1) return serializeJson(valuesByPath(documentOf(view, row), paths), layout);
+  const key = jsonKeyAt(documents, 1);
+  if (!key.live) return null;
+  if (paths.length > 1) return serializeJson(valuesByPath(documentOf(key), paths), layout);
   const [path = ROOT] = paths;
-  const text = textAt(view, row, path, layout);
+  const text = textAt(key, path, layout);
   if (text === undefined) throw missingPath(path);
   return text;
 }
@@ -124,51 +121,54 @@ const OPEN_ARRAY = utf8('[');
 const CLOSE_ARRAY = utf8(']');
 
 /** Returns undefined if a legacy path has no match. A whole document is returned as it is stored, without parsing it. */
-function textAt(view: View, row: Row, path: JsonPath, layout: Layout): Uint8Array | string | undefined {
+function textAt(key: StoredKey, path: JsonPath, layout: Layout): Uint8Array | string | undefined {
   if (path.steps.length === 0 && layout === COMPACT) {
-    const stored = view.string(row);
+    const stored = key.text();
+    if (!path.isLegacy) budget.spend(stored.length >> 1);
     return path.isLegacy ? stored : concatBytes(OPEN_ARRAY, stored, CLOSE_ARRAY);
   }
-  const values = select(documentOf(view, row), path);
+  const values = select(documentOf(key), path);
   const value = path.isLegacy ? values[0] : values;
   return value === undefined ? undefined : serializeJson(value, layout);
 }
 
-function getMany(view: View, args: Args): Reply {
+function getMany(documents: Documents, args: Args): Reply {
   const path = pathAt(args, args.count - 1);
-  const rows = Array.from({ length: args.count - 2 }, (_, i) => rowAt(view, args, i + 1));
+  const keys = Array.from({ length: args.count - 2 }, (_, i) => documents.keyAt(i + 1));
   let length = 0;
-  return rows.map((row) => {
-    const text = row.type === rowType.JSON ? textAt(view, row, path, COMPACT) : undefined;
+  return keys.map((key) => {
+    const text = key.isJson ? textAt(key, path, COMPACT) : undefined;
     length += text?.length ?? 0;
     if (length > MAX_OUTPUT_LENGTH) throw new JsonError(OUTPUT_TOO_LONG);
     return text ?? null;
   });
 }
 
-function type(view: View, args: Args, { protocol }: Context): Reply {
+function type(documents: Documents, args: Args, protocol: 2 | 3): Reply {
   const path = pathAt(args, 2);
-  const row = jsonRowAt(view, args, 1);
+  const key = jsonKeyAt(documents, 1);
   let reply: Reply = null;
-  if (row.live) {
-    const types = select(documentOf(view, row), path).map(typeOf);
+  if (key.live) {
+    const types = select(documentOf(key), path).map(typeOf);
+    budget.spend(types.length * MATCH_COST);
     reply = path.isLegacy ? (types[0] ?? null) : types;
   }
   return protocol === 3 ? [reply] : reply;
 }
 
-function resp(view: View, args: Args): Reply {
+function resp(documents: Documents, args: Args): Reply {
   const path = pathAt(args, 2);
-  const row = jsonRowAt(view, args, 1);
-  return row.live ? describeMatches(documentOf(view, row), path, respOf) : null;
+  const key = jsonKeyAt(documents, 1);
+  return key.live ? describeMatches(documentOf(key), path, respOf) : null;
 }
 
 const ARRAY_MARK = new SimpleString('[');
 const OBJECT_MARK = new SimpleString('{');
 
 function respOf(value: Json): Reply {
+  budget.spend(MATCH_COST + (typeof value === 'string' ? 2 * value.length : 0));
   if (isArray(value)) return [ARRAY_MARK, ...value.map(respOf)];
-  if (isObject(value)) return [OBJECT_MARK, ...[...value].flatMap(([key, member]) => [key, respOf(member)])];
+  if (isObject(value)) return [OBJECT_MARK, ...[...value].flatMap(([key, member]) => [respOf(key), respOf(member)])];
   if (typeof value === 'boolean') return new SimpleString(String(value));
   return isNumber(value) ? numberReply(value) : value;
 }
@@ -192,22 +192,22 @@ function checkReplySize(values: number): void {
   if (values > MAX_VALUES) throw new JsonError(`this reply may have at most ${MAX_VALUES} JSON values`);
 }
 
-function objectKeys(view: View, args: Args): Reply {
+function objectKeys(documents: Documents, args: Args): Reply {
   const path = pathAt(args, 2);
   let size = 0;
-  return readMatches(view, args, path, {
+  return readMatches(documents, args, path, {
     read: (value) => {
       if (!isObject(value)) return undefined;
       checkReplySize((size += value.size));
-      return [...value.keys()];
+      return Array.from(value.keys(), respOf);
     },
     wrongType: () => unsuitablePath(path, 'not an object'),
     mayBeMissing: true,
   });
 }
 
-function objectLength(view: View, args: Args): Reply {
-  return readMatches(view, args, pathAt(args, 2), {
+function objectLength(documents: Documents, args: Args): Reply {
+  return readMatches(documents, args, pathAt(args, 2), {
     read: (value) => (isObject(value) ? value.size : undefined),
     wrongType: (found) => wrongValueType('object', found),
     mayBeMissing: true,
@@ -215,13 +215,13 @@ function objectLength(view: View, args: Args): Reply {
 }
 
 /** The size of a value is that of its stored text. */
-function debug(view: View, args: Args): Reply {
+function debug(documents: Documents, args: Args): Reply {
   const subcommand = args.upper(1);
   if (subcommand === 'HELP') return DEBUG_HELP;
   if (subcommand !== 'MEMORY') throw new CommandError('ERR unknown subcommand - try `JSON.DEBUG HELP`');
   if (args.count < 3) throw new CommandError(wrongArity('json.debug'));
   const path = pathAt(args, 3);
-  const row = jsonRowAt(view, args, 2);
-  if (!row.live) return path.isLegacy ? 0 : [];
-  return describeMatches(documentOf(view, row), path, (value) => encodeDocument(value).length);
+  const key = jsonKeyAt(documents, 2);
+  if (!key.live) return path.isLegacy ? 0 : [];
+  return describeMatches(documentOf(key), path, (value) => encodeDocument(value).length);
 }

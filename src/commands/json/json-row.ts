@@ -7,63 +7,73 @@ import { compilePath, type JsonPath } from '../../json/path.ts';
 import { parseJson } from '../../json/parse.ts';
 import { encodeDocument } from '../../json/serialize.ts';
 import { Draft } from '../../json/draft.ts';
-import { type Json, JsonError, MAX_SIGNED } from '../../json/value.ts';
-import { rowType } from '../../keyspace/rows/head.ts';
-import { KEEP_DEADLINE, type Row } from '../../keyspace/rows/row.ts';
+import { type Json, MAX_SIGNED } from '../../json/value.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
-import type { Command, Context } from '../command.ts';
+import type { Command, KeyRange } from '../command.ts';
 import { CommandError, WRONG_TYPE, wrongArity } from '../errors.ts';
 import { requireFeature } from '../features.ts';
-import { FIRST_KEY, rowAt } from '../key-row.ts';
+import { FIRST_KEY } from '../key-row.ts';
 import { DoubleReply, type Reply } from '../reply.ts';
-import { NO_DOCUMENT, withJsonErrors } from './json-errors.ts';
+import { NO_DOCUMENT } from './json-errors.ts';
+import {
+  type Documents,
+  type JsonCommand,
+  type JsonHandler,
+  type JsonRunnable,
+  runJson,
+  storedFormOf,
+  type StoredKey,
+} from './json-job.ts';
+import { latin1 } from '../../util/bytes.ts';
 
 /** The path of a command that names none. It is a legacy path in RESP3 too. */
 export const ROOT = compilePath('.');
 
-/** The row of the key in argument i. A live row of another type is an error. Throws `Miss`, `CommandError`. */
-export function jsonRowAt(view: View, args: Args, i: number): Row {
-  const row = rowAt(view, args, i);
-  if (row.live && row.type !== rowType.JSON) throw new CommandError(WRONG_TYPE);
-  return row;
+/** The key in argument i. A live key of another type is an error. Throws `Miss`, `CommandError`. */
+export function jsonKeyAt(documents: Documents, i: number): StoredKey {
+  const key = documents.keyAt(i);
+  if (key.live && !key.isJson) throw new CommandError(WRONG_TYPE);
+  return key;
 }
 
-/** The row of the key in argument 1, which must exist. Throws `Miss`, `CommandError`. */
-export function existingRow(view: View, args: Args): Row {
-  const row = jsonRowAt(view, args, 1);
-  if (!row.live) throw new CommandError(NO_DOCUMENT);
-  return row;
+/** The key in argument 1, which must exist. Throws `Miss`, `CommandError`. */
+export function existingKey(documents: Documents): StoredKey {
+  const key = jsonKeyAt(documents, 1);
+  if (!key.live) throw new CommandError(NO_DOCUMENT);
+  return key;
 }
 
-/** Requires: row.live, type JSON. Throws `Miss`. */
-export function documentOf(view: View, row: Row): Json {
-  return parseJson(view.string(row));
+/** Requires: key.isJson. Throws `Miss`. */
+export function documentOf(key: StoredKey): Json {
+  return parseJson(key.text());
 }
 
 /** Like `documentOf`, for a command that changes the document. */
-export function draftOf(view: View, row: Row): Draft {
-  return new Draft(documentOf(view, row));
+export function draftOf(key: StoredKey): Draft {
+  return new Draft(documentOf(key));
 }
 
-/** Stages a document. A live row keeps its deadline. Throws `Miss`, `CommandError` and `JsonError`. */
-export function storeDocument(view: View, row: Row, document: Json): void {
-  storeText(view, row, encodeDocument(document));
+/** Throws `JsonError` if the document exceeds a limit. */
+export function storeDocument(documents: Documents, key: StoredKey, document: Json): void {
+  documents.changes.push([key.argument, encodeDocument(document)]);
 }
 
-/** Like `storeDocument`, for the result of `encodeDocument`. */
-export function storeText(view: View, row: Row, text: Uint8Array): void {
-  requireFeature(view, 'json');
-  view.setJson(row, text, KEEP_DEADLINE);
+/** Deletes a key, and returns the number of keys that were deleted. */
+export function removeDocument(documents: Documents, key: StoredKey): number {
+  if (key.live) documents.changes.push([key.argument, undefined]);
+  return Number(key.live);
 }
 
 /** Replaces a row of any type by the document in another server's text. Throws `Miss` and `CommandError`. */
 export function restoreDocument(view: View, row: Row, text: Uint8Array): void {
   requireFeature(view, 'json');
   try {
-    view.setJson(row, encodeDocument(parseJson(text)), 0);
+    view.setJson(row, storedFormOf(latin1(row.head, 0, row.headLength), text), 0);
   } catch (error) {
-    throw error instanceof JsonError ? new CommandError(`ERR Bad data format: ${error.message}`) : error;
+    if (!(error instanceof CommandError)) throw error;
+    throw new CommandError(`ERR Bad data format: ${error.message.replace(/^ERR /, '')}`);
   }
 }
 
@@ -82,34 +92,39 @@ export function numberReply(value: bigint | number): Reply {
   return typeof value === 'bigint' && value <= MAX_SIGNED ? value : new DoubleReply(Number(value));
 }
 
-interface JsonCommand extends Pick<Command, 'name' | 'arity' | 'keys' | 'keyFlags'> {
+interface JsonReader extends Pick<Command, 'name' | 'arity' | 'keyFlags'>, Pick<JsonRunnable, 'overwrites'> {
+  readonly keys?: KeyRange;
   readonly syntax: string;
   /** The greatest number of arguments, including the name, if `arity` does not say it. */
   readonly maxArity?: number;
   readonly summary: string;
   /** The version of RedisJSON that brought the command. The default is 1.0.0. */
   readonly since?: string;
-  /** May throw `JsonError`. */
-  readonly run: (view: View, args: Args, context: Context) => Reply;
+  readonly run: JsonHandler;
 }
 
 /** Completes the table entry of a command that only reads. */
-export function jsonReader({ summary, since = '1.0.0', maxArity = Infinity, run, ...row }: JsonCommand): Command {
+export function jsonReader(
+  { summary, since = '1.0.0', maxArity = Infinity, keys = FIRST_KEY, run, overwrites, ...row }: JsonReader,
+  writes = false,
+): JsonCommand {
+  const runnable: JsonRunnable = { name: row.name, keys, writes, handler: run, overwrites };
   return {
     flags: ['readonly', 'module'],
     access: 'read',
-    keys: FIRST_KEY,
+    keys,
     categories: ['json'],
     doc: { summary, since, group: 'json', complexity: 'O(N) for a document of N bytes' },
     ...row,
+    runnable,
     run: (view, args, context) => {
       if (args.count > maxArity) throw new CommandError(wrongArity(row.name));
-      return withJsonErrors(() => run(view, args, context));
+      return runJson(runnable, view, args, context);
     },
   };
 }
 
-interface JsonWriter extends JsonCommand, Partial<Pick<Command, 'access'>> {
+interface JsonWriter extends JsonReader, Partial<Pick<Command, 'access'>> {
   /** Its keyspace event. The default is its name. */
   readonly event?: string;
   /** Whether it never makes a document larger, so that it may run when the disk is nearly full. */
@@ -117,9 +132,9 @@ interface JsonWriter extends JsonCommand, Partial<Pick<Command, 'access'>> {
 }
 
 /** Completes the table entry of a command that writes. */
-export function jsonWriter({ event, onlyRemoves, access = 'update', ...row }: JsonWriter): Command {
+export function jsonWriter({ event, onlyRemoves, access = 'update', ...row }: JsonWriter): JsonCommand {
   return {
-    ...jsonReader(row),
+    ...jsonReader(row, true),
     flags: onlyRemoves ? ['write', 'module'] : ['write', 'denyoom', 'module'],
     access,
     events: (touched, _args, put) => {

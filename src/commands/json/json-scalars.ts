@@ -2,14 +2,14 @@
 
 import { serializeJson } from '../../json/serialize.ts';
 import { isNumber, MAX_INTEGER, MAX_SIGNED, MIN_INTEGER } from '../../json/value.ts';
-import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
-import type { Command } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import type { Reply } from '../reply.ts';
 import { NO_FINITE_RESULT, NOT_A_NUMBER, NUMERIC_OVERFLOW, wrongValueType } from './json-errors.ts';
 import { changeMatches, readMatches, resultsReply } from './json-matches.ts';
 import { jsonReader, jsonWriter, numberReply, pathAt, ROOT, valueAt } from './json-row.ts';
+import type { Documents, JsonCommand } from './json-job.ts';
+import { budget } from '../../util/budget.ts';
 
 /** An operation on two integers gives an integer. With any other operand it is done on doubles. */
 interface Arithmetic {
@@ -17,7 +17,7 @@ interface Arithmetic {
   readonly onDoubles: (a: number, b: number) => number;
 }
 
-export const jsonScalarCommands: readonly Command[] = [
+export const jsonScalarCommands: readonly JsonCommand[] = [
   arithmeticCommand('json.numincrby', 'Adds a number to the numbers at a path.', {
     onIntegers: (a, b) => a + b,
     onDoubles: (a, b) => a + b,
@@ -56,16 +56,16 @@ export const jsonScalarCommands: readonly Command[] = [
   }),
 ];
 
-function arithmeticCommand(name: string, summary: string, arithmetic: Arithmetic): Command {
+function arithmeticCommand(name: string, summary: string, arithmetic: Arithmetic): JsonCommand {
   return jsonWriter({
     name,
     arity: 4,
     syntax: 'key path value:d',
     summary,
-    run: (view, args, { protocol }) => {
+    run: (documents, args, protocol) => {
       const path = pathAt(args, 2);
       const operand = valueAt(args, 3);
-      const results = changeMatches(view, args, path, (match, draft) => {
+      const results = changeMatches(documents, args, path, (match, draft) => {
         const value = draft.valueAt(match);
         if (!isNumber(value)) return undefined;
         if (!isNumber(operand)) throw new CommandError(NOT_A_NUMBER);
@@ -98,9 +98,9 @@ function integerPower(base: bigint, exponent: bigint): bigint {
   return base ** (exponent > 64n ? 2n + (exponent % 2n) : exponent);
 }
 
-function toggle(view: View, args: Args): Reply {
+function toggle(documents: Documents, args: Args): Reply {
   const path = pathAt(args, 2);
-  const results = changeMatches(view, args, path, (match, draft) => {
+  const results = changeMatches(documents, args, path, (match, draft) => {
     const value = draft.valueAt(match);
     if (typeof value !== 'boolean') return undefined;
     const toggled = draft.replace(match, !value);
@@ -109,21 +109,28 @@ function toggle(view: View, args: Args): Reply {
   return resultsReply(path, results, 'not a bool');
 }
 
-function appendString(view: View, args: Args): Reply {
+function appendString(documents: Documents, args: Args): Reply {
   const path = args.count === 4 ? pathAt(args, 2) : ROOT;
   const suffix = valueAt(args, args.count - 1);
-  const results = changeMatches(view, args, path, (match, draft) => {
+  const results = changeMatches(documents, args, path, (match, draft) => {
     const value = draft.valueAt(match);
     if (typeof value !== 'string') return undefined;
     if (typeof suffix !== 'string') throw wrongValueType('string', suffix);
+    // Measuring the result copies it, and a union may name one string many times.
+    budget.spend(2 * (value.length + suffix.length));
+    budget.allocate(2 * (value.length + suffix.length));
     return Buffer.byteLength(draft.replace(match, value + draft.copyOf(suffix)));
   });
   return resultsReply(path, results, 'not a string');
 }
 
-function stringLength(view: View, args: Args): Reply {
-  return readMatches(view, args, pathAt(args, 2), {
-    read: (value) => (typeof value === 'string' ? Buffer.byteLength(value) : undefined),
+function stringLength(documents: Documents, args: Args): Reply {
+  return readMatches(documents, args, pathAt(args, 2), {
+    read: (value) => {
+      if (typeof value !== 'string') return undefined;
+      budget.spend(value.length);
+      return Buffer.byteLength(value);
+    },
     wrongType: (found) => wrongValueType('string', found),
   });
 }

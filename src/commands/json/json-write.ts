@@ -7,23 +7,31 @@ import { parseJson } from '../../json/parse.ts';
 import { locate } from '../../json/select.ts';
 import { encodeDocument } from '../../json/serialize.ts';
 import { isArray, isNumber, isObject, type Json, mergePatch } from '../../json/value.ts';
-import type { Row } from '../../keyspace/rows/row.ts';
-import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
-import type { Command } from '../command.ts';
 import { CommandError, wrongArity } from '../errors.ts';
 import { syntaxError } from '../options.ts';
 import { OK, type Reply } from '../reply.ts';
 import { NOT_AT_ROOT, NOT_STATIC, OUT_OF_BOUNDS } from './json-errors.ts';
-import { draftOf, existingRow, jsonRowAt, jsonWriter, pathAt, storeDocument, storeText, valueAt } from './json-row.ts';
+import {
+  draftOf,
+  existingKey,
+  jsonKeyAt,
+  jsonWriter,
+  pathAt,
+  removeDocument,
+  storeDocument,
+  valueAt,
+} from './json-row.ts';
+import type { Documents, JsonCommand, StoredKey } from './json-job.ts';
 
-export const jsonWriteCommands: readonly Command[] = [
+export const jsonWriteCommands: readonly JsonCommand[] = [
   jsonWriter({
     name: 'json.set',
     arity: -4,
     syntax: 'key path value [NX|XX] [FPHA (FP16|BF16|FP32|FP64)]',
     summary: 'Sets the values at a path, or creates a document.',
     run: set,
+    overwrites: (args) => args.length(2) === 1 && '$.'.includes(args.text(2)),
   }),
   jsonWriter({
     name: 'json.mset',
@@ -69,21 +77,21 @@ export const jsonWriteCommands: readonly Command[] = [
 
 type Condition = 'NX' | 'XX' | undefined;
 
-function set(view: View, args: Args): Reply {
+function set(documents: Documents, args: Args): Reply {
   const { condition, format } = setOptions(args);
   const path = pathAt(args, 2);
   const value = valueAt(args, 3);
   if (format !== undefined) roundArrays(value, format);
-  const row = jsonRowAt(view, args, 1);
-  if (!row.live && condition === 'XX') return null;
+  const key = jsonKeyAt(documents, 1);
+  if (!key.live && condition === 'XX') return null;
   if (path.steps.length === 0) {
-    if (row.live && condition === 'NX') return null;
-    storeDocument(view, row, value);
+    if (key.live && condition === 'NX') return null;
+    storeDocument(documents, key, value);
     return OK;
   }
-  const draft = draftBelowRoot(view, row);
+  const draft = draftBelowRoot(key);
   if (!setIn(draft, path, value, condition)) return null;
-  storeDocument(view, row, draft.root);
+  storeDocument(documents, key, draft.root);
   return OK;
 }
 
@@ -101,10 +109,10 @@ function setOptions(args: Args): { condition: Condition; format: FloatFormat | u
   return { condition, format };
 }
 
-/** The document of a row that is to be changed at a path other than the root. */
-function draftBelowRoot(view: View, row: Row): Draft {
-  if (!row.live) throw new CommandError(NOT_AT_ROOT);
-  return draftOf(view, row);
+/** The document of a key that is to be changed at a path other than the root. */
+function draftBelowRoot(key: StoredKey): Draft {
+  if (!key.live) throw new CommandError(NOT_AT_ROOT);
+  return draftOf(key);
 }
 
 /** Replaces the matches of the path, or else adds a member. Returns whether it did. */
@@ -131,62 +139,63 @@ function addMember(draft: Draft, path: JsonPath, value: Json): boolean {
  * Each triple sees the ones before it. Nothing is staged until all of them have succeeded. Only one document at a time
  * is held as a tree, which is many times larger than its text.
  */
-function setMany(view: View, args: Args): Reply {
+function setMany(documents: Documents, args: Args): Reply {
   if (args.count % 3 !== 1) throw new CommandError(wrongArity('json.mset'));
-  const texts = new Map<Row, Uint8Array>();
+  const texts = new Map<string, readonly [argument: number, text: Uint8Array]>();
   let isComplete = true;
   for (let i = 1; i < args.count;) {
-    const row = jsonRowAt(view, args, i);
-    const earlier = texts.get(row);
-    let draft = earlier && new Draft(parseJson(earlier));
+    const key = jsonKeyAt(documents, i);
+    const name = args.text(i);
+    const earlier = texts.get(name);
+    let draft = earlier && new Draft(parseJson(earlier[1]));
     let hasChanged = false;
-    for (; i < args.count && jsonRowAt(view, args, i) === row; i += 3) {
+    for (; i < args.count && args.text(i) === name; i += 3) {
       const path = pathAt(args, i + 1);
       const value = valueAt(args, i + 2);
-      draft ??= path.steps.length === 0 ? new Draft(null) : draftBelowRoot(view, row);
+      draft ??= path.steps.length === 0 ? new Draft(null) : draftBelowRoot(key);
       if (setIn(draft, path, value)) hasChanged = true;
       else isComplete = false;
     }
-    if (draft !== undefined && hasChanged) texts.set(row, encodeDocument(draft.root));
+    if (draft !== undefined && hasChanged) texts.set(name, [key.argument, encodeDocument(draft.root)]);
   }
-  for (const [row, text] of texts) storeText(view, row, text);
+  for (const change of texts.values()) documents.changes.push(change);
   return isComplete ? OK : null;
 }
 
-function merge(view: View, args: Args): Reply {
+function merge(documents: Documents, args: Args): Reply {
   const path = pathAt(args, 2);
   const patch = valueAt(args, 3);
-  const row = jsonRowAt(view, args, 1);
-  if (!row.live && path.steps.length === 0) {
-    storeDocument(view, row, patch);
+  const key = jsonKeyAt(documents, 1);
+  if (!key.live && path.steps.length === 0) {
+    storeDocument(documents, key, patch);
     return OK;
   }
-  const draft = draftBelowRoot(view, row);
+  const draft = draftBelowRoot(key);
   const matches = outermost(locate(draft.root, path));
   if (matches.length === 0 && !addMember(draft, path, patch)) return null;
   for (const match of matches) draft.replace(match, mergePatch(match.value, draft.copyOf(patch)));
-  storeDocument(view, row, draft.root);
+  storeDocument(documents, key, draft.root);
   return OK;
 }
 
-function remove(view: View, args: Args): Reply {
+function remove(documents: Documents, args: Args): Reply {
   const path = pathAt(args, 2);
-  const row = jsonRowAt(view, args, 1);
-  if (!row.live || path.steps.length === 0) return Number(view.remove(row));
-  const draft = draftOf(view, row);
+  const key = jsonKeyAt(documents, 1);
+  if (!key.live || path.steps.length === 0) return removeDocument(documents, key);
+  const draft = draftOf(key);
   const matches = outermost(locate(draft.root, path));
   if (matches.length === 0) return 0;
   draft.remove(matches);
   // As in Redis 8, a document that loses its last member is deleted, like any other empty collection.
-  if (isEmpty(draft.root)) view.remove(row);
-  else storeDocument(view, row, draft.root);
+  if (isEmpty(draft.root)) removeDocument(documents, key);
+  else storeDocument(documents, key, draft.root);
   return matches.length;
 }
 
-function clear(view: View, args: Args): Reply {
+function clear(documents: Documents, args: Args): Reply {
   const path = pathAt(args, 2);
-  const row = existingRow(view, args);
-  const draft = draftOf(view, row);
+  const key = existingKey(documents);
+  const draft = draftOf(key);
   let count = 0;
   for (const match of outermost(locate(draft.root, path))) {
     const cleared = clearedValue(match.value);
@@ -194,7 +203,7 @@ function clear(view: View, args: Args): Reply {
     draft.replace(match, cleared);
     count++;
   }
-  if (count > 0) storeDocument(view, row, draft.root);
+  if (count > 0) storeDocument(documents, key, draft.root);
   return count;
 }
 

@@ -13,13 +13,14 @@ import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
-import { globMatches, literalPrefix, matchesAll } from '../glob.ts';
+import { globMatchesInTime, literalPrefix, matchesAll } from '../glob.ts';
 import { keyCommand, keyDoc, typeName } from '../key-row.ts';
 import { clampedIntegerOf } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import type { Reply } from '../reply.ts';
 import { cursorOfSlot, type ScanTokens, slotOfCursor } from './scan-tokens.ts';
 import type { Sliced } from '../sliced.ts';
+import { Pacer } from '../../util/budget.ts';
 
 /** COUNT when none is given, as in Redis. */
 export const DEFAULT_SCAN_COUNT = 10;
@@ -106,7 +107,9 @@ function* scanRows(
   let seen = 0;
   let cells = 0;
   let last: Uint8Array | undefined;
+  const pacer = new Pacer();
   for (;;) {
+    if (pacer.isDue) yield* pacer.rest(undefined);
     const step = rows.next();
     if (step === scanStep.MISS) yield rows.load();
     else if (step === scanStep.ABSENT) return ['0', found];
@@ -184,7 +187,7 @@ export function readScanOption(bounds: ScanBounds, name: string, args: Args, i: 
 
 function isWanted(rows: RowScan, filter: ScanFilter): boolean {
   if (filter.type !== undefined && typeName(rows.type).toLowerCase() !== filter.type) return false;
-  return filter.pattern === undefined || globMatches(filter.pattern, rows.key);
+  return filter.pattern === undefined || globMatchesInTime(filter.pattern, rows.key);
 }
 
 function* keys(view: View, args: Args, context: Context): Sliced<Reply> {
@@ -194,15 +197,17 @@ function* keys(view: View, args: Args, context: Context): Sliced<Reply> {
   const slots = only === undefined ? {} : { slot: only, endSlot: only + 1 };
   const rows = view.scan({ ...slots, budget: SLICE_CELLS });
   const found: Reply[] = [];
+  const pacer = new Pacer();
   try {
     for (;;) {
+      if (pacer.isDue) yield* pacer.rest(undefined);
       const step = rows.next();
       if (step === scanStep.MISS) yield rows.load();
       else if (step === scanStep.PAUSE) yield undefined;
       else if (step === scanStep.ABSENT) return found;
       else {
         const key = rows.key;
-        if ((!all && !globMatches(pattern, key)) || !context.mayList('keys', key)) continue;
+        if ((!all && !globMatchesInTime(pattern, key)) || !context.mayList('keys', key)) continue;
         if (found.length === KEYS_MAX) throw new CommandError(`ERR more than ${KEYS_MAX} keys match: use SCAN`);
         found.push(key);
       }

@@ -12,12 +12,13 @@ import { isCorruption } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
-import { DocumentReader, DocumentScan } from './document-reader.ts';
+import { DocumentReader, DocumentScan, type TaskOf } from './document-reader.ts';
 import { IndexBatch } from './index-batch.ts';
 import { RECORD_KEY_AT, recordKey, recordKind } from './index-keys.ts';
 import { changeOf, readTerms } from './index-writer.ts';
 import { cost, Reading, type Sliced } from './reading.ts';
-import { BEFORE_ALL_DEADLINES, type Read } from './row-document.ts';
+import { type Indexed, indexedOf, termsTask } from './document-tasks.ts';
+import { BEFORE_ALL_DEADLINES } from './row-document.ts';
 import { total } from './slot-totals.ts';
 import type { Changed, Position, StoredIndex } from './stored-index.ts';
 import { termCountOf, type TermsChange } from './terms-record.ts';
@@ -141,10 +142,11 @@ export class BackfillStep {
 
   private *checkRows(slot: number, after: ByteText | undefined, hasRecords: boolean): Sliced<Position | undefined> {
     const { reading } = this;
-    const scan = new DocumentScan(this.reader, { firstSlot: slot, endSlot: slot + 1, after });
+    const scan = new DocumentScan(this.reader, this.terms, { firstSlot: slot, endSlot: slot + 1, after });
     const next = (): boolean => scan.next();
     while (yield* reading.run(next)) {
-      const { key, read } = scan;
+      const { key } = scan;
+      const read = this.kept(key, scan.read);
       if (hasRecords) yield* reading.run(() => this.compare(slot, key, read));
       else this.stage(slot, key, undefined, read);
       if (this.isFull) return { slot, phase: 'rows', after: key };
@@ -154,21 +156,29 @@ export class BackfillStep {
   }
 
   private *checkKey(slot: number, key: ByteText): Sliced<void> {
-    const read = yield* this.reading.run(() => this.reader.read(key));
+    const read = this.kept(key, yield* this.reading.run(() => this.reader.read(key, this.terms)));
     yield* this.reading.run(() => this.compare(slot, key, read));
   }
 
+  private readonly terms: TaskOf<Indexed> = (dueMs) => termsTask(this.index.rows.definition, dueMs);
+
+  /** Returns what was read for the key last, with a record that stays valid. */
+  private kept(key: ByteText, read: Indexed | undefined): Indexed {
+    const indexed = read ?? indexedOf(this.index.rows.definition, key, undefined, this.reader.dueMs);
+    return { ...indexed, record: indexed.record && pooledCopy(indexed.record) };
+  }
+
   /** Throws `Miss`. */
-  private compare(slot: number, key: ByteText, read: Read): void {
+  private compare(slot: number, key: ByteText, read: Indexed): void {
     this.reading.spend(cost.LOOKUP);
     const before = readTerms(this.reading, this.index, slot, key);
     this.stage(slot, key, before && pooledCopy(before), read);
   }
 
-  private stage(slot: number, key: ByteText, before: Uint8Array | undefined, read: Read): void {
-    const change = changeOf(this.index, key, before, read, this.reader.dueMs);
-    const after = change.after && pooledCopy(change.after);
-    this.changes.set(key, { slot, change: { key, before, after, document: change.document } });
+  private stage(slot: number, key: ByteText, before: Uint8Array | undefined, read: Indexed): void {
+    const change = changeOf(this.index, key, before, read);
+    const { after } = change;
+    this.changes.set(key, { slot, change });
     const terms = Math.max(
       before === undefined ? 0 : termCountOf(before),
       after === undefined ? 0 : termCountOf(after),

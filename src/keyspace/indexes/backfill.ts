@@ -7,6 +7,7 @@ import type { KeyspaceState } from '../rows/keyspace-state.ts';
 import { BackfillStep } from './backfill-step.ts';
 import { total } from './slot-totals.ts';
 import type { StoredIndex } from './stored-index.ts';
+import { isExceeded } from './document-job.ts';
 
 /** The delay after the store has refused a write or failed a read. */
 const RETRY_MS = 1_000;
@@ -92,7 +93,7 @@ export class Backfill {
         await this.build(unbuilt[this.turn++ % unbuilt.length] as StoredIndex);
       return Math.max(1, this.nextBuildMs - monotonicMs(clock), indexes.store.writeDelayMs);
     } catch (error) {
-      if (!(error instanceof EngineError)) throw error;
+      if (!(error instanceof EngineError) && !isExceeded(error)) throw error;
       this.noteFailure(error);
       return RETRY_MS;
     }

@@ -58,7 +58,7 @@ export function keyText(head: Bytes, length: number): ByteText {
   return latin1(head, KEY_AT, length - 1);
 }
 
-function fieldKey(name: ByteText): Uint8Array {
+export function fieldKey(name: ByteText): Uint8Array {
   const bytes = bytesOf(name);
   return scatteredKey(scatterHash(bytes, 0, bytes.length), bytes, 0, bytes.length);
 }

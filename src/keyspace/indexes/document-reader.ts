@@ -1,6 +1,6 @@
 /** Reads the documents of a snapshot from their rows: by key, or by scanning slots. */
 
-import { bytesOf, compareBytes, concatBytes, copyOf, EMPTY } from '../../util/bytes.ts';
+import { bytesOf, compareBytes, concatBytes, EMPTY } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Cursor } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
@@ -9,7 +9,10 @@ import { Head, headFlag, readHead, shownType } from '../rows/head.ts';
 import { databaseStart, headEnd, headKey, rowEnd, slotOfHead } from '../rows/row-key.ts';
 import { type CoveredRows, hasPrefix, KEY_AT, keyText } from './covered-rows.ts';
 import { cost, type Reading } from './reading.ts';
-import { firstDeadline, type Read, RowDocument } from './row-document.ts';
+import { firstDeadline, RowDocument } from './row-document.ts';
+import { Miss } from '../rows/miss.ts';
+import { type DocumentTask, runTask } from './document-job.ts';
+import { budget } from '../../util/budget.ts';
 
 export interface ReaderOptions {
   readonly reading: Reading;
@@ -19,6 +22,9 @@ export interface ReaderOptions {
   readonly database: number;
   readonly nowMs: number;
 }
+
+/** Returns the task for a row with this first deadline. */
+export type TaskOf<T> = (dueMs: number) => DocumentTask<T>;
 
 export class DocumentReader {
   readonly options: ReaderOptions;
@@ -36,8 +42,8 @@ export class DocumentReader {
     this.document = new RowDocument(options.reading);
   }
 
-  /** Throws `Miss`. */
-  read(key: ByteText): Read {
+  /** Returns undefined if the key holds no value of the index's type. Throws as `runTask` does. */
+  read<T>(key: ByteText, task: TaskOf<T>): T | undefined {
     const { reading, rows, database } = this.options;
     if (key !== this.missed) {
       reading.begin(cost.LOOKUP);
@@ -45,7 +51,7 @@ export class DocumentReader {
       this.open(head, rows.covers(head, head.length) ? reading.get(head, head.length) : undefined);
       this.missed = key;
     }
-    const read = this.readOpened();
+    const read = this.readOpened(task);
     this.missed = undefined;
     return read;
   }
@@ -61,17 +67,22 @@ export class DocumentReader {
       shownType(head.type) === rows.type && !marks.isFlushed(database, slotOfHead(key), head.stamp, head.actor);
     this.dueMs = this.isLive ? firstDeadline(head) : 0;
     if (!this.isLive) return false;
-    const mayMiss = (head.flags & (headFlag.CELLS | headFlag.APART)) !== 0;
-    this.document.open(rows, mayMiss ? copyOf(key) : key, key.length, head, nowMs);
+    this.document.open(rows, key, key.length, head, nowMs);
     return true;
   }
 
   /** Throws `Miss`. Requires: it is first called in the tick of `open`. */
-  readOpened(): Read {
-    if (!this.isLive) return undefined;
-    const read = this.document.read();
-    this.options.reading.spend(cost.DOCUMENT + this.document.bytesRead / cost.BYTES_PER_UNIT);
-    return read;
+  readOpened<T>(task: TaskOf<T>): T | undefined {
+    if (!this.isLive || !this.document.isDocument) return undefined;
+    const start = budget.spent;
+    try {
+      return runTask(task(this.dueMs), this.document);
+    } catch (thrown) {
+      if (thrown instanceof Miss) this.document.keep();
+      throw thrown;
+    } finally {
+      this.options.reading.spend(cost.DOCUMENT + (budget.spent - start) / cost.NANOSECONDS);
+    }
   }
 }
 
@@ -85,11 +96,12 @@ export interface ScanOptions {
 }
 
 /** A scan over the rows of an index's type that have one of its prefixes, by slot and then by key. */
-export class DocumentScan {
+export class DocumentScan<T> {
   /** The current row. */
   key: ByteText = '';
   slot: number;
-  read: Read = undefined;
+  read: T | undefined = undefined;
+  private readonly task: TaskOf<T>;
   private readonly reader: DocumentReader;
   private readonly cursor: Cursor;
   private readonly endSlot: number;
@@ -99,9 +111,14 @@ export class DocumentScan {
   /** The current row is open, but reading its value has missed. */
   private isOpen = false;
 
-  constructor(reader: DocumentReader, { firstSlot = 0, endSlot = SLOT_COUNT, isWanted, after }: ScanOptions) {
+  constructor(
+    reader: DocumentReader,
+    task: TaskOf<T>,
+    { firstSlot = 0, endSlot = SLOT_COUNT, isWanted, after }: ScanOptions,
+  ) {
     const { reading, database, rows } = reader.options;
     this.reader = reader;
+    this.task = task;
     this.slot = firstSlot;
     this.endSlot = endSlot;
     this.isWanted = isWanted ?? (() => true);
@@ -125,7 +142,7 @@ export class DocumentScan {
       this.slot = slotOfHead(key);
       if ((reader.head.flags & (headFlag.CELLS | headFlag.APART)) !== 0) this.target = rowEnd(key);
     }
-    this.read = reader.readOpened();
+    this.read = reader.readOpened(this.task);
     this.isOpen = false;
     return true;
   }

@@ -6,9 +6,8 @@
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Store } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import { matchDocument } from '../../search/match.ts';
 import { candidatesOf } from '../../search/plan.ts';
-import type { SortValue } from '../../search/search.ts';
+import type { Match, SortValue } from '../../search/search.ts';
 import type { Candidates, Plan } from '../../search/term.ts';
 import { IGNORED, slotOfKey } from './coverage.ts';
 import { distanceRanker, type Ranker, requiredVectorRange, scoredTerms, scoreRanker } from './entry-rankers.ts';
@@ -21,6 +20,8 @@ import { total } from './slot-totals.ts';
 import { type KeyVisitor, type SearchedStore, SnapshotSearch } from './snapshot-search.ts';
 import { firstBySortedWalk, type SortedRange, sortedRangeOf } from './sorted-walk.ts';
 import type { StoredIndex } from './stored-index.ts';
+import type { TaskOf } from './document-reader.ts';
+import { matchTask } from './document-tasks.ts';
 
 /** To read all documents of an index with more than this many, a scan is faster than a lookup for each. */
 const SCANNED_DOCUMENTS = 2 * SLOT_COUNT;
@@ -46,6 +47,7 @@ class MatchFinder {
   private readonly snapshot: SnapshotSearch;
   private readonly request: LocalSearch;
   private readonly collector: MatchCollector;
+  private readonly match: TaskOf<Match | undefined>;
   /** Whether the matches with trusted entries have been counted, or need not be. */
   private isCounted: boolean;
 
@@ -54,13 +56,15 @@ class MatchFinder {
     this.snapshot = snapshot;
     this.request = request;
     this.collector = new MatchCollector(request);
+    const task = matchTask(request.search, request.statistics);
+    this.match = () => task;
     this.isCounted = !this.collector.isCounting;
   }
 
   *run(index: StoredIndex | undefined): Sliced<LocalMatches> {
     const { snapshot, collector } = this;
     const { coverage, reading } = snapshot;
-    const { search, statistics, nowMs } = this.request;
+    const { search, nowMs } = this.request;
     if (search.keys !== undefined) {
       const keys = [...search.keys].map((key) => [key, slotOfKey(key)] as const);
       yield* this.readKeys(keys.filter(([, slot]) => coverage.isAsked(slot)));
@@ -71,18 +75,11 @@ class MatchFinder {
       yield* this.searchEntries(index, candidatesOf(search));
       yield* this.readKeys(coverage.rechecked());
     }
-    yield* snapshot.scan((key, slot, document) => {
-      const match = matchDocument(search, key, document, statistics);
-      if (match !== undefined) collector.add(key, slot, match.sortValue);
-    });
+    yield* snapshot.scan(this.match, (key, slot, { sortValue }) => collector.add(key, slot, sortValue));
     return yield* collector.finish(reading);
   }
 
-  private readonly fromRow: Ranker = (key) => {
-    const { search, statistics } = this.request;
-    const document = this.snapshot.document(key);
-    return document && matchDocument(search, key, document, statistics)?.sortValue;
-  };
+  private readonly fromRow: Ranker = (key) => this.snapshot.inspect(key, this.match)?.sortValue;
 
   private readKeys(keys: readonly (readonly [ByteText, number])[]): Sliced<void> {
     return this.snapshot.visitKeys(keys, (key, slot) => {

@@ -6,13 +6,14 @@
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { planOf } from '../../search/plan.ts';
 import type { Statistics } from '../../search/search.ts';
-import { StatisticsCounter } from '../../search/statistics.ts';
+import { addStatistics, StatisticsCounter } from '../../search/statistics.ts';
 import type { Coverage } from './coverage.ts';
 import type { StatisticsRequest } from './local-search.ts';
 import type { Sliced } from './reading.ts';
 import { type Total, total } from './slot-totals.ts';
 import { type SearchedStore, SnapshotSearch } from './snapshot-search.ts';
 import type { StoredIndex } from './stored-index.ts';
+import { statisticsTask } from './document-tasks.ts';
 
 export function* findStatistics(
   searched: SearchedStore,
@@ -21,15 +22,16 @@ export function* findStatistics(
 ): Sliced<Statistics> {
   const snapshot = new SnapshotSearch(searched, index, request);
   try {
-    const built = index === undefined ? undefined : yield* fromEntries(snapshot, index, request);
-    const counter = new StatisticsCounter(request.search);
-    yield* snapshot.scan((_key, _slot, document) => counter.add(document));
-    const { documents, totalLength, frequencies } = counter.result();
-    return {
-      documents: documents + (built?.documents ?? 0),
-      totalLength: totalLength + (built?.totalLength ?? 0),
-      frequencies: frequencies.map((frequency, i) => frequency + (built?.frequencies[i] ?? 0)),
-    };
+    let sum =
+      index === undefined
+        ? new StatisticsCounter(request.search).result()
+        : yield* fromEntries(snapshot, index, request);
+    const task = statisticsTask(request.search);
+    yield* snapshot.scan(
+      () => task,
+      (_key, _slot, statistics) => (sum = addStatistics(sum, statistics)),
+    );
+    return sum;
   } finally {
     snapshot.close();
   }
@@ -38,8 +40,9 @@ export function* findStatistics(
 function* fromEntries(snapshot: SnapshotSearch, index: StoredIndex, { search }: StatisticsRequest): Sliced<Statistics> {
   const documents = sumOf(index, snapshot.coverage, total.DOCUMENTS);
   const totalLength = Math.max(0, sumOf(index, snapshot.coverage, total.TEXT_LENGTH));
+  if (documents === 0) return { documents, totalLength, frequencies: search.scoredWords.map(() => 0) };
   const frequencies: number[] = [];
-  for (const word of documents === 0 ? [] : search.scoredWords) {
+  for (const word of search.scoredWords) {
     const { stream } = yield* snapshot.streamsOf(index).open(planOf(search.definition, word).plan);
     let frequency = stream === undefined ? documents : 0;
     if (stream !== undefined) yield* snapshot.visitStream(stream, () => ++frequency > 0);

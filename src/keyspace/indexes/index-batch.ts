@@ -22,6 +22,8 @@ interface TotalsChange {
 }
 
 export class IndexBatch {
+  /** The work that the large documents of this batch have taken. */
+  spent = 0;
   private readonly store: Store;
   private changes: TotalsChange[] = [];
   /** The written keys that were or are pending, or that a running step of the backfill must leave out. */
@@ -32,6 +34,7 @@ export class IndexBatch {
   }
 
   clear(): void {
+    this.spent = 0;
     if (this.changes.length > 0) this.changes = [];
     if (this.written.length > 0) this.written = [];
   }

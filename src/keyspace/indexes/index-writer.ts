@@ -1,15 +1,16 @@
 /**
  * The row writer's hook: adds the changes of a row's entries to the row's batch.
  *
- * A write never waits for an index. If the old terms record or a field in a cell is not in memory, the batch marks the key
- * as pending instead. Searches read pending keys from their rows, until the backfill has corrected their entries.
+ * A write never waits for an index. If the old terms record or a field in a cell is not in memory, or the document exceeds
+ * the budget of a tick, the batch marks the key as pending instead. Searches read pending keys from their rows,
+ * until the backfill has corrected their entries.
  */
 
 import type { Bytes } from '../../util/bytes.ts';
 import { isCorruption } from '../../engine/engine-error.ts';
 import type { Batch, Store } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import { IndexingFailure } from '../../search/document.ts';
+import type { IndexDefinition } from '../../search/definition.ts';
 import { type Head, shownType } from '../rows/head.ts';
 import { Miss } from '../rows/miss.ts';
 import { databaseOfHead, slotOfHead } from '../rows/row-key.ts';
@@ -18,10 +19,14 @@ import { keyText } from './covered-rows.ts';
 import { IndexBatch } from './index-batch.ts';
 import { RECORD_KEY_AT, recordKind, writeRecordKey } from './index-keys.ts';
 import { type Records, StoredRecords } from './reading.ts';
-import { BEFORE_ALL_DEADLINES, firstDeadline, type Read, RowDocument } from './row-document.ts';
+import { BEFORE_ALL_DEADLINES, firstDeadline, RowDocument } from './row-document.ts';
 import { total } from './slot-totals.ts';
 import type { StoredIndex } from './stored-index.ts';
-import { encodeTerms, type TermsChange, withDeadline } from './terms-record.ts';
+import { type TermsChange, withDeadline } from './terms-record.ts';
+import { offload } from '../rows/offload.ts';
+import { isExceeded, runTask } from './document-job.ts';
+import { type Indexed, indexedOf, termsTask } from './document-tasks.ts';
+import { budget, work } from '../../util/budget.ts';
 
 /** Every search reads the pending keys. Beyond this many in one index, a key's slot becomes stale instead. */
 export const MAX_PENDING_KEYS = 10_000;
@@ -36,19 +41,15 @@ export function readTerms(records: Records, index: StoredIndex, slot: number, ke
   return records.get(bytes, writeRecordKey(bytes, 0, index.number, recordKind.TERMS, slot, key));
 }
 
-/** The change that gives a key the terms of what was read from its row. `after` is valid until the next call. */
-export function changeOf(
-  index: StoredIndex,
-  key: ByteText,
-  before: Bytes | undefined,
-  read: Read,
-  dueMs: number,
-): TermsChange {
-  const isFailure = read instanceof IndexingFailure;
-  if (isFailure) index.lastFailure = { key, reason: read.reason };
-  const after = encodeTerms(index.rows.definition, key, read, dueMs);
-  return { key, before, after, document: isFailure ? undefined : read };
+/** The change that gives a key the entries of what was read from its row. */
+export function changeOf(index: StoredIndex, key: ByteText, before: Bytes | undefined, indexed: Indexed): TermsChange {
+  const { record, document, failure } = indexed;
+  if (failure !== undefined) index.lastFailure = { key, reason: failure };
+  return { key, before, after: record, document };
 }
+
+/** A document that takes less work does not count against its batch, since its write has cost about as much. */
+const SMALL_WORK = 50_000;
 
 export class IndexWriter {
   readonly changes: IndexBatch;
@@ -84,7 +85,7 @@ export class IndexWriter {
       try {
         change = this.changeOf(index, slot, key, row);
       } catch (thrown) {
-        if (!(thrown instanceof Miss) && !isCorruption(thrown)) throw thrown;
+        if (!(thrown instanceof Miss) && !isCorruption(thrown) && !isExceeded(thrown)) throw thrown;
         this.postpone(batch, index, slot, key, thrown);
       }
       if (change !== undefined) this.changes.putTerms(batch, index, slot, change);
@@ -106,7 +107,21 @@ export class IndexWriter {
     if (isSame && record !== undefined) {
       return { key, before: record, after: withDeadline(record, dueMs), document: undefined };
     }
-    return changeOf(index, key, record, this.after.read(), dueMs);
+    return changeOf(index, key, record, this.indexed(rows.definition, key, dueMs));
+  }
+
+  /** The large documents of one batch share the budget of a tick. Throws `Miss`, `OverBudget` and `OutOfMemory`. */
+  private indexed(definition: IndexDefinition, key: ByteText, dueMs: number): Indexed {
+    const { after, changes } = this;
+    if (!after.isDocument) return indexedOf(definition, key, undefined, dueMs);
+    const task = termsTask(definition, dueMs);
+    if (!offload.hasThread) return runTask(task, after);
+    const start = budget.spent;
+    try {
+      return budget.within(Math.max(work.TICK - changes.spent, SMALL_WORK), after, task.run);
+    } finally {
+      if (budget.spent - start > SMALL_WORK) changes.spent += budget.spent - start;
+    }
   }
 
   private isSameDocument({ rows }: StoredIndex, { key, keyLength }: WrittenRow, before: Head): boolean {

@@ -3,12 +3,13 @@
 import { type Bytes, Viewer } from '../../util/bytes.ts';
 import { type Cursor, Found, type Lookup, lookup, type Snapshot, type Store } from '../../engine/store.ts';
 import { Miss } from '../rows/miss.ts';
+import { Pacer } from '../../util/budget.ts';
 
 /** Work in slices, as in commands/sliced.ts: it yields a promise to wait for the disk, and undefined to let others run. */
 export type Sliced<T> = Generator<Promise<void> | undefined, T>;
 
 /** The costs of the steps of a read, in units of about 0.25 µs. */
-export const cost = { STEP: 1, CURSOR: 24, SEEK: 12, LOOKUP: 12, DOCUMENT: 8, BYTES_PER_UNIT: 16 } as const;
+export const cost = { STEP: 1, CURSOR: 24, SEEK: 12, LOOKUP: 12, DOCUMENT: 8, NANOSECONDS: 250 } as const;
 
 /** The work of one slice, which takes about a millisecond. */
 const SLICE_COST = 4_000;
@@ -58,6 +59,8 @@ export class Reading extends StoredRecords {
   readonly snapshot: Snapshot;
   private readonly cursors = new Set<Cursor>();
   private left = SLICE_COST;
+  /** Counts the work on documents, which the costs above leave out. */
+  private readonly pacer = new Pacer();
   /** The work done so far. */
   spent = 0;
 
@@ -96,7 +99,7 @@ export class Reading extends StoredRecords {
 
   /** Accounts for work that is about to begin. Throws `Miss` instead if the slice is over. */
   begin(work: number): void {
-    if (this.left <= 0) throw REST;
+    if (this.left <= 0 || this.pacer.isDue) throw REST;
     this.spend(work);
   }
 
@@ -114,7 +117,9 @@ export class Reading extends StoredRecords {
         if (!(thrown instanceof Miss)) throw thrown;
         yield thrown === REST ? undefined : thrown.load();
         // Waiting for a block need not end the tick, so only a rest begins a new slice.
-        if (thrown === REST) this.left = SLICE_COST;
+        if (thrown !== REST) continue;
+        this.left = SLICE_COST;
+        this.pacer.resume();
       }
     }
   }

@@ -2,11 +2,7 @@
 
 import { type Bytes, compareBytes, copyOf, EMPTY, equalBytes } from '../../util/bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
-import { parseJson } from '../../json/parse.ts';
-import { JsonError } from '../../json/value.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import { type Document, IndexingFailure } from '../../search/document.ts';
-import { readDocument } from '../../search/read-document.ts';
 import { cellKey } from '../cells/element-cells.ts';
 import { PackedElements, readCollectionHead } from '../cells/element-pack.ts';
 import { ELEMENT } from '../cells/elements.ts';
@@ -17,14 +13,15 @@ import { elementKey, readStamp } from '../rows/row-key.ts';
 import type { UnwrittenValue } from '../rows/row-writer.ts';
 import { type CoveredRows, keyText } from './covered-rows.ts';
 import type { Records } from './reading.ts';
-
-/** Undefined if the row is not a document of the index. */
-export type Read = Document | IndexingFailure | undefined;
+import type { StoredValue } from './document-job.ts';
 
 const NOTHING_UNWRITTEN: UnwrittenValue = { string: undefined, changes: [] };
 
 /** As a time, this means that nothing has expired. Entries describe a row as it is stored, whatever its deadlines. */
 export const BEFORE_ALL_DEADLINES = 0;
+
+/** Copying a longer field would delay other clients. */
+const MAX_KEPT_FIELD_BYTES = 32 * 2 ** 20;
 
 const LOST_VALUE = 'the value of an indexed key was lost with a damaged SSTable; set or delete the key';
 
@@ -35,22 +32,23 @@ export function firstDeadline(head: Head): number {
 }
 
 /** One row, as the source of a document. It can be reused for another row. */
-export class RowDocument {
-  readonly on = 'hash';
-  /** The bytes of values that were read since `open`, as a measure of work. */
-  bytesRead = 0;
+export class RowDocument implements StoredValue {
+  /** Whether the row is of the index's type and has not expired. Only then may its value be read. */
+  isDocument = false;
   private readonly records: Records;
   private rows!: CoveredRows;
   private head: Bytes = EMPTY;
   private headLength = 0;
   private nowMs = 0;
   private unwritten = NOTHING_UNWRITTEN;
-  private isDocument = false;
   /** True for a hash, and for a linked JSON document, whose text is its only element. */
   private hasElements = false;
   /** The value if it is in the head. */
   private inline: Bytes | undefined = undefined;
   private packed: PackedElements | undefined = undefined;
+  private packedBytes: Bytes = EMPTY;
+  private packedStart = 0;
+  private packedEnd = 0;
   private generation = 0;
   private hasDueFields = false;
   /** Copies of the fields read from cells, so that a read that missed makes progress even if the cache is tiny. */
@@ -60,7 +58,7 @@ export class RowDocument {
     this.records = records;
   }
 
-  /** Requires: the row is not flushed, and key[0, keyLength) does not change until `read` has returned. */
+  /** Requires: the row is not flushed, and key[0, keyLength) does not change while its value is read. */
   open(
     rows: CoveredRows,
     key: Bytes,
@@ -74,7 +72,6 @@ export class RowDocument {
     this.headLength = keyLength;
     this.nowMs = nowMs;
     this.unwritten = unwritten;
-    this.bytesRead = 0;
     this.hasElements = false;
     this.inline = this.packed = this.cells = undefined;
     this.isDocument = shownType(head.type) === rows.type && (head.expiresAtMs === 0 || head.expiresAtMs > nowMs);
@@ -90,23 +87,23 @@ export class RowDocument {
     this.hasDueFields = dueMs !== 0 && dueMs <= nowMs;
     this.generation = head.generation;
     if ((head.flags & headFlag.CELLS) !== 0) return;
-    this.packed = new PackedElements(bytes, readCollectionHead(bytes, valueStart, valueEnd).end, valueEnd);
+    this.openPacked(bytes, readCollectionHead(bytes, valueStart, valueEnd).end, valueEnd);
   }
 
-  /** Throws `Miss`, but only if the value is not in the head. It may then be called again in a later tick. */
-  read(): Read {
-    if (!this.isDocument) return undefined;
-    const { definition } = this.rows;
-    if (definition.on === 'hash') return readDocument(definition, this);
-    const text = this.text();
-    this.bytesRead += text.length;
-    try {
-      return readDocument(definition, { on: 'json', root: parseJson(text), key: () => this.key() });
-    } catch (error) {
-      // A replica must accept the write even if it cannot parse what another release has stored.
-      if (error instanceof JsonError) return new IndexingFailure(0, error.message);
-      throw error;
-    }
+  /** Copies what it needs of the head, so that the value can be read in a later tick. */
+  keep(): void {
+    this.head = copyOf(this.head);
+    this.inline &&= copyOf(this.inline);
+    if (this.packed === undefined) return;
+    const bytes = copyOf(this.packedBytes.subarray(this.packedStart, this.packedEnd));
+    this.openPacked(bytes, 0, bytes.length);
+  }
+
+  private openPacked(bytes: Bytes, start: number, end: number): void {
+    this.packedBytes = bytes;
+    this.packedStart = start;
+    this.packedEnd = end;
+    this.packed = new PackedElements(bytes, start, end);
   }
 
   /** Whether this row gives the same document as `other`, as far as is cheap to tell. Throws `Miss`. */
@@ -136,8 +133,8 @@ export class RowDocument {
     if (this.cells?.has(name) === true) return this.cells.get(name);
     const key = this.rows.fields.get(name) as Uint8Array;
     const value = this.hasDueFields && this.isExpired(key) ? undefined : this.element(ELEMENT, key);
-    this.bytesRead += value?.length ?? 0;
-    if (this.packed === undefined) (this.cells ??= new Map()).set(name, value && copyOf(value));
+    if (this.packed === undefined && (value?.length ?? 0) <= MAX_KEPT_FIELD_BYTES)
+      (this.cells ??= new Map()).set(name, value && copyOf(value));
     return value;
   }
 
@@ -146,7 +143,8 @@ export class RowDocument {
     return deadline !== undefined && readStamp(deadline, 0) <= this.nowMs;
   }
 
-  private text(): Bytes {
+  /** Throws `Miss`. */
+  text(): Bytes {
     const known = this.hasElements ? this.element(ELEMENT, EMPTY) : (this.inline ?? this.unwritten.string);
     if (known !== undefined) return known;
     const key = elementKey(this.head, this.headLength);

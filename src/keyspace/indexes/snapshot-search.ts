@@ -3,12 +3,11 @@
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Store } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import { type Document, IndexingFailure } from '../../search/document.ts';
 import type { Plan } from '../../search/term.ts';
 import type { FlushMarks } from '../rows/deadline-index.ts';
 import { Coverage, IGNORED } from './coverage.ts';
 import { coveredRowsOf } from './covered-rows.ts';
-import { DocumentReader, DocumentScan } from './document-reader.ts';
+import { DocumentReader, DocumentScan, type TaskOf } from './document-reader.ts';
 import type { KeyStream } from './key-streams.ts';
 import type { StatisticsRequest } from './local-search.ts';
 import { type PlanLimits, PlanStreams } from './plan-streams.ts';
@@ -51,10 +50,9 @@ export class SnapshotSearch {
     return new PlanStreams(this.reading, index.number, this.limits);
   }
 
-  /** Throws `Miss`. */
-  document(key: ByteText): Document | undefined {
-    const read = this.reader.read(key);
-    return read instanceof IndexingFailure ? undefined : read;
+  /** Returns undefined if the key holds no value of the index's type. Throws `Miss`. */
+  inspect<T>(key: ByteText, task: TaskOf<T>): T | undefined {
+    return this.reader.read(key, task);
   }
 
   /** Visits the keys of a stream whose entries can be trusted, in ascending order. */
@@ -99,8 +97,8 @@ export class SnapshotSearch {
     });
   }
 
-  /** Visits the documents of the slots that are scanned. */
-  *scan(visit: (key: ByteText, slot: number, document: Document) => void): Sliced<void> {
+  /** Runs a task on the documents of the slots that are scanned, and visits its results. */
+  *scan<T>(task: TaskOf<T | undefined>, visit: (key: ByteText, slot: number, result: T) => void): Sliced<void> {
     const { coverage } = this;
     if (!coverage.scansAnySlot) return;
     let firstSlot = 0;
@@ -108,11 +106,11 @@ export class SnapshotSearch {
     while (firstSlot < endSlot && !coverage.scans(firstSlot)) firstSlot++;
     while (firstSlot < endSlot && !coverage.scans(endSlot - 1)) endSlot--;
     if (firstSlot === endSlot) return;
-    const scan = new DocumentScan(this.reader, { firstSlot, endSlot, isWanted: (slot) => coverage.scans(slot) });
+    const scan = new DocumentScan(this.reader, task, { firstSlot, endSlot, isWanted: (slot) => coverage.scans(slot) });
     yield* this.reading.run(() => {
       while (scan.next()) {
         const { key, slot, read } = scan;
-        if (read !== undefined && !(read instanceof IndexingFailure)) visit(key, slot, read);
+        if (read !== undefined) visit(key, slot, read);
       }
     });
   }

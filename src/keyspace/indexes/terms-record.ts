@@ -40,7 +40,8 @@ import {
   writeEntryPrefix,
   writeTerm,
 } from './index-keys.ts';
-import type { Read } from './row-document.ts';
+import type { Read } from './document-job.ts';
+import { budget } from '../../util/budget.ts';
 
 export const termsKind = { OTHER: 0, DOCUMENT: 1, FAILURE: 2 } as const;
 
@@ -58,8 +59,11 @@ const ENTRY_OVERHEAD_BYTES = 32;
  * A document whose entries would take more than this gets none, so that its batch stays small. It is due from the start
  * instead, which makes every search read it.
  */
-const MAX_ENTRIES_BYTES = 16 << 20;
+const MAX_ENTRIES_BYTES = 4 << 20;
 const ALWAYS_DUE_MS = 1;
+
+/** The work to sort one entry and to store it. */
+const ENTRY_WORK = 1_500;
 
 const SCRATCH_BYTES = 16 * 1024;
 
@@ -91,6 +95,7 @@ export function encodeTerms(definition: IndexDefinition, key: ByteText, read: Re
   for (const { value } of terms) room += maxTermLength(value) + MAX_PAYLOAD_BYTES;
   const isTooLarge = room + terms.length * (key.length + ENTRY_OVERHEAD_BYTES) > MAX_ENTRIES_BYTES;
   if (isTooLarge) terms = NO_TERMS;
+  budget.spend(terms.length * ENTRY_WORK);
   const bytes = roomFor(isTooLarge ? FIXED_BYTES : room);
   const length = document === undefined ? 0 : lengthOf(definition, document);
   bytes[0] = document !== undefined ? termsKind.DOCUMENT : read === undefined ? termsKind.OTHER : termsKind.FAILURE;

@@ -7,6 +7,7 @@ import type { ResultRow } from '../../search/aggregate/value.ts';
 import type { Sliced } from '../../commands/sliced.ts';
 import { bytesText } from '../../util/bytes.ts';
 import type { Caller } from './search-service.ts';
+import { budget } from '../../util/budget.ts';
 
 /** Cursors of one index, as in Redis. */
 export const MAX_CURSORS = 128;
@@ -82,9 +83,10 @@ export class CursorTable {
     const entry = this.entries.get(id);
     if (entry === undefined) return;
     const usedBytes = [...this.entries.values()].reduce((sum, { cursor }) => sum + cursor.pipeline.usedBytes, 0);
-    if (usedBytes > MAX_CURSOR_BYTES) {
+    const limitBytes = Math.min(MAX_CURSOR_BYTES, budget.heapBytes / 4);
+    if (usedBytes > limitBytes) {
       this.close(id);
-      throw new CommandError(`ERR the cursors of this node may hold at most ${bytesText(MAX_CURSOR_BYTES)}`);
+      throw new CommandError(`ERR the cursors of this node may hold at most ${bytesText(limitBytes)}`);
     }
     entry.expiry = this.env.timers.after(entry.cursor.maxIdleMs, () => this.close(id));
   }

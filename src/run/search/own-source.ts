@@ -21,6 +21,7 @@ import type { Inspect, QuerySource, Replicas } from './query-run.ts';
 import type { ListRequest, ReplicaList } from './replica-lists.ts';
 import type { Caller } from './search-service.ts';
 import { untilLoaded } from './waiting.ts';
+import { budget, Pacer } from '../../util/budget.ts';
 
 /** How many keys are read before other clients get their turn. */
 const SLICE_KEYS = 64;
@@ -85,8 +86,10 @@ export class OwnSource implements QuerySource, Replicas {
   *read<R>(keys: readonly ByteText[], inspect: Inspect<R>): Sliced<readonly R[]> {
     const { view } = this;
     const results: R[] = [];
+    const pacer = new Pacer();
     for (const key of keys) {
-      if (results.length % SLICE_KEYS === SLICE_KEYS - 1) yield undefined;
+      if (pacer.isDue) budget.check();
+      if (pacer.isDue || results.length % SLICE_KEYS === SLICE_KEYS - 1) yield* pacer.rest(undefined);
       results.push(
         yield* untilLoaded(() => {
           // A row points into memory that is valid only in the tick in which it was looked up.

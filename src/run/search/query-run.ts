@@ -3,11 +3,11 @@
 import { CommandError } from '../../commands/errors.ts';
 import type { Sliced } from '../../commands/sliced.ts';
 import type { IndexFigures } from '../../keyspace/indexes/local-search.ts';
-import { documentOf } from '../../keyspace/indexes/view-document.ts';
+import { inspectRow } from '../../keyspace/indexes/view-document.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import { matchDocument } from '../../search/match.ts';
+import { matchTask } from '../../keyspace/indexes/document-tasks.ts';
 import { type Match, NO_STATISTICS, type Search, type Statistics } from '../../search/search.ts';
 import { assert, AssertionError, unreachable } from '../../util/assert.ts';
 import { MAX_LISTED_KEYS, MAX_READ_KEYS, QueryCore, type QueryEffect, type QueryEvent } from './query-core.ts';
@@ -88,9 +88,9 @@ function* statisticsFor(source: QuerySource, search: Search): Sliced<Statistics>
 }
 
 function recheck<T>(search: Search, statistics: Statistics, load: Load<T>): Inspect<Hit<T> | undefined> {
-  return (view, row, key) => {
-    const document = documentOf(view, row, search.definition);
-    const match = document && matchDocument(search, key, document, statistics);
+  const task = matchTask(search, statistics);
+  return (view, row) => {
+    const match = inspectRow(view, row, task);
     return match && { ...match, contents: load(view, row) };
   };
 }

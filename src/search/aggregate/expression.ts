@@ -15,13 +15,15 @@ import { notSupported, SearchError } from '../search-error.ts';
 import { FUNCTIONS } from './functions.ts';
 import { MAX_EXPRESSION_DEPTH, MAX_EXPRESSION_TOKENS } from './limits.ts';
 import { compareValues, isTrue, numberOf, scalarText, type Value } from './value.ts';
+import { budget } from '../../util/budget.ts';
+import { cost } from '../limits.ts';
 
 /** Where an expression finds its properties. A `Map` will do. */
 export interface Properties {
   get(name: ByteText): Value | undefined;
 }
 
-/** Throws `SearchError` only if a function's result would be too long. */
+/** Charges the budget. Throws `SearchError` only if a function's result would be too long. */
 export type Evaluate = (properties: Properties) => Value;
 
 export interface Expression {
@@ -32,8 +34,17 @@ export interface Expression {
 
 /** Throws `SearchError`, which names the position of a syntax error. */
 export function compileExpression(text: ByteText, parameters?: ReadonlyMap<ByteText, ByteText>): Expression {
+  budget.spend(text.length * cost.PARSED_BYTE);
   const parser = new ExpressionParser(text, parameters);
-  return { evaluate: parser.whole(), properties: [...parser.properties] };
+  const evaluate = parser.whole();
+  const tokenWork = parser.tokens * cost.CLAUSE;
+  return {
+    evaluate(properties) {
+      budget.spend(tokenWork);
+      return evaluate(properties);
+    },
+    properties: [...parser.properties],
+  };
 }
 
 interface Operator {
@@ -94,10 +105,10 @@ const QUOTED_BYTES = 32;
 /** A parser by precedence climbing, which builds the function that evaluates the expression. */
 class ExpressionParser {
   readonly properties = new Set<ByteText>();
+  tokens = 0;
   private readonly text: ByteText;
   private readonly parameters: ReadonlyMap<ByteText, ByteText> | undefined;
   private at = 0;
-  private tokens = 0;
   private depth = 0;
 
   constructor(text: ByteText, parameters: ReadonlyMap<ByteText, ByteText> | undefined) {
@@ -200,7 +211,10 @@ class ExpressionParser {
     if (operands.length < least || operands.length > most) {
       this.fail(`Function '${name}' cannot take ${operands.length} arguments`, start);
     }
-    return (row) => apply(operands.map((operand) => operand(row)));
+    return (row) => {
+      budget.spend(cost.TERM);
+      return apply(operands.map((operand) => operand(row)));
+    };
   }
 
   /** A backslash before a space or a punctuation mark makes that a part of the text. */
@@ -237,6 +251,7 @@ class ExpressionParser {
   private advance(length: number): void {
     if (++this.tokens > MAX_EXPRESSION_TOKENS)
       this.fail(`an expression may have at most ${MAX_EXPRESSION_TOKENS} tokens`);
+    budget.spend(cost.TERM);
     this.at += length;
   }
 

@@ -8,6 +8,8 @@ import { SearchError } from '../search-error.ts';
 import { MAX_TEXT_BYTES } from './limits.ts';
 import { dateOf, dayOfYear, DEFAULT_TIME_FORMAT, formatTime, parseTime } from './time.ts';
 import { isTrue, numberOf, scalarText, type Value } from './value.ts';
+import { budget } from '../../util/budget.ts';
+import { cost } from '../limits.ts';
 
 interface BuiltIn {
   readonly arity: readonly [least: number, most: number];
@@ -29,10 +31,10 @@ export const FUNCTIONS: ReadonlyMap<string, BuiltIn> = new Map(
     log2: ofNumber(Math.log2),
     sqrt: ofNumber(Math.sqrt),
 
-    lower: ofText(foldCase),
-    upper: ofText(upperCase),
+    lower: ofText((text) => foldCase(charged(text, cost.READ_BYTE))),
+    upper: ofText((text) => upperCase(charged(text, cost.FOLDED_BYTE))),
     strlen: ofText((text) => text.length),
-    startswith: ofTwoTexts((text, prefix) => Number(text.startsWith(prefix))),
+    startswith: ofTwoTexts((text, prefix) => Number(text.startsWith(charged(prefix, cost.READ_BYTE)))),
     contains: ofTwoTexts(occurrences),
     substr: { arity: [3, 3], apply: substring },
     format: { arity: [1, Infinity], apply: format },
@@ -87,18 +89,29 @@ function ofTwoTexts(apply: (a: ByteText, b: ByteText) => Value): BuiltIn {
   };
 }
 
+/** Charges the work that a function is about to do for each byte of a text. */
+function charged(text: ByteText, perByte: number): ByteText {
+  budget.spend(Math.ceil(text.length * perByte));
+  return text;
+}
+
 /** If the bytes are not UTF-8, only ASCII letters change. */
 function upperCase(text: ByteText): ByteText {
   const decoded = decodeText(text);
   if (encodeText(decoded) === text) return encodeText(decoded.toUpperCase());
-  return text.replaceAll(/[a-z]/g, (letter) => letter.toUpperCase());
+  return charged(text, cost.VALUE).replaceAll(/[a-z]/g, (letter) => letter.toUpperCase());
 }
 
 /** Occurrences may overlap. */
 function occurrences(text: ByteText, part: ByteText): number {
   if (part === '') return text.length + 1;
   let count = 0;
-  for (let at = text.indexOf(part); at >= 0; at = text.indexOf(part, at + 1)) count++;
+  // V8's search takes linear time only for the last 250 characters of a part.
+  charged(text, cost.READ_BYTE + Math.max(part.length - 250, 0) / 2);
+  for (let at = text.indexOf(part); at >= 0; at = text.indexOf(part, at + 1)) {
+    budget.spend(cost.CLAUSE + part.length);
+    count++;
+  }
   return count;
 }
 
@@ -121,9 +134,10 @@ function format([template, ...args]: readonly Value[]): Value {
     else if (piece === '%%') text += '%';
     else if (piece.startsWith('%')) return null;
     else text += piece;
+    budget.spend(cost.WORD + piece.length);
     checkLength(text);
   }
-  return text;
+  return charged(text, 1);
 }
 
 function checkLength(text: ByteText): ByteText {
@@ -134,7 +148,7 @@ function checkLength(text: ByteText): ByteText {
 /** Splits at any of the separators, strips any of the given characters from each part, and drops empty parts. */
 function split([text, separators = ',', stripped = ' ']: readonly Value[]): Value {
   if (typeof text !== 'string' || typeof separators !== 'string' || typeof stripped !== 'string') return null;
-  checkLength(text);
+  charged(checkLength(text), cost.POSITION + (separators.length + stripped.length) / 16);
   const parts: ByteText[] = [];
   for (let at = 0, start = 0; at <= text.length; at++) {
     if (at < text.length && !separators.includes(text.charAt(at))) continue;
@@ -150,13 +164,13 @@ function split([text, separators = ',', stripped = ' ']: readonly Value[]): Valu
 function timeText([seconds, template = DEFAULT_TIME_FORMAT]: readonly Value[]): Value {
   const date = dateOf(numberOf(seconds));
   if (date === undefined || typeof template !== 'string') return null;
-  return checkLength(formatTime(date, checkLength(template)));
+  return checkLength(formatTime(date, charged(checkLength(template), cost.TERM)));
 }
 
 function timeOfText([value, template = DEFAULT_TIME_FORMAT]: readonly Value[]): Value {
   const text = scalarText(value);
   if (text === undefined || typeof template !== 'string') return null;
-  return parseTime(text, checkLength(template)) ?? null;
+  return parseTime(charged(text, cost.READ_BYTE), charged(checkLength(template), cost.TERM)) ?? null;
 }
 
 /** Each of the two points is a string `longitude,latitude` or two numbers. The result is in metres, to a centimetre. */
@@ -164,7 +178,7 @@ function geoDistance(args: readonly Value[]): Value {
   const points: GeoPoint[] = [];
   for (let i = 0; i < args.length; i++) {
     const text = numberOf(args[i]) === undefined ? args[i] : `${numberOf(args[i])},${numberOf(args[++i])}`;
-    const point = typeof text === 'string' ? parsePoint(text) : undefined;
+    const point = typeof text === 'string' ? parsePoint(charged(text, cost.FOLDED_BYTE)) : undefined;
     if (point === undefined) return null;
     points.push(point);
   }

@@ -4,11 +4,10 @@ import { compilePath } from '../../json/path.ts';
 import { select } from '../../json/select.ts';
 import { serializeJson } from '../../json/serialize.ts';
 import type { Json } from '../../json/value.ts';
-import { latin1 } from '../../util/bytes.ts';
 import { parseNumber } from '../argument-reader.ts';
 import { type ByteText, decodeText, foldCase } from '../byte-text.ts';
 import { type Attribute, attributeNamed, type IndexDefinition } from '../definition.ts';
-import type { DocumentSource } from '../read-document.ts';
+import { type DocumentSource, textOfField } from '../read-document.ts';
 import type { Match } from '../search.ts';
 import type { ResultRow, Value } from './value.ts';
 
@@ -17,6 +16,9 @@ export const SCORE_PROPERTY = '__score';
 
 export interface Load {
   readonly name: ByteText;
+  readonly request: LoadRequest;
+  /** The hash field that it reads. */
+  readonly identifier?: ByteText;
   /** Returns undefined if the key has no such field. Absent for the key's name, which is not in its value. */
   readonly read?: (source: DocumentSource) => Value | undefined;
 }
@@ -34,23 +36,26 @@ export interface LoadRequest {
 /** Throws `JsonError` for an invalid path. */
 export function compileLoad(definition: IndexDefinition, request: LoadRequest): Load {
   const { source, name } = request;
-  if (source === KEY_PROPERTY) return { name };
+  if (source === KEY_PROPERTY) return { name, request };
   const attribute = definition.attributes[attributeNamed(definition, source)];
   const identifier = attribute?.identifier ?? source;
   if (definition.on === 'hash') {
     const convert = conversionOf(attribute, request.isExplicit);
     return {
       name,
+      request,
+      identifier,
       read: (document) => {
         const bytes = document.on === 'hash' ? document.field(identifier) : undefined;
-        return bytes && convert(latin1(bytes));
+        return bytes && convert(textOfField(bytes));
       },
     };
   }
-  if (attribute === undefined && !source.startsWith('$')) return { name, read: () => undefined };
+  if (attribute === undefined && !source.startsWith('$')) return { name, request, read: () => undefined };
   const path = compilePath(decodeText(identifier));
   return {
     name,
+    request,
     read: (document) => {
       const matches = document.on === 'json' ? select(document.root, path) : [];
       if (matches[0] === undefined) return undefined;
@@ -72,7 +77,7 @@ function valueOfJson(value: Json): Value {
   if (typeof value === 'boolean') return Number(value);
   if (typeof value === 'bigint' && Number.isSafeInteger(Number(value))) return Number(value);
   // The copy keeps a short string from holding on to the text of its whole document.
-  return Buffer.from(typeof value === 'string' ? value : serializeJson(value)).toString('latin1');
+  return textOfField(Buffer.from(typeof value === 'string' ? value : serializeJson(value)));
 }
 
 /** Adds what the match itself says to the fields that were read from its key: distances, the score and the key's name. */

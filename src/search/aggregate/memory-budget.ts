@@ -3,6 +3,9 @@
 import { bytesText } from '../../util/bytes.ts';
 import { SearchError } from '../search-error.ts';
 import { isList, type ResultRow, type Value } from './value.ts';
+import { budget } from '../../util/budget.ts';
+import { cost } from '../limits.ts';
+import { MAX_AGGREGATION_BYTES } from './limits.ts';
 
 /** A small object, or an entry of a `Map` or `Set`. */
 export const ENTRY_BYTES = 48;
@@ -10,13 +13,31 @@ export const ENTRY_BYTES = 48;
 /** A row without fields. */
 const ROW_BYTES = 256;
 
+/** A row may hold one long list in many fields, and is measured again and again. */
+const SHORT_LIST = 64;
+const listSizes = new WeakMap<readonly Value[], number>();
+
+/** The share of the heap that one aggregation may hold. */
+const HEAP_SHARE = 0.25;
+
+export function aggregationLimitBytes(): number {
+  return Math.min(MAX_AGGREGATION_BYTES, Math.floor((budget.heapBytes * HEAP_SHARE) / 2 ** 20) * 2 ** 20);
+}
+
 export function sizeOfValue(value: Value): number {
-  if (isList(value)) return value.reduce<number>((size, item) => size + sizeOfValue(item), ENTRY_BYTES);
-  return ENTRY_BYTES + (typeof value === 'string' ? value.length : 0);
+  if (!isList(value)) return ENTRY_BYTES + (typeof value === 'string' ? value.length : 0);
+  const isLong = value.length > SHORT_LIST;
+  const known = isLong ? listSizes.get(value) : undefined;
+  if (known !== undefined) return known;
+  budget.spend(value.length * cost.FOLDED_BYTE);
+  const size = value.reduce<number>((sum, item) => sum + sizeOfValue(item), ENTRY_BYTES);
+  if (isLong) listSizes.set(value, size);
+  return size;
 }
 
 export function sizeOfRow({ fields }: ResultRow): number {
   let size = ROW_BYTES;
+  budget.spend((fields.size + 1) * cost.CLAUSE);
   for (const [name, value] of fields) size += name.length + sizeOfValue(value);
   return size;
 }
@@ -37,6 +58,12 @@ export class MemoryBudget {
       `ERR the aggregation needs more than ${bytesText(this.limitBytes)} of memory: ` +
         'narrow the query, give SORTBY a MAX, or read the results with WITHCURSOR',
     );
+  }
+
+  /** Throws `SearchError` unless there is room for this much more. */
+  check(bytes: number): void {
+    this.take(bytes);
+    this.release(bytes);
   }
 
   release(bytes: number): void {

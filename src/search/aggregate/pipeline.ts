@@ -1,11 +1,11 @@
 /** A running aggregation. It does no I/O: its driver supplies pages of matches when it asks for them. */
 
 import { assert } from '../../util/assert.ts';
-import { MAX_AGGREGATION_BYTES } from './limits.ts';
-import { MemoryBudget, sizeOfRow } from './memory-budget.ts';
+import { aggregationLimitBytes, MemoryBudget, sizeOfRow } from './memory-budget.ts';
 import type { Aggregation } from './plan.ts';
 import { type Flow, inSlices, keepRows, releasedFromEnd, runStep, type Signal } from './steps.ts';
 import type { ResultRow } from './value.ts';
+import { Pacer } from '../../util/budget.ts';
 
 export interface Results {
   /** The rows that were counted for these results, before SORTBY's MAX and LIMIT. It is at least their number. */
@@ -16,7 +16,8 @@ export interface Results {
 }
 
 export class Pipeline {
-  private readonly budget: MemoryBudget;
+  private readonly memory: MemoryBudget;
+  private readonly pacer = new Pacer();
   private readonly output: Flow;
   private reversedPage: ResultRow[] = [];
   private hasAllMatches = false;
@@ -28,21 +29,21 @@ export class Pipeline {
   constructor(
     { steps, countsAll }: Pick<Aggregation, 'steps' | 'countsAll'>,
     random: (bound: number) => number,
-    limitBytes = MAX_AGGREGATION_BYTES,
+    limitBytes = aggregationLimitBytes(),
   ) {
-    this.budget = new MemoryBudget(limitBytes);
-    const context = { budget: this.budget, random, countsAll };
+    this.memory = new MemoryBudget(limitBytes);
+    const context = { memory: this.memory, pacer: this.pacer, random, countsAll };
     const countedAt = steps.findLastIndex(({ kind }) => kind === 'group' || kind === 'filter') + 1;
     let flow = this.matches();
     for (const step of steps.slice(0, countedAt)) flow = runStep(step, flow, context);
-    flow = keepRows(flow, () => ++this.counted > 0);
+    flow = keepRows(flow, context, () => ++this.counted > 0);
     for (const step of steps.slice(countedAt)) flow = runStep(step, flow, context);
     this.output = flow;
   }
 
   /** The estimated memory that it holds. */
   get usedBytes(): number {
-    return this.budget.usedBytes;
+    return this.memory.usedBytes;
   }
 
   /**
@@ -50,12 +51,13 @@ export class Pipeline {
    * driver obeys that and calls again. Throws `SearchError`, after which the pipeline is unusable.
    */
   advance(count: number): Signal | 'ready' {
+    this.pacer.resume();
     while (this.ready.length < count && !this.hasEnded) {
       const { done, value } = this.output.next();
       if (done === true) this.hasEnded = true;
       else if (typeof value === 'string') return value;
       else {
-        this.budget.take(sizeOfRow(value));
+        this.memory.take(sizeOfRow(value));
         this.ready.push(value);
       }
     }
@@ -69,14 +71,14 @@ export class Pipeline {
       'a pipeline must be given only the pages that it asks for',
     );
     this.reversedPage = page?.toReversed() ?? [];
-    for (const row of this.reversedPage) this.budget.take(sizeOfRow(row));
+    for (const row of this.reversedPage) this.memory.take(sizeOfRow(row));
     this.hasAllMatches = page === undefined;
   }
 
   /** Removes up to `count` rows that are ready. */
   take(count: number): Results {
     const rows = this.ready.splice(0, count);
-    for (const row of rows) this.budget.release(sizeOfRow(row));
+    for (const row of rows) this.memory.release(sizeOfRow(row));
     const total = Math.max(this.counted, rows.length);
     this.counted = 0;
     return { total, rows, isLast: this.hasEnded && this.ready.length === 0 };
@@ -85,7 +87,7 @@ export class Pipeline {
   private *matches(): Flow {
     while (!this.hasAllMatches) {
       yield 'needs-matches';
-      yield* inSlices(releasedFromEnd(this.reversedPage, this.budget));
+      yield* inSlices(releasedFromEnd(this.reversedPage, this.memory));
     }
   }
 }

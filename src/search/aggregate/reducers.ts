@@ -5,6 +5,8 @@ import type { ByteText } from '../byte-text.ts';
 import { MAX_SAMPLE_SIZE } from './limits.ts';
 import { ENTRY_BYTES, sizeOfValue } from './memory-budget.ts';
 import { compareInDirection, identityOf, isList, numberOf, type ResultRow, type Value } from './value.ts';
+import { budget } from '../../util/budget.ts';
+import { cost } from '../limits.ts';
 
 export interface Accumulator {
   /** Returns by how many bytes its memory has grown. `random` returns an integer from 0 up to, but not including, its argument. */
@@ -192,6 +194,7 @@ function quantile(property: ByteText, fraction: number): Accumulator {
 
 /** Hoare's selection, which reorders the numbers. Sorting millions of them would block the node for too long. */
 function nthSmallest(numbers: number[], n: number): number {
+  budget.spend(numbers.length * cost.POSITION);
   const at = (i: number): number => numbers[i] ?? NaN;
   for (let low = 0, high = numbers.length - 1; low < high;) {
     // A pivot at a scrambled position keeps ordered and periodic input from taking quadratic time.

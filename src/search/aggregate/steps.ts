@@ -11,6 +11,8 @@ import type { GroupStep, LimitStep, SortStep, Step } from './plan.ts';
 import type { Accumulator } from './reducers.ts';
 import { RowHeap } from './row-heap.ts';
 import { compareInDirection, identityOf, isList, isTrue, type ResultRow, type Value } from './value.ts';
+import { budget, type Pacer, work } from '../../util/budget.ts';
+import { cost } from '../limits.ts';
 
 /** `pause`: other commands should run now. `needs-matches`: the pipeline has used up its input. Steps pass both on. */
 export type Signal = 'pause' | 'needs-matches';
@@ -18,21 +20,28 @@ export type Signal = 'pause' | 'needs-matches';
 export type Flow = Generator<ResultRow | Signal, void, undefined>;
 
 export interface StepContext {
-  readonly budget: MemoryBudget;
+  readonly memory: MemoryBudget;
+  /** Any step pauses when it is due. The pipeline resumes it. */
+  readonly pacer: Pacer;
   /** Returns an integer from 0 up to, but not including, `bound`. */
   readonly random: (bound: number) => number;
   readonly countsAll: boolean;
 }
 
+const LARGE_VALUE_BYTES = 4096;
+
 export function runStep(step: Step, input: Flow, context: StepContext): Flow {
   switch (step.kind) {
     case 'apply':
-      return keepRows(input, ({ fields }) => {
-        fields.set(step.name, step.evaluate(fields));
+      return keepRows(input, context, (row) => {
+        const value = budget.within(work.STEP, row.fields, step.evaluate);
+        row.fields.set(step.name, value);
+        // A row that is on its way is not counted, but many steps could make it larger than the heap.
+        if (sizeOfValue(value) > LARGE_VALUE_BYTES) context.memory.check(sizeOfRow(row));
         return true;
       });
     case 'filter':
-      return keepRows(input, ({ fields }) => isTrue(step.evaluate(fields)));
+      return keepRows(input, context, ({ fields }) => isTrue(budget.within(work.STEP, fields, step.evaluate)));
     case 'group':
       return group(step, input, context);
     case 'sort':
@@ -44,8 +53,12 @@ export function runStep(step: Step, input: Flow, context: StepContext): Flow {
   }
 }
 
-export function* keepRows(input: Flow, keeps: (row: ResultRow) => boolean): Flow {
-  for (const item of input) if (typeof item === 'string' || keeps(item)) yield item;
+export function* keepRows(input: Flow, { pacer }: StepContext, keeps: (row: ResultRow) => boolean): Flow {
+  for (const item of input) {
+    budget.spend(cost.VALUE);
+    if (typeof item !== 'string' && pacer.isDue) yield 'pause';
+    if (typeof item === 'string' || keeps(item)) yield item;
+  }
 }
 
 /** Passes the rows on, with a pause after each slice. */
@@ -61,6 +74,7 @@ function* limit({ offset, count }: LimitStep, input: Flow, { countsAll }: StepCo
   const end = offset + count;
   let seen = 0;
   for (const item of input) {
+    budget.spend(cost.VALUE);
     if (typeof item === 'string') yield item;
     else if (seen++ >= offset && seen <= end) yield item;
     // `LIMIT 0 0` is how clients ask for the total alone.
@@ -68,7 +82,7 @@ function* limit({ offset, count }: LimitStep, input: Flow, { countsAll }: StepCo
   }
 }
 
-function* sort({ keys, max }: SortStep, input: Flow, { budget }: StepContext): Flow {
+function* sort({ keys, max }: SortStep, input: Flow, { memory, pacer }: StepContext): Flow {
   const heap = new RowHeap((a, b) => {
     for (const { property, isDescending } of keys) {
       const order = compareInDirection(a.fields.get(property) ?? null, b.fields.get(property) ?? null, isDescending);
@@ -76,23 +90,27 @@ function* sort({ keys, max }: SortStep, input: Flow, { budget }: StepContext): F
     }
     return a.stamp - b.stamp;
   });
+  const offer = (row: ResultRow): void => {
+    if (heap.size >= max && !heap.isBeforeLast(row)) return;
+    if (heap.size === max) memory.release(sizeOfRow(heap.removeLast()));
+    memory.take(sizeOfRow(row));
+    heap.add(row);
+  };
+  const removeLast = (): ResultRow => heap.removeLast();
   for (const item of input) {
     if (typeof item === 'string') yield item;
-    else if (heap.size < max || heap.isBeforeLast(item)) {
-      if (heap.size === max) budget.release(sizeOfRow(heap.removeLast()));
-      budget.take(sizeOfRow(item));
-      heap.add(item);
-    }
+    else budget.within(work.STEP, item, offer);
+    if (pacer.isDue) yield 'pause';
   }
   const reversed: ResultRow[] = [];
-  while (heap.size > 0) if (reversed.push(heap.removeLast()) % SLICE_ROWS === 0) yield 'pause';
-  yield* inSlices(releasedFromEnd(reversed, budget));
+  while (heap.size > 0) if (reversed.push(budget.atOnce(removeLast)) % SLICE_ROWS === 0 || pacer.isDue) yield 'pause';
+  yield* inSlices(releasedFromEnd(reversed, memory));
 }
 
 /** Removes the rows one by one, so that neither the array nor the budget holds a row that has moved on. */
-export function* releasedFromEnd(rows: ResultRow[], budget: MemoryBudget): Generator<ResultRow> {
+export function* releasedFromEnd(rows: ResultRow[], memory: MemoryBudget): Generator<ResultRow> {
   for (let row = rows.pop(); row !== undefined; row = rows.pop()) {
-    budget.release(sizeOfRow(row));
+    memory.release(sizeOfRow(row));
     yield row;
   }
 }
@@ -107,7 +125,7 @@ interface Group {
   bytes: number;
 }
 
-function* group(step: GroupStep, input: Flow, { budget, random }: StepContext): Flow {
+function* group(step: GroupStep, input: Flow, { memory, pacer, random }: StepContext): Flow {
   const groups = new Map<string, Group>();
   let additions = 0;
   for (const item of input) {
@@ -116,7 +134,7 @@ function* group(step: GroupStep, input: Flow, { budget, random }: StepContext): 
       continue;
     }
     for (const values of combinations(step.properties.map((property) => item.fields.get(property) ?? null))) {
-      const identity = identityOf(values);
+      const identity = budget.within(work.STEP, values, identityOf);
       let found = groups.get(identity);
       let bytes = 0;
       if (found === undefined) {
@@ -124,32 +142,44 @@ function* group(step: GroupStep, input: Flow, { budget, random }: StepContext): 
         groups.set(identity, found);
         bytes = 3 * ENTRY_BYTES + 2 * sizeOfValue(values) + step.reducers.length * ACCUMULATOR_BYTES;
       }
-      for (const accumulator of found.accumulators) bytes += accumulator.add(item, random);
       found.stamp = Math.min(found.stamp, item.stamp);
       found.bytes += bytes;
-      budget.take(bytes);
+      memory.take(bytes);
+      for (const accumulator of found.accumulators) {
+        budget.spend(cost.VALUE);
+        const grown = budget.within(work.STEP, accumulator, (each) => each.add(item, random));
+        found.bytes += grown;
+        memory.take(grown);
+        if (pacer.isDue) yield 'pause';
+      }
       // One row with lists may belong to any number of groups.
-      if (++additions % (4 * SLICE_ROWS) === 0) yield 'pause';
+      if (++additions % (4 * SLICE_ROWS) === 0 || pacer.isDue) yield 'pause';
     }
   }
-  yield* inSlices(rowsOfGroups(step, groups, budget));
+  yield* rowsOfGroups(step, groups, memory, pacer);
 }
 
 /** A row whose property is a list belongs to one group for each element. An empty list counts as null. */
 function* combinations(values: readonly Value[]): Generator<readonly Value[]> {
+  budget.spend(cost.VALUE + values.length * cost.FOLDED_BYTE);
   const at = values.findIndex(isList);
   const list = values[at];
   if (!isList(list)) yield values;
   else for (const item of list.length === 0 ? [null] : list) yield* combinations(values.with(at, item));
 }
 
-function* rowsOfGroups(step: GroupStep, groups: Map<string, Group>, budget: MemoryBudget): Generator<ResultRow> {
+function* rowsOfGroups(step: GroupStep, groups: Map<string, Group>, memory: MemoryBudget, pacer: Pacer): Flow {
   for (const [identity, { values, accumulators, stamp, bytes }] of groups) {
     const fields = new Map<ByteText, Value>();
     for (const [i, property] of step.properties.entries()) fields.set(property, values[i] ?? null);
-    for (const [i, { name }] of step.reducers.entries()) fields.set(name, accumulators[i]?.result() ?? null);
+    for (const [i, { name }] of step.reducers.entries()) {
+      fields.set(name, accumulators[i]?.result() ?? null);
+      if (pacer.isDue) yield 'pause';
+    }
     groups.delete(identity);
-    budget.release(bytes);
+    memory.release(bytes);
+    budget.spend((fields.size + 8) * cost.VALUE);
     yield { fields, stamp };
+    if (pacer.isDue) yield 'pause';
   }
 }

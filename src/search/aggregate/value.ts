@@ -2,6 +2,8 @@
 
 import { parseNumber } from '../argument-reader.ts';
 import { type ByteText, compareText } from '../byte-text.ts';
+import { budget } from '../../util/budget.ts';
+import { cost } from '../limits.ts';
 
 export type Value = null | number | ByteText | readonly Value[];
 
@@ -18,8 +20,9 @@ export function isList(value: Value | undefined): value is readonly Value[] {
 
 /** A string counts as the number that it spells. Returns undefined for any other value that is not a number. */
 export function numberOf(value: Value | undefined): number | undefined {
-  if (typeof value === 'string') return parseNumber(value);
-  return typeof value === 'number' ? value : undefined;
+  if (typeof value !== 'string') return typeof value === 'number' ? value : undefined;
+  budget.spend(cost.VALUE + value.length * cost.READ_BYTE);
+  return parseNumber(value);
 }
 
 export function isTrue(value: Value | undefined): boolean {
@@ -31,6 +34,7 @@ const SIGNIFICANT_DIGITS = 12;
 
 /** As in Redis, an integer of up to 64 bits is written in full, and any other number with C's `%.12g`. */
 export function numberText(value: number): ByteText {
+  budget.spend(cost.TERM);
   if (Number.isNaN(value)) return 'nan';
   if (!Number.isFinite(value)) return value > 0 ? 'inf' : '-inf';
   if (Number.isInteger(value) && Math.abs(value) < 2 ** 63) return BigInt(value).toString();
@@ -48,6 +52,7 @@ export function scalarText(value: Value | undefined): ByteText | undefined {
 
 /** A total order: numbers, NaN, strings, lists, null. */
 export function compareValues(a: Value, b: Value): number {
+  budget.spend(cost.CLAUSE + (typeof a === 'string' && typeof b === 'string' ? Math.min(a.length, b.length) >> 1 : 0));
   const order = rankOf(a) - rankOf(b);
   if (order !== 0) return order;
   if (typeof a === 'number' && typeof b === 'number') return a < b ? -1 : Number(a > b);
@@ -73,6 +78,7 @@ export function compareInDirection(a: Value, b: Value, isDescending: boolean): n
 
 /** A text that two values share if and only if they are equal. It ends unambiguously, so such texts can be joined. */
 export function identityOf(value: Value): string {
+  budget.spend(cost.WORD + (typeof value === 'string' ? value.length * cost.READ_BYTE : 0));
   if (typeof value === 'string') return `${value.length}"${value}`;
   return isList(value) ? `[${value.map(identityOf).join('')}]` : `${value};`;
 }

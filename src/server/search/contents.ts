@@ -1,8 +1,7 @@
 /** Reads what FT.SEARCH shows of a key. Everything here may throw `Miss`, and returns copies. */
 
 import { HashFields } from '../../commands/collections/hash-fields.ts';
-import { memberKey, memberOf } from '../../commands/collections/member-key.ts';
-import { parseJson } from '../../json/parse.ts';
+import { memberOf } from '../../commands/collections/member-key.ts';
 import { compilePath, type JsonPath } from '../../json/path.ts';
 import { select } from '../../json/select.ts';
 import { serializeJson } from '../../json/serialize.ts';
@@ -10,11 +9,13 @@ import { isNumber, type Json } from '../../json/value.ts';
 import { eachStep } from '../../keyspace/cells/elements.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
-import { type ByteText, decodeText, encodeText } from '../../search/byte-text.ts';
+import { type ByteText, decodeText } from '../../search/byte-text.ts';
 import { attributeNamed, type IndexDefinition } from '../../search/definition.ts';
-import type { DocumentSource } from '../../search/read-document.ts';
+import { type DocumentSource, textOfField } from '../../search/read-document.ts';
 import type { Returned } from '../../search/request-parser.ts';
-import { bytesOf, latin1 } from '../../util/bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
+import { type DocumentTask, sourceOf } from '../../keyspace/indexes/document-job.ts';
+import { budget, work } from '../../util/budget.ts';
 
 /** The value is null where a JSON document has null. */
 export interface Content extends Returned {
@@ -26,11 +27,57 @@ const ARRAY_DIALECT = 3;
 
 const ROOT = '$';
 
-/** The reader of one query. */
+/** The work to read one field of a hash and to put it in its place. */
+const FIELD_COST = 500;
+
+interface ReturnedSettings {
+  readonly dialect: number;
+  readonly returned: readonly Returned[];
+}
+
+/** Reads the attributes, hash fields or JSON paths that RETURN names. Omits what the key does not have. */
+export function returnedTask(definition: IndexDefinition, settings: ReturnedSettings): DocumentTask<Content[]> {
+  const { on, attributes } = definition;
+  const showsArrays = settings.dialect >= ARRAY_DIALECT;
+  const wanted = settings.returned.flatMap(({ source, name }) => {
+    const attribute = attributes[attributeNamed(definition, source)];
+    if (on === 'json' && attribute === undefined && !source.startsWith(ROOT)) return [];
+    return [{ source, name, identifier: attribute?.identifier ?? source, path: undefined as JsonPath | undefined }];
+  });
+  const valueAt = (document: DocumentSource, each: (typeof wanted)[number]): ByteText | null | undefined => {
+    if (document.on === 'hash') {
+      const bytes = document.field(each.identifier);
+      return bytes && textOfField(bytes);
+    }
+    const values = select(document.root, (each.path ??= compilePath(decodeText(each.identifier))));
+    const [first] = values;
+    if (first === undefined) return undefined;
+    return showsArrays ? ownText(serializeJson(values)) : textOfJson(first);
+  };
+  return {
+    definition,
+    name: 'returned',
+    settings,
+    ...(on === 'hash' && { fields: wanted.map(({ identifier }) => identifier) }),
+    run(stored) {
+      const contents: Content[] = [];
+      let document: DocumentSource | undefined;
+      for (const each of wanted) {
+        const isRoot = on === 'json' && each.identifier === ROOT;
+        const value = isRoot
+          ? rootText(stored.text(), showsArrays)
+          : valueAt((document ??= sourceOf(definition, stored)), each);
+        if (value !== undefined) contents.push({ source: each.source, name: each.name, value });
+      }
+      return contents;
+    },
+  };
+}
+
+/** Reads whole keys for one query. */
 export class ContentReader {
   private readonly definition: IndexDefinition;
   private readonly showsArrays: boolean;
-  private readonly paths = new Map<ByteText, JsonPath>();
   private readonly places: ReadonlyMap<ByteText, number>;
 
   constructor(definition: IndexDefinition, dialect: number) {
@@ -39,66 +86,41 @@ export class ContentReader {
     this.showsArrays = dialect >= ARRAY_DIALECT;
   }
 
-  sourceOf(view: View, row: Row): DocumentSource {
-    if (this.definition.on === 'json') return { on: 'json', root: parseJson(view.string(row)) };
-    const fields = new HashFields(view.elements(row), view.expiryMs);
-    return { on: 'hash', field: (name) => fields.get(memberKey(bytesOf(name))) };
-  }
-
   /** A JSON document, or the fields of a hash. As in Redis, those that hold its score, language and payload are hidden. */
   whole(view: View, row: Row): Content[] {
-    const { on, attributes, scoreField, languageField, payloadField } = this.definition;
-    if (on === 'json') return [{ source: ROOT, name: ROOT, value: this.rootText(view, row) }];
+    if (this.definition.on === 'json')
+      return [{ source: ROOT, name: ROOT, value: rootText(view.string(row), this.showsArrays) }];
+    return budget.within(work.REQUEST, row, () => this.fieldsOf(view, row));
+  }
+
+  private fieldsOf(view: View, row: Row): Content[] {
+    const { attributes, scoreField, languageField, payloadField } = this.definition;
     const contents: Content[] = [];
     eachStep(new HashFields(view.elements(row), view.expiryMs).walk({}), (key, value) => {
       const name = latin1(memberOf(key));
       if (name === scoreField || name === languageField || name === payloadField) return;
-      contents.push({ source: name, name, value: latin1(value) });
+      contents.push({ source: name, name, value: textOfField(value) });
+      budget.spend(FIELD_COST);
     });
     // A hash does not remember the order in which its fields were written, but applications mostly use that of the schema.
     const placeOf = ({ name }: Content): number => this.places.get(name) ?? attributes.length;
     return contents.sort((a, b) => placeOf(a) - placeOf(b));
   }
+}
 
-  /** Omits what the key does not have. */
-  some(view: View, row: Row, returned: readonly Returned[]): Content[] {
-    const { on, attributes } = this.definition;
-    const contents: Content[] = [];
-    let document: DocumentSource | undefined;
-    for (const { source, name } of returned) {
-      const attribute = attributes[attributeNamed(this.definition, source)];
-      const identifier = attribute?.identifier ?? source;
-      if (on === 'json' && attribute === undefined && !source.startsWith(ROOT)) continue;
-      const isRoot = on === 'json' && identifier === ROOT;
-      const value = isRoot ? this.rootText(view, row) : this.at((document ??= this.sourceOf(view, row)), identifier);
-      if (value !== undefined) contents.push({ source, name, value });
-    }
-    return contents;
-  }
+/** A document is stored as compact JSON text, so it need not be parsed. */
+function rootText(stored: Uint8Array, showsArrays: boolean): ByteText {
+  const text = textOfField(stored);
+  return showsArrays ? `[${text}]` : text;
+}
 
-  /** The value of a hash field, or at a JSON path. */
-  at(document: DocumentSource, identifier: ByteText): ByteText | null | undefined {
-    if (document.on === 'hash') {
-      const bytes = document.field(identifier);
-      return bytes && latin1(bytes);
-    }
-    let path = this.paths.get(identifier);
-    if (path === undefined) this.paths.set(identifier, (path = compilePath(decodeText(identifier))));
-    const values = select(document.root, path);
-    const [first] = values;
-    if (first === undefined) return undefined;
-    return this.showsArrays ? encodeText(serializeJson(values)) : textOfJson(first);
-  }
-
-  /** A document is stored as compact JSON text, so it need not be parsed. */
-  private rootText(view: View, row: Row): ByteText {
-    const text = latin1(view.string(row));
-    return this.showsArrays ? `[${text}]` : text;
-  }
+/** The copy keeps a short string from holding on to the text of its whole document. */
+function ownText(text: string): ByteText {
+  return textOfField(Buffer.from(text));
 }
 
 function textOfJson(value: Json): ByteText | null {
   if (value === null) return null;
   if (typeof value === 'boolean') return value ? '1' : '0';
-  return encodeText(typeof value === 'string' || isNumber(value) ? String(value) : serializeJson(value));
+  return ownText(typeof value === 'string' || isNumber(value) ? String(value) : serializeJson(value));
 }

@@ -13,7 +13,6 @@ import type { Aggregation } from '../../search/aggregate/plan.ts';
 import { isList, type ResultRow, scalarText, type Value } from '../../search/aggregate/value.ts';
 import { ArgumentReader } from '../../search/argument-reader.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import type { DocumentSource } from '../../search/read-document.ts';
 import type { ServerCommand } from '../server-command.ts';
 import { ContentReader } from './contents.ts';
 import {
@@ -28,6 +27,10 @@ import {
   withTimeout,
 } from './ft-row.ts';
 import { resultsMap } from './search-reply.ts';
+import { budget } from '../../util/budget.ts';
+import { inspectRow } from '../../keyspace/indexes/view-document.ts';
+import { loadsTask } from './content-tasks.ts';
+import { ReplyRows } from './reply-rows.ts';
 
 /** Rows in each reply of a cursor without COUNT, as in Redis. */
 const DEFAULT_COUNT = 1000;
@@ -64,7 +67,9 @@ export const ftAggregateCommands: readonly ServerCommand[] = [
 ];
 
 export function prepareAggregation(call: Call, index: Index): PreparedQuery {
-  const aggregation = parseAggregation(index.definition, defaultOptions(call), textsOf(call.args, 3));
+  const aggregation = budget.atOnce(() =>
+    parseAggregation(index.definition, defaultOptions(call), textsOf(call.args, 3)),
+  );
   const { search, cursor } = aggregation;
   return { search, hasCursor: cursor !== undefined, run: () => aggregate(call, index, aggregation) };
 }
@@ -121,7 +126,7 @@ function* cursorCommand(call: Call): Sliced<Reply> {
 function* read(call: Call, cursor: Cursor): Sliced<{ reply: Reply; isLast: boolean }> {
   yield* withTimeout(call, cursor.timeoutMs, fill(call, cursor));
   const results = cursor.pipeline.take(cursor.count);
-  return { reply: yield* resultsReply(call.client.protocol, results), isLast: results.isLast };
+  return { reply: yield* resultsReply(call, results), isLast: results.isLast };
 }
 
 function* fill(caller: Caller, { pipeline, nextPage, count }: Cursor): Sliced<void> {
@@ -162,27 +167,29 @@ function pagesOf(server: Server, index: Index, aggregation: Aggregation): Cursor
 
 function loaderOf({ search, loads, loadsAll }: Aggregation): Load<ResultRow> {
   const reader = new ContentReader(search.definition, search.request.dialect);
+  const task = loadsTask(search.definition, loads);
   return (view, row) => {
     const fields = new Map<ByteText, Value>();
     if (loadsAll) for (const { name, value } of reader.whole(view, row)) fields.set(name, value);
-    let source: DocumentSource | undefined;
-    for (const load of loads) {
-      // The key's name is filled in later, but takes its place now.
-      const value = load.read === undefined ? null : load.read((source ??= reader.sourceOf(view, row)));
-      if (value !== undefined) fields.set(load.name, value);
-    }
+    const values = loads.length === 0 ? undefined : inspectRow(view, row, task);
+    // The key's name is filled in later, but takes its place now.
+    for (const [i, { name }] of loads.entries()) if (values?.[i] !== undefined) fields.set(name, values[i]);
     return { fields, stamp: row.dirty ? Number.MAX_SAFE_INTEGER : row.before.modifiedStamp };
   };
 }
 
-/** Rows that are turned into replies before other commands may run. */
-const REPLY_SLICE_ROWS = 1024;
-
-function* resultsReply(protocol: 2 | 3, { total, rows }: Results): Sliced<Reply> {
-  const replies: Reply[] = [];
+function* resultsReply(call: Call, { total, rows }: Results): Sliced<Reply> {
+  const { protocol } = call.client;
+  const replies = new ReplyRows(call);
+  if (protocol === 2) replies.add(total);
   for (const { fields } of rows) {
-    const map = new MapReply([...fields].map(([name, value]) => [bulk(name), valueReply(value)]));
-    replies.push(
+    const entries: [Reply, Reply][] = [];
+    for (const [name, value] of fields) {
+      entries.push([bulk(name), isList(value) ? yield* listReply(call, value) : valueReply(value)]);
+      if (replies.isDue) yield* replies.rest();
+    }
+    const map = new MapReply(entries);
+    replies.add(
       protocol === 2
         ? map
         : labeled([
@@ -190,14 +197,22 @@ function* resultsReply(protocol: 2 | 3, { total, rows }: Results): Sliced<Reply>
             ['values', []],
           ]),
     );
-    if (replies.length % REPLY_SLICE_ROWS === 0) yield undefined;
+    if (replies.isDue) yield* replies.rest();
   }
-  return protocol === 2 ? [total, ...replies] : resultsMap(replies, total);
+  return protocol === 2 ? replies.finish() : resultsMap(replies.finish(), total);
+}
+
+function* listReply(call: Call, list: readonly Value[]): Sliced<Reply> {
+  const items = new ReplyRows(call);
+  for (const item of list) {
+    items.add(isList(item) ? yield* listReply(call, item) : valueReply(item));
+    if (items.isDue) yield* items.rest();
+  }
+  return items.finish();
 }
 
 /** Numbers are sent as text in both protocols. */
 function valueReply(value: Value): Reply {
-  if (isList(value)) return value.map(valueReply);
   const text = scalarText(value);
   return text === undefined ? null : bulk(text);
 }

@@ -3,14 +3,17 @@
 import { CommandError } from '../../commands/errors.ts';
 import { DecimalReply, type Reply, SetReply, SimpleString } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
-import { documentOf } from '../../keyspace/indexes/view-document.ts';
+import { inspectRow } from '../../keyspace/indexes/view-document.ts';
 import { UNKNOWN_INDEX } from '../../run/search/catalog.ts';
 import { MAX_CURSORS } from '../../run/search/cursor-table.ts';
-import type { ByteText } from '../../search/byte-text.ts';
+import { type ByteText, compareText } from '../../search/byte-text.ts';
 import { compileSearch } from '../../search/compile.ts';
 import { type Attribute, attributeNamed, type IndexDefinition } from '../../search/definition.ts';
 import type { ServerCommand } from '../server-command.ts';
 import { bulk, type Call, ftRow, indexNamed, labeled } from './ft-row.ts';
+import { BulksReply } from '../../commands/collections/bulks-reply.ts';
+import { sortSliced } from '../../commands/keys/sort-sliced.ts';
+import { tagsTask } from './content-tasks.ts';
 
 type Entry = readonly [label: string, value: Reply];
 
@@ -149,6 +152,9 @@ function parametersOf(attribute: Attribute): Entry[] {
   ];
 }
 
+/** Tags that are handled before other commands may run. */
+const SLICE_TAGS = 4096;
+
 /** Reads every document, since replicas cannot confirm each other's entries. */
 function* tagValues(call: Call): Sliced<Reply> {
   const index = yield* indexNamed(call, UNKNOWN_INDEX);
@@ -157,17 +163,28 @@ function* tagValues(call: Call): Sliced<Reply> {
   if (position < 0) throw new CommandError('No such field');
   if (definition.attributes[position]?.type !== 'TAG') throw new CommandError('Not a tag field');
   const everything = compileSearch(definition, { query: '*', dialect: 2, isUnordered: true });
-  const matches = call.server.search.matches(index, everything, (view, row) => {
-    const value = documentOf(view, row, definition)?.values[position];
-    return value?.type === 'TAG' ? value.tags : [];
-  });
+  const task = tagsTask(definition, position);
+  const matches = call.server.search.matches(index, everything, (view, row) => inspectRow(view, row, task) ?? []);
   const maximum = call.server.config.get('search-max-search-results');
   const tags = new Set<ByteText>();
+  let seen = 0;
   for (let hits = yield* matches.next(call); hits !== undefined; hits = yield* matches.next(call)) {
-    for (const { contents } of hits) for (const tag of contents) tags.add(tag);
-    if (tags.size > maximum) throw new CommandError(`The number of tags exceeds maximum of ${maximum}`);
+    for (const { contents } of hits) {
+      for (const tag of contents) {
+        tags.add(tag);
+        if (++seen % SLICE_TAGS === 0) yield undefined;
+      }
+      if (tags.size > maximum) throw new CommandError(`The number of tags exceeds maximum of ${maximum}`);
+    }
   }
-  return new SetReply([...tags].sort().map(bulk));
+  const sorted = yield* sortSliced([...tags], compareText);
+  if (sorted.length <= SLICE_TAGS) return new SetReply(sorted.map(bulk));
+  const reply = new BulksReply('set');
+  for (const tag of sorted) {
+    reply.add(bulk(tag));
+    if (reply.count % SLICE_TAGS === 0) yield undefined;
+  }
+  return reply;
 }
 
 export const ftInfoCommands: readonly ServerCommand[] = [

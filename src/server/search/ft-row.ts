@@ -14,6 +14,7 @@ import type { QueryOptions } from '../../search/request-parser.ts';
 import { SearchError } from '../../search/search-error.ts';
 import type { Search } from '../../search/search.ts';
 import type { ServerCommand } from '../server-command.ts';
+import { budget } from '../../util/budget.ts';
 
 /** One call of an FT.* command. */
 export interface Call extends Caller {
@@ -106,8 +107,12 @@ export function* withTimeout<T>(
   }
 }
 
+/** The work to make a short bulk string and to encode it. */
+const BULK_COST = 300;
+
 /** A bulk string with these bytes. */
 export function bulk(text: ByteText): Uint8Array {
+  budget.spend(BULK_COST + 2 * text.length);
   return Buffer.from(text, 'latin1');
 }
 

@@ -3,18 +3,18 @@
 import { CommandError } from '../../commands/errors.ts';
 import { SimpleString, type Reply } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
-import { documentOf } from '../../keyspace/indexes/view-document.ts';
+import { inspectRow } from '../../keyspace/indexes/view-document.ts';
 import { UNKNOWN_INDEX } from '../../run/search/catalog.ts';
 import type { Index, Load, Page } from '../../run/search/search-service.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { compileSearch, requestedOrder } from '../../search/compile.ts';
 import { explain } from '../../search/explain.ts';
 import { MAX_LISTED } from '../../search/limits.ts';
-import { attributeSortValue, distanceIn } from '../../search/match.ts';
-import { parseSearchOptions, type SearchOptions } from '../../search/request-parser.ts';
+import { distanceIn } from '../../search/match.ts';
+import { parseSearchOptions, type Returned, type SearchOptions } from '../../search/request-parser.ts';
 import { compareRanked, type Order, type Search } from '../../search/search.ts';
 import type { ServerCommand } from '../server-command.ts';
-import { ContentReader } from './contents.ts';
+import { type Content, ContentReader, returnedTask } from './contents.ts';
 import {
   bulk,
   type Call,
@@ -26,6 +26,9 @@ import {
   withTimeout,
 } from './ft-row.ts';
 import { type Loaded, searchReply } from './search-reply.ts';
+import { budget } from '../../util/budget.ts';
+import type { DocumentTask } from '../../keyspace/indexes/document-job.ts';
+import { isIndexedTask, sortValueTask } from './content-tasks.ts';
 
 interface Prepared {
   readonly index: Index;
@@ -34,7 +37,7 @@ interface Prepared {
 }
 
 function prepare(call: Call, index: Index, words: readonly ByteText[]): Prepared {
-  const options = parseSearchOptions(defaultOptions(call), words);
+  const options = budget.atOnce(() => parseSearchOptions(defaultOptions(call), words));
   const lacking = index.definition.options.find((option) => option === 'NOOFFSETS' || option === 'NOHL');
   if (lacking !== undefined && (options.highlight ?? options.summary) !== undefined) {
     throw new CommandError(`Cannot use highlight/summarize because ${lacking} was specified at index level`);
@@ -54,7 +57,7 @@ function* search(call: Call, prepared: Prepared): Sliced<Reply> {
   if (options.offset > maximum) throw new CommandError(`OFFSET exceeds maximum of ${maximum}`);
   if ((compiled.nearest?.count ?? 0) > maximum) throw new CommandError(`KNN exceeds maximum of ${maximum}`);
   const page = yield* withTimeout(call, options.timeoutMs, pageOf(call, prepared));
-  return yield* searchReply(call.client.protocol, compiled, options, page);
+  return yield* searchReply(call, compiled, options, page);
 }
 
 function* pageOf(call: Call, { index, options, search: compiled }: Prepared): Sliced<Page<Loaded>> {
@@ -92,20 +95,21 @@ function loaderOf(compiled: Search, options: SearchOptions, order: Order | undef
   const reader = new ContentReader(definition, request.dialect);
   const payloadField = showsPayloads ? definition.payloadField : undefined;
   const sortedBy = order?.by === 'attribute' ? definition.attributes[order.attribute]?.name : undefined;
+  const taskFor = (names: readonly Returned[]): DocumentTask<Content[]> =>
+    returnedTask(definition, { dialect: request.dialect, returned: names });
+  // As in Redis, the attribute of SORTBY comes first, even before a whole JSON document.
+  const named = returned ?? (sortedBy === undefined ? undefined : [{ source: sortedBy, name: sortedBy }]);
+  const fields = showsContents && named !== undefined ? taskFor(named) : undefined;
+  const payload = payloadField === undefined ? undefined : taskFor([{ source: payloadField, name: payloadField }]);
+  const sortValue =
+    nearest !== undefined && order?.by === 'attribute' ? sortValueTask(definition, order.attribute) : undefined;
   return (view, row) => {
-    const loaded: Loaded = { fields: [], payload: null, sortValue: null };
-    if (showsContents && returned !== undefined) loaded.fields = reader.some(view, row, returned);
-    else if (showsContents) {
-      // As in Redis, the attribute of SORTBY comes first, even before a whole JSON document.
-      const first = sortedBy === undefined ? [] : reader.some(view, row, [{ source: sortedBy, name: sortedBy }]);
-      loaded.fields = [...first, ...reader.whole(view, row)];
-    }
-    if (payloadField !== undefined) loaded.payload = reader.at(reader.sourceOf(view, row), payloadField) ?? null;
-    if (nearest !== undefined && order?.by === 'attribute') {
-      const document = documentOf(view, row, definition);
-      if (document !== undefined) loaded.sortValue = attributeSortValue(definition, document, order.attribute);
-    }
-    return loaded;
+    const first = (fields && inspectRow(view, row, fields)) ?? [];
+    return {
+      fields: showsContents && returned === undefined ? [...first, ...reader.whole(view, row)] : first,
+      payload: (payload && inspectRow(view, row, payload)?.[0]?.value) ?? null,
+      sortValue: (sortValue && inspectRow(view, row, sortValue)) ?? null,
+    };
   };
 }
 
@@ -114,8 +118,9 @@ function* contentsOfKeys(call: Call): Sliced<Reply> {
   const keys = textsOf(call.args, 2);
   if (keys.length > MAX_LISTED) throw new CommandError(`FT.MGET is limited to ${MAX_LISTED} keys`);
   const reader = new ContentReader(index.definition, 1);
+  const isIndexed = isIndexedTask(index.definition);
   return yield* call.server.search.read(call, index, keys, (view, row) => {
-    if (documentOf(view, row, index.definition) === undefined) return null;
+    if (inspectRow(view, row, isIndexed) === undefined) return null;
     return reader.whole(view, row).flatMap(({ name, value }) => [bulk(name), bulk(value ?? '')]);
   });
 }

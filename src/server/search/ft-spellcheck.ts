@@ -4,7 +4,7 @@ import { dictionaryWords } from '../../commands/collections/set-dictionaries.ts'
 import { CommandError } from '../../commands/errors.ts';
 import { DecimalReply, MapReply, type Reply } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
-import { documentOf } from '../../keyspace/indexes/view-document.ts';
+import { inspectRow } from '../../keyspace/indexes/view-document.ts';
 import type { Index } from '../../run/search/search-service.ts';
 import { ArgumentReader } from '../../search/argument-reader.ts';
 import type { ByteText } from '../../search/byte-text.ts';
@@ -13,6 +13,8 @@ import { parseQueryOption, type QueryOptions } from '../../search/request-parser
 import { type Correction, SpellingCheck } from '../../search/spelling.ts';
 import type { ServerCommand } from '../server-command.ts';
 import { bulk, type Call, defaultOptions, ftRow, indexNamed, labeled, textsOf, withTimeout } from './ft-row.ts';
+import { Pacer } from '../../util/budget.ts';
+import { similarWordsTask } from './content-tasks.ts';
 
 const MAX_DISTANCE = 4;
 
@@ -56,22 +58,19 @@ function* readDictionary(call: Call, index: Index, name: ByteText): Sliced<reado
 
 function* correct(call: Call, index: Index, options: SpellingOptions): Sliced<Correction[]> {
   const { definition } = index;
-  const check = new SpellingCheck(
-    compileSearch(definition, { ...options.request, isVerbatim: true }),
-    options.distance,
-  );
+  const search = compileSearch(definition, { ...options.request, isVerbatim: true });
+  const check = new SpellingCheck(search, options.distance);
+  const pacer = new Pacer();
   for (const { name, isIncluded } of options.dictionaries) {
     for (const [i, word] of (yield* readDictionary(call, index, name)).entries()) {
       if (isIncluded) check.include(word);
       else check.exclude(word);
-      if ((i + 1) % SLICE_WORDS === 0) yield undefined;
+      if ((i + 1) % SLICE_WORDS === 0 || pacer.isDue) yield* pacer.rest(undefined);
     }
   }
   const everything = compileSearch(definition, { query: '*', dialect: 2, isUnordered: true });
-  const matches = call.server.search.matches(index, everything, (view, row) => {
-    const document = documentOf(view, row, definition);
-    return document === undefined ? [] : check.similarIn(document);
-  });
+  const task = similarWordsTask(search, options.distance);
+  const matches = call.server.search.matches(index, everything, (view, row) => inspectRow(view, row, task) ?? []);
   for (let hits = yield* matches.next(call); hits !== undefined; hits = yield* matches.next(call)) {
     for (const { contents } of hits) check.addDocument(contents);
   }

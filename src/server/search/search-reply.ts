@@ -5,11 +5,14 @@ import type { Sliced } from '../../commands/sliced.ts';
 import type { Hit, Page } from '../../run/search/search-service.ts';
 import { numberText } from '../../search/aggregate/value.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import { excerptOf } from '../../search/excerpts.ts';
 import type { SearchOptions } from '../../search/request-parser.ts';
 import type { Search, SortValue } from '../../search/search.ts';
 import type { Content } from './contents.ts';
-import { bulk, labeled } from './ft-row.ts';
+import { bulk, type Call, labeled } from './ft-row.ts';
+import { runTask } from '../../keyspace/indexes/document-job.ts';
+import { untilLoaded } from '../../run/search/waiting.ts';
+import { excerptTask } from './content-tasks.ts';
+import { ReplyRows } from './reply-rows.ts';
 
 /** What was read from a key that matches. */
 export interface Loaded {
@@ -19,27 +22,40 @@ export interface Loaded {
   sortValue: SortValue;
 }
 
-/** Results that are turned into replies before other commands may run. */
-const SLICE_RESULTS = 256;
-
-export function* searchReply(
-  protocol: 2 | 3,
-  search: Search,
-  options: SearchOptions,
-  page: Page<Loaded>,
-): Sliced<Reply> {
-  const results: Reply[] = protocol === 2 ? [page.total] : [];
-  for (const [i, hit] of page.hits.entries()) {
+export function* searchReply(call: Call, search: Search, options: SearchOptions, page: Page<Loaded>): Sliced<Reply> {
+  const { protocol } = call.client;
+  const results = new ReplyRows(call);
+  if (protocol === 2) results.add(page.total);
+  for (const hit of page.hits) {
+    if (options.highlight !== undefined || options.summary !== undefined) {
+      hit.contents.fields = yield* excerptsOf(search, options, hit, results);
+    }
     const parts = partsOf(search, options, hit);
-    if (protocol === 2) for (const [, value] of parts) results.push(value);
-    else results.push(labeled([...parts, ['values', []]]));
-    if ((i + 1) % SLICE_RESULTS === 0) yield undefined;
+    if (protocol === 2) for (const [, value] of parts) results.add(value);
+    else results.add(labeled([...parts, ['values', []]]));
+    if (results.isDue) yield* results.rest();
   }
-  return protocol === 2 ? results : resultsMap(results, page.total);
+  return protocol === 2 ? results.finish() : resultsMap(results.finish(), page.total);
+}
+
+function* excerptsOf(search: Search, options: SearchOptions, hit: Hit<Loaded>, results: ReplyRows): Sliced<Content[]> {
+  const shown: Content[] = [];
+  for (const content of hit.contents.fields) {
+    if (content.value === null) {
+      shown.push(content);
+      continue;
+    }
+    const bytes = bulk(content.value);
+    const task = excerptTask(search, options, content.source);
+    const stored = { key: () => hit.key, text: () => bytes, field: () => bytes };
+    shown.push({ ...content, value: yield* untilLoaded(() => runTask(task, stored)) });
+    if (results.isDue) yield* results.rest();
+  }
+  return shown;
 }
 
 /** The reply of FT.SEARCH and FT.AGGREGATE in RESP3. It has no warnings, since a result is never partial. */
-export function resultsMap(results: readonly Reply[], total: number): Reply {
+export function resultsMap(results: Reply, total: number): Reply {
   return labeled([
     ['attributes', []],
     ['format', new SimpleString('STRING')],
@@ -57,7 +73,7 @@ function partsOf(search: Search, options: SearchOptions, hit: Hit<Loaded>): [str
   if (options.showsPayloads) parts.push(['payload', payload === null ? null : bulk(payload)]);
   if (options.showsSortKeys)
     parts.push(['sortkey', search.request.sortBy === undefined ? null : sortKey(hit.sortValue)]);
-  if (options.showsContents) parts.push(['extra_attributes', fieldsReply(search, options, hit)]);
+  if (options.showsContents) parts.push(['extra_attributes', fieldsReply(options, hit)]);
   return parts;
 }
 
@@ -70,17 +86,12 @@ function sortKey(value: SortValue): Reply {
 }
 
 /** The distances come first. Of two fields with one name, the first is shown. */
-function fieldsReply(search: Search, options: SearchOptions, { distances, contents }: Hit<Loaded>): Reply {
-  const { returned, highlight, summary } = options;
+function fieldsReply({ returned }: SearchOptions, { distances, contents }: Hit<Loaded>): Reply {
   const fields = new Map<ByteText, ByteText | null>();
   for (const [source, distance] of distances) {
     const text = numberText(distance);
     for (const each of returned ?? [{ source, name: source }]) if (each.source === source) fields.set(each.name, text);
   }
-  const hasExcerpts = highlight !== undefined || summary !== undefined;
-  for (const { source, name, value } of contents.fields) {
-    if (!fields.has(name))
-      fields.set(name, hasExcerpts && value !== null ? excerptOf(search, options, source, value) : value);
-  }
+  for (const { name, value } of contents.fields) if (!fields.has(name)) fields.set(name, value);
   return new MapReply([...fields].map(([name, value]) => [bulk(name), value === null ? null : bulk(value)]));
 }

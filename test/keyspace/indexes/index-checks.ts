@@ -16,7 +16,7 @@ import { keyHash, type LocalMatches, type LocalSearch, NOT_ASKED } from '../../.
 import { total } from '../../../src/keyspace/indexes/slot-totals.ts';
 import type { StoredIndex } from '../../../src/keyspace/indexes/stored-index.ts';
 import { putEntryChanges, termsKind } from '../../../src/keyspace/indexes/terms-record.ts';
-import { documentOf } from '../../../src/keyspace/indexes/view-document.ts';
+import { inspectRow } from '../../../src/keyspace/indexes/view-document.ts';
 import type { Keyspace } from '../../../src/keyspace/rows/keyspace.ts';
 import { Miss } from '../../../src/keyspace/rows/miss.ts';
 import type { IndexDefinition } from '../../../src/search/definition.ts';
@@ -24,6 +24,7 @@ import type { Document } from '../../../src/search/document.ts';
 import { matchDocument } from '../../../src/search/match.ts';
 import { compareRanked, type Ranked } from '../../../src/search/search.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
+import { documentIn } from '../../../src/keyspace/indexes/document-job.ts';
 
 /** The keys and values in [lower, upper), with one character per byte. */
 export async function recordsIn(store: Store, lower: Uint8Array, upper: Uint8Array): Promise<[string, string][]> {
@@ -83,7 +84,12 @@ export async function documentsOf(
     for (;;) {
       view.begin(0, nowMs);
       try {
-        const document = documentOf(view, view.row(bytesOf(key)), definition);
+        const document = inspectRow(view, view.row(bytesOf(key)), {
+          definition,
+          name: 'document',
+          settings: null,
+          run: (value) => documentIn(definition, value),
+        });
         if (document !== undefined) documents.set(key, document);
         break;
       } catch (thrown) {

@@ -22,8 +22,10 @@ import type { ClusterLevels } from '../cluster-levels.ts';
 import { KeyReads, type KeyReadsDeps } from './key-reads.ts';
 import { type AskDeps, type Demand, ReplicaAsks } from './replica-asks.ts';
 import type { ReplicaChoice } from './replica-choice.ts';
+import { addStatistics } from '../../../search/statistics.ts';
 
 export interface ClusterSourceDeps extends AskDeps, KeyReadsDeps {
+  readonly env: AskDeps['env'];
   readonly view: AskDeps['view'];
   readonly levels: ClusterLevels;
 }
@@ -131,14 +133,6 @@ function levelOfQuery({ levels, keyspace }: ClusterSourceDeps, client: Client, p
   }
   const [only] = found;
   return only !== undefined && found.size === 1 ? only : QUORUM;
-}
-
-function addStatistics(a: Statistics, b: Statistics): Statistics {
-  return {
-    documents: a.documents + b.documents,
-    totalLength: a.totalLength + b.totalLength,
-    frequencies: a.frequencies.map((frequency, i) => frequency + (b.frequencies[i] ?? 0)),
-  };
 }
 
 function addFigures(a: IndexFigures, b: IndexFigures): IndexFigures {

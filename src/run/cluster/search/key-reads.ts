@@ -21,10 +21,13 @@ import { type Level, QUORUM } from '../../../repl/coordinator/level.ts';
 import type { RowReader } from '../../../repl/reads/row-reader.ts';
 import { tallyOf } from '../../../repl/register/quorum.ts';
 import type { ByteText } from '../../../search/byte-text.ts';
-import { bytesOf } from '../../../util/bytes.ts';
+import { bytesOf, copyOf } from '../../../util/bytes.ts';
 import type { Client } from '../../client.ts';
 import { INDEXED_DATABASE } from '../../../keyspace/indexes/local-indexes.ts';
 import type { Inspect } from '../../search/query-run.ts';
+import { Pacer } from '../../../util/budget.ts';
+import { type Env, turnEnd } from '../../../env/env.ts';
+import { Computing } from '../../../keyspace/rows/offload.ts';
 
 /**
  * How many keys are read at the same time. The number is limited because the values may be large, and each is examined
@@ -39,6 +42,7 @@ const READS_AT_ONCE = 128;
 const MAX_LOADS = 64;
 
 export interface KeyReadsDeps {
+  readonly env: Pick<Env, 'timers'>;
   readonly keyspace: Keyspace;
   readonly view: Pick<ClusterView, 'self' | 'owners'>;
   readonly reader: RowReader;
@@ -58,6 +62,8 @@ export class KeyReads {
   private readonly options: KeyReadsOptions;
   private readonly given = new GivenRows();
   private readonly view: View;
+  private readonly pacer = new Pacer();
+  private resting: Promise<void> | undefined = undefined;
 
   constructor(deps: KeyReadsDeps, options: KeyReadsOptions) {
     this.deps = deps;
@@ -79,7 +85,8 @@ export class KeyReads {
     return results;
   }
 
-  private async readKey<R>(key: ByteText, inspect: Inspect<R>, deadlineMs: number): Promise<R> {
+  private async readKey<R>(key: ByteText, inspect: Inspect<R>, firstDeadlineMs: number): Promise<R> {
+    let deadlineMs = firstDeadlineMs;
     const { keyspace, view, reader } = this.deps;
     const { client, level } = this.options;
     const row = rowNameOf(keyspace.physicalDatabase(INDEXED_DATABASE), bytesOf(key), 0, key.length);
@@ -93,20 +100,36 @@ export class KeyReads {
         session,
       });
       if (read.kind !== 'done' && read.kind !== 'elsewhere') throw new CommandError(readFailureText(read.kind));
-      if (read.kind === 'elsewhere' || !reader.isHere(row, read.state)) {
+      let state = read.kind === 'done' ? read.state : undefined;
+      if (this.pacer.isDue) state &&= copyOf(state);
+      while (this.pacer.isDue) await this.rest();
+      if (read.kind === 'elsewhere' || !reader.isHere(row, state)) {
         if (!usesOwnCopy) throw new CommandError(readFailureText('too-large'));
         usesOwnCopy = false;
         continue;
       }
-      client.cluster.noteRead(row, modifiedOf(read.state), level !== QUORUM);
+      client.cluster.noteRead(row, modifiedOf(state), level !== QUORUM);
       try {
-        return this.inspectState(row, read.state, key, inspect);
+        return this.inspectState(row, state, key, inspect);
       } catch (thrown) {
+        if (thrown instanceof Computing) {
+          await thrown.load();
+          deadlineMs = this.deps.deadlineMs();
+          continue;
+        }
         const isOfDisk = thrown instanceof Miss || thrown instanceof EngineError || thrown instanceof DiskError;
         if (!isOfDisk || !usesOwnCopy) throw thrown;
         usesOwnCopy = thrown instanceof Miss && loads < MAX_LOADS && (await isLoaded(thrown));
       }
     }
+  }
+
+  /** Lets other clients run. Many keys arrive in one tick, and all of them wait for the same pause. */
+  private rest(): Promise<void> {
+    return (this.resting ??= turnEnd(this.deps.env.timers).then(() => {
+      this.resting = undefined;
+      this.pacer.resume();
+    }));
   }
 
   /** Calls `inspect` with a view that holds the given state of the key. Throws `Miss`. */

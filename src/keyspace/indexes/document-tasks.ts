@@ -1,0 +1,87 @@
+/** The tasks (document-job.ts) of a replica's index: the terms of a document, its match, and its statistics. */
+
+import { compileSearch } from '../../search/compile.ts';
+import type { IndexDefinition } from '../../search/definition.ts';
+import { type Document, IndexingFailure } from '../../search/document.ts';
+import { matchDocument } from '../../search/match.ts';
+import type { Match, Search, SearchRequest, Statistics } from '../../search/search.ts';
+import { StatisticsCounter } from '../../search/statistics.ts';
+import type { Bytes } from '../../util/bytes.ts';
+import type { ByteText } from '../../search/byte-text.ts';
+import { documentIn, type DocumentTask, failureOf, type Read, readValue, type TaskMaker } from './document-job.ts';
+import { encodeTerms } from './terms-record.ts';
+
+/** What the entries of a key are made from. */
+export interface Indexed {
+  /** The terms record. It is valid until the next one is made. */
+  readonly record: Bytes | undefined;
+  /** The document with only its vectors, which are not in the record. */
+  readonly document: Document | undefined;
+  /** Why the value does not fit the index. */
+  readonly failure: string | undefined;
+}
+
+export function indexedOf(definition: IndexDefinition, key: ByteText, read: Read, dueMs: number): Indexed {
+  const record = encodeTerms(definition, key, read, dueMs);
+  if (read instanceof IndexingFailure) return { record, document: undefined, failure: read.reason };
+  if (read?.values.some((value) => value?.type === 'VECTOR') !== true) {
+    return { record, document: undefined, failure: undefined };
+  }
+  const values = read.values.map((value) => (value?.type === 'VECTOR' ? value : undefined));
+  return { record, document: { ...read, values }, failure: undefined };
+}
+
+/** `dueMs` is the row's first deadline, or 0. */
+export function termsTask(definition: IndexDefinition, dueMs: number): DocumentTask<Indexed> {
+  return {
+    definition,
+    name: 'terms',
+    settings: dueMs,
+    run(value) {
+      try {
+        return indexedOf(definition, value.key(), readValue(definition, value), dueMs);
+      } catch (thrown) {
+        return indexedOf(definition, value.key(), failureOf(thrown), dueMs);
+      }
+    },
+  };
+}
+
+interface MatchSettings extends Pick<Search, 'request' | 'order' | 'isRanked'> {
+  readonly statistics: Statistics;
+}
+
+export function matchTask(search: Search, statistics: Statistics): DocumentTask<Match | undefined> {
+  const { definition, request, order, isRanked } = search;
+  return {
+    definition,
+    name: 'match',
+    settings: { request, order, isRanked, statistics } satisfies MatchSettings,
+    run(value) {
+      const document = documentIn(definition, value);
+      return document && matchDocument(search, value.key(), document, statistics);
+    },
+  };
+}
+
+/** Returns the statistics of a single document. */
+export function statisticsTask(search: Search): DocumentTask<Statistics> {
+  return {
+    definition: search.definition,
+    name: 'statistics',
+    settings: search.request,
+    run(value) {
+      const counter = new StatisticsCounter(search);
+      const document = documentIn(search.definition, value);
+      if (document !== undefined) counter.add(document);
+      return counter.result();
+    },
+  };
+}
+
+export const DOCUMENT_TASKS: Readonly<Record<string, TaskMaker>> = {
+  terms: termsTask,
+  match: (definition, { request, order, isRanked, statistics }: MatchSettings) =>
+    matchTask({ ...compileSearch(definition, request), order, isRanked }, statistics),
+  statistics: (definition, request: SearchRequest) => statisticsTask(compileSearch(definition, request)),
+};

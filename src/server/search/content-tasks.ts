@@ -1,0 +1,113 @@
+/** The tasks (keyspace/indexes/document-job.ts) with which the FT.* commands read what they show of one key. */
+
+import { documentIn, type DocumentTask, sourceOf, type TaskMaker } from '../../keyspace/indexes/document-job.ts';
+import { compileLoad, type Load, type LoadRequest } from '../../search/aggregate/loads.ts';
+import type { Value } from '../../search/aggregate/value.ts';
+import type { ByteText } from '../../search/byte-text.ts';
+import { compileSearch } from '../../search/compile.ts';
+import type { IndexDefinition } from '../../search/definition.ts';
+import type { Document } from '../../search/document.ts';
+import { type Excerpts, excerptOf } from '../../search/excerpts.ts';
+import { attributeSortValue } from '../../search/match.ts';
+import type { DocumentSource } from '../../search/read-document.ts';
+import type { Search, SearchRequest, SortValue } from '../../search/search.ts';
+import { type SimilarWords, SpellingCheck } from '../../search/spelling.ts';
+import { latin1 } from '../../util/bytes.ts';
+import { returnedTask } from './contents.ts';
+
+/** A task whose result is undefined if the key is not in the index. */
+function ofDocument<T>(
+  { definition, name, settings }: Omit<DocumentTask<T>, 'run'>,
+  use: (document: Document) => T,
+): DocumentTask<T | undefined> {
+  return {
+    definition,
+    name,
+    settings,
+    run(value) {
+      const document = documentIn(definition, value);
+      return document && use(document);
+    },
+  };
+}
+
+export function isIndexedTask(definition: IndexDefinition): DocumentTask<true | undefined> {
+  return ofDocument({ definition, name: 'isIndexed', settings: null }, () => true);
+}
+
+export function sortValueTask(definition: IndexDefinition, attribute: number): DocumentTask<SortValue | undefined> {
+  return ofDocument({ definition, name: 'sortValue', settings: attribute }, (document) =>
+    attributeSortValue(definition, document, attribute),
+  );
+}
+
+export function tagsTask(definition: IndexDefinition, attribute: number): DocumentTask<ByteText[] | undefined> {
+  return ofDocument({ definition, name: 'tags', settings: attribute }, ({ values }) => {
+    const value = values[attribute];
+    return value?.type === 'TAG' ? [...new Set(value.tags)] : [];
+  });
+}
+
+interface SpellingSettings {
+  readonly request: SearchRequest;
+  readonly distance: number;
+}
+
+export function similarWordsTask(search: Search, distance: number): DocumentTask<SimilarWords | undefined> {
+  const { definition, request } = search;
+  const check = new SpellingCheck(search, distance);
+  const settings: SpellingSettings = { request, distance };
+  return ofDocument({ definition, name: 'similarWords', settings }, (document) => check.similarIn(document));
+}
+
+/** Returns one value for each load: undefined if the key lacks it, and null for the key's name. */
+export function loadsTask(definition: IndexDefinition, loads: readonly Load[]): DocumentTask<(Value | undefined)[]> {
+  return {
+    definition,
+    name: 'loads',
+    settings: loads.map(({ request }) => request),
+    ...(definition.on === 'hash' && { fields: loads.flatMap(({ identifier }) => identifier ?? []) }),
+    run(value) {
+      let source: DocumentSource | undefined;
+      return loads.map(({ read }) => (read === undefined ? null : read((source ??= sourceOf(definition, value)))));
+    },
+  };
+}
+
+interface ExcerptSettings {
+  readonly request: SearchRequest;
+  readonly options: Excerpts;
+  readonly source: ByteText;
+}
+
+/** Its value has a single field, `source`, with the text to be shown. */
+export function excerptTask(
+  search: Search,
+  { highlight, summary }: Excerpts,
+  source: ByteText,
+): DocumentTask<ByteText> {
+  const options = { highlight, summary };
+  return {
+    definition: search.definition,
+    name: 'excerpt',
+    settings: { request: search.request, options, source } satisfies ExcerptSettings,
+    fields: [source],
+    run: (value) => excerptOf(search, options, source, latin1(value.field(source) as Uint8Array)),
+  };
+}
+
+export const CONTENT_TASKS: Readonly<Record<string, TaskMaker>> = {
+  isIndexed: isIndexedTask,
+  sortValue: sortValueTask,
+  tags: tagsTask,
+  returned: returnedTask,
+  similarWords: (definition, { request, distance }: SpellingSettings) =>
+    similarWordsTask(compileSearch(definition, request), distance),
+  loads: (definition, requests: readonly LoadRequest[]) =>
+    loadsTask(
+      definition,
+      requests.map((request) => compileLoad(definition, request)),
+    ),
+  excerpt: (definition, { request, options, source }: ExcerptSettings) =>
+    excerptTask(compileSearch(definition, request), options, source),
+};
