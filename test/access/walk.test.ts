@@ -13,6 +13,7 @@ import { RespError } from '../support/resp-decoder.ts';
 import { startKvorum } from '../support/server-process.ts';
 import { type Call, candidatesOf, commandTable, examplesOf, keysOf, type TableEntry, workingCalls } from './calls.ts';
 import { AREAS, createAll, KEY_RULES, keysIn, reset, SECRET, stateOf } from './fixtures.ts';
+import { RUNS_LONG_TESTS } from '../support/long-tests.ts';
 
 const TABLE = commandTable();
 
@@ -193,7 +194,7 @@ for (const nodes of [1, 3]) {
     await createAll(admin);
     assert.equal(calls.size, TABLE.length);
     // A command's options are parsed by the same code in a cluster, where each call takes much longer.
-    const variants = nodes === 1 || process.env['KVORUM_ACCESS_WALK'] === 'all' ? Infinity : 1;
+    const variants = nodes === 1 || RUNS_LONG_TESTS ? Infinity : 1;
     for (const [entry, made] of calls) await walk.visit(entry, made.slice(0, examplesOf(entry).length + variants));
     assert.equal(walk.problems.join('\n'), '');
   });

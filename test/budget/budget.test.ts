@@ -8,6 +8,7 @@ import { startCluster } from '../support/cluster-process.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { caseOf, type Command, KINDS } from './cases.ts';
 import { errorIn, send } from './measure.ts';
+import { long } from '../support/long-tests.ts';
 
 let server: ServerProcess;
 
@@ -88,9 +89,7 @@ void test('a large document is changed once by each command, transaction and scr
   await checkLargeDocument([server]);
 });
 
-const inCluster = { skip: process.env['KVORUM_JSON_CLUSTER'] === undefined && 'set KVORUM_JSON_CLUSTER=1 to run it' };
-
-void test('the same holds in a cluster', inCluster, async () => {
+void test('the same holds in a cluster', long(), async () => {
   const { nodes } = await startCluster({ nodes: 3, flags: ['--request-timeout', '60000'] });
   try {
     await checkLargeDocument(nodes);

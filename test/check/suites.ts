@@ -55,9 +55,10 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     ],
   },
   fuzz: {
-    about: 'random requests, commands and Lua programs, beside redis-server',
+    about: 'random requests, commands and Lua programs, and a cluster, beside redis-server',
     steps: () => [
       simulated('test/fuzz/main'),
+      programStep('real', 'redis-compat-tests/table --nodes 3', 'redis-server 7.0'),
       programStep('real', 'redis-compat-tests/random-commands --commands 4000 --seed 1', 'redis-server 7.0'),
       programStep('real', 'redis-compat-tests/random-strings --seed 1', 'redis-server 7.0'),
       programStep('real', 'redis-compat-tests/random-lua --programs 5000 --seed 1', 'redis-server 7.0'),
@@ -69,6 +70,10 @@ export const SUITES: Readonly<Record<string, Suite>> = {
       alone('test/sweep/main --nodes 1 --heap 256'),
       alone('test/run/large-values-main --nodes 3 --megabytes 40'),
     ],
+  },
+  budget: {
+    about: 'expensive JSON paths, queries and aggregations at a heap of 256 MiB',
+    steps: () => [alone('test/budget/main --seed 1 --seeds 60')],
   },
   crash: {
     about: 'a server that is killed, and files that are damaged',
@@ -83,6 +88,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
       alone('test/nemesis/main --seconds 20 --faults kill,stop,cut'),
       alone('test/nemesis/absence --seconds 15 --rate 500 --keys 5000'),
       alone('test/nemesis/replace --times 1 --keys 5000 --rate 300'),
+      alone('test/nemesis/rebalance --keys 10000 --rest 1 --untimed'),
       alone('test/nemesis/queues --seconds 10 --libraries bullmq'),
     ],
   },

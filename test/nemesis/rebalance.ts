@@ -33,6 +33,7 @@ const HELP = `npm run rebalance -- [options]
   --rest S         seconds between two steps, in which normal latency is measured (default 8)
   --steps N        runs only the first N of the five steps
   --grow           runs one other step instead: from 3 to 4 nodes, without a limit
+  --untimed        prints latency, rate and estimate without judging them, for a machine that has other work
   --seed N         repeats the choices (not the timing)
 `;
 
@@ -48,6 +49,7 @@ const { values } = commandLine(
       rest: { type: 'string', default: '8' },
       steps: { type: 'string', default: '5' },
       grow: { type: 'boolean', default: false },
+      untimed: { type: 'boolean', default: false },
       seed: { type: 'string', default: String(Math.floor(Math.random() * 1e9)) },
     },
   },
@@ -163,7 +165,10 @@ class Run {
     const [first, moving, last] = [before, during, after].map((span) => p99(span).toFixed(1));
     const seconds = ((during.untilMs - during.fromMs) / 1000).toFixed(0);
     const isFast = p99(during) <= 2 * Math.max(p99(before), p99(after));
-    this.check(isFast, `took ${seconds} s with a p99 of ${moving} ms, against ${first} ms before and ${last} ms after`);
+    this.checkTiming(
+      isFast,
+      `took ${seconds} s with a p99 of ${moving} ms, against ${first} ms before and ${last} ms after`,
+    );
   }
 
   private rest(): Promise<Span> {
@@ -206,12 +211,15 @@ class Run {
     const last = await this.until(({ slotsLeft }) => slotsLeft === 0);
     const seconds = (clients.nowMs - halfMs) / 1000;
     const ofLimit = (last.bytesMoved - first.bytesMoved) / ((clients.nowMs - firstMs) / 1000) / limit;
-    this.check(
+    this.checkTiming(
       Math.abs(ofLimit - 1) <= 0.1,
       `moved ${last.bytesMoved} bytes at ${(100 * ofLimit).toFixed(0)} % of the limit`,
     );
     const isRight = Math.abs((half.secondsLeft ?? 0) - seconds) <= 0.3 * seconds;
-    this.check(isRight, `at half-way ${half.secondsLeft} s were said to be left, and ${seconds.toFixed(1)} s were`);
+    this.checkTiming(
+      isRight,
+      `at half-way ${half.secondsLeft} s were said to be left, and ${seconds.toFixed(1)} s were`,
+    );
     this.check(
       0 < slotsHalf && slotsHalf < slotsFirst,
       `cluster_slots_moving fell from ${slotsFirst} to ${slotsHalf} by then`,
@@ -256,6 +264,11 @@ class Run {
 
   private addresses(...nodes: number[]): string[] {
     return nodes.map((i) => `${this.world.address(i).host}:${this.world.address(i).port}`);
+  }
+
+  private checkTiming(isRight: boolean, what: string): void {
+    if (values.untimed) console.log(`        ${what}`);
+    else this.check(isRight, what);
   }
 
   check(isRight: boolean, what: string): void {
