@@ -35,6 +35,12 @@ const KEEP_BOOKS: ReadonlySet<string> = new Set(['xreadgroup', 'pfcount', 'pfdeb
 
 const MALFORMED = /wrong number of arg|syntax error|unknown (?:sub)?command|unknown argument/i;
 
+/**
+ * The whole reply of KV.EXPLAIN for a command that it does not run. These commands check their index or inner command
+ * only when they run, so this reply, which depends on nothing but the command's name, is as good as a refusal.
+ */
+const NOT_RUN = /^\["command","(?:ft\.[\w|]+|kv\.with)","path","[^"]+","route",null\]$/;
+
 interface Attempt {
   readonly call: Call;
   /** It names a closed key or index. */
@@ -97,7 +103,7 @@ class Walk {
     for (const { way, attempt, requests } of sent) {
       const reply = replies.splice(0, requests.length).at(-1);
       const hasFailed = [reply].flat().some((each) => each instanceof RespError);
-      this.judge(way, attempt, textOf(reply), hasFailed);
+      this.judge(way, attempt, textOf(reply), hasFailed || NOT_RUN.test(textOf(reply)));
     }
   }
 
