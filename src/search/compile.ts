@@ -12,8 +12,11 @@ const BY_KEY: Order = { by: 'key', isDescending: false };
 const BY_SCORE: Order = { by: 'score', isDescending: true };
 
 /** Throws `SearchError`. */
-export function compileSearch(definition: IndexDefinition, request: SearchRequest): Search {
-  const query = parseQuery(definition, request);
+export function compileSearch(
+  definition: IndexDefinition,
+  request: SearchRequest,
+  query = parseQuery(definition, request),
+): Search {
   const { root, nearest } = query;
   const scored = scoredNodes(root);
   const distances = distanceNames(query);

@@ -10,6 +10,7 @@ export const cost = {
   STEM: 1_500,
   SOUND: 3_000,
   CLAUSE: 30,
+  PLANNED_CLAUSE: 2_000,
   POSITION: 20,
   POINT: 300,
   PARSED_BYTE: 50,

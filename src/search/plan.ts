@@ -20,6 +20,8 @@ import {
   VALUE,
 } from './term-format.ts';
 import type { Candidates, Plan } from './term.ts';
+import { budget, Pacer } from '../util/budget.ts';
+import { cost } from './limits.ts';
 
 const ALL: Plan = { kind: 'all' };
 const NONE: Plan = { kind: 'none' };
@@ -28,8 +30,27 @@ const NONE: Plan = { kind: 'none' };
 const MAX_BANDS = 32;
 
 /** The plan does not consider INKEYS. */
-export function candidatesOf({ definition, root, nearest }: Search): Candidates {
-  const filter = planOf(definition, root);
+export function candidatesOf(search: Search): Candidates {
+  return withNearest(search, planOf(search.definition, search.root));
+}
+
+/** Like `candidatesOf`, but yields whenever other clients should run. */
+export function* candidatesInSlices(search: Search): Generator<undefined, Candidates> {
+  return withNearest(search, yield* planInSlices(search.definition, search.root, new Pacer()));
+}
+
+function* planInSlices(definition: IndexDefinition, node: QueryNode, pacer: Pacer): Generator<undefined, Candidates> {
+  if (node.kind !== 'or' && (node.kind !== 'and' || node.proximity !== undefined)) return planOf(definition, node);
+  const parts: Candidates[] = [];
+  for (const child of node.children) {
+    parts.push(yield* planInSlices(definition, child, pacer));
+    budget.spend(cost.PLANNED_CLAUSE);
+    if (pacer.isDue) yield* pacer.rest(undefined);
+  }
+  return combine(node.kind, parts);
+}
+
+function withNearest({ nearest }: Search, filter: Candidates): Candidates {
   if (nearest === undefined) return filter;
   return combine('and', [filter, exact({ kind: 'term', attribute: nearest.attribute, value: VALUE })]);
 }

@@ -5,10 +5,10 @@ import { after, before, test } from 'node:test';
 import { INTERNAL_ERROR } from '../../src/run/handler-faults.ts';
 import { Prng } from '../sim/prng.ts';
 import { startCluster } from '../support/cluster-process.ts';
+import { long } from '../support/long-tests.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { caseOf, type Command, KINDS } from './cases.ts';
 import { errorIn, send } from './measure.ts';
-import { long } from '../support/long-tests.ts';
 
 let server: ServerProcess;
 
@@ -114,6 +114,20 @@ void test('a long text is indexed and summarized, and a long reply is whole', as
   assert.deepEqual(summary, [':1', 'text', 't', 'filler <b>needle</b>... ']);
   const words = await run(['FT.AGGREGATE', 'texts', '*', 'APPLY', 'split(substr(@t, -35006, -1), " ")', 'AS', 't']);
   assert.deepEqual(words, [':1', 't', ...Array<string>(5000).fill('filler'), 'needle']);
+});
+
+void test('a long query is parsed in the thread, with the same matches and errors', async () => {
+  const ranges = Array.from({ length: 4000 }, (_, i) => `@n:[${2 * i} ${2 * i}]`).join('|');
+  await run(
+    ['FT.CREATE', 'n', 'PREFIX', '1', 'n:', 'SCHEMA', 'n', 'NUMERIC'],
+    ['HSET', 'n:odd', 'n', '7997'],
+    ['HSET', 'n:even', 'n', '7998'],
+  );
+  const search = ['FT.SEARCH', 'n', ranges, 'NOCONTENT'];
+  assert.deepEqual(await run(search), [':1', 'n:even']);
+  assert.deepEqual((await run(['MULTI'], [...search, 'DIALECT', '2'], ['EXEC'])).slice(2), [':1', 'n:even']);
+  assert.deepEqual(await run(['FT.AGGREGATE', 'n', ranges, 'LOAD', '1', '@n']), [':1', 'n', '7998']);
+  assert.match((await run(['FT.SEARCH', 'n', `${ranges})`])).join(), /^-Syntax error at offset \d{5} /);
 });
 
 void test('a pattern that takes too long for one key is refused', async () => {

@@ -10,6 +10,7 @@ import type { Bytes } from '../../util/bytes.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { documentIn, type DocumentTask, failureOf, type Read, readValue, type TaskMaker } from './document-job.ts';
 import { encodeTerms } from './terms-record.ts';
+import { queryTask } from './query-job.ts';
 
 /** What the entries of a key are made from. */
 export interface Indexed {
@@ -80,6 +81,7 @@ export function statisticsTask(search: Search): DocumentTask<Statistics> {
 }
 
 export const DOCUMENT_TASKS: Readonly<Record<string, TaskMaker>> = {
+  query: queryTask,
   terms: termsTask,
   match: (definition, { request, order, isRanked, statistics }: MatchSettings) =>
     matchTask({ ...compileSearch(definition, request), order, isRanked }, statistics),

@@ -6,7 +6,7 @@
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Store } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import { candidatesOf } from '../../search/plan.ts';
+import { candidatesInSlices } from '../../search/plan.ts';
 import type { Match, SortValue } from '../../search/search.ts';
 import type { Candidates, Plan } from '../../search/term.ts';
 import { IGNORED, slotOfKey } from './coverage.ts';
@@ -72,7 +72,7 @@ class MatchFinder {
     }
     if (index !== undefined && coverage.usesAnyEntries) {
       yield* coverage.findDue(reading, index, nowMs);
-      yield* this.searchEntries(index, candidatesOf(search));
+      yield* this.searchEntries(index, yield* candidatesInSlices(search));
       yield* this.readKeys(coverage.rechecked());
     }
     yield* snapshot.scan(this.match, (key, slot, { sortValue }) => collector.add(key, slot, sortValue));

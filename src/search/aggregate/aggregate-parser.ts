@@ -11,6 +11,7 @@ import { MAX_PARTS } from './limits.ts';
 import { compileLoad, KEY_PROPERTY, type Load, SCORE_PROPERTY } from './loads.ts';
 import type { Aggregation, CursorOptions, GroupStep, LimitStep, SortStep, Step } from './plan.ts';
 import { REDUCERS } from './reducers.ts';
+import type { Search, SearchRequest } from '../search.ts';
 
 /** From this dialect on, a JSON path yields an array of all its matches. */
 const ARRAY_DIALECT = 3;
@@ -18,13 +19,16 @@ const ARRAY_DIALECT = 3;
 /** The rows that a SORTBY keeps if neither MAX nor LIMIT says how many, as in Redis. */
 const DEFAULT_SORTED_ROWS = 10;
 
+type Compile = (definition: IndexDefinition, request: SearchRequest) => Search;
+
 /** Parses the arguments after the query, which `defaults` contains. Throws `SearchError` and `JsonError`. */
 export function parseAggregation(
   definition: IndexDefinition,
   defaults: QueryOptions,
   words: readonly ByteText[],
+  compile: Compile = compileSearch,
 ): Aggregation {
-  return new AggregateParser(definition, defaults, words).parse();
+  return new AggregateParser(definition, defaults, words).parse(compile);
 }
 
 /** A step that is completed when all arguments have been read, because PARAMS comes last. */
@@ -55,7 +59,7 @@ class AggregateParser {
     this.reader = new ArgumentReader(words);
   }
 
-  parse(): Aggregation {
+  parse(compile: Compile): Aggregation {
     const { reader, options, words } = this;
     while (!reader.isAtEnd) {
       if (this.ownOption() || this.step() || parseQueryOption(reader, options)) continue;
@@ -63,7 +67,7 @@ class AggregateParser {
         `Unknown argument \`${words[reader.position]}\` at position ${reader.position + 1} for <main>`,
       );
     }
-    const search = compileSearch(this.definition, { ...options.request, isUnordered: true });
+    const search = compile(this.definition, { ...options.request, isUnordered: true });
     this.made = new Set(distanceNames(search));
     if (options.request.showsScores === true) this.made.add(SCORE_PROPERTY);
     const steps = arranged(this.pending.map((complete) => complete()));

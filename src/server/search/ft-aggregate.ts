@@ -31,6 +31,8 @@ import { budget } from '../../util/budget.ts';
 import { inspectRow } from '../../keyspace/indexes/view-document.ts';
 import { loadsTask } from './content-tasks.ts';
 import { ReplyRows } from './reply-rows.ts';
+import { whenCompiled } from '../../run/search/waiting.ts';
+import { compileInTime } from '../../keyspace/indexes/query-job.ts';
 
 /** Rows in each reply of a cursor without COUNT, as in Redis. */
 const DEFAULT_COUNT = 1000;
@@ -49,7 +51,8 @@ export const ftAggregateCommands: readonly ServerCommand[] = [
     since: '1.1.0',
     complexity: 'O(N) for N matches',
     *run(call) {
-      return yield* prepareAggregation(call, yield* indexNamed(call)).run();
+      const index = yield* indexNamed(call);
+      return yield* (yield* whenCompiled(() => prepareAggregation(call, index))).run();
     },
   }),
   {
@@ -68,7 +71,7 @@ export const ftAggregateCommands: readonly ServerCommand[] = [
 
 export function prepareAggregation(call: Call, index: Index): PreparedQuery {
   const aggregation = budget.atOnce(() =>
-    parseAggregation(index.definition, defaultOptions(call), textsOf(call.args, 3)),
+    parseAggregation(index.definition, defaultOptions(call), textsOf(call.args, 3), compileInTime),
   );
   const { search, cursor } = aggregation;
   return { search, hasCursor: cursor !== undefined, run: () => aggregate(call, index, aggregation) };

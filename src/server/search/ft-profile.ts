@@ -10,6 +10,7 @@ import type { ServerCommand } from '../server-command.ts';
 import { prepareAggregation } from './ft-aggregate.ts';
 import { bulk, type Call, ftRow, indexNamed, labeled, textsOf } from './ft-row.ts';
 import { prepareSearch } from './ft-search.ts';
+import { whenCompiled } from '../../run/search/waiting.ts';
 
 function* profile(call: Call): Sliced<Reply> {
   const { args, server } = call;
@@ -26,7 +27,8 @@ function* profile(call: Call): Sliced<Reply> {
   const startUs = clock.monotonicUs();
   const index = yield* indexNamed(call);
   const foundUs = clock.monotonicUs();
-  const query = (isSearch ? prepareSearch : prepareAggregation)({ ...call, args: queryArgs }, index);
+  const prepare = isSearch ? prepareSearch : prepareAggregation;
+  const query = yield* whenCompiled(() => prepare({ ...call, args: queryArgs }, index));
   if (query.hasCursor) throw new CommandError('FT.PROFILE does not support cursor');
   const parsedUs = clock.monotonicUs();
   const results = yield* query.run();

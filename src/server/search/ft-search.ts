@@ -7,7 +7,7 @@ import { inspectRow } from '../../keyspace/indexes/view-document.ts';
 import { UNKNOWN_INDEX } from '../../run/search/catalog.ts';
 import type { Index, Load, Page } from '../../run/search/search-service.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import { compileSearch, requestedOrder } from '../../search/compile.ts';
+import { requestedOrder } from '../../search/compile.ts';
 import { explain } from '../../search/explain.ts';
 import { MAX_LISTED } from '../../search/limits.ts';
 import { distanceIn } from '../../search/match.ts';
@@ -29,6 +29,8 @@ import { type Loaded, searchReply } from './search-reply.ts';
 import { budget } from '../../util/budget.ts';
 import type { DocumentTask } from '../../keyspace/indexes/document-job.ts';
 import { isIndexedTask, sortValueTask } from './content-tasks.ts';
+import { whenCompiled } from '../../run/search/waiting.ts';
+import { compileInTime } from '../../keyspace/indexes/query-job.ts';
 
 interface Prepared {
   readonly index: Index;
@@ -42,7 +44,7 @@ function prepare(call: Call, index: Index, words: readonly ByteText[]): Prepared
   if (lacking !== undefined && (options.highlight ?? options.summary) !== undefined) {
     throw new CommandError(`Cannot use highlight/summarize because ${lacking} was specified at index level`);
   }
-  return { index, options, search: compileSearch(index.definition, options.request) };
+  return { index, options, search: compileInTime(index.definition, options.request) };
 }
 
 export function prepareSearch(call: Call, index: Index): PreparedQuery {
@@ -129,7 +131,7 @@ function* contentsOfKeys(call: Call): Sliced<Reply> {
 function* explanation(call: Call): Sliced<ByteText[]> {
   const showsAccess = call.args.count > 3 && call.args.upper(3) === 'WITHACCESS';
   const index = yield* indexNamed(call);
-  const { search: compiled } = prepare(call, index, textsOf(call.args, showsAccess ? 4 : 3));
+  const { search: compiled } = yield* whenCompiled(() => prepare(call, index, textsOf(call.args, showsAccess ? 4 : 3)));
   const access = showsAccess ? call.server.keyspace.indexes.explain(index.id, compiled) : [];
   return [...explain(compiled), ...access, ''];
 }
@@ -152,7 +154,8 @@ export const ftSearchCommands: readonly ServerCommand[] = [
     since: '1.0.0',
     complexity: 'O(N) for N index entries that the query reads',
     *run(call) {
-      return yield* prepareSearch(call, yield* indexNamed(call)).run();
+      const index = yield* indexNamed(call);
+      return yield* (yield* whenCompiled(() => prepareSearch(call, index))).run();
     },
   }),
   ftRow({

@@ -20,7 +20,6 @@ import { keyOfHead } from '../../../keyspace/rows/row-key.ts';
 import { slotOfRow } from '../../../keyspace/rows/row-name.ts';
 import type { Owner } from '../../../repl/owner/owner.ts';
 import type { ByteText } from '../../../search/byte-text.ts';
-import { compileSearch } from '../../../search/compile.ts';
 import { coversKey, type IndexDefinition } from '../../../search/definition.ts';
 import { SearchError } from '../../../search/search-error.ts';
 import type { Search } from '../../../search/search.ts';
@@ -32,6 +31,8 @@ import { awaited } from '../../search/waiting.ts';
 import type { Server } from '../../server-state.ts';
 import { layoutOf, type Selection } from './bucket-layout.ts';
 import { decodeRequest, encodeAnswer, type ReplicaAnswer, type ReplicaRequest } from './search-codec.ts';
+import { compileInTime } from '../../../keyspace/indexes/query-job.ts';
+import { whenCompiled } from '../../search/waiting.ts';
 
 /**
  * The most searches that run at this replica at once, since each holds a snapshot and its matches. Further requests are
@@ -82,8 +83,7 @@ export class ReplicaSearch {
     const { log, timers } = this.options.server.env;
     this.running++;
     try {
-      const compiled = search ?? compileSearch(request.definition, request.search);
-      const slices = this.whileAwaited(this.run(request, compiled, occasion.epoch), occasion.deadlineMs);
+      const slices = this.whileAwaited(this.run(request, search, occasion.epoch), occasion.deadlineMs);
       const first = slices.next();
       return first.done === true ? first.value : await overTurns(slices, first.value, timers);
     } catch (thrown) {
@@ -97,7 +97,9 @@ export class ReplicaSearch {
     }
   }
 
-  private *run(request: ReplicaRequest, search: Search, epoch: number): Sliced<ReplicaAnswer> {
+  private *run(request: ReplicaRequest, known: Search | undefined, epoch: number): Sliced<ReplicaAnswer> {
+    const compile = (): { search: Search } => ({ search: compileInTime(request.definition, request.search) });
+    const search = known ?? (yield* whenCompiled(compile)).search;
     const { server, view, owner } = this.options;
     const { id, nowMs, question } = request;
     const { topology } = view;
