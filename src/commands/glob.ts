@@ -17,7 +17,7 @@ const DASH = 0x2d;
 const BACKSLASH = 0x5c;
 
 /** The work to compare one byte of a pattern, in the budget's nanoseconds. */
-const STEP_COST = 15;
+const STEP_COST = 30;
 
 /** Like `globMatches`, for a command that can fail. Throws `OverBudget` if one comparison would delay other clients. */
 export function globMatchesInTime(pattern: Uint8Array, text: Uint8Array): boolean {

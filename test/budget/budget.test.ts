@@ -130,6 +130,12 @@ void test('a long query is parsed in the thread, with the same matches and error
   assert.match((await run(['FT.SEARCH', 'n', `${ranges})`])).join(), /^-Syntax error at offset \d{5} /);
 });
 
+void test('a long list of random members is whole, also in a script', async () => {
+  const script = "return #redis.call('SRANDMEMBER', KEYS[1], -20000)";
+  const lines = await run(['SADD', 's', 'm'], ['EVAL', script, '1', 's'], ['SRANDMEMBER', 's', '-20000']);
+  assert.deepEqual(lines, [':1', ':20000', ...Array<string>(20_000).fill('m')]);
+});
+
 void test('a pattern that takes too long for one key is refused', async () => {
   const [, refusal] = await run(['SET', 'a'.repeat(100_000), '1'], ['KEYS', `*${'a'.repeat(50_000)}b`]);
   assert.match(refusal ?? '', /more processor time/);

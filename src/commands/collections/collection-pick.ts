@@ -11,6 +11,10 @@ import type { Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { INT64_MAX, int64Of, parseInt64 } from '../number.ts';
 import type { Sliced } from '../sliced.ts';
+import type { Reply } from '../reply.ts';
+import { budget, Pacer } from '../../util/budget.ts';
+import { BulksReply } from './bulks-reply.ts';
+import { memberOf } from './member-key.ts';
 
 /** Elements of one reply: negative counts may ask for any number. */
 const PICKED_MAX = 10_000_000;
@@ -20,6 +24,11 @@ const PICKED_BYTES = 200;
 
 /** From this count on the reply is made in slices. */
 const SLICED_PICKS = 100;
+
+/** A reply of this many members is encoded ahead of time, up to this size, with this work for each. */
+const ENCODED_FROM = 10_000;
+const MAX_ENCODED_BYTES = 2 ** 28;
+const ENCODING_COST = 300;
 
 /** The count at argument i, at most ±`most`; if negative, elements may repeat. Throws `CommandError`. */
 export function pickCount(args: Args, i: number, most = INT64_MAX): number {
@@ -41,6 +50,25 @@ export function* pickMany(from: Walkable, count: number, { random }: Context): S
   const picked = yield* pickRepeated(from, -count, random);
   heapGuard.reserve(picked.length * PICKED_BYTES);
   return picked;
+}
+
+/** Returns the members of the elements. A long reply to a client is encoded in slices, unless it may be too large to send. */
+export function* membersReply(view: View, picked: readonly Picked[]): Sliced<Reply> {
+  if (
+    !view.mayStream ||
+    picked.length < ENCODED_FROM ||
+    picked.reduce((sum, { key }) => sum + key.length, 0) > MAX_ENCODED_BYTES
+  ) {
+    return picked.map(({ key }) => memberOf(key));
+  }
+  const reply = new BulksReply('array');
+  const pacer = new Pacer();
+  for (const { key } of picked) {
+    reply.add(memberOf(key));
+    budget.spend(ENCODING_COST + key.length);
+    if (pacer.isDue) yield* pacer.rest(undefined);
+  }
+  return reply;
 }
 
 /** Whether the reply to this count, if argument 2 has one, is made in slices. Throws `Miss`. */

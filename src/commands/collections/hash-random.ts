@@ -3,7 +3,7 @@
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
-import { isLongPick, pickCount, pickMany } from './collection-pick.ts';
+import { isLongPick, membersReply, pickCount, pickMany } from './collection-pick.ts';
 import { pickOne } from './collection-random.ts';
 import type { Command, Context } from '../command.ts';
 import { fieldsAt, lastingFieldsAt } from './hash-fields.ts';
@@ -46,6 +46,6 @@ function* pickFields(view: View, args: Args, context: Context): Sliced<Reply> {
   const fields = lastingFieldsAt(view, args);
   if (fields === undefined) return [];
   const picked = yield* pickMany(fields, count, context);
-  if (!withValues) return picked.map(({ key }) => memberOf(key));
+  if (!withValues) return yield* membersReply(view, picked);
   return new PairsReply(picked.map(({ key, value }) => [memberOf(key), value]));
 }

@@ -9,7 +9,7 @@ import { LongChange, mostInPlace } from '../../keyspace/cells/long-change.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { BulksReply } from './bulks-reply.ts';
-import { isLongPick, pickCount, pickMany } from './collection-pick.ts';
+import { isLongPick, membersReply, pickCount, pickMany } from './collection-pick.ts';
 import { drawKey, pickDifferent, walkable } from './collection-random.ts';
 import { lastingElementsAt, typedRowAt } from './collection-row.ts';
 import { eachStepSliced, WRITTEN_ELEMENTS } from './collection-steps.ts';
@@ -123,5 +123,5 @@ function* pickMembers(view: View, args: Args, context: Context): Sliced<Reply> {
   const members = lastingElementsAt(view, args, 1, rowType.SET);
   if (members === undefined) return [];
   const picked = yield* pickMany(walkable(members), count, context);
-  return picked.map(({ key }) => memberOf(key));
+  return yield* membersReply(view, picked);
 }

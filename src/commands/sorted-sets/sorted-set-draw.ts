@@ -6,7 +6,7 @@ import type { Elements } from '../../keyspace/cells/elements.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
-import { isLongPick, pickCount, pickMany } from '../collections/collection-pick.ts';
+import { isLongPick, membersReply, pickCount, pickMany } from '../collections/collection-pick.ts';
 import { drawKey, walkable } from '../collections/collection-random.ts';
 import { elementsAt, lastingElementsAt } from '../collections/collection-row.ts';
 import { scanRow } from '../collections/collection-scan.ts';
@@ -72,6 +72,6 @@ function* pickMembers(view: View, args: Args, context: Context): Sliced<Reply> {
   const elements = lastingElementsAt(view, args, 1, rowType.SORTED_SET);
   if (elements === undefined) return [];
   const picked = yield* pickMany(walkable(elements), count, context);
-  if (!withScores) return picked.map(({ key }) => memberOf(key));
+  if (!withScores) return yield* membersReply(view, picked);
   return new PairsReply(picked.map(({ key, value }) => [memberOf(key), new DoubleReply(scoreOf(value))]));
 }

@@ -145,16 +145,26 @@ function checkLength(text: ByteText): ByteText {
   throw new SearchError(`ERR a string in an expression may be at most ${bytesText(MAX_TEXT_BYTES)} long`);
 }
 
+/** What each byte means to the running `split`. */
+const ROLES = new Uint8Array(256);
+const SEPARATOR = 1;
+const STRIPPED = 2;
+
 /** Splits at any of the separators, strips any of the given characters from each part, and drops empty parts. */
 function split([text, separators = ',', stripped = ' ']: readonly Value[]): Value {
   if (typeof text !== 'string' || typeof separators !== 'string' || typeof stripped !== 'string') return null;
-  charged(checkLength(text), cost.POSITION + (separators.length + stripped.length) / 16);
+  charged(checkLength(text), cost.POSITION);
+  const roles = ROLES.fill(0);
+  charged(separators, cost.READ_BYTE);
+  charged(stripped, cost.READ_BYTE);
+  for (let i = 0; i < stripped.length; i++) roles[stripped.charCodeAt(i)] = STRIPPED;
+  for (let i = 0; i < separators.length; i++) roles[separators.charCodeAt(i)] = SEPARATOR;
   const parts: ByteText[] = [];
   for (let at = 0, start = 0; at <= text.length; at++) {
-    if (at < text.length && !separators.includes(text.charAt(at))) continue;
+    if (at < text.length && roles[text.charCodeAt(at)] !== SEPARATOR) continue;
     let end = at;
-    while (start < end && stripped.includes(text.charAt(start))) start++;
-    while (start < end && stripped.includes(text.charAt(end - 1))) end--;
+    while (start < end && roles[text.charCodeAt(start)] === STRIPPED) start++;
+    while (start < end && roles[text.charCodeAt(end - 1)] === STRIPPED) end--;
     if (start < end) parts.push(text.slice(start, end));
     start = at + 1;
   }
