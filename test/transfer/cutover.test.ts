@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { describe, test, type TestContext } from 'node:test';
 import { isSettled } from '../support/cluster-process.ts';
+import { startMachine } from '../support/machine-process.ts';
 import { needs } from '../support/programs.ts';
 import { runProgram } from '../support/redis-process.ts';
 import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-process.ts';
@@ -143,8 +144,11 @@ describe('kvorum cutover', { ...needs('redis-server'), concurrency: 2 }, () => {
   });
 
   test('the client port of a machine with shards stands for the shard that follows', async (context) => {
-    const flags = ['--shards', '2', '--request-timeout', '30000'];
-    const [source, target] = await Promise.all([owned(context, startSource()), owned(context, startKvorum({ flags }))]);
+    const flags = ['--request-timeout', '30000'];
+    const [source, target] = await Promise.all([
+      owned(context, startSource()),
+      owned(context, startMachine(2, { flags })),
+    ]);
     await until('the shards are ready', () => isSettled({ port: target.port }, 2));
     await ask(source, 'SET', 'a', 1);
     // Connections take turns among the shards, and the last one of `follow` has reached the follower.

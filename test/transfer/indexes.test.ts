@@ -6,7 +6,9 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test, type TestContext } from 'node:test';
+import { SHARD_PORTS } from '../shards/support.ts';
 import { isSettled } from '../support/cluster-process.ts';
+import { freePorts } from '../support/machine-process.ts';
 import { encodeCommand, type Word } from '../support/raw-client.ts';
 import {
   AREA_SHAPE,
@@ -82,13 +84,19 @@ for (const [shape, flags] of [
   ['two shards', ['--shards', '2', '--request-timeout', '30000']],
 ] as const) {
   test(`REPLICAOF copies the indexes of the snapshot and of the stream, and keeps its own, on ${shape}`, async (t) => {
-    const node = await owned(t, startKvorum({ flags }));
+    const node = await owned(t, startKvorum({ flags, port: await freePorts(2) }));
     if (flags.length > 0) await until('the shards are ready', () => isSettled({ port: node.port }, 2));
     const source = await mockSource(t);
     await ask(node, 'FT.CREATE', 'before', 'SCHEMA', 'kind', 'TAG');
     await ask(node, 'FT.ALIASADD', 'earlier', 'before');
     await ask(node, 'FT.CREATE', 'bikes', 'SCHEMA', 'other', 'TAG');
+    // One shard may serve the new copy a moment before the other learns that it is complete.
+    const untilServed = async (): Promise<void> => {
+      for (const port of flags.length === 0 ? [node.port] : [0, 1].map((i) => node.port + SHARD_PORTS + i))
+        await until('the copy is served', async () => typeof (await ask({ port }, 'DBSIZE')) === 'number');
+    };
     await follow(node, source);
+    await untilServed();
     assert.deepEqual(await indexesOf(node), ['before', 'bikes']);
     assert.deepEqual(await search(node, 'earlier', '@kind:{road}'), FOUND);
     assert.deepEqual(await search(node, 'cycles', 'quick @kind:{road}'), FOUND);
@@ -125,6 +133,7 @@ for (const [shape, flags] of [
 
     source.disconnect();
     await until('a new copy is loaded', async () => (await ask(node, 'EXISTS', 'done', 'bike:1')) === 1);
+    await untilServed();
     assert.deepEqual(await search(node, 'areas', '@kind:{road}'), FOUND);
     assert.deepEqual(await search(node, 'cycles', 'quick'), FOUND);
     // Connections take turns among the shards, so the one after this reaches a shard that does not follow.
