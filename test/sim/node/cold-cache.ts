@@ -71,6 +71,11 @@ export class ColdCache {
     return false;
   }
 
+  empty(): void {
+    this.warm.clear();
+    this.missesLeft = MISSES_PER_EMPTYING;
+  }
+
   async load(name: string): Promise<void> {
     const { life, loop, random } = this.options;
     if (!this.warm.has(name)) await sleep(life, random.next() * MAX_LOAD_MS);
