@@ -105,6 +105,13 @@ test('with caches too small for anything every key is still found, many at a tim
   assert.equal(cache.indexes.bytes, 0);
 });
 
+test('a fetch that is under way when the cache is closed fails instead of repeating its load', async () => {
+  const { reader, cache } = rig();
+  const fetched = reader.fetch(utf8('key00150'), PRESENT);
+  cache.close();
+  await assert.rejects(fetched, { code: 'closed' });
+});
+
 test('a walk reads ahead', async () => {
   const { reader, disk } = rig();
   const pairs = await walk(reader.source({ sequence: PRESENT, reverse: false, lower: undefined, upper: undefined }));

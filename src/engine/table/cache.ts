@@ -74,6 +74,7 @@ export class TableCache {
   readonly #spare: ArrayBufferLike[] = [];
   /** Uses of blocks of tables that were forgotten. */
   #forgottenUses = 0;
+  #isClosed = false;
   #turnBytes = 0;
   readonly #newTurn = (): void => {
     this.#turnBytes = 0;
@@ -128,14 +129,17 @@ export class TableCache {
   }
 
   close(): void {
+    this.#isClosed = true;
     for (const number of this.#tables.keys()) this.forget(number);
   }
 
   /**
    * Loads a part (`Table.missing`) in the background, with up to `readAheadBytes` of the blocks that follow it. Rejects
-   * with `corruption` if it is damaged, and with a `DiskError` if it cannot be read.
+   * with `corruption` if it is damaged, with a `DiskError` if it cannot be read, and with `closed` after `close`.
    */
   load(table: Table, part: number, readAheadBytes = 0): Promise<void> {
+    // Readers load until they no longer miss, so a load that succeeded without loading would block the event loop.
+    if (this.#isClosed) return Promise.reject(new EngineError('closed', 'the engine is closed'));
     if (table.damage !== undefined) return Promise.reject(table.damage);
     const name = loadName(table, part);
     const running = this.#loading.get(name);
