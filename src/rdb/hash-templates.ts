@@ -35,7 +35,7 @@ export function isTemplateForm(form: number): boolean {
 /** Reads what follows the opcode. Throws `DamagedError`. */
 export function readTemplate(from: RdbReader, templates: HashTemplates): void {
   const id = from.length();
-  const fields = strings(from, from.count()).map((field) => copyOf(field));
+  const fields = checked(strings(from, from.count())).map((field) => copyOf(field));
   if (templates.has(id)) throw new DamagedError(`the hash template ${id} is defined twice`);
   templates.set(id, fields);
 }
@@ -60,9 +60,18 @@ export function readTemplateHash(form: number, from: RdbReader, templates: HashT
 
 function ownFields(from: RdbReader): Uint8Array[] {
   const encoding = from.length();
-  if (encoding === PACKED_FIELDS) return readListpack(from.string());
+  if (encoding === PACKED_FIELDS) return checked(readListpack(from.string()));
   if (encoding !== STRING_FIELDS) throw new DamagedError('the fields of a hash have an unknown encoding');
-  return strings(from, from.count());
+  return checked(strings(from, from.count()));
+}
+
+/** Redis rejects such templates too. Their hashes would be skipped as empty, or would lose a value. */
+function checked(fields: Uint8Array[]): Uint8Array[] {
+  if (fields.length === 0) throw new DamagedError('a hash template has no fields');
+  if (new Set(fields.map((field) => latin1(field))).size < fields.length) {
+    throw new DamagedError('a hash template has the same field twice');
+  }
+  return fields;
 }
 
 function strings(from: RdbReader, length: number): Uint8Array[] {

@@ -1,6 +1,10 @@
 /** Decides whether a key is the same at two servers. */
 
 import { isSketch } from '../commands/strings/hyperloglog-sketch.ts';
+import { narrowArrays } from '../json/float-arrays.ts';
+import { parseJson } from '../json/parse.ts';
+import { encodeDocument } from '../json/serialize.ts';
+import { JsonError } from '../json/value.ts';
 import { restoreValue } from '../rdb/payload.ts';
 import { valueText } from '../rdb/value-text.ts';
 import type { RdbValue } from '../rdb/value.ts';
@@ -26,8 +30,7 @@ export function differenceOf(source: RemoteKey, target: RemoteKey, nowMs: number
     return `is ${a.what}, and its payloads differ`;
   }
   if (valueText(a) !== valueText(b)) {
-    if (valueText(withoutStatistics(a)) !== valueText(withoutStatistics(b)))
-      return `differs in its content (${a.kind})`;
+    if (contentOf(a) !== contentOf(b)) return `differs in its content (${a.kind})`;
     if (a.kind === 'stream' && !isReplica) return 'differs in the statistics of its consumer groups';
   }
   const apart = Math.abs(source.expiresAtMs - target.expiresAtMs);
@@ -47,6 +50,23 @@ function liveValueOf({ payload, expiresAtMs }: RemoteKey, nowMs: number): RdbVal
   const words = value.words.filter((_, i) => !hasExpired(value.deadlines[i >> 1]));
   const deadlines = value.deadlines.filter((deadlineMs) => !hasExpired(deadlineMs));
   return words.length === 0 ? null : { ...value, words, deadlines };
+}
+
+/** A text that is the same for values that the same commands have produced at different servers. */
+function contentOf(value: RdbValue): string {
+  return valueText(value.kind === 'json' ? { ...value, text: narrowed(value.text) } : withoutStatistics(value));
+}
+
+/** Redis shows fewer digits of some floats than it has sent to a follower. Text that cannot be parsed stays as it is. */
+function narrowed(text: Uint8Array): Uint8Array {
+  try {
+    const document = parseJson(text);
+    narrowArrays(document);
+    return encodeDocument(document);
+  } catch (error) {
+    if (error instanceof JsonError) return text;
+    throw error;
+  }
 }
 
 /** The value without what reading changes. Redis does not replicate all of that, so even its own replicas differ in it. */

@@ -4,10 +4,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RdbFileReader, type RdbItem } from '../../src/rdb/file-reader.ts';
 import { FileWindow } from '../../src/rdb/file-window.ts';
-import { isIntact, restoreValue } from '../../src/rdb/payload.ts';
+import { dumpValue, isIntact, restoreValue } from '../../src/rdb/payload.ts';
 import type { RdbValue } from '../../src/rdb/value.ts';
 import { parseCreate } from '../../src/search/create-parser.ts';
 import { createCommand, definitionWords } from '../../src/transfer/index-words.ts';
+import { differenceOf } from '../../src/transfer/key-difference.ts';
+import type { RemoteKey } from '../../src/transfer/remote-keys.ts';
 import {
   BIKES,
   bytes,
@@ -58,6 +60,8 @@ test('hashes with templates are ordinary hashes, in files and in payloads', () =
     () => itemsOf(rdbFile(15, [242, 5], fields, [30], string('a'), listpack(5, 7))),
     /fields of its template/,
   );
+  assert.throws(() => itemsOf(rdbFile(15, [242, 5, 0], [32], string('b'), [5])), /template has no fields/);
+  assert.throws(() => itemsOf(rdbFile(15, [242, 5, 2], string('f'), string('f'))), /the same field twice/);
 
   const unsealed = (version: number, ...value: Piece[]): Buffer => bytes(...value, [version, 0], Buffer.alloc(8));
   for (const own of [bytes([1], fields), bytes([0], listpack('age', 'name'))]) {
@@ -67,6 +71,7 @@ test('hashes with templates are ordinary hashes, in files and in payloads', () =
     }
   }
   assert.equal(restoreValue(unsealed(15, [32, 5], values)), undefined);
+  assert.equal(restoreValue(unsealed(15, [31, 0], listpack('f', 'f'), values)), undefined);
   assert.ok(!isIntact(unsealed(14, [0], string('v'))), 'earlier versions need their checksum');
 });
 
@@ -77,9 +82,9 @@ test('the opcode of Redis on flash is skipped, and an unknown type is named', ()
   }
 });
 
-function documentOf(hex: string): RdbItem | string | undefined {
+function documentOf(hex: string, version = 4): RdbItem | string | undefined {
   const cbor = Buffer.from(hex.replaceAll(' ', ''), 'hex');
-  return itemsOf(rdbFile(14, [7], string('doc'), moduleId('ReJSON-RL', 4), [5], string(cbor), [0]))[0];
+  return itemsOf(rdbFile(14, [7], string('doc'), moduleId('ReJSON-RL', version), [5], string(cbor), [0]))[0];
 }
 
 test('a document in CBOR keeps its order, its integers and its floats', () => {
@@ -93,10 +98,39 @@ test('a document in CBOR keeps its order, its integers and its floats', () => {
     ['82 d847 48ffffffffffffffff d84f 48ffffffffffffffff', '[[18446744073709551615],[-1]]'],
     ['d854 46 662e 003c 0100', '[0.1,1.0,6e-8]'],
     ['da00010000 44 cd3d 80bf', '[0.1,-1.0]'],
+    ['82 d854 44 ff7b 046c da00010000 44 8047 80c9', '[[65504.0,4112.0],[65536.0,-1048576.0]]'],
     ['83 d855 44cdcccc3d d856 489a9999999999b93f d855 40', '[[0.1],[0.1],[]]'],
   ] as const) {
     assert.equal(documentOf(hex), text);
   }
+});
+
+test('a comparison takes an array of floats for what RedisJSON makes of it, and for nothing else', () => {
+  const keyOf = (json: unknown): RemoteKey => ({
+    key: Buffer.from('doc'),
+    payload: Buffer.from(dumpValue({ kind: 'json', text: Buffer.from(String(json)) })),
+    expiresAtMs: 0,
+  });
+  for (const [written, saved] of [
+    ['{"v":[0.10000000149011612,0.5]}', 'a1 6176 d855 48 cdcccc3d 0000003f'],
+    ['[[300.25,0.0]]', '81 d854 44 b15c 0000'],
+    ['[65536.0,300.25]', 'd855 48 00008047 00209643'],
+  ] as const) {
+    assert.equal(differenceOf(keyOf(documentOf(saved)), keyOf(written), 0, true), '');
+  }
+  for (const [one, other] of [
+    ['0.10000000149011612', '0.1'],
+    ['[0.10000000149011612,1]', '[0.1,1]'],
+    ['[0.10000000149011612,0.2]', '[0.1,0.2]'],
+    ['[0.1000000001]', '[0.1]'],
+    ['[65536.0]', '[65500.0]'],
+  ]) {
+    assert.equal(differenceOf(keyOf(one), keyOf(other), 0, true), 'differs in its content (json)');
+  }
+});
+
+test('a document of a later encoding version is reported by its key', () => {
+  assert.equal(documentOf('00 f6', 5), 'a value of the module type ReJSON-RL (encoding version 5)');
 });
 
 test('damaged CBOR is damage, and a document beyond a limit is reported by its key', () => {
@@ -108,6 +142,7 @@ test('damaged CBOR is damage, and a document beyond a limit is reported by its k
     'd841 420001',
     'd855 43000000',
     '9f ff',
+    '28b52ffd 2001 090000 f6',
     '9b7fffffffffffffff',
   ]) {
     assert.throws(() => documentOf(hex), /^Error: (?!unexpected end of file).*the key "doc"/, hex);
