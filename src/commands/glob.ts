@@ -17,12 +17,15 @@ const DASH = 0x2d;
 const BACKSLASH = 0x5c;
 
 /** The work to compare one byte of a pattern, in the budget's nanoseconds. */
-const STEP_COST = 30;
+const STEP_COST = 60;
+
+/** These comparisons for each byte of the text are always allowed, so that a plain pattern works on any name. */
+const FREE_STEPS = 4;
 
 /** Like `globMatches`, for a command that can fail. Throws `OverBudget` if one comparison would delay other clients. */
 export function globMatchesInTime(pattern: Uint8Array, text: Uint8Array): boolean {
   if (pattern.length * text.length * STEP_COST < work.STEP) return globMatches(pattern, text);
-  return budget.atOnce(() => globMatches(pattern, text));
+  return budget.within(work.STEP + text.length * FREE_STEPS * STEP_COST, text, (name) => globMatches(pattern, name));
 }
 
 /** Whether the whole text matches the pattern. An empty text matches only an empty pattern, as in Redis. */

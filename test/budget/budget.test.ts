@@ -141,6 +141,11 @@ void test('a pattern that takes too long for one key is refused', async () => {
   assert.match(refusal ?? '', /more processor time/);
 });
 
+void test('a plain pattern works on a very long member', async () => {
+  const lines = await run(['SADD', 'long', 'a'.repeat(4_000_000)], ['SSCAN', 'long', '0', 'MATCH', '*needle*']);
+  assert.deepEqual(lines, [':1', '0']);
+});
+
 void test('seeded requests of every kind get their replies', async () => {
   for (let seed = 0; seed < 12; seed++) {
     const { setup, command } = caseOf(KINDS[seed % KINDS.length] ?? 'json', new Prng(seed), 300);
