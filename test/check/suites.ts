@@ -37,7 +37,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
   },
   combined: {
     about: '500 simulated runs in which features and faults meet',
-    steps: () => seeds('test/sim/main --combined --slots 64', 20, 25),
+    steps: () => seeds('test/sim/main --combined --slots 64 --keep', 20, 25),
   },
   simulations: {
     about: 'more seeds of every other simulation',

@@ -216,7 +216,7 @@ void test('who is forgotten while it is away learns of it, and keeps nothing for
   const [first, second] = (await cluster(net, 2)) as [TopologyNode, TopologyNode];
   second.crash();
   await net.loop.settle(change(first, (topology) => [{ kind: 'remove-member', id: topology.members[1]?.id ?? 0 }]));
-  assert.equal(first.keeper.isShared, false);
+  assert.deepEqual([first.topology.members.length, first.keeper.isShared], [1, true]);
   second.start();
   assert.equal(second.keeper.self, 2);
   second.keeper.heard(first.entry.identity, first.keeper.epoch);

@@ -6,6 +6,7 @@
  * clients saw.
  */
 
+import type { Node } from '../../../src/node/node.ts';
 import { taggedWord } from './key-tag.ts';
 import { setImmediate as realTurn } from 'node:timers/promises';
 import { must } from '../../../src/util/assert.ts';
@@ -405,6 +406,14 @@ class Scene {
     this.violation(`${key} cannot be read at ${target} though nothing goes wrong any more`);
   }
 
+  /** A centre with linked keys rewrites its own row periodically, so a difference must outlast one such write. */
+  private async differences(nodes: readonly Node[]): Promise<string[]> {
+    const first = await this.loop.settle(differingRows(nodes));
+    if (first.length === 0 || !this.swarm.companies.includes('policies')) return first;
+    await this.loop.advance(FINAL_PAUSE_MS);
+    return await this.loop.settle(differingRows(nodes));
+  }
+
   /**
    * Nothing moves any more; and once the nodes say that nobody lacks a row, all owners of a slot hold the same rows, and
    * of the keys that clients used the same state.
@@ -425,10 +434,10 @@ class Scene {
       return;
     }
     this.repaired = rowsBrought(nodes);
-    for (const row of await loop.settle(differingRows(nodes))) this.violation(`the owners of a row differ: ${row}`);
+    for (const row of await this.differences(nodes)) this.violation(`the owners of a row differ: ${row}`);
     if (this.swarm.purges) {
       if (!(await this.purging.finish())) this.violation(`deleted rows are not removed: ${this.purging.reasons}`);
-      for (const row of await loop.settle(differingRows(nodes))) this.violation(`after a purge owners differ: ${row}`);
+      for (const row of await this.differences(nodes)) this.violation(`after a purge owners differ: ${row}`);
     }
     const byMember = new Map(nodes.map((node) => [memberOf(node), node]));
     for (const key of this.usedKeys) {
