@@ -183,7 +183,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     const reader = new RowReader({ view, coordinator, levelRun: runs, transactions: transactions.protocol, pending });
     this.reader = reader;
     this.keyspace = new ClusterKeyspace({ server, coordinator, reader, lists, requestTimeoutMs });
-    this.systemRows = new SystemRows({ server, coordinator, reader, deadlineMs: () => this.deadlineMs() });
+    this.systemRows = new SystemRows({ server, view, coordinator, reader, deadlineMs: () => this.deadlineMs() });
     const { clock, timers } = server.env;
     this.systemChanges = new SystemChanges({
       nowMs: () => coordinator.nowMs(),

@@ -17,6 +17,7 @@ import type { RowReader } from '../../../repl/reads/row-reader.ts';
 import { rowNameOf } from '../../../keyspace/rows/row-namer.ts';
 import { decodeRowState } from '../../../keyspace/state/row-state.ts';
 import { USERS_KEY } from '../../acl/acl-users.ts';
+import type { ClusterView } from '../../../cluster/cluster-view.ts';
 import type { Known, Libraries } from './system-change.ts';
 import { decodeCodes, FUNCTIONS_KEY } from '../../scripts/function-libraries.ts';
 import type { Server } from '../../server-state.ts';
@@ -36,18 +37,21 @@ export class SystemRows {
    */
   known: Known | undefined = undefined;
   private readonly server: Server;
+  private readonly view: ClusterView;
   private readonly coordinator: Coordinator;
   private readonly reader: RowReader;
   private readonly deadlineMs: () => number;
 
   constructor(options: {
     server: Server;
+    view: ClusterView;
     coordinator: Coordinator;
     reader: RowReader;
     /** Deadline of a read that begins now. */
     deadlineMs(): number;
   }) {
     this.server = options.server;
+    this.view = options.view;
     this.coordinator = options.coordinator;
     this.reader = options.reader;
     this.deadlineMs = () => options.deadlineMs();
@@ -115,7 +119,7 @@ export class SystemRows {
    */
   private async valueOf(key: Uint8Array): Promise<{ value: Uint8Array; stamp: number } | undefined> {
     // A member may ask a node to read again that is still joining.
-    if (this.server.cluster?.topology === undefined) return undefined;
+    if (this.view.topology === undefined) return undefined;
     const row = rowNameOf(SYSTEM_DATABASE, key, 0, key.length);
     const read = await this.reader.readLater(row, { level: QUORUM, elements: 'whole', deadlineMs: this.deadlineMs() });
     if (read.kind !== 'done') return undefined;
