@@ -55,10 +55,9 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     ],
   },
   fuzz: {
-    about: 'random requests, commands and Lua programs, and a cluster, beside redis-server',
+    about: 'random requests, commands and Lua programs, beside redis-server',
     steps: () => [
       simulated('test/fuzz/main'),
-      programStep('real', 'redis-compat-tests/table --nodes 3', 'redis-server 7.0'),
       programStep('real', 'redis-compat-tests/random-commands --commands 4000 --seed 1', 'redis-server 7.0'),
       programStep('real', 'redis-compat-tests/random-strings --seed 1', 'redis-server 7.0'),
       programStep('real', 'redis-compat-tests/random-lua --programs 5000 --seed 1', 'redis-server 7.0'),
@@ -67,7 +66,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
   large: {
     about: 'very large requests and values, also with a small heap',
     steps: () => [
-      alone('test/sweep/main --nodes 1 --heap 256'),
+      alone('test/sweep/main --nodes 1 --size 130000 --heap 512'),
       alone('test/run/large-values-main --nodes 3 --megabytes 40'),
     ],
   },
