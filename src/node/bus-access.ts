@@ -5,7 +5,7 @@
  * ```
  * refused   anything but its own shards, by a machine that restricts its clients and is not meant for a cluster
  *           a certificate that is only for clients, unless the nodes present such certificates themselves
- * reported  whoever else can bypass the login, in the log and in INFO: refusing them would lock out members too
+ * reported  other peers that can bypass the login, in the log and in INFO: refusing them would lock out members too
  * ```
  */
 

@@ -16,7 +16,7 @@ import { EngineError } from '../engine/engine-error.ts';
 import { type Store, whenDurable } from '../engine/store.ts';
 import { turnEnd } from '../env/env.ts';
 import { LongChange, LongRun } from '../keyspace/cells/long-change.ts';
-import { heapGuard } from '../keyspace/rows/heap-guard.ts';
+import { budget } from '../util/budget.ts';
 import { Miss } from '../keyspace/rows/miss.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import { PausedView, ScriptInTheWay } from '../keyspace/rows/paused-view.ts';
@@ -607,8 +607,8 @@ export class Dispatcher {
     this.running = client;
     view.expiryMs = this.server.following.expiryMs(client, command, view.nowMs);
     if (client.tracking !== undefined) tracking.note(client, command, args);
-    heapGuard.begin();
-    heapGuard.isOn = true;
+    budget.begin();
+    budget.isOn = true;
     try {
       checkArguments(args);
       const isSliced = command.run === undefined || command.isLong?.(view, args) === true;
@@ -623,7 +623,7 @@ export class Dispatcher {
       if (fault !== thrown) notify.clear();
       throw fault;
     } finally {
-      heapGuard.isOn = false;
+      budget.isOn = false;
     }
   }
 

@@ -13,10 +13,9 @@ import { CommandError } from '../commands/errors.ts';
 import { EntriesReply, MapReply, PairsReply, type Reply, SetReply } from '../commands/reply.ts';
 import { EngineError } from '../engine/engine-error.ts';
 import { DiskError, type Log } from '../env/env.ts';
-import { heapGuard, mebibytes, OutOfMemory } from '../keyspace/rows/heap-guard.ts';
+import { budget, mebibytes, OutOfMemory, OverBudget, TOO_MUCH_WORK } from '../util/budget.ts';
 import { WholeDatabase } from '../keyspace/rows/row-source.ts';
 import { WholeWanted } from './scripts/script-wholes.ts';
-import { OverBudget, TOO_MUCH_WORK } from '../util/budget.ts';
 
 export const INTERNAL_ERROR = 'ERR the command was abandoned after an internal error; see the server log';
 
@@ -68,7 +67,7 @@ export function isFaultText(message: string): boolean {
 
 /** Throws `OutOfMemory` if the heap has no room for a handler with these arguments. */
 export function checkArguments({ count }: Args): void {
-  heapGuard.reserve(count * ARGUMENT_BYTES);
+  budget.reserve(count * ARGUMENT_BYTES);
 }
 
 /**
@@ -77,8 +76,8 @@ export function checkArguments({ count }: Args): void {
  */
 export function checkReply(reply: Reply, earlierBytes = 0): number {
   const bytes = earlierBytes + bytesOf(reply);
-  if (bytes > heapGuard.maxReplyBytes) {
-    throw new OutOfMemory(`the reply would be larger than ${mebibytes(heapGuard.maxReplyBytes)}`);
+  if (bytes > budget.maxReplyBytes) {
+    throw new OutOfMemory(`the reply would be larger than ${mebibytes(budget.maxReplyBytes)}`);
   }
   return bytes;
 }
@@ -96,6 +95,6 @@ function bytesOf(reply: Reply): number {
 function bytesOfAll(replies: readonly Reply[]): number {
   let bytes = 0;
   for (const reply of replies) bytes += reply instanceof Uint8Array ? reply.length : bytesOf(reply);
-  heapGuard.step(replies.length);
+  budget.step(replies.length);
   return bytes;
 }

@@ -4,7 +4,7 @@
  */
 
 import { ErrorReply } from '../commands/reply.ts';
-import { mebibytes } from '../keyspace/rows/heap-guard.ts';
+import { mebibytes } from '../util/budget.ts';
 import type { Client } from './client.ts';
 import type { Machine } from './machine.ts';
 

@@ -7,7 +7,7 @@
 
 import { latin1 } from '../util/bytes.ts';
 import type { View } from '../keyspace/rows/view.ts';
-import { OutOfMemory } from '../keyspace/rows/heap-guard.ts';
+import { OutOfMemory } from '../util/budget.ts';
 import { isRowChanged } from '../keyspace/rows/row.ts';
 import type { Args } from '../commands/args.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand, WatchedKey } from './client.ts';

@@ -1,7 +1,7 @@
 /** What HRANDFIELD and SRANDMEMBER share: their count, and the choice between one tick and slices. */
 
 import type { RowType } from '../../keyspace/rows/head.ts';
-import { heapGuard } from '../../keyspace/rows/heap-guard.ts';
+import { budget, Pacer } from '../../util/budget.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { type Picked, pickDifferent, pickRepeated } from './collection-random.ts';
@@ -12,7 +12,6 @@ import { CommandError } from '../errors.ts';
 import { INT64_MAX, int64Of, parseInt64 } from '../number.ts';
 import type { Sliced } from '../sliced.ts';
 import type { Reply } from '../reply.ts';
-import { budget, Pacer } from '../../util/budget.ts';
 import { BulksReply } from './bulks-reply.ts';
 import { memberOf } from './member-key.ts';
 
@@ -48,7 +47,7 @@ export function* pickMany(from: Walkable, count: number, { random }: Context): S
   if (count >= 0) return yield* pickDifferent(from, count, random);
   if (-count > PICKED_MAX) throw new CommandError(`ERR at most ${PICKED_MAX} elements can be returned at once`);
   const picked = yield* pickRepeated(from, -count, random);
-  heapGuard.reserve(picked.length * PICKED_BYTES);
+  budget.reserve(picked.length * PICKED_BYTES);
   return picked;
 }
 

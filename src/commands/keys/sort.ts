@@ -6,7 +6,7 @@
 import { compareBytes, copyOf, EMPTY, latin1 } from '../../util/bytes.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { type RowType, rowType } from '../../keyspace/rows/head.ts';
-import { heapGuard } from '../../keyspace/rows/heap-guard.ts';
+import { budget } from '../../util/budget.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
@@ -326,7 +326,7 @@ function pointedTo(
   elements: readonly Uint8Array[],
   patterns: readonly SortPattern[],
 ): (Uint8Array | undefined)[] {
-  heapGuard.reserve(elements.length * patterns.length * LOOK_UP_BYTES);
+  budget.reserve(elements.length * patterns.length * LOOK_UP_BYTES);
   const pairs = elements.flatMap((element) => patterns.map((pattern) => ({ element, pattern })));
   return allOf(pairs, ({ element, pattern }) => lookUpPattern(view, pattern, element));
 }

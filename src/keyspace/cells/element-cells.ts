@@ -19,7 +19,7 @@ import type { CellMemory, CellNote } from './cell-memory.ts';
 import { ElementBag, MAX_BAGGED } from './element-bag.ts';
 import type { ElementRanks } from './element-ranks.ts';
 import { ELEMENT_HEADER } from '../rows/head.ts';
-import { heapGuard } from '../rows/heap-guard.ts';
+import { budget } from '../../util/budget.ts';
 import { CELL_ELEMENT, writeStamp } from '../rows/row-key.ts';
 import { type DroppedRange, ELEMENT } from './elements.ts';
 import type { ElementBase, ElementSteps, PackedElement, TagRange } from './element-steps.ts';
@@ -372,7 +372,7 @@ class CellSteps implements ElementSteps {
 
   /** After a `Miss`, await its `load` and call this again. */
   next(): boolean {
-    heapGuard.step();
+    budget.step();
     const step = this.cursor.next();
     if (step === lookup.MISS) throw new Miss(() => this.cursor.load());
     return step === lookup.FOUND;

@@ -15,7 +15,7 @@
 
 import { assert } from '../../util/assert.ts';
 import { type Bytes, compareBytes, copyOf, EMPTY, latin1 } from '../../util/bytes.ts';
-import { heapGuard } from '../rows/heap-guard.ts';
+import { budget } from '../../util/budget.ts';
 import { Miss } from '../rows/miss.ts';
 import { packCollection, PackedElements, readCollectionHead } from './element-pack.ts';
 import type { ElementBase, ElementSteps, PackedElement, TagRange } from './element-steps.ts';
@@ -188,7 +188,7 @@ export class Elements {
   /** Adds many absent elements with the same value. The keys must ascend. Requires: nothing is staged. */
   addRising(tag: number, keys: readonly Uint8Array[], value: Uint8Array): void {
     assert(this.staged.length === 0, 'addRising() requires that no changes are staged');
-    heapGuard.step(keys.length);
+    budget.step(keys.length);
     this.staged = keys.map((key) => ({ tag, key, value, stored: false }));
     this.sorted = this.staged.slice();
     this.places = undefined;
@@ -357,8 +357,8 @@ export class Elements {
   }
 
   private stage(tag: number, key: Uint8Array, value: Uint8Array | undefined, stored: boolean): void {
-    heapGuard.step(2);
-    heapGuard.grew(this.staged.length + 1);
+    budget.step(2);
+    budget.grew(this.staged.length + 1);
     const change: StagedElement = { tag, key, value, stored };
     // Most commands change one element, and `push` on an empty array would reserve room for many.
     if (this.staged.length === 0) this.staged = [change];

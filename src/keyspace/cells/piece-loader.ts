@@ -12,7 +12,7 @@
 
 import { bytesText } from '../../util/bytes.ts';
 import { type Env, turnEnd } from '../../env/env.ts';
-import { heapGuard, OutOfMemory } from '../rows/heap-guard.ts';
+import { budget, OutOfMemory } from '../../util/budget.ts';
 import { Miss } from '../rows/miss.ts';
 import type { CellNote } from './cell-memory.ts';
 import type { CellElements } from './element-cells.ts';
@@ -91,7 +91,7 @@ export class PieceLoader {
     if (this.timers !== undefined) await turnEnd(this.timers);
     let bytes = 0;
     for (const loaded of this.notes.keys()) bytes += loaded.bytes;
-    const limit = heapGuard.maxReplyBytes;
+    const limit = budget.maxReplyBytes;
     if (bytes > limit) throw new OutOfMemory(`commands need more than ${bytesText(limit)} of large strings at once`);
   }
 

@@ -204,7 +204,7 @@ class Offload {
       this.keptBytes += answer.length;
       this.unfinished--;
       this.ended++;
-      // Whoever has waited for it begins a new run.
+      // A command that has waited for it begins a new run.
       budget.begin();
       this.restartIdleTimer();
       void this.wake(host.timers);

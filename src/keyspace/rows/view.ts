@@ -34,7 +34,7 @@ import {
   type RowType,
   shownType,
 } from './head.ts';
-import { heapGuard } from './heap-guard.ts';
+import { budget } from '../../util/budget.ts';
 import { isHeadOf, KeptRow } from './kept-row.ts';
 import type { CountedRows } from './row-counts.ts';
 import { copyCells, LONG_ELEMENTS, LongChange, type LongRun, type Made } from '../cells/long-change.ts';
@@ -687,7 +687,7 @@ export class View {
     if (this.rowCount < this.rows.length) this.rows[this.rowCount] = row;
     else this.rows.push(row);
     this.rowCount++;
-    heapGuard.grew(this.rowCount);
+    budget.grew(this.rowCount);
   }
 
   private keepRows(stays: (row: Row) => boolean): void {

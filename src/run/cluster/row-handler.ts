@@ -13,7 +13,7 @@ import { type Env, sleep } from '../../env/env.ts';
 import { recurringText } from '../../util/recurring-text.ts';
 import { tombstoneOf, GivenRows, markOfState, stateAfter } from '../../keyspace/state/given-rows.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
-import { heapGuard } from '../../keyspace/rows/heap-guard.ts';
+import { budget } from '../../util/budget.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Writes } from '../../repl/transactions/row-op.ts';
@@ -187,7 +187,7 @@ export class RowHandler {
     this.notes = NO_NOTES;
     this.fault = undefined;
     this.replyBytes = 0;
-    heapGuard.begin();
+    budget.begin();
     this.view.begin(database, this.server.env.clock.wallMs());
     this.view.mayStream = mayStream;
   }
@@ -227,7 +227,7 @@ export class RowHandler {
 
   private replyOf(command: AnyCommand, args: Args, context: ClientContext): Reply {
     this.threw = false;
-    heapGuard.isOn = true;
+    budget.isOn = true;
     try {
       checkArguments(args);
       const reply = this.runHandler(command, args, context);
@@ -247,7 +247,7 @@ export class RowHandler {
       if (this.given.missed !== undefined) return new ErrorReply(OTHER_ROWS);
       return this.abandon(this.missIfDamaged(thrown), command.name);
     } finally {
-      heapGuard.isOn = false;
+      budget.isOn = false;
     }
   }
 

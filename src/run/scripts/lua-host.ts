@@ -24,7 +24,7 @@ import { createGlobals } from '../../lua/globals.ts';
 import { plainText } from '../../lua/lib-base.ts';
 import { run } from '../../lua/run-state.ts';
 import { first, type LuaFunction, LuaTable, type LuaValue, type Results } from '../../lua/values.ts';
-import { heapGuard, OutOfMemory } from '../../keyspace/rows/heap-guard.ts';
+import { budget, OutOfMemory } from '../../util/budget.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
@@ -168,7 +168,7 @@ export class LuaHost {
   private chunkOf(body: Uint8Array, isLibrary: boolean, failure: string): Chunk {
     const name = isLibrary ? LIBRARY_CHUNK : SCRIPT_CHUNK;
     try {
-      heapGuard.reserve(body.length * COMPILE_BYTES);
+      budget.reserve(body.length * COMPILE_BYTES);
       return new Chunk(latin1(body), { name, globals: this.globals, isLibrary });
     } catch (thrown) {
       if (thrown instanceof RangeError) throw new CommandError(`${failure}: the script is too complex`);

@@ -6,7 +6,7 @@
  * zero. Only `RangeError`s are thrown; scripts may catch them.
  */
 
-import { usableHeapBytes } from '../../keyspace/rows/heap-guard.ts';
+import { usableHeapBytes } from '../../util/budget.ts';
 import { type Machine, NO_MACHINE } from '../machine.ts';
 
 /** Bytes counted between two measurements, which take some 10 µs each. */

@@ -17,7 +17,7 @@ import { bytesOf, latin1, pooledBytes, utf8, writeLatin1 } from '../../util/byte
 import { isAscii } from '../../lua/lib-string.ts';
 import { run } from '../../lua/run-state.ts';
 import { LuaTable, type LuaValue } from '../../lua/values.ts';
-import { heapGuard } from '../../keyspace/rows/heap-guard.ts';
+import { budget } from '../../util/budget.ts';
 import { doubleText } from '../../commands/double-text.ts';
 import {
   BigNumberReply,
@@ -189,7 +189,7 @@ function entriesOf(table: LuaTable, resp: 2 | 3, depth: number): [Reply, Reply][
 
 /** A few tables that contain one another several times may make a reply without end: it ends with the script's time or memory. */
 function spendOn(items: number): void {
-  heapGuard.step(items);
+  budget.step(items);
   if ((run.fuel = (run.fuel - items) | 0) < 0) run.isDue();
 }
 

@@ -12,7 +12,7 @@ import { Fatal, FormChange, LuaError } from '../../lua/errors.ts';
 import { placeText } from '../../lua/sites.ts';
 import { run, type Watch } from '../../lua/run-state.ts';
 import { CommandError } from '../../commands/errors.ts';
-import { heapGuard } from '../../keyspace/rows/heap-guard.ts';
+import { budget } from '../../util/budget.ts';
 import { LuaMemory, type Gauge } from './lua-memory.ts';
 
 /** How long a script runs in its plain form, if it can change to the other one. */
@@ -159,7 +159,7 @@ export class ScriptWatch implements Watch {
 /** A script that catches its memory errors and keeps allocating is ended, whatever it catches. */
 function endIfHeapIsFull(): void {
   try {
-    heapGuard.check();
+    budget.check();
   } catch (thrown) {
     throw new Fatal(thrown);
   }

@@ -12,7 +12,7 @@
 
 import { copyOf, latin1 } from '../../util/bytes.ts';
 import type { Env } from '../../env/env.ts';
-import { heapGuard } from '../../keyspace/rows/heap-guard.ts';
+import { budget } from '../../util/budget.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { ScriptInTheWay } from '../../keyspace/rows/paused-view.ts';
 import type { View } from '../../keyspace/rows/view.ts';
@@ -229,7 +229,7 @@ class CallingScript implements ScriptWorld {
     const reply = this.answer(known, args);
     keyUses.after(this.client, known.command, args, reply);
     const bytes = Array.isArray(reply) ? checkReply(reply) : 0;
-    if (bytes > LONG_REPLY_BYTES) heapGuard.check(bytes);
+    if (bytes > LONG_REPLY_BYTES) budget.check(bytes);
     if (startUs >= 0) pace.tookUs = env.clock.monotonicUs() - startUs;
     this.note(known, args, pace.tookUs, reply instanceof ErrorReply ? 'failed' : 'done');
     return reply;

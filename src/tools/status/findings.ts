@@ -295,7 +295,7 @@ function ofMaxmemory(address: string, info: ReadonlyMap<string, string>): Findin
   );
   const used = numberIn(info, 'used_memory');
   if (Math.max(stored, used) <= limit) return [];
-  // Whoever has chosen a policy expects a cache, and has not planned for data that grows until the disk is full.
+  // An operator who has chosen a policy expects a cache, and has not planned for data that grows until the disk is full.
   const expectsEviction = stored > limit && (info.get('maxmemory_policy') ?? 'noeviction') !== 'noeviction';
   const amount = stored > limit ? `stores ${bytesText(stored)}` : `uses ${bytesText(used)} of memory`;
   return [
