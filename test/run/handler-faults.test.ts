@@ -6,7 +6,7 @@ import { AssertionError } from '../../src/util/assert.ts';
 import type { Command } from '../../src/commands/command.ts';
 import type { CommandTable } from '../../src/commands/table.ts';
 import type { Env } from '../../src/env/env.ts';
-import { heapGuard } from '../../src/keyspace/rows/heap-guard.ts';
+import { budget } from '../../src/util/budget.ts';
 import type { ClientContext } from '../../src/run/client.ts';
 import { INTERNAL_ERROR } from '../../src/run/handler-faults.ts';
 import { NO_MACHINE } from '../../src/run/machine.ts';
@@ -76,7 +76,7 @@ function numbers(count: number): string[] {
   return Array.from({ length: count }, (_, i) => String(i));
 }
 
-afterEach(() => heapGuard.watch(undefined));
+afterEach(() => budget.watch(undefined));
 
 for (const start of [standalone, clustered]) {
   void describe(start.name, () => {
@@ -128,7 +128,7 @@ for (const start of [standalone, clustered]) {
     void test('large commands are refused when the heap is full, and small ones still run', async () => {
       const target = start();
       await target.run('SADD', 'set', 'member');
-      heapGuard.watch({ ...NO_MACHINE, heapLimitBytes: 512 * MIB, memory: () => ({ heapBytes: 400 * MIB }) });
+      budget.watch({ ...NO_MACHINE, heapLimitBytes: 512 * MIB, memory: () => ({ heapBytes: 400 * MIB }) });
       const loop = "for i = 1, 9000 do redis.pcall('SADD', KEYS[1], i) end";
       const replies = [
         await target.run('RPUSH', 'a', ...numbers(10_000)),
@@ -144,7 +144,7 @@ for (const start of [standalone, clustered]) {
     void test('a reply that would not fit in memory is refused', async () => {
       const target = start();
       await target.run('SET', 'a', 'x'.repeat(MIB));
-      heapGuard.watch({ ...NO_MACHINE, totalMemoryBytes: 1024 * MIB });
+      budget.watch({ ...NO_MACHINE, totalMemoryBytes: 1024 * MIB });
       const keys = Array<string>(2000).fill('a');
       const refused = /^-OOM the reply would be larger than 1024 MiB/;
       assert.match(String(await target.run('MGET', ...keys)), refused);

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '../../crash/seeded-random.ts';
 import { ClusterProcess, startCluster } from '../../support/cluster-process.ts';
 import { startKvorum } from '../../support/server-process.ts';
-import { ask, type At, untilCaughtUp } from '../replication-support.ts';
+import { ask, type At, until, untilCaughtUp } from '../replication-support.ts';
 import { type Contents, contentsOf, differencesOf, type ReadOptions } from './contents.ts';
 import { type Shape, Source, TAGS } from './source.ts';
 import { DATABASES, SHORT_EXPIRY_MS, Workload } from './workload.ts';
@@ -99,7 +99,12 @@ class Run {
       await this.write(half / 2);
       await this.compare(`phase ${i + 1}, ${fault}`);
     }
-    assert.equal(await ask(kvorum.node(0), 'REPLICAOF', 'NO', 'ONE'), 'OK');
+    await until('the promotion succeeds', async () => {
+      const reply = await ask(kvorum.node(0), 'REPLICAOF', 'NO', 'ONE');
+      // A follower that has just restarted may only now find that a master has left.
+      assert.match(String(reply), /^OK$|the masters of the source have just changed/);
+      return reply === 'OK';
+    });
     await this.checkSame('after promotion', async () => {});
   }
 
