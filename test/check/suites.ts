@@ -121,8 +121,8 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     about: 'the npm and Debian packages, the image and the Helm chart',
     steps: () => [
       alone('test/packages/npm-package'),
-      alone('test/packages/debian', 'network namespaces'),
-      alone('test/packages/containers', 'network namespaces'),
+      alone('test/packages/debian', 'network namespaces', 'debhelper', 'systemd'),
+      alone('test/packages/containers', 'network namespaces', 'helm', 'docker-compose'),
     ],
   },
 };

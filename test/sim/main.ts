@@ -8,7 +8,7 @@ import { commandLine, refuse } from '../support/command-line.ts';
 import { applyMutant, hunt, useSlots } from './node/mutant-run.ts';
 import { mutantOf, mutants } from './node/mutants.ts';
 import { transactionMutants } from './transaction/mutants.ts';
-import { combinedMutants } from './node/combined-mutants.ts';
+import { combinedMutants, INGREDIENTS } from './node/combined-mutants.ts';
 
 const HELP = `npm run sim -- [options]
   --nodes N        whole nodes of the product; without it the engine alone
@@ -68,7 +68,7 @@ async function run(): Promise<boolean> {
       mutant: mutantOf(mutant),
       trace,
       combined,
-      needs: combinedMutants[mutant]?.needs,
+      needs: combined ? INGREDIENTS[mutant] : undefined,
     });
   }
   if ((values.nodes !== undefined || combined) && !values.engine) {

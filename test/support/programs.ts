@@ -13,7 +13,8 @@ interface Probe {
   readonly command: readonly [string, ...string[]];
   /** What the command must print. */
   readonly output?: RegExp;
-  readonly debianPackage: string;
+  /** Left out if Debian has none. */
+  readonly debianPackage?: string;
   /** Whether only suites of `npm run check` need it. */
   readonly isForSuites?: boolean;
 }
@@ -34,6 +35,10 @@ const PROBES = {
   stdbuf: { command: ['stdbuf', '--version'], debianPackage: 'coreutils' },
   tar: { command: ['tar', '--version'], debianPackage: 'tar' },
   chromium: { command: ['chromium', '--version'], debianPackage: 'chromium', isForSuites: true },
+  debhelper: { command: ['dpkg', '--status', 'debhelper'], debianPackage: 'debhelper', isForSuites: true },
+  systemd: { command: ['systemd-analyze', '--version'], debianPackage: 'systemd', isForSuites: true },
+  helm: { command: ['helm', 'version'], isForSuites: true },
+  'docker-compose': { command: ['docker-compose', 'version'], debianPackage: 'docker-compose', isForSuites: true },
   /** They also need root. */
   'network namespaces': {
     command: ['unshare', '--net', 'ip', 'link'],
@@ -65,8 +70,9 @@ export function isInstalled(program: Program): boolean {
 export function describeMissing(programs: readonly Program[] = OF_TESTS): string | undefined {
   const missing = programs.filter((program) => !isInstalled(program));
   if (missing.length === 0) return undefined;
-  const packages = new Set(missing.map((program) => PROBES[program].debianPackage));
-  return `${missing.join(', ')} (on Debian 12: apt-get install ${[...packages].join(' ')})`;
+  const packages = new Set(missing.flatMap((program) => (PROBES[program] as Probe).debianPackage ?? []));
+  const advice = packages.size === 0 ? '' : ` (on Debian 12: apt-get install ${[...packages].join(' ')})`;
+  return missing.join(', ') + advice;
 }
 
 /**

@@ -5,7 +5,7 @@
 
 import { noFaults } from '../disk.ts';
 import { Prng } from '../prng.ts';
-import type { CombinedMutant } from './combined-mutants.ts';
+import type { Ingredient } from './combined-mutants.ts';
 import { calmNetwork } from './network-faults.ts';
 import { collections, type CompanyName, drawLargeValues, type EpisodeName, type Swarm, workloads } from './swarm.ts';
 import { type Setting, settingOf } from '../link/scene.ts';
@@ -103,7 +103,7 @@ export function drawCombination(seed: number): Partial<Swarm> {
   };
 }
 
-export function hasDrawn(seed: number, wanted: CombinedMutant['needs']): boolean {
+export function hasDrawn(seed: number, wanted: Ingredient): boolean {
   if (hasLinkedCentres(seed)) return wanted === 'linked centres';
   const { companies = [], episodes = [] } = drawCombination(seed);
   return [...companies, ...episodes].some((name) => name === wanted);

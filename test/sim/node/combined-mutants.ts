@@ -3,11 +3,13 @@
 import type { Patch } from './mutant-loader.ts';
 import type { CompanyName, EpisodeName } from './swarm.ts';
 
+/** What a seed must have drawn to catch a mutant. The search leaves out all other seeds, which keeps it short. */
+export type Ingredient = 'linked centres' | CompanyName | EpisodeName;
+
 export interface CombinedMutant extends Patch {
   /** What is broken, and what it costs. */
   readonly why: string;
-  /** The search leaves out the seeds that have not drawn this, which keeps it short. */
-  readonly needs: 'linked centres' | CompanyName | EpisodeName;
+  readonly needs: Ingredient;
 }
 
 export const combinedMutants: Readonly<Record<string, CombinedMutant>> = {
@@ -48,4 +50,13 @@ export const combinedMutants: Readonly<Record<string, CombinedMutant>> = {
     replace: '!row.replaced',
     needs: 'policies',
   },
+};
+
+/** All mutants that the combined runs must catch. Some are in mutants.ts, since other runs catch them too. */
+export const INGREDIENTS: Readonly<Record<string, Ingredient>> = {
+  ...Object.fromEntries(Object.entries(combinedMutants).map(([name, { needs }]) => [name, needs])),
+  scriptDropsLock: 'tallies',
+  staysStuckAfterPowerLoss: 'outage',
+  finishesRecoveryAtStop: 'powerCut',
+  missesYoungSnapshot: 'snapshot',
 };

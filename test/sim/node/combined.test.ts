@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { hunt } from './mutant-run.ts';
 import { long } from '../../support/long-tests.ts';
-import { combinedMutants } from './combined-mutants.ts';
+import { combinedMutants, INGREDIENTS } from './combined-mutants.ts';
 import { patched } from './mutant-loader.ts';
 import { SIMULATION_FLAGS } from '../../check/steps.ts';
 
@@ -29,15 +29,8 @@ void test('workloads and faults in combination, seeds 1 to 10', async () => {
   assert.match(stdout, /^10 seeds of 3 or 5 nodes from 1: 0 failed;.* [1-9]\d* with a journal open;/m);
 });
 
-const MUTANTS = [
-  ...Object.keys(combinedMutants),
-  'scriptDropsLock',
-  'staysStuckAfterPowerLoss',
-  'finishesRecoveryAtStop',
-  'missesYoungSnapshot',
-];
-for (const name of MUTANTS) {
-  void test(`the combined runs catch the wrong product ${name}`, long(name === 'endsTransactionEarly'), async () => {
+for (const name of Object.keys(INGREDIENTS)) {
+  void test(`the combined runs catch the wrong product ${name}`, long(name === 'expiresRefill'), async () => {
     const { caught, output } = await hunt(name, { seed: 1, seeds: 500, words: COMBINED });
     assert.ok(caught, output);
   });

@@ -7,7 +7,7 @@ import { setImmediate } from 'node:timers/promises';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import { runScene as runCentres } from '../link/scene.ts';
 import { drawCombination, drawLinkedCentres, hasDrawn, hasLinkedCentres, nodesOfCombination } from './combination.ts';
-import type { CombinedMutant } from './combined-mutants.ts';
+import type { Ingredient } from './combined-mutants.ts';
 import type { Mutant } from './mutants.ts';
 import { drawPurges } from './purge-swarm.ts';
 import { runScene, type SceneOptions, type SceneResult } from './scene.ts';
@@ -105,7 +105,7 @@ export async function huntSeeds(options: {
   readonly trace: boolean;
   /** Looks with the runs of combination.ts instead of the mutant's own schedule or swarm. */
   readonly combined: boolean;
-  readonly needs?: CombinedMutant['needs'] | undefined;
+  readonly needs?: Ingredient | undefined;
 }): Promise<boolean> {
   const { seed: first, seeds, seconds, mutant, trace, combined, needs } = options;
   const startMs = performance.now();
