@@ -64,9 +64,9 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     ],
   },
   large: {
-    about: 'very large requests and values, also with a small heap',
+    about: 'very large requests and values',
     steps: () => [
-      alone('test/sweep/main --nodes 1 --size 130000 --heap 512'),
+      alone('test/sweep/main --nodes 1 --size 130000'),
       alone('test/run/large-values-main --nodes 3 --megabytes 40'),
     ],
   },

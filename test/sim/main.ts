@@ -51,7 +51,8 @@ const common = { seed: Number(values.seed), seconds: Number(values.seconds), kee
 
 async function run(): Promise<boolean> {
   const { mutant, trace, combined } = values;
-  if (values.slots !== undefined) useSlots(Number(values.slots));
+  const slots = values.slots ?? (mutant === undefined ? undefined : mutantOf(mutant)?.slots);
+  if (slots !== undefined) useSlots(Number(slots));
   const seeds = Number(values.seeds ?? 100);
   if (values.transactions) {
     if (mutant !== undefined) breakProduct(mutant, transactionMutants);

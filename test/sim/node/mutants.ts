@@ -23,6 +23,8 @@ export interface Mutant extends Patch {
   readonly swarm: Partial<Swarm>;
   /** A directed schedule that catches it, instead of runs with faults drawn from seeds. */
   readonly schedule?: ScheduleName;
+  /** The number of slots, if its schedule needs fewer than the product has. */
+  readonly slots?: number;
   /** The first seed from 1 on that catches it; found anew with `npm run sim -- --mutant all --seeds 200`. */
   readonly seed: number;
 }
@@ -227,7 +229,7 @@ export const mutants = {
   },
   locksAnyway: ofTransactions('locksAnyway', 1),
   changesUnderLock: ofTransactions('changesUnderLock', 8),
-  absentIsAborted: ofTransactions('absentIsAborted', 64),
+  absentIsAborted: ofTransactions('absentIsAborted', 8),
   appliesAnyway: ofTransactions('appliesAnyway', 4),
   ignoresMarks: ofTransactions('ignoresMarks', 4),
   movesOnToTheFirst: {
@@ -284,7 +286,7 @@ export const mutants = {
     replace: 'for (const earlier of [])',
     nodes: 3,
     swarm: copying,
-    seed: 2,
+    seed: 13,
   },
   endsMovesAtAMajority: {
     why: 'a move is over when a majority of the new owners has each row, and nobody looks whether the others get it',
@@ -294,7 +296,8 @@ export const mutants = {
     nodes: 3,
     swarm: {},
     schedule: 'lostHints',
-    seed: 7,
+    slots: 256,
+    seed: 1,
   },
   goesOnWithoutManifest: {
     why: 'a node whose disk has refused a named value for good goes on, and never learns a topology again',
@@ -559,7 +562,7 @@ export const mutants = {
     also: { file: 'repl/lease/leaseholder.js', find: 'assert(!isLockedState(before),', replace: 'assert(true,' },
     nodes: 3,
     swarm: { ...together, companies: ['tallies'], thinkMs: 10, runMs: 2_400 },
-    seed: 27,
+    seed: 16,
   },
   opensOnOldRows: {
     why: 'a journal begins on the rows of its writer, whatever the other owners have',

@@ -15,7 +15,7 @@ export const outcomeMutants = {
     file: 'repl/forwarding/tracked-request.js',
     find: 'return id < stamp && stamp <= expiry;',
     replace: 'return id < stamp;',
-    seed: 1,
+    seed: 13,
   },
   commitsUnannounced: {
     why: 'a forwarded transaction commits with locks, and its origin does not know the lane',
