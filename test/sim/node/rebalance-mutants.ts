@@ -51,6 +51,7 @@ export const rebalanceMutants = {
     nodes: 3,
     swarm: {},
     schedule: 'writtenBehindSnapshot',
+    slots: 256,
     seed: 1,
   },
   missesWritesDuringFill: {
@@ -61,6 +62,7 @@ export const rebalanceMutants = {
     nodes: 3,
     swarm: {},
     schedule: 'writtenBehindSnapshot',
+    slots: 256,
     seed: 1,
   },
 } as const satisfies Readonly<Record<string, Mutant>>;
