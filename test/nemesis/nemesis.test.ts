@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 
 import { runProgram } from '../support/redis-process.ts';
+import { long } from '../support/long-tests.ts';
 
 const MAIN = fileURLToPath(new URL('main.js', import.meta.url));
 const DISASTER = fileURLToPath(new URL('disaster.js', import.meta.url));
@@ -18,7 +19,7 @@ void test('three real nodes, killed and stopped under load: every history is lin
   assert.ok(Number(answered) > 500 && Number(answered) > 0.8 * Number(operations), finished.stdout);
 });
 
-void test('a node loses its data: every owner has every key in the end', async () => {
+void test('a node loses its data: every owner has every key in the end', long(), async () => {
   const words = [REPLACE, '--times', '1', '--keys', '5000', '--rate', '300', '--seed', '5'];
   const finished = await runProgram(process.execPath, words, { timeoutMs: 600_000 });
   assert.equal(finished.code, 0, finished.stdout + finished.stderr);
@@ -26,7 +27,7 @@ void test('a node loses its data: every owner has every key in the end', async (
   assert.match(finished.stdout, / 0 replacements left something out/);
 });
 
-void test('a cluster of four is lost, and restored as it was at one moment', async () => {
+void test('a cluster of four is lost, and restored as it was at one moment', long(), async () => {
   const words = [DISASTER, '--nodes', '4', '--into', '1', '--keys', '2000', '--accounts', '50', '--clients', '3'];
   const options = ['--backups', '1', '--interrupt', '--seed', '3'];
   const finished = await runProgram(process.execPath, [...words, ...options], { timeoutMs: 600_000 });

@@ -9,6 +9,7 @@ import { after, test } from 'node:test';
 import { RawClient } from '../support/raw-client.ts';
 import { RespError, RespSimple, type RespValue } from '../support/resp-decoder.ts';
 import { KVORUM_MAIN, type ServerProcess, startKvorum, type StartOptions } from '../support/server-process.ts';
+import { long } from '../support/long-tests.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'kvorum-backup-'));
 const servers: ServerProcess[] = [];
@@ -234,7 +235,7 @@ test('a damaged backup is refused with file and offset, and nothing is left of t
   await runs(['restore', backup, '--dir', target]);
 });
 
-test('BGSAVE keeps as many checkpoints as it is told, and tells how it went', async () => {
+test('BGSAVE keeps as many checkpoints as it is told, and tells how it went', long(), async () => {
   const server = await start({ directory: join(root, 'saves'), flags: ['--checkpoint-keep', '2'] });
   const client = await clientOf(server);
   const checkpoints = join(root, 'saves', 'checkpoints');

@@ -15,6 +15,8 @@ import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
+import { long } from '../support/long-tests.ts';
+import { needs } from '../support/programs.ts';
 
 export const RELEASES: readonly string[] = ['967697f', 'f7e18b6', '9acbb08'];
 
@@ -49,4 +51,9 @@ export function releasedMain(release: string, copy = ''): string {
   const directory = join(PROGRAMS, release, copy);
   unpack(release, 'kvorum-0.1.0.tgz', directory);
   return join(directory, 'package/dist/src/main.js');
+}
+
+/** Options for a test with a running cluster of this release. `npm test` runs it for the oldest and the newest one. */
+export function optionsFor(release: string): { readonly skip: string | false } {
+  return { skip: long(release === RELEASES[0] || release === RELEASES.at(-1)).skip || needs('tar').skip };
 }

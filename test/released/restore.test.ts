@@ -6,11 +6,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { startCluster } from '../support/cluster-process.ts';
-import { needs } from '../support/programs.ts';
 import { runProgram } from '../support/redis-process.ts';
 import { KVORUM_MAIN, startKvorum } from '../support/server-process.ts';
 import { readContents } from './contents.ts';
-import { linesOf, releasedMain, unpack } from './release.ts';
+import { linesOf, optionsFor, releasedMain, unpack } from './release.ts';
 
 /** The releases that have `kvorum backup --cluster`. */
 const RELEASES = ['f7e18b6', '9acbb08'];
@@ -25,7 +24,7 @@ async function runs(main: string, ...words: string[]): Promise<string> {
 }
 
 for (const release of RELEASES) {
-  test(`a backup of ${release} is restored into two nodes, in two parts`, needs('tar'), async () => {
+  test(`a backup of ${release} is restored into two nodes, in two parts`, optionsFor(release), async () => {
     const main = releasedMain(release, 'restore');
     const place = join(root, release, 'backups');
     unpack(release, 'stopped.tar.gz', join(root, release));

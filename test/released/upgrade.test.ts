@@ -2,13 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { needs } from '../support/programs.ts';
 import { KVORUM_MAIN } from '../support/server-process.ts';
-import { releasedMain, RELEASES } from './release.ts';
+import { optionsFor, releasedMain, RELEASES } from './release.ts';
 import { upgrade } from './upgrade.ts';
 
 for (const release of RELEASES) {
-  test(`a cluster of ${release} is upgraded under load`, needs('tar'), async (context) => {
+  test(`a cluster of ${release} is upgraded under load`, optionsFor(release), async (context) => {
     const outcome = await upgrade([releasedMain(release), KVORUM_MAIN]);
     context.diagnostic(JSON.stringify(outcome));
     assert.deepEqual(outcome.problems, []);

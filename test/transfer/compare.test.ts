@@ -9,6 +9,7 @@ import { needs } from '../support/programs.ts';
 import { type Finished, runProgram } from '../support/redis-process.ts';
 import { KVORUM_MAIN, startKvorum } from '../support/server-process.ts';
 import { ask, askAll, assignSlots, type At, meet, owned, SlotMove, startClusterNode } from './replication-support.ts';
+import { long } from '../support/long-tests.ts';
 
 function kvorum(...words: readonly string[]): Promise<Finished> {
   return runProgram(process.execPath, [KVORUM_MAIN, ...words]);
@@ -53,7 +54,7 @@ test('a Redis Cluster is compared with all its masters, on either side', needs('
   assert.match(await compare(first, node), /^kvorum compare: .*\nexit 1$/);
 });
 
-test('a node of Kvorum stands for its whole cluster, also at its shard port', async (context) => {
+test('a node of Kvorum stands for its whole cluster, also at its shard port', long(), async (context) => {
   const started = startCluster({ nodes: 2, flags: ['--replicas', '1'] });
   const [cluster, empty] = await Promise.all([started, owned(context, startKvorum())]);
   context.after(() => cluster.stop());

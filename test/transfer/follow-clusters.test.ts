@@ -27,6 +27,7 @@ import {
   untilCaughtUp,
   untilField,
 } from './replication-support.ts';
+import { long } from '../support/long-tests.ts';
 
 /** The slot of the tag {b}, which the first of two masters has. The second one has that of {a}. */
 const SLOT = slotOf(Buffer.from('b'), 0, 1);
@@ -166,7 +167,7 @@ describe('REPLICAOF and clusters', { ...needs('redis-server'), concurrency: 3 },
     assert.equal(await ask(back, 'GET', 'mine'), '1');
   });
 
-  test('random commands, seed 2: three nodes hold what the replicas of a resharding cluster hold', () =>
+  test('random commands, seed 2: three nodes hold what the replicas of a resharding cluster hold', long(), () =>
     runDifferential({
       program: 'redis-server',
       shape: 'cluster',
@@ -174,5 +175,6 @@ describe('REPLICAOF and clusters', { ...needs('redis-server'), concurrency: 3 },
       seed: 2,
       phases: ['pause'],
       commands: 600,
-    }));
+    }),
+  );
 });
