@@ -9,6 +9,7 @@ import type { RowCopies } from './row-copies.ts';
 import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import type { PromiseTable } from '../register/promise-table.ts';
 import type { Entry } from './journal-state.ts';
 
 /**
@@ -21,6 +22,8 @@ export type Blocker = 'lacking' | Promise<void>;
 export interface EntryRowsDeps {
   readonly rows: OwnerRows;
   readonly copies: RowCopies | undefined;
+  /** Undefined in a tool, which promises nothing. */
+  readonly promises: Pick<PromiseTable, 'noteVersion'> | undefined;
   /** Whether this replica stores the slot's rows. */
   isThere(slot: number): boolean;
 }
@@ -68,6 +71,8 @@ export class EntryRows {
     }
     const record = base === undefined ? undefined : copies?.recordOf(row, version, value as Uint8Array);
     rows.apply(version, state, record, from);
+    // An entry is promised only in its journal's home slot, but a flush marker must outbid the rows of every slot.
+    this.deps.promises?.noteVersion(slotOfRow(row), version);
     copies?.taken(row);
     return undefined;
   }

@@ -17,6 +17,7 @@ import { lookup } from '../../engine/store.ts';
 import type { Acceptor } from '../register/acceptor.ts';
 import { type JournalCopy, JournalRecall } from './journal-recall.ts';
 import type { Waiter } from './waiting-line.ts';
+import type { PromiseTable } from '../register/promise-table.ts';
 import type { MarkApply } from './mark-apply.ts';
 import { isMarkRow, journalRowOf, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { OwnerAnswer } from '../register/owner-message.ts';
@@ -29,6 +30,7 @@ export interface RecallDeps {
   readonly rows: OwnerRows;
   readonly marks: MarkApply;
   readonly acceptor: Acceptor;
+  readonly promises: PromiseTable;
   readonly copies: RowCopies | undefined;
   /** Whether the replica cannot write, because the engine refuses writes or the replica is closed. */
   isStopped(): boolean;

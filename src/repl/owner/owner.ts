@@ -232,6 +232,7 @@ export class Owner {
       copies: this.copies,
       marks: this.marks,
       acceptor: this.acceptor,
+      promises: this.promises,
       isStopped: () => this.isClosed || store.refusal !== undefined,
       isThere,
       whenDurable,

@@ -126,7 +126,12 @@ export class BackupRows {
     sink: RowSink,
   ): Promise<void> {
     const { store, state, rows } = await this.openScratch();
-    const journal = new EntryRows({ rows: this.newOwnerRows(store, state), copies: undefined, isThere: () => true });
+    const journal = new EntryRows({
+      rows: this.newOwnerRows(store, state),
+      copies: undefined,
+      promises: undefined,
+      isThere: () => true,
+    });
     for (const entry of entries) {
       for (let blocker = journal.write(entry); blocker !== undefined; blocker = journal.write(entry)) {
         if (blocker === 'lacking')
