@@ -46,7 +46,7 @@ const replicationLayers: readonly (readonly string[])[] = [
   ['register'],
   ['owner', 'lineage', 'topology'],
   ['coordinator'],
-  ['transactions', 'eventual', 'feeds'],
+  ['transactions', 'eventual', 'feeds', 'batch'],
   ['lease', 'forwarding', 'reads'],
   ['repair', 'recovery'],
   ['purge', 'moves'],

@@ -116,6 +116,14 @@ export const busMethod = {
   SYSTEM_STAMPS: 154,
   /** Asks a member that is about to be removed to take no more writes that only it would store. */
   LEAVE: 168,
+  /** Reads and claims the keys of a batch of pipelined commands. */
+  CLAIM: 176,
+  /** Accepts the writes of a batch, and releases its claims. */
+  COMMIT: 177,
+  /** Runs commands of a batch on the receiver's copy of a large collection, without storing the result. */
+  EVALUATE: 178,
+  /** Asks the coordinator of some keys to publish the keyspace events of a batch. */
+  BATCH_EVENTS: 179,
 } as const;
 
 /** The method of a successful answer. */

@@ -267,7 +267,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
    * far behind and the other replicas can do without it. Hints and anti-entropy later bring it up to date.
    */
   private takes(method: number, bytes: number): boolean {
-    if (method !== busMethod.OWNER) return true;
+    if (method !== busMethod.OWNER && method !== busMethod.CLAIM) return true;
     if (this.backlog.isFull && this.owner.canSpare(this)) return false;
     this.backlog.sent(MESSAGE_HEADER_BYTES + bytes);
     return true;

@@ -21,7 +21,7 @@ const FIRST_RELEASE = {
   leases: 'f7e18b6',
   /** Understands the flags on requests at levels below quorum: repl/handoff/parked-writes.ts. */
   'eventual-requests': '9acbb08',
-  /** Serves the requests of a series in order, which keeps the order of a pipeline: repl/register/owner-codec.ts. */
+  /** Serves the requests of a series in order, which 9acbb08 needs for its pipelines: repl/register/owner-codec.ts. */
   series: '9acbb08',
   /** Records links and answers OUTCOME: repl/forwarding/outcomes.ts. */
   'write-outcomes': '9acbb08',
@@ -59,6 +59,8 @@ const FIRST_RELEASE = {
   machines: '9acbb08',
   /** Answers LEAVE: repl/topology/leaving.ts. */
   leaving: 'next',
+  /** Takes part in batches of pipelined commands: repl/batch/. */
+  claims: 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;

@@ -91,3 +91,7 @@ export function discardStreams(reply: unknown): void {
   if (reply instanceof StreamedBulk) reply.close();
   else if (Array.isArray(reply)) for (const each of reply) if (each instanceof StreamedBulk) each.close();
 }
+
+export function hasStreams(reply: unknown): boolean {
+  return reply instanceof StreamedBulk || (Array.isArray(reply) && reply.some((each) => each instanceof StreamedBulk));
+}

@@ -104,7 +104,7 @@ export class ClusterRows {
   readonly forwarder: Forwarder;
   private readonly options: ClusterRowsOptions;
   private readonly ledger = new Ledger();
-  private readonly outcomes: Outcomes;
+  readonly outcomes: Outcomes;
   private readonly lostWrites: LostWrites;
 
   constructor(options: ClusterRowsOptions) {
@@ -269,7 +269,6 @@ export class ClusterRows {
       actor: identity.actor,
       takesDirect: (member) =>
         config.get('cluster-direct-changes') && keeper.isHealthy(member) && keeper.supports(member, 'fast-path'),
-      takesSeries: (member) => keeper.supports(member, 'series'),
       links: this.outcomes.links,
       keepHint: this.keepHint,
       giveUp: (target, slot) => this.repair.suspect(target, [slot]),

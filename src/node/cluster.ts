@@ -54,6 +54,8 @@ import type { Entry } from '../repl/topology/topology-join.ts';
 import { busAddress, TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import { ceilingVersion } from '../keyspace/versions/version.ts';
 import { spreadTopology } from '../repl/topology/topology-spread.ts';
+import { newBatches, serveBatches } from './cluster-batches.ts';
+import type { BatchProposer } from '../repl/batch/batch-proposer.ts';
 
 /** How long a stopping node may take to finish the changes that it coordinates, and how often it checks. */
 const FINISH_TIMEOUT_MS = 1_000;
@@ -88,6 +90,7 @@ export class NodeCluster {
   readonly coordinator: Coordinator;
   private readonly endpoint: OwnerEndpoint;
   readonly rows: ClusterRows;
+  private readonly batches: BatchProposer;
   readonly reach: ShardReach;
   readonly systemStamps: SystemStamps;
   /** Sends a request of the web console to another member. */
@@ -229,6 +232,7 @@ export class NodeCluster {
       },
       outdated: () => this.outdated(),
     });
+    this.batches = newBatches(options, this.rows, { view: keeper, bus: this.bus, interest: this.news.interest });
     const { coordinator, endpoint, owner } = this.rows;
     server.repair = this.rows.repair;
     this.owner = owner;
@@ -396,6 +400,7 @@ export class NodeCluster {
     else this.membership.leave();
     this.leases?.close();
     await turnEnd(env.timers);
+    this.batches.close();
     this.rows.recovery.close();
     this.rows.runs.close();
     this.reach.close();
@@ -435,11 +440,11 @@ export class NodeCluster {
     await this.finished();
   }
 
-  /** Waits until no forwarded write is in progress here, or until FINISH_TIMEOUT_MS has passed. */
+  /** Waits until no forwarded write or batch is in progress here, or until FINISH_TIMEOUT_MS has passed. */
   private async finished(): Promise<void> {
     const { coordinator, forwardServer } = this;
     const untilMs = coordinator.nowMs() + FINISH_TIMEOUT_MS;
-    while (forwardServer.pending > 0 && coordinator.nowMs() < untilMs) {
+    while (forwardServer.pending + this.batches.pending > 0 && coordinator.nowMs() < untilMs) {
       await sleep(this.options.env.timers, FINISH_POLL_MS);
     }
   }
@@ -455,6 +460,7 @@ export class NodeCluster {
     const { keeper: view, owner } = this;
     rows.sole = new SoleReplica({ server, view, levels: rows.levels, owner, coordinator, interest: news.interest });
     this.leases = this.newLeases();
+    serveBatches(calls, this.batches, rows);
     connectPubSub({ server, keeper: this.keeper, bus: this.bus, calls });
     connectMachineEvents(server, this.keeper, calls);
     rows.transactions.tellAffinity = (to, notice) => calls.tell(this.keeper.nameOf(to), busMethod.AFFINITY, notice);
@@ -547,6 +553,7 @@ export class NodeCluster {
       forwarder,
       levelRun,
       pending: this.rows.pendingRun,
+      batches: this.batches,
       transfers,
       streams,
       lists: new RowLists({

@@ -226,6 +226,10 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     this.awaited = 'parked';
   }
 
+  get hasMoreInput(): boolean {
+    return this.parser.heldBytes > 0;
+  }
+
   get isOpen(): boolean {
     return !this.isClosing();
   }

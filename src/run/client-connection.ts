@@ -24,6 +24,8 @@ export interface ClientConnection {
   readonly certificate?: { readonly CN: string | undefined; readonly URI: string | undefined } | undefined;
   /** Whether a reply may be a `StreamedBulk`. */
   readonly takesStreams?: boolean;
+  /** Whether input has arrived behind the running command. */
+  readonly hasMoreInput?: boolean;
   /** Encodes a part of a long reply ahead of time. Only a connection that speaks RESP has it. */
   readonly encode?: (replies: readonly Reply[], protocol: 2 | 3) => Uint8Array[];
   /** Applies from the next reply on, including that of the running command. */

@@ -16,7 +16,7 @@ import { decodeRowState } from '../keyspace/state/row-state.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
 import { SessionToken } from '../repl/eventual/session-token.ts';
 import type { View } from '../keyspace/rows/view.ts';
-import { orderOf } from '../run/cluster/pipeline-order.ts';
+import { orderOf } from '../run/cluster/pipeline/pipeline-order.ts';
 import type { Args } from '../commands/args.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError, wrongArity } from '../commands/errors.ts';

@@ -6,7 +6,6 @@
 import { allCommands } from '../../src/server/all-commands.ts';
 import { Args } from '../../src/commands/args.ts';
 import { Client } from '../../src/run/client.ts';
-import { HiddenRows } from '../../src/repl/owner/hidden-rows.ts';
 import { RemoteStreams } from '../../src/run/cluster/remote-streams.ts';
 import { ClusterRun } from '../../src/run/cluster/cluster-run.ts';
 import { whenSettled } from '../../src/run/pending-reply.ts';
@@ -182,7 +181,7 @@ export class FakeNode {
       whenDurable: (_sequence: number, run: () => void) => run(),
       baseFor: () => undefined,
       fetchBase: () => undefined,
-      proposals: { promise: () => undefined, conclude: () => undefined, hidden: new HiddenRows() },
+      proposals: { promise: () => undefined, conclude: () => undefined },
       refusesAll: () => false,
       whole: (_row: RowName, state: Uint8Array) => state,
     };

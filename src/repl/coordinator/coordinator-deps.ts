@@ -75,7 +75,7 @@ export interface CoordinatorOwner {
   baseFor(row: RowName, ballot: Version, wanted: Wanted): Held<Uint8Array> | undefined;
   /** Reads the row from disk if `baseFor` has just failed for lack of it, and otherwise returns undefined. */
   fetchBase(row: RowName): Promise<void> | undefined;
-  readonly proposals: Pick<OwnProposals, 'promise' | 'conclude' | 'hidden'>;
+  readonly proposals: Pick<OwnProposals, 'promise' | 'conclude'>;
   /** Whether the local replica refuses the ballot for all rows of the slot. The other replicas then probably do too. */
   refusesAll(slot: number, ballot: Version): boolean;
 }
@@ -122,11 +122,6 @@ export interface CoordinatorOptions {
   >;
   /** Whether the member's current process is known to support the fast path. By default no member is. */
   readonly takesDirect?: (member: MemberId) => boolean;
-  /**
-   * Whether the member is known to support series: pipelined requests in one message that must take effect in order. By
-   * default no member is.
-   */
-  readonly takesSeries?: (member: MemberId) => boolean;
   /**
    * Records which writes each proposal of this node contains, so that a node that lost the answer to a forwarded write
    * can find out whether it took effect.

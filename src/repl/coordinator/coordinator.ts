@@ -42,7 +42,6 @@ import {
   type ReadDone,
   type RowChange,
   type RowTask,
-  type SeriesRead,
 } from './row-tasks.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
@@ -236,7 +235,6 @@ export class Coordinator {
       giveUp,
       counts: this.counts,
       takesDirect: options.takesDirect ?? (() => false),
-      takesSeries: options.takesSeries ?? (() => false),
       answerOf: (from, outcome) => this.asks.answerOf(from, outcome),
       ask: (asked, to) => this.askForChange(asked, to),
       answered: (from, asked, answer) => this.answeredChange(from, asked, answer),
@@ -439,7 +437,8 @@ export class Coordinator {
     this.carryOut(this.register.step({ kind: 'submit', row, change, deadlineMs }, nowMs));
   }
 
-  private mayBegin(nowMs: number): boolean {
+  /** Whether this node may start a write. */
+  mayBegin(nowMs: number): boolean {
     return this.isReady && nowMs >= this.beginsAtMs;
   }
 
@@ -453,11 +452,10 @@ export class Coordinator {
 
   /**
    * Reads the row at a quorum, without resolving a transaction's lock on it. Commands use reads/row-reader.ts instead,
-   * which resolves locks. Returns false, with no effect, if the read is pipelined behind another (`task.follows`) and
-   * cannot be sent directly after it in the same message.
+   * which resolves locks.
    */
-  read(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
-    return this.reads.start(row, elements, deadlineMs, done, task);
+  read(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone): void {
+    this.reads.start(row, elements, deadlineMs, done);
   }
 
   /**
@@ -592,6 +590,18 @@ export class Coordinator {
     if (!isDelta(request.value)) this.deliver(to, request, priority.REPAIR, answered);
     else if (this.isClosed) answered(REFUSED);
     else this.catchUp.deliver(to, request, answered);
+  }
+
+  /** Brings a chosen write to a replica that has missed it: at once if possible, and otherwise as a hint. */
+  deliverChosen(target: MemberId, request: AcceptRequest<Uint8Array>): void {
+    const { row, ballot } = request;
+    if (!this.view.isHealthy(target)) this.missed.repair(target, request);
+    else {
+      this.deliver(target, request, priority.CLIENT, ({ kind }) => {
+        if (kind === 'conflict') this.missed.refused({ target, row, ballot, sinceMs: this.nowMs() });
+        else if (kind !== 'accepted') this.missed.repair(target, request);
+      });
+    }
   }
 
   /**

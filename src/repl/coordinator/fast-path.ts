@@ -14,14 +14,6 @@
  * coordinator, and no other node can then write it directly. A row becomes reserved when direct writes of it collide,
  * and stays reserved until its coordinator makes a direct write to it.
  *
- * Pipelined direct writes of one client form a *series* if they are adjacent in the messages to the same replicas. Each
- * write of a series takes effect when the first remote replica accepts it. Three rules keep the writes in order:
- * 1. A replica accepts a write of a series only if it has just accepted the previous one.
- * 2. This node hides a write's row from readers until the write has ended (owner/hidden-rows.ts). So a reader that has
- *    seen a later write cannot find a majority with the old value of an earlier one.
- * 3. `RegisterCore` never runs a write of a series again (`RunOnce`). If one fails, the client's connection restarts it
- *    in pipeline order (run/cluster/pipeline-order.ts).
- *
  * Invariants:
  * - A row has a write in progress here or in `RegisterCore`, never in both.
  * - This node accepts its own direct write only after another replica has accepted it, because until then only this
@@ -42,7 +34,7 @@ import { Miss } from '../../keyspace/rows/miss.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import { type BallotCache, isOld } from '../register/ballot-cache.ts';
 import { RowTable } from '../register/row-table.ts';
-import { ACCEPTED_BYTES, markFollowing } from '../register/owner-codec.ts';
+import { ACCEPTED_BYTES } from '../register/owner-codec.ts';
 import { isInSystem, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { OwnerAnswer } from '../register/owner-message.ts';
 import { tallyOf } from '../register/quorum.ts';
@@ -53,7 +45,7 @@ import type { CoordinatorBus, CoordinatorOptions, CoordinatorOwner, CoordinatorV
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import type { MissedWrites } from './missed-writes.ts';
 import { type AnsweredChange, type AskedChange, REFUSED, UNSENT } from './owner-asks.ts';
-import { type DirectTask, learnersOf, type RowTask, RunOnce, type Whole } from './row-tasks.ts';
+import { type DirectTask, learnersOf, type RowTask, type Whole } from './row-tasks.ts';
 import { NO_ATTEMPT, BatchRoute, Proposal, ProposalBatch, BatchBundle, type BatchListener } from './proposal-batch.ts';
 
 const ACCEPTED = { kind: 'accepted' } as const;
@@ -77,7 +69,6 @@ export interface FastPathOptions {
   /** Counters for INFO. */
   readonly counts: { collisions: number };
   takesDirect(member: MemberId): boolean;
-  takesSeries(member: MemberId): boolean;
   /** Converts the outcome of a bus request into the replica's answer. */
   answerOf(from: MemberId, outcome: BusOutcome): Answer;
   /** Sends the request of a write that `RegisterCore` has taken over. */
@@ -128,11 +119,8 @@ export class FastPath implements BatchListener {
    */
   proposeDirect(row: RowName, task: DirectTask, change: RowTask, deadlineMs: number, nowMs: number): boolean {
     const { register, owner } = this.options;
-    if (task.follows !== undefined && this.batch?.last?.direct !== task.follows) return false;
     const route = this.routeFor(row, deadlineMs, nowMs);
     if (route === undefined || !(route.isDirect ??= this.isDirect(route)) || this.isAtWork(row)) return false;
-    const before = task.follows === undefined ? undefined : this.endOfSeries(task.follows, route);
-    if (before === undefined && task.follows !== undefined) return false;
     const ballot = register.newBallot();
     // A write with `learners` was forwarded by a replica that could not write the row directly. There are two possible
     // causes. If the row is reserved, that is, the replicas have promised its next ballot to this node, this node
@@ -152,30 +140,8 @@ export class FastPath implements BatchListener {
     proposal.builtOn = held.version;
     owner.proposals.promise(row, ballot);
     route.batch.writeRequest(proposal);
-    if (before !== undefined) this.joinSeries(before, proposal);
     this.addToBatch(proposal);
     return true;
-  }
-
-  /**
-   * Checks whether a pipelined write can be sent directly after its predecessor `task`, in the same messages to the
-   * same replicas, which keeps the two in order. Returns the predecessor's proposal if so, and otherwise undefined.
-   */
-  private endOfSeries(task: object, route: BatchRoute): Proposal | undefined {
-    const { last } = route.batch;
-    if (last?.direct !== task || last.attempt !== NO_ATTEMPT || !route.isSameAs(last.route)) return undefined;
-    route.takesSeries ??= route.bundles.filter(({ owner }) => !this.options.takesSeries(owner)).length === 0;
-    return route.takesSeries ? last : undefined;
-  }
-
-  private joinSeries(before: Proposal, proposal: Proposal): void {
-    before.isInSeries = proposal.isInSeries = true;
-    before.hidden = this.options.owner.proposals.hidden.hide(before.row);
-    markFollowing(proposal.route.batch.bytes, proposal.start);
-  }
-
-  private showRow({ hidden }: Proposal): void {
-    if (hidden !== undefined) this.options.owner.proposals.hidden.show(hidden);
   }
 
   /**
@@ -471,7 +437,6 @@ export class FastPath implements BatchListener {
     this.remove(proposal);
     this.options.register.release();
     this.options.onChangeEnded();
-    this.showRow(proposal);
   }
 
   /**
@@ -498,8 +463,6 @@ export class FastPath implements BatchListener {
   private moveToCore(proposal: Proposal, nowMs: number): void {
     if (proposal.attempt !== NO_ATTEMPT) return;
     this.remove(proposal);
-    if (proposal.isInSeries)
-      proposal.change = new RunOnce(proposal.change, proposal.direct as DirectTask, () => this.showRow(proposal));
     proposal.attempt = this.options.register.adopt(proposal, nowMs);
     // If another write is waiting for this row, start it at the end of the tick rather than now. The caller may be
     // about to submit a write of the same row to `RegisterCore`.

@@ -212,7 +212,7 @@ export class MissedWrites {
     );
   }
 
-  /** Read repair of a large collection: stores a hint for `target`, which is behind this chosen version. */
+  /** Stores a hint for `target`, which is behind this chosen version. */
   repair(target: MemberId, { row, ballot, value }: AcceptRequest<Uint8Array>): void {
     this.options.keepHint(target, row, ballot, kept(value));
   }

@@ -9,7 +9,6 @@ import { busMethod } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
 import type { DurableGroup } from '../owner/durable-answers.ts';
-import type { HiddenRow } from '../owner/hidden-rows.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import { acceptLength, writeAccept } from '../register/owner-codec.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -52,12 +51,6 @@ export class Proposal
    * write.
    */
   builtOn: Version | undefined = undefined;
-  /**
-   * Whether the write belongs to a series: pipelined writes of one client that must take effect in order. Except for
-   * the last write of a series, the row is hidden from readers until the write ends (see `hidden`).
-   */
-  isInSeries = false;
-  hidden: HiddenRow | undefined = undefined;
   /** The position of the encoded request in the batch's bytes. */
   start = 0;
   end = 0;
@@ -129,24 +122,12 @@ export class BatchRoute {
   readonly bundles: readonly BatchBundle[];
   /** Whether every remote replica supports direct writes and forms a majority with this node. Computed on first use. */
   isDirect: boolean | undefined = undefined;
-  /**
-   * Whether every remote replica supports series, that is, pipelined writes that must take effect in order. Computed on
-   * first use.
-   */
-  takesSeries: boolean | undefined = undefined;
 
   constructor(batch: ProposalBatch, owners: Owners, bundles: readonly BatchBundle[]) {
     this.batch = batch;
     this.owners = owners;
     this.tally = tallyOf(owners);
     this.bundles = bundles;
-  }
-
-  /** Whether both routes lead to the same remote replicas, through the same messages. */
-  isSameAs({ bundles }: BatchRoute): boolean {
-    if (bundles.length !== this.bundles.length) return false;
-    for (let i = 0; i < bundles.length; i++) if (!this.bundles.includes(bundles[i] as BatchBundle)) return false;
-    return true;
   }
 }
 
@@ -160,11 +141,6 @@ export class ProposalBatch implements DurableGroup {
   bytes: Uint8Array;
   private end = 0;
   private count = 0;
-  /**
-   * The proposal that was added to the batch last. It is undefined while the batch is empty, and once the batch is
-   * closed.
-   */
-  last: Proposal | undefined = undefined;
   /** The proposals that the local replica accepted before they were sent to the remote replicas. */
   readonly taken: Proposal[] = [];
   /** For each remote replica, the requests that are sent to it as one message. */
@@ -214,7 +190,6 @@ export class ProposalBatch implements DurableGroup {
     for (let i = 0; i < bundles.length; i++) (bundles[i] as BatchBundle).include(proposal, this.end, proposal.end);
     this.end = proposal.end;
     this.count++;
-    this.last = proposal;
   }
 
   /**
@@ -224,7 +199,6 @@ export class ProposalBatch implements DurableGroup {
   close(): void {
     if (this.isOpen) this.bytes = this.end === 0 ? EMPTY : pooledCopy(this.bytes, 0, this.end);
     this.isOpen = false;
-    this.last = undefined;
   }
 }
 

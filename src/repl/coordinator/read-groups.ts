@@ -8,14 +8,8 @@
  *
  * This is the most frequent case of register/read-core.ts, with the same messages but without its per-read bookkeeping.
  *
- * Pipelined reads of one client form a *series* if they are adjacent in one group. The other replica answers a read of
- * a series only if it has just answered the previous one. If the local copy has the reported version both before the
- * request and after the answer, then a majority had that version when the other replica answered. The read takes effect
- * at that moment. Otherwise the read and all later ones in the series end with `collided`, and the caller must repeat
- * them. Only the first read of a series may fall back to `ReadCore`.
- *
  * Invariants:
- * - A read ends here exactly once: with `done`, with `collided`, or by falling back to `ReadCore` (`left`).
+ * - A read ends here exactly once: with `done`, or by falling back to `ReadCore` (`left`).
  * - A read joins only a group that has not been sent, so both replicas are consulted after the read began.
  */
 
@@ -30,7 +24,6 @@ import {
   digestRequestLength,
   encodeRequest,
   isDigestOf,
-  markFollowing,
   writeDigestRequest,
 } from '../register/owner-codec.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
@@ -38,10 +31,9 @@ import { tallyOf } from '../register/quorum.ts';
 import { MAX_READS } from '../register/read-core.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import type { Held } from '../register/register-deps.ts';
-import { equalVersions } from '../../keyspace/versions/version.ts';
 import type { CoordinatorBus, CoordinatorOwner, CoordinatorView } from './coordinator-deps.ts';
 import type { OwnerRanking } from './owner-ranking.ts';
-import { type ElementsSent, type ReadDone, readOutcome, type SeriesRead } from './row-tasks.ts';
+import { type ElementsSent, type ReadDone, readOutcome } from './row-tasks.ts';
 
 /** A quorum read of a row. */
 export interface Read {
@@ -71,7 +63,6 @@ export interface ReadGroupsOptions {
   readonly bus: Pick<CoordinatorBus, 'sendTogether'>;
   readonly owner: Pick<CoordinatorOwner, 'answerNow' | 'isDurable'>;
   readonly ranking: OwnerRanking;
-  takesSeries(member: MemberId): boolean;
   nowMs(): number;
   /** Called when `ReadGroups.wakeAtMs` may have changed, so that the caller can reset its timer. */
   waits(): void;
@@ -94,13 +85,6 @@ class GroupedRead implements Read {
   sequence = 0;
   /** Receives the remote replica's answer if that arrives after the read has fallen back to `ReadCore`. */
   ended: Ended | undefined = undefined;
-  task: SeriesRead | undefined = undefined;
-  /**
-   * A series is a run of pipelined reads that must take effect in order. `isFollowing` says whether this read follows
-   * another one in a series, and `next` is the read that follows this one.
-   */
-  isFollowing = false;
-  next: GroupedRead | undefined = undefined;
 
   constructor(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone) {
     this.row = row;
@@ -124,11 +108,6 @@ class ReadGroup extends Bundle {
   readonly reads: (GroupedRead | undefined)[] = [];
   length = 0;
   isTimed = false;
-  /**
-   * Whether the remote replica supports series, that is, pipelined reads that must take effect in order. It is
-   * undefined until a read first asks to join a series.
-   */
-  takesSeries: boolean | undefined = undefined;
   private isSealed = false;
   private readonly groups: ReadGroups;
 
@@ -164,11 +143,9 @@ class ReadGroup extends Bundle {
 
   writePayload(into: Uint8Array, start: number): void {
     let at = start;
-    for (const { row, isFollowing } of this.reads as readonly GroupedRead[]) {
+    for (const { row } of this.reads as readonly GroupedRead[]) {
       writeU32(into, at, digestRequestLength(row));
-      const request = at + REQUEST_HEADER;
-      at = writeDigestRequest(into, request, row);
-      if (isFollowing) markFollowing(into, request);
+      at = writeDigestRequest(into, at + REQUEST_HEADER, row);
     }
   }
 
@@ -187,12 +164,6 @@ class ReadGroup extends Bundle {
  * read goes to `ReadCore` instead.
  */
 const MAX_NAME_BYTES = 1_024;
-
-/**
- * A batch with pipelined reads that must take effect in order waits this many times longer than usual for the remote
- * replica. A timeout is costly for such reads, because all but the first must start again.
- */
-const SERIES_DELAY_FACTOR = 4;
 
 export class ReadGroups {
   /** The number of unfinished reads in groups. */
@@ -215,44 +186,23 @@ export class ReadGroups {
 
   /**
    * Adds a quorum read to one of this tick's batches. Returns false, with nothing sent, if the read needs the general
-   * path (`ReadCore`). Also returns false if the read is pipelined behind another (`task.follows`) and cannot be placed
-   * directly after it.
+   * path (`ReadCore`).
    */
-  add(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
+  add(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone): boolean {
     const { view, owner } = this.options;
     if (this.pending >= MAX_READS || row.length > MAX_NAME_BYTES) return false;
     const owners = view.owners(slotOfRow(row));
     const epoch = view.topology?.epoch ?? 0;
-    const follows = task?.follows;
-    const group = follows === undefined ? this.groupFor(owners, epoch) : this.groupBehind(follows, owners, epoch);
+    const group = this.groupFor(owners, epoch);
     if (group === undefined || deadlineMs <= group.openedMs) return false;
-    const before = follows === undefined ? undefined : group.reads.at(-1);
     const read = new GroupedRead(row, elements, deadlineMs, done);
     const request = { kind: 'read', row, digest: false, byReference: elements === 'none' } as const;
     const own = owner.answerNow(request, group.epoch, read);
     if (own?.kind !== 'held') return false;
     read.own = own;
-    read.task = task;
-    read.isFollowing = before !== undefined;
-    if (before !== undefined) before.next = read;
     group.include(read);
     this.pending++;
     return true;
-  }
-
-  /**
-   * Finds the batch for a pipelined read, which must be sent directly after its predecessor `task`. Returns the unsent
-   * batch that ends with `task`, provided that its remote replica supports ordered reads and forms a quorum of `owners`
-   * with this node. Otherwise returns undefined.
-   */
-  private groupBehind(task: object, owners: Owners, epoch: number): ReadGroup | undefined {
-    const group = this.open.find(({ reads }) => reads.at(-1)?.task === task);
-    if (group?.takes(epoch) !== true) return undefined;
-    const tally = tallyOf(owners);
-    const own = tally.bitOf(this.options.view.self);
-    if (own === 0 || !tally.isQuorum(own | tally.bitOf(group.owner)) || tally.isQuorum(own)) return undefined;
-    group.takesSeries ??= this.options.takesSeries(group.owner);
-    return group.takesSeries ? group : undefined;
   }
 
   private groupFor(owners: Owners, epoch: number): ReadGroup | undefined {
@@ -291,8 +241,7 @@ export class ReadGroups {
     this.routes = undefined;
     if (group.count === 0) return;
     group.sentMs = this.options.nowMs();
-    const factor = group.takesSeries === true ? SERIES_DELAY_FACTOR : 1;
-    group.dueMs = group.sentMs + factor * this.options.ranking.hedgeAfterMs([group.owner]);
+    group.dueMs = group.sentMs + this.options.ranking.hedgeAfterMs([group.owner]);
     this.sent.push(group);
     this.wakeAtMs = Math.min(this.wakeAtMs, group.dueMs);
     this.options.waits();
@@ -311,35 +260,13 @@ export class ReadGroups {
       return;
     }
     const isAgreed = isAnswer && isDigestOf(outcome.message, own.version) && owner.isDurable(read.sequence);
-    if (isAgreed && (!read.isFollowing || this.isStillHeld(read, own, group.epoch))) {
+    if (isAgreed) {
       this.forget(read);
       read.done(readOutcome(own.version, own.value, read.elements));
-      if (read.next !== undefined && read.task?.isAnswered !== true) this.drop(read.next);
     } else this.leave(group, read, (ended) => ended(outcome));
   }
 
-  private isStillHeld(read: GroupedRead, { version }: Held<Uint8Array>, epoch: number): boolean {
-    const now = this.options.owner.answerNow({ kind: 'read', row: read.row, digest: true }, epoch, read);
-    return now?.kind === 'held' && equalVersions(now.version, version);
-  }
-
-  /**
-   * Ends the read `first`, and the pipelined reads that must follow it, without a result, because their order can no
-   * longer be guaranteed. Each task's `collided` is called, so that its command starts again.
-   */
-  private drop(first: GroupedRead | undefined): void {
-    for (let read = first; read?.own !== undefined; read = read.next) {
-      this.forget(read);
-      read.task?.collided();
-    }
-  }
-
   private leave({ owner, epoch, sentMs }: ReadGroup, read: GroupedRead, whenEnded: Asked['whenEnded']): void {
-    if (read.isFollowing) {
-      this.drop(read);
-      return;
-    }
-    this.drop(read.next);
     this.forget(read);
     this.options.left(read, { owner, epoch, sentMs, whenEnded });
   }

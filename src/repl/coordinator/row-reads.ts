@@ -19,7 +19,6 @@ import {
   type ReadDone,
   readOutcome,
   type RowTask,
-  type SeriesRead,
   NoOpWrite,
 } from './row-tasks.ts';
 
@@ -32,7 +31,6 @@ type Reader = Pick<Read, 'elements' | 'done'>;
 export type LookElsewhere = (row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone) => boolean;
 
 export interface RowReadsOptions extends Pick<ReadGroupsOptions, 'view' | 'bus' | 'owner'> {
-  readonly takesSeries?: (member: MemberId) => boolean;
   readonly env: Pick<Env, 'clock' | 'random'>;
   readonly asks: Pick<OwnerAsks, 'ask' | 'answerOf'>;
   /** Counters for INFO. */
@@ -69,7 +67,6 @@ export class RowReads {
       bus,
       owner,
       ranking: this.ranking,
-      takesSeries: options.takesSeries ?? (() => false),
       nowMs: () => options.nowMs(),
       waits: () => options.waits(),
       left: (read, asked) => this.startInCore(read, asked),
@@ -96,16 +93,9 @@ export class RowReads {
     if (this.core.wakeAtMs <= nowMs) this.carryOut(this.core.step({ kind: 'wake' }, nowMs), nowMs);
   }
 
-  /**
-   * Starts a quorum read. Returns false, with no effect, if the read is pipelined behind another (`task.follows`) and
-   * cannot be sent directly after it in the same message (read-groups.ts).
-   */
-  start(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone, task?: SeriesRead): boolean {
-    const isGrouped = this.groups.add(row, elements, deadlineMs, done, task);
-    if (!isGrouped && task?.follows !== undefined) return false;
+  start(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone): void {
     this.options.counts.reads++;
-    if (!isGrouped) this.startInCore({ row, elements, deadlineMs, done });
-    return true;
+    if (!this.groups.add(row, elements, deadlineMs, done)) this.startInCore({ row, elements, deadlineMs, done });
   }
 
   /**

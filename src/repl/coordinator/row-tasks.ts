@@ -75,28 +75,8 @@ export interface RowTask extends Receipted {
   done(outcome: ChangeOutcome<undefined>): void;
 }
 
-/** A read or a fast-path write that may join a series: adjacent requests in one message that take effect in order. */
-export interface SeriesTask {
-  /**
-   * The preceding command of the client's pipeline, if that is still in progress. This task must then be sent directly
-   * after it in the same message, which keeps the two in order, or else not be started at all.
-   */
-  readonly follows?: object | undefined;
-}
-
-/** A read that may be part of a series: pipelined reads in one message that take effect in order (read-groups.ts). */
-export interface SeriesRead extends SeriesTask {
-  /** Whether the command has been answered from this read's outcome, and so will not read the row again. */
-  readonly isAnswered: boolean;
-  /**
-   * Called instead of delivering a result if this pipelined read could not be kept in order with the reads before it.
-   * The caller must repeat the read.
-   */
-  collided(): void;
-}
-
 /** A write that any replica may propose on the fast path (fast-path.ts). */
-export interface DirectTask extends RowTask, SeriesTask {
+export interface DirectTask extends RowTask {
   /**
    * Whether this is a blind write: unless a transaction has locked the row, `nextState` ignores the old state. The old
    * value then need not be read.
@@ -104,10 +84,7 @@ export interface DirectTask extends RowTask, SeriesTask {
   readonly isBlind?: boolean;
   /** Whether the write removes a transaction's lock. No other direct write may start on a locked row. */
   readonly unlocks?: boolean;
-  /**
-   * Called instead of `done` if this write had no effect because it collided with another write of the row, or because
-   * an earlier write of its pipeline (its series) did.
-   */
+  /** Called instead of `done` if this write had no effect because it collided with another write of the row. */
   collided(): void;
 }
 
@@ -216,45 +193,6 @@ export class NoOpWrite implements RowTask {
     if (isTold) this.reader({ kind: 'done', version: outcome.version, state: this.state });
     else if ((outcome.kind !== 'uncertain' && outcome.kind !== 'done') || !this.again())
       this.reader({ kind: outcome.kind === 'overloaded' ? 'overloaded' : 'no-quorum' });
-  }
-}
-
-/**
- * Wraps a write that `RegisterCore` has taken over from a series (pipelined writes that must take effect in order).
- * `RegisterCore` runs a write again if its proposal was not chosen, which could break that order. So this wrapper makes
- * the second run change nothing, and then calls the task's `collided` instead of `done`.
- */
-export class RunOnce implements RowTask {
-  readonly elements = 'none';
-  private readonly change: RowTask;
-  private readonly task: DirectTask;
-  private readonly ended: () => void;
-  private isVoid = false;
-
-  /**
-   * `change` is `task` itself or a wrapper around it, and has already run once on the fast path. `ended` is called
-   * before the outcome is reported.
-   */
-  constructor(change: RowTask, task: DirectTask, ended: () => void) {
-    this.change = change;
-    this.task = task;
-    this.ended = ended;
-  }
-
-  nextState(state: Uint8Array | undefined): Uint8Array | undefined {
-    this.isVoid = true;
-    return state;
-  }
-
-  passOn(): void {
-    this.ended();
-    this.task.collided();
-  }
-
-  done(outcome: ChangeOutcome<undefined>): void {
-    this.ended();
-    if (this.isVoid && outcome.kind === 'done') this.task.collided();
-    else this.change.done(outcome);
   }
 }
 

@@ -290,9 +290,9 @@ export class LeaseCore {
     this.transactions++;
   }
 
-  /** Counts a single-key write for the periodic review of the lease. */
-  countWrite(): void {
-    this.writes++;
+  /** Counts single-key writes for the periodic review of the lease. */
+  countWrite(count = 1): void {
+    this.writes += count;
   }
 
   step(event: LeaseEvent, nowMs: number): readonly LeaseEffect[] {

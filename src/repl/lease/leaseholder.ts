@@ -132,7 +132,8 @@ export class Leaseholder {
 
   transact(run: TransactionRun): Promise<JournalOutcome> {
     return new Promise((end, fail) => {
-      this.deps.core.countTransaction(this.deps.nowMs());
+      if (run.plainWrites === undefined) this.deps.core.countTransaction(this.deps.nowMs());
+      else this.deps.core.countWrite(run.plainWrites);
       this.transactions.push({ run, end, fail, isAlone: false, loads: 0, lockedUntilMs: 0 });
       this.schedule();
     });

@@ -154,7 +154,7 @@ export class Leases implements RowLeases {
     for (const slot of slots) {
       const covering = this.leaseAt(slot);
       if (covering === undefined || (lease ?? covering) !== covering) {
-        this.noteDemand(slots);
+        if (transaction.plainWrites === undefined) this.noteDemand(slots);
         return undefined;
       }
       lease = covering;

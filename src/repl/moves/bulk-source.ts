@@ -124,7 +124,7 @@ export class BulkSource implements RowListener {
     await this.buildTrees(used);
     // No entry is as old as -1, so this only reads the slots' journals.
     await owner.journals.stillness(slotRanges(used), -1);
-    await owner.proposals.hidden.whenAllShown();
+    await owner.claims.whenReadable();
     if (!this.serves(slots, epoch) || (kind === 'open' && this.snapshots.size >= MAX_SNAPSHOTS)) return undefined;
     const digests = slots.map((slot) => this.digestOf(slot));
     const known = slots.filter((_, i) => typeof digests[i] === 'object');

@@ -105,6 +105,23 @@ export class AcceptRequests {
     }
   }
 
+  /** Serves an ACCEPT of a claimed row, which waits for nothing. Returns undefined if the row is not in memory. */
+  takeClaimed(request: AcceptRequest<Uint8Array>, group: DurableGroup): boolean | undefined {
+    const { store, rows, copies, counts, acceptor } = this.options;
+    const { row, ballot } = request;
+    const value = request.value as Uint8Array;
+    const state = decodeRowState(value);
+    const base = state.cells?.base;
+    if (store.refusal !== undefined) return false;
+    if (base !== undefined) copies?.note(row, ballot, value);
+    if (rows.lookUp(row) === lookup.MISS) return undefined;
+    if (base !== undefined && !rows.takesDelta()) return false;
+    counts.accepts++;
+    if (acceptor.accept(row, ballot, ballot, rows.floor, base).kind !== 'apply') return false;
+    group.sequence = Math.max(group.sequence, this.apply(false, request, state));
+    return true;
+  }
+
   /**
    * Serves an ACCEPT that carries a delta (a change to a large collection) against a base version that this replica
    * does not have. The replica rebuilds the base from earlier deltas in its delta log, or uses a copy of the collection

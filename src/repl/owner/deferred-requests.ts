@@ -7,7 +7,8 @@
  * a newer topology         the request has an epoch in which this node may be a replica of the slot
  * the slot's flush marker  whose ballot must be above every promise in the slot (mark-queue.ts)
  * the slot's journal       to be loaded, to have its pending entry resolved, or to be closed
- * a fast-path write        of this node, which the request would outbid or which hides its row (own-proposals.ts)
+ * a fast-path write        of this node, which the request would outbid (own-proposals.ts)
+ * a batch                  that has claimed its row (claim-table.ts)
  * ```
  *
  * Invariant: the number and size of waiting requests are bounded (waiting-room.ts). A request that would exceed these
@@ -30,6 +31,7 @@ import { MarkQueues } from './mark-queue.ts';
 import type { OwnProposals } from './own-proposals.ts';
 import type { OwnerRows } from './owner-rows.ts';
 import { type RoomLimits, WaitingRoom } from './waiting-room.ts';
+import type { ClaimTable } from './claim-table.ts';
 
 type Answered = (answer: OwnerAnswer<Uint8Array>) => void;
 
@@ -48,6 +50,7 @@ export interface DeferredRequestsOptions {
   readonly journals: OwnerJournals;
   readonly promises: PromiseTable;
   readonly proposals: OwnProposals;
+  readonly claims: ClaimTable;
   readonly limits: Partial<RoomLimits> | undefined;
   /** The replica's counters for INFO. */
   readonly counts: { refused: number; fetches: number };
@@ -122,17 +125,27 @@ export class DeferredRequests {
   }
 
   /**
-   * Defers a request until the fast-path writes that this node has proposed are decided (own-proposals.ts). A READ
-   * waits only for the write to its own row. A PREPARE or ACCEPT waits for all such writes in its slot.
-   *
-   * If too many requests are waiting already, a READ is refused. For a PREPARE or ACCEPT the method then returns false,
-   * and the caller serves the request at once.
+   * Defers a PREPARE or ACCEPT until the fast-path writes that this node has proposed in its slot are decided
+   * (own-proposals.ts). Returns false if too many requests are waiting, and the caller then serves it at once.
    */
   forProposals(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): boolean {
     const kept = this.room.enter(request);
     if (kept !== undefined) this.options.proposals.wait(kept, () => this.takeUp(kept, epoch, answer));
-    else if (request.kind === 'read') answer(REFUSED);
-    else return false;
+    return kept !== undefined;
+  }
+
+  /** Defers the request if a claim excludes it. `group` has the same meaning as in `forJournal`. */
+  forClaim(
+    request: OwnerRequest<Uint8Array>,
+    epoch: number,
+    answer: Answered,
+    group: { readonly sequence: number } | undefined,
+  ): boolean {
+    const { claims } = this.options;
+    const claim = claims.isEmpty ? undefined : claims.admit(request);
+    if (claim === undefined) return false;
+    const kept = group === undefined ? this.enterOrRefuse(request, answer) : undefined;
+    if (kept !== undefined) claims.wait(claim, () => this.takeUp(kept, epoch, answer));
     return true;
   }
 

@@ -19,6 +19,7 @@ import {
   ZERO_VERSION,
 } from '../../keyspace/versions/version.ts';
 import { readSlots, type SlotRange, writeSlots } from './slot-list.ts';
+import type { ClaimTable } from './claim-table.ts';
 
 const FENCE = 1;
 const RAISE = 2;
@@ -58,6 +59,7 @@ export interface MoveOwner {
   /** `votes` is false for a slot in which this replica may have lost writes. */
   readonly recall: { votes(slot: number): boolean };
   readonly journals: { endWide(): boolean };
+  readonly claims: Pick<ClaimTable, 'anyIn'>;
   /**
    * Whether a transaction uploaded a large value to one of these slots before `epoch` (uploads.ts), and may still need
    * it.
@@ -103,6 +105,8 @@ export function answerMove(
   // The move waits for transactions that have uploaded a large value here ahead of their commit. A move copies only
   // rows, so the incoming replicas would lack the value and could not finish such a transaction.
   if (owner.hasUploadBefore(request.slots, epoch)) return NOT_YET;
+  // A batch that has claimed a row in an earlier epoch may still write it.
+  if (!everySlot(request.slots, (slot) => owner.claims.anyIn(slot) === undefined)) return NOT_YET;
   const answer = new Uint8Array(1 + VERSION_BYTES);
   answer[0] = YES;
   writeVersion(answer, 1, owner.highestPromise(request.slots));
@@ -110,8 +114,12 @@ export function answerMove(
 }
 
 function votesOnAll({ recall }: MoveOwner, slots: readonly SlotRange[]): boolean {
+  return everySlot(slots, (slot) => recall.votes(slot));
+}
+
+function everySlot(slots: readonly SlotRange[], holds: (slot: number) => boolean): boolean {
   for (const { from, end } of slots) {
-    for (let slot = from; slot < end; slot++) if (!recall.votes(slot)) return false;
+    for (let slot = from; slot < end; slot++) if (!holds(slot)) return false;
   }
   return true;
 }

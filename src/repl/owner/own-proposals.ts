@@ -4,8 +4,7 @@
  * *open*, and requests with a higher ballot wait. Otherwise the write could be left with a single vote, and its outcome
  * would be uncertain.
  *
- * The safety of the register depends only on the promise, and not on the waiting. This class also hides the rows of
- * undecided writes from readers (hidden-rows.ts), so that a client's pipelined writes become visible in order.
+ * The safety of the register depends only on the promise, and not on the waiting.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -17,7 +16,6 @@ import { isDirect, type OwnerRequest } from '../register/owner-message.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
 import type { Held } from '../register/register-deps.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
-import { HiddenRows } from './hidden-rows.ts';
 import type { OwnerRows } from './owner-rows.ts';
 
 /**
@@ -42,7 +40,6 @@ export interface Wanted {
 }
 
 export class OwnProposals {
-  readonly hidden = new HiddenRows();
   /** The row for which `baseForDirect` last failed because it was not in memory. */
   missedRow: RowName | undefined = undefined;
   private readonly rows: OwnerRows;
@@ -126,23 +123,17 @@ export class OwnProposals {
   holdsBack(request: OwnerRequest<Uint8Array>): boolean {
     const { row } = request;
     const slot = slotOfRow(row);
-    if (request.kind === 'read') return request.isAlone !== true && this.hidden.has(row);
-    if (this.open[slot] === 0 || isDirect(request)) return false;
+    if (request.kind === 'read' || this.open[slot] === 0 || isDirect(request)) return false;
     if (this.promises.isAbove(row, request.ballot)) return false;
     if (speaksForSlot(row)) return true;
     return this.mayHoldBack(slot, request.ballot) && this.promises.reserved(row, this.rows.held) === this.actor;
   }
 
   /**
-   * Calls `run` when the request may proceed. A read waits until this node's fast-path write to its row is decided. Any
-   * other request waits until all of this node's fast-path writes in the slot are decided, and no new one starts there
+   * Calls `run` when all of this node's fast-path writes in the request's slot are decided. No new one starts there
    * meanwhile. Requires: `holdsBack` returned true.
    */
-  wait({ kind, row }: OwnerRequest<Uint8Array>, run: () => void): void {
-    if (kind === 'read') {
-      this.hidden.whenShown(row, run);
-      return;
-    }
+  wait({ row }: OwnerRequest<Uint8Array>, run: () => void): void {
     const slot = slotOfRow(row);
     const waiting = this.waiting.get(slot);
     if (waiting === undefined) this.waiting.set(slot, [run]);

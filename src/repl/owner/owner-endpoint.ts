@@ -140,8 +140,8 @@ export class OwnerEndpoint {
     const group = { sequence: 0 };
     const reply: (Uint8Array | undefined)[] = [];
     let accepted = 0;
-    // The index of the last request that was served at once. A request may be marked as following the previous one in a
-    // client's pipeline. To keep the pipeline in order, such a request is refused unless the previous one was served at
+    // The index of the last request that was served at once. Release 9acbb08 marks a request that follows the previous
+    // one in a client's pipeline. To keep that order, such a request is refused unless the previous one was served at
     // once.
     let served: number | undefined;
     for (let place = 0; place < count; place++) {

@@ -43,6 +43,7 @@ import { EntryRows, type EntryRowsDeps, type Blocker } from './entry-rows.ts';
 import { asChosen, decodeEntry, decodeJournal, type Entry, type Journal, versionOfEntry } from './journal-state.ts';
 import { HOMES, type Span, spanOfSlot, WideSpans } from './span.ts';
 import { type Waiter, WaitingLine } from './waiting-line.ts';
+import type { ClaimTable } from './claim-table.ts';
 
 /** The most slots whose journal is looked up in one tick of the event loop. */
 const LOOKUPS_PER_TICK = 1_024;
@@ -72,6 +73,7 @@ const NO_SLOTS: readonly number[] = [];
 export interface OwnerJournalsDeps extends EntryRowsDeps {
   readonly timers: Pick<Timers, 'after' | 'atTurnEnd'>;
   readonly promises: PromiseTable;
+  readonly claims: ClaimTable;
   readonly view: Pick<ClusterView, 'topology' | 'remoteRttMs'>;
 }
 
@@ -421,10 +423,12 @@ export class OwnerJournals implements RowListener {
    * can.
    */
   private canOpen(home: number, id: Version, slots: readonly number[] | undefined): Blocker | undefined {
-    const { promises } = this.deps;
+    const { promises, claims } = this.deps;
     if (slots === undefined) return 'lacking';
     for (const slot of slots) {
       if (compareVersions(id, promises.highestOfRows(slot)) < 0) return 'lacking';
+      const claim = claims.anyIn(slot);
+      if (claim !== undefined) return new Promise((resolve) => claims.wait(claim, resolve));
       if (slot === home) continue;
       if (!this.learn(slot)) return this.load(slot);
       // Another open journal covers this slot, and has to be closed before the new journal can cover it.

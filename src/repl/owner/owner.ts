@@ -68,6 +68,7 @@ import {
   type Version,
 } from '../../keyspace/versions/version.ts';
 import type { RoomLimits } from './waiting-room.ts';
+import { ClaimTable } from './claim-table.ts';
 
 type Answer = OwnerAnswer<Uint8Array>;
 export type Answered = (answer: Answer) => void;
@@ -110,20 +111,21 @@ const REFUSED = { kind: 'unable', reason: 'refused' } as const;
 const AMNESIA = { kind: 'unable', reason: 'amnesia' } as const;
 
 export class Owner {
-  private readonly store: Store;
+  readonly store: Store;
   private readonly hlc: Hlc;
   private readonly view: OwnerOptions['view'];
   /** A cache for `ownsAll`: for each array of slots, the last topology in which this node owned all of them. */
   private readonly ownedIn = new WeakMap<readonly SlotRange[], object>();
-  private readonly rows: OwnerRows;
+  readonly rows: OwnerRows;
   private readonly plain: PlainRequests;
-  private readonly promises: PromiseTable;
+  readonly promises: PromiseTable;
   private readonly acceptor: Acceptor;
   private readonly marks: MarkApply;
   private readonly answers = new DurableAnswers<Answer>();
   private readonly slots: OwnerSlots;
   readonly recall: OwnerRecall;
   readonly proposals: OwnProposals;
+  readonly claims = new ClaimTable();
   readonly remembered: HeldRows;
   /** The replica's side of leases: the journals that are open for its slots. */
   readonly journals: OwnerJournals;
@@ -138,7 +140,7 @@ export class Owner {
   private readonly noteReply = (reply: Answer): void => {
     this.reply = reply;
   };
-  private readonly deferred: DeferredRequests;
+  readonly deferred: DeferredRequests;
   private readonly requests: RowRequests;
   private readonly stops: (() => void)[];
   /** Counters since the process started. */
@@ -185,6 +187,7 @@ export class Owner {
       timers: env.timers,
       rows: this.rows,
       promises: this.promises,
+      claims: this.claims,
       copies: this.copies,
       view,
       isThere,
@@ -197,6 +200,7 @@ export class Owner {
       journals: this.journals,
       promises: this.promises,
       proposals,
+      claims: this.claims,
       limits: options.limits,
       counts: this.counts,
       ask: (request, epoch, answer) => this.ask(request, epoch, answer),
@@ -413,6 +417,23 @@ export class Owner {
   }
 
   /**
+   * Serves the ACCEPT of a batch that has claimed the row, and returns whether it is accepted. If the row must first be
+   * read from disk, returns a promise instead, which says whether to try again. `group` is as in `answerNow`.
+   */
+  acceptClaimed(row: RowName, ballot: Version, value: Uint8Array, group: DurableGroup): boolean | Promise<boolean> {
+    const failed = (error: unknown): false => {
+      this.unableFor(error);
+      return false;
+    };
+    try {
+      const request = { kind: 'accept', row, ballot, value, next: ballot } as const;
+      return this.requests.accepts.takeClaimed(request, group) ?? this.rows.fetch(row).then(() => true, failed);
+    } catch (error) {
+      return failed(error);
+    }
+  }
+
+  /**
    * Whether writes can proceed: no slot is holding back writes for a flush marker, and the engine neither refuses
    * writes nor delays them by more than `delayMs`.
    */
@@ -420,11 +441,11 @@ export class Owner {
     return !this.deferred.isAnyMarkAwaited && this.store.refusal === undefined && this.store.writeDelayMs <= delayMs;
   }
 
-  /** Whether this node may vote on the slot in this epoch without waiting for a topology or a journal. */
+  /** Whether this node may vote on the slot in this epoch without waiting for a topology, a journal or a claim. */
   private mayAnswerAtOnce(slot: number, epoch: number): boolean {
     const { topology } = this.view;
     if (topology === undefined || topology !== this.slots.topology) return false;
-    return this.journals.isFree(slot) && this.votesOn(slot, epoch);
+    return this.journals.isFree(slot) && this.claims.isQuiet(slot) && this.votesOn(slot, epoch);
   }
 
   /** Whether this node may vote on the slot for a request that was made in the topology epoch `epoch`. */
@@ -463,7 +484,7 @@ export class Owner {
     const slot = slotOfRow(row);
     if (!this.takesWritesWithin(MAX_WRITE_DELAY_MS) || !this.owns(slot)) return undefined;
     try {
-      const isFree = this.journals.learn(slot) && this.journals.isFree(slot);
+      const isFree = this.journals.learn(slot) && this.journals.isFree(slot) && this.claims.hiding(row) === undefined;
       return isFree ? this.proposals.baseForDirect(row, ballot, wanted) : undefined;
     } catch (error) {
       this.unableFor(error);
@@ -485,7 +506,7 @@ export class Owner {
   servesAtOnce(slot: number): boolean {
     if (!this.takesWritesWithin(MAX_WRITE_DELAY_MS) || this.copies?.hasAny === true || !this.owns(slot)) return false;
     try {
-      return this.journals.learn(slot) && this.journals.isFree(slot);
+      return this.journals.learn(slot) && this.journals.isFree(slot) && this.claims.isQuiet(slot);
     } catch (error) {
       this.unableFor(error);
       return false;
@@ -627,7 +648,7 @@ export class Owner {
    * Converts a storage engine error or a malformed request into the answer for the requester. Rethrows any other error,
    * which is a bug.
    */
-  private unableFor(error: unknown): Answer {
+  unableFor(error: unknown): Answer {
     if (isCorruption(error)) {
       this.counts.amnesia++;
       return AMNESIA;

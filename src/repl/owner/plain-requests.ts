@@ -35,7 +35,6 @@ import {
   isDigestRequest,
   nameEndOf,
   nameStartOf,
-  slotOfRequest,
 } from '../register/owner-codec.ts';
 import type { OwnProposals } from './own-proposals.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
@@ -103,7 +102,6 @@ export class PlainRequests {
    */
   digest(bytes: Uint8Array, start: number, end: number): Uint8Array | undefined {
     if (!isDigestRequest(bytes, start, end)) return undefined;
-    if (this.proposals.hidden.hasAnyIn(slotOfRequest(bytes, start))) return undefined;
     const nameStart = nameStartOf(start);
     const { remembered } = this;
     const at = remembered.records.findBytes(bytes, nameStart, nameEndOf(bytes, start, end));

@@ -23,7 +23,7 @@ export interface RowRequestsOptions extends AcceptRequestsOptions {
 
 export class RowRequests {
   private readonly options: RowRequestsOptions;
-  private readonly accepts: AcceptRequests;
+  readonly accepts: AcceptRequests;
 
   constructor(options: RowRequestsOptions) {
     this.options = options;
@@ -38,6 +38,7 @@ export class RowRequests {
   take(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered, group?: DurableGroup): void {
     const { rows, journals, proposals, deferred } = this.options;
     if (!journals.isFree(slotOfRow(request.row)) && deferred.forJournal(request, epoch, answer, group)) return;
+    if (deferred.forClaim(request, epoch, answer, group)) return;
     // If this node proposes the write itself, it has usually just looked the row up, and the ACCEPT can reuse that
     // lookup.
     const isLookedUp = request.kind === 'accept' && rows.isLookedUp(request.row);

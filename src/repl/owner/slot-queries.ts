@@ -76,7 +76,7 @@ export class SlotQueries {
   /** Answers COUNT. */
   async count(payload: Uint8Array, epoch: number): Promise<Uint8Array | Failed> {
     const request = decodeCountRequest(payload);
-    await this.owner.proposals.hidden.whenAllShown();
+    await this.owner.claims.whenReadable();
     const refusal = this.refusalOf(request.slots, epoch);
     return refusal ?? encodeCounts(this.countRows(request), request.bySlot);
   }
@@ -134,7 +134,7 @@ export class SlotQueries {
     const request = decodeListRequest(payload);
     const refusal = this.refusalOf(request.slots, epoch, isRecall);
     if (refusal !== undefined) return refusal;
-    if (!isRecall) await this.owner.proposals.hidden.whenAllShown();
+    if (!isRecall) await this.owner.claims.whenReadable();
     const isSettled = !waits || (await this.owner.journals.stillness(request.slots));
     if (!isSettled) return { failed: 'a journal entry is still pending' };
     if (this.lists >= MAX_LISTS) return { failed: 'too many LIST requests are in progress' };

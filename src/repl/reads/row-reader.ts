@@ -21,7 +21,7 @@ import type { CoordinatorView } from '../coordinator/coordinator-deps.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { type Level, levelOfCounts, QUORUM } from '../coordinator/level.ts';
 import type { LevelRun } from '../eventual/level-run.ts';
-import type { ElementsNeeded, ElementsSent, ReadDone, ReadOutcome, SeriesRead } from '../coordinator/row-tasks.ts';
+import type { ElementsNeeded, ElementsSent, ReadDone, ReadOutcome } from '../coordinator/row-tasks.ts';
 import type { Reach, SessionToken } from '../eventual/session-token.ts';
 
 export interface ReadOptions<E extends ElementsNeeded = ElementsNeeded> {
@@ -72,11 +72,8 @@ export class RowReader {
    * Reads a row and calls `done` once, possibly synchronously. With `elements: 'here'`, the caller reads the elements
    * of a large collection from this node's own copy. That copy is guaranteed to match the returned state only during
    * the callback; later, the caller must check with `isHere`.
-   *
-   * A read at `quorum` may pass `task` to join a series of pipelined reads, which are sent together and take effect in
-   * order. If it cannot join, this method does nothing and returns false.
    */
-  read(row: RowName, options: ReadOptions, done: (read: RowRead) => void, task?: SeriesRead): boolean {
+  read(row: RowName, options: ReadOptions, done: (read: RowRead) => void): void {
     const { coordinator, levelRun, transactions, pending } = this.options;
     const { level, elements, deadlineMs, session } = options;
     const sent = elements === 'whole' ? 'whole' : 'none';
@@ -92,11 +89,10 @@ export class RowReader {
         else this.read(row, { level: more, elements, deadlineMs, session }, done);
       } else done(elements === 'here' ? this.withOwnCopy(row, outcome) : outcome);
     };
-    if (level === QUORUM) return coordinator.read(row, sent, deadlineMs, found, task);
-    if (level.takesAnyCopy === true && pending !== undefined && (options.needsNoReplica === true || pending.has(row)))
+    if (level === QUORUM) coordinator.read(row, sent, deadlineMs, found);
+    else if (level.takesAnyCopy === true && pending !== undefined && (options.needsNoReplica === true || pending.has(row)))
       pending.read(row, options, sent, found);
     else levelRun.read(row, level, sent, deadlineMs, found);
-    return true;
   }
 
   /** Reads a row like `read`, but returns a promise. */

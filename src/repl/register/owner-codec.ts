@@ -23,7 +23,7 @@
  * - An accept or a read may add 0x40 (`isEventual`) and 0x80 (`isAlone`) to its kind (capability `eventual-requests`).
  * - A direct request or a read may add 0x20 within a batch, to continue a series (capability `series`). A series is a
  *   run of pipelined requests that must take effect in order. The replica refuses a request with this flag unless it
- *   has just accepted the preceding write, or answered the preceding read with a version.
+ *   has just accepted the preceding write, or answered the preceding read with a version. Only 9acbb08 sends it.
  */
 
 import { unreachable } from '../../util/assert.ts';
@@ -166,14 +166,6 @@ function decodeFields(payload: Uint8Array, start: number, end: number): OwnerReq
     default:
       throw new DamagedError('unknown kind of replica request');
   }
-}
-
-/**
- * Flags the encoded request at `start` as dependent on the preceding request in its batch: the replica may serve it
- * only if that request has succeeded. This keeps the commands of a pipeline in order.
- */
-export function markFollowing(bytes: Uint8Array, start: number): void {
-  bytes[start] = (bytes[start] as number) | kindFlag.FOLLOWING;
 }
 
 export function isFollowing(payload: Uint8Array, start: number): boolean {

@@ -28,6 +28,8 @@ export interface TransactionRun {
    * locks, to discover those rows.
    */
   readonly scouts?: boolean;
+  /** Set if it only bundles this many single-key writes, which neither start a lease nor keep one open. */
+  readonly plainWrites?: number | undefined;
   /** Called with the version under which a row was locked. The transaction's write to it gets a higher version. */
   locked?(row: RowName, version: Version): void;
   /**

@@ -10,7 +10,7 @@ import type { Level } from '../../repl/coordinator/level.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { SessionToken } from '../../repl/eventual/session-token.ts';
 import { compareVersions, maxVersion, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
-import { type Order, PipelineOrder } from './pipeline-order.ts';
+import { type Order, PipelineOrder } from './pipeline/pipeline-order.ts';
 
 /** How many of the connection's most recent writes WAIT checks at the replicas. */
 const WRITES_KEPT = 16;
@@ -29,11 +29,9 @@ export class ClientCluster {
    * It helps to recognise kinds of client, such as `redis-cli --cluster` (layout/shard.ts).
    */
   infoAt = 0;
-  /** The number of pipelined scripts that are not answered yet (pipelined-scripts.ts). */
-  scripts = 0;
   /** The order of pipelined commands, set by KV.ORDER. If undefined, the default of the port or the server applies. */
   order: Order | undefined = undefined;
-  /** The connection's single-key commands that are not answered yet. */
+  /** The connection's commands that are not answered yet. */
   readonly pipeline = new PipelineOrder();
   private token: SessionToken | undefined = undefined;
   /**
@@ -62,7 +60,7 @@ export class ClientCluster {
     return this.once ?? this.level;
   }
 
-  /** The number of single-key commands in flight. */
+  /** The number of commands in flight. */
   get count(): number {
     return this.pipeline.count;
   }

@@ -6,7 +6,7 @@
  * write   take the path that route() chooses (route.ts), and run the handler as part of the proposal
  * ```
  *
- * The command starts when the connection's pipeline order allows it (pipeline-order.ts). A write at a level above
+ * That is if the command runs alone. In a pipeline, a batch may run it instead (pipeline/). A write at a level above
  * `quorum` is confirmed with further replicas before the client is answered (level-run.ts).
  *
  * Invariant: the command ends exactly once, in `finish`, which hands the reply to the connection.
@@ -16,7 +16,7 @@ import { EngineError, isCorruption } from '../../engine/engine-error.ts';
 import { DiskError } from '../../env/env.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { RowRead, RowReader } from '../../repl/reads/row-reader.ts';
-import type { DirectTask, SeriesRead } from '../../repl/coordinator/row-tasks.ts';
+import type { DirectTask } from '../../repl/coordinator/row-tasks.ts';
 import type { Forwarder, ForwardTask } from '../../repl/forwarding/forward.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { endsExpired, type Level, levelText, QUORUM } from '../../repl/coordinator/level.ts';
@@ -52,7 +52,9 @@ import { discardStreams } from '../../commands/streamed-bulk.ts';
 import { readInSlices } from './long-read.ts';
 import { findOwnOutcome, type RowResult } from './own-outcome.ts';
 import type { PendingRun } from './pending-run.ts';
-import { mayBeOvertaken, type Order, type OrderedCommand } from './pipeline-order.ts';
+import type { LineScheduler } from './pipeline/line-scheduler.ts';
+import type { Order, OrderedCommand } from './pipeline/pipeline-order.ts';
+import { MAX_VALUE_BYTES } from '../../repl/batch/batch-message.ts';
 import { DamagedCopy, errorOf, plainState, type RowCommand, type RowHandler } from './row-handler.ts';
 import { type CommandWrite, type Route, route, type RouteView } from './route.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -70,6 +72,7 @@ export interface RunDeps {
   readonly pending: PendingRun | undefined;
   readonly transactions: ClusterTransactions;
   readonly levels: ClusterLevels;
+  readonly lines: LineScheduler;
   readonly routeView: RouteView;
   readonly transfers: TransferDeps;
   readonly server: { readonly observer: Pick<CommandObserver, 'after'> };
@@ -97,7 +100,7 @@ export interface RunDeps {
 
 export class ClientCommand
   extends PendingReply
-  implements CommandWrite, DirectTask, ForwardTask, OrderedCommand, SeriesRead, WriteTask
+  implements CommandWrite, DirectTask, ForwardTask, OrderedCommand, WriteTask
 {
   readonly elements = 'here';
   readonly client: Client;
@@ -108,12 +111,6 @@ export class ClientCommand
   readonly row: RowName;
   deadlineMs: number;
   level: Level = QUORUM;
-  before: OrderedCommand | undefined = undefined;
-  after: OrderedCommand | undefined = undefined;
-  place = 0;
-  isRunning = false;
-  isOvertaken = false;
-  follows: OrderedCommand | undefined = undefined;
   /**
    * Set when the fast path has declined the write, or when the write has collided with another write on the fast path.
    */
@@ -179,7 +176,7 @@ export class ClientCommand
     this.mayStream = client.connection.takesStreams === true;
     if (!isRead) deps.writes.underWay++;
     this.level = deps.levels.levelOf(client, this.row, isRead);
-    client.cluster.pipeline.add(this, order);
+    deps.lines.add(this, order);
   }
 
   /**
@@ -191,7 +188,7 @@ export class ClientCommand
     levels.applyPolicies(deps.handler);
     const error = levels.levelErrorFor(level, row);
     if (error !== undefined) this.finish(new ErrorReply(error));
-    else if (this.isRead && !this.isFastPathDeclined) this.read();
+    else if (this.isRead) this.read();
     else this.followRoute(nowMs);
   }
 
@@ -213,33 +210,24 @@ export class ClientCommand
     const { deps } = this;
     // Time spent waiting for earlier commands does not count against the timeout, so the deadline is renewed. It is not
     // renewed if no majority is reachable, because each command of a pipeline would then wait for a full timeout.
-    if (!this.isFastPathDeclined && (this.level !== QUORUM || deps.hasMajority(this.row)))
+    if (this.level !== QUORUM || deps.hasMajority(this.row))
       this.deadlineMs = deps.deadlineMs();
     if (this.deadlineMs <= deps.coordinator.nowMs()) this.failed('no-quorum');
     else this.run();
   }
 
-  join(hasWaited: boolean): boolean {
-    if (this.level !== QUORUM || this.isFastPathDeclined) return false;
-    const { deps, row } = this;
-    if (hasWaited) this.deadlineMs = Math.max(this.deadlineMs, (this.before as ClientCommand).deadlineMs);
-    const nowMs = hasWaited ? deps.coordinator.nowMs() : (this.startUs as number) / 1_000;
-    deps.levels.applyPolicies(deps.handler);
-    this.follows = this.before;
-    const hasJoined = this.isRead
-      ? deps.reader.read(row, this, (read) => this.found(read), this)
-      : route(this, deps.routeView).path === 'fast-path' &&
-        deps.coordinator.changeDirectly(row, this, this.deadlineMs, nowMs, false);
-    this.follows = undefined;
-    return hasJoined;
+  get rows(): readonly RowName[] {
+    return [this.row];
   }
 
-  giveUp(): void {
-    this.failed('no-quorum');
+  get batching(): OrderedCommand['batching'] {
+    const { level, command, args } = this;
+    return level === QUORUM && command.run !== undefined && args.byteLength < MAX_VALUE_BYTES ? 'claims' : 'none';
   }
 
-  get isAnswered(): boolean {
-    return this.reply !== undefined;
+  end(reply: Reply, workUs: number): void {
+    this.workUs = workUs;
+    this.finish(reply);
   }
 
   // --- ways to run -------------------------------------------------------------------------------------------------
@@ -253,7 +241,7 @@ export class ClientCommand
   }
 
   read(): void {
-    this.deps.reader.read(this.row, this, (read) => this.found(read), this);
+    this.deps.reader.read(this.row, this, (read) => this.found(read));
   }
 
   /** Makes an eventual write: sends the new value to the replicas without reading the old one. */
@@ -511,14 +499,7 @@ export class ClientCommand
   }
 
   collided(): void {
-    if (this.before === undefined && this.after === undefined && this.place === 0) {
-      this.fallBack();
-      return;
-    }
-    // Pipelined writes can be sent together as a series (pipeline-order.ts). Replicas may have refused a later write of
-    // the series only because they refused an earlier one. So all but the first write may try the fast path again.
-    this.isFastPathDeclined = this.place === 0;
-    this.client.cluster.pipeline.dropped(this);
+    this.fallBack();
   }
 
   done(outcome: ChangeOutcome<undefined>): void {
@@ -544,10 +525,6 @@ export class ClientCommand
     this.runs = undefined;
     if (outcome === 'again') this.collided();
     else if (typeof outcome === 'string') this.failed(outcome);
-    // The write took effect, but perhaps out of pipeline order. While a pipelined write is in flight, this node makes
-    // readers of its key wait. That ended when the outcome became uncertain, so a reader may have seen a later write of
-    // the pipeline without this one.
-    else if (mayBeOvertaken(this)) this.failed('uncertain');
     else {
       this.deps.handler.publish(outcome.result.notes);
       this.acknowledge(outcome.modified, ownBytes(outcome.result.reply));
@@ -629,12 +606,10 @@ export class ClientCommand
       this.settle(reply);
       return;
     }
-    const { pipeline } = client.cluster;
-    const next = pipeline.remove(this);
+    deps.lines.remove(this);
     if (command.access !== 'read') deps.writes.underWay--;
     deps.server.observer.after(client, command, this.args, startUs, reply, this.workUs);
     this.settle(reply);
-    if (next !== undefined) pipeline.resume(next);
   }
 
   /**

@@ -104,11 +104,12 @@ export class ClusterLevels {
 
   /** Whether the client's command runs at `quorum` on any key, and no policy changes what a write stores. */
   isPlainFor(client: Client): boolean {
-    const { policies } = this;
-    return (
-      this.isAlwaysQuorum(client) &&
-      policies.every(({ ttlMs, conflict }) => ttlMs === undefined && conflict !== 'siblings')
-    );
+    return this.isAlwaysQuorum(client) && this.storesAsWritten;
+  }
+
+  /** Whether no policy changes what a write stores. */
+  get storesAsWritten(): boolean {
+    return this.policies.every(({ ttlMs, conflict }) => ttlMs === undefined && conflict !== 'siblings');
   }
 
   /** Whether the client's current command may run at a level that names a number of replicas. */

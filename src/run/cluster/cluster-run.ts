@@ -12,8 +12,8 @@
  * ```
  *
  * Invariants:
- * - A connection's single-key commands keep their order (pipeline-order.ts). Any other command starts when all earlier
- *   ones are answered (`mustWait`).
+ * - A connection's commands on keys keep their order, and may run as a batch instead of as above (pipeline/). Any other
+ *   command starts when all earlier ones are answered (`mustWait`).
  * - The statistics of commands, hits and misses are kept at the client's node, wherever the handler runs.
  */
 
@@ -43,7 +43,7 @@ import type { ClusterDeps, SeveralRowsDeps } from './cluster-deps.ts';
 import { ClusterKeyspace } from './scans/cluster-keyspace.ts';
 import { isOnDatabases, plan, Planned, planOf } from './cluster-plan.ts';
 import { explainOneKey, explainRoute } from './cluster-explain.ts';
-import { type Beyond, type ChangePolicies, ClusterLevels, NOTHING_BEYOND } from './cluster-levels.ts';
+import { type ChangePolicies, ClusterLevels, NOTHING_BEYOND } from './cluster-levels.ts';
 import { ClusterTransactions } from './cluster-transactions.ts';
 import {
   atMajority,
@@ -60,9 +60,12 @@ import { standInFor } from '../no-connection.ts';
 import { type PendingReply, whenSettled } from '../pending-reply.ts';
 import { ErrorReply, MapReply, OK, type Reply } from '../../commands/reply.ts';
 import { TOLD } from '../observe/observer.ts';
-import { type Order, orderOf } from './pipeline-order.ts';
+import { type Order, orderOf } from './pipeline/pipeline-order.ts';
 import type { PendingRun } from './pending-run.ts';
-import { isPipelined, PipelinedScripts } from './pipelined-scripts.ts';
+import type { BatchProposer } from '../../repl/batch/batch-proposer.ts';
+import { LineScheduler } from './pipeline/line-scheduler.ts';
+import { evaluate } from './pipeline/remote-commands.ts';
+import { joinsLine } from './pipeline/several-keys-command.ts';
 import { type RowCommand, RowHandler } from './row-handler.ts';
 import { ClientCommand } from './client-command.ts';
 import { ForwardServer } from './forward-server.ts';
@@ -105,7 +108,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   private readonly requestTimeoutMs: () => number;
   private readonly keyspace: ClusterKeyspace;
   private readonly several: SeveralRows;
-  private readonly scripts: PipelinedScripts<Client, AnyCommand, Beyond>;
+  readonly lines: LineScheduler;
   readonly levels: ClusterLevels;
   /**
    * `underWay` counts the writes of this node's clients that are in flight. `transactions` counts their writing
@@ -119,12 +122,6 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
   private readonly planned = new Planned();
   /** The value of `cluster-pipeline-order`. */
   private order: Order = 'all';
-  /**
-   * Caches the row name that `mustWait` built last, because `carryOut` usually needs the same name next. `namedFor`
-   * holds the arguments that the name was built from.
-   */
-  private named: RowName = '';
-  private namedFor: Args | undefined = undefined;
 
   constructor(options: {
     host: ClusterDeps;
@@ -135,6 +132,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     lists: RowLists;
     levelRun: LevelRun;
     pending?: PendingRun;
+    batches?: BatchProposer;
     transfers: TransferDeps;
     streams: RemoteStreams;
     changePolicies: ChangePolicies;
@@ -202,15 +200,12 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     server.rows = this;
     if (server.cluster !== undefined) followLayouts(server.cluster);
     this.several = new SeveralRows({ runs: this, host: this.host, keyspace: this.keyspace });
-    this.scripts = new PipelinedScripts<Client, AnyCommand, Beyond>({
-      bodyOf: (sha) => server.scripts.find(sha)?.body,
-      after: (client, command, args, startUs, reply) =>
-        void server.observer.after(client, command, args, startUs, reply, TOLD),
-      rowAt: (database, args, i) => this.rowAt(database, args, i),
-      beyondOf: (client) => this.levels.beyondOf(client),
-      run: (client, command, args, beyond) => this.several.change(client, command, args, beyond),
-      runTogether: (client, calls) => this.several.changeTogether(client, calls),
-      orError: (promised) => this.host.orError(promised),
+    this.lines = new LineScheduler({
+      runs: this,
+      server,
+      view,
+      proposer: options.batches,
+      transact: (client, calls) => this.host.orError(this.several.changeTogether(client, calls)),
     });
     this.forwardServer = new ForwardServer({
       handler: this.handler,
@@ -244,17 +239,24 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
 
   /** Whether the command must wait until the connection's earlier commands are answered. */
   mustWait(client: Client, command: AnyCommand, args: Args): boolean {
-    this.namedFor = undefined;
-    const { count, scripts } = client.cluster;
-    if (count === 0 && scripts === 0) return false;
-    if (isPipelined(command)) return count > 0;
-    if (scripts > 0 || command.access === 'none' || command.blocks !== undefined) return true;
+    const { pipeline } = client.cluster;
+    if (pipeline.count === 0) return false;
+    if (command.access === 'none' || command.blocks !== undefined) return true;
     const { planned } = this;
     planOf(command, args, planned);
-    if (planned.kind !== plan.ROW) return true;
-    this.named = this.loneRowOf(client, args);
-    this.namedFor = args;
-    return client.cluster.pipeline.has(this.named);
+    // A tracked key is registered when its read arrives, so an earlier write of it must have ended by then.
+    const isTracked = client.tracking !== undefined;
+    if (planned.kind === plan.ROW) {
+      if (pipeline.order !== orderOf(client, this.order) || (this.server.eviction.isOn && showsUses(command))) return true;
+      return isTracked && pipeline.has(this.loneRowOf(client, args));
+    }
+    return isTracked || pipeline.order !== 'all' || !this.joinsLine(client, command, args);
+  }
+
+  /** Requires: `this.planned` holds the result of `planOf` for the command. */
+  private joinsLine(client: Client, command: AnyCommand, args: Args): boolean {
+    const { kind } = this.planned;
+    return (kind === plan.READ || kind === plan.ROWS) && joinsLine(command) && !this.isSplit(client, command, args);
   }
 
   /**
@@ -276,9 +278,10 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
       (planned.kind === plan.ROW ? undefined : this.levelError(client, command, args));
     if (error !== undefined) return this.refuse(client, command, args, startUs, error);
     if (planned.kind !== plan.ROW && isWrite(command)) client.cluster.noteUnlistedWrite();
+    if (this.joinsLine(client, command, args)) return this.several.startInOrder(client, command, args.copy(), startUs);
     switch (planned.kind) {
       case plan.ROW: {
-        const row = this.namedFor === args ? this.named : this.loneRowOf(client, args);
+        const row = this.loneRowOf(client, args);
         if (this.server.eviction.isOn && showsUses(command) && !this.transactions.hasCopy(row)) {
           return this.counted(client, command, args, startUs, (words) =>
             this.readAtReplica(client, command, words, row),
@@ -295,7 +298,6 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
       case plan.KEYSPACE:
         return this.counted(client, command, args, startUs, (words) => this.runOnWhole(client, command, words));
       case plan.ROWS:
-        if (isPipelined(command)) return this.scripts.start(client, command, args, startUs);
         if (this.isSplit(client, command, args)) {
           return this.counted(client, command, args, startUs, (words) =>
             this.runEach(client, command.eachPairAs as string, words),
@@ -312,6 +314,12 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
       default:
         return unreachable(planned.kind);
     }
+  }
+
+  /** Answers EVALUATE. Throws `DamagedError`. */
+  evaluate(payload: Uint8Array): Promise<Uint8Array> {
+    const { server, host, coordinator, lines } = this;
+    return evaluate({ server, table: host.table, coordinator, runner: lines.runner }, payload);
   }
 
   // --- for commands ------------------------------------------------------------------------------------------------
@@ -494,6 +502,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     const { coordinator, forwarder, levelRun } = this;
     return {
       ...coordinator.counts,
+      ...this.lines.counts,
       ...forwarder.counts,
       ...forwarder.outcomes?.counts,
       ...levelRun.counts,
@@ -503,7 +512,7 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
       ...coordinator.repairMetrics?.(),
       ...this.transactions.protocol.counts,
       ...coordinator.leases?.metrics,
-      underWay: coordinator.pending + forwarder.pending,
+      underWay: coordinator.pending + forwarder.pending + this.lines.pending,
       discardedWrites: levelRun.ledger.count,
     };
   }

@@ -26,6 +26,7 @@ import { findOwnOutcome } from './own-outcome.ts';
 import type { RowCommand } from './row-handler.ts';
 import type { ServedTransaction } from './served-transaction.ts';
 import { ValueTransfers } from './value-transfers.ts';
+import { keyIndexes } from '../../commands/table.ts';
 
 /** The result of running the transaction's commands once. */
 interface Produced {
@@ -50,6 +51,8 @@ export interface LocalTransactionOptions {
   readonly lacked: TransactionRun['lacked'];
   /** Whether the transaction may fetch and upload values that are too large for one message (large-values.ts). */
   readonly isInParts: boolean;
+  /** See `Request` in transaction-runner.ts. */
+  readonly isOptional: boolean;
 }
 
 export class LocalTransaction {
@@ -123,6 +126,7 @@ export class LocalTransaction {
       deadlineMs,
       lacked,
       inParts: this.transfers,
+      plainWrites: this.options.isOptional ? plainWritesOf(calls) : undefined,
       learner: told?.learner,
       tellLearner: (version, home, written) => {
         if (told?.hasRun === true && areTraces(this.last.notes))
@@ -143,7 +147,7 @@ export class LocalTransaction {
   }
 
   private body(states: States, guess: Guess): Writes | Lacking {
-    const { deps, roaming, client, calls, told } = this.options;
+    const { deps, roaming, client, calls, told, isOptional } = this.options;
     const { handler } = deps;
     discardStreams(this.last.replies);
     this.last = NOTHING;
@@ -151,7 +155,7 @@ export class LocalTransaction {
     deps.levels.applyPolicies(handler);
     const { transfers } = this;
     const fetch = transfers && ((row: RowName) => transfers.fetch(row));
-    const ran = handler.runRows(calls, client, states, ZERO_VERSION, { guess, fetch });
+    const ran = handler.runRows(calls, client, states, ZERO_VERSION, { guess, fetch, isOptional });
     const isOfOthers = handler.given.hasGuessed || handler.view.rowCount < states.size;
     if (isOfOthers && states.size > 0) for (const call of calls) if (isScript(call.command)) roaming.note(call);
     if (!('writes' in ran)) return ran;
@@ -186,6 +190,12 @@ export class LocalTransaction {
     const { changed, notes } = this.last;
     return (changed.size === 0 && areTraces(notes)) || (await told.mayCommit(lock, this.reply()));
   }
+}
+
+/** Returns the number of writes, or undefined if one of them would be a transaction by itself. */
+function plainWritesOf(calls: readonly RowCommand[]): number | undefined {
+  const writes = calls.filter(({ command }) => command.access !== 'read');
+  return writes.every(({ command, args }) => keyIndexes(command, args).length === 1) ? writes.length : undefined;
 }
 
 export function isScript({ runs }: AnyCommand): boolean {

@@ -40,7 +40,7 @@ import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { expiredNote, type NotifyFeed } from '../pubsub/notify-feed.ts';
 import { WholeWanted } from '../scripts/script-wholes.ts';
 import { inOneGo } from '../../commands/sliced.ts';
-import { StreamedBulk } from '../../commands/streamed-bulk.ts';
+import { hasStreams, StreamedBulk } from '../../commands/streamed-bulk.ts';
 import { LargeValues } from './large-values.ts';
 import { NO_UPLOADS } from './value-transfers.ts';
 
@@ -73,13 +73,15 @@ export interface RowsOptions {
    * can move values which are too large for one message (large-values.ts).
    */
   readonly fetch?: ((row: RowName) => Promise<void>) | undefined;
+  /** If set, all commands get the error IN_PARTS unless each has run just as it would alone. */
+  readonly isOptional?: boolean;
 }
 
 /**
  * The smallest state of a collection whose read may be spread over several ticks. A smaller state has too few elements
  * to need that.
  */
-const MIN_LARGE_BYTES = 8192;
+export const MIN_LARGE_BYTES = 8192;
 
 function hasLarge(states: States): boolean {
   for (const state of states.values()) {
@@ -211,13 +213,18 @@ export class RowHandler {
   }
 
   /** Whether the read visits so many elements that it should run over several ticks (long-read.ts). Throws `Miss`. */
-  isLong({ command, args, database }: RowCommand, states: States): boolean {
+  isLong(call: RowCommand, states: States): boolean {
+    const { command, database } = call;
     if (command.run === undefined) return true;
     if (command.isLong === undefined || !hasLarge(states)) return false;
     this.begin(database);
     for (const [row, state] of states) this.given.give(row, state);
+    return this.isLongInView(call);
+  }
+
+  private isLongInView({ command, args }: RowCommand): boolean {
     try {
-      return command.isLong(this.view, args);
+      return command.isLong?.(this.view, args) === true;
     } catch (thrown) {
       if (thrown instanceof Miss && this.given.missed === undefined) throw thrown;
       // The error can be ignored here. The command then runs in a single tick, hits the same error, and reports it.
@@ -417,7 +424,7 @@ export class RowHandler {
     client: Client,
     states: States,
     ballot: Version,
-    { guess, fetch }: RowsOptions,
+    { guess, fetch, isOptional = false }: RowsOptions,
   ): RanRows | { readonly missed: ReadonlySet<RowName> } {
     const only = fetch !== undefined && calls.length === 1 ? calls[0] : undefined;
     this.begin(calls[0]?.database ?? 0, only?.mayStream === true && only.command.runs === undefined);
@@ -425,7 +432,12 @@ export class RowHandler {
     for (const [row, state] of states) given.give(row, state);
     given.guess = guess;
     const replies: Reply[] = [];
+    const refused = (error?: ErrorReply): RanRows =>
+      this.refused(calls, isOptional || error === undefined ? new ErrorReply(IN_PARTS) : error);
     for (const call of calls) {
+      const isRead = call.command.access === 'read';
+      if (isOptional) view.mayStream = isRead;
+      if (isOptional && this.isLongInView(call)) return refused();
       replies.push(this.observed(call, client));
       if (this.wanted !== undefined) throw this.wanted;
       if (given.missed !== undefined) {
@@ -433,13 +445,15 @@ export class RowHandler {
         return { missed: given.missed };
       }
       const { fault } = this;
-      if (fault !== undefined) return this.refused(calls, fault);
+      if (fault !== undefined) return refused(fault);
+      // A write that throws may have staged changes, which cannot be discarded without those of the others.
+      if (isOptional && (isRead ? hasStreams(replies.at(-1)) : this.threw)) return refused();
     }
     const writes = new Map<RowName, Uint8Array | undefined>();
     if (calls.length === 1 && this.threw) return { replies: replies.map(ownBytes), writes, uploads: NO_UPLOADS };
     const large = this.sealLinkedRows() ?? this.large.toUpload(view, given);
-    if (large instanceof ErrorReply) return this.refused(calls, large);
-    if (large.length > 0 && fetch === undefined) return this.refused(calls, new ErrorReply(IN_PARTS));
+    if (large instanceof ErrorReply) return refused(large);
+    if (large.length > 0 && fetch === undefined) return refused();
     const uploads = large.length === 0 ? NO_UPLOADS : uploadsOf(large, calls);
     let bytes = 0;
     for (let i = 0; i < view.rowCount; i++) {
@@ -452,7 +466,7 @@ export class RowHandler {
       writes.set(name, after);
       bytes += after?.length ?? 0;
     }
-    if (bytes > MAX_STATE_BYTES) return this.refused(calls, this.large.tooLarge());
+    if (bytes > MAX_STATE_BYTES) return refused(this.large.tooLarge());
     return { replies: replies.map(ownBytes), writes, uploads };
   }
 

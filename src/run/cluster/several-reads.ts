@@ -1,6 +1,7 @@
 /**
- * Runs a command that reads several keys. Each key is read separately at its consistency level, and then the handler
- * runs on the results.
+ * Runs a command that reads several keys, if no batch can (pipeline/). Each key is read separately at its consistency
+ * level, and then the handler runs on the results. At `quorum` and above, all keys are first read again. If none has
+ * changed, they all had these values at a moment between the two reads.
  *
  * The elements of a large collection are read from this node's copy. In the tick in which the handler starts, that copy
  * must still have the version that the replicas reported. Otherwise the key is read again. After a few tries another
@@ -26,9 +27,15 @@ import { ErrorReply, ownBytes, type Reply } from '../../commands/reply.ts';
 import { DamagedCopy, errorOf, type RowCommand, type States } from './row-handler.ts';
 import type { WholeWanted } from '../scripts/script-wholes.ts';
 import type { AnyCommand, Client } from '../client.ts';
+import { equalVersions } from '../../keyspace/versions/version.ts';
 
 /** How many times a frequently changing collection is read from this node's copy before it is fetched whole. */
 const MAX_TRIES = 3;
+
+/** After the keys have changed between two reads this many times, they are locked. */
+const MAX_TEARS = 2;
+
+const ATOMIC_LEVELS: ReadonlySet<string> = new Set(['quorum', 'each-quorum', 'all']);
 
 /** The keys that a read still needs, and the map that receives their states. */
 export interface Fetch {
@@ -74,12 +81,13 @@ export class SeveralReads {
     return { reply: failure };
   }
 
-  async read(client: Client, call: RowCommand, fetch: Fetch): Promise<Ran> {
+  /** Resolves to `changing` if the keys could not be read at one moment. */
+  async read(client: Client, call: RowCommand, fetch: Fetch): Promise<Ran | 'changing'> {
     if (call.command.marksClient === true) return this.watch(client, call, fetch);
     const { reader } = this.runs;
     const { states, deadlineMs, mayForward } = fetch;
     let next = fetch.wanted;
-    for (let tries = 0; ;) {
+    for (let tries = 0, tears = 0; ;) {
       let lacked: RowName | undefined;
       const failure = await this.bring(client, { ...fetch, wanted: next }, async (row, options) => {
         if (tries < MAX_TRIES) {
@@ -94,6 +102,11 @@ export class SeveralReads {
       });
       if (failure !== undefined) return { reply: failure };
       if (lacked !== undefined) return { lacked };
+      next = await this.modifiedSince(fetch);
+      if (next.length > 0) {
+        if (++tears >= MAX_TEARS) return 'changing';
+        continue;
+      }
       next = this.changed(states);
       if (next.length > 0) {
         tries++;
@@ -119,6 +132,20 @@ export class SeveralReads {
         tries = MAX_TRIES;
       }
     }
+  }
+
+  /** Reads the keys again if they must be of one moment, and returns those that may have been modified. */
+  private async modifiedSince({ states, levelOf, deadlineMs }: Fetch): Promise<RowName[]> {
+    const rows = [...states.keys()].filter((row) => ATOMIC_LEVELS.has(levelOf(row).name));
+    if (rows.length < 2) return [];
+    const { reader } = this.runs;
+    const reads = await Promise.all(
+      rows.map((row) => reader.readLater(row, { level: levelOf(row), elements: 'none', deadlineMs })),
+    );
+    return rows.filter((row, i) => {
+      const read = reads[i];
+      return read?.kind !== 'done' || !equalVersions(modifiedOf(read.state), modifiedOf(states.get(row)));
+    });
   }
 
   /** Returns the large collections whose local copy no longer has the version that the replicas reported. */

@@ -17,6 +17,7 @@ import type { ClusterDeps, SeveralRowsDeps } from './cluster-deps.ts';
 import {
   DAMAGED_ROW,
   ELEMENT_TOO_LARGE,
+  IN_PARTS,
   NO_QUORUM,
   notAtomic,
   OTHER_ROWS,
@@ -54,18 +55,24 @@ import {
   transactionWrite,
   unmarked,
 } from './transaction-runner.ts';
+import type { OrderedCommand } from './pipeline/pipeline-order.ts';
+import { SeveralKeysCommand } from './pipeline/several-keys-command.ts';
 
 const AT_QUORUM = (): Level => QUORUM;
 
 /**
- * Errors that a batch of pipelined scripts can get. Those in `OF_NODES` are caused by the state of the cluster, so they
- * apply to every script. Those in `OF_ONE` may be caused by a single script, so each script is then retried alone.
+ * Errors that a transaction of pipelined commands can get. Those in `OF_NODES` are caused by the state of the cluster,
+ * so they apply to all scripts on the same keys. Those in `OF_ONE` may be caused by a single command.
  */
 const OF_NODES: ReadonlySet<string> = new Set([NO_QUORUM, OVERLOADED]);
-const OF_ONE: readonly string[] = [TOO_LARGE, ELEMENT_TOO_LARGE, DAMAGED_ROW];
+const OF_ONE: readonly string[] = [TOO_LARGE, ELEMENT_TOO_LARGE, DAMAGED_ROW, IN_PARTS];
 
 function isOfOne({ message }: ErrorReply): boolean {
   return OF_ONE.some((start) => message.startsWith(start)) || isFaultText(message);
+}
+
+function isTooLargeToRead(reply: Reply): boolean {
+  return reply instanceof ErrorReply && reply.message === TOO_LARGE_TO_READ;
 }
 
 /** How many times a read may run again with further keys, if its keys depend on the values that it reads. */
@@ -103,6 +110,35 @@ export class SeveralRows {
       // client's level requires.
       this.read(client, command, args, AT_QUORUM, mayStream),
     );
+  }
+
+  /** Puts a client's command into its connection's line. `args` must be a copy. */
+  startInOrder(client: Client, command: Command, args: Args, startUs: number): SeveralKeysCommand {
+    const { runs, host } = this;
+    const call = { command, args, database: client.database };
+    const rows = [...this.rowsOf(call).keys()];
+    const isRead = command.access === 'read';
+    // KV.WITH holds only while the command is dispatched, so the levels are taken now.
+    const asked = runs.levels.ofReads(client);
+    const beyond = runs.levels.beyondOf(client);
+    const isAtQuorum = rows.every((row) => (isRead ? asked(row) === QUORUM : beyond(row) === undefined));
+    const batching = rows.length > 0 && isAtQuorum ? this.batchingOf(call, rows.length) : 'none';
+    const runAlone = (): Promise<Reply> =>
+      host.orError(isRead ? this.read(client, command, args, asked) : this.change(client, command, args, beyond));
+    const ordered = new SeveralKeysCommand(runs, { client, command, args, rows, batching, startUs, runAlone });
+    ordered.startInOrder();
+    return ordered;
+  }
+
+  private batchingOf(call: RowCommand, keys: number): OrderedCommand['batching'] {
+    const { command, args } = call;
+    if (command.access === 'read') return 'claims';
+    // Claims end with their proposer, so they cannot make a write of several keys atomic.
+    if (keys > 1 || (isScript(command) && this.roaming.has(call))) return 'transaction';
+    const { monitors, scripts } = this.server;
+    const isUnknown = command.runs === 'digest' && scripts.find(args.text(1).toLowerCase()) === undefined;
+    // `prepare` has work to do for such a script.
+    return isUnknown || (isScript(command) && monitors.active) ? 'none' : 'claims';
   }
 
   /**
@@ -147,12 +183,11 @@ export class SeveralRows {
     let mayForward = !isStandIn(client) && !isOfSession && !mustRunHere(client, [call]);
     for (let round = 0; round < MAX_ROUNDS; round++) {
       const ran = await this.reader.read(client, call, { wanted, states, deadlineMs, levelOf, mayForward });
-      if ('reply' in ran) {
-        const { reply } = ran;
-        if (!(reply instanceof ErrorReply && reply.message === TOO_LARGE_TO_READ)) return reply;
-        // The collection keeps changing and is too large to fetch, so a transaction locks it for the read.
+      if (ran === 'changing' || ('reply' in ran && isTooLargeToRead(ran.reply))) {
+        // The keys keep changing, or a changing collection is too large to fetch. A transaction locks them for the read.
         return this.transactOne(client, command, args, new Set([...states.keys(), ...wanted]));
       }
+      if ('reply' in ran) return ran.reply;
       if ('lacked' in ran) {
         const lacked = { row: ran.lacked, isAlone: false, takesAnyCopy: false, mayStream };
         const reply = await this.forwardedReads.forward(client, this.sent.whole(call), lacked, deadlineMs);
@@ -263,21 +298,22 @@ export class SeveralRows {
   }
 
   /**
-   * Runs several scripts of one client as one transaction. Returns their replies, or one error for all of them. Returns
-   * null if nothing was changed and each script must run alone.
+   * Runs pipelined commands of one client as one transaction. Returns their replies, or one error for all of them.
+   * Returns null if nothing was changed and they must run separately.
    */
-  async changeTogether(
-    client: Client,
-    calls: readonly (RowCommand & { readonly rows: readonly RowName[] })[],
-  ): Promise<Reply> {
+  async changeTogether(client: Client, calls: readonly OrderedCommand[]): Promise<Reply> {
     const rows = new Map<RowName, readonly RowMark[]>();
     for (const call of calls) for (const row of call.rows) rows.set(row, NO_MARKS);
     await this.prepare(client, calls);
-    const { reply, written } = await this.runner.run({ client, rows, calls, deadlineMs: this.runs.deadlineMs() });
+    const isOptional = !calls.every(({ command }) => isScript(command));
+    const deadlineMs = this.runs.deadlineMs();
+    const { reply, written } = await this.runner.run({ client, rows, calls, deadlineMs, isOptional });
+    client.cluster.noteUnlistedWrite();
+    for (const [row, version] of written) client.cluster.noteWrite(row, version, false);
     if (reply instanceof ErrorReply && reply.message === UNCERTAIN) {
       return calls.map((call) => (this.runs.onlyReads(call) ? new ErrorReply(UNREAD) : reply));
     }
-    if (!Array.isArray(reply)) return reply instanceof ErrorReply && OF_NODES.has(reply.message) ? reply : null;
+    if (!Array.isArray(reply)) return !isOptional && reply instanceof ErrorReply && OF_NODES.has(reply.message) ? reply : null;
     const isRefused = written.size === 0 && reply.some((each) => each instanceof ErrorReply && isOfOne(each));
     return isRefused ? null : reply;
   }

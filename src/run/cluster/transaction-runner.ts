@@ -38,7 +38,7 @@ import {
 import { isRestricted } from '../acl/key-access.ts';
 import { standInFor } from '../no-connection.ts';
 import { asksForParts } from './large-values.ts';
-import { isScript, LocalTransaction } from './local-transaction.ts';
+import { isScript, LocalTransaction, type LocalTransactionOptions } from './local-transaction.ts';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../commands/reply.ts';
 import { discardStreams } from '../../commands/streamed-bulk.ts';
 import type { RowCommand } from './row-handler.ts';
@@ -66,6 +66,11 @@ interface Request {
   readonly deadlineMs: number;
   /** Set if the commands are known to need values that are too large for a message (large-values.ts). */
   readonly isInParts?: boolean;
+  /**
+   * Set if the commands are a transaction only to save round trips. It then ends without effect rather than fetch a large
+   * value, make a long read, or let one command's failure affect another.
+   */
+  readonly isOptional?: boolean;
 }
 
 export interface TransactionRunnerDeps {
@@ -120,7 +125,7 @@ export class TransactionRunner {
     try {
       const isLarge = request.isInParts === true || this.runs.handler.large.isLargeRequest(calls);
       const routed = isLarge ? undefined : await this.runRouted(request);
-      const done = routed === undefined || needsParts(routed) ? await this.runInParts(request) : routed;
+      const done = routed !== undefined && (request.isOptional === true || !needsParts(routed)) ? routed : await this.runInParts(request);
       // Record the writes in the client's session token, so that its later reads see them. The token gets the version
       // under which each key was locked, rather than the version of the write. That is enough, because any state that
       // replaces the locked one is newer.
@@ -133,6 +138,7 @@ export class TransactionRunner {
 
   private async runRouted(request: Request): Promise<TransactionReply> {
     const write = transactionWrite(request.client, request.rows, request.calls);
+    if (request.isOptional === true) return await this.followRoute(write, request);
     let missingRow: RowName | undefined;
     const lacked = (row: RowName): void => {
       missingRow = row;
@@ -162,9 +168,9 @@ export class TransactionRunner {
    * two-phase commit otherwise (`Transactions.run`).
    */
   private followRoute(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<TransactionReply> {
-    const { client, rows, calls, deadlineMs } = request;
+    const { client, rows, calls, deadlineMs, isOptional = false } = request;
     const { forwardTo } = route(write, this.runs.routeView);
-    if (forwardTo === undefined) return this.transactHere(client, rows, calls, deadlineMs, { lacked });
+    if (forwardTo === undefined) return this.transactHere(client, rows, calls, deadlineMs, { lacked, isOptional });
     return this.forward(forwardTo, write.missingRow ?? firstRowOf(rows), request);
   }
 
@@ -201,12 +207,12 @@ export class TransactionRunner {
    * `row`.
    */
   private forward(target: MemberId, row: RowName, request: Request): Promise<TransactionReply> {
-    const { client, rows, calls, deadlineMs } = request;
+    const { client, rows, calls, deadlineMs, isOptional = false } = request;
     const { forwarder, coordinator } = this.runs;
     const commands = this.sent.callsFor(target, calls);
     const leftMs = deadlineMs - coordinator.nowMs();
     const learner = coordinator.leases?.knows(target) === true ? forwarder.learnerFor(slotOfRow(row)) : 0;
-    const payload = encodeTransaction({ isResp3: client.protocol === 3, leftMs, learner, rows, commands });
+    const payload = encodeTransaction({ isResp3: client.protocol === 3, leftMs, learner, rows, commands, isOptional });
     const recovery = this.onlyReads(calls) ? 'read' : 'transaction';
     return new Promise((resolve, reject) => {
       const failed = (reason: Failure): void =>
@@ -239,7 +245,7 @@ export class TransactionRunner {
         }
       };
       const runHere = (): void => {
-        this.transactHere(client, rows, calls, deadlineMs).then(resolve, reject);
+        this.transactHere(client, rows, calls, deadlineMs, { isOptional }).then(resolve, reject);
       };
       const task = { recovery, firstRow: firstRowOf(rows), answered, runHere, failed } as const;
       forwarder.forward(target, row, payload, task, deadlineMs);
@@ -248,7 +254,7 @@ export class TransactionRunner {
 
   /** Runs a transaction that another node has forwarded. Throws `DamagedError`. */
   serve(payload: Uint8Array, resolve: Resolve, answer: Answer, tracked?: TrackedRequest): void {
-    const { isResp3, leftMs, learner, rows, commands } = decodeTransaction(payload);
+    const { isResp3, leftMs, learner, rows, commands, isOptional } = decodeTransaction(payload);
     const calls = resolve(commands);
     if (calls === undefined) throw new DamagedError(UNKNOWN_COMMAND);
     const standIn = standInFor(this.server, { isResp3, database: calls[0]?.database ?? 0 });
@@ -270,7 +276,7 @@ export class TransactionRunner {
     const run = async (): Promise<void> => {
       // The client's node may have sent only a script's SHA1. That node has the source, so this node can fetch it.
       await this.server.scripts.exchange.bring(calls);
-      const done = await this.transactHere(standIn, rows, calls, deadlineMs, { told });
+      const done = await this.transactHere(standIn, rows, calls, deadlineMs, { told, isOptional });
       // The notice goes first, so that the sender has it before its client sends the next transaction.
       if (told.usesLocks && tracked !== undefined) this.runs.transactions.redirect(tracked.origin, [...rows.keys()]);
       told.end(done);
@@ -287,7 +293,7 @@ export class TransactionRunner {
     rows: MarkedRows,
     calls: readonly RowCommand[],
     deadlineMs: number,
-    { told, lacked, isInParts = false }: { told?: ServedTransaction; lacked?: Lacked; isInParts?: boolean } = {},
+    { told, lacked, isInParts = false, isOptional = false }: Partial<LocalTransactionOptions>,
   ): Promise<TransactionReply> {
     if (rows.size > MAX_ROWS) return { reply: new ErrorReply(TOO_MANY_KEYS), written: NOTHING };
     if (calls.some(({ command }) => callsFunctions(command))) await this.runs.systemRows.followFunctions();
@@ -299,8 +305,9 @@ export class TransactionRunner {
       calls,
       deadlineMs,
       told,
-      lacked,
+      lacked: isOptional ? () => undefined : lacked,
       isInParts,
+      isOptional,
     });
     const outcome = await this.keyspace.telling<TransactionOutcome>(client, 'rows', async (likely) => {
       const ended = await local.run(rows);

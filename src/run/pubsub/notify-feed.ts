@@ -39,6 +39,8 @@ interface RowBefore {
 const NONE: readonly never[] = [];
 
 export class NotifyFeed {
+  /** Set while a command runs whose events another node will publish. */
+  isForOthers = false;
   private mask = 0;
   private readonly pubsub: PubSubFeed;
   private readonly traced: (trace: ScriptTrace) => void;
@@ -72,7 +74,7 @@ export class NotifyFeed {
   /** Whether anybody asks for events and listens. */
   get isActive(): boolean {
     if (this.mask === 0) return false;
-    if (this.relay !== undefined) return true;
+    if (this.relay !== undefined || this.isForOthers) return true;
     const { topics } = this.pubsub;
     return topics.count(topicKind.CHANNEL) > 0 || topics.count(topicKind.PATTERN) > 0;
   }

@@ -61,6 +61,8 @@ const FIELDS: Readonly<Record<string, Described>> = {
     type: 'counter',
     help: 'writes that this node made on the one-round fast path',
   },
+  batches: { name: 'batches_total', type: 'counter', help: 'batches of pipelined commands that this node started' },
+  batched_commands: { name: 'batched_commands_total', type: 'counter', help: 'commands that those batches answered' },
   collisions: {
     name: 'collisions_total',
     type: 'counter',

@@ -2,7 +2,7 @@
  * The wire format of a forwarded transaction (bus method FORWARD). Numbers are big-endian.
  *
  * ```
- * request   u8 format (3) | u8 flags: 1 RESP3, 2 learner | u32 ms left until the client's deadline
+ * request   u8 format (3) | u8 flags: 1 RESP3, 2 learner, 4 optional | u32 ms left until the client's deadline
  *           [u32 the origin's member number]     only with the learner flag (repl/coordinator/learner-reply.ts)
  *           u16 keys, each: u32 length, row name | watched versions, as in forward-codec.ts
  *           u16 commands, as in forward-codec.ts
@@ -40,8 +40,8 @@ import { replyBytes } from './reply-codec.ts';
 /** The first byte of a forwarded transaction. */
 export const SEVERAL_FORMAT = 3;
 
-const flag = { RESP3: 1, LEARNER: 2 } as const;
-const ALL_FLAGS = flag.RESP3 | flag.LEARNER;
+const flag = { RESP3: 1, LEARNER: 2, OPTIONAL: 4 } as const;
+const ALL_FLAGS = flag.RESP3 | flag.LEARNER | flag.OPTIONAL;
 
 export type MarkedRows = ReadonlyMap<RowName, readonly RowMark[]>;
 
@@ -55,6 +55,8 @@ export interface ForwardedTransaction {
   readonly learner: MemberId;
   readonly rows: MarkedRows;
   readonly commands: readonly ForwardedCommand[];
+  /** See `Request` in transaction-runner.ts. The receiver must have the capability `claims`. */
+  readonly isOptional?: boolean;
 }
 
 /** The outcome of a transaction: its reply, and the rows written, with the versions under which they were locked. */
@@ -67,9 +69,10 @@ export function isForwardable(rows: MarkedRows, commands: number): boolean {
   return rows.size > 0 && rows.size <= 0xffff && commands <= MAX_FORWARDED_COMMANDS;
 }
 
-export function encodeTransaction({ isResp3, leftMs, learner, rows, commands }: ForwardedTransaction): Uint8Array {
+export function encodeTransaction(transaction: ForwardedTransaction): Uint8Array {
+  const { isResp3, leftMs, learner, rows, commands, isOptional = false } = transaction;
   const out = new ByteWriter();
-  out.u8(SEVERAL_FORMAT).u8((isResp3 ? flag.RESP3 : 0) | (learner === 0 ? 0 : flag.LEARNER));
+  out.u8(SEVERAL_FORMAT).u8((isResp3 ? flag.RESP3 : 0) | (learner === 0 ? 0 : flag.LEARNER) | (isOptional ? flag.OPTIONAL : 0));
   out.u32(Math.max(0, Math.min(0xffff_ffff, Math.ceil(leftMs))));
   if (learner !== 0) out.u32(learner);
   out.u16(rows.size);
@@ -83,7 +86,7 @@ export function encodeTransaction({ isResp3, leftMs, learner, rows, commands }: 
  * Decodes a forwarded transaction. The arguments of its commands point into `payload`, so `payload` must not change
  * while they are in use. Throws `DamagedError`.
  */
-export function decodeTransaction(payload: Uint8Array): ForwardedTransaction {
+export function decodeTransaction(payload: Uint8Array): Required<ForwardedTransaction> {
   const from = new ByteReader(payload);
   if (from.u8() !== SEVERAL_FORMAT) throw new DamagedError('forwarded transaction has an unknown format');
   const flags = from.u8();
@@ -100,7 +103,8 @@ export function decodeTransaction(payload: Uint8Array): ForwardedTransaction {
   for (let left = from.u16(); left > 0; left--) commands.push(readCommand(from, payload));
   from.finish();
   if (!isForwardable(rows, commands.length)) throw new DamagedError('forwarded transaction has no keys');
-  return { isResp3: (flags & flag.RESP3) !== 0, leftMs, learner, rows, commands };
+  const isOptional = (flags & flag.OPTIONAL) !== 0;
+  return { isResp3: (flags & flag.RESP3) !== 0, leftMs, learner, rows, commands, isOptional };
 }
 
 /** An upper bound on the encoded size of a written key, without its name. */

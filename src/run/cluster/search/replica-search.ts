@@ -107,7 +107,7 @@ export class ReplicaSearch {
     if (topology?.epoch !== epoch) return this.refusal();
     const buckets = layoutOf(topology).select(request.buckets);
     if (question.kind === 'list') {
-      const shown = owner.proposals.hidden.whenAllShown();
+      const shown = owner.claims.whenReadable();
       if (shown !== undefined) yield shown;
       const written = owner.journals.whenEntriesWritten(buckets.slots);
       if (written !== undefined && !(yield* awaited(written))) return this.refusal();

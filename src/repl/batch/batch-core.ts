@@ -1,0 +1,341 @@
+/**
+ * The proposer of one batch, as a pure state machine (docs/design/batches.md). All commands of a batch take effect at
+ * one moment, at which a majority of each row's replicas, its *witnesses*, has the version that they run on.
+ *
+ * ```
+ * hold     claim here ─ claim at the others ─ run ─ COMMIT everywhere
+ * direct   claim here ─ run ─ offer to the others ─ one takes it all ─ COMMIT here
+ * look     read here ─ read at the others ─ check that the versions are unchanged ─ run
+ * ```
+ *
+ * Invariants:
+ * - No write is sent before the moment, and no replica becomes a witness after it.
+ * - A row is `ordered` only if a majority of witnesses confirms it after the moment.
+ * - Every replica that may hold claims is sent a COMMIT.
+ * - The effects `run` and `end` occur once each, in this order.
+ */
+
+import type { MemberId } from '../../cluster/member.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
+import { assert } from '../../util/assert.ts';
+import type { BatchStyle, ClaimAnswer, ClaimItem, ClaimRequest, CommitRequest, Grant } from './batch-message.ts';
+import type { BatchRow } from './batch-row.ts';
+
+export interface BatchTerms {
+  readonly self: MemberId;
+  readonly id: Version;
+  /** `direct` requires that all rows have the same replicas, and that this node and any other one are a majority. */
+  readonly style: BatchStyle;
+  readonly rows: readonly BatchRow[];
+  readonly lifetimeMs: number;
+  /** Whether every replica is asked for the states, and not only the fastest. */
+  readonly isThorough: boolean;
+  /** How long to wait for these replicas, if the batch can go on without them or can ask others instead. */
+  graceMs(members: readonly MemberId[], elapsedMs: number): number;
+}
+
+export type BatchEvent =
+  | { readonly kind: 'start' }
+  | {
+      readonly kind: 'granted';
+      readonly from: MemberId;
+      readonly request: ClaimRequest;
+      readonly answer: ClaimAnswer | 'unsent' | 'unknown';
+    }
+  | { readonly kind: 'confirmed'; readonly from: MemberId; readonly answer: Uint8Array | 'unsent' | 'unknown' }
+  | { readonly kind: 'ran'; readonly lingers: boolean }
+  | { readonly kind: 'wake' };
+
+export type BatchEffect =
+  | { readonly kind: 'claim'; readonly to: readonly MemberId[]; readonly request: ClaimRequest }
+  | { readonly kind: 'commit'; readonly to: MemberId; readonly request: CommitRequest }
+  /** The caller runs the commands on the valid rows, and reports `ran`. */
+  | { readonly kind: 'run' }
+  /** Every used row has its fate. */
+  | { readonly kind: 'end' }
+  /** The replica is not known to have the row's write. */
+  | { readonly kind: 'missed'; readonly to: MemberId; readonly row: BatchRow };
+
+/** The rows that one node is asked for, in the order of the request's items. */
+interface Part {
+  readonly member: MemberId;
+  rows: BatchRow[];
+  /** The request whose answer is awaited. */
+  awaited: ClaimRequest | CommitRequest | undefined;
+  mayHold: boolean;
+  isAtOnce: boolean;
+}
+
+export class BatchCore {
+  style: BatchStyle;
+  /** When the caller must pass the event `wake`. */
+  wakeAtMs = Number.POSITIVE_INFINITY;
+  private phase: 'local' | 'remote' | 'checking' | 'running' | 'offering' | 'committing' | 'ended' = 'local';
+  private readonly terms: BatchTerms;
+  private readonly parts: Part[] = [];
+  private readonly own: Part | undefined;
+  private readonly others: readonly Part[];
+  private used: BatchRow[] = [];
+  private lingers = false;
+  private startMs = 0;
+  private nowMs = 0;
+  private effects: BatchEffect[] = [];
+
+  constructor(terms: BatchTerms) {
+    this.terms = terms;
+    this.style = terms.style;
+    for (const row of terms.rows) for (const member of row.replicas.asked) this.partOf(member).rows.push(row);
+    this.own = this.parts.find(({ member }) => member === terms.self);
+    this.others = this.parts.filter((part) => part !== this.own);
+    assert(terms.style !== 'direct' || this.own?.rows.length === terms.rows.length, 'a direct batch has all rows here');
+  }
+
+  /** The nodes that take part. */
+  get members(): MemberId[] {
+    return this.parts.map(({ member }) => member);
+  }
+
+  step(event: BatchEvent, nowMs: number): readonly BatchEffect[] {
+    this.effects = [];
+    this.nowMs = nowMs;
+    switch (event.kind) {
+      case 'start':
+        this.startMs = nowMs;
+        if (this.own === undefined) this.askOthers();
+        else this.ask(this.own, () => 'state');
+        break;
+      case 'granted': {
+        const part = this.partOf(event.from);
+        if (part.awaited === event.request) this.granted(part, event.request, event.answer);
+        break;
+      }
+      case 'ran':
+        this.ran(event.lingers);
+        break;
+      case 'confirmed':
+        this.confirmed(this.partOf(event.from), event.answer);
+        break;
+      case 'wake':
+        if (this.phase === 'remote' || this.phase === 'checking') this.endRound();
+    }
+    return this.effects;
+  }
+
+  /** Past this time, the claims could expire before a COMMIT arrives, so the batch writes nothing. */
+  private get dueMs(): number {
+    return this.startMs + this.terms.lifetimeMs / 2;
+  }
+
+  private partOf(member: MemberId): Part {
+    for (const part of this.parts) if (part.member === member) return part;
+    const part = { member, rows: [], awaited: undefined, mayHold: false, isAtOnce: false };
+    this.parts.push(part);
+    return part;
+  }
+
+  private awaitedMembers(): MemberId[] {
+    return this.parts.filter(({ awaited }) => awaited !== undefined).map(({ member }) => member);
+  }
+
+  // --- reading -------------------------------------------------------------------------------------------------------
+
+  private ask(part: Part, wantsOf: (row: BatchRow) => ClaimItem['wants']): void {
+    const { id, lifetimeMs } = this.terms;
+    const style = this.style === 'look' ? 'look' : 'hold';
+    const items = part.rows.map((each): ClaimItem => {
+      const { row, ballot, version, hasState } = each;
+      return { row, ballot, have: hasState ? version : undefined, wants: wantsOf(each), value: undefined };
+    });
+    const request = (part.awaited = { style, id, lifetimeMs, lingers: false, items });
+    part.mayHold = style === 'hold';
+    this.effects.push({ kind: 'claim', to: [part.member], request });
+  }
+
+  private askOthers(): void {
+    const { isThorough, self } = this.terms;
+    this.phase = 'remote';
+    for (const part of this.others) {
+      this.ask(part, ({ replicas: { asked }, needsElements }) => {
+        if (!isThorough && asked[0] !== self && asked[0] !== part.member) return 'version';
+        return needsElements ? 'whole' : 'state';
+      });
+    }
+    this.awaitRound();
+  }
+
+  private awaitRound(): void {
+    const awaited = this.awaitedMembers();
+    const isHedged = this.style === 'look' && !this.terms.isThorough;
+    if (awaited.length === 0) this.endRound();
+    else this.wakeAtMs = isHedged ? this.nowMs + this.terms.graceMs(awaited, Number.POSITIVE_INFINITY) : this.dueMs;
+  }
+
+  private granted(part: Part, { items }: ClaimRequest, answer: ClaimAnswer | 'unsent' | 'unknown'): void {
+    const { member, rows } = part;
+    part.awaited = undefined;
+    if (answer === 'unsent') part.mayHold = false;
+    else if (answer !== 'unknown') {
+      part.isAtOnce = answer.isAtOnce;
+      // The node for which a row is reserved may be writing it. Only a claim at that node can tell.
+      if (answer.isReserved && this.style === 'direct') this.style = 'hold';
+      for (let i = 0; i < rows.length; i++) {
+        const row = rows[i] as BatchRow;
+        const grant = answer.grants[i] as Grant;
+        if (this.phase !== 'checking') row.note(member, grant, (items[i] as ClaimItem).have);
+        else if (grant === 'same') row.confirmed |= row.replicas.tally.bitOf(member);
+      }
+    }
+    if (this.phase !== 'local') this.judgeRound();
+    else if (this.style === 'direct') this.run(({ hasState }) => hasState);
+    else this.askOthers();
+  }
+
+  /** A batch waits briefly for more witnesses than a majority, so that it can afford to lose one. */
+  private judgeRound(): void {
+    const { terms, nowMs } = this;
+    const awaited = this.awaitedMembers();
+    const isSettled = (row: BatchRow): boolean =>
+      this.phase === 'checking' ? row.isConfirmed || !row.hasQuorum : row.hasQuorum || row.isBusy;
+    if (awaited.length > 0 && !terms.rows.every(isSettled)) return;
+    const graceMs = awaited.length === 0 || this.style === 'look' ? 0 : terms.graceMs(awaited, nowMs - this.startMs);
+    if (graceMs === 0) this.endRound();
+    else this.wakeAtMs = Math.min(this.wakeAtMs, nowMs + Math.min(graceMs, (this.dueMs - nowMs) / 2));
+  }
+
+  private endRound(): void {
+    for (const part of this.parts) part.awaited = undefined;
+    if (this.phase === 'checking') this.run((row) => row.hasState && row.isConfirmed);
+    else if (this.style === 'look') this.check();
+    else this.run((row) => row.hasQuorum);
+  }
+
+  /**
+   * If only one other node was asked, and has read all its rows at once, then that was the batch's moment. This node has
+   * read its own before, so it only has to read them again.
+   */
+  private check(): void {
+    const last = this.others.length > 1 ? undefined : (this.others[0] ?? this.own);
+    this.phase = 'checking';
+    for (const part of this.parts) {
+      const bitIn = ({ replicas }: BatchRow): number => replicas.tally.bitOf(part.member);
+      part.rows = part.rows.filter((row) => row.hasQuorum && (row.witnesses & bitIn(row)) !== 0);
+      if (part === last && part.isAtOnce) for (const row of part.rows) row.confirmed |= bitIn(row);
+      else if (part.rows.length > 0) this.ask(part, () => 'version');
+    }
+    this.awaitRound();
+  }
+
+  private run(isValid: (row: BatchRow) => boolean): void {
+    for (const row of this.terms.rows) row.isValid = !row.isBusy && isValid(row);
+    this.phase = 'running';
+    this.wakeAtMs = Number.POSITIVE_INFINITY;
+    this.effects.push({ kind: 'run' });
+  }
+
+  // --- writing -------------------------------------------------------------------------------------------------------
+
+  private ran(lingers: boolean): void {
+    const { style, terms } = this;
+    assert(this.phase === 'running', 'the commands of a batch run once');
+    if (style !== 'look' && this.nowMs > this.dueMs) for (const row of terms.rows) row.isUsed = false;
+    this.used = terms.rows.filter(({ isUsed }) => isUsed);
+    this.lingers = lingers;
+    for (const { isValid, written, ballot } of this.used)
+      assert(isValid && (written === undefined || ballot !== undefined), 'a command may use only what is claimed');
+    if (style === 'direct' && this.used.length > 0) {
+      this.offer();
+      return;
+    }
+    this.phase = 'committing';
+    for (const part of this.parts) {
+      if (part.mayHold) this.commit(part);
+      else if (style !== 'look') this.count(part, 'unsent');
+    }
+    this.judgeCommit();
+  }
+
+  private offer(): void {
+    const { used, lingers, others } = this;
+    const { id, lifetimeMs } = this.terms;
+    const items = used.map(({ row, ballot, version, written }): ClaimItem => {
+      return { row, ballot: written && ballot, have: version, wants: 'version', value: written };
+    });
+    const request = { style: 'direct', id, lifetimeMs, lingers, items } as const;
+    this.phase = 'offering';
+    for (const part of others) {
+      part.rows = used;
+      part.awaited = request;
+    }
+    this.effects.push({ kind: 'claim', to: others.map(({ member }) => member), request });
+  }
+
+  private commit(part: Part): void {
+    const writes: CommitRequest['writes'][number][] = [];
+    for (let item = 0; item < part.rows.length; item++) {
+      const { written } = part.rows[item] as BatchRow;
+      if (written !== undefined) writes.push({ item, value: written });
+    }
+    const request = (part.awaited = { id: this.terms.id, lingers: this.lingers, isInDoubt: false, writes });
+    this.effects.push({ kind: 'commit', to: part.member, request });
+  }
+
+  private confirmed(part: Part, answer: Uint8Array | 'unsent' | 'unknown'): void {
+    if (part.awaited === undefined) return;
+    part.awaited = undefined;
+    const isAll = this.count(part, answer);
+    if (this.phase === 'offering') this.judgeOffer(part, isAll);
+    else if (this.phase === 'committing') this.judgeCommit();
+    else if (!isAll) for (const row of part.rows) this.noteMissed(row, part.member);
+  }
+
+  /** Returns true if the node has confirmed all its rows. */
+  private count({ member, rows }: Part, answer: Uint8Array | 'unsent' | 'unknown'): boolean {
+    if (answer === 'unknown') return false;
+    let isAll = true;
+    for (let i = 0; i < rows.length; i++) {
+      const row = rows[i] as BatchRow;
+      const bit = row.replicas.tally.bitOf(member);
+      if (answer !== 'unsent' && answer[i] === 1) row.confirmed |= bit;
+      else {
+        row.refused |= bit;
+        isAll = false;
+      }
+    }
+    return isAll;
+  }
+
+  /** This node accepts last, as on the fast path, so an offer that all others refuse has certainly had no effect. */
+  private judgeOffer({ member }: Part, isTaken: boolean): void {
+    const own = this.own as Part;
+    if (isTaken) {
+      for (const row of this.used) row.witnesses |= row.replicas.tally.bitOf(member);
+      this.phase = 'committing';
+      this.commit(own);
+    } else if (this.awaitedMembers().length === 0) {
+      this.count(own, 'unsent');
+      const isInDoubt = this.used.some(({ refused, replicas }) => refused !== replicas.tally.maskOf(replicas.asked));
+      const request = { id: this.terms.id, lingers: false, isInDoubt, writes: [] };
+      this.effects.push({ kind: 'commit', to: own.member, request });
+      this.judgeCommit();
+    }
+  }
+
+  private judgeCommit(): void {
+    const awaited = this.awaitedMembers();
+    if (awaited.length > 0 && !this.used.every(({ isConfirmed }) => isConfirmed)) return;
+    this.phase = 'ended';
+    for (const row of this.used) {
+      row.conclude();
+      if (row.written === undefined) continue;
+      const { tally, asked } = row.replicas;
+      for (const member of tally.members)
+        if (!awaited.includes(member) || !asked.includes(member)) this.noteMissed(row, member);
+    }
+    this.effects.push({ kind: 'end' });
+  }
+
+  private noteMissed(row: BatchRow, to: MemberId): void {
+    const hasIt = (row.confirmed & row.replicas.tally.bitOf(to)) !== 0;
+    if (!hasIt && row.written !== undefined && row.fate !== 'void') this.effects.push({ kind: 'missed', to, row });
+  }
+}

@@ -1,0 +1,188 @@
+/**
+ * The requests of a batch to a replica, and their answers (docs/design/batches.md). Big-endian; a version is u64 stamp,
+ * u32 actor, and a name or a state follows its length as u32.
+ *
+ * ```
+ * CLAIM    u8 style: 0 look, 1 direct, 2 hold | version id | u32 lifetime in ms | u8 lingers | u32 items, each:
+ *            name | u8 flags: 1 exclusive, 2 has a version, 4 has a state, 8 wants the state, 16 wants it whole
+ *            [u64 stamp of the ballot] [version] [state]
+ * answer   u8 flags: 1 at once, 2 reserved | u64 the replica's newest stamp | for each item:
+ *            u8: 0 same, 1 refused, 2 busy, 3 version, 4 version of an absent row, 5 version and state | [version] [state]
+ * COMMIT   version id | u8 flags: 1 lingers, 2 in doubt | u32 writes, each: u32 index of the item | state
+ * answer   for each item, u8 1 if its claim was held and its write is accepted, else 0
+ * ```
+ *
+ * A direct CLAIM is answered like a COMMIT. An empty answer says that the replica has written nothing. Decoding throws
+ * `DamagedError`, and copies the states.
+ */
+
+import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { isInSystem, isRowName, type RowName } from '../../keyspace/rows/row-name.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
+import { pooledCopy } from '../../util/bytes.ts';
+
+/**
+ * `look` reads rows without claiming them. `hold` reads and claims them until the COMMIT. `direct` is `hold` and COMMIT in
+ * one request, which a replica takes only if it has the versions that the proposer has.
+ */
+const STYLES = ['look', 'direct', 'hold'] as const;
+export type BatchStyle = (typeof STYLES)[number];
+
+/** The longest state that a batch reads or writes, and the most bytes of states in one of its messages. */
+export const MAX_VALUE_BYTES = 256 * 1024;
+export const MAX_BATCH_BYTES = 4 * 1024 * 1024;
+
+export interface ClaimItem {
+  readonly row: RowName;
+  /** Set for an exclusive claim: the ballot under which the row may be written. */
+  readonly ballot: Version | undefined;
+  /** The version whose state the proposer has. */
+  readonly have: Version | undefined;
+  /** What a replica with another version sends. Unless it is `whole`, a large collection is only a reference. */
+  readonly wants: 'version' | 'state' | 'whole';
+  /** In a direct request, the state to write. */
+  readonly value: Uint8Array | undefined;
+}
+
+export interface ClaimRequest {
+  readonly style: BatchStyle;
+  /** Names the batch, and orders it among those that want the same rows. */
+  readonly id: Version;
+  /** How long the claims may keep other requests waiting. */
+  readonly lifetimeMs: number;
+  /** For a direct request, as in `CommitRequest`. */
+  readonly lingers: boolean;
+  readonly items: readonly ClaimItem[];
+}
+
+export interface OtherVersion {
+  readonly version: Version;
+  readonly hasState: boolean;
+  readonly state: Uint8Array | undefined;
+}
+
+/**
+ * `same`: the replica has the proposer's version. `refused`: it does not vote. `busy`: the row must be left to commands
+ * that run alone, whatever the other replicas say.
+ */
+const PLAIN_GRANTS = ['same', 'refused', 'busy'] as const;
+export type Grant = (typeof PLAIN_GRANTS)[number] | OtherVersion;
+
+export interface ClaimAnswer {
+  /** Whether the replica has read all rows at one moment. */
+  readonly isAtOnce: boolean;
+  /** Whether another node holds an unused promise for a row that was claimed exclusively. */
+  readonly isReserved: boolean;
+  readonly newestStamp: number;
+  readonly grants: readonly Grant[];
+}
+
+export interface CommitRequest {
+  readonly id: Version;
+  /** Keeps other nodes from writing the written rows until a second COMMIT, so that keyspace events stay in order. */
+  readonly lingers: boolean;
+  /** Other replicas may have accepted writes that this request lacks, so the claims must become promises. */
+  readonly isInDoubt: boolean;
+  readonly writes: readonly { readonly item: number; readonly value: Uint8Array }[];
+}
+
+const itemFlag = { EXCLUSIVE: 1, HAVE: 2, VALUE: 4, STATE: 8, WHOLE: 16 } as const;
+const WANTS = { version: 0, state: itemFlag.STATE, whole: itemFlag.WHOLE } as const;
+const grantCode = { VERSION: 3, ABSENT: 4, STATE: 5 } as const;
+
+const scratch = new ByteWriter();
+
+export function encodeClaim({ style, id, lifetimeMs, lingers, items }: ClaimRequest): Uint8Array {
+  const out = scratch.clear().u8(STYLES.indexOf(style));
+  putVersion(out, id).u32(lifetimeMs).u8(Number(lingers)).u32(items.length);
+  for (const { row, ballot, have, wants, value } of items) {
+    const flags = (ballot ? itemFlag.EXCLUSIVE : 0) | (have ? itemFlag.HAVE : 0) | (value ? itemFlag.VALUE : 0);
+    out.name(row).u8(flags | WANTS[wants]);
+    if (ballot !== undefined) out.u64(ballot.stamp);
+    if (have !== undefined) putVersion(out, have);
+    if (value !== undefined) out.block(value);
+  }
+  return pooledCopy(out.written());
+}
+
+export function decodeClaim(payload: Uint8Array): ClaimRequest {
+  const from = new ByteReader(payload);
+  const style = STYLES[from.u8()];
+  if (style === undefined) throw new DamagedError('CLAIM request has an unknown style');
+  const id = takeVersion(from);
+  const lifetimeMs = from.u32();
+  const lingers = from.u8() === 1;
+  const items: ClaimItem[] = [];
+  for (let left = from.u32(); left > 0; left--) {
+    const row = from.name();
+    const flags = from.u8();
+    if (!isRowName(row) || isInSystem(row)) throw new DamagedError('CLAIM request has an invalid key');
+    const ballot = flags & itemFlag.EXCLUSIVE ? { stamp: from.u64(), actor: id.actor } : undefined;
+    const have = flags & itemFlag.HAVE ? takeVersion(from) : undefined;
+    const wants = flags & itemFlag.WHOLE ? 'whole' : flags & itemFlag.STATE ? 'state' : 'version';
+    items.push({ row, ballot, have, wants, value: flags & itemFlag.VALUE ? takeState(from, payload) : undefined });
+  }
+  from.finish();
+  return { style, id, lifetimeMs, lingers, items };
+}
+
+export function encodeGrants({ isAtOnce, isReserved, newestStamp, grants }: ClaimAnswer): Uint8Array {
+  const out = scratch.clear().u8(Number(isAtOnce) | (Number(isReserved) << 1));
+  out.u64(newestStamp);
+  for (const grant of grants) {
+    if (typeof grant === 'string') out.u8(PLAIN_GRANTS.indexOf(grant));
+    else if (grant.state !== undefined) putVersion(out.u8(grantCode.STATE), grant.version).block(grant.state);
+    else putVersion(out.u8(grant.hasState ? grantCode.ABSENT : grantCode.VERSION), grant.version);
+  }
+  return pooledCopy(out.written());
+}
+
+export function decodeGrants(payload: Uint8Array, count: number): ClaimAnswer {
+  const from = new ByteReader(payload);
+  const flags = from.u8();
+  const newestStamp = from.u64();
+  const grants: Grant[] = [];
+  while (grants.length < count) {
+    const code = from.u8();
+    if (code > grantCode.STATE) throw new DamagedError('answer to CLAIM has an unknown kind of item');
+    if (code < grantCode.VERSION) grants.push(PLAIN_GRANTS[code] as Grant);
+    else {
+      const version = takeVersion(from);
+      const state = code === grantCode.STATE ? takeState(from, payload) : undefined;
+      grants.push({ version, hasState: code !== grantCode.VERSION, state });
+    }
+  }
+  from.finish();
+  return { isAtOnce: (flags & 1) !== 0, isReserved: (flags & 2) !== 0, newestStamp, grants };
+}
+
+export function encodeCommit({ id, lingers, isInDoubt, writes }: CommitRequest): Uint8Array {
+  const out = putVersion(scratch.clear(), id);
+  out.u8(Number(lingers) | (Number(isInDoubt) << 1)).u32(writes.length);
+  for (const { item, value } of writes) out.u32(item).block(value);
+  return pooledCopy(out.written());
+}
+
+export function decodeCommit(payload: Uint8Array): CommitRequest {
+  const from = new ByteReader(payload);
+  const id = takeVersion(from);
+  const flags = from.u8();
+  const writes: CommitRequest['writes'][number][] = [];
+  for (let left = from.u32(); left > 0; left--) writes.push({ item: from.u32(), value: takeState(from, payload) });
+  from.finish();
+  return { id, lingers: (flags & 1) !== 0, isInDoubt: (flags & 2) !== 0, writes };
+}
+
+export function putVersion(out: ByteWriter, { stamp, actor }: Version): ByteWriter {
+  return out.u64(stamp).u32(actor);
+}
+
+export function takeVersion(from: ByteReader): Version {
+  return { stamp: from.u64(), actor: from.u32() };
+}
+
+function takeState(from: ByteReader, payload: Uint8Array): Uint8Array {
+  const length = from.u32();
+  const start = from.take(length);
+  return pooledCopy(payload, start, start + length);
+}

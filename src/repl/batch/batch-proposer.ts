@@ -1,0 +1,284 @@
+/** The I/O shell of batch-core.ts. It chooses the replicas of a batch, and carries the core's requests to them. */
+
+import type { BusOutcome } from '../../cluster/bus-core.ts';
+import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
+import { DamagedError } from '../../cluster/byte-cursor.ts';
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { priority } from '../../cluster/frame.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import type { Owners } from '../../cluster/owners.ts';
+import type { Env, Timer } from '../../env/env.ts';
+import { slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { modifiedOf } from '../../keyspace/state/given-rows.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
+import type { Coordinator } from '../coordinator/coordinator.ts';
+import type { CoordinatorBus } from '../coordinator/coordinator-deps.ts';
+import type { LinkRecorder } from '../lineage/link-recorder.ts';
+import { tallyOf } from '../register/quorum.ts';
+import { PHASE_TIMEOUT_MS, transferMs } from '../register/register-limits.ts';
+import { BatchCore, type BatchEffect, type BatchEvent } from './batch-core.ts';
+import {
+  type BatchStyle,
+  type ClaimAnswer,
+  type ClaimRequest,
+  type CommitRequest,
+  decodeGrants,
+  encodeClaim,
+  encodeCommit,
+} from './batch-message.ts';
+import type { BatchReplica } from './batch-replica.ts';
+import type { BatchRow, ReplicaSet } from './batch-row.ts';
+
+/** A claim keeps other requests waiting for this long, and this many round trips to the farthest replica. */
+const LIFETIME_MS = 600;
+const LIFETIME_ROUND_TRIPS = 6;
+const MAX_ROUND_TRIP_MS = 500;
+
+/** How long a batch waits for a replica that it can do without, beyond two round trips. */
+const GRACE_MS = 40;
+
+/** A replica whose round trip is this much longer than the majority's is not waited for. */
+const FAR_MS = 10;
+
+export interface BatchProposerDeps {
+  readonly env: Pick<Env, 'timers' | 'log'>;
+  readonly view: ClusterView;
+  readonly bus: Pick<CoordinatorBus, 'request'>;
+  readonly coordinator: Coordinator;
+  readonly replica: BatchReplica;
+  readonly links: Pick<LinkRecorder, 'record' | 'linksAll'>;
+  /** Schedules the repair of a slot at a replica that may lack a write. */
+  giveUp(target: MemberId, slot: number): void;
+}
+
+/** The commands of a batch. */
+export interface BatchTask {
+  readonly id: Version;
+  readonly style: BatchStyle;
+  readonly isThorough: boolean;
+  readonly rows: readonly BatchRow[];
+  /** Runs the commands on the valid rows, and then calls `ran`. With `lingers`, the task must later call `release`. */
+  run(ran: (lingers: boolean) => void): void;
+  end(release: () => void): void;
+}
+
+type Answered = (answer: Uint8Array | 'unsent' | 'unknown') => void;
+
+export class BatchProposer {
+  readonly deps: BatchProposerDeps;
+  /** The number of batches that have not ended. */
+  pending = 0;
+  isClosed = false;
+
+  constructor(deps: BatchProposerDeps) {
+    this.deps = deps;
+  }
+
+  /** Returns the healthy replicas, or undefined if their rows cannot be part of a batch. */
+  replicasOf(owners: Owners): ReplicaSet | undefined {
+    const { view, coordinator } = this.deps;
+    const tally = tallyOf(owners);
+    const asked = coordinator.rank(tally.members).filter((member) => view.isHealthy(member));
+    if (owners.incoming.length > 0 || !tally.isQuorum(tally.maskOf(asked))) return undefined;
+    return asked.every((member) => view.supports(member, 'claims')) ? { tally, asked } : undefined;
+  }
+
+  /** Requires: the replicas of the rows were chosen in this tick. */
+  propose(task: BatchTask): void {
+    this.pending++;
+    new Proposal(this, task).step({ kind: 'start' });
+  }
+
+  /** Sends a request to another node. The answer's bytes are valid only during the call. */
+  ask(to: MemberId, method: number, payload: Uint8Array, answered: Answered, epoch?: number): void {
+    const { bus, view, coordinator } = this.deps;
+    const deadlineMs = coordinator.nowMs() + PHASE_TIMEOUT_MS + transferMs(payload.length);
+    const outgoing = { method, priority: priority.CLIENT, deadlineMs, epoch: epoch ?? this.epoch, payload };
+    bus.request(view.nameOf(to), outgoing, (outcome) => {
+      if (!this.isClosed) answered(answerOf(outcome));
+    });
+  }
+
+  get epoch(): number {
+    return this.deps.view.topology?.epoch ?? 0;
+  }
+
+  /** Batches in progress never end. */
+  close(): void {
+    this.isClosed = true;
+    this.deps.replica.close();
+  }
+}
+
+class Proposal {
+  private readonly proposer: BatchProposer;
+  private readonly deps: BatchProposerDeps;
+  private readonly task: BatchTask;
+  private readonly core: BatchCore;
+  private readonly epoch: number;
+  /** The local replica may answer within a step, so events are queued. */
+  private readonly events: BatchEvent[] = [];
+  private timer: Timer | undefined = undefined;
+  private timerAtMs = Number.POSITIVE_INFINITY;
+
+  constructor(proposer: BatchProposer, task: BatchTask) {
+    this.proposer = proposer;
+    this.deps = proposer.deps;
+    this.task = task;
+    this.epoch = proposer.epoch;
+    const { self } = this.deps.view;
+    const { id, isThorough, rows } = task;
+    const sets: ReplicaSet[] = [];
+    for (const { replicas } of rows) if (!sets.includes(replicas)) sets.push(replicas);
+    const farthestMs = sets.reduce((most, { asked }) => Math.max(most, this.roundTripMs(asked)), 0);
+    this.core = new BatchCore({
+      self,
+      id,
+      style: task.style === 'direct' && !mayBeDirect(sets, self) ? 'hold' : task.style,
+      rows,
+      lifetimeMs: Math.ceil(LIFETIME_MS + LIFETIME_ROUND_TRIPS * farthestMs),
+      isThorough,
+      graceMs: (members, elapsedMs) => {
+        const roundTripMs = this.roundTripMs(members);
+        return roundTripMs > elapsedMs + FAR_MS ? 0 : GRACE_MS + 2 * roundTripMs;
+      },
+    });
+  }
+
+  private roundTripMs(members: readonly MemberId[]): number {
+    const { view } = this.deps;
+    let longestMs = 0;
+    for (const member of members) {
+      const ms = member === view.self ? 0 : view.rttMs(member);
+      longestMs = Math.max(longestMs, Number.isFinite(ms) ? ms : view.remoteRttMs());
+    }
+    return Math.min(longestMs, MAX_ROUND_TRIP_MS);
+  }
+
+  step(event: BatchEvent): void {
+    const { events, core } = this;
+    const { coordinator, env } = this.deps;
+    if (this.proposer.isClosed || events.push(event) > 1) return;
+    for (const each of events) for (const effect of core.step(each, coordinator.nowMs())) this.carryOut(effect);
+    events.length = 0;
+    if (core.wakeAtMs === this.timerAtMs) return;
+    this.timer?.cancel();
+    const atMs = (this.timerAtMs = core.wakeAtMs);
+    if (atMs === Number.POSITIVE_INFINITY) return;
+    // After a long tick, the answers may be waiting to be read. They come before the timeout.
+    const wake = (): void => (core.wakeAtMs === atMs ? this.step({ kind: 'wake' }) : undefined);
+    this.timer = env.timers.after(Math.max(0, Math.ceil(atMs - coordinator.nowMs())), () => env.timers.atTurnEnd(wake));
+  }
+
+  private carryOut(effect: BatchEffect): void {
+    const { task } = this;
+    switch (effect.kind) {
+      case 'claim':
+        this.claim(effect.to, effect.request);
+        break;
+      case 'commit':
+        this.commit(effect.to, effect.request, (answer) => this.confirmed(effect.to, answer));
+        break;
+      case 'run':
+        task.run((lingers) => {
+          this.recordLinks();
+          this.step({ kind: 'ran', lingers });
+        });
+        break;
+      case 'missed':
+        this.missed(effect.to, effect.row);
+        break;
+      case 'end':
+        this.proposer.pending--;
+        this.count();
+        task.end(() => {
+          const request = { id: task.id, lingers: false, isInDoubt: false, writes: [] };
+          for (const member of this.core.members) this.commit(member, request, () => undefined);
+        });
+    }
+  }
+
+  private claim(members: readonly MemberId[], request: ClaimRequest): void {
+    const { view, replica } = this.deps;
+    let payload: Uint8Array | undefined;
+    for (const from of members) {
+      const granted = (answer: ClaimAnswer | 'unsent' | 'unknown'): void =>
+        this.step({ kind: 'granted', from, request, answer });
+      const answered: Answered = (answer) => {
+        if (request.style === 'direct') this.confirmed(from, answer);
+        else granted(typeof answer === 'string' ? answer : this.grantsOf(from, answer, request));
+      };
+      if (from === view.self) replica.claim(request, this.epoch, granted);
+      else this.proposer.ask(from, busMethod.CLAIM, (payload ??= encodeClaim(request)), answered, this.epoch);
+    }
+  }
+
+  private grantsOf(from: MemberId, payload: Uint8Array, { items, style }: ClaimRequest): ClaimAnswer | 'unknown' {
+    try {
+      const answer = decodeGrants(payload, items.length);
+      // If this node's ballots were too low, those of its next batch will not be.
+      if (style === 'hold') this.deps.coordinator.observe(answer.newestStamp);
+      return answer;
+    } catch (thrown) {
+      if (!(thrown instanceof DamagedError)) throw thrown;
+      this.deps.env.log.error('received a malformed answer from a replica', { from, cause: thrown.message });
+      return 'unknown';
+    }
+  }
+
+  private commit(to: MemberId, request: CommitRequest, answered: Answered): void {
+    if (to === this.deps.view.self) this.deps.replica.commit(request, answered);
+    else this.proposer.ask(to, busMethod.COMMIT, encodeCommit(request), answered);
+  }
+
+  private confirmed(from: MemberId, answer: Parameters<Answered>[0]): void {
+    this.step({ kind: 'confirmed', from, answer });
+  }
+
+  /**
+   * A replica that has not granted the claim may have accepted another node's write, which this one makes uncertain. That
+   * node then searches the row's lineage, so the write must leave no gap in it.
+   */
+  private recordLinks(): void {
+    const { links, coordinator } = this.deps;
+    const linksAll = links.linksAll(coordinator.nowMs());
+    for (const { row, ballot, before, written, witnesses, replicas } of this.task.rows) {
+      if (written === undefined || ballot === undefined) continue;
+      const { tally, asked } = replicas;
+      const isUnanimous = this.core.style === 'direct' ? asked.length === tally.members.length : tally.isAll(witnesses);
+      if (linksAll || !isUnanimous) links.record({ row, ballot, parent: modifiedOf(before), after: written, tasks: [] });
+    }
+  }
+
+  private missed(to: MemberId, { row, ballot, written, fate }: BatchRow): void {
+    const { deps } = this;
+    if (fate === 'unknown' || ballot === undefined) deps.giveUp(to, slotOfRow(row));
+    else deps.coordinator.deliverChosen(to, { kind: 'accept', row, ballot, value: written, next: ballot });
+  }
+
+  private count(): void {
+    const { counts } = this.deps.coordinator;
+    for (const { isUsed, written, fate } of this.task.rows) {
+      if (written === undefined) counts.reads += Number(isUsed);
+      else {
+        counts.changes++;
+        if (this.core.style !== 'direct') continue;
+        counts.directChanges++;
+        if (fate === 'void') counts.collisions++;
+      }
+    }
+  }
+}
+
+function mayBeDirect(sets: readonly ReplicaSet[], self: MemberId): boolean {
+  const first = sets[0]?.asked ?? [];
+  return sets.every(({ tally, asked }) => {
+    const isSame = asked.length === first.length && asked.every((member) => first.includes(member));
+    return isSame && asked[0] === self && asked.length > 1 && tally.isQuorum(tally.maskOf(asked.slice(0, 2)));
+  });
+}
+
+function answerOf(outcome: BusOutcome): Parameters<Answered>[0] {
+  if (outcome.kind !== 'answered') return outcome.kind;
+  return outcome.message.method === METHOD_ANSWERED ? outcome.message.payload : 'unknown';
+}

@@ -1,0 +1,90 @@
+/** Chooses how the front of a line runs: alone, as a batch with claims, or as one transaction. It changes nothing. */
+
+import type { MemberId } from '../../../cluster/member.ts';
+import type { RowName } from '../../../keyspace/rows/row-name.ts';
+import type { Line, Queued } from './pipeline-order.ts';
+
+/** The most keys, and the most bytes of arguments, that a line puts into a batch. */
+const MAX_KEYS = 1_024;
+const MAX_ARGUMENT_BYTES = 1 << 20;
+
+/** The most scripts in one transaction. A typical script of a job queue blocks the event loop for about 0.2 ms. */
+const MAX_SCRIPTS = 25;
+
+export interface PlanView {
+  leaseholderOf(row: RowName): MemberId | undefined;
+  mayClaim(row: RowName, writes: boolean): boolean;
+  mayTransact(queued: Queued): boolean;
+}
+
+export interface BatchPlan {
+  /** `reads` and `leased-reads` write nothing. Claims cannot be had under a lease, so the latter must do without. */
+  readonly kind: 'alone' | 'reads' | 'leased-reads' | 'writes' | 'transaction';
+  /** The number of commands. */
+  readonly count: number;
+}
+
+const ALONE: BatchPlan = { kind: 'alone', count: 1 };
+
+export function planBatch({ waiting, maxLength }: Pick<Line, 'waiting' | 'maxLength'>, view: PlanView): BatchPlan {
+  const count = transactionLength(waiting, view);
+  return count > 1 ? { kind: 'transaction', count } : planClaims(waiting, maxLength, view);
+}
+
+function planClaims(waiting: readonly Queued[], maxLength: number, view: PlanView): BatchPlan {
+  const size = new Size();
+  let kind: BatchPlan['kind'] = 'reads';
+  let count = 0;
+  for (const each of waiting) {
+    const { rows, writes } = each;
+    let fits = count < maxLength && each.mayClaim && size.takes(each);
+    let isLeased: boolean = kind === 'leased-reads';
+    for (let i = 0; fits && i < rows.length; i++) {
+      fits = view.mayClaim(rows[i] as RowName, writes);
+      isLeased ||= view.leaseholderOf(rows[i] as RowName) !== undefined;
+    }
+    if (!fits || (isLeased && (writes || kind === 'writes'))) break;
+    if (writes || isLeased) kind = writes ? 'writes' : 'leased-reads';
+    count++;
+  }
+  return count === 0 ? ALONE : { kind, count };
+}
+
+/**
+ * Under one lease, a transaction costs one round and no locks, so it takes all that it can. Otherwise it ends with the
+ * last command that needs one.
+ */
+function transactionLength(waiting: readonly Queued[], view: PlanView): number {
+  const first = waiting[0] as Queued;
+  if (waiting.length === 1 || !first.mayTransact) return 0;
+  const leaseholder = view.leaseholderOf(first.rows[0] as RowName);
+  const isLeased = ({ rows }: Queued): boolean =>
+    leaseholder !== undefined && rows.every((row) => view.leaseholderOf(row) === leaseholder);
+  const hasLease = isLeased(first);
+  if (!hasLease && !first.needsTransaction) return 0;
+  const size = new Size();
+  const keys = new Set(first.rows);
+  let scripts = 0;
+  let length = 0;
+  for (const [i, each] of waiting.entries()) {
+    if (each.call.command.runs !== undefined) scripts++;
+    if (!each.mayTransact || scripts > MAX_SCRIPTS || !size.takes(each) || !view.mayTransact(each)) break;
+    // Scripts on unrelated keys stay apart, so that each can run where its keys are, and can get a lease there.
+    if (hasLease ? !isLeased(each) : scripts > 0 && !each.rows.some((row) => keys.has(row))) break;
+    for (const row of each.rows) keys.add(row);
+    if (hasLease ? each.writes || length > 0 : each.needsTransaction) length = i + 1;
+  }
+  return length;
+}
+
+class Size {
+  private keys = 0;
+  private bytes = 0;
+
+  /** Adds a command, and returns false if the batch has become too large. */
+  takes({ rows, call }: Queued): boolean {
+    this.keys += rows.length;
+    this.bytes += call.args.byteLength;
+    return this.keys <= MAX_KEYS && this.bytes <= MAX_ARGUMENT_BYTES;
+  }
+}

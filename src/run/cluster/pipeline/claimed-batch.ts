@@ -1,0 +1,330 @@
+/**
+ * The commands of a batch with claims: runs them on the states that the proposer has read, and answers them.
+ *
+ * A batch holds the fronts of one or more lines, each as a *share*. A share is cut before its first command that cannot
+ * run, which affects no other share. The commands behind the cut have had no effect, and stay in their line.
+ */
+
+import { busMethod } from '../../../cluster/bus-method.ts';
+import { DamagedError } from '../../../cluster/byte-cursor.ts';
+import type { MemberId } from '../../../cluster/member.ts';
+import { failureText, readFailureText } from '../../../commands/errors-cluster.ts';
+import { ErrorReply } from '../../../commands/reply.ts';
+import type { RowName } from '../../../keyspace/rows/row-name.ts';
+import { isPast, modifiedOf } from '../../../keyspace/state/given-rows.ts';
+import { isDelta } from '../../../keyspace/state/row-state.ts';
+import { equalVersions, type Version } from '../../../keyspace/versions/version.ts';
+import { type BatchStyle, MAX_BATCH_BYTES } from '../../../repl/batch/batch-message.ts';
+import type { BatchProposer, BatchTask } from '../../../repl/batch/batch-proposer.ts';
+import { BatchRow, type ReplicaSet } from '../../../repl/batch/batch-row.ts';
+import { withRun } from '../../../repl/forwarding/own-runs.ts';
+import { pushAll } from '../../../util/arrays.ts';
+import type { ClientContext } from '../../client.ts';
+import type { Note } from '../../pubsub/notify-events.ts';
+import type { Server } from '../../server-state.ts';
+import type { RunDeps } from '../client-command.ts';
+import { replyBytes } from '../codecs/reply-codec.ts';
+import { findOwnOutcome } from '../own-outcome.ts';
+import { isChangeEvent, publishEvents } from './batch-events.ts';
+import { fixedCount, type Verdict, verdictsOf } from './batch-outcome.ts';
+import { CommandRun, type CommandRunner, type Obstacle } from './command-runner.ts';
+import type { Line, Queued } from './pipeline-order.ts';
+import { RemoteCommands } from './remote-commands.ts';
+
+/** A command runs alone after this many batches have failed for its keys. */
+const MAX_FAILURES = 3;
+
+/** A batch starts no further command after this much processor time, or this much time with waits for the disk. */
+const MAX_WORK_MS = 20;
+const MAX_RUN_MS = 80;
+
+export interface ClaimedBatchDeps {
+  readonly runs: RunDeps;
+  readonly server: Server;
+  readonly proposer: BatchProposer;
+  readonly runner: CommandRunner;
+  /** Keeps the row out of batches for a while. */
+  avoid(row: RowName, batchMs: number): void;
+  /** Takes the first commands out of the line, just before they are answered. */
+  advance(line: Line, count: number): void;
+  /** Called when the batch holds no claims any more. */
+  released(batch: ClaimedBatch): void;
+}
+
+class Step extends CommandRun<BatchRow> {
+  readonly queued: Queued;
+
+  constructor(queued: Queued, rows: readonly BatchRow[]) {
+    super(queued.call, rows);
+    this.queued = queued;
+  }
+
+  get context(): ClientContext {
+    return this.queued.call.client.context;
+  }
+}
+
+interface Share {
+  readonly line: Line;
+  readonly steps: readonly Step[];
+  /** The steps before the cut. */
+  ran: Step[];
+  hasFailed: boolean;
+}
+
+export class ClaimedBatch implements BatchTask {
+  readonly id: Version;
+  readonly style: BatchStyle;
+  readonly isThorough: boolean;
+  readonly rows: BatchRow[] = [];
+  readonly byName = new Map<RowName, BatchRow>();
+  /** The lines that wait for this batch, because they need its rows. */
+  readonly followers: Line[] = [];
+  commands = 0;
+  private readonly deps: ClaimedBatchDeps;
+  private readonly shares: Share[] = [];
+  private readonly startMs: number;
+  private lingers = false;
+
+  /** Throws `EngineError` if the clock issues no stamps. */
+  constructor(deps: ClaimedBatchDeps, style: BatchStyle, isThorough: boolean) {
+    const { coordinator } = deps.runs;
+    this.deps = deps;
+    this.style = style;
+    this.isThorough = isThorough;
+    // A batch without claims needs no id, so it works even if the disk is full.
+    this.id = style === 'look' ? { stamp: 0, actor: coordinator.actor } : coordinator.newVersion();
+    this.startMs = coordinator.nowMs();
+  }
+
+  /** Adds the first commands of a line. Throws `EngineError`, and has then added no command. */
+  add(line: Line, count: number, replicasOf: (row: RowName) => ReplicaSet): void {
+    const steps = line.waiting.slice(0, count).map((queued) => {
+      const rows = queued.rows.map((name) => {
+        let row = this.byName.get(name);
+        if (row === undefined) {
+          this.byName.set(name, (row = new BatchRow(name, replicasOf(name))));
+          this.rows.push(row);
+        }
+        if (queued.writes) row.ballot ??= this.deps.runs.coordinator.newVersion();
+        row.needsElements ||= !mayRunElsewhere(queued);
+        return row;
+      });
+      return new Step(queued, rows);
+    });
+    this.shares.push({ line, steps, ran: [], hasFailed: false });
+    this.commands += count;
+  }
+
+  // --- running -------------------------------------------------------------------------------------------------------
+
+  run(ran: (lingers: boolean) => void): void {
+    this.judgeRows();
+    void this.runAll().then(() => {
+      for (const share of this.shares) {
+        for (const { rows, notes } of share.ran) {
+          for (const row of rows) row.isUsed = true;
+          this.lingers ||= notes.some(isChangeEvent);
+        }
+      }
+      ran(this.lingers);
+    });
+  }
+
+  private judgeRows(): void {
+    const { deps } = this;
+    const { coordinator } = deps.runs;
+    let areValid = true;
+    for (const row of this.rows) {
+      // A row's modification version must rise, and may be ahead of the version against which the ballot was checked.
+      if (row.ballot !== undefined && modifiedOf(row.before).stamp >= row.ballot.stamp) {
+        coordinator.observe(modifiedOf(row.before).stamp);
+        row.isValid = false;
+      }
+      if (row.isBusy) deps.avoid(row.row, coordinator.nowMs() - this.startMs);
+      areValid &&= row.isValid;
+    }
+    if (areValid) return;
+    for (const share of this.shares) for (const step of share.steps) if (!step.rows.every(isValid)) this.fail(share, step);
+  }
+
+  private async runAll(): Promise<void> {
+    const { runner, runs, proposer } = this.deps;
+    const { coordinator } = runs;
+    const remote = new Map<MemberId, RemoteCommands<Step>>();
+    let nowMs = coordinator.nowMs();
+    const untilMs = nowMs + MAX_RUN_MS;
+    let workMs = 0;
+    let bytes = 0;
+    for (const share of this.shares) {
+      for (const step of share.steps) {
+        if (!step.rows.every(isValid) || workMs > MAX_WORK_MS || nowMs > untilMs || bytes > MAX_BATCH_BYTES) break;
+        const holder = this.holderOf(step);
+        let obstacle: ReturnType<CommandRunner['run']>;
+        if (holder === undefined) obstacle = runner.run(step, step.context);
+        else if (!mayRunElsewhere(step.queued)) obstacle = 'alone';
+        else if (remote.has(holder)) remote.get(holder)?.add(step);
+        else remote.set(holder, new RemoteCommands()).get(holder)?.add(step);
+        while (obstacle instanceof Promise) {
+          const isLoaded = await obstacle;
+          nowMs = coordinator.nowMs();
+          obstacle = isLoaded && nowMs <= untilMs && !proposer.isClosed ? runner.run(step, step.context) : 'alone';
+        }
+        const tookMs = coordinator.nowMs() - nowMs;
+        nowMs += tookMs;
+        workMs += tookMs;
+        if (obstacle !== undefined) {
+          this.stop(share, step, obstacle);
+          break;
+        }
+        step.workUs = tookMs * 1_000;
+        bytes += replyBytes(step.reply) + (step.hasChanged ? (step.rows[0]?.state?.length ?? 0) : 0);
+        share.ran.push(step);
+      }
+    }
+    if (remote.size === 0) return;
+    const evaluated = await Promise.all([...remote].map(([holder, commands]) => this.evaluate(holder, commands)));
+    // Later commands have already run here, so a cut comes too late.
+    if (evaluated.includes(false)) for (const share of this.shares) share.ran = [];
+  }
+
+  /** If the step needs a large collection that this node lacks, returns a node that has it. */
+  private holderOf({ rows }: Step): MemberId | undefined {
+    for (const { before, replicas, witnesses } of rows) {
+      if (!isDelta(before)) continue;
+      const holder = replicas.asked.find((member) => (replicas.tally.bitOf(member) & witnesses) !== 0);
+      if (holder !== this.deps.runs.self) return holder;
+    }
+    return undefined;
+  }
+
+  private evaluate(holder: MemberId, commands: RemoteCommands<Step>): Promise<boolean> {
+    const stop = (steps: readonly Step[], obstacle: Obstacle): false => {
+      for (const step of steps) this.stop(this.shares.find(({ ran }) => ran.includes(step)) as Share, step, obstacle);
+      return false;
+    };
+    const take = (answer: Uint8Array): boolean => {
+      try {
+        const stopped = commands.take(answer);
+        return stopped === undefined || stop([stopped.run], stopped.obstacle);
+      } catch (thrown) {
+        if (!(thrown instanceof DamagedError)) throw thrown;
+        return stop(commands.runs, 'alone');
+      }
+    };
+    return new Promise((resolve) => {
+      this.deps.proposer.ask(holder, busMethod.EVALUATE, commands.encode(), (answer) => {
+        resolve(typeof answer === 'string' ? stop(commands.runs, 'moved') : take(answer));
+      });
+    });
+  }
+
+  private stop(share: Share, step: Step, obstacle: Obstacle): void {
+    if (obstacle === 'alone') step.queued.mayClaim = false;
+    else if (obstacle === 'moved') this.fail(share, step);
+    else {
+      const wallMs = this.deps.server.env.clock.wallMs();
+      step.queued.writes = true;
+      for (const { queued, rows } of share.steps) queued.writes ||= rows.some(({ before }) => isPast(before, wallMs));
+    }
+  }
+
+  private fail(share: Share, { queued }: Step): void {
+    share.hasFailed = true;
+    if (++queued.failures >= MAX_FAILURES) queued.mayClaim = false;
+  }
+
+  // --- answering -----------------------------------------------------------------------------------------------------
+
+  end(release: () => void): void {
+    const { deps, shares } = this;
+    const isClear = ({ ran }: Share): boolean => ran.every(({ rows }) => rows.every(isOrdered));
+    deps.released(this);
+    this.publish((rows) => rows.every(isOrdered), this.lingers ? release : undefined);
+    const doubtful = shares.filter((share) => !isClear(share));
+    for (const share of shares) if (!doubtful.includes(share)) this.answer(share, share.ran.length);
+    if (doubtful.length > 0) void this.resolve(doubtful);
+  }
+
+  private publish(isChosen: (rows: readonly BatchRow[]) => boolean, done: (() => void) | undefined): void {
+    const notes: Note[] = [];
+    for (const { ran } of this.shares) {
+      let isIntact = true;
+      for (const step of ran) {
+        isIntact &&= step.rows.every(isOrdered);
+        // Behind a fault, a command that has changed nothing may run again, and would then publish twice.
+        if (step.notes.length > 0 && isChosen(step.rows))
+          pushAll(notes, isIntact || step.hasChanged ? step.notes : step.notes.filter(isChangeEvent));
+      }
+    }
+    if (notes.length > 0) publishEvents(this.deps.runs, this.deps.proposer, notes, () => done?.());
+    else done?.();
+  }
+
+  /** Finds out what has become of the rows that the replicas have not confirmed, and then answers these shares. */
+  private async resolve(shares: readonly Share[]): Promise<void> {
+    const { runs } = this.deps;
+    const deadlineMs = runs.deadlineMs();
+    const findWrite = async (each: BatchRow): Promise<void> => {
+      const { row, before, state: after } = each;
+      const run = withRun(undefined, { row, ballot: each.ballot as Version, before, after, result: undefined });
+      const outcome = await findOwnOutcome(runs, run, deadlineMs);
+      if (outcome !== 'uncertain') each.fate = typeof outcome === 'object' ? 'applied' : 'void';
+    };
+    await Promise.all(this.rows.filter(({ fate }) => fate === 'unknown').map(findWrite));
+    // A read before a write that stands cannot run again. It is still right if its key has not changed since.
+    const checkRead = (each: BatchRow): Promise<void> =>
+      new Promise((resolve) => {
+        runs.coordinator.read(each.row, 'none', deadlineMs, (read) => {
+          if (read.kind === 'done' && equalVersions(read.version, each.version as Version)) each.fate = 'ordered';
+          resolve();
+        });
+      });
+    const fixed = new Set(shares.flatMap(({ ran }) => ran.slice(0, fixedCount(ran)).flatMap(({ rows }) => rows)));
+    const reads = [...fixed].filter((row) => row.fate === 'void' && row.written === undefined && row.hasQuorum);
+    await Promise.all(reads.map(checkRead));
+    this.publish((rows) => rows[0]?.fate === 'applied', undefined);
+    for (const share of shares) {
+      const verdicts = verdictsOf(share.ran);
+      for (const step of share.ran.slice(verdicts.length)) this.fail(share, step);
+      this.answer(share, verdicts.length, verdicts);
+    }
+  }
+
+  private answer({ line, steps, hasFailed }: Share, count: number, verdicts?: readonly Verdict[]): void {
+    const { runs, server } = this.deps;
+    line.noteBatch(count, steps.length, hasFailed);
+    this.deps.advance(line, count);
+    for (let i = 0; i < count; i++) {
+      const step = steps[i] as Step;
+      const { call } = step.queued;
+      const isRead = call.command.access === 'read';
+      const verdict = verdicts?.[i] ?? 'reply';
+      if (verdict !== 'reply') {
+        runs.coordinator.counts[verdict === 'uncertain' ? 'uncertain' : 'noQuorum']++;
+        call.end(new ErrorReply(isRead ? readFailureText(verdict) : failureText(verdict)), step.workUs);
+        continue;
+      }
+      for (const { row, state } of step.rows) {
+        if (isRead) call.client.cluster.noteRead(row, modifiedOf(state), false);
+        else runs.noteChange(call.client, row, step.modified, false);
+      }
+      server.keyspaceHits += step.keyspaceHits;
+      server.keyspaceMisses += step.keyspaceMisses;
+      call.end(step.reply, step.workUs);
+    }
+  }
+}
+
+/** A command on several keys needs them all at one node, and a script needs this node's scripts and users. */
+function mayRunElsewhere({ rows, call }: Queued): boolean {
+  return rows.length === 1 && call.command.runs === undefined;
+}
+
+function isValid(row: BatchRow): boolean {
+  return row.isValid;
+}
+
+function isOrdered(row: BatchRow): boolean {
+  return row.fate === 'ordered';
+}

@@ -1,0 +1,280 @@
+/**
+ * Runs the lines of all connections (pipeline-order.ts). A command with nothing before or behind it starts at once. Other
+ * lines start at the end of the tick, when their input has been read, and short ones share a batch.
+ *
+ * Invariant: an open line is in exactly one place: it runs, is ready, or follows a batch.
+ */
+
+import type { ClusterView } from '../../../cluster/cluster-view.ts';
+import type { Member, MemberId } from '../../../cluster/member.ts';
+import type { Owners } from '../../../cluster/owners.ts';
+import type { Reply } from '../../../commands/reply.ts';
+import { EngineError } from '../../../engine/engine-error.ts';
+import { type RowName, slotOfRow } from '../../../keyspace/rows/row-name.ts';
+import type { BatchStyle } from '../../../repl/batch/batch-message.ts';
+import type { BatchProposer } from '../../../repl/batch/batch-proposer.ts';
+import type { ReplicaSet } from '../../../repl/batch/batch-row.ts';
+import type { Client } from '../../client.ts';
+import { TOLD } from '../../observe/observer.ts';
+import type { Server } from '../../server-state.ts';
+import type { RunDeps } from '../client-command.ts';
+import { type BatchPlan, planBatch, type PlanView } from './batch-plan.ts';
+import { ClaimedBatch, type ClaimedBatchDeps } from './claimed-batch.ts';
+import { CommandRunner } from './command-runner.ts';
+import { type Line, type Order, type OrderedCommand, Queued } from './pipeline-order.ts';
+import { WholeScripts } from './whole-scripts.ts';
+
+/** A batch takes no further line once it has this many commands or keys. */
+const FULL_BATCH = 128;
+
+/** The most batches that start in one tick, so that other nodes are answered in between. */
+const BATCHES_PER_TICK = 4;
+
+/** A busy row is kept out of batches for this many times as long as the batch took to find that out, within bounds. */
+const AVOID_FACTOR = 8;
+const MIN_AVOID_MS = 50;
+const MAX_AVOID_MS = 1_000;
+const MAX_AVOIDED = 10_000;
+
+export interface LineSchedulerDeps {
+  readonly runs: RunDeps;
+  readonly server: Server;
+  readonly view: ClusterView;
+  /** Without it, no batch has claims. */
+  readonly proposer: BatchProposer | undefined;
+  /** Runs commands as one transaction. Resolves to their replies, to one error for all, or to null if nothing ran. */
+  transact(client: Client, calls: readonly OrderedCommand[]): Promise<Reply>;
+}
+
+export class LineScheduler implements PlanView {
+  readonly runner: CommandRunner;
+  /** Counters for INFO. */
+  readonly counts = { batches: 0, batchedCommands: 0 };
+  private readonly deps: LineSchedulerDeps;
+  private readonly batchDeps: ClaimedBatchDeps | undefined;
+  private readonly scripts: WholeScripts;
+  private readonly ready: Line[] = [];
+  /** The batches that still take lines in this tick. */
+  private filling: ClaimedBatch[] = [];
+  /** The rows that this node's batches have claimed exclusively. */
+  private readonly writing = new Map<RowName, ClaimedBatch>();
+  private readonly avoidedUntilMs = new Map<RowName, number>();
+  /** For this tick: the healthy replicas of each set, and a majority of them. */
+  private readonly replicas = new Map<Owners, readonly [ReplicaSet, ReplicaSet] | null>();
+  private nowMs = 0;
+  private mayWrite = false;
+  private isUpgraded: boolean | undefined = undefined;
+
+  constructor(deps: LineSchedulerDeps) {
+    const { runs, server, proposer } = deps;
+    this.deps = deps;
+    this.runner = new CommandRunner(runs);
+    this.scripts = new WholeScripts((sha) => server.scripts.find(sha)?.body);
+    this.batchDeps = proposer && {
+      runs,
+      server,
+      proposer,
+      runner: this.runner,
+      avoid: (row, batchMs) => this.avoid(row, batchMs),
+      advance: (line, count) => this.advance(line, count),
+      released: (batch) => this.released(batch),
+    };
+  }
+
+  /** The number of batches with claims that have not ended. */
+  get pending(): number {
+    return this.deps.proposer?.pending ?? 0;
+  }
+
+  add(call: OrderedCommand, order: Order): void {
+    const { cluster, connection } = call.client;
+    const { pipeline } = cluster;
+    pipeline.count++;
+    const earlier = pipeline.lineOf(call);
+    if (earlier !== undefined) {
+      earlier.waiting.push(new Queued(call));
+      return;
+    }
+    const line = pipeline.open(call, order);
+    if (connection.hasMoreInput === true ? call.batching !== 'none' : this.prefersBatch(call)) {
+      line.waiting.push(new Queued(call));
+      this.schedule(line);
+    } else {
+      line.alone = call;
+      call.begin(false);
+    }
+  }
+
+  /** Called for every command just before its reply is passed on. */
+  remove(call: OrderedCommand): void {
+    const { pipeline } = call.client.cluster;
+    const line = pipeline.lineOf(call);
+    pipeline.count--;
+    if (line?.alone !== call) return;
+    line.alone = undefined;
+    this.resume(line);
+  }
+
+  /** A batch is the cheapest atomic read of several keys. And a command that ran alone would disturb the batches on its key. */
+  private prefersBatch(call: OrderedCommand): boolean {
+    const { row } = call;
+    return (row === undefined || (this.writing.size > 0 && this.writing.has(row))) && call.batching === 'claims';
+  }
+
+  private advance(line: Line, count: number): void {
+    this.counts.batchedCommands += count;
+    line.waiting.splice(0, count);
+    this.resume(line);
+  }
+
+  private resume(line: Line): void {
+    line.hasYielded = false;
+    if (line.waiting.length > 0) this.schedule(line);
+    else line.pipeline.close(line);
+  }
+
+  private schedule(line: Line): void {
+    if (this.ready.push(line) === 1) this.deps.server.env.timers.atTurnEnd(this.startReady);
+  }
+
+  private readonly startReady = (): void => {
+    const { runs, server, proposer } = this.deps;
+    const { ready, counts } = this;
+    if (proposer?.isClosed === true) return;
+    this.nowMs = runs.coordinator.nowMs();
+    this.mayWrite = server.config.get('cluster-direct-changes') && runs.coordinator.mayBegin(this.nowMs);
+    this.isUpgraded = undefined;
+    this.replicas.clear();
+    const most = counts.batches + BATCHES_PER_TICK;
+    // A command that ends at once makes its line ready again, but that is for the next tick.
+    const { length } = ready;
+    let started = 0;
+    while (started < length && counts.batches < most) this.start(ready[started++] as Line);
+    for (const batch of this.filling) this.propose(batch);
+    ready.splice(0, started);
+    if (ready.length > 0) server.env.timers.atTurnEnd(this.startReady);
+  };
+
+  private start(line: Line): void {
+    const { call } = line.waiting[0] as Queued;
+    const mayBeSingle = line.hasYielded || this.prefersBatch(call);
+    const plan = line.waiting.length > 1 || mayBeSingle ? planBatch(line, this) : undefined;
+    if (plan?.kind === 'transaction') void this.transact(line, plan.count);
+    else if (plan === undefined || plan.kind === 'alone' || (plan.count === 1 && !mayBeSingle) || !this.join(line, plan)) {
+      line.waiting.shift();
+      line.alone = call;
+      call.begin(true);
+    }
+  }
+
+  // --- batches with claims -------------------------------------------------------------------------------------------
+
+  /** Returns false if the clock issues no ballots. */
+  private join(line: Line, { kind, count }: BatchPlan): boolean {
+    // Lines that need the rows of a running batch wait for it here, so that they can then share one batch.
+    const running = line.hasYielded ? undefined : this.writerOf(line, count);
+    if (running !== undefined) {
+      line.hasYielded = true;
+      running.followers.push(line);
+      return true;
+    }
+    const isThorough = line.isCautious;
+    const mayHold = isThorough && kind !== 'leased-reads' && this.mayWrite;
+    const style: BatchStyle = mayHold ? 'hold' : kind === 'writes' ? 'direct' : 'look';
+    const choice = style === 'look' && !isThorough ? 1 : 0;
+    const open = this.filling.find((each) => each.style === style && each.isThorough === isThorough);
+    let batch: ClaimedBatch;
+    try {
+      batch = open ?? new ClaimedBatch(this.batchDeps as ClaimedBatchDeps, style, isThorough);
+      batch.add(line, count, (row) => this.replicasOf(row)?.[choice] as ReplicaSet);
+    } catch (thrown) {
+      if (!(thrown instanceof EngineError)) throw thrown;
+      return false;
+    }
+    if (open === undefined) this.filling.push(batch);
+    if (Math.max(batch.commands, batch.rows.length) >= FULL_BATCH) this.propose(batch);
+    return true;
+  }
+
+  private writerOf({ waiting }: Line, count: number): ClaimedBatch | undefined {
+    for (let i = 0; i < count && this.writing.size > 0; i++) {
+      for (const row of (waiting[i] as Queued).rows) {
+        const batch = this.writing.get(row);
+        if (batch !== undefined) return batch;
+      }
+    }
+    return undefined;
+  }
+
+  private propose(batch: ClaimedBatch): void {
+    this.filling = this.filling.filter((each) => each !== batch);
+    this.counts.batches++;
+    for (const { row, ballot } of batch.rows) if (ballot !== undefined) this.writing.set(row, batch);
+    this.deps.proposer?.propose(batch);
+  }
+
+  private released(batch: ClaimedBatch): void {
+    const { writing } = this;
+    for (const { row, ballot } of batch.rows) if (ballot !== undefined && writing.get(row) === batch) writing.delete(row);
+    for (const line of batch.followers) this.schedule(line);
+  }
+
+  private avoid(row: RowName, batchMs: number): void {
+    const forMs = Math.min(MAX_AVOID_MS, MIN_AVOID_MS + AVOID_FACTOR * batchMs);
+    if (this.avoidedUntilMs.size >= MAX_AVOIDED) this.avoidedUntilMs.clear();
+    this.avoidedUntilMs.set(row, this.deps.runs.coordinator.nowMs() + forMs);
+  }
+
+  private replicasOf(row: RowName): readonly [ReplicaSet, ReplicaSet] | null {
+    const { view, proposer } = this.deps;
+    const owners = view.owners(slotOfRow(row));
+    let sets = this.replicas.get(owners);
+    if (sets === undefined) {
+      const all = proposer?.replicasOf(owners);
+      const majority = (owners.current.length >> 1) + 1;
+      sets = all === undefined ? null : [all, { tally: all.tally, asked: all.asked.slice(0, majority) }];
+      this.replicas.set(owners, sets);
+    }
+    return sets;
+  }
+
+  // --- transactions --------------------------------------------------------------------------------------------------
+
+  private async transact(line: Line, count: number): Promise<void> {
+    const batch = line.waiting.slice(0, count);
+    const calls = batch.map(({ call }) => call);
+    this.counts.batches++;
+    const ran = await this.deps.transact((calls[0] as OrderedCommand).client, calls);
+    if (ran === null) for (const each of batch) each.mayTransact = false;
+    this.advance(line, ran === null ? 0 : count);
+    if (ran !== null) for (const [i, call] of calls.entries()) call.end(Array.isArray(ran) ? (ran[i] as Reply) : ran, TOLD);
+  }
+
+  // --- PlanView ------------------------------------------------------------------------------------------------------
+
+  leaseholderOf(row: RowName): MemberId | undefined {
+    return this.deps.runs.routeView.leaseholderOf(slotOfRow(row));
+  }
+
+  mayClaim(row: RowName, writes: boolean): boolean {
+    const { avoidedUntilMs } = this;
+    const untilMs = avoidedUntilMs.size === 0 ? undefined : avoidedUntilMs.get(row);
+    if (untilMs !== undefined) {
+      if (untilMs > this.nowMs) return false;
+      avoidedUntilMs.delete(row);
+    }
+    return (!writes || this.mayWrite) && this.replicasOf(row) !== null;
+  }
+
+  mayTransact({ call, rows }: Queued): boolean {
+    const { runs, server, view } = this.deps;
+    const { client, command } = call;
+    if (command.runs !== undefined) return !this.scripts.mayAskWhole(call);
+    // A transaction applies policies and seals linked keys only at its end, and does not record its reads in a session.
+    if (!runs.levels.storesAsWritten || server.keyspace.linking.isOn || client.cluster.hasToken) return false;
+    // It may be forwarded to any member that is up.
+    const knows = ({ id }: Member): boolean => !view.isHealthy(id) || view.supports(id, 'claims');
+    this.isUpgraded ??= view.topology?.members.every(knows) === true;
+    return this.isUpgraded && rows.every((row) => this.replicasOf(row) !== null);
+  }
+}

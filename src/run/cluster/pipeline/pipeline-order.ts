@@ -1,0 +1,139 @@
+/**
+ * The unanswered commands of one connection, which must take effect in the order sent (docs/design/batches.md).
+ *
+ * They wait in a *line*: one for the connection with the order `all`, and one for each slot with the order `slot`. The
+ * front of a line runs alone or as a batch (line-scheduler.ts), and the rest waits until that has ended.
+ */
+
+import type { Reply } from '../../../commands/reply.ts';
+import { type RowName, slotOfRow } from '../../../keyspace/rows/row-name.ts';
+import { assert } from '../../../util/assert.ts';
+import type { Client } from '../../client.ts';
+import type { RowCommand } from '../row-handler.ts';
+
+/**
+ * The order in which a connection's pipelined commands take effect. With `all`, each command takes effect after the
+ * previous command. With `slot`, a command takes effect after the previous command in the same slot, as in Redis
+ * Cluster.
+ */
+export type Order = 'all' | 'slot';
+
+/** Returns the order that the client has chosen. The default is `slot` at a shard port, and `ofServer` elsewhere. */
+export function orderOf({ cluster, connection }: Pick<Client, 'cluster' | 'connection'>, ofServer: Order): Order {
+  return cluster.order ?? (connection.portKind.isShard ? 'slot' : ofServer);
+}
+
+export interface OrderedCommand extends RowCommand {
+  readonly client: Client;
+  /** Its key, if it has only one. */
+  readonly row: RowName | undefined;
+  /** Its distinct keys. */
+  readonly rows: readonly RowName[];
+  /** The cheapest kind of batch that it may join. */
+  readonly batching: 'claims' | 'transaction' | 'none';
+  /** Starts the command alone. `hasWaited` is false if it has only just arrived. */
+  begin(hasWaited: boolean): void;
+  /** Answers the command, which has run in a batch. */
+  end(reply: Reply, workUs: number): void;
+}
+
+/** A command in a line, with what its earlier batches have shown. */
+export class Queued {
+  readonly call: OrderedCommand;
+  readonly rows: readonly RowName[];
+  readonly needsTransaction: boolean;
+  mayClaim: boolean;
+  mayTransact: boolean;
+  /** True also for a read that has to delete an expired key. */
+  writes: boolean;
+  /** The number of batches that have failed for its keys. */
+  failures = 0;
+
+  constructor(call: OrderedCommand) {
+    const { batching } = call;
+    this.call = call;
+    this.rows = call.rows;
+    this.needsTransaction = batching === 'transaction';
+    this.mayClaim = batching === 'claims';
+    this.mayTransact = batching !== 'none';
+    this.writes = call.command.access !== 'read';
+  }
+}
+
+/** Bounds on the commands that a line puts into a batch. Those behind a cut are wasted work, so cuts shorten batches. */
+const MIN_LENGTH = 4;
+const MAX_LENGTH = 256;
+
+/** After an optimistic batch has failed, up to this many batches of the line claim their keys first. */
+const MAX_CAUTION = 32;
+
+export class Line {
+  readonly pipeline: PipelineOrder;
+  slot = 0;
+  readonly waiting: Queued[] = [];
+  /** The command that runs alone. */
+  alone: OrderedCommand | undefined = undefined;
+  /** Whether it has waited for another batch of this node since it last ran. */
+  hasYielded = false;
+  maxLength = MAX_LENGTH;
+  private caution = 0;
+  private cautiousBatches = 0;
+
+  constructor(pipeline: PipelineOrder) {
+    this.pipeline = pipeline;
+  }
+
+  get isCautious(): boolean {
+    return this.cautiousBatches > 0;
+  }
+
+  /** Records that a batch has answered `done` of `count` commands. */
+  noteBatch(done: number, count: number, hasFailed: boolean): void {
+    const length = done === count ? 2 * this.maxLength : Math.max(2 * done, this.maxLength >> 1);
+    if (done === count || this.isCautious) this.maxLength = Math.max(MIN_LENGTH, Math.min(MAX_LENGTH, length));
+    if (hasFailed) this.cautiousBatches = this.caution = Math.min(MAX_CAUTION, 2 * this.caution + 1);
+    else if (this.isCautious) this.cautiousBatches--;
+    else this.caution >>= 1;
+  }
+}
+
+export class PipelineOrder {
+  order: Order = 'all';
+  /** The number of commands that have not ended. */
+  count = 0;
+  /** The lines that are running, or are about to. */
+  private readonly lines: Line[] = [];
+  private spare: Line | undefined = undefined;
+
+  has(row: RowName): boolean {
+    return this.lines.some(
+      ({ alone, waiting }) => alone?.rows.includes(row) === true || waiting.some(({ rows }) => rows.includes(row)),
+    );
+  }
+
+  /** Returns the line that a command must join, or undefined if no command is before it. */
+  lineOf({ row }: OrderedCommand): Line | undefined {
+    const { lines } = this;
+    if (this.order === 'all' || row === undefined) return lines[0];
+    const slot = slotOfRow(row);
+    for (const line of lines) if (line.slot === slot) return line;
+    return undefined;
+  }
+
+  open({ row }: OrderedCommand, order: Order): Line {
+    if (this.lines.length === 0) this.order = order;
+    const line = this.spare ?? new Line(this);
+    this.spare = undefined;
+    line.slot = row === undefined ? 0 : slotOfRow(row);
+    this.lines.push(line);
+    return line;
+  }
+
+  close(line: Line): void {
+    const { lines } = this;
+    assert(line.waiting.length === 0 && line.alone === undefined, 'only an empty line is closed');
+    const last = lines.pop() as Line;
+    if (last !== line) lines[lines.indexOf(line)] = last;
+    this.spare = line;
+  }
+}
