@@ -16,6 +16,7 @@
  *     search             secondary indexes: queries, writes, backfill, text and vectors, beside Kvrocks
  *     queue              BullMQ at one node and at three
  *     cluster            three nodes beside one redis-server and beside three
+ *     app                one connection of ioredis and of node-redis, on every shape, with and without delay
  *     order              what the order of pipelined commands costs at three and five nodes
  *     shards             --shards 2 beside one process: CPU of an operation, with cluster-aware and plain clients
  *     waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
@@ -47,6 +48,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   search: () => import('./search.ts'),
   queue: () => import('./queue.ts'),
   cluster: () => import('./cluster.ts'),
+  app: () => import('./app.ts'),
   order: () => import('./order.ts'),
   shards: () => import('./shards.ts'),
   waiting: () => import('./waiting.ts'),
@@ -78,6 +80,7 @@ const HELP = `npm run bench -- [MODE] [options]
   search             secondary indexes: queries, writes, backfill, text and vectors
   queue              BullMQ at one node and at three
   cluster            three nodes beside one redis-server and beside three
+  app                one connection of ioredis and of node-redis, on every shape, with and without delay
   order              what the order of pipelined commands costs at three and five nodes
   shards             --shards 2 beside one process: CPU of an operation, by the kind of client
   waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken

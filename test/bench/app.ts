@@ -1,0 +1,187 @@
+/**
+ * What one Node.js application gets: one connection, through which many requests are in progress at a time. The mix is
+ * 60 % GET, 10 % HGETALL, 10 % MGET of three keys, 10 % SET EX, 5 % INCR and 5 % HSET.
+ */
+
+import { Redis } from 'ioredis';
+import { createClient } from 'redis';
+import { ClusterProcess, startCluster } from '../support/cluster-process.ts';
+import { commandLine, refuse } from '../support/command-line.ts';
+import { freePort } from '../support/free-port.ts';
+import { startMachine } from '../support/machine-process.ts';
+import { redisServerVersion, startRedis } from '../support/redis-process.ts';
+import { startKvorum } from '../support/server-process.ts';
+import { SlowLinks } from '../support/slow-link.ts';
+import { fixed, machine, markdownTable, median, rate } from './statistics.ts';
+
+const HELP = `npm run bench -- app [options]
+  --nodes LIST     sizes of the clusters (default 3,5)
+  --shards N       shards of the machine (default 2)
+  --delay MS       delay each way between the nodes of the second row of each cluster; 0 omits it (default 5)
+  --requests N     requests in progress (default 100)
+  --bytes N        length of a value (default 200)
+  --rounds N       rounds of a second for each figure (default 3)
+  --warm SECONDS   load before the first round (default 8)
+`;
+
+const HOST = '127.0.0.1';
+const BUS_PORT_OFFSET = 10_000;
+const KEYS = 5_000;
+
+type Words = [string, ...string[]];
+
+interface Connection {
+  send(words: Words): Promise<unknown>;
+  close(): void;
+}
+
+interface Target {
+  readonly port: number;
+  stop(): Promise<unknown>;
+}
+
+interface Options {
+  readonly requests: number;
+  readonly bytes: number;
+  readonly rounds: number;
+  readonly warm: number;
+}
+
+const LIBRARIES: Readonly<Record<string, (port: number) => Promise<Connection>>> = {
+  ioredis: async (port) => {
+    const client = new Redis({ host: HOST, port, lazyConnect: true });
+    await client.connect();
+    return { send: (words) => client.call(...words), close: () => client.disconnect() };
+  },
+  'node-redis': async (port) => {
+    const client = await createClient({ socket: { host: HOST, port } }).connect();
+    return { send: (words) => client.sendCommand(words), close: () => client.destroy() };
+  },
+};
+
+export async function run(words: readonly string[]): Promise<void> {
+  const text = (value: string) => ({ type: 'string', default: value }) as const;
+  const { values } = commandLine(HELP, {
+    args: words,
+    options: {
+      nodes: text('3,5'),
+      shards: text('2'),
+      delay: text('5'),
+      requests: text('100'),
+      bytes: text('200'),
+      rounds: text('3'),
+      warm: text('8'),
+    },
+  });
+  const whole = (value: string, least = 1): number =>
+    /^\d+$/.test(value) && Number(value) >= least
+      ? Number(value)
+      : refuse(`${value} is not a whole number from ${least}`);
+  const options = {
+    requests: whole(values.requests),
+    bytes: whole(values.bytes),
+    rounds: whole(values.rounds),
+    warm: whole(values.warm, 0),
+  };
+  const [shards, delayMs] = [whole(values.shards, 2), whole(values.delay, 0)];
+  const targets = new Map<string, () => Promise<Target>>([['one process', () => startKvorum()]]);
+  if (redisServerVersion() !== undefined) targets.set('redis-server', () => startRedis());
+  targets.set(`--shards ${shards}`, () => startMachine(shards));
+  for (const nodes of values.nodes.split(',').map((each) => whole(each, 2))) {
+    targets.set(`${nodes} nodes`, () => startNearNodes(nodes));
+    if (delayMs > 0) targets.set(`${nodes} nodes, ${delayMs} ms each way`, () => startDistantNodes(nodes, delayMs));
+  }
+  console.log(`${await machine()}; ${options.requests} requests in progress, ${options.bytes}-byte values\n`);
+  const lines: string[][] = [];
+  const ofOneProcess = new Map<string, number>();
+  for (const [name, start] of targets) {
+    console.error(`measuring ${name}`);
+    const target = await start();
+    try {
+      for (const [library, connect] of Object.entries(LIBRARIES)) {
+        const warm = lines.at(-1)?.[0] === name ? 1 : options.warm;
+        const { perSecond, waitMs, aloneMs } = await measure(await connect(target.port), { ...options, warm });
+        const standard = ofOneProcess.get(library) ?? perSecond;
+        ofOneProcess.set(library, standard);
+        lines.push([
+          name,
+          library,
+          rate(perSecond),
+          fixed(perSecond / standard, 2),
+          fixed(waitMs, 1),
+          fixed(aloneMs, 2),
+        ]);
+      }
+    } finally {
+      await target.stop();
+    }
+  }
+  console.log(markdownTable(['', 'client', 'commands/s', 'of one process', 'median wait, ms', 'alone, ms'], lines));
+}
+
+async function measure(connection: Connection, { requests, bytes, rounds, warm }: Options) {
+  const value = 'x'.repeat(bytes);
+  const load = async (length: number, seconds: number) => {
+    const waits: number[] = [];
+    const startMs = performance.now();
+    const work = async (): Promise<void> => {
+      for (let sentMs = startMs; sentMs < startMs + seconds * 1_000; sentMs = performance.now()) {
+        await connection.send(nextRequest(value));
+        waits.push(performance.now() - sentMs);
+      }
+    };
+    await Promise.all(Array.from({ length }, work));
+    return { perSecond: (1_000 * waits.length) / (performance.now() - startMs), waits };
+  };
+  try {
+    await load(requests, warm);
+    const samples = [];
+    while (samples.length < rounds) samples.push(await load(requests, 1));
+    return {
+      perSecond: median(samples.map(({ perSecond }) => perSecond)),
+      waitMs: median(samples.flatMap(({ waits }) => waits)),
+      aloneMs: median((await load(1, 0.5)).waits),
+    };
+  } finally {
+    connection.close();
+  }
+}
+
+function nextRequest(value: string): Words {
+  const any = (prefix: string): string => `${prefix}:${Math.floor(Math.random() * KEYS)}`;
+  const dice = Math.random();
+  if (dice < 0.6) return ['get', any('page')];
+  if (dice < 0.7) return ['hgetall', any('user')];
+  if (dice < 0.8) return ['mget', any('page'), any('page'), any('page')];
+  if (dice < 0.9) return ['set', any('page'), value, 'EX', '600'];
+  return dice < 0.95 ? ['incr', any('hits')] : ['hset', any('user'), 'seen', String(Date.now())];
+}
+
+async function startNearNodes(nodes: number): Promise<Target> {
+  const cluster = await startCluster({ nodes });
+  return { port: cluster.node(0).port, stop: () => cluster.stop() };
+}
+
+/** Each node announces a proxy as its bus port. */
+async function startDistantNodes(nodes: number, delayMs: number): Promise<Target> {
+  const links = new SlowLinks(0);
+  const cluster = new ClusterProcess([]);
+  const stop = (): Promise<void> => cluster.stop().finally(() => links.close());
+  try {
+    let join: string[] = [];
+    for (let to = 0; to < nodes; to++) {
+      const [port, proxy] = [await freePort(), await freePort()];
+      const target = { host: HOST, port: port + BUS_PORT_OFFSET };
+      await links.forward({ at: { host: HOST, port: proxy }, target, to, centreOf: () => -1 });
+      const flags = ['--cluster-enabled', 'yes', '--cluster-announce-bus-port', String(proxy), ...join];
+      cluster.nodes.push(await startKvorum({ port, flags }));
+      if (to === 0) join = ['--join', `${HOST}:${port}@${proxy}`];
+    }
+    await cluster.settle(nodes);
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+  links.roundTripMs = 2 * delayMs;
+  return { port: cluster.node(0).port, stop };
+}
