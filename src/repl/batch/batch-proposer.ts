@@ -5,7 +5,7 @@ import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
-import type { MemberId } from '../../cluster/member.ts';
+import type { Member, MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
 import type { Env, Timer } from '../../env/env.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
@@ -69,6 +69,7 @@ export class BatchProposer {
   /** The number of batches that have not ended. */
   pending = 0;
   isClosed = false;
+  private known: { readonly members: readonly Member[]; readonly ids: readonly MemberId[] } = { members: [], ids: [] };
 
   constructor(deps: BatchProposerDeps) {
     this.deps = deps;
@@ -78,7 +79,10 @@ export class BatchProposer {
   replicasOf(owners: Owners): ReplicaSet | undefined {
     const { view, coordinator } = this.deps;
     const tally = tallyOf(owners);
-    const asked = coordinator.rank(tally.members).filter((member) => view.isHealthy(member));
+    const members = view.topology?.members ?? [];
+    if (members !== this.known.members) this.known = { members, ids: members.map(({ id }) => id) };
+    // One ranking for all replica sets makes the reads of a batch meet at as few nodes as possible.
+    const asked = coordinator.rank(this.known.ids).filter((id) => tally.bitOf(id) !== 0 && view.isHealthy(id));
     if (owners.incoming.length > 0 || !tally.isQuorum(tally.maskOf(asked))) return undefined;
     return asked.every((member) => view.supports(member, 'claims')) ? { tally, asked } : undefined;
   }
@@ -246,7 +250,8 @@ class Proposal {
       if (written === undefined || ballot === undefined) continue;
       const { tally, asked } = replicas;
       const isUnanimous = this.core.style === 'direct' ? asked.length === tally.members.length : tally.isAll(witnesses);
-      if (linksAll || !isUnanimous) links.record({ row, ballot, parent: modifiedOf(before), after: written, tasks: [] });
+      if (linksAll || !isUnanimous)
+        links.record({ row, ballot, parent: modifiedOf(before), after: written, tasks: [] });
     }
   }
 

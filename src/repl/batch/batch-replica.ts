@@ -2,15 +2,9 @@
 
 import type { Answer } from '../../cluster/bus.ts';
 import type { Timer } from '../../env/env.ts';
-import type { Version } from '../../keyspace/versions/version.ts';
+import { equalVersions } from '../../keyspace/versions/version.ts';
 import { EMPTY } from '../../util/bytes.ts';
-import {
-  type ClaimAnswer,
-  type ClaimRequest,
-  type CommitRequest,
-  decodeClaim,
-  encodeGrants,
-} from './batch-message.ts';
+import { type ClaimAnswer, type ClaimRequest, type CommitRequest, decodeClaim, encodeGrants } from './batch-message.ts';
 import { ServedBatch, type ServedBatchDeps } from './served-batch.ts';
 
 /** Claims age by counting these intervals, so a pause of this process does not end them. */
@@ -21,9 +15,8 @@ const MAX_LIFETIMES = 4;
 
 export class BatchReplica {
   private readonly deps: ServedBatchDeps;
-  private readonly served = new Set<ServedBatch>();
-  /** Those that may get a COMMIT, by their proposer and then by the stamp of their id. */
-  private readonly byId = new Map<number, Map<number, ServedBatch>>();
+  /** Oldest first. There are few, since each proposer's admission control limits its commands in flight. */
+  private served: readonly ServedBatch[] = [];
   private timer: Timer | undefined = undefined;
   private isClosed = false;
 
@@ -43,7 +36,7 @@ export class BatchReplica {
   }
 
   commit(request: CommitRequest, answer: (confirmed: Uint8Array) => void): void {
-    const batch = this.byId.get(request.id.actor)?.get(request.id.stamp);
+    const batch = this.served.find(({ set }) => equalVersions(set.id, request.id));
     if (batch === undefined) answer(EMPTY);
     else batch.commit(request, answer);
   }
@@ -52,27 +45,17 @@ export class BatchReplica {
     this.isClosed = true;
     this.timer?.cancel();
     // A batch that ends resumes those that wait for it, and those are younger.
-    for (const batch of [...this.served].toReversed()) batch.abandon();
+    for (const batch of this.served.toReversed()) batch.abandon();
   }
 
   private open(request: ClaimRequest, epoch: number): ServedBatch | undefined {
     if (this.isClosed) return undefined;
-    const { id, style, lingers } = request;
-    const named = style === 'hold' || lingers ? this.ofProposer(id) : undefined;
     const batch: ServedBatch = new ServedBatch(this.deps, request, epoch, () => {
-      this.served.delete(batch);
-      named?.delete(id.stamp);
+      this.served = this.served.filter((each) => each !== batch);
     });
-    this.served.add(batch);
-    named?.set(id.stamp, batch);
+    this.served = [...this.served, batch];
     this.timer ??= this.deps.timers.after(SWEEP_MS, this.sweep);
     return batch;
-  }
-
-  private ofProposer({ actor }: Version): Map<number, ServedBatch> {
-    let batches = this.byId.get(actor);
-    if (batches === undefined) this.byId.set(actor, (batches = new Map()));
-    return batches;
   }
 
   private readonly sweep = (): void => {
@@ -85,7 +68,7 @@ export class BatchReplica {
       if (batch.ageMs > MAX_LIFETIMES * lifetimeMs) batch.abandon();
       else if (batch.ageMs > lifetimeMs) batch.expire();
     }
-    const isIdle = this.served.size === 0 && owner.claims.isEmpty;
+    const isIdle = this.served.length === 0 && owner.claims.isEmpty;
     this.timer = isIdle ? undefined : timers.after(SWEEP_MS, this.sweep);
   };
 }

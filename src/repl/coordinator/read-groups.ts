@@ -20,12 +20,7 @@ import type { BusOutcome } from '../../cluster/bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Owners } from '../../cluster/owners.ts';
-import {
-  digestRequestLength,
-  encodeRequest,
-  isDigestOf,
-  writeDigestRequest,
-} from '../register/owner-codec.ts';
+import { digestRequestLength, encodeRequest, isDigestOf, writeDigestRequest } from '../register/owner-codec.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { tallyOf } from '../register/quorum.ts';
 import { MAX_READS } from '../register/read-core.ts';

@@ -14,13 +14,7 @@ import { ReadCore, type ReadEffect } from '../register/read-core.ts';
 import type { OwnerAsks } from './owner-asks.ts';
 import { OwnerRanking } from './owner-ranking.ts';
 import { type Asked, type Read, ReadGroups, type ReadGroupsOptions } from './read-groups.ts';
-import {
-  type ElementsSent,
-  type ReadDone,
-  readOutcome,
-  type RowTask,
-  NoOpWrite,
-} from './row-tasks.ts';
+import { type ElementsSent, type ReadDone, readOutcome, type RowTask, NoOpWrite } from './row-tasks.ts';
 
 type Reader = Pick<Read, 'elements' | 'done'>;
 

@@ -58,7 +58,7 @@ export class ClaimSet {
 
 export class ClaimTable {
   private readonly rows = new RowTable<Claim>();
-  private readonly sets = new Set<ClaimSet>();
+  private sets: readonly ClaimSet[] = [];
   /** The wanted rows and slots, each with the time for which it stays wanted at most. */
   private readonly wanted = new Map<RowName | number, number>();
   /** For each slot, the number of claims and of entries in `wanted`. */
@@ -77,7 +77,7 @@ export class ClaimTable {
   // --- batches -------------------------------------------------------------------------------------------------------
 
   open(set: ClaimSet): void {
-    this.sets.add(set);
+    this.sets = [...this.sets, set];
   }
 
   isWanted(row: RowName): boolean {
@@ -126,7 +126,7 @@ export class ClaimTable {
 
   close(set: ClaimSet): void {
     for (const claim of set.claims) if (claim !== undefined) this.end(claim);
-    this.sets.delete(set);
+    this.sets = this.sets.filter((each) => each !== set);
     this.resume(set);
   }
 
@@ -168,7 +168,7 @@ export class ClaimTable {
 
   /** Resolves when the rows that are claimed exclusively now may be read. Returns undefined if there are none. */
   whenReadable(): Promise<void> | undefined {
-    const claims = [...this.sets].flatMap((set) => set.claims.filter((each): each is Claim => !!each && hides(each)));
+    const claims = this.sets.flatMap((set) => set.claims.filter((each): each is Claim => !!each && hides(each)));
     if (claims.length === 0) return undefined;
     for (const claim of claims) claim.isAwaited = true;
     return new Promise((resolve) => {

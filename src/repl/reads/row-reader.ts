@@ -90,7 +90,11 @@ export class RowReader {
       } else done(elements === 'here' ? this.withOwnCopy(row, outcome) : outcome);
     };
     if (level === QUORUM) coordinator.read(row, sent, deadlineMs, found);
-    else if (level.takesAnyCopy === true && pending !== undefined && (options.needsNoReplica === true || pending.has(row)))
+    else if (
+      level.takesAnyCopy === true &&
+      pending !== undefined &&
+      (options.needsNoReplica === true || pending.has(row))
+    )
       pending.read(row, options, sent, found);
     else levelRun.read(row, level, sent, deadlineMs, found);
   }

@@ -210,8 +210,7 @@ export class ClientCommand
     const { deps } = this;
     // Time spent waiting for earlier commands does not count against the timeout, so the deadline is renewed. It is not
     // renewed if no majority is reachable, because each command of a pipeline would then wait for a full timeout.
-    if (this.level !== QUORUM || deps.hasMajority(this.row))
-      this.deadlineMs = deps.deadlineMs();
+    if (this.level !== QUORUM || deps.hasMajority(this.row)) this.deadlineMs = deps.deadlineMs();
     if (this.deadlineMs <= deps.coordinator.nowMs()) this.failed('no-quorum');
     else this.run();
   }

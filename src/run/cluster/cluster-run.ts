@@ -247,7 +247,8 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
     // A tracked key is registered when its read arrives, so an earlier write of it must have ended by then.
     const isTracked = client.tracking !== undefined;
     if (planned.kind === plan.ROW) {
-      if (pipeline.order !== orderOf(client, this.order) || (this.server.eviction.isOn && showsUses(command))) return true;
+      if (pipeline.order !== orderOf(client, this.order) || (this.server.eviction.isOn && showsUses(command)))
+        return true;
       return isTracked && pipeline.has(this.loneRowOf(client, args));
     }
     return isTracked || pipeline.order !== 'all' || !this.joinsLine(client, command, args);

@@ -313,7 +313,8 @@ export class SeveralRows {
     if (reply instanceof ErrorReply && reply.message === UNCERTAIN) {
       return calls.map((call) => (this.runs.onlyReads(call) ? new ErrorReply(UNREAD) : reply));
     }
-    if (!Array.isArray(reply)) return !isOptional && reply instanceof ErrorReply && OF_NODES.has(reply.message) ? reply : null;
+    if (!Array.isArray(reply))
+      return !isOptional && reply instanceof ErrorReply && OF_NODES.has(reply.message) ? reply : null;
     const isRefused = written.size === 0 && reply.some((each) => each instanceof ErrorReply && isOfOne(each));
     return isRefused ? null : reply;
   }

@@ -125,7 +125,10 @@ export class TransactionRunner {
     try {
       const isLarge = request.isInParts === true || this.runs.handler.large.isLargeRequest(calls);
       const routed = isLarge ? undefined : await this.runRouted(request);
-      const done = routed !== undefined && (request.isOptional === true || !needsParts(routed)) ? routed : await this.runInParts(request);
+      const done =
+        routed !== undefined && (request.isOptional === true || !needsParts(routed))
+          ? routed
+          : await this.runInParts(request);
       // Record the writes in the client's session token, so that its later reads see them. The token gets the version
       // under which each key was locked, rather than the version of the write. That is enough, because any state that
       // replaces the locked one is newer.

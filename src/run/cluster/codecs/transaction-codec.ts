@@ -72,7 +72,9 @@ export function isForwardable(rows: MarkedRows, commands: number): boolean {
 export function encodeTransaction(transaction: ForwardedTransaction): Uint8Array {
   const { isResp3, leftMs, learner, rows, commands, isOptional = false } = transaction;
   const out = new ByteWriter();
-  out.u8(SEVERAL_FORMAT).u8((isResp3 ? flag.RESP3 : 0) | (learner === 0 ? 0 : flag.LEARNER) | (isOptional ? flag.OPTIONAL : 0));
+  out
+    .u8(SEVERAL_FORMAT)
+    .u8((isResp3 ? flag.RESP3 : 0) | (learner === 0 ? 0 : flag.LEARNER) | (isOptional ? flag.OPTIONAL : 0));
   out.u32(Math.max(0, Math.min(0xffff_ffff, Math.ceil(leftMs))));
   if (learner !== 0) out.u32(learner);
   out.u16(rows.size);

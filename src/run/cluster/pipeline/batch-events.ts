@@ -43,7 +43,8 @@ export function publishEvents(deps: RunDeps, proposer: BatchProposer, notes: rea
 
 export function writeEvents(out: ByteWriter, events: readonly KeyNote[]): ByteWriter {
   out.u32(events.length);
-  for (const { letter, event, database, key } of events) out.u8(letter.charCodeAt(0)).text(event).u16(database).block(key);
+  for (const { letter, event, database, key } of events)
+    out.u8(letter.charCodeAt(0)).text(event).u16(database).block(key);
   return out;
 }
 

@@ -34,9 +34,11 @@ import { RemoteCommands } from './remote-commands.ts';
 /** A command runs alone after this many batches have failed for its keys. */
 const MAX_FAILURES = 3;
 
-/** A batch starts no further command after this much processor time, or this much time with waits for the disk. */
-const MAX_WORK_MS = 20;
-const MAX_RUN_MS = 80;
+/** A batch starts no further command after this much processor time. */
+const MAX_WORK_US = 20_000;
+
+/** A command that still needs the disk after the batch has waited this long for it runs alone. */
+const MAX_LOAD_MS = 80;
 
 export interface ClaimedBatchDeps {
   readonly runs: RunDeps;
@@ -69,6 +71,7 @@ interface Share {
   readonly steps: readonly Step[];
   /** The steps before the cut. */
   ran: Step[];
+  isCut: boolean;
   hasFailed: boolean;
 }
 
@@ -84,6 +87,11 @@ export class ClaimedBatch implements BatchTask {
   private readonly deps: ClaimedBatchDeps;
   private readonly shares: Share[] = [];
   private readonly startMs: number;
+  private readonly remote = new Map<MemberId, RemoteCommands<Step>>();
+  private loadsUntilMs: number | undefined = undefined;
+  private workUs = 0;
+  private bytes = 0;
+  private hasNotes = false;
   private lingers = false;
 
   /** Throws `EngineError` if the clock issues no stamps. */
@@ -112,7 +120,7 @@ export class ClaimedBatch implements BatchTask {
       });
       return new Step(queued, rows);
     });
-    this.shares.push({ line, steps, ran: [], hasFailed: false });
+    this.shares.push({ line, steps, ran: [], isCut: false, hasFailed: false });
     this.commands += count;
   }
 
@@ -120,15 +128,27 @@ export class ClaimedBatch implements BatchTask {
 
   run(ran: (lingers: boolean) => void): void {
     this.judgeRows();
-    void this.runAll().then(() => {
-      for (const share of this.shares) {
-        for (const { rows, notes } of share.ran) {
-          for (const row of rows) row.isUsed = true;
-          this.lingers ||= notes.some(isChangeEvent);
-        }
-      }
-      ran(this.lingers);
-    });
+    void this.runAll(ran);
+  }
+
+  private async runAll(ran: (lingers: boolean) => void): Promise<void> {
+    for (let loading = this.runShares(); loading !== undefined; loading = this.runShares())
+      if (!(await loading)) return;
+    const evaluations = Array.from(this.remote, ([holder, commands]) => this.evaluate(holder, commands));
+    // If another node stops at a command, later ones have already run here, so a cut comes too late.
+    const isComplete = evaluations.length === 0 || !(await Promise.all(evaluations)).includes(false);
+    for (const share of this.shares) {
+      if (!isComplete) share.ran = [];
+      share.ran.forEach((step) => this.use(step));
+    }
+    ran(this.lingers);
+  }
+
+  private use({ rows, notes }: Step): void {
+    for (const row of rows) row.isUsed = true;
+    if (notes.length === 0) return;
+    this.hasNotes = true;
+    this.lingers ||= notes.some(isChangeEvent);
   }
 
   private judgeRows(): void {
@@ -145,47 +165,55 @@ export class ClaimedBatch implements BatchTask {
       areValid &&= row.isValid;
     }
     if (areValid) return;
-    for (const share of this.shares) for (const step of share.steps) if (!step.rows.every(isValid)) this.fail(share, step);
+    for (const share of this.shares)
+      for (const step of share.steps) if (!step.rows.every(isValid)) this.fail(share, step);
   }
 
-  private async runAll(): Promise<void> {
-    const { runner, runs, proposer } = this.deps;
-    const { coordinator } = runs;
-    const remote = new Map<MemberId, RemoteCommands<Step>>();
-    let nowMs = coordinator.nowMs();
-    const untilMs = nowMs + MAX_RUN_MS;
-    let workMs = 0;
-    let bytes = 0;
+  /** Continues where it has stopped. Returns a promise if it has to wait for the disk. */
+  private runShares(): Promise<boolean> | undefined {
+    const { clock } = this.deps.server.env;
+    let nowUs = clock.monotonicUs();
     for (const share of this.shares) {
-      for (const step of share.steps) {
-        if (!step.rows.every(isValid) || workMs > MAX_WORK_MS || nowMs > untilMs || bytes > MAX_BATCH_BYTES) break;
-        const holder = this.holderOf(step);
-        let obstacle: ReturnType<CommandRunner['run']>;
-        if (holder === undefined) obstacle = runner.run(step, step.context);
-        else if (!mayRunElsewhere(step.queued)) obstacle = 'alone';
-        else if (remote.has(holder)) remote.get(holder)?.add(step);
-        else remote.set(holder, new RemoteCommands()).get(holder)?.add(step);
-        while (obstacle instanceof Promise) {
-          const isLoaded = await obstacle;
-          nowMs = coordinator.nowMs();
-          obstacle = isLoaded && nowMs <= untilMs && !proposer.isClosed ? runner.run(step, step.context) : 'alone';
-        }
-        const tookMs = coordinator.nowMs() - nowMs;
-        nowMs += tookMs;
-        workMs += tookMs;
-        if (obstacle !== undefined) {
-          this.stop(share, step, obstacle);
-          break;
-        }
-        step.workUs = tookMs * 1_000;
-        bytes += replyBytes(step.reply) + (step.hasChanged ? (step.rows[0]?.state?.length ?? 0) : 0);
-        share.ran.push(step);
+      while (!share.isCut && share.ran.length < share.steps.length) {
+        const step = share.steps[share.ran.length] as Step;
+        if (this.workUs > MAX_WORK_US || this.bytes > MAX_BATCH_BYTES) return undefined;
+        const loading = this.runStep(share, step);
+        if (loading !== undefined) return loading;
+        const startUs = nowUs;
+        nowUs = clock.monotonicUs();
+        this.workUs += step.workUs = Math.round(nowUs - startUs);
       }
     }
-    if (remote.size === 0) return;
-    const evaluated = await Promise.all([...remote].map(([holder, commands]) => this.evaluate(holder, commands)));
-    // Later commands have already run here, so a cut comes too late.
-    if (evaluated.includes(false)) for (const share of this.shares) share.ran = [];
+    return undefined;
+  }
+
+  private runStep(share: Share, step: Step): Promise<boolean> | undefined {
+    share.isCut = !step.rows.every(isValid);
+    if (share.isCut) return undefined;
+    const holder = this.holderOf(step);
+    const obstacle = holder === undefined ? this.deps.runner.run(step, step.context) : this.leaveTo(holder, step);
+    if (obstacle instanceof Promise) return this.load(share, step, obstacle);
+    if (obstacle !== undefined) this.stop(share, step, obstacle);
+    else {
+      this.bytes += replyBytes(step.reply) + (step.hasChanged ? (step.rows[0]?.state?.length ?? 0) : 0);
+      share.ran.push(step);
+    }
+    return undefined;
+  }
+
+  private async load(share: Share, step: Step, loading: Promise<boolean>): Promise<boolean> {
+    const { runs, proposer } = this.deps;
+    const untilMs = (this.loadsUntilMs ??= runs.coordinator.nowMs() + MAX_LOAD_MS);
+    if (!(await loading) || runs.coordinator.nowMs() > untilMs) this.stop(share, step, 'alone');
+    return !proposer.isClosed;
+  }
+
+  private leaveTo(holder: MemberId, step: Step): Obstacle | undefined {
+    if (!mayRunElsewhere(step.queued)) return 'alone';
+    const commands = this.remote.get(holder) ?? new RemoteCommands();
+    this.remote.set(holder, commands);
+    commands.add(step);
+    return undefined;
   }
 
   /** If the step needs a large collection that this node lacks, returns a node that has it. */
@@ -220,6 +248,7 @@ export class ClaimedBatch implements BatchTask {
   }
 
   private stop(share: Share, step: Step, obstacle: Obstacle): void {
+    share.isCut = true;
     if (obstacle === 'alone') step.queued.mayClaim = false;
     else if (obstacle === 'moved') this.fail(share, step);
     else {
@@ -240,7 +269,7 @@ export class ClaimedBatch implements BatchTask {
     const { deps, shares } = this;
     const isClear = ({ ran }: Share): boolean => ran.every(({ rows }) => rows.every(isOrdered));
     deps.released(this);
-    this.publish((rows) => rows.every(isOrdered), this.lingers ? release : undefined);
+    if (this.hasNotes) this.publish((rows) => rows.every(isOrdered), this.lingers ? release : undefined);
     const doubtful = shares.filter((share) => !isClear(share));
     for (const share of shares) if (!doubtful.includes(share)) this.answer(share, share.ran.length);
     if (doubtful.length > 0) void this.resolve(doubtful);

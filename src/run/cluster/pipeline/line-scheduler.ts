@@ -23,6 +23,7 @@ import { ClaimedBatch, type ClaimedBatchDeps } from './claimed-batch.ts';
 import { CommandRunner } from './command-runner.ts';
 import { type Line, type Order, type OrderedCommand, Queued } from './pipeline-order.ts';
 import { WholeScripts } from './whole-scripts.ts';
+import { InFlight } from '../../../repl/register/in-flight.ts';
 
 /** A batch takes no further line once it has this many commands or keys. */
 const FULL_BATCH = 128;
@@ -57,7 +58,7 @@ export class LineScheduler implements PlanView {
   /** The batches that still take lines in this tick. */
   private filling: ClaimedBatch[] = [];
   /** The rows that this node's batches have claimed exclusively. */
-  private readonly writing = new Map<RowName, ClaimedBatch>();
+  private readonly writing = new InFlight<RowName, ClaimedBatch>();
   private readonly avoidedUntilMs = new Map<RowName, number>();
   /** For this tick: the healthy replicas of each set, and a majority of them. */
   private readonly replicas = new Map<Owners, readonly [ReplicaSet, ReplicaSet] | null>();
@@ -118,7 +119,7 @@ export class LineScheduler implements PlanView {
   /** A batch is the cheapest atomic read of several keys. And a command that ran alone would disturb the batches on its key. */
   private prefersBatch(call: OrderedCommand): boolean {
     const { row } = call;
-    return (row === undefined || (this.writing.size > 0 && this.writing.has(row))) && call.batching === 'claims';
+    return (row === undefined || this.writing.has(row)) && call.batching === 'claims';
   }
 
   private advance(line: Line, count: number): void {
@@ -160,7 +161,12 @@ export class LineScheduler implements PlanView {
     const mayBeSingle = line.hasYielded || this.prefersBatch(call);
     const plan = line.waiting.length > 1 || mayBeSingle ? planBatch(line, this) : undefined;
     if (plan?.kind === 'transaction') void this.transact(line, plan.count);
-    else if (plan === undefined || plan.kind === 'alone' || (plan.count === 1 && !mayBeSingle) || !this.join(line, plan)) {
+    else if (
+      plan === undefined ||
+      plan.kind === 'alone' ||
+      (plan.count === 1 && !mayBeSingle) ||
+      !this.join(line, plan)
+    ) {
       line.waiting.shift();
       line.alone = call;
       call.begin(true);
@@ -215,7 +221,8 @@ export class LineScheduler implements PlanView {
 
   private released(batch: ClaimedBatch): void {
     const { writing } = this;
-    for (const { row, ballot } of batch.rows) if (ballot !== undefined && writing.get(row) === batch) writing.delete(row);
+    for (const { row, ballot } of batch.rows)
+      if (ballot !== undefined && writing.get(row) === batch) writing.delete(row);
     for (const line of batch.followers) this.schedule(line);
   }
 
@@ -247,7 +254,8 @@ export class LineScheduler implements PlanView {
     const ran = await this.deps.transact((calls[0] as OrderedCommand).client, calls);
     if (ran === null) for (const each of batch) each.mayTransact = false;
     this.advance(line, ran === null ? 0 : count);
-    if (ran !== null) for (const [i, call] of calls.entries()) call.end(Array.isArray(ran) ? (ran[i] as Reply) : ran, TOLD);
+    if (ran !== null)
+      for (const [i, call] of calls.entries()) call.end(Array.isArray(ran) ? (ran[i] as Reply) : ran, TOLD);
   }
 
   // --- PlanView ------------------------------------------------------------------------------------------------------
