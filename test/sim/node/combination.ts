@@ -13,7 +13,7 @@ import { type Setting, settingOf } from '../link/scene.ts';
 /** The share of the seeds that have each company, except for those of `drawLargeValues`. */
 const COMPANY_CHANCES = {
   tallies: 0.55,
-  pipelines: 0.25,
+  pipelines: 0.4,
   listings: 0.25,
   marks: 0.2,
   scripts: 0.2,

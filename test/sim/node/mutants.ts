@@ -161,10 +161,10 @@ export const mutants = {
   readsOwnCopy: {
     why: 'a node that owns the row answers reads from its own copy',
     file: 'repl/coordinator/coordinator.js',
-    find: 'read(row, elements, deadlineMs, done, task) {\n',
+    find: 'read(row, elements, deadlineMs, done) {\n',
     replace:
-      'read(row, elements, deadlineMs, done, task) {\n        const own = this.owner.held(row);\n' +
-      "        if (own !== undefined) { done({ kind: 'done', version: own.version, state: own.value }); return true; }\n",
+      'read(row, elements, deadlineMs, done) {\n        const own = this.owner.held(row);\n' +
+      "        if (own !== undefined) { done({ kind: 'done', version: own.version, state: own.value }); return; }\n",
     nodes: 3,
     swarm: { ...cutting, ...busy },
     seed: 1,
@@ -400,8 +400,8 @@ export const mutants = {
   outbidsOpenProposals: {
     why: 'an owner promises others a higher ballot while its own direct change is open, which then is uncertain',
     file: 'repl/owner/own-proposals.js',
-    find: 'if (this.open[slot] === 0 ||',
-    replace: 'if (this.open[slot] >= 0 ||',
+    find: '|| this.open[slot] === 0 ||',
+    replace: '|| this.open[slot] >= 0 ||',
     nodes: 3,
     swarm: {},
     schedule: 'collidingChanges',

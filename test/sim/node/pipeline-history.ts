@@ -1,8 +1,10 @@
 /**
- * Judges pipelines of reads and writes on registers that each have one writer and never get a value twice.
+ * Judges pipelines of reads and writes on registers that each have one writer and never get a value twice, and on
+ * counters that all clients increment.
  *
  * The commands that succeeded must fit into one order in which
  * - the commands of a pipeline stand as they were sent,
+ * - the keys of one MGET or MSET are read or written at one point,
  * - a pipeline that began after another had been answered comes after it, and
  * - a read comes after the write that it saw, and before the next write of that key.
  *
@@ -13,6 +15,10 @@
 export interface PipelinedCommand {
   readonly key: string;
   readonly isWrite: boolean;
+  /** The value of a counter's write is that of its reply. */
+  readonly isCounter?: boolean;
+  /** Whether it is a further key of the command before it. */
+  readonly isAttached?: boolean;
   /** The value written or read; 0: the key did not exist. */
   value: number;
   outcome: 'done' | 'nothing' | 'unknown';
@@ -27,7 +33,7 @@ export interface Pipeline {
 
 interface Vertex {
   /** Empty for a point in time. */
-  readonly text: string;
+  text: string;
   readonly later: Vertex[];
 }
 
@@ -35,14 +41,27 @@ interface Vertex {
 export function orderViolations(pipelines: readonly Pipeline[]): string[] {
   const vertices = new Map<PipelinedCommand, Vertex>();
   for (const { client, commands } of pipelines) {
-    for (const command of commands) {
+    for (const [i, command] of commands.entries()) {
       const { isWrite, key, value, outcome } = command;
       const text = `${client} ${isWrite ? 'wrote' : 'read'} ${key} = ${value}`;
-      if (outcome === 'done') vertices.set(command, { text, later: [] });
+      const shared = command.isAttached === true ? vertices.get(commands[i - 1] as PipelinedCommand) : undefined;
+      if (shared !== undefined) shared.text += ` and ${key} = ${value}`;
+      if (outcome === 'done') vertices.set(command, shared ?? { text, later: [] });
     }
   }
   addTimeEdges(pipelines, vertices);
-  const wrong = addValueEdges(pipelines, vertices);
+  const all = pipelines.flatMap(({ commands }) => commands);
+  const wrong = addValueEdges(
+    all.filter(({ isCounter }) => isCounter !== true),
+    vertices,
+  );
+  for (const counter of new Set(all.filter(({ isCounter }) => isCounter).map(({ key }) => key)))
+    wrong.push(
+      ...addCounterEdges(
+        all.filter(({ key }) => key === counter),
+        vertices,
+      ),
+    );
   const cycle = findCycle([...vertices.values()])?.flatMap(({ text }) => (text === '' ? [] : [text]));
   if (cycle !== undefined) wrong.push(`each must precede the next, and the last the first: ${cycle.join('; ')}`);
   return wrong;
@@ -59,7 +78,7 @@ function addTimeEdges(pipelines: readonly Pipeline[], vertices: ReadonlyMap<Pipe
     let before: Vertex | undefined = answers.findLast(({ pipeline }) => pipeline.answeredUs < sentUs);
     for (const command of commands) {
       const vertex = vertices.get(command);
-      if (vertex === undefined) continue;
+      if (vertex === undefined || vertex === before) continue;
       before?.later.push(vertex);
       before = vertex;
     }
@@ -68,8 +87,7 @@ function addTimeEdges(pipelines: readonly Pipeline[], vertices: ReadonlyMap<Pipe
 }
 
 /** Returns the reads of values that were never written. */
-function addValueEdges(pipelines: readonly Pipeline[], vertices: ReadonlyMap<PipelinedCommand, Vertex>): string[] {
-  const all = pipelines.flatMap(({ commands }) => commands);
+function addValueEdges(all: readonly PipelinedCommand[], vertices: ReadonlyMap<PipelinedCommand, Vertex>): string[] {
   const writesOf = new Map<string, PipelinedCommand[]>();
   for (const command of all) {
     if (command.isWrite) writesOf.set(command.key, [...(writesOf.get(command.key) ?? []), command]);
@@ -88,6 +106,27 @@ function addValueEdges(pipelines: readonly Pipeline[], vertices: ReadonlyMap<Pip
       const next = writes.find(({ outcome }, i) => i > at && outcome === 'done');
       if (next !== undefined) vertex.later.push(vertices.get(next) as Vertex);
     }
+  }
+  return wrong;
+}
+
+/** Orders the commands on one counter by their values. Returns the increments that were lost or made up. */
+function addCounterEdges(all: readonly PipelinedCommand[], vertices: ReadonlyMap<PipelinedCommand, Vertex>): string[] {
+  const rankOf = ({ value, isWrite }: PipelinedCommand): number => 2 * value - Number(isWrite);
+  const done = all.filter(({ outcome }) => outcome === 'done').sort((a, b) => rankOf(a) - rankOf(b));
+  let possible = all.filter(({ isWrite, outcome }) => isWrite && outcome === 'unknown').length;
+  const wrong: string[] = [];
+  let start: Vertex = { text: '', later: [] };
+  let end = start;
+  for (const [i, command] of done.entries()) {
+    const vertex = vertices.get(command) as Vertex;
+    if (i === 0 || rankOf(command) > rankOf(done[i - 1] as PipelinedCommand))
+      [start, end] = [end, { text: '', later: [] }];
+    else if (command.isWrite) wrong.push(`${vertex.text}, as did another increment`);
+    if (command.isWrite) possible++;
+    if (command.value > possible) wrong.push(`${vertex.text}, after at most ${possible} increments`);
+    start.later.push(vertex);
+    vertex.later.push(end);
   }
   return wrong;
 }

@@ -1,4 +1,4 @@
-/** Directed schedules about the order of pipelined commands (src/run/cluster/pipeline-order.ts); see schedules.ts. */
+/** Directed schedules about the order of pipelined commands (src/run/cluster/pipeline/); see schedules.ts. */
 
 import { must } from '../../../src/util/assert.ts';
 import { Prng } from '../prng.ts';
@@ -17,8 +17,14 @@ const HEALED_MS = 5_000;
 const ARRIVED_MS = 20;
 const RECONNECTED_MS = 200;
 
-/** Until a silent node is unhealthy; shorter than the time for which a proposer waits for answers. */
-const NOTICED_MS = 550;
+/** Until a silent node is unhealthy; shorter than the lifetime of a claim. */
+const NOTICED_MS = 450;
+
+/** The delay of a slow link. A batch waits that long for a replica that it needs. */
+const SLOW_MS = 15;
+
+/** Longer than the lifetime of a claim, and shorter than the time for which a proposer waits for answers. */
+const EXPIRED_MS = 750;
 
 /** Clients pipeline writes and reads while messages between the nodes are delayed and cut off. */
 export async function busyPipelines(seed: number, nodes = 3, given: Partial<Swarm> = {}): Promise<string | undefined> {
@@ -65,8 +71,8 @@ function writes(value: string): string[][] {
   return ['{k}data', '{k}flag'].map((key) => ['SET', key, value]);
 }
 
-/** Makes the writer's node ask the others whether they know of series. Leaves an old flag, and no data. */
-async function prepareSeries(stage: Stage, writer: number): Promise<void> {
+/** Leaves an old flag, and no data. */
+async function prepareKeys(stage: Stage, writer: number): Promise<void> {
   for (const commands of [writes('old'), writes('old'), writes('old'), [['DEL', '{k}data']]]) {
     await stage.askAll(writer, commands);
     await stage.loop.advance(RECONNECTED_MS);
@@ -74,10 +80,10 @@ async function prepareSeries(stage: Stage, writer: number): Promise<void> {
 }
 
 /**
- * A series "data, then flag" reaches only one other node, whose answer is delayed. A client at the third node sees the flag, and then
+ * A batch "data, then flag" reaches only one other node, whose answer is delayed. A client at the third node sees the flag, and then
  * looks at the data, with the writer's node as its majority. If the write of the data succeeds, that client must have seen it.
  */
-async function seriesAtOneReplica(
+async function batchAtOneReplica(
   seed: number,
   look: readonly string[],
   old: ReplyText,
@@ -88,7 +94,7 @@ async function seriesAtOneReplica(
   const [reader, other, writer] = stage.ownersOf('{k}') as [number, number, number];
   const cut = (from: number, to: number): void => network.cut(machineName(from), machineName(to));
   for (const index of [reader, writer]) await stage.ask(index, 'CONFIG', 'SET', 'request-timeout', '5000');
-  await prepareSeries(stage, writer);
+  await prepareKeys(stage, writer);
   cut(writer, reader);
   cut(other, writer);
   const replies = sendPipeline(stage, writer, writes('new'));
@@ -100,7 +106,7 @@ async function seriesAtOneReplica(
   network.mend(machineName(writer), machineName(reader));
   await loop.advance(NOTICED_MS);
   const looked = stage.begin(reader, ...look);
-  await loop.advance(RECONNECTED_MS);
+  await loop.advance(ARRIVED_MS);
   if (!isCutForGood) network.mend(machineName(other), machineName(writer));
   const data = await loop.settle(looked);
   await stage.until(() => replies.length === 2, 'the pipeline is answered', 1);
@@ -109,40 +115,129 @@ async function seriesAtOneReplica(
   return stage.violations[0] ?? (isOutOfOrder ? `${look.join(' ')} was ${old} after the flag was seen` : undefined);
 }
 
-function readBehindSeries(seed: number): Promise<string | undefined> {
-  return seriesAtOneReplica(seed, ['GET', '{k}data'], 'nil');
+function readBehindBatch(seed: number): Promise<string | undefined> {
+  return batchAtOneReplica(seed, ['GET', '{k}data'], 'nil');
 }
 
-function listBehindSeries(seed: number): Promise<string | undefined> {
-  return seriesAtOneReplica(seed, ['KEYS', '{k}data'], '[]');
+function listBehindBatch(seed: number): Promise<string | undefined> {
+  return batchAtOneReplica(seed, ['KEYS', '{k}data'], '[]');
 }
 
 /** The look is a change, which makes sure that the write of the data is never chosen. */
-function changeBehindSeries(seed: number): Promise<string | undefined> {
-  return seriesAtOneReplica(seed, ['GETEX', '{k}data'], 'nil', true);
+function changeBehindBatch(seed: number): Promise<string | undefined> {
+  return batchAtOneReplica(seed, ['GETEX', '{k}data'], 'nil', true);
 }
 
-/** The first write of a series meets a change of another node and is refused. Both must succeed all the same, and in order. */
-async function collidingSeries(seed: number): Promise<string | undefined> {
+/** A batch is run on an outdated copy, and refused. Its commands must succeed all the same, and in order. */
+async function collidingBatch(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
   const { loop, network } = stage;
   const [other, third, writer] = stage.ownersOf('{k}') as [number, number, number];
-  await prepareSeries(stage, writer);
+  await prepareKeys(stage, writer);
   for (const from of [other, third]) network.lag(machineName(from), machineName(writer), ARRIVED_MS * 1_000);
   await stage.ask(other, 'SET', '{k}data', 'other');
-  const replies = sendPipeline(stage, writer, writes('new'));
+  const replies = sendPipeline(stage, writer, [['GET', '{k}data'], ...writes('new')]);
   await loop.advance(ARRIVED_MS / 2);
   const flag = await stage.ask(third, 'GET', '{k}flag');
   const data = await stage.ask(third, 'GET', '{k}data');
-  await stage.until(() => replies.length === 2, 'the pipeline is answered', 1);
+  await stage.until(() => replies.length === 3, 'the pipeline is answered', 1);
+  if (replies.shift() !== '$other') return 'the batch has missed an acknowledged write';
   if (flag === '$new' && data !== '$new') return `the data were ${data ?? 'not read'} after the flag was seen`;
   return stage.violations[0] ?? replies.find((reply) => reply !== '+OK');
 }
 
+/**
+ * Five nodes, of which `origin` has a slow link to the two `far` ones. They are a majority for the key `data`, and no
+ * replicas of the key `flag`.
+ */
+async function farAndNear(seed: number) {
+  const stage = await Stage.open({ nodes: 5, seed, appendfsync: 'everysec' });
+  const data = 'data';
+  const owners = stage.withFastDisks().ownersOf(data);
+  const overlapOf = (key: string): number[] => stage.ownersOf(key).filter((index) => owners.includes(index));
+  const candidates = Array.from({ length: 200 }, (_, i) => `flag${i}`);
+  const flag = must(
+    candidates.find((key) => overlapOf(key).length === 1),
+    'a key with other replicas',
+  );
+  const [origin] = overlapOf(flag) as [number];
+  const far = owners.filter((index) => index !== origin) as [number, number];
+  for (const key of [data, flag]) await stage.ask(origin, 'SET', key, 'old');
+  const lag = (ms: number): void => {
+    for (const to of far) stage.network.lag(machineName(origin), machineName(to), ms * 1_000);
+  };
+  lag(SLOW_MS);
+  await stage.loop.advance(HEALED_MS);
+  return { stage, data, flag, origin, far, lag };
+}
+
+/** The COMMIT of "data, then flag" reaches the replicas of the data late. A client sees the flag, and looks at the data. */
+async function lateCommit(seed: number, lateMs: number): Promise<string | undefined> {
+  const { stage, data, flag, origin, far, lag } = await farAndNear(seed);
+  const replies = sendPipeline(stage, origin, [
+    ['SET', data, 'new'],
+    ['SET', flag, 'new'],
+  ]);
+  await stage.loop.advance(SLOW_MS / 2);
+  lag(lateMs);
+  await stage.loop.advance(SLOW_MS);
+  const seen = await stage.ask(far[0], 'GET', flag);
+  const looked = await stage.ask(far[0], 'GET', data);
+  lag(0);
+  await stage.until(() => replies.length === 2, 'the pipeline is answered', 1);
+  if (seen !== '$new') return `the schedule expects the flag to be seen, not ${seen ?? 'no answer'}`;
+  if (lateMs < EXPIRED_MS && replies.join() !== '+OK,+OK') return `the pipeline was answered ${replies.join()}`;
+  return replies[0] === '+OK' && looked === '$old' ? 'the data were old after the flag was seen' : stage.violations[0];
+}
+
+/** Two SETs run between the reads of an MGET. With `isAlone`, the MGET runs at a level at which no batch takes it. */
+async function tornRead(seed: number, isAlone: boolean): Promise<string | undefined> {
+  const { stage, data, flag, far, origin, lag } = await farAndNear(seed);
+  lag(0);
+  const reader = must(
+    stage.ownersOf(flag).find((index) => index !== origin),
+    'a replica of the flag only',
+  );
+  for (const to of isAlone ? far : stage.ownersOf(data))
+    stage.network.lag(machineName(reader), machineName(to), 100_000);
+  await stage.loop.advance(HEALED_MS);
+  await stage.ask(reader, 'CONFIG', 'SET', 'request-timeout', '5000');
+  const read = stage.begin(reader, 'KV.WITH', isAlone ? 'all' : 'quorum', 'MGET', flag, data);
+  await stage.loop.advance(SLOW_MS);
+  for (const key of [flag, data]) await stage.ask(origin, 'SET', key, 'new');
+  const values = (await stage.loop.settle(read)) ?? 'no answer';
+  return /old.*new|^[^[]/.test(values) ? `MGET of a key and a later one was ${values}` : stage.violations[0];
+}
+
+/** Each of two clients writes one key and then reads the other's. At least one of them must see the other's write. */
+async function crossedReads(seed: number): Promise<string | undefined> {
+  const { stage, data, flag, origin, far } = await farAndNear(seed);
+  const first = sendPipeline(stage, origin, [
+    ['SET', data, 'new'],
+    ['GET', flag],
+  ]);
+  await stage.loop.advance(2);
+  const near = must(
+    stage.ownersOf(flag).find((index) => index !== origin),
+    'a replica of the flag only',
+  );
+  await stage.ask(near, 'SET', flag, 'new');
+  const second = await stage.ask(far[0], 'GET', data);
+  await stage.until(() => first.length === 2, 'the pipeline is answered', 1);
+  return first.join() === '+OK,$old' && second === '$old'
+    ? 'neither client saw the write of the other'
+    : stage.violations[0];
+}
+
 export const pipelineSchedules = {
+  readBeforeCommit: (seed: number) => lateCommit(seed, RECONNECTED_MS),
+  expiredClaim: (seed: number) => lateCommit(seed, EXPIRED_MS),
+  tornBatchRead: (seed: number) => tornRead(seed, false),
+  tornLoneRead: (seed: number) => tornRead(seed, true),
+  crossedReads,
   busyPipelines,
-  collidingSeries,
-  readBehindSeries,
-  listBehindSeries,
-  changeBehindSeries,
+  collidingBatch,
+  readBehindBatch,
+  listBehindBatch,
+  changeBehindBatch,
 };

@@ -1,6 +1,6 @@
 /**
- * Clients that pipeline writes and reads of different keys, with values of mixed sizes. Each client writes keys of its own and reads
- * those of all. The commands of a pipeline must take effect in the order sent (pipeline-history.ts).
+ * Clients that pipeline writes and reads of different keys, with values of mixed sizes. Each client writes keys of its own,
+ * increments shared counters, and reads them all. The commands of a pipeline must take effect in the order sent (pipeline-history.ts).
  */
 
 import { CERTAIN_REFUSALS, UNKNOWN } from './client.ts';
@@ -17,7 +17,10 @@ const HUGE_BYTES = 70_000;
 
 export class PipelinesCompany extends Company {
   private readonly keysOf = new Map(this.talkers.map((talker, i) => [talker, this.keysOfClient(i)]));
-  readonly keys = [...this.keysOf.values()].flat();
+  private readonly counters = ['string:count0', 'string:count1', 'hash:count2'].map(
+    (key) => key + this.world.swarm.tag,
+  );
+  readonly keys = [...this.keysOf.values(), this.counters].flat();
   private readonly pipelines: Pipeline[] = [];
   private lastValue = 0;
 
@@ -25,7 +28,7 @@ export class PipelinesCompany extends Company {
     for (const key of this.keys) {
       const command = reading(key);
       const pipeline = this.begin(checker, [command]);
-      this.note(command, await checker.askSurely([this.wordsOf(command)]));
+      this.note(command, await checker.askSurely([this.wordsOf([command])]));
       pipeline.answeredUs = this.world.loop.nowUs;
     }
     for (const wrong of orderViolations(this.pipelines)) this.world.violation(`pipelines: ${wrong}`);
@@ -37,14 +40,23 @@ export class PipelinesCompany extends Company {
     const theirs = this.keysOf.get(random.pick(this.talkers)) as readonly string[];
     const some = (keys: readonly string[]): string[] => keys.filter(() => random.chance(0.8));
     const writing = (key: string): PipelinedCommand => ({ ...reading(key), isWrite: true, value: ++this.lastValue });
-    const mixed = (): PipelinedCommand =>
-      random.chance(0.5) ? writing(random.pick(own)) : reading(random.pick(this.keys));
+    const increment = (): PipelinedCommand => ({ ...reading(random.pick(this.counters)), isWrite: true });
+    const together = (keys: readonly string[], each: typeof reading): PipelinedCommand[] =>
+      some(keys.filter((key) => key.startsWith('string:'))).map((key, i) => ({ ...each(key), isAttached: i > 0 }));
+    const mixed = (): PipelinedCommand[] => {
+      const kind = random.next();
+      if (kind < 0.45) return [kind < 0.3 ? writing(random.pick(own)) : increment()];
+      if (kind < 0.8) return [reading(random.pick(this.keys))];
+      return kind < 0.95 ? together([...theirs, ...this.counters], reading) : together(own, writing);
+    };
     // Keys are written first to last and read last to first, so that a reader would notice a write that comes too early.
     const dice = random.next();
-    if (dice < 0.35) await this.send(talker, some(own).map(writing));
-    else if (dice < 0.55) await this.send(talker, some(theirs).toReversed().map(reading));
-    else if (dice < 0.7) for (const key of some(theirs).toReversed()) await this.send(talker, [reading(key)]);
-    else if (dice < 0.85) await this.send(talker, Array.from({ length: random.between(2, 10) }, mixed));
+    if (dice < 0.25) await this.send(talker, some(own).map(writing));
+    else if (dice < 0.4) await this.send(talker, some(theirs).toReversed().map(reading));
+    else if (dice < 0.5) for (const key of some(theirs).toReversed()) await this.send(talker, [reading(key)]);
+    else if (dice < 0.6) await this.send(talker, together(theirs, reading));
+    else if (dice < 0.65) await this.send(talker, together(own, writing));
+    else if (dice < 0.92) await this.send(talker, Array.from({ length: random.between(2, 10) }, mixed).flat());
     // A change that leaves the value alone, and collides with the writer's.
     else await talker.ask([['PERSIST', random.pick(theirs)]]);
   }
@@ -61,12 +73,21 @@ export class PipelinesCompany extends Company {
     // With a tag all keys are in one slot, so that order is enough.
     const order = this.world.swarm.tag !== '' && this.random.chance(0.5) ? 'SLOT' : 'DEFAULT';
     const pipeline = this.begin(talker, commands);
+    const groups: PipelinedCommand[][] = [];
+    for (const each of commands) {
+      if (each.isAttached === true) groups.at(-1)?.push(each);
+      else groups.push([each]);
+    }
     // The talker judges a pipeline by its last reply; with PING there, it passes on all the others.
-    const told = await talker.ask([['KV.ORDER', order], ...commands.map((each) => this.wordsOf(each)), ['PING']]);
+    const told = await talker.ask([['KV.ORDER', order], ...groups.map((each) => this.wordsOf(each)), ['PING']]);
     if (told.kind === 'nothing' && told.why === 'not connected') for (const each of commands) each.outcome = 'nothing';
     if (told.kind !== 'done') return;
     pipeline.answeredUs = this.world.loop.nowUs;
-    for (const [i, command] of commands.entries()) this.note(command, told.replies[1 + i] ?? null);
+    for (const [i, group] of groups.entries()) {
+      const reply = told.replies[1 + i] ?? null;
+      for (const [k, command] of group.entries())
+        this.note(command, Array.isArray(reply) ? (reply[k] as RawReply) : reply);
+    }
     this.world.note(`${talker.name} was answered ${unpadded(replyText(told.replies.slice(1, -1)))}`);
   }
 
@@ -76,10 +97,18 @@ export class PipelinesCompany extends Company {
     return pipeline;
   }
 
-  private wordsOf({ key, isWrite, value }: PipelinedCommand): string[] {
+  private wordsOf(group: readonly PipelinedCommand[]): string[] {
+    const { key, isWrite, isCounter, value } = group[0] as PipelinedCommand;
+    if (group.length > 1 && isWrite) return ['MSET', ...group.flatMap((each) => [each.key, String(each.value)])];
+    if (group.length > 1) return ['MGET', ...group.map((each) => each.key)];
     const isHash = key.startsWith('hash:');
-    if (!isWrite) return isHash ? ['HGET', key, 'field'] : ['GET', key];
+    // The long name makes the hash a large collection, which only its replicas can change.
+    const field = isCounter === true ? padded('field', LONG_BYTES) : 'field';
+    if (!isWrite) return isHash ? ['HGET', key, field] : ['GET', key];
     const dice = this.random.next();
+    if (isCounter === true && isHash) return ['HINCRBY', key, field, '1'];
+    if (isCounter === true)
+      return dice < 0.2 ? ['EVAL', "return redis.call('INCR', KEYS[1])", '1', key] : ['INCR', key];
     const text = padded(String(value), dice < 0.01 ? HUGE_BYTES : dice < 0.08 ? LONG_BYTES : 0);
     return isHash ? ['HSET', key, 'field', text] : ['SET', key, text];
   }
@@ -87,7 +116,7 @@ export class PipelinesCompany extends Company {
   private note(command: PipelinedCommand, reply: RawReply): void {
     if (!(reply instanceof Error)) {
       command.outcome = 'done';
-      if (!command.isWrite) command.value = Number(unpadded(String(reply ?? 0)));
+      if (!command.isWrite || command.isCounter === true) command.value = Number(unpadded(String(reply ?? 0)));
       return;
     }
     const text = replyText(reply);
@@ -97,5 +126,5 @@ export class PipelinesCompany extends Company {
 }
 
 function reading(key: string): PipelinedCommand {
-  return { key, isWrite: false, value: 0, outcome: 'unknown' };
+  return { key, isWrite: false, isCounter: key.includes(':count'), value: 0, outcome: 'unknown' };
 }

@@ -5,32 +5,15 @@ import { test } from 'node:test';
 import { Prng } from '../prng.ts';
 import type { ReplyText } from './operation.ts';
 import { orderViolations, type Pipeline, type PipelinedCommand } from './pipeline-history.ts';
-import { busyPipelines, sendPipeline } from './pipeline-schedules.ts';
+import { busyPipelines } from './pipeline-schedules.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
+import { distantNodes, msOf, repliesTo } from './round-trips.ts';
 
 const SEEDS = Number(process.env['KVORUM_SIM_SEEDS'] ?? 2);
 
-async function repliesTo(stage: Stage, index: number, commands: readonly string[][]): Promise<ReplyText[]> {
-  const replies = sendPipeline(stage, index, commands);
-  await stage.until(() => replies.length === commands.length, 'all commands are answered', 1);
-  return replies;
-}
-
-/** The virtual time that a pipeline takes at the first node, in ms. */
-async function msOf(stage: Stage, commands: readonly string[][]): Promise<number> {
-  const startUs = stage.loop.nowUs;
-  for (const reply of await repliesTo(stage, 0, commands)) assert.doesNotMatch(reply, /^-/);
-  return (stage.loop.nowUs - startUs) / 1_000;
-}
-
-/** A cluster in which a round trip between nodes takes about 20 ms. */
-async function distantNodes(nodes: number, seed: number): Promise<Stage> {
-  const stage = await Stage.open({ nodes, seed, appendfsync: 'everysec' });
-  for (const from of stage.machines) for (const to of stage.machines) stage.network.lag(from.name, to.name, 10_000);
-  await stage.loop.advance(3_000);
-  return stage;
-}
+/** Only commands at `quorum` are batched. */
+const UNBATCHED = ['KV.WITH', 'all'];
 
 function sixteen(wordsOf: (i: number) => string[]): string[][] {
   return Array.from({ length: 16 }, (_, i) => wordsOf(i));
@@ -64,15 +47,14 @@ scenario(
   'KV.ORDER and cluster-pipeline-order: commands of different slots need not wait for one another',
   async (seed) => {
     const stage = await distantNodes(3, seed);
-    const long = 'v'.repeat(2_000);
-    const writes = sixteen((i) => ['SET', `key${i}`, long]);
+    const writes = sixteen((i) => [...UNBATCHED, 'SET', `key${i}`, 'v']);
     assert.equal(await stage.ask(0, 'KV.ORDER'), '$all');
     assert.ok((await msOf(stage, writes)) > 16 * 20);
     assert.ok((await msOf(stage, [['KV.ORDER', 'slot'], ...writes])) < 8 * 20);
     assert.equal(await stage.ask(0, 'CONFIG', 'SET', 'cluster-pipeline-order', 'slot'), '+OK');
     assert.ok((await msOf(stage, writes)) < 8 * 20);
     assert.ok((await msOf(stage, [['KV.ORDER', 'ALL'], ...writes])) > 16 * 20);
-    const inOneSlot = sixteen((i) => ['SET', `{one}${i}`, long]);
+    const inOneSlot = sixteen((i) => [...UNBATCHED, 'SET', `{one}${i}`, 'v']);
     assert.ok((await msOf(stage, inOneSlot)) > 16 * 20);
     for (const undo of [['KV.ORDER', 'DEFAULT'], ['RESET']]) {
       assert.equal(await stage.askAll(0, [['KV.ORDER', 'ALL'], undo, ['KV.ORDER']]), '$slot');
@@ -93,7 +75,7 @@ scenario('without a majority a pipeline fails within one timeout, not within one
 
 scenario('a long pipeline does not run into the timeout by waiting for itself', async (seed) => {
   const stage = await distantNodes(3, seed);
-  const commands = Array.from({ length: 100 }, (_, i) => (i % 2 === 0 ? ['GET', `key${i}`] : ['INCR', `key${i}`]));
+  const commands = Array.from({ length: 100 }, (_, i) => [...UNBATCHED, i % 2 === 0 ? 'GET' : 'INCR', `key${i}`]);
   assert.ok((await msOf(stage, commands)) > 1_500, 'it takes longer than request-timeout');
 });
 
@@ -139,4 +121,13 @@ void test('the judge of pipelines tells right from wrong', () => {
   assert.equal(wrongIn(writes(), sent(1, 3, read('flag', 2)), sent(2, 4, read('data', 0))), 0);
   assert.equal(wrongIn(sent(0, 10, wrote('data', 1, 'unknown'), wrote('flag', 2)), sent(11, 12, read('data', 0))), 0);
   assert.equal(wrongIn(sent(0, 10, wrote('data', 1, 'nothing')), sent(11, 12, read('data', 1))), 1);
+  const attached = (command: PipelinedCommand): PipelinedCommand => ({ ...command, isAttached: true });
+  const mset = (): Pipeline => sent(0, 10, wrote('a', 1), attached(wrote('b', 2)));
+  assert.equal(wrongIn(mset(), sent(1, 2, read('a', 0), read('b', 2))), 0);
+  assert.equal(wrongIn(mset(), sent(1, 2, read('a', 0), attached(read('b', 2)))), 1);
+  const counted = (key: string, value: number): PipelinedCommand => ({ ...wrote(key, value), isCounter: true });
+  assert.equal(wrongIn(sent(0, 9, counted('a', 1), counted('b', 2)), sent(1, 9, counted('b', 1), counted('a', 2))), 0);
+  assert.equal(wrongIn(sent(0, 9, counted('a', 2), counted('b', 1)), sent(1, 9, counted('b', 2), counted('a', 1))), 1);
+  assert.equal(wrongIn(sent(0, 9, counted('a', 1)), sent(1, 9, counted('a', 1))), 1);
+  assert.equal(wrongIn(sent(0, 9, counted('a', 2))), 1);
 });

@@ -146,8 +146,8 @@ export const transactionMutants = {
   forgetsForwardedMarks: {
     why: 'the node that coordinates a slot does not look at the marks of WATCH of a transaction that is forwarded to it',
     file: 'run/cluster/transaction-runner.js',
-    find: 'this.transactHere(standIn, rows, calls, deadlineMs, { told })',
-    replace: 'this.transactHere(standIn, new Map([...rows.keys()].map(unmarked)), calls, deadlineMs, { told })',
+    find: 'this.transactHere(standIn, rows, calls, deadlineMs, { told, isOptional })',
+    replace: 'this.transactHere(standIn, new Map([...rows.keys()].map(unmarked)), calls, deadlineMs, { told, isOptional })',
     seed: 19,
   },
   runsUncertainHere: {
@@ -215,9 +215,9 @@ export const transactionMutants = {
   },
   overtakesPipelined: {
     why: 'a script begins before the one that its client has sent before it has ended',
-    file: 'run/cluster/pipelined-scripts.js',
-    find: 'if (line !== undefined)',
-    replace: 'if (line === null)',
+    file: 'run/cluster/pipeline/line-scheduler.js',
+    find: 'const batch = line.waiting.slice(0, count);',
+    replace: 'const batch = line.waiting.slice(0, count).reverse();',
     seed: 8,
   },
 } as const satisfies Readonly<Record<string, TransactionMutant>>;

@@ -1,0 +1,154 @@
+/** Batches of pipelined commands: how many round trips they take, and how they meet other features. */
+
+import assert from 'node:assert/strict';
+import { must } from '../../../src/util/assert.ts';
+import { Prng } from '../prng.ts';
+import type { ReplyText } from './operation.ts';
+import { sendPipeline } from './pipeline-schedules.ts';
+import { distantNodes, msOf, repliesTo, ROUND_TRIP_MS } from './round-trips.ts';
+import { longScenario, scenario } from './scenario.ts';
+import { Stage } from './stage.ts';
+
+const LONG = 'v'.repeat(2_000);
+const INCREMENT = "return redis.call('INCR', KEYS[1])";
+
+/** Ten copies of the commands, in which `#` stands for the copy's number. */
+function tenfold(...commands: (string | string[])[]): string[][] {
+  const words = commands.map((each) => (typeof each === 'string' ? each.split(' ') : each));
+  return Array.from({ length: 10 }, (_, i) =>
+    words.map((each) => each.map((word) => word.replace('#', `${i}`))),
+  ).flat();
+}
+
+const MIXED = tenfold(`SET s# ${LONG}`, 'GET s#', 'INCR hot', 'HSET h# f v', 'MGET s# hot', 'SUNION a# b#', [
+  'EVAL',
+  INCREMENT,
+  '1',
+  'n#',
+]);
+
+/** Keeps a pipeline in flight at the node until the result is called, which returns all replies. */
+function keepBusy(stage: Stage, index: number, commands: readonly string[][]): () => Promise<ReplyText[]> {
+  const replies: ReplyText[] = [];
+  let sent = 0;
+  let isOn = true;
+  const send = (): void => {
+    if (!isOn || replies.length < sent) return;
+    sent += commands.length;
+    client.send(commands);
+  };
+  const onReply = (reply: ReplyText): void => {
+    replies.push(reply);
+    send();
+  };
+  const client = stage.connect(index, { onOpen: send, onReply, onBroken: () => {} });
+  return async () => {
+    isOn = false;
+    await stage.until(() => replies.length === sent, 'all commands are answered');
+    return replies;
+  };
+}
+
+function errorsIn(replies: readonly ReplyText[]): ReplyText[] {
+  return replies.filter((reply) => reply.startsWith('-'));
+}
+
+for (const nodes of [3, 5]) {
+  const rounds = nodes === 3 ? 1 : 2;
+
+  scenario(`a pipeline takes a constant number of round trips on ${nodes} nodes`, async (seed) => {
+    const stage = await distantNodes(nodes, seed);
+    const takes = async (most: number, what: string, commands: readonly string[][]): Promise<void> => {
+      const taken = Math.floor((await msOf(stage, commands)) / ROUND_TRIP_MS);
+      assert.ok(taken <= most, `${what}: ${taken} round trips`);
+    };
+    await takes(rounds, 'new keys', MIXED);
+    await takes(rounds, 'used keys', MIXED);
+    await takes(rounds, 'MGET', [['MGET', 's1', 's2', 's3', 's4']]);
+    for (const { node } of stage.machines) must(node, 'a running node').server.sweepsExpired = false;
+    await msOf(stage, tenfold(`ZADD z# 0 ${LONG}`, `RPUSH l# ${LONG}`, 'SET e# v PX 200'));
+    await takes(2 * rounds - 1, 'large collections', tenfold('ZINCRBY z# 1 m', 'RPUSH l# x', 'ZRANK z# m', 'RPOP l#'));
+    await stage.loop.advance(200);
+    await takes(2 * rounds, 'expired keys', tenfold('GET e#', 'MGET e# s#'));
+    for (let i = 0; i < nodes; i++) await stage.ask(i, 'CONFIG', 'SET', 'notify-keyspace-events', 'KEA');
+    for (const time of ['first', 'next']) await takes(rounds, `${time} notifications`, MIXED);
+    await takes(14, 'writes of several keys', tenfold('MSET x# 1 y# 2', 'INCR x#', 'RENAME x# w#', 'DEL w# y#'));
+  });
+
+  scenario(`batched commands answer as they do alone, and fail independently, on ${nodes} nodes`, async (seed) => {
+    const stage = await Stage.open({ nodes, seed, appendfsync: 'everysec' });
+    const random = new Prng(seed);
+    const forms = `SET # 1|SET # ${LONG}|APPEND # x|INCR #|GET #|GETDEL #|DEL #|DEL # #|MSET # 2 # 3|MGET # # #|EXISTS # #|RENAME # #|RPUSH # ${LONG}|RPUSH # a|LPOP #|LRANGE # 0 1|SADD # ${LONG}|SINTERCARD 2 # #|PEXPIREAT # 1|SET # 1 BAD`;
+    const commands = Array.from({ length: 300 }, () =>
+      random
+        .pick(forms.split('|'))
+        .replaceAll('#', () => `k${random.between(0, 7)}`)
+        .split(' '),
+    );
+    const alone: (ReplyText | undefined)[] = [];
+    for (const command of commands) alone.push(await stage.askAll(0, [['SELECT', '1'], command]));
+    assert.deepEqual(await repliesTo(stage, 0, commands), alone);
+  });
+
+  longScenario(`batches on one key starve nobody, and its events keep their order, on ${nodes} nodes`, async (seed) => {
+    const stage = await distantNodes(nodes, seed);
+    for (let i = 0; i < nodes; i++) await stage.ask(i, 'CONFIG', 'SET', 'notify-keyspace-events', 'KA');
+    const heard = stage.machines.map((_, i) => sendPipeline(stage, i, [['SUBSCRIBE', '__keyspace@0__:hot']]));
+    await stage.loop.advance(200);
+    const names = ['lpush', 'rpush', 'lpush'];
+    const stops = names.map((name, i) => keepBusy(stage, i, tenfold(`${name} hot x`, `INCR own${i}`, 'GET read')));
+    for (let i = 1; i <= 10; i++) assert.equal(await stage.ask(nodes - 1, 'INCR', 'read'), `:${i}`);
+    await stage.loop.advance(1_000);
+    const byLength: string[] = [];
+    for (const [i, stop] of stops.entries()) {
+      const replies = await stop();
+      assert.deepEqual(errorsIn(replies), []);
+      for (const reply of replies.filter((_, k) => k % 3 === 0))
+        byLength[Number(reply.slice(1)) - 1] = names[i] as string;
+    }
+    await stage.loop.advance(200);
+    const events = heard.map((each) => each.flatMap((message) => /[lr]push/.exec(message) ?? []));
+    assert.deepEqual(
+      events.filter(({ length }) => length > 0),
+      [byLength],
+    );
+  });
+
+  longScenario(
+    `batches see no error while a replica dies and all keys are flushed, on ${nodes} nodes`,
+    async (seed) => {
+      const stage = await distantNodes(nodes, seed);
+      const stop = keepBusy(stage, 0, MIXED);
+      await stage.loop.advance(100 + seed);
+      assert.equal(await stage.ask(2, 'FLUSHALL'), '+OK');
+      await stage.loop.advance(1_500);
+      must(stage.machines[1], 'a machine').end('killed');
+      await stage.loop.advance(1_500);
+      assert.deepEqual(errorsIn(await stop()), []);
+    },
+  );
+}
+
+scenario('a batch wakes a client that is blocked at another node', async (seed) => {
+  const stage = await distantNodes(5, seed);
+  const [writer, waiter] = [0, 1, 2, 3, 4].filter((i) => !stage.ownersOf('jobs').includes(i)) as [number, number];
+  const popped = sendPipeline(stage, waiter, [['BLPOP', 'jobs', '0']]);
+  await stage.loop.advance(1_100);
+  await repliesTo(stage, writer, [
+    ['SET', 'job', 'data'],
+    ['RPUSH', 'jobs', 'job'],
+  ]);
+  await stage.loop.advance(6 * ROUND_TRIP_MS);
+  assert.match(popped.join(), /jobs.*job/);
+});
+
+scenario('under a lease a pipeline shares a round, and does not keep the lease open', async (seed) => {
+  const stage = await distantNodes(3, seed);
+  while (stage.openJournals(0) === 0) await stage.ask(1, 'MSET', 'a', '1', 'b', '2');
+  await stage.loop.advance(500);
+  const commands = tenfold('GET key#', 'INCR key#');
+  assert.ok((await msOf(stage, commands)) < 3 * ROUND_TRIP_MS);
+  const stop = keepBusy(stage, 0, commands);
+  await stage.until(() => stage.openJournals(0) === 0, 'the lease has ended');
+  assert.deepEqual(errorsIn(await stop()), []);
+});
