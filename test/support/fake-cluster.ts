@@ -182,6 +182,7 @@ export class FakeNode {
       baseFor: () => undefined,
       fetchBase: () => undefined,
       proposals: { promise: () => undefined, conclude: () => undefined },
+      claims: { hiding: () => undefined },
       refusesAll: () => false,
       whole: (_row: RowName, state: Uint8Array) => state,
     };

@@ -176,8 +176,8 @@ export class BatchCore {
     if (answer === 'unsent') part.mayHold = false;
     else if (answer !== 'unknown') {
       part.isAtOnce = answer.isAtOnce;
-      // The node for which a row is reserved may be writing it. Only a claim at that node can tell.
-      if (answer.isReserved && this.style === 'direct') this.style = 'hold';
+      for (const item of answer.reserved) (rows[item] as BatchRow).isReserved = true;
+      if (answer.reserved.length > 0 && this.style === 'direct') this.style = 'hold';
       for (let i = 0; i < rows.length; i++) {
         const row = rows[i] as BatchRow;
         const grant = answer.grants[i] as Grant;
@@ -186,7 +186,8 @@ export class BatchCore {
       }
     }
     if (this.phase !== 'local') this.judgeRound();
-    else if (this.style === 'direct') this.run(({ hasState }) => hasState);
+    else if (this.style === 'direct' || this.terms.rows.every(({ isBusy }) => isBusy))
+      this.run(({ hasState }) => hasState);
     else this.askOthers();
   }
 
@@ -195,7 +196,7 @@ export class BatchCore {
     const { terms, nowMs } = this;
     const awaited = this.awaitedMembers();
     const isSettled = (row: BatchRow): boolean =>
-      this.phase === 'checking' ? row.isConfirmed || !row.hasQuorum : row.hasQuorum || row.isBusy;
+      this.phase === 'checking' ? row.isConfirmed || !row.hasQuorum : row.isClaimed || row.isBusy;
     if (awaited.length > 0 && !terms.rows.every(isSettled)) return;
     const graceMs = awaited.length === 0 || this.style === 'look' ? 0 : terms.graceMs(awaited, nowMs - this.startMs);
     if (graceMs === 0) this.endRound();
@@ -206,7 +207,7 @@ export class BatchCore {
     for (const part of this.parts) part.awaited = undefined;
     if (this.phase === 'checking') this.run((row) => row.hasState && row.isConfirmed);
     else if (this.style === 'look') this.check();
-    else this.run((row) => row.hasQuorum);
+    else this.run((row) => row.isClaimed);
   }
 
   /**

@@ -6,7 +6,7 @@
  * CLAIM    u8 style: 0 look, 1 direct, 2 hold | version id | u32 lifetime in ms | u8 lingers | u32 items, each:
  *            name | u8 flags: 1 exclusive, 2 has a version, 4 has a state, 8 wants the state, 16 wants it whole
  *            [u64 stamp of the ballot] [version] [state]
- * answer   u8 flags: 1 at once, 2 reserved | u64 the replica's newest stamp | for each item:
+ * answer   u8 at once | u64 the replica's newest stamp | u32 reserved items, each: u32 index | for each item:
  *            u8: 0 same, 1 refused, 2 busy, 3 version, 4 version of an absent row, 5 version and state | [version] [state]
  * COMMIT   version id | u8 flags: 1 lingers, 2 in doubt | u32 writes, each: u32 index of the item | state
  * answer   for each item, u8 1 if its claim was held and its write is accepted, else 0
@@ -71,8 +71,8 @@ export type Grant = (typeof PLAIN_GRANTS)[number] | OtherVersion;
 export interface ClaimAnswer {
   /** Whether the replica has read all rows at one moment. */
   readonly isAtOnce: boolean;
-  /** Whether another node holds an unused promise for a row that was claimed exclusively. */
-  readonly isReserved: boolean;
+  /** The exclusive items for whose rows another node holds an unused promise. */
+  readonly reserved: readonly number[];
   readonly newestStamp: number;
   readonly grants: readonly Grant[];
 }
@@ -126,9 +126,9 @@ export function decodeClaim(payload: Uint8Array): ClaimRequest {
   return { style, id, lifetimeMs, lingers, items };
 }
 
-export function encodeGrants({ isAtOnce, isReserved, newestStamp, grants }: ClaimAnswer): Uint8Array {
-  const out = scratch.clear().u8(Number(isAtOnce) | (Number(isReserved) << 1));
-  out.u64(newestStamp);
+export function encodeGrants({ isAtOnce, reserved, newestStamp, grants }: ClaimAnswer): Uint8Array {
+  const out = scratch.clear().u8(Number(isAtOnce)).u64(newestStamp).u32(reserved.length);
+  for (const item of reserved) out.u32(item);
   for (const grant of grants) {
     if (typeof grant === 'string') out.u8(PLAIN_GRANTS.indexOf(grant));
     else if (grant.state !== undefined) putVersion(out.u8(grantCode.STATE), grant.version).block(grant.state);
@@ -139,8 +139,11 @@ export function encodeGrants({ isAtOnce, isReserved, newestStamp, grants }: Clai
 
 export function decodeGrants(payload: Uint8Array, count: number): ClaimAnswer {
   const from = new ByteReader(payload);
-  const flags = from.u8();
+  const isAtOnce = from.u8() === 1;
   const newestStamp = from.u64();
+  const reserved: number[] = [];
+  for (let left = from.u32(); left > 0; left--) reserved.push(from.u32());
+  if (reserved.some((item) => item >= count)) throw new DamagedError('answer to CLAIM names an unknown item');
   const grants: Grant[] = [];
   while (grants.length < count) {
     const code = from.u8();
@@ -153,7 +156,7 @@ export function decodeGrants(payload: Uint8Array, count: number): ClaimAnswer {
     }
   }
   from.finish();
-  return { isAtOnce: (flags & 1) !== 0, isReserved: (flags & 2) !== 0, newestStamp, grants };
+  return { isAtOnce, reserved, newestStamp, grants };
 }
 
 export function encodeCommit({ id, lingers, isInDoubt, writes }: CommitRequest): Uint8Array {

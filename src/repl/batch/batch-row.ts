@@ -37,6 +37,8 @@ export class BatchRow {
   before: Uint8Array | undefined = undefined;
   hasState = false;
   isBusy = false;
+  /** Whether the row's coordinator holds a promise, and so may write the row without asking first. */
+  isReserved = false;
   /** Whether commands may run on the row. They change `state`, and set `isUsed`. */
   isValid = false;
   state: Uint8Array | undefined = undefined;
@@ -44,6 +46,8 @@ export class BatchRow {
   fate: Fate = 'void';
   /** The replicas that have reported `version` before the batch's moment, as a mask of the tally's bits. */
   witnesses = 0;
+  /** Those that have reported any version. */
+  private granted = 0;
   /** The replicas that have confirmed the row in the second round, and those that certainly have not. */
   confirmed = 0;
   refused = 0;
@@ -62,6 +66,17 @@ export class BatchRow {
     return this.hasState && this.replicas.tally.isQuorum(this.witnesses);
   }
 
+  /**
+   * A reserved row needs a claim at its coordinator too. That node could otherwise accept a write of its own, whose
+   * outcome the batch would make uncertain.
+   */
+  get isClaimed(): boolean {
+    if (!this.isReserved) return this.hasQuorum;
+    const { tally, asked } = this.replicas;
+    const coordinator = tally.members.find((member) => asked.includes(member)) as MemberId;
+    return this.hasQuorum && (this.granted & tally.bitOf(coordinator)) !== 0;
+  }
+
   get isConfirmed(): boolean {
     return this.replicas.tally.isQuorum(this.witnesses & this.confirmed);
   }
@@ -69,6 +84,7 @@ export class BatchRow {
   /** Takes a replica's answer to the first round, in which it was told that the proposer has the version `have`. */
   note(from: MemberId, grant: Grant, have: Version | undefined): void {
     const bit = this.replicas.tally.bitOf(from);
+    if (grant !== 'busy' && grant !== 'refused') this.granted |= bit;
     if (typeof grant === 'string') {
       if (grant === 'busy') this.isBusy = true;
       else if (grant === 'same' && have === this.version) this.witnesses |= bit;

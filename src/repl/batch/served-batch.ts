@@ -60,7 +60,7 @@ export class ServedBatch implements DurableGroup {
   private loading: Set<number> | undefined = undefined;
   /** Set once an item has had to wait. */
   private timer: Timer | undefined = undefined;
-  private isReserved = false;
+  private readonly reserved: number[] = [];
   private lingers = false;
   private bytes = 0;
 
@@ -82,9 +82,9 @@ export class ServedBatch implements DurableGroup {
   /** Serves a direct request. */
   offer(answer: (confirmed: Uint8Array) => void): void {
     const { id, lingers, items } = this.request;
-    this.begin(({ grants, isReserved }) => {
+    this.begin(({ grants, reserved }) => {
       const writes: CommitRequest['writes'][number][] = [];
-      let isTaken = !isReserved;
+      let isTaken = reserved.length === 0;
       for (let item = 0; isTaken && item < items.length; item++) {
         const each = items[item] as ClaimItem;
         isTaken = this.set.claims[item]?.state === 'held' && isBase(each, grants[item] as Grant);
@@ -134,7 +134,7 @@ export class ServedBatch implements DurableGroup {
 
   private conclude(): void {
     const { owner, hlc } = this.deps;
-    const { grants, set, isReserved } = this;
+    const { grants, set, reserved } = this;
     this.phase = 'holding';
     this.timer?.cancel();
     for (let i = 0; i < this.request.items.length; i++) {
@@ -144,7 +144,7 @@ export class ServedBatch implements DurableGroup {
     }
     owner.claims.resume(set);
     const isAtOnce = this.timer === undefined;
-    this.granted?.({ isAtOnce, isReserved, newestStamp: hlc.newest, grants: grants as Grant[] });
+    this.granted?.({ isAtOnce, reserved, newestStamp: hlc.newest, grants: grants as Grant[] });
     if (this.request.style === 'look') this.close();
   }
 
@@ -186,13 +186,13 @@ export class ServedBatch implements DurableGroup {
     }
     const grant = this.read(item, i);
     if (grant === undefined || grant === 'refused' || grant === 'busy') return grant;
-    if (ballot !== undefined && !this.promise(row, ballot)) return 'refused';
+    if (ballot !== undefined && !this.promise(row, ballot, i)) return 'refused';
     claims.grant(claim);
     return grant;
   }
 
   /** Applies the acceptor's rule for a PREPARE to the row that was just read. */
-  private promise(row: RowName, ballot: Version): boolean {
+  private promise(row: RowName, ballot: Version, i: number): boolean {
     const { promises, rows, store } = this.deps.owner;
     const slot = slotOfRow(row);
     const at = promises.rows.find(row);
@@ -201,7 +201,7 @@ export class ServedBatch implements DurableGroup {
     // Flush markers, leases and moves choose their ballots above this bound.
     promises.raiseHighest(slot, ballot);
     const reservedFor = promises.reservedAt(at, slot, rows.held);
-    if (reservedFor !== 0 && reservedFor !== ballot.actor) this.isReserved = true;
+    if (reservedFor !== 0 && reservedFor !== ballot.actor) this.reserved.push(i);
     return true;
   }
 

@@ -16,6 +16,7 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
 import type { Held, RegisterLimits } from '../register/register-deps.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
+import type { ClaimTable } from '../owner/claim-table.ts';
 
 /** The part of `ClusterView` that the coordinator uses. */
 export interface CoordinatorView {
@@ -76,6 +77,7 @@ export interface CoordinatorOwner {
   /** Reads the row from disk if `baseFor` has just failed for lack of it, and otherwise returns undefined. */
   fetchBase(row: RowName): Promise<void> | undefined;
   readonly proposals: Pick<OwnProposals, 'promise' | 'conclude'>;
+  readonly claims: Pick<ClaimTable, 'hiding'>;
   /** Whether the local replica refuses the ballot for all rows of the slot. The other replicas then probably do too. */
   refusesAll(slot: number, ballot: Version): boolean;
 }

@@ -12,7 +12,7 @@ import type { CoordinatorOwner } from './coordinator-deps.ts';
 const SYSTEM_BALLOT_MS = 60_000;
 
 export class RowBallots extends BallotCache {
-  private readonly owner: Pick<CoordinatorOwner, 'refusesAll'>;
+  private readonly owner: Pick<CoordinatorOwner, 'refusesAll' | 'claims'>;
 
   constructor(owner: RowBallots['owner']) {
     super();
@@ -32,6 +32,9 @@ export class RowBallots extends BallotCache {
     // The cached ballot is useless if the local replica has since made a higher promise for the whole slot, for example
     // to a purge (purge/purge.ts).
     if (cached !== undefined && this.owner.refusesAll(slotOfRow(row), cached.ballot)) return undefined;
+    // A batch is about to outbid it. A replica that the batch has not reached could still accept a write under it, whose
+    // outcome would then be uncertain.
+    if (cached !== undefined && this.owner.claims.hiding(row) !== undefined) return undefined;
     return cached !== undefined && isInSystem(row) && nowMs - cached.sinceMs >= SYSTEM_BALLOT_MS ? undefined : cached;
   }
 }

@@ -28,12 +28,13 @@ const MIXED = tenfold(`SET s# ${LONG}`, 'GET s#', 'INCR hot', 'HSET h# f v', 'MG
 ]);
 
 /** Keeps a pipeline in flight at the node until the result is called, which returns all replies. */
-function keepBusy(stage: Stage, index: number, commands: readonly string[][]): () => Promise<ReplyText[]> {
+function keepBusy(stage: Stage, index: number, next: () => readonly string[][]): () => Promise<ReplyText[]> {
   const replies: ReplyText[] = [];
   let sent = 0;
   let isOn = true;
   const send = (): void => {
     if (!isOn || replies.length < sent) return;
+    const commands = next();
     sent += commands.length;
     client.send(commands);
   };
@@ -90,13 +91,39 @@ for (const nodes of [3, 5]) {
     assert.deepEqual(await repliesTo(stage, 0, commands), alone);
   });
 
+  longScenario(
+    `batches and single commands of all nodes share keys without an error, on ${nodes} nodes`,
+    async (seed) => {
+      const stage = (
+        await Stage.open({ nodes, seed, appendfsync: 'everysec', requestTimeoutMs: 5_000 })
+      ).withFastDisks();
+      const random = new Prng(seed);
+      const { machines, network } = stage;
+      for (const from of machines)
+        for (const to of machines) network.lag(from.name, to.name, random.between(0, 15_000));
+      await stage.loop.advance(3_000);
+      const command = (): string[] =>
+        random
+          .pick(['INCR #', 'INCR #', 'GET #', `RPUSH list# ${LONG}`])
+          .replace('#', `${random.between(1, 30)}`)
+          .split(' ');
+      const stops = [1, 4, 4, 16].flatMap((length) =>
+        machines.map((_, i) => keepBusy(stage, i, () => Array.from({ length }, command))),
+      );
+      await stage.loop.advance(4_000);
+      for (const stop of stops) assert.deepEqual(errorsIn(await stop()), []);
+    },
+  );
+
   longScenario(`batches on one key starve nobody, and its events keep their order, on ${nodes} nodes`, async (seed) => {
     const stage = await distantNodes(nodes, seed);
     for (let i = 0; i < nodes; i++) await stage.ask(i, 'CONFIG', 'SET', 'notify-keyspace-events', 'KA');
     const heard = stage.machines.map((_, i) => sendPipeline(stage, i, [['SUBSCRIBE', '__keyspace@0__:hot']]));
     await stage.loop.advance(200);
     const names = ['lpush', 'rpush', 'lpush'];
-    const stops = names.map((name, i) => keepBusy(stage, i, tenfold(`${name} hot x`, `INCR own${i}`, 'GET read')));
+    const stops = names.map((name, i) =>
+      keepBusy(stage, i, () => tenfold(`${name} hot x`, `INCR own${i}`, 'GET read')),
+    );
     for (let i = 1; i <= 10; i++) assert.equal(await stage.ask(nodes - 1, 'INCR', 'read'), `:${i}`);
     await stage.loop.advance(1_000);
     const byLength: string[] = [];
@@ -118,7 +145,7 @@ for (const nodes of [3, 5]) {
     `batches see no error while a replica dies and all keys are flushed, on ${nodes} nodes`,
     async (seed) => {
       const stage = await distantNodes(nodes, seed);
-      const stop = keepBusy(stage, 0, MIXED);
+      const stop = keepBusy(stage, 0, () => MIXED);
       await stage.loop.advance(100 + seed);
       assert.equal(await stage.ask(2, 'FLUSHALL'), '+OK');
       await stage.loop.advance(1_500);
@@ -148,7 +175,7 @@ scenario('under a lease a pipeline shares a round, and does not keep the lease o
   await stage.loop.advance(500);
   const commands = tenfold('GET key#', 'INCR key#');
   assert.ok((await msOf(stage, commands)) < 3 * ROUND_TRIP_MS);
-  const stop = keepBusy(stage, 0, commands);
+  const stop = keepBusy(stage, 0, () => commands);
   await stage.until(() => stage.openJournals(0) === 0, 'the lease has ended');
   assert.deepEqual(errorsIn(await stop()), []);
 });

@@ -147,7 +147,8 @@ export const transactionMutants = {
     why: 'the node that coordinates a slot does not look at the marks of WATCH of a transaction that is forwarded to it',
     file: 'run/cluster/transaction-runner.js',
     find: 'this.transactHere(standIn, rows, calls, deadlineMs, { told, isOptional })',
-    replace: 'this.transactHere(standIn, new Map([...rows.keys()].map(unmarked)), calls, deadlineMs, { told, isOptional })',
+    replace:
+      'this.transactHere(standIn, new Map([...rows.keys()].map(unmarked)), calls, deadlineMs, { told, isOptional })',
     seed: 19,
   },
   runsUncertainHere: {

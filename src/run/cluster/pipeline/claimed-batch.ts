@@ -321,27 +321,29 @@ export class ClaimedBatch implements BatchTask {
   }
 
   private answer({ line, steps, hasFailed }: Share, count: number, verdicts?: readonly Verdict[]): void {
-    const { runs, server } = this.deps;
+    const answered = steps.slice(0, count);
+    // A reply may start the connection's next command, whose session must cover the whole batch.
+    answered.forEach((step, i) => this.record(step, verdicts?.[i] ?? 'reply'));
     line.noteBatch(count, steps.length, hasFailed);
     this.deps.advance(line, count);
-    for (let i = 0; i < count; i++) {
-      const step = steps[i] as Step;
-      const { call } = step.queued;
-      const isRead = call.command.access === 'read';
-      const verdict = verdicts?.[i] ?? 'reply';
-      if (verdict !== 'reply') {
-        runs.coordinator.counts[verdict === 'uncertain' ? 'uncertain' : 'noQuorum']++;
-        call.end(new ErrorReply(isRead ? readFailureText(verdict) : failureText(verdict)), step.workUs);
-        continue;
-      }
-      for (const { row, state } of step.rows) {
-        if (isRead) call.client.cluster.noteRead(row, modifiedOf(state), false);
-        else runs.noteChange(call.client, row, step.modified, false);
-      }
-      server.keyspaceHits += step.keyspaceHits;
-      server.keyspaceMisses += step.keyspaceMisses;
-      call.end(step.reply, step.workUs);
+    for (const { queued, reply, workUs } of answered) queued.call.end(reply, workUs);
+  }
+
+  private record(step: Step, verdict: Verdict): void {
+    const { runs, server } = this.deps;
+    const { client, command } = step.queued.call;
+    const isRead = command.access === 'read';
+    if (verdict !== 'reply') {
+      runs.coordinator.counts[verdict === 'uncertain' ? 'uncertain' : 'noQuorum']++;
+      step.reply = new ErrorReply(isRead ? readFailureText(verdict) : failureText(verdict));
+      return;
     }
+    for (const { row, state } of step.rows) {
+      if (isRead) client.cluster.noteRead(row, modifiedOf(state), false);
+      else runs.noteChange(client, row, step.modified, false);
+    }
+    server.keyspaceHits += step.keyspaceHits;
+    server.keyspaceMisses += step.keyspaceMisses;
   }
 }
 

@@ -24,18 +24,13 @@ import { CommandRunner } from './command-runner.ts';
 import { type Line, type Order, type OrderedCommand, Queued } from './pipeline-order.ts';
 import { WholeScripts } from './whole-scripts.ts';
 import { InFlight } from '../../../repl/register/in-flight.ts';
+import { BusyRows } from './busy-rows.ts';
 
 /** A batch takes no further line once it has this many commands or keys. */
 const FULL_BATCH = 128;
 
 /** The most batches that start in one tick, so that other nodes are answered in between. */
 const BATCHES_PER_TICK = 4;
-
-/** A busy row is kept out of batches for this many times as long as the batch took to find that out, within bounds. */
-const AVOID_FACTOR = 8;
-const MIN_AVOID_MS = 50;
-const MAX_AVOID_MS = 1_000;
-const MAX_AVOIDED = 10_000;
 
 export interface LineSchedulerDeps {
   readonly runs: RunDeps;
@@ -59,7 +54,7 @@ export class LineScheduler implements PlanView {
   private filling: ClaimedBatch[] = [];
   /** The rows that this node's batches have claimed exclusively. */
   private readonly writing = new InFlight<RowName, ClaimedBatch>();
-  private readonly avoidedUntilMs = new Map<RowName, number>();
+  private readonly busy = new BusyRows();
   /** For this tick: the healthy replicas of each set, and a majority of them. */
   private readonly replicas = new Map<Owners, readonly [ReplicaSet, ReplicaSet] | null>();
   private nowMs = 0;
@@ -76,7 +71,7 @@ export class LineScheduler implements PlanView {
       server,
       proposer,
       runner: this.runner,
-      avoid: (row, batchMs) => this.avoid(row, batchMs),
+      avoid: (row, batchMs) => this.busy.note(row, batchMs, runs.coordinator.nowMs()),
       advance: (line, count) => this.advance(line, count),
       released: (batch) => this.released(batch),
     };
@@ -226,12 +221,6 @@ export class LineScheduler implements PlanView {
     for (const line of batch.followers) this.schedule(line);
   }
 
-  private avoid(row: RowName, batchMs: number): void {
-    const forMs = Math.min(MAX_AVOID_MS, MIN_AVOID_MS + AVOID_FACTOR * batchMs);
-    if (this.avoidedUntilMs.size >= MAX_AVOIDED) this.avoidedUntilMs.clear();
-    this.avoidedUntilMs.set(row, this.deps.runs.coordinator.nowMs() + forMs);
-  }
-
   private replicasOf(row: RowName): readonly [ReplicaSet, ReplicaSet] | null {
     const { view, proposer } = this.deps;
     const owners = view.owners(slotOfRow(row));
@@ -265,13 +254,7 @@ export class LineScheduler implements PlanView {
   }
 
   mayClaim(row: RowName, writes: boolean): boolean {
-    const { avoidedUntilMs } = this;
-    const untilMs = avoidedUntilMs.size === 0 ? undefined : avoidedUntilMs.get(row);
-    if (untilMs !== undefined) {
-      if (untilMs > this.nowMs) return false;
-      avoidedUntilMs.delete(row);
-    }
-    return (!writes || this.mayWrite) && this.replicasOf(row) !== null;
+    return (!writes || this.mayWrite) && !this.busy.has(row, this.nowMs) && this.replicasOf(row) !== null;
   }
 
   mayTransact({ call, rows }: Queued): boolean {

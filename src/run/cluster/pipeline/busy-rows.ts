@@ -1,0 +1,35 @@
+/**
+ * The rows that this node keeps out of its batches for a while, because a replica has found them busy. Their commands run
+ * alone, so the writes of all nodes meet at the row's coordinator, which combines them.
+ */
+
+import type { RowName } from '../../../keyspace/rows/row-name.ts';
+
+/** The first pause also lasts this many times as long as the batch took to find the row busy. */
+const BATCH_FACTOR = 4;
+const MIN_PAUSE_MS = 20;
+
+/** The pause doubles up to this while the row stays busy. */
+const MAX_PAUSE_MS = 1_000;
+
+const MAX_ROWS = 10_000;
+
+export class BusyRows {
+  private readonly pauses = new Map<RowName, { readonly untilMs: number; readonly ms: number }>();
+  private lastUntilMs = Number.NEGATIVE_INFINITY;
+
+  has(row: RowName, nowMs: number): boolean {
+    return nowMs < this.lastUntilMs && nowMs < (this.pauses.get(row)?.untilMs ?? nowMs);
+  }
+
+  note(row: RowName, batchMs: number, nowMs: number): void {
+    const { pauses } = this;
+    if (this.has(row, nowMs)) return;
+    const last = pauses.get(row);
+    const isStillBusy = last !== undefined && nowMs < last.untilMs + last.ms;
+    const ms = Math.min(MAX_PAUSE_MS, isStillBusy ? 2 * last.ms : MIN_PAUSE_MS + BATCH_FACTOR * batchMs);
+    if (pauses.size >= MAX_ROWS) pauses.clear();
+    pauses.set(row, { untilMs: nowMs + ms, ms });
+    this.lastUntilMs = Math.max(this.lastUntilMs, nowMs + ms);
+  }
+}
