@@ -10,7 +10,13 @@ import type { Level } from '../../repl/coordinator/level.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { SessionToken } from '../../repl/eventual/session-token.ts';
 import { compareVersions, maxVersion, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
-import { type Order, PipelineOrder } from './pipeline/pipeline-order.ts';
+
+/**
+ * The order in which a connection's pipelined commands take effect. With `all`, each command takes effect after the
+ * previous command. With `slot`, a command takes effect after the previous command in the same slot, as in Redis
+ * Cluster.
+ */
+export type Order = 'all' | 'slot';
 
 /** How many of the connection's most recent writes WAIT checks at the replicas. */
 const WRITES_KEPT = 16;
@@ -31,8 +37,8 @@ export class ClientCluster {
   infoAt = 0;
   /** The order of pipelined commands, set by KV.ORDER. If undefined, the default of the port or the server applies. */
   order: Order | undefined = undefined;
-  /** The connection's commands that are not answered yet. */
-  readonly pipeline = new PipelineOrder();
+  /** The number of commands in the connection's lines (pipeline/) that are not answered yet. */
+  count = 0;
   private token: SessionToken | undefined = undefined;
   /**
    * The highest version that the connection has read or written. It is kept only until the session token is created.
@@ -58,11 +64,6 @@ export class ClientCluster {
   /** The level that the client has chosen for the current command, if any. */
   get named(): Level | undefined {
     return this.once ?? this.level;
-  }
-
-  /** The number of commands in flight. */
-  get count(): number {
-    return this.pipeline.count;
   }
 
   /** Resets the connection's state. Commands in flight are not affected. */

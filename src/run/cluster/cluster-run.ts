@@ -60,7 +60,7 @@ import { standInFor } from '../no-connection.ts';
 import { type PendingReply, whenSettled } from '../pending-reply.ts';
 import { ErrorReply, MapReply, OK, type Reply } from '../../commands/reply.ts';
 import { TOLD } from '../observe/observer.ts';
-import { type Order, orderOf } from './pipeline/pipeline-order.ts';
+import { orderOf } from './pipeline/pipeline-order.ts';
 import type { PendingRun } from './pending-run.ts';
 import type { BatchProposer } from '../../repl/batch/batch-proposer.ts';
 import { LineScheduler } from './pipeline/line-scheduler.ts';
@@ -85,6 +85,7 @@ import type { RemoteStreams } from './remote-streams.ts';
 import type { TransferDeps } from './value-transfers.ts';
 import { RowAffinity } from '../../repl/transactions/row-affinity.ts';
 import type { Topology } from '../../cluster/topology.ts';
+import type { Order } from './client-cluster.ts';
 
 /** A placeholder key in slot 0, for checks that depend only on the number of replicas. */
 const ANY_ROW: RowName = '\0\0\0';
@@ -239,8 +240,8 @@ export class ClusterRun implements SeveralRowsDeps, SharedRows {
 
   /** Whether the command must wait until the connection's earlier commands are answered. */
   mustWait(client: Client, command: AnyCommand, args: Args): boolean {
-    const { pipeline } = client.cluster;
-    if (pipeline.count === 0) return false;
+    if (client.cluster.count === 0) return false;
+    const pipeline = this.lines.pipelineOf(client);
     if (command.access === 'none' || command.blocks !== undefined) return true;
     const { planned } = this;
     planOf(command, args, planned);

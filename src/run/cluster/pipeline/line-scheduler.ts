@@ -21,10 +21,11 @@ import type { RunDeps } from '../client-command.ts';
 import { type BatchPlan, planBatch, type PlanView } from './batch-plan.ts';
 import { ClaimedBatch, type ClaimedBatchDeps } from './claimed-batch.ts';
 import { CommandRunner } from './command-runner.ts';
-import { type Line, type Order, type OrderedCommand, Queued } from './pipeline-order.ts';
+import { type Line, type Lines, type OrderedCommand, PipelineOrder, Queued } from './pipeline-order.ts';
 import { WholeScripts } from './whole-scripts.ts';
 import { InFlight } from '../../../repl/register/in-flight.ts';
 import { BusyRows } from './busy-rows.ts';
+import type { Order } from '../client-cluster.ts';
 
 /** A batch takes no further line once it has this many commands or keys. */
 const FULL_BATCH = 128;
@@ -42,13 +43,14 @@ export interface LineSchedulerDeps {
   transact(client: Client, calls: readonly OrderedCommand[]): Promise<Reply>;
 }
 
-export class LineScheduler implements PlanView {
+export class LineScheduler implements Lines, PlanView {
   readonly runner: CommandRunner;
   /** Counters for INFO. */
   readonly counts = { batches: 0, batchedCommands: 0 };
   private readonly deps: LineSchedulerDeps;
   private readonly batchDeps: ClaimedBatchDeps | undefined;
   private readonly scripts: WholeScripts;
+  private readonly pipelines = new WeakMap<Client, PipelineOrder>();
   private readonly ready: Line[] = [];
   /** The batches that still take lines in this tick. */
   private filling: ClaimedBatch[] = [];
@@ -82,10 +84,16 @@ export class LineScheduler implements PlanView {
     return this.deps.proposer?.pending ?? 0;
   }
 
+  pipelineOf(client: Client): PipelineOrder {
+    let pipeline = this.pipelines.get(client);
+    if (pipeline === undefined) this.pipelines.set(client, (pipeline = new PipelineOrder()));
+    return pipeline;
+  }
+
   add(call: OrderedCommand, order: Order): void {
     const { cluster, connection } = call.client;
-    const { pipeline } = cluster;
-    pipeline.count++;
+    const pipeline = this.pipelineOf(call.client);
+    cluster.count++;
     const earlier = pipeline.lineOf(call);
     if (earlier !== undefined) {
       earlier.waiting.push(new Queued(call));
@@ -101,11 +109,9 @@ export class LineScheduler implements PlanView {
     }
   }
 
-  /** Called for every command just before its reply is passed on. */
   remove(call: OrderedCommand): void {
-    const { pipeline } = call.client.cluster;
-    const line = pipeline.lineOf(call);
-    pipeline.count--;
+    const line = this.pipelineOf(call.client).lineOf(call);
+    call.client.cluster.count--;
     if (line?.alone !== call) return;
     line.alone = undefined;
     this.resume(line);

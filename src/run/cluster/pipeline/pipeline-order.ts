@@ -10,13 +10,7 @@ import { type RowName, slotOfRow } from '../../../keyspace/rows/row-name.ts';
 import { assert } from '../../../util/assert.ts';
 import type { Client } from '../../client.ts';
 import type { RowCommand } from '../row-handler.ts';
-
-/**
- * The order in which a connection's pipelined commands take effect. With `all`, each command takes effect after the
- * previous command. With `slot`, a command takes effect after the previous command in the same slot, as in Redis
- * Cluster.
- */
-export type Order = 'all' | 'slot';
+import type { Order } from '../client-cluster.ts';
 
 /** Returns the order that the client has chosen. The default is `slot` at a shard port, and `ofServer` elsewhere. */
 export function orderOf({ cluster, connection }: Pick<Client, 'cluster' | 'connection'>, ofServer: Order): Order {
@@ -35,6 +29,12 @@ export interface OrderedCommand extends RowCommand {
   begin(hasWaited: boolean): void;
   /** Answers the command, which has run in a batch. */
   end(reply: Reply, workUs: number): void;
+}
+
+export interface Lines {
+  add(call: OrderedCommand, order: Order): void;
+  /** Called for every command just before its reply is passed on. */
+  remove(call: OrderedCommand): void;
 }
 
 /** A command in a line, with what its earlier batches have shown. */
@@ -99,8 +99,6 @@ export class Line {
 
 export class PipelineOrder {
   order: Order = 'all';
-  /** The number of commands that have not ended. */
-  count = 0;
   /** The lines that are running, or are about to. */
   private readonly lines: Line[] = [];
   private spare: Line | undefined = undefined;
