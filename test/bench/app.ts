@@ -20,13 +20,14 @@ const HELP = `npm run bench -- app [options]
   --delay MS       delay each way between the nodes of the second row of each cluster; 0 omits it (default 5)
   --requests N     requests in progress (default 100)
   --bytes N        length of a value (default 200)
-  --rounds N       rounds of a second for each figure (default 3)
+  --rounds N       rounds of half a second for each figure (default 5)
   --warm SECONDS   load before the first round (default 8)
 `;
 
 const HOST = '127.0.0.1';
 const BUS_PORT_OFFSET = 10_000;
 const KEYS = 5_000;
+const ROUND_SECONDS = 0.5;
 
 type Words = [string, ...string[]];
 
@@ -69,7 +70,7 @@ export async function run(words: readonly string[]): Promise<void> {
       delay: text('5'),
       requests: text('100'),
       bytes: text('200'),
-      rounds: text('3'),
+      rounds: text('5'),
       warm: text('8'),
     },
   });
@@ -84,7 +85,7 @@ export async function run(words: readonly string[]): Promise<void> {
     warm: whole(values.warm, 0),
   };
   const [shards, delayMs] = [whole(values.shards, 2), whole(values.delay, 0)];
-  const targets = new Map<string, () => Promise<Target>>([['one process', () => startKvorum()]]);
+  const targets = new Map<string, () => Promise<Target>>();
   if (redisServerVersion() !== undefined) targets.set('redis-server', () => startRedis());
   targets.set(`--shards ${shards}`, () => startMachine(shards));
   for (const nodes of values.nodes.split(',').map((each) => whole(each, 2))) {
@@ -93,58 +94,61 @@ export async function run(words: readonly string[]): Promise<void> {
   }
   console.log(`${await machine()}; ${options.requests} requests in progress, ${options.bytes}-byte values\n`);
   const lines: string[][] = [];
-  const ofOneProcess = new Map<string, number>();
-  for (const [name, start] of targets) {
-    console.error(`measuring ${name}`);
-    const target = await start();
-    try {
-      for (const [library, connect] of Object.entries(LIBRARIES)) {
-        const warm = lines.at(-1)?.[0] === name ? 1 : options.warm;
-        const { perSecond, waitMs, aloneMs } = await measure(await connect(target.port), { ...options, warm });
-        const standard = ofOneProcess.get(library) ?? perSecond;
-        ofOneProcess.set(library, standard);
-        lines.push([
-          name,
-          library,
-          rate(perSecond),
-          fixed(perSecond / standard, 2),
-          fixed(waitMs, 1),
-          fixed(aloneMs, 2),
-        ]);
-      }
-    } finally {
-      await target.stop();
+  const standard = await startKvorum();
+  try {
+    lines.push(...(await measure('one process', standard, standard, options)));
+    for (const [name, start] of targets) {
+      const target = await start();
+      lines.push(...(await measure(name, target, standard, options).finally(() => target.stop())));
     }
+  } finally {
+    await standard.stop();
   }
   console.log(markdownTable(['', 'client', 'commands/s', 'of one process', 'median wait, ms', 'alone, ms'], lines));
 }
 
-async function measure(connection: Connection, { requests, bytes, rounds, warm }: Options) {
-  const value = 'x'.repeat(bytes);
-  const load = async (length: number, seconds: number) => {
-    const waits: number[] = [];
-    const startMs = performance.now();
-    const work = async (): Promise<void> => {
-      for (let sentMs = startMs; sentMs < startMs + seconds * 1_000; sentMs = performance.now()) {
-        await connection.send(nextRequest(value));
-        waits.push(performance.now() - sentMs);
+/** Returns a line for each library. Rounds alternate with those of `standard`, since a shared machine's speed drifts. */
+async function measure(name: string, target: Target, standard: Target, options: Options): Promise<string[][]> {
+  console.error(`measuring ${name}`);
+  const lines: string[][] = [];
+  for (const [library, connect] of Object.entries(LIBRARIES)) {
+    const [connection, beside] = [await connect(target.port), await connect(standard.port)];
+    try {
+      await load(connection, options, lines.length === 0 ? options.warm : ROUND_SECONDS);
+      const rounds = [];
+      while (rounds.length < options.rounds) {
+        const round = await load(connection, options);
+        const other = target === standard ? round : await load(beside, options);
+        rounds.push({ ...round, ratio: round.perSecond / other.perSecond });
       }
-    };
-    await Promise.all(Array.from({ length }, work));
-    return { perSecond: (1_000 * waits.length) / (performance.now() - startMs), waits };
-  };
-  try {
-    await load(requests, warm);
-    const samples = [];
-    while (samples.length < rounds) samples.push(await load(requests, 1));
-    return {
-      perSecond: median(samples.map(({ perSecond }) => perSecond)),
-      waitMs: median(samples.flatMap(({ waits }) => waits)),
-      aloneMs: median((await load(1, 0.5)).waits),
-    };
-  } finally {
-    connection.close();
+      lines.push([
+        name,
+        library,
+        rate(median(rounds.map(({ perSecond }) => perSecond))),
+        fixed(median(rounds.map(({ ratio }) => ratio)), 2),
+        fixed(median(rounds.flatMap(({ waits }) => waits)), 1),
+        fixed(median((await load(connection, { ...options, requests: 1 })).waits), 2),
+      ]);
+    } finally {
+      connection.close();
+      beside.close();
+    }
   }
+  return lines;
+}
+
+async function load(connection: Connection, { requests, bytes }: Options, seconds = ROUND_SECONDS) {
+  const value = 'x'.repeat(bytes);
+  const waits: number[] = [];
+  const startMs = performance.now();
+  const work = async (): Promise<void> => {
+    for (let sentMs = startMs; sentMs < startMs + seconds * 1_000; sentMs = performance.now()) {
+      await connection.send(nextRequest(value));
+      waits.push(performance.now() - sentMs);
+    }
+  };
+  await Promise.all(Array.from({ length: requests }, work));
+  return { perSecond: (1_000 * waits.length) / (performance.now() - startMs), waits };
 }
 
 function nextRequest(value: string): Words {
