@@ -233,7 +233,7 @@ export const clusterOptions = {
   'cluster-pipeline-order': choice({
     initial: 'all',
     choices: ['all', 'slot'],
-    summary: 'order of pipelined commands: all (in order per connection) or slot (in order per slot, which is faster)',
+    summary: 'order of pipelined commands: all (in order per connection) or slot (in order per slot)',
   }),
   replicas: integer({
     initial: 3,
