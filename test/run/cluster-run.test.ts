@@ -102,17 +102,16 @@ void test('changes of a row meet at its first owner and share ACCEPTs; one round
   assert.ok(asked <= 30, `${asked} requests to owners for ${total} changes`);
 });
 
-void test('commands of one connection on different rows are under way together, on one row one after another', async () => {
+void test('commands of one connection on keys wait in order, and a command without keys waits for them', async () => {
   const cluster = new FakeCluster();
   const node = cluster.node(1);
   const first = node.execute(['SET', 'a', '1']);
   const second = node.execute(['SET', 'b', '2']);
   assert.ok(first instanceof PendingReply && second instanceof PendingReply);
-  assert.ok(node.execute(['GET', 'a']) instanceof AfterPending, 'the row is under way');
-  assert.ok(node.execute(['PING']) instanceof AfterPending, 'no single row');
-  assert.ok(node.execute(['MGET', 'c', 'd']) instanceof AfterPending, 'no single row');
-  assert.equal(node.client().cluster.count, 2);
-  await cluster.loop.advance(100);
+  const reads = [node.reply(['GET', 'a']), node.reply(['MGET', 'a', 'b'])];
+  assert.ok(node.execute(['PING']) instanceof AfterPending);
+  assert.equal(node.client().cluster.count, 4);
+  assert.deepEqual(show(await cluster.loop.settle(Promise.all(reads))), ['1', ['1', '2']]);
   assert.equal(first.reply, OK);
   assert.equal(second.reply, OK);
   assert.equal(node.client().cluster.count, 0);

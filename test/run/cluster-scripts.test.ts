@@ -168,11 +168,12 @@ void test('scripts that a client pipelines run in order and together, and comman
     const replies = ['a', 'b', 'c', 'd', 'e'].map((text) =>
       node.reply(['EVALSHA', digest, '2', one, other, text], client),
     );
-    assert.ok(node.execute(['GET', one], client) instanceof AfterPending);
+    const read = node.reply(['GET', one], client);
     assert.ok(node.execute(['PING'], client) instanceof AfterPending);
     const shown = (await cluster.loop.settle(Promise.all(replies))).map((reply) => String(show(reply)));
     assert.match(shown[2] as string, /on purpose/);
     assert.deepEqual(shown.toSpliced(2, 1), ['a', 'ab', 'abcd', 'abcde']);
+    assert.equal(show(await cluster.loop.settle(read)), 'abcde');
     const ran = cluster.nodes.map(({ commands }) => commands.transactions.protocol.counts.transactions);
     assert.equal(Math.max(...ran), 2, 'the first, and all others together');
     assert.equal(show(await cluster.run(2, 'GET', other)), 'e');

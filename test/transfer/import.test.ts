@@ -110,6 +110,8 @@ test('an RDB file comes into a directory, and a server there has all of it', wit
 });
 
 test('an append-only file comes in, with a transaction and a torn end', withRedis, async () => {
+  // Under `everysec`, Redis postpones its writes to the file while the disk is busy.
+  await send(redis, ['CONFIG', 'SET', 'appendfsync', 'always']);
   await send(redis, ['SET', 'short', 1, 'PX', 300], ['INCR', 'short']);
   const client = await RawClient.connect({ port: redis.port });
   for (const words of [['MULTI'], ['SET', 'a', '1'], ['SELECT', '2'], ['SET', 'b', '2'], ['EXEC']])
