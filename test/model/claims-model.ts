@@ -80,6 +80,29 @@ export function firstState({ actors, losses = 0 }: Setup): State {
   return { cells: REPLICAS.map(() => [cell(), cell()]), actors: actors.map(progress), losses };
 }
 
+/** Replicas that the setup does not name are interchangeable. Sorting them makes equivalent states equal. */
+export function normalised({ actors: given, refusing }: Setup, { cells, actors, losses }: State): State {
+  const free = REPLICAS.filter((at) => at !== refusing && given.every(({ home }) => home !== at));
+  const partOf = (at: number): unknown[] =>
+    actors.map((each) => [
+      each.first[at],
+      each.second[at],
+      each.early[at],
+      each.witnesses.map((all) => all.includes(at)),
+    ]);
+  const texts = free.map((at) => JSON.stringify([cells[at], partOf(at)]) + at).sort();
+  const order = REPLICAS.map((at) => Number(texts[free.indexOf(at)]?.at(-1) ?? at));
+  const sorted = <T>(all: readonly T[]): T[] => order.map((at) => all[at] as T);
+  const renamed = (progress: Progress): Progress => ({
+    ...progress,
+    first: sorted(progress.first),
+    second: sorted(progress.second),
+    early: sorted(progress.early),
+    witnesses: progress.witnesses.map((all) => REPLICAS.filter((at) => all.includes(order[at] as number))),
+  });
+  return { cells: sorted(cells), actors: actors.map(renamed), losses };
+}
+
 /** Each step changes the state that it is given, or returns false, without a change, if it is not enabled. */
 export function stepsOf(setup: Setup): ((state: State) => boolean)[] {
   return setup.actors.flatMap((_, id) => [

@@ -1,6 +1,6 @@
 /** Visits every state of the model of claims, and judges the runs that end. */
 
-import { firstState, type Operation, type Setup, type State, stepsOf } from './claims-model.ts';
+import { firstState, normalised, type Operation, type Setup, type State, stepsOf } from './claims-model.ts';
 
 export interface Searched {
   readonly states: number;
@@ -24,7 +24,7 @@ export function search(setup: Setup): Searched {
     for (const step of steps) {
       if (!step(state)) continue;
       isFinal = false;
-      seen.add(JSON.stringify(state));
+      seen.add(JSON.stringify(normalised(setup, state)));
       state = JSON.parse(text) as State;
     }
     if (!isFinal) continue;
