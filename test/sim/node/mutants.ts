@@ -255,6 +255,7 @@ export const mutants = {
     file: 'run/cluster/several-rows.js',
     find: 'if (isScript(command) && rows.size > 1)',
     replace: 'if (isScript(command) && rows.size > 1_000)',
+    also: { file: 'run/cluster/several-reads.js', find: 'if (rows.length < 2)', replace: 'if (true)' },
     nodes: 3,
     swarm: { ...alone, companies: ['scripts'] },
     seed: 5,

@@ -33,7 +33,7 @@ scenario(
     const peers = [1, 2].map((i) => must(stage.machines[i], 'a machine'));
     for (const peer of peers) peer.pause();
     const expected = [
-      ['MGET a b', /nil/],
+      ['DBSIZE', /^:1$/],
       ['INCR a', /nothing was changed/],
       ['PING', /PONG/],
       ['WATCH c', /OK/],
