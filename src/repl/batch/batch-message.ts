@@ -20,6 +20,7 @@ import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.
 import { isInSystem, isRowName, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { pooledCopy } from '../../util/bytes.ts';
+import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
 
 /**
  * `look` reads rows without claiming them. `hold` reads and claims them until the COMMIT. `direct` is `hold` and COMMIT in
@@ -174,14 +175,6 @@ export function decodeCommit(payload: Uint8Array): CommitRequest {
   for (let left = from.u32(); left > 0; left--) writes.push({ item: from.u32(), value: takeState(from, payload) });
   from.finish();
   return { id, lingers: (flags & 1) !== 0, isInDoubt: (flags & 2) !== 0, writes };
-}
-
-export function putVersion(out: ByteWriter, { stamp, actor }: Version): ByteWriter {
-  return out.u64(stamp).u32(actor);
-}
-
-export function takeVersion(from: ByteReader): Version {
-  return { stamp: from.u64(), actor: from.u32() };
 }
 
 function takeState(from: ByteReader, payload: Uint8Array): Uint8Array {

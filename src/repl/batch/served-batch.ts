@@ -199,7 +199,7 @@ export class ServedBatch implements DurableGroup {
     if (store.refusal !== undefined || compareVersions(ballot, rows.floor) <= 0) return false;
     if (promises.isAboveAt(at, slot, ballot) || !this.deps.hlc.observe(ballot.stamp)) return false;
     // Flush markers, leases and moves choose their ballots above this bound.
-    promises.raiseHighest(slot, ballot);
+    promises.noteVersion(slot, ballot);
     const reservedFor = promises.reservedAt(at, slot, rows.held);
     if (reservedFor !== 0 && reservedFor !== ballot.actor) this.reserved.push(i);
     return true;

@@ -518,7 +518,7 @@ export class Owner {
    * the promises of a slot to bound the versions of its rows.
    */
   noteOwnWrite(slot: number, version: Version): void {
-    this.promises.raiseHighest(slot, version);
+    this.promises.noteVersion(slot, version);
   }
 
   refusesAll(slot: number, ballot: Version): boolean {

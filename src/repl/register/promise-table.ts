@@ -135,13 +135,8 @@ export class PromiseTable {
     raiseTo(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST, ballot);
   }
 
-  /** Keeps `highestOfRows` above a version that is stored without a promise, because it is known to be chosen. */
+  /** Keeps `highestOfRows` above a version that is stored or claimed without a promise for its row. */
   noteVersion(slot: number, version: Version): void {
-    raiseTo(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST, version);
-  }
-
-  /** Raises the bound of `highestOfRows`, for a version that was stored without a promise for its row. */
-  raiseHighest(slot: number, version: Version): void {
     raiseTo(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST, version);
   }
 

@@ -2,7 +2,8 @@
  * The commands of a batch with claims: runs them on the states that the proposer has read, and answers them.
  *
  * A batch holds the fronts of one or more lines, each as a *share*. A share is cut before its first command that cannot
- * run, which affects no other share. The commands behind the cut have had no effect, and stay in their line.
+ * run. The commands behind the cut have had no effect, and stay in their line. Other shares are affected only if that
+ * command was left to another node: then the whole batch runs again.
  */
 
 import { busMethod } from '../../../cluster/bus-method.ts';
@@ -80,7 +81,7 @@ export class ClaimedBatch implements BatchTask {
   readonly style: BatchStyle;
   readonly isThorough: boolean;
   readonly rows: BatchRow[] = [];
-  readonly byName = new Map<RowName, BatchRow>();
+  private readonly byName = new Map<RowName, BatchRow>();
   /** The lines that wait for this batch, because they need its rows. */
   readonly followers: Line[] = [];
   commands = 0;

@@ -5,7 +5,7 @@ import { ErrorReply, OK, ownBytes, type Reply } from '../../../commands/reply.ts
 import { discardStreams, hasStreams } from '../../../commands/streamed-bulk.ts';
 import { EngineError } from '../../../engine/engine-error.ts';
 import { DiskError } from '../../../env/env.ts';
-import { Miss } from '../../../keyspace/rows/miss.ts';
+import { isLoaded, Miss } from '../../../keyspace/rows/miss.ts';
 import type { Row } from '../../../keyspace/rows/row.ts';
 import type { RowName } from '../../../keyspace/rows/row-name.ts';
 import { isNameOf } from '../../../keyspace/rows/row-namer.ts';
@@ -75,10 +75,7 @@ export class CommandRunner {
     } catch (thrown) {
       if (thrown instanceof DamagedCopy || thrown instanceof EngineError || thrown instanceof DiskError) return 'alone';
       if (!(thrown instanceof Miss)) throw thrown;
-      return thrown.load().then(
-        () => true,
-        () => false,
-      );
+      return isLoaded(thrown);
     } finally {
       notify.isForOthers = false;
     }

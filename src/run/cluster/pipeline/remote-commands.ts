@@ -16,7 +16,7 @@ import type { CommandTable } from '../../../commands/table.ts';
 import { isRowName } from '../../../keyspace/rows/row-name.ts';
 import { modifiedOf } from '../../../keyspace/state/given-rows.ts';
 import { equalVersions, type Version } from '../../../keyspace/versions/version.ts';
-import { MAX_BATCH_BYTES, putVersion, takeVersion } from '../../../repl/batch/batch-message.ts';
+import { MAX_BATCH_BYTES } from '../../../repl/batch/batch-message.ts';
 import type { BatchRow } from '../../../repl/batch/batch-row.ts';
 import type { Coordinator } from '../../../repl/coordinator/coordinator.ts';
 import { copyOf, EMPTY } from '../../../util/bytes.ts';
@@ -26,6 +26,7 @@ import { readCommand, writeCommandTo } from '../codecs/forward-codec.ts';
 import { readReplyValue, replyBytes, writeReplyValue } from '../codecs/reply-codec.ts';
 import { readEvents, writeEvents } from './batch-events.ts';
 import { CommandRun, type CommandRunner, type Obstacle, type RunRow } from './command-runner.ts';
+import { putVersion, takeVersion } from '../../../keyspace/versions/version-codec.ts';
 
 const OBSTACLES = [undefined, 'alone', 'expired', 'moved'] as const;
 
