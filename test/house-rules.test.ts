@@ -44,7 +44,7 @@ const arrows: Readonly<Record<string, readonly string[]>> = {
 /** The layers of src/repl/, lowest first. A folder imports only from lower layers. */
 const replicationLayers: readonly (readonly string[])[] = [
   ['register'],
-  ['owner', 'lineage', 'topology'],
+  ['replica', 'lineage', 'topology'],
   ['coordinator'],
   ['transactions', 'eventual', 'feeds', 'batch'],
   ['lease', 'forwarding', 'reads'],

@@ -57,7 +57,7 @@ export const CALLBACK: Asker<Ended> = {
 
 /** Whether requests of this kind are frequent enough to be batched. */
 export function isBatched({ method, priority: level, payload }: Outgoing): boolean {
-  const isFrequent = method === busMethod.OWNER || method === busMethod.FORWARD;
+  const isFrequent = method === busMethod.REPLICA || method === busMethod.FORWARD;
   return isFrequent && level === priority.CLIENT && payload.length < BATCH_BYTES;
 }
 

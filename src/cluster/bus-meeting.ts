@@ -26,7 +26,7 @@ import { parseHostPort } from '../config/cluster-options.ts';
 import type { Connection, ConnectionEvents, Log, Network, Random, TlsIdentity } from '../env/env.ts';
 import type { Outgoing, BusOutcome } from './bus-core.ts';
 import type { BusCounters } from './bus-counters.ts';
-import { BusLink, type LinkOwner } from './bus-link.ts';
+import { BusConnection, type ConnectionHost } from './bus-connection.ts';
 import type { BusPeer } from './bus-peer.ts';
 import { type Feature, missingFeature } from './capabilities.ts';
 import type { FrameWriter } from './frame.ts';
@@ -65,7 +65,7 @@ interface Call {
   /** The peers that wait for this connection. */
   readonly peers: Set<BusPeer>;
   waiting: AddressedMessage[];
-  link: BusLink | undefined;
+  connection: BusConnection | undefined;
   /** The node at the address, if it refused because the pair has, or is about to have, another connection. */
   found: NodeName | undefined;
 }
@@ -85,7 +85,7 @@ export interface DuplicateNode {
 export type Admission = 'member' | 'guest' | 'lost' | 'unknown';
 
 /** The credentials of a node that wants to connect, apart from the cluster secret. */
-export type Applicant = Pick<BusLink, 'isSameMachine' | 'hasClientCertificate'>;
+export type Applicant = Pick<BusConnection, 'isSameMachine' | 'hasClientCertificate'>;
 
 const ADMISSION_REFUSALS: Readonly<Partial<Record<Admission, Refusal>>> = {
   lost: { code: refusal.LOST, reason: 'the data centre of the refused node was declared lost with KV.FORGETCENTRE' },
@@ -109,9 +109,9 @@ export interface MeetingHost {
   nowMs(): number;
   listeningMs(): number;
   /** Hands a connection to its peer after the handshake. */
-  met(link: BusLink, hello: HelloPeer): BusPeer;
+  met(connection: BusConnection, hello: HelloPeer): BusPeer;
   /** Called when a connection ends after its handshake. */
-  lost(link: BusLink, hello: HelloPeer, reason: string): void;
+  lost(connection: BusConnection, hello: HelloPeer, reason: string): void;
   /** Called when an authenticated node refuses this one because another process has its identity. */
   foundDuplicate(duplicate: DuplicateNode): void;
   /** Sends a waiting message to the peer that was found at its address. */
@@ -120,7 +120,7 @@ export interface MeetingHost {
 
 const NO_EVENTS: ConnectionEvents = { onData: () => undefined, onDrain: () => undefined, onClose: () => undefined };
 
-export class BusMeeting implements LinkOwner {
+export class BusMeeting implements ConnectionHost {
   readonly counters: BusCounters;
   readonly writer: FrameWriter;
   private readonly host: MeetingHost;
@@ -131,11 +131,11 @@ export class BusMeeting implements LinkOwner {
   private readonly log: Log;
   /** The connection attempts in progress, by address. */
   private readonly calls = new Map<string, Call>();
-  private readonly callOf = new Map<BusLink, Call>();
+  private readonly callOf = new Map<BusConnection, Call>();
   /** Connections that are in their handshake, or were refused or retired and are not closed yet. */
-  private readonly meetings = new Set<BusLink>();
+  private readonly meetings = new Set<BusConnection>();
   /** On the deciding side, by peer: the connection that will be the pair's only one when its handshake ends. */
-  private readonly chosen = new Map<NodeName, BusLink>();
+  private readonly chosen = new Map<NodeName, BusConnection>();
   /** Why each address could not be reached. A reason is logged only when it changes. */
   private readonly reasons = new Map<string, string>();
   /** Why each node was refused. A reason is logged only when it changes, since some dial several times a second. */
@@ -172,21 +172,21 @@ export class BusMeeting implements LinkOwner {
 
   /** Ends the handshakes with nodes that must be kept out, since they may have been judged before that was so. */
   expel(): void {
-    for (const link of this.meetings) {
-      const refused = link.claimed && this.refusalOf(link.claimed.identity, link.claimed.clusterId);
-      if (refused !== undefined) link.close(refused.reason);
+    for (const connection of this.meetings) {
+      const refused = connection.claimed && this.refusalOf(connection.claimed.identity, connection.claimed.clusterId);
+      if (refused !== undefined) connection.close(refused.reason);
     }
   }
 
   // --- calls and accepted connections ------------------------------------------------------------------------------
 
-  accept(connection: Connection): ConnectionEvents {
+  accept(socket: Connection): ConnectionEvents {
     if (this.isClosed) {
-      connection.destroy();
+      socket.destroy();
       return NO_EVENTS;
     }
     if (this.meetings.size >= MAX_MEETINGS) this.closeOldest();
-    return this.begin(connection, 'called');
+    return this.begin(socket, 'called');
   }
 
   /** Dials the peer. Calls its `missed` if no node, or a different node, is at its address. */
@@ -209,21 +209,21 @@ export class BusMeeting implements LinkOwner {
     const at = parseHostPort(address);
     if (at === undefined || this.isClosed || this.calls.size >= MAX_CALLS) return undefined;
     const startedMs = this.host.listeningMs();
-    const call: Call = { address, startedMs, peers: new Set(), waiting: [], link: undefined, found: undefined };
+    const call: Call = { address, startedMs, peers: new Set(), waiting: [], connection: undefined, found: undefined };
     this.calls.set(address, call);
     const tls = this.tls();
     this.network.connect({
       ...at,
       timeoutMs: CALL_MS,
       ...(tls === undefined ? {} : { tls }),
-      onOpen: (connection) => {
+      onOpen: (socket) => {
         if (this.calls.get(address) !== call) {
-          connection.destroy();
+          socket.destroy();
           return NO_EVENTS;
         }
-        call.link = this.begin(connection, 'caller');
-        this.callOf.set(call.link, call);
-        return call.link;
+        call.connection = this.begin(socket, 'caller');
+        this.callOf.set(call.connection, call);
+        return call.connection;
       },
       onFail: (error) => this.missed(call, error.message),
     });
@@ -231,23 +231,23 @@ export class BusMeeting implements LinkOwner {
   }
 
   /** Closes a connection that both sides have agreed to give up (bus-idle.ts). */
-  retire(link: BusLink): void {
-    link.finish(this.host.listeningMs());
-    this.meetings.add(link);
+  retire(connection: BusConnection): void {
+    connection.finish(this.host.listeningMs());
+    this.meetings.add(connection);
   }
 
-  private begin(connection: Connection, role: 'caller' | 'called'): BusLink {
-    const link = new BusLink({ connection, role, owner: this, openedMs: this.host.listeningMs() });
-    this.meetings.add(link);
-    return link;
+  private begin(socket: Connection, role: 'caller' | 'called'): BusConnection {
+    const connection = new BusConnection({ socket, role, host: this, openedMs: this.host.listeningMs() });
+    this.meetings.add(connection);
+    return connection;
   }
 
   private closeOldest(): void {
-    for (const link of this.meetings) {
-      if (link.role !== 'called') continue;
-      this.meetings.delete(link);
-      if (link.isClosed) link.destroy();
-      else link.close('too many handshakes at once');
+    for (const connection of this.meetings) {
+      if (connection.role !== 'called') continue;
+      this.meetings.delete(connection);
+      if (connection.isClosed) connection.destroy();
+      else connection.close('too many handshakes at once');
       return;
     }
   }
@@ -257,9 +257,9 @@ export class BusMeeting implements LinkOwner {
   private missed(call: Call, reason: string): void {
     if (this.calls.get(call.address) !== call) return;
     this.calls.delete(call.address);
-    if (call.link !== undefined) {
-      this.callOf.delete(call.link);
-      call.link.close(reason);
+    if (call.connection !== undefined) {
+      this.callOf.delete(call.connection);
+      call.connection.close(reason);
     }
     if (this.reasons.get(call.address) !== reason && !this.isClosed) {
       if (this.reasons.size >= MAX_CALLS) this.reasons.clear();
@@ -273,7 +273,7 @@ export class BusMeeting implements LinkOwner {
   private reached(call: Call, peer: BusPeer): void {
     this.calls.delete(call.address);
     this.reasons.delete(call.address);
-    if (call.link !== undefined) this.callOf.delete(call.link);
+    if (call.connection !== undefined) this.callOf.delete(call.connection);
     for (const message of call.waiting) this.host.run(message, peer, call.address);
     for (const wanted of call.peers) if (wanted !== peer) wanted.missed();
   }
@@ -288,11 +288,11 @@ export class BusMeeting implements LinkOwner {
     return this.random.bytes(length);
   }
 
-  judge(link: BusLink, hello: HelloPeer): Judgement {
-    const untrusted = this.host.checkCredentials(link);
+  judge(connection: BusConnection, hello: HelloPeer): Judgement {
+    const untrusted = this.host.checkCredentials(connection);
     if (untrusted !== undefined) return untrusted;
     const { identity } = hello;
-    if (identity === this.identity) return judgeOwn(link, hello);
+    if (identity === this.identity) return judgeOwn(connection, hello);
     const keptOut = this.refusalOf(identity, hello.clusterId);
     if (keptOut !== undefined) return keptOut;
     const missing = missingFeature(this.host.features(), hello.capabilities);
@@ -303,40 +303,41 @@ export class BusMeeting implements LinkOwner {
     if (this.isClosed || (peer === undefined && this.host.peers.size >= MAX_PEERS)) {
       return { code: refusal.BUSY, reason: 'the node is stopping or has too many peers' };
     }
-    const held = peer?.link?.peer;
+    const held = peer?.connection?.peer;
     if (peer?.isHeard === true && held !== undefined && held.instance !== hello.instance) {
       // Without an answer, the old connection has ended or was replaced, so the new one is judged again.
       peer.probe((isAlive) => {
         // Skip a link that has closed meanwhile. If it were chosen, it would block all later connections.
-        if (this.meetings.has(link)) link.decide(isAlive ? refusalOfDuplicate(held, hello) : this.judge(link, hello));
+        if (this.meetings.has(connection))
+          connection.decide(isAlive ? refusalOfDuplicate(held, hello) : this.judge(connection, hello));
       });
       return 'later';
     }
     if (this.identity > identity) return undefined;
     // A peer that has agreed to close an idle connection may dial again before its agreement has arrived.
-    const other = this.chosen.get(identity) ?? (peer?.isOffering === true ? undefined : peer?.link);
-    if (other !== undefined && other !== link && other.claimed?.instance === hello.instance) {
+    const other = this.chosen.get(identity) ?? (peer?.isOffering === true ? undefined : peer?.connection);
+    if (other !== undefined && other !== connection && other.claimed?.instance === hello.instance) {
       peer?.doubt();
       return { code: refusal.DUPLICATE, reason: 'the two nodes have another connection' };
     }
-    this.chosen.set(identity, link);
+    this.chosen.set(identity, connection);
     return undefined;
   }
 
-  met(link: BusLink, hello: HelloPeer): void {
-    this.endHandshake(link);
+  met(connection: BusConnection, hello: HelloPeer): void {
+    this.endHandshake(connection);
     this.refusals.delete(hello.identity);
-    const call = this.callOf.get(link);
-    const peer = this.host.met(link, hello);
+    const call = this.callOf.get(connection);
+    const peer = this.host.met(connection, hello);
     if (call !== undefined) this.reached(call, peer);
     for (const each of this.calls.values()) if (each.found === hello.identity) this.reached(each, peer);
   }
 
-  refused(link: BusLink, refused: Refused): void {
+  refused(connection: BusConnection, refused: Refused): void {
     const { code, reason, byPeer } = refused;
-    const call = this.callOf.get(link);
-    const found = link.claimed?.identity;
-    this.unchoose(link);
+    const call = this.callOf.get(connection);
+    const found = connection.claimed?.identity;
+    this.unchoose(connection);
     if (code === refusal.DUPLICATE) {
       if (call === undefined || found === undefined) return;
       const peer = this.host.peers.get(found);
@@ -360,27 +361,32 @@ export class BusMeeting implements LinkOwner {
     if (this.refusals.get(caller) === reason) return;
     if (this.refusals.size >= MAX_CALLS) this.refusals.clear();
     this.refusals.set(caller, reason);
-    this.log.warn('refused a bus connection in the handshake', { peer: link.remote, node: found, reason, byPeer });
+    this.log.warn('refused a bus connection in the handshake', {
+      peer: connection.remote,
+      node: found,
+      reason,
+      byPeer,
+    });
   }
 
-  ended(link: BusLink, reason: string): void {
-    if (link.peer !== undefined) {
-      this.host.lost(link, link.peer, reason);
+  ended(connection: BusConnection, reason: string): void {
+    if (connection.peer !== undefined) {
+      this.host.lost(connection, connection.peer, reason);
       return;
     }
-    this.endHandshake(link);
-    const call = this.callOf.get(link);
+    this.endHandshake(connection);
+    const call = this.callOf.get(connection);
     if (call !== undefined) this.missed(call, reason);
   }
 
-  private endHandshake(link: BusLink): void {
-    this.meetings.delete(link);
-    this.unchoose(link);
+  private endHandshake(connection: BusConnection): void {
+    this.meetings.delete(connection);
+    this.unchoose(connection);
   }
 
-  private unchoose(link: BusLink): void {
-    const identity = link.claimed?.identity;
-    if (identity !== undefined && this.chosen.get(identity) === link) this.chosen.delete(identity);
+  private unchoose(connection: BusConnection): void {
+    const identity = connection.claimed?.identity;
+    if (identity !== undefined && this.chosen.get(identity) === connection) this.chosen.delete(identity);
   }
 
   // --- time --------------------------------------------------------------------------------------------------------
@@ -388,15 +394,15 @@ export class BusMeeting implements LinkOwner {
   /** Ends connection attempts and handshakes that have timed out. */
   round(): void {
     const listeningMs = this.host.listeningMs();
-    for (const link of this.meetings) {
-      if (listeningMs - link.sinceMs < MEETING_MS) continue;
-      this.endHandshake(link);
-      if (link.isClosed) {
-        link.destroy();
+    for (const connection of this.meetings) {
+      if (listeningMs - connection.sinceMs < MEETING_MS) continue;
+      this.endHandshake(connection);
+      if (connection.isClosed) {
+        connection.destroy();
         continue;
       }
       this.counters.handshakesFailed++;
-      link.close('the handshake timed out');
+      connection.close('the handshake timed out');
     }
     const nowMs = this.host.nowMs();
     for (const call of this.calls.values()) {
@@ -415,21 +421,21 @@ export class BusMeeting implements LinkOwner {
   close(): void {
     this.isClosed = true;
     for (const call of this.calls.values()) this.missed(call, 'closed');
-    for (const link of this.meetings) {
-      if (link.isClosed) link.destroy();
-      else link.close('closed');
+    for (const connection of this.meetings) {
+      if (connection.isClosed) connection.destroy();
+      else connection.close('closed');
     }
     this.meetings.clear();
   }
 }
 
 /** Judges a HELLO with this node's own identity. It comes from this very process or from a duplicate. */
-function judgeOwn(link: BusLink, hello: HelloPeer): Refusal | undefined {
-  const { address, instance } = link.told;
+function judgeOwn(connection: BusConnection, hello: HelloPeer): Refusal | undefined {
+  const { address, instance } = connection.told;
   const own = { address, instance: Buffer.from(instance).toString('hex') };
   if (own.instance === hello.instance) return { code: refusal.SELF, reason: 'the node has connected to itself' };
   // Only the accepting side refuses, after the dialling side has authenticated itself.
-  return link.role === 'caller' ? undefined : refusalOfDuplicate(own, hello);
+  return connection.role === 'caller' ? undefined : refusalOfDuplicate(own, hello);
 }
 
 /** Returns the refusal for a process whose identity is in use by the running process `held`. */

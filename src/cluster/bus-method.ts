@@ -19,7 +19,7 @@ export const busMethod = {
   /** A PREPARE or ACCEPT of the topology document, sent to a voter. */
   TOPOLOGY_ASK: 6,
   /** A PREPARE, ACCEPT or READ of a row, sent to a replica. */
-  OWNER: 16,
+  REPLICA: 16,
   /** Asks another node to run a command or a transaction. */
   FORWARD: 17,
   /** A step of moving a slot, sent to a replica. */
@@ -53,13 +53,13 @@ export const busMethod = {
   /** Asks whether the receiver can connect to the sender's shard port. */
   REACH: 33,
   /** A starting node asks whether the receiver has seen a later run of it, which would reveal a rollback. */
-  RUN: 34,
+  INCARNATION: 34,
   /** Fetches Merkle tree hashes of a replica's slots. */
   TREE: 35,
   /** A step of the agreement that tombstones may be removed. */
   PURGE: 36,
   /** The messages of leases. */
-  JOURNAL: 37,
+  LEASE: 37,
   /** Identifies a release that announces no capabilities (capabilities.ts). Request and answer are empty. */
   TAKES_DIRECT: 38,
   /** A LIST or COUNT for a client, whose answer also names the locked rows. */

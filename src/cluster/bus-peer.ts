@@ -32,7 +32,7 @@ import {
 import type { Contact, LastMeeting } from './bus-contacts.ts';
 import type { BusCounters } from './bus-counters.ts';
 import { type IdleStep, idleStep, Linger } from './bus-idle.ts';
-import type { BusLink, LinkPeer } from './bus-link.ts';
+import type { BusConnection, ConnectionPeer } from './bus-connection.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_BUSY } from './bus-method.ts';
 import {
   allowanceMs,
@@ -51,7 +51,7 @@ import { MESSAGE_HEADER_BYTES, messageType, priority, type FrameWriter, type Mes
 import type { NodeName } from './swim-message.ts';
 
 /** The part of the bus that a peer uses. */
-export interface PeerOwner {
+export interface PeerHost {
   readonly identity: NodeName;
   readonly counters: BusCounters;
   readonly writer: FrameWriter;
@@ -69,7 +69,7 @@ export interface PeerOwner {
   /** Connects to the peer, and calls its `met` or `missed`. */
   call(peer: BusPeer): void;
   /** Closes a connection once what was written to it has been sent. */
-  retire(link: BusLink): void;
+  retire(connection: BusConnection): void;
   /** Registers the peer as having output to write at the end of the tick. */
   listPeer(peer: BusPeer): void;
   /** When the bus will next wake the peers. */
@@ -77,7 +77,7 @@ export interface PeerOwner {
   /** Asks the bus to wake the peers at this time. */
   wakes(atMs: number): void;
   /** Calls `run` at the end of this tick of the event loop. */
-  atTurnEnd(run: () => void): void;
+  atTickEnd(run: () => void): void;
   arrived(peer: BusPeer, inbound: Inbound | undefined, message: Message): void;
   healthChanged(peer: BusPeer): void;
   /** Whether every key has a majority of healthy replicas that keep up, even without this peer. */
@@ -103,7 +103,7 @@ interface OpenParts {
   count: number;
 }
 
-export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
+export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
   readonly name: NodeName;
   /** The address that the peer gave in its HELLO. */
   toldAddress: string;
@@ -122,7 +122,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   isForeign = false;
   clusterId: string | undefined = undefined;
   rttMs = Number.POSITIVE_INFINITY;
-  link: BusLink | undefined = undefined;
+  connection: BusConnection | undefined = undefined;
   /** Undefined while the peer is down, and until the release of a peer that announced nothing has been identified. */
   capabilities: CapabilitySet | undefined = undefined;
   /** The capabilities of the process at the other end of the previous link. */
@@ -137,7 +137,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   /** Answers to single requests. */
   private said: { readonly to: Inbound; readonly answer: Answered }[] = [];
   private open: OpenParts = { count: 0 };
-  private readonly owner: PeerOwner;
+  private readonly host: PeerHost;
   /** The instance of the process at the other end of the link, or of the previous one. */
   private instance: string | undefined;
   /** Since when the peer has been presumed healthy without a link, in listening time. Otherwise undefined. */
@@ -164,14 +164,14 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   private isIdentifying = false;
   private backlog = new Backlog();
 
-  constructor(options: { name: NodeName; address: string; contact: Contact | undefined; owner: PeerOwner }) {
+  constructor(options: { name: NodeName; address: string; contact: Contact | undefined; host: PeerHost }) {
     const { contact } = options;
     this.name = options.name;
     this.contact = contact;
     this.toldAddress = options.address;
-    this.owner = options.owner;
-    this.core = new BusCore<Ended | Bundle>({ port: this, random: () => this.owner.random() });
-    this.sinceMs = options.owner.listeningMs();
+    this.host = options.host;
+    this.core = new BusCore<Ended | Bundle>({ port: this, random: () => this.host.random() });
+    this.sinceMs = options.host.listeningMs();
     this.linger = new Linger(this.sinceMs);
     this.instance = contact?.last?.instance;
     this.formerCapabilities = contact?.last?.capabilities;
@@ -207,12 +207,12 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   }
 
   get isUp(): boolean {
-    return this.link !== undefined;
+    return this.connection !== undefined;
   }
 
   /** Whether something arrived on its connection recently. */
   get isHeard(): boolean {
-    return this.link !== undefined && this.owner.listeningMs() - this.heardMs < this.patienceMs;
+    return this.connection !== undefined && this.host.listeningMs() - this.heardMs < this.patienceMs;
   }
 
   /** How long the peer may be silent. TCP needs a round trip longer to resend a lost packet to a distant one. */
@@ -236,7 +236,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
 
   /** Bytes to be sent, in the queues and in the connection. */
   get waitingBytes(): number {
-    return this.core.waitingBytes + (this.link?.unsentBytes ?? 0);
+    return this.core.waitingBytes + (this.connection?.unsentBytes ?? 0);
   }
 
   get wakeAtMs(): number {
@@ -252,12 +252,12 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   ask<T>(outgoing: Outgoing, asker: Asker<T>, about: T): void {
     if (this.core.isUp && isBatched(outgoing)) {
       this.batchFor(outgoing).add(outgoing, asker, about);
-      if (!this.isListed) this.owner.listPeer(this);
+      if (!this.isListed) this.host.listPeer(this);
       return;
     }
     const ended = endedOf(asker, about);
-    if (!this.core.isUp) this.linger.extend(this.owner.listeningMs());
-    if (this.takes(outgoing.method, outgoing.payload.length)) this.core.request(ended, outgoing, this.owner.nowMs);
+    if (!this.core.isUp) this.linger.extend(this.host.listeningMs());
+    if (this.takes(outgoing.method, outgoing.payload.length)) this.core.request(ended, outgoing, this.host.nowMs);
     else this.requestEnded(ended, UNSENT);
     this.updateOutput();
   }
@@ -267,8 +267,8 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
    * far behind and the other replicas can do without it. Hints and anti-entropy later bring it up to date.
    */
   private takes(method: number, bytes: number): boolean {
-    if (method !== busMethod.OWNER && method !== busMethod.CLAIM) return true;
-    if (this.backlog.isFull && this.owner.canSpare(this)) return false;
+    if (method !== busMethod.REPLICA && method !== busMethod.CLAIM) return true;
+    if (this.backlog.isFull && this.host.canSpare(this)) return false;
     this.backlog.sent(MESSAGE_HEADER_BYTES + bytes);
     return true;
   }
@@ -276,7 +276,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   /** Queues a batch that the caller has built, and may extend until the tick ends. Requires: the peer is up. */
   queueBundle(bundle: Bundle): void {
     this.batches.push(bundle);
-    if (!this.isListed) this.owner.listPeer(this);
+    if (!this.isListed) this.host.listPeer(this);
   }
 
   private batchFor(outgoing: Outgoing): Batch {
@@ -291,14 +291,14 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   }
 
   notice(outgoing: Outgoing): void {
-    this.core.notice(outgoing, this.owner.nowMs);
+    this.core.notice(outgoing, this.host.nowMs);
     this.updateOutput();
   }
 
   answerRequest(to: Inbound, said: Said): void {
     const { method, epoch, payload } = said;
     this.said.push({ to, answer: { method, epoch, payload, isLast: true } });
-    if (!this.isListed) this.owner.listPeer(this);
+    if (!this.isListed) this.host.listPeer(this);
   }
 
   /**
@@ -310,23 +310,23 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     const batch = new ArrivedBatch(message, (count, isFirst) => {
       open.count -= count;
       if (isFirst) this.answered.push({ batch, inbound });
-      if (!this.isListed) this.owner.listPeer(this);
+      if (!this.isListed) this.host.listPeer(this);
     });
     if (open.count + batch.count > MAX_UNANSWERED) {
       this.answerRequest(inbound, { method: METHOD_BUSY, epoch: message.epoch, payload: EMPTY });
       return undefined;
     }
     open.count += batch.count;
-    this.owner.counters.partsIn += batch.count;
+    this.host.counters.partsIn += batch.count;
     return batch;
   }
 
   /**
    * Sends the output. Requests go first, because some answers refer to requests of the same tick (learner-reply.ts).
    */
-  flushTurn(): void {
+  flushTick(): void {
     const { core } = this;
-    const { nowMs } = this.owner;
+    const { nowMs } = this.host;
     const { answered, said } = this;
     if (this.batches.length > 0) this.sendBatches(nowMs);
     if (said.length > 0) {
@@ -335,7 +335,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     }
     if (answered.length > 0) {
       this.answered = [];
-      const epoch = this.owner.epoch();
+      const epoch = this.host.epoch();
       for (const { batch, inbound } of answered) {
         batch.tell((payload, isLast) => {
           core.queueAnswer(inbound, { method: METHOD_ANSWERED, epoch, payload, isLast }, nowMs);
@@ -346,7 +346,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   }
 
   private sendBatches(nowMs: number): void {
-    const { core, batches, owner } = this;
+    const { core, batches, host } = this;
     this.batches = [];
     for (const batch of batches) {
       batch.seal();
@@ -356,35 +356,35 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
       else if (lone === undefined) core.batch(batch, batch, nowMs);
       else core.request(lone.ended, lone.outgoing, nowMs);
     }
-    if (core.wakeAtMs < owner.wakeAtMs) owner.wakes(core.wakeAtMs);
+    if (core.wakeAtMs < host.wakeAtMs) host.wakes(core.wakeAtMs);
   }
 
   wake(): void {
-    this.core.wake(this.owner.nowMs);
+    this.core.wake(this.host.nowMs);
   }
 
   private updateOutput(): void {
-    const { core, owner } = this;
-    if (!this.isListed && core.isUp) owner.listPeer(this);
-    if (core.wakeAtMs < owner.wakeAtMs) owner.wakes(core.wakeAtMs);
+    const { core, host } = this;
+    if (!this.isListed && core.isUp) host.listPeer(this);
+    if (core.wakeAtMs < host.wakeAtMs) host.wakes(core.wakeAtMs);
   }
 
   // --- the connection ----------------------------------------------------------------------------------------------
 
   /** Takes over a link whose handshake is done, and closes any earlier one. `own` is this node's cluster id. */
-  met(link: BusLink, own: string | undefined): void {
+  met(connection: BusConnection, own: string | undefined): void {
     if (this.isOffering) this.retire();
-    else this.lost(this.link, 'another connection took its place');
-    if (this.isPresumed && !this.isAsPresumed(link)) this.missed();
+    else this.lost(this.connection, 'another connection took its place');
+    if (this.isPresumed && !this.isAsPresumed(connection)) this.missed();
     this.presumedMs = undefined;
-    this.link = link;
-    this.instance = link.peer?.instance;
-    this.capabilities = link.peer?.capabilities;
+    this.connection = connection;
+    this.instance = connection.peer?.instance;
+    this.capabilities = connection.peer?.capabilities;
     this.hasClosed = false;
     this.wasUp = true;
-    const nowMs = this.owner.listeningMs();
+    const nowMs = this.host.listeningMs();
     this.heardMs = nowMs;
-    this.readMs = this.owner.clockMs();
+    this.readMs = this.host.clockMs();
     this.wroteMs = this.readMs;
     this.gapMs = 0;
     this.lateMs = undefined;
@@ -393,50 +393,50 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     this.pingedMs = Number.NEGATIVE_INFINITY;
     this.doubtedMs = Number.POSITIVE_INFINITY;
     this.open = { count: 0 };
-    link.give(this);
+    connection.give(this);
     this.core.connected();
-    this.owner.listPeer(this);
+    this.host.listPeer(this);
     if (this.isWatched || this.rttMs === Number.POSITIVE_INFINITY) this.ping();
     this.updateForeign(own);
   }
 
   /** Whether the link leads to the process that this node has presumed to be there, and not to a restarted one. */
-  private isAsPresumed({ peer }: BusLink): boolean {
+  private isAsPresumed({ peer }: BusConnection): boolean {
     const hasAll = [...(this.capabilities ?? [])].every((name) => peer?.capabilities?.has(name) === true);
     return hasAll && (this.instance === undefined || this.instance === peer?.instance);
   }
 
   /** Closes a link that has failed. Does nothing if the peer has a newer one. */
-  lost(link: BusLink | undefined, reason: string): void {
-    if (link === undefined || this.link !== link) return;
-    this.hasClosed = this.isHealthy && !this.isLate && this.owner.clockMs() - this.readMs < LATE_MS;
-    this.link = undefined;
+  lost(connection: BusConnection | undefined, reason: string): void {
+    if (connection === undefined || this.connection !== connection) return;
+    this.hasClosed = this.isHealthy && !this.isLate && this.host.clockMs() - this.readMs < LATE_MS;
+    this.connection = undefined;
     this.backlog = new Backlog();
     this.formerCapabilities = this.capabilities;
     this.capabilities = undefined;
-    link.close(reason);
+    connection.close(reason);
     this.updateHealth();
-    this.core.disconnected(this.owner.nowMs);
-    this.sendBatches(this.owner.nowMs);
-    this.owner.wakes(this.core.wakeAtMs);
+    this.core.disconnected(this.host.nowMs);
+    this.sendBatches(this.host.nowMs);
+    this.host.wakes(this.core.wakeAtMs);
     for (const probe of this.probes) this.endProbe(probe, false);
   }
 
   /** Called when an attempt to connect to the peer has failed. */
   missed(): void {
-    if (this.link !== undefined) return;
+    if (this.connection !== undefined) return;
     this.presumedMs = undefined;
     this.capabilities = undefined;
     this.updateHealth();
-    this.core.disconnected(this.owner.nowMs);
-    this.owner.wakes(this.core.wakeAtMs);
+    this.core.disconnected(this.host.nowMs);
+    this.host.wakes(this.core.wakeAtMs);
   }
 
   /**
    * The round of a peer without a link. Returns false if the bus can drop this object, because nothing is queued and
    * this node has no reason to dial.
    */
-  roundWithoutLink(nowMs: number): boolean {
+  roundWithoutConnection(nowMs: number): boolean {
     const { contact } = this;
     this.updateHealth();
     if (this.core.isConnecting || contact?.isKept === true) return true;
@@ -452,14 +452,14 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
 
   private sayIdle(step: IdleStep): void {
     this.notice(control(busMethod.IDLE, Uint8Array.of(step)));
-    this.core.sendOutput(this.owner.nowMs);
+    this.core.sendOutput(this.host.nowMs);
   }
 
   private takeIdle(step: number | undefined): void {
     if (this.isOffering && step === idleStep.AGREE) this.retire();
     else if (this.isOffering) {
       this.core.isHeld = false;
-      this.linger.extend(this.owner.listeningMs());
+      this.linger.extend(this.host.listeningMs());
       this.updateOutput();
     } else if (step === idleStep.OFFER) {
       const agrees = this.isIdle;
@@ -470,20 +470,20 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
 
   /** Gives up the link. The peer stays healthy, and is dialled again when there is something to send. */
   private retire(): void {
-    this.sendBatches(this.owner.nowMs);
-    this.owner.retire(must(this.link, 'only a link can be retired'));
-    this.link = undefined;
+    this.sendBatches(this.host.nowMs);
+    this.host.retire(must(this.connection, 'only a link can be retired'));
+    this.connection = undefined;
     this.backlog = new Backlog();
     this.formerCapabilities = this.capabilities;
-    this.presumedMs = this.owner.listeningMs();
+    this.presumedMs = this.host.listeningMs();
     this.wasCalled = false;
     this.core.retired();
   }
 
   /** The peer dialled again although this link looks healthy. Closes the link unless something arrives on it soon. */
   doubt(): void {
-    if (this.link === undefined || this.doubtedMs !== Number.POSITIVE_INFINITY) return;
-    this.doubtedMs = this.owner.listeningMs();
+    if (this.connection === undefined || this.doubtedMs !== Number.POSITIVE_INFINITY) return;
+    this.doubtedMs = this.host.listeningMs();
     this.ping();
   }
 
@@ -492,7 +492,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
    * dead if the connection ends or a ping is unanswered for `patienceMs`. `ended` is called in a later tick.
    */
   probe(ended: (isAlive: boolean) => void): void {
-    const probe = { sinceMs: this.owner.listeningMs(), ended };
+    const probe = { sinceMs: this.host.listeningMs(), ended };
     this.probes.add(probe);
     this.request(control(busMethod.PING, EMPTY), (outcome) => {
       if (outcome.kind === 'answered') this.endProbe(probe, true);
@@ -500,7 +500,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   }
 
   private endProbe(probe: Probe, isAlive: boolean): void {
-    if (this.probes.delete(probe)) this.owner.atTurnEnd(() => probe.ended(isAlive));
+    if (this.probes.delete(probe)) this.host.atTickEnd(() => probe.ended(isAlive));
   }
 
   updateForeign(own: string | undefined): void {
@@ -511,7 +511,8 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
 
   /** Finds out the capabilities of a peer that announced none. `round` calls this again until they are known. */
   private identifyRelease(): void {
-    if (this.capabilities !== undefined || this.link === undefined || this.isForeign || this.isIdentifying) return;
+    if (this.capabilities !== undefined || this.connection === undefined || this.isForeign || this.isIdentifying)
+      return;
     this.isIdentifying = true;
     this.request(control(RELEASE_PROBE, EMPTY), (outcome) => {
       this.isIdentifying = false;
@@ -520,13 +521,13 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   }
 
   heard(): void {
-    const { owner } = this;
-    owner.tick();
-    const { nowMs } = owner;
+    const { host } = this;
+    host.tick();
+    const { nowMs } = host;
     if (nowMs - this.readMs >= LATE_MS) this.gapMs = Math.max(this.gapMs, nowMs - this.readMs);
     this.isAsked = false;
     this.readMs = nowMs;
-    this.heardMs = owner.listeningMs();
+    this.heardMs = host.listeningMs();
     if (!this.isHealthy) this.updateHealth();
   }
 
@@ -535,8 +536,8 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
    * before the answer, so later ones are fresh.
    */
   private catchUp(): void {
-    const { nowMs } = this.owner;
-    const delayMs = this.gapMs - (this.link?.quietMs ?? 0);
+    const { nowMs } = this.host;
+    const delayMs = this.gapMs - (this.connection?.quietMs ?? 0);
     this.gapMs = 0;
     if (delayMs < LATE_MS) return;
     this.lateMs = nowMs;
@@ -548,29 +549,29 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   onMessage(message: Message): void {
     if (this.gapMs > 0) this.catchUp();
     this.linger.use(message.priority);
-    this.core.takeMessage(message, this.owner.nowMs);
+    this.core.takeMessage(message, this.host.nowMs);
     // The core itself answers if too many requests are waiting.
     if (message.type === messageType.REQUEST || message.type === messageType.BATCH) this.updateOutput();
   }
 
   drained(): void {
-    this.owner.tick();
-    this.core.drained(this.owner.nowMs);
+    this.host.tick();
+    this.core.drained(this.host.nowMs);
   }
 
   // --- health ------------------------------------------------------------------------------------------------------
 
   /** Checks the peer's silence and sends a heartbeat if needed. Call it after a tick that has read all input. */
   round(nowMs: number): void {
-    const { link } = this;
-    if (link === undefined) return;
+    const { connection } = this;
+    if (connection === undefined) return;
     for (const probe of this.probes) if (nowMs - probe.sinceMs >= this.patienceMs) this.endProbe(probe, false);
     const { isWatched, core } = this;
     if (!isWatched && !this.isAsked && core.inFlight === 0 && !this.isOffering) this.heardMs = nowMs;
     const silentMs = nowMs - this.heardMs;
     const isDoubtful = this.heardMs <= this.doubtedMs && nowMs - this.doubtedMs >= this.patienceMs;
     if (silentMs >= SILENCE_MS || isDoubtful) {
-      this.lost(link, `silent for ${Math.round(silentMs)} ms`);
+      this.lost(connection, `silent for ${Math.round(silentMs)} ms`);
       return;
     }
     if (this.heardMs > this.doubtedMs) this.doubtedMs = Number.POSITIVE_INFINITY;
@@ -580,7 +581,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
     const isRttDue = nowMs - this.pingedMs >= RTT_MS && (isWatched || this.framesSincePing >= RTT_FRAMES);
     if (isRttDue || (silentMs >= PROMPT_MS && nowMs - this.pingedMs >= HEARTBEAT_MS)) this.ping();
     else if (isWatched && nowMs - this.sentMs >= HEARTBEAT_MS) this.beat();
-    if (this.linger.isOver(nowMs) && this.owner.identity < this.name && !this.isOffering && this.isIdle) {
+    if (this.linger.isOver(nowMs) && this.host.identity < this.name && !this.isOffering && this.isIdle) {
       this.sayIdle(idleStep.OFFER);
       core.isHeld = this.isUp;
     }
@@ -588,7 +589,7 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
 
   /** Sends a heartbeat, or dials the peer if there is no connection. */
   beat(): void {
-    this.notice({ ...control(busMethod.PING, EMPTY), epoch: this.owner.epoch() });
+    this.notice({ ...control(busMethod.PING, EMPTY), epoch: this.host.epoch() });
   }
 
   tellCluster(clusterId: string | undefined): void {
@@ -596,13 +597,13 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   }
 
   private ping(): void {
-    const startMs = this.owner.clockMs();
+    const startMs = this.host.clockMs();
     this.pingedMs = Number.POSITIVE_INFINITY;
     this.framesSincePing = 0;
     this.request(control(busMethod.PING, EMPTY), (outcome) => {
-      this.pingedMs = this.owner.listeningMs();
+      this.pingedMs = this.host.listeningMs();
       if (outcome.kind !== 'answered') return;
-      const sampleMs = this.owner.clockMs() - startMs;
+      const sampleMs = this.host.clockMs() - startMs;
       this.rttMs = smoothed(this.rttMs, sampleMs);
       this.backlog.measured(sampleMs);
     });
@@ -612,46 +613,46 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
   private probeBacklog(): void {
     const { backlog } = this;
     const probe = { ...control(busMethod.PING, EMPTY), priority: priority.CLIENT };
-    this.request(probe, () => backlog.answered(this.owner.listeningMs()));
+    this.request(probe, () => backlog.answered(this.host.listeningMs()));
   }
 
   private updateHealth(): void {
     const { presumedMs } = this;
     const dialMs = UNHEALTHY_MS + DIAL_ROUND_TRIPS * allowanceMs(this.rttMs);
-    const isExpected = presumedMs !== undefined && this.owner.listeningMs() - presumedMs < dialMs;
+    const isExpected = presumedMs !== undefined && this.host.listeningMs() - presumedMs < dialMs;
     const isHealthy = (this.isHeard || isExpected) && !this.isForeign;
     if (isHealthy === this.isHealthy) return;
     this.isHealthy = isHealthy;
-    this.owner.healthChanged(this);
+    this.host.healthChanged(this);
   }
 
   // --- the core's port ---------------------------------------------------------------------------------------------
 
   connect(): void {
     this.wasCalled = true;
-    this.owner.call(this);
+    this.host.call(this);
   }
 
   addToFrame(out: Outbound<Ended | Bundle>, timeLeftMs: number): void {
-    this.owner.counters.messagesOut++;
+    this.host.counters.messagesOut++;
     this.linger.use(out.priority);
-    this.owner.writer.add(out, timeLeftMs);
+    this.host.writer.add(out, timeLeftMs);
   }
 
   sendFrame(): boolean {
-    const { owner } = this;
-    const quietMs = owner.nowMs - this.wroteMs;
-    this.sentMs = owner.listeningMs();
-    this.wroteMs = owner.nowMs;
+    const { host } = this;
+    const quietMs = host.nowMs - this.wroteMs;
+    this.sentMs = host.listeningMs();
+    this.wroteMs = host.nowMs;
     this.framesSincePing++;
     this.isAsked ||= this.core.inFlight > 0;
-    const link = must(this.link, 'a core that is up has a link');
-    return link.writeFrame(quietMs < HEARTBEAT_MS || this.isWatched ? 0 : quietMs);
+    const connection = must(this.connection, 'a core that is up has a link');
+    return connection.writeFrame(quietMs < HEARTBEAT_MS || this.isWatched ? 0 : quietMs);
   }
 
   requestEnded(token: Ended | Bundle, outcome: BusOutcome): void {
-    if (outcome.kind === 'unsent') this.owner.counters.requestsUnsent++;
-    else if (outcome.kind === 'unknown') this.owner.counters.requestsUnknown++;
+    if (outcome.kind === 'unsent') this.host.counters.requestsUnsent++;
+    else if (outcome.kind === 'unknown') this.host.counters.requestsUnknown++;
     if (token instanceof Bundle) token.ended(outcome);
     else token(outcome);
   }
@@ -662,11 +663,11 @@ export class BusPeer implements LinkPeer, BusPort<Ended | Bundle> {
 
   deliver(inbound: Inbound | undefined, message: Message): void {
     if (message.type === messageType.NOTICE && message.method === busMethod.IDLE) this.takeIdle(message.payload[0]);
-    else if (message.type !== messageType.HELLO) this.owner.arrived(this, inbound, message);
+    else if (message.type !== messageType.HELLO) this.host.arrived(this, inbound, message);
   }
 
   close(reason: string): void {
-    this.lost(this.link, reason);
+    this.lost(this.connection, reason);
   }
 }
 

@@ -24,7 +24,7 @@ import { type ArrivedBatch, type Asker, type Bundle, CALLBACK, type Ended } from
 import { UNSENT, type Inbound, type Outgoing } from './bus-core.ts';
 import { type Contact, Contacts, type Rumour } from './bus-contacts.ts';
 import { BusCounters } from './bus-counters.ts';
-import type { BusLink } from './bus-link.ts';
+import type { BusConnection } from './bus-connection.ts';
 import {
   type Admission,
   type Applicant,
@@ -35,7 +35,7 @@ import {
   type DuplicateNode,
 } from './bus-meeting.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from './bus-method.ts';
-import { BusPeer, type PeerOwner } from './bus-peer.ts';
+import { BusPeer, type PeerHost } from './bus-peer.ts';
 import { BusQueue } from './bus-queue.ts';
 import { ListeningClock, ROUND_MS } from './bus-silence.ts';
 import { type CapabilitySet, type Feature, OWN_CAPABILITIES } from './capabilities.ts';
@@ -117,7 +117,7 @@ export type NoticeHandler = (arrival: Arrival) => void;
 export type HealthListener = (name: NodeName, healthy: boolean) => void;
 
 /** The writable view of the state that all peers share. */
-type SharedByPeers = { -readonly [Name in keyof PeerOwner]: PeerOwner[Name] };
+type SharedByPeers = { -readonly [Name in keyof PeerHost]: PeerHost[Name] };
 
 export class Bus {
   /** Called with the topology epoch of each notice. */
@@ -151,7 +151,7 @@ export class Bus {
   private isClosed = false;
   private readonly flush = (): void => this.flushAll();
   /** Delays the flush by one tick, so that the output for input that has arrived meanwhile joins the same frames. */
-  private readonly flushNextTick = (): void => this.options.env.timers.atTurnEnd(this.flush);
+  private readonly flushNextTick = (): void => this.options.env.timers.atTickEnd(this.flush);
   private readonly wake = (): void => this.wakePeers();
 
   constructor(options: BusOptions) {
@@ -166,7 +166,7 @@ export class Bus {
     this.meeting = new BusMeeting({ host: this.newMeetingHost(), identity, env, tls: () => this.tls.tls });
     // Check for silence at the end of the tick, when all input has been read.
     const judge = (): void => this.round();
-    this.roundTimer = env.timers.every(ROUND_MS, () => env.timers.atTurnEnd(judge));
+    this.roundTimer = env.timers.every(ROUND_MS, () => env.timers.atTickEnd(judge));
   }
 
   // --- API ---------------------------------------------------------------------------------------------------------
@@ -186,7 +186,7 @@ export class Bus {
       port: at.port,
       backlog: BACKLOG,
       ...this.tls,
-      onConnection: (connection) => this.meeting.accept(connection),
+      onConnection: (socket) => this.meeting.accept(socket),
     });
     this.listeners.push(listener);
     if (this.isClosed) await listener.close();
@@ -257,7 +257,7 @@ export class Bus {
     if (peer === undefined) return;
     peer.contact = undefined;
     this.peers.delete(name);
-    if (peer.isUp) peer.lost(peer.link, 'forgotten');
+    if (peer.isUp) peer.lost(peer.connection, 'forgotten');
     else peer.missed();
   }
 
@@ -437,7 +437,7 @@ export class Bus {
     this.listed.push(peer);
     if (this.isFlushPlanned) return;
     this.isFlushPlanned = true;
-    this.options.env.timers.atTurnEnd(this.flushNextTick);
+    this.options.env.timers.atTickEnd(this.flushNextTick);
   }
 
   private flushAll(): void {
@@ -449,7 +449,7 @@ export class Bus {
     // Peers that get new output meanwhile join the end of the queue.
     for (let peer = this.listed.shift(); peer !== undefined; peer = this.listed.shift()) {
       peer.isListed = false;
-      peer.flushTurn();
+      peer.flushTick();
     }
     this.isFlushPlanned = false;
   }
@@ -457,7 +457,7 @@ export class Bus {
   // --- peers -------------------------------------------------------------------------------------------------------
 
   private newPeer(name: NodeName, address: string): BusPeer {
-    const peer = new BusPeer({ name, address, contact: this.contacts.all.get(name), owner: this.shared });
+    const peer = new BusPeer({ name, address, contact: this.contacts.all.get(name), host: this.shared });
     this.peers.set(name, peer);
     return peer;
   }
@@ -506,10 +506,10 @@ export class Bus {
       epoch: () => this.options.epoch?.() ?? 0,
       listeningMs: () => this.listening.nowMs,
       call: (peer) => this.meeting.call(peer),
-      retire: (link) => this.meeting.retire(link),
+      retire: (connection) => this.meeting.retire(connection),
       listPeer: (peer) => this.listPeer(peer),
       wakes: (atMs) => this.wakeAt(atMs),
-      atTurnEnd: (run) => this.options.env.timers.atTurnEnd(run),
+      atTickEnd: (run) => this.options.env.timers.atTickEnd(run),
       arrived: (peer, inbound, message) => this.arrived(peer, inbound, message),
       canSpare: (peer) => this.canSpare(peer),
       healthChanged: (peer) => this.healthChanged(peer.name, peer.isHealthy),
@@ -528,8 +528,8 @@ export class Bus {
       foundLost: () => this.options.onLost?.(),
       nowMs: () => this.clockMs(),
       listeningMs: () => this.listening.nowMs,
-      met: (link, hello) => this.met(link, hello),
-      lost: (link, hello, reason) => this.lost(link, hello, reason),
+      met: (connection, hello) => this.met(connection, hello),
+      lost: (connection, hello, reason) => this.lost(connection, hello, reason),
       foundDuplicate: (duplicate) => this.options.onDuplicate?.(duplicate),
       run: (message, peer, address) => {
         this.alias(address, peer.name);
@@ -549,33 +549,33 @@ export class Bus {
     this.aliases.set(address, name);
   }
 
-  private met(link: BusLink, hello: HelloPeer): BusPeer {
+  private met(connection: BusConnection, hello: HelloPeer): BusPeer {
     const { identity, address } = hello;
     const peer = this.peers.get(identity) ?? this.newPeer(identity, address);
     const isRoutine = peer.isPresumed || peer.isOffering;
     if (peer.wasUp && !isRoutine) this.counters.reconnections++;
     peer.toldAddress = address;
     peer.clusterId = hello.clusterId;
-    peer.met(link, this.clusterId);
+    peer.met(connection, this.clusterId);
     // Closing the earlier connection in `met` removes a peer that has no known address, so add it again.
     this.peers.set(identity, peer);
     this.alias(address, identity);
     if (hello.capabilities !== undefined) this.contacts.learn(hello.capabilities);
-    if (link.told.clusterId !== this.clusterId) peer.tellCluster(this.clusterId);
+    if (connection.told.clusterId !== this.clusterId) peer.tellCluster(this.clusterId);
     this.options.env.log[isRoutine ? 'debug' : 'info']('connected to a node', {
       node: identity,
       address,
-      role: link.role,
+      role: connection.role,
     });
     return peer;
   }
 
-  private lost(link: BusLink, hello: HelloPeer, reason: string): void {
+  private lost(connection: BusConnection, hello: HelloPeer, reason: string): void {
     const peer = this.peers.get(hello.identity);
     if (!this.isClosed)
       this.options.env.log.info('the connection to a node has ended', { node: hello.identity, reason });
     if (peer === undefined) return;
-    peer.lost(link, reason);
+    peer.lost(connection, reason);
     if (peer.contact === undefined && !peer.isUp) this.peers.delete(hello.identity);
   }
 
@@ -643,7 +643,7 @@ export class Bus {
     this.meeting.round();
     for (const peer of this.peers.values()) {
       if (peer.isUp) peer.round(nowMs);
-      else if (!peer.roundWithoutLink(nowMs)) this.release(peer);
+      else if (!peer.roundWithoutConnection(nowMs)) this.release(peer);
       else if (!peer.wasCalled && nowMs - peer.sinceMs >= CALL_GRACE_MS) peer.beat();
     }
   }

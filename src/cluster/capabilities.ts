@@ -21,13 +21,15 @@ const FIRST_RELEASE = {
   leases: 'f7e18b6',
   /** Understands the flags on requests at levels below quorum: repl/handoff/parked-writes.ts. */
   'eventual-requests': '9acbb08',
-  /** Serves the requests of a series in order, which 9acbb08 needs for its pipelines: repl/register/owner-codec.ts. */
+  /**
+   * Serves the requests of a series in order, which 9acbb08 needs for its pipelines: repl/register/replica-codec.ts.
+   */
   series: '9acbb08',
   /** Records links and answers OUTCOME: repl/forwarding/outcomes.ts. */
   'write-outcomes': '9acbb08',
-  /** Answers CLIENT_LIST: repl/owner/client-lists.ts. */
+  /** Answers CLIENT_LIST: repl/replica/client-lists.ts. */
   'client-lists': '9acbb08',
-  /** Answers LOST_WRITE: repl/eventual/lost-writes.ts. */
+  /** Answers LOST_WRITE: repl/eventual/conflicts.ts. */
   'lost-writes': '9acbb08',
   /** Refuses writes and stops expiring keys while another member follows a Redis server (REPLICAOF). */
   following: '9acbb08',

@@ -1,7 +1,7 @@
 /** What the loss of data centres means for a topology. All functions are pure. See docs/design/centres.md. */
 
 import type { Member, MemberId } from './member.ts';
-import { hasQuorumWithout, isSafeToShrink, type Owners } from './owners.ts';
+import { hasQuorumWithout, isSafeToShrink, type Replicas } from './replicas.ts';
 import type { Topology } from './topology.ts';
 
 /** The consequences of losing some members at once. */
@@ -19,13 +19,13 @@ export interface Loss {
 export function lossOf(topology: Topology, lost: readonly Member[]): Loss {
   const ids = new Set(lost.map(({ id }) => id));
   const isLost = (id: MemberId): boolean => ids.has(id);
-  const slotsByOwners = new Map<Owners, number>();
-  for (const { owners } of topology.slots) slotsByOwners.set(owners, (slotsByOwners.get(owners) ?? 0) + 1);
+  const slotsByReplicas = new Map<Replicas, number>();
+  for (const { replicas } of topology.slots) slotsByReplicas.set(replicas, (slotsByReplicas.get(replicas) ?? 0) + 1);
   let slotsStopped = 0;
   let slotsAtRisk = 0;
   let slotsWithoutReplica = 0;
   // Incoming replicas do not count, because a move whose incoming replicas are down is cancelled.
-  for (const [{ current }, slots] of slotsByOwners) {
+  for (const [{ current }, slots] of slotsByReplicas) {
     if (hasQuorumWithout(current, isLost)) continue;
     slotsStopped += slots;
     if (current.every(isLost)) slotsWithoutReplica += slots;

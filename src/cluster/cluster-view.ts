@@ -5,7 +5,7 @@
 
 import type { Capability } from './capabilities.ts';
 import type { MemberId } from './member.ts';
-import type { Owners } from './owners.ts';
+import type { Replicas } from './replicas.ts';
 import type { NodeName } from './swim-message.ts';
 import type { Topology } from './topology.ts';
 
@@ -20,7 +20,7 @@ export interface ClusterView {
    * Returns the replicas of a slot, or the voters for the pseudo slot of the topology's own row. It returns the same
    * object as long as they do not change, which ballot-cache.ts relies on. Requires: there is a document.
    */
-  owners(slot: number): Owners;
+  replicas(slot: number): Replicas;
   /**
    * Returns a member's identity. For a member that has been forgotten it returns a name that no node has, so requests
    * to it end as `unsent`.

@@ -124,9 +124,9 @@ class Plan {
     }
   }
 
-  private keep(slot: number, owners: readonly MemberId[]): void {
+  private keep(slot: number, replicas: readonly MemberId[]): void {
     const row = this.table[slot] as MemberId[];
-    for (const id of owners.length > this.shares.n ? this.worthKeeping(owners) : owners) {
+    for (const id of replicas.length > this.shares.n ? this.worthKeeping(replicas) : replicas) {
       const place = this.places.get(id);
       if (place === undefined || row.length === this.shares.n || !this.fits(slot, place)) continue;
       row.push(id);
@@ -138,8 +138,8 @@ class Plan {
    * Orders the replicas of a slot that has too many: the coordinator, and then the least loaded. Lowering the replication
    * factor then copies little or nothing.
    */
-  private worthKeeping(owners: readonly MemberId[]): MemberId[] {
-    const staying = owners.filter((id) => this.places.has(id));
+  private worthKeeping(replicas: readonly MemberId[]): MemberId[] {
+    const staying = replicas.filter((id) => this.places.has(id));
     const others = staying.splice(1).sort((a, b) => fullness(this.placeOf(a)) - fullness(this.placeOf(b)));
     return staying.concat(others);
   }
@@ -160,7 +160,7 @@ class Plan {
   }
 
   private placeOf(id: MemberId): Place {
-    return must(this.places.get(id), 'owners are members with weight');
+    return must(this.places.get(id), 'replicas are members with weight');
   }
 
   *fill(): Steps {
@@ -233,10 +233,10 @@ class Plan {
     let giver: Place | undefined;
     let turn = Number.POSITIVE_INFINITY;
     for (const id of this.table[slot] as MemberId[]) {
-      const owner = this.placeOf(id);
+      const replica = this.placeOf(id);
       const its = must(turns.get(id), 'every member has a position in the order of givers');
-      if (its >= turn || owner.load <= owner.share || !this.fits(slot, place, id)) continue;
-      giver = owner;
+      if (its >= turn || replica.load <= replica.share || !this.fits(slot, place, id)) continue;
+      giver = replica;
       turn = its;
     }
     return giver;

@@ -7,17 +7,17 @@
  * u32  length of what follows the checksum      u32  CRC32C of it
  * --
  * u64  epoch    16 bytes cluster id    u8 replicas    u32 next member number
- * owners of the voters
+ * replicas of the voters
  * u16  members, each: u32 id, 20 bytes identity, u16 port, u16 bus port, f64 weight, texts host, rack, data centre
  * u32  length, then the policies as JSON
- * u16  distinct sets of owners, each: owners
- * 16,384 × { u16 index of the set of owners, u32 epoch − since }
+ * u16  distinct sets of replicas, each: replicas
+ * 16,384 × { u16 index of the set of replicas, u32 epoch − since }
  * version 2 only: u8 features, each: text
  * with the feature lost-centres only: u16 lost members, each: 20 bytes identity, text data centre
  * with the feature steering only: see steering.ts
  * with the feature machines only: for each member: u8 1 and the 20 bytes of its machine, or u8 0
  *
- * owners = u8 current, u8 incoming, then u16 index of the member for each        text = u8 length, UTF-8
+ * replicas = u8 current, u8 incoming, then u16 index of the member for each        text = u8 length, UTF-8
  * ```
  *
  * A document is valid if and only if magic, version, length and checksum fit, nothing is left over, every index is in
@@ -33,7 +33,7 @@ import { readU32, writeU32 } from './big-endian.ts';
 import { ByteReader, ByteWriter, DamagedError } from './byte-cursor.ts';
 import { type Feature, isFeature } from './capabilities.ts';
 import type { Member, MemberId } from './member.ts';
-import type { Owners } from './owners.ts';
+import type { Replicas } from './replicas.ts';
 import type { Policy } from './policy.ts';
 import { SLOT_COUNT } from './slot.ts';
 import { NOT_STEERED, readSteering, readWeight, writeSteering } from './steering.ts';
@@ -54,14 +54,14 @@ export function encodeTopology(topology: Topology): Uint8Array {
   const body = new ByteWriter();
   const indexOf = new Map(topology.members.map((member, index) => [member.id, index]));
   body.u64(topology.epoch).raw(Buffer.from(topology.clusterId, 'hex')).u8(topology.replicas).u32(topology.nextId);
-  writeOwners(body, topology.voters, indexOf);
+  writeReplicas(body, topology.voters, indexOf);
   body.u16(topology.members.length);
   for (const member of topology.members) writeMember(body, member);
   body.block(utf8(JSON.stringify(topology.policies)));
-  const sets = new Map<Owners, number>();
+  const sets = new Map<Replicas, number>();
   const slots = encodeSlots(topology, sets);
   body.u16(sets.size);
-  for (const owners of sets.keys()) writeOwners(body, owners, indexOf);
+  for (const replicas of sets.keys()) writeReplicas(body, replicas, indexOf);
   body.raw(slots);
   const { features } = topology;
   const version = features.length > 0 ? FEATURES_VERSION : PLAIN_VERSION;
@@ -75,17 +75,17 @@ export function encodeTopology(topology: Topology): Uint8Array {
   return new ByteWriter().u32(MAGIC).u16(version).u32(bytes.length).u32(crc32c(bytes)).raw(bytes).finish();
 }
 
-/** Encodes the slots, and numbers their distinct sets of owners in `sets`. */
-function encodeSlots({ slots, epoch }: Topology, sets: Map<Owners, number>): Uint8Array {
+/** Encodes the slots, and numbers their distinct sets of replicas in `sets`. */
+function encodeSlots({ slots, epoch }: Topology, sets: Map<Replicas, number>): Uint8Array {
   const bytes = new Uint8Array(SLOT_BYTES * slots.length);
-  let last: Owners | undefined;
+  let last: Replicas | undefined;
   let index = 0;
   for (let slot = 0; slot < slots.length; slot++) {
-    const { owners, since } = slots[slot] as SlotEntry;
-    if (owners !== last) {
-      last = owners;
-      index = sets.get(owners) ?? sets.size;
-      sets.set(owners, index);
+    const { replicas, since } = slots[slot] as SlotEntry;
+    if (replicas !== last) {
+      last = replicas;
+      index = sets.get(replicas) ?? sets.size;
+      sets.set(replicas, index);
     }
     const at = SLOT_BYTES * slot;
     bytes[at] = index >>> 8;
@@ -166,8 +166,8 @@ function readFeature(body: ByteReader): Feature {
   return name;
 }
 
-/** Slots with the same owners since the same epoch share one entry. */
-function readSlots(bytes: Uint8Array, sets: readonly Owners[], epoch: number): SlotEntry[] {
+/** Slots with the same replicas since the same epoch share one entry. */
+function readSlots(bytes: Uint8Array, sets: readonly Replicas[], epoch: number): SlotEntry[] {
   const slots: SlotEntry[] = [];
   const shared = new Map<number, SlotEntry>();
   /** The last entry for each replica set. Most sets have only one. */
@@ -175,14 +175,14 @@ function readSlots(bytes: Uint8Array, sets: readonly Owners[], epoch: number): S
   for (let at = 0; at < bytes.length; at += SLOT_BYTES) {
     const index = ((bytes[at] as number) << 8) | (bytes[at + 1] as number);
     const age = readU32(bytes, at + 2);
-    const owners = sets[index];
-    if (owners === undefined || age > epoch)
+    const replicas = sets[index];
+    if (replicas === undefined || age > epoch)
       throw new DamagedError('a slot has an unknown replica set or an invalid epoch');
     const since = epoch - age;
     let entry = last[index];
     if (entry === undefined || entry.since !== since) {
       const name = index * 0x1_0000_0000 + age;
-      entry = shared.get(name) ?? { owners, since };
+      entry = shared.get(name) ?? { replicas, since };
       shared.set(name, entry);
       last[index] = entry;
     }
@@ -214,9 +214,9 @@ function readMachine(body: ByteReader, member: Member): Member {
   return body.u8() === 0 ? member : { ...member, machine: Buffer.from(body.raw(IDENTITY_BYTES)).toString('hex') };
 }
 
-function writeOwners(body: ByteWriter, owners: Owners, indexOf: ReadonlyMap<MemberId, number>): void {
-  body.u8(owners.current.length).u8(owners.incoming.length);
-  for (const id of [...owners.current, ...owners.incoming]) body.u16(indexOf.get(id) as number);
+function writeReplicas(body: ByteWriter, replicas: Replicas, indexOf: ReadonlyMap<MemberId, number>): void {
+  body.u8(replicas.current.length).u8(replicas.incoming.length);
+  for (const id of [...replicas.current, ...replicas.incoming]) body.u16(indexOf.get(id) as number);
 }
 
 interface Indexes {
@@ -234,7 +234,7 @@ function readIndexes(body: ByteReader): Indexes {
   return { current, incoming };
 }
 
-function resolve(indexes: Indexes, members: readonly Member[]): Owners {
+function resolve(indexes: Indexes, members: readonly Member[]): Replicas {
   const idAt = (index: number): MemberId => {
     const member = members[index];
     if (member === undefined) throw new DamagedError('a replica or voter is not a member');

@@ -11,7 +11,7 @@
  * - Voters change by one member at a time, so any majority of the old voters intersects any majority of the new ones.
  *   The exception is `lose-members`, which all surviving voters must accept (docs/design/centres.md).
  *
- * Documents are immutable. A slot whose replicas do not change keeps its `Owners` object, and a document in which
+ * Documents are immutable. A slot whose replicas do not change keeps its `Replicas` object, and a document in which
  * no slot changes keeps the array `slots`.
  */
 
@@ -20,19 +20,19 @@ import type { Feature } from './capabilities.ts';
 import { machineOf } from './machines.ts';
 import type { Member, MemberId } from './member.ts';
 import {
-  distinctOwners,
+  distinctReplicas,
   hasQuorumWithout,
   isSafeToShrink,
   sameList,
   sameMembers,
-  sameOwners,
-  type Owners,
-} from './owners.ts';
+  sameReplicas,
+  type Replicas,
+} from './replicas.ts';
 import { planTable, planTableInSteps, type SlotTable, type Steps } from './placement.ts';
 import type { Policy } from './policy.ts';
 import { rackName } from './share.ts';
 import { SLOT_COUNT } from './slot.ts';
-import { changedRuns, type SlotEntry } from './slot-runs.ts';
+import { changedStretches, type SlotEntry } from './slot-stretches.ts';
 import { layoutText, NOT_STEERED, positionOf, type Steering } from './steering.ts';
 
 /** Far more than any intended cluster. The limit bounds the memory that a document from a peer can use. */
@@ -60,7 +60,7 @@ export interface Topology {
   readonly members: readonly Member[];
   /** The next new member's number. */
   readonly nextId: MemberId;
-  readonly voters: Owners;
+  readonly voters: Replicas;
   readonly policies: readonly Policy[];
   /** The stored formats that are switched on. Every member supports them, and none is ever removed. */
   readonly features: readonly Feature[];
@@ -101,15 +101,15 @@ export type TopologyChange =
 
 /** Returns the first document of a cluster, in which the founder owns every slot and is the only voter. */
 export function foundTopology(clusterId: string, founder: Omit<Member, 'id'>, replicas: number): Topology {
-  const owners: Owners = { current: [1], incoming: [] };
-  const entry: SlotEntry = { owners, since: 1 };
+  const founders: Replicas = { current: [1], incoming: [] };
+  const entry: SlotEntry = { replicas: founders, since: 1 };
   return {
     clusterId,
     epoch: 1,
     replicas,
     members: [{ ...founder, id: 1 }],
     nextId: SECOND_ID,
-    voters: owners,
+    voters: founders,
     policies: [],
     features: [],
     lost: [],
@@ -165,9 +165,9 @@ function apply(topology: Topology, change: TopologyChange): Topology {
     case 'start-moves':
       return { ...topology, slots: startMoves(topology, change.moves) };
     case 'finish-moves':
-      return { ...topology, slots: endMoves(topology, change.slots, (owners) => owners.incoming) };
+      return { ...topology, slots: endMoves(topology, change.slots, (replicas) => replicas.incoming) };
     case 'cancel-moves':
-      return { ...topology, slots: endMoves(topology, change.slots, (owners) => owners.current) };
+      return { ...topology, slots: endMoves(topology, change.slots, (replicas) => replicas.current) };
     case 'start-voters': {
       const { current, incoming } = topology.voters;
       assert(incoming.length === 0, 'no voter change is in progress');
@@ -208,14 +208,14 @@ function loseMembers(topology: Topology, ids: readonly MemberId[]): Topology {
   assert(heirs.length > 0, 'a survivor has a weight');
   const entries = new Map<string, SlotEntry>();
   const slots = topology.slots.map((entry, slot) => {
-    if (!distinctOwners(entry.owners).some(isLost)) return entry;
-    const left = replicasAfterLoss(entry.owners, isLost);
+    if (!distinctReplicas(entry.replicas).some(isLost)) return entry;
+    const left = replicasAfterLoss(entry.replicas, isLost);
     const current = left.length > 0 ? left : [(heirs[slot % heirs.length] as Member).id];
-    const next = entries.get(current.join()) ?? { owners: { current, incoming: [] }, since: topology.epoch };
+    const next = entries.get(current.join()) ?? { replicas: { current, incoming: [] }, since: topology.epoch };
     entries.set(current.join(), next);
     return next;
   });
-  const owning = new Set([...entries.values()].flatMap(({ owners }) => owners.current));
+  const owning = new Set([...entries.values()].flatMap(({ replicas }) => replicas.current));
   const members = topology.members
     .filter(({ id }) => !isLost(id) || owning.has(id))
     .map((member) => (isLost(member.id) ? { ...member, weight: 0 } : member));
@@ -231,7 +231,7 @@ function loseMembers(topology: Topology, ids: readonly MemberId[]): Topology {
  * Returns the surviving replicas of a slot, whose move is cancelled. If the slot still has a quorum, but its survivors
  * alone could miss a write, the set stays as it is and an ordinary move replaces the lost replicas.
  */
-function replicasAfterLoss({ current, incoming }: Owners, isLost: (id: MemberId) => boolean): readonly MemberId[] {
+function replicasAfterLoss({ current, incoming }: Replicas, isLost: (id: MemberId) => boolean): readonly MemberId[] {
   if (hasQuorumWithout(current, isLost) && !isSafeToShrink(current, isLost)) return current;
   return (current.every(isLost) ? incoming : current).filter((id) => !isLost(id));
 }
@@ -240,12 +240,12 @@ function replicasAfterLoss({ current, incoming }: Owners, isLost: (id: MemberId)
 function startMoves(topology: Topology, moves: readonly Move[]): SlotEntry[] {
   assert(!topology.steering.isPaused, 'no move starts while rebalancing is paused');
   const slots = [...topology.slots];
-  const shared = new Map<string, Owners>();
+  const shared = new Map<string, Replicas>();
   let last: { readonly entry: SlotEntry; readonly to: readonly MemberId[]; readonly moved: SlotEntry } | undefined;
   for (const { slot, to } of moves) {
     const entry = slots[slot];
     assert(
-      entry !== undefined && entry.owners.incoming.length === 0,
+      entry !== undefined && entry.replicas.incoming.length === 0,
       'a slot that starts to move is not moving already',
     );
     // Most slots move like the one before them.
@@ -253,12 +253,12 @@ function startMoves(topology: Topology, moves: readonly Move[]): SlotEntry[] {
       slots[slot] = last.moved;
       continue;
     }
-    const current = entry.owners.current;
+    const current = entry.replicas.current;
     const reorders = sameMembers(current, to);
     const name = `${reorders ? '' : current.join()}>${to.join()}`;
-    const owners = shared.get(name) ?? (reorders ? { current: to, incoming: [] } : { current, incoming: to });
-    shared.set(name, owners);
-    last = { entry, to, moved: { owners, since: reorders ? entry.since : topology.epoch } };
+    const replicas = shared.get(name) ?? (reorders ? { current: to, incoming: [] } : { current, incoming: to });
+    shared.set(name, replicas);
+    last = { entry, to, moved: { replicas, since: reorders ? entry.since : topology.epoch } };
     slots[slot] = last.moved;
   }
   return slots;
@@ -267,20 +267,20 @@ function startMoves(topology: Topology, moves: readonly Move[]): SlotEntry[] {
 function endMoves(
   topology: Topology,
   ended: readonly number[],
-  ownersAfter: (owners: Owners) => readonly MemberId[],
+  replicasAfter: (replicas: Replicas) => readonly MemberId[],
 ): SlotEntry[] {
   const slots = [...topology.slots];
   const shared = new Map<string, SlotEntry>();
-  const after = new Map<Owners, SlotEntry>();
+  const after = new Map<Replicas, SlotEntry>();
   for (const slot of ended) {
     const entry = slots[slot];
-    assert(entry !== undefined && entry.owners.incoming.length > 0, 'a slot whose move ends is moving');
-    let next = after.get(entry.owners);
+    assert(entry !== undefined && entry.replicas.incoming.length > 0, 'a slot whose move ends is moving');
+    let next = after.get(entry.replicas);
     if (next === undefined) {
-      const current = ownersAfter(entry.owners);
-      next = shared.get(current.join()) ?? { owners: { current, incoming: [] }, since: topology.epoch };
+      const current = replicasAfter(entry.replicas);
+      next = shared.get(current.join()) ?? { replicas: { current, incoming: [] }, since: topology.epoch };
       shared.set(current.join(), next);
-      after.set(entry.owners, next);
+      after.set(entry.replicas, next);
     }
     slots[slot] = next;
   }
@@ -289,7 +289,7 @@ function endMoves(
 
 /** Returns the replicas that each slot will have once the current moves are done. */
 export function tableOf(topology: Topology): SlotTable {
-  return topology.slots.map(({ owners }) => (owners.incoming.length > 0 ? owners.incoming : owners.current));
+  return topology.slots.map(({ replicas }) => (replicas.incoming.length > 0 ? replicas.incoming : replicas.current));
 }
 
 /** Returns the moves that give each member its share. Slots that are already moving are left alone. */
@@ -304,8 +304,8 @@ export function* planMovesInSteps(topology: Topology): Steps<Move[]> {
 function movesTo(table: SlotTable, topology: Topology): Move[] {
   const moves: Move[] = [];
   for (const [slot, to] of table.entries()) {
-    const { owners } = topology.slots[slot] as SlotEntry;
-    if (owners.incoming.length === 0 && !sameList(owners.current, to)) moves.push({ slot, to });
+    const { replicas } = topology.slots[slot] as SlotEntry;
+    if (replicas.incoming.length === 0 && !sameList(replicas.current, to)) moves.push({ slot, to });
   }
   return moves;
 }
@@ -356,21 +356,21 @@ export function planVoters(
   return missing === undefined ? undefined : { kind: 'start-voters', to: [...current, missing] };
 }
 
-/** Whether a request for `slot` made in `epoch` is addressed to the owners in this document. */
+/** Whether a request for `slot` made in `epoch` is addressed to the replicas in this document. */
 export function isCurrent(topology: Topology, slot: number, epoch: number): boolean {
   // The first test nearly always decides, which saves a cache miss on the slot's entry.
   return epoch >= topology.epoch || epoch >= (topology.slots[slot] as SlotEntry).since;
 }
 
-/** Returns the decoded document `next`, reusing the `Owners` objects of `previous` where nothing has changed. */
+/** Returns the decoded document `next`, reusing the `Replicas` objects of `previous` where nothing has changed. */
 export function adoptTopology(previous: Topology | undefined, next: Topology): Topology {
   if (previous === undefined) return next;
-  const changed = changedRuns(next.slots, previous.slots).filter(
-    ({ entry, before }) => entry.since !== before.since || !sameOwners(entry.owners, before.owners),
+  const changed = changedStretches(next.slots, previous.slots).filter(
+    ({ entry, before }) => entry.since !== before.since || !sameReplicas(entry.replicas, before.replicas),
   );
   const slots = changed.length === 0 ? undefined : [...previous.slots];
   for (const { from, end, entry } of changed) slots?.fill(entry, from, end);
-  const voters = sameOwners(previous.voters, next.voters) ? previous.voters : next.voters;
+  const voters = sameReplicas(previous.voters, next.voters) ? previous.voters : next.voters;
   return { ...next, slots: slots ?? previous.slots, voters };
 }
 
@@ -389,27 +389,27 @@ export function checkTopology(topology: Topology): void {
   const ids = new Set(members.map((member) => member.id));
   assert(ids.size === members.length && members.every((member) => member.id < topology.nextId), 'members are distinct');
   assert(new Set(members.map((member) => member.identity)).size === members.length, 'identities are distinct');
-  checkOwners(topology.voters, ids);
-  const checked = new Set<Owners>();
+  checkReplicas(topology.voters, ids);
+  const checked = new Set<Replicas>();
   let last: SlotEntry | undefined;
   for (const entry of slots) {
     if (entry === last) continue;
     last = entry;
     assert(entry.since <= topology.epoch, 'no slot changed after the epoch of the document');
-    if (checked.has(entry.owners)) continue;
-    checked.add(entry.owners);
-    checkOwners(entry.owners, ids);
+    if (checked.has(entry.replicas)) continue;
+    checked.add(entry.replicas);
+    checkReplicas(entry.replicas, ids);
   }
   assert(slots.length === SLOT_COUNT, 'the document lists every slot');
 }
 
-function checkOwners(owners: Owners, members: ReadonlySet<MemberId>): void {
-  assert(owners.current.length > 0, 'each slot has a replica and there is a voter');
-  for (const ids of [owners.current, owners.incoming]) {
+function checkReplicas(replicas: Replicas, members: ReadonlySet<MemberId>): void {
+  assert(replicas.current.length > 0, 'each slot has a replica and there is a voter');
+  for (const ids of [replicas.current, replicas.incoming]) {
     for (let i = 0; i < ids.length; i++) {
       const id = ids[i] as MemberId;
-      assert(ids.indexOf(id) === i, 'the owners of a slot are distinct');
-      assert(members.has(id), 'owners and voters are members');
+      assert(ids.indexOf(id) === i, 'the replicas of a slot are distinct');
+      assert(members.has(id), 'replicas and voters are members');
     }
   }
 }

@@ -238,7 +238,7 @@ export interface CommandRow {
    */
   readonly isLong?: (view: View, args: Args) => boolean;
   /** `run` may throw `LongChange` if there is much to change. */
-  readonly takesTurns?: boolean;
+  readonly spansTicks?: boolean;
 }
 
 /** A row of the table with its handler; `C`: what that may use. */

@@ -87,8 +87,8 @@ export function levelOfExec(level: string): string {
   return `ERR the consistency level of a transaction is set on EXEC: use KV.WITH ${level} EXEC`;
 }
 
-export function tooManyOwners(level: string, owners: number): string {
-  return `ERR level '${level}' asks for more replicas than the ${owners} that the key has; nothing was done`;
+export function tooManyReplicas(level: string, replicas: number): string {
+  return `ERR level '${level}' asks for more replicas than the ${replicas} that the key has; nothing was done`;
 }
 
 /** The change was made, but is not known to have reached as many replicas as the level asks for. */

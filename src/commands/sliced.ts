@@ -1,6 +1,6 @@
 /** Work in slices, so that long work does not block the event loop: see `runSliced` of command.ts. */
 
-import { turnEnd, type Timers } from '../env/env.ts';
+import { tickEnd, type Timers } from '../env/env.ts';
 import { Miss } from '../keyspace/rows/miss.ts';
 import { budget } from '../util/budget.ts';
 
@@ -28,14 +28,14 @@ export function inOneGo<T>(slices: Sliced<T>): T {
  * Runs the slices that follow one which has yielded `wait`, letting other commands run in between. May reject with
  * `OutOfMemory`.
  */
-export async function overTurns<T>(
+export async function overTicks<T>(
   slices: Sliced<T>,
   wait: Promise<void> | undefined,
-  timers: Pick<Timers, 'atTurnEnd'>,
+  timers: Pick<Timers, 'atTickEnd'>,
 ): Promise<T> {
   try {
     for (let awaited = wait, count = 1; ; count++) {
-      await (awaited ?? turnEnd(timers));
+      await (awaited ?? tickEnd(timers));
       budget.begin();
       if (count % CHECK_SLICES === 0) budget.check();
       const step = slices.next();

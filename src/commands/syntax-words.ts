@@ -15,7 +15,7 @@ export const FIELDS = '(FIELDS numfields:i field...)';
 export const SYNC = '[ASYNC|SYNC]';
 export const TRIM = '(MAXLEN|MINID) [=|~] threshold [LIMIT count:i]';
 export const LEVEL: string = LEVEL_NAMES.join('|').toUpperCase();
-export const OWNERS = '[R owners:i] [W owners:i]';
+export const REPLICAS = '[R owners:i] [W owners:i]';
 export const SEARCH_SHAPE = `(FROMMEMBER member|(FROMLONLAT longitude:d latitude:d)) ({BYRADIUS radius:d ${UNIT}}|{BYBOX width:d height:d ${UNIT}}) ${ORDER} ${COUNT_ANY}`;
 
 /** Name and syntax of a command, from both in one: for builders of rows. */

@@ -45,7 +45,7 @@ const EVERY_FIELD: Readonly<Record<keyof Command, undefined>> = {
   tellsMisses: undefined,
   events: undefined,
   isLong: undefined,
-  takesTurns: undefined,
+  spansTicks: undefined,
   run: undefined,
   runSliced: undefined,
   blocks: undefined,

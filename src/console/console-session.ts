@@ -5,7 +5,7 @@
 
 import { bytesOf } from '../util/bytes.ts';
 import { whenDurable } from '../engine/store.ts';
-import { turnEnd } from '../env/env.ts';
+import { tickEnd } from '../env/env.ts';
 import { Args } from '../commands/args.ts';
 import { ErrorReply, type Reply } from '../commands/reply.ts';
 import type { Client } from '../run/client.ts';
@@ -116,7 +116,7 @@ export class ConsoleSession {
         values.push(this.durable(value, dispatcher.sequenceToAwait()));
       }
       if (clock.monotonicUs() - sliceStartUs < SLICE_US) continue;
-      await turnEnd(timers);
+      await tickEnd(timers);
       sliceStartUs = clock.monotonicUs();
     }
     return Promise.all(values);

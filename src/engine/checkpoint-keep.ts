@@ -11,11 +11,11 @@
  */
 
 import { dirname } from 'node:path';
-import { turnEnd, type Disk, type Log, type Timers } from '../env/env.ts';
+import { tickEnd, type Disk, type Log, type Timers } from '../env/env.ts';
 import type { Store } from './store.ts';
 
 /** Files removed in one tick; each may take the file system a millisecond. */
-const UNLINKS_A_TURN = 2;
+const UNLINKS_A_TICK = 2;
 
 const HALF_DONE = '.tmp';
 
@@ -121,8 +121,8 @@ export class CheckpointKeep {
   async #empty(path: string): Promise<void> {
     const { disk, timers } = this.#options;
     for (const [i, name] of disk.list(path).entries()) {
-      if (i % UNLINKS_A_TURN === UNLINKS_A_TURN - 1) {
-        await turnEnd(timers);
+      if (i % UNLINKS_A_TICK === UNLINKS_A_TICK - 1) {
+        await tickEnd(timers);
       }
       disk.unlink(`${path}/${name}`);
     }

@@ -6,13 +6,13 @@
  * leaves a directory without a manifest, which does not open as a store.
  */
 
-import { turnEnd, type Disk, type Timers } from '../env/env.ts';
+import { tickEnd, type Disk, type Timers } from '../env/env.ts';
 import type { ManifestState, ManifestStore } from './manifest/manifest.ts';
 import { tablePath } from './table/format.ts';
 import type { Version } from './manifest/version.ts';
 
 /** Links made in one tick; each may take the file system some 50 microseconds. */
-const LINKS_A_TURN = 32;
+const LINKS_A_TICK = 32;
 
 export type CheckpointOptions = {
   readonly disk: Disk;
@@ -31,7 +31,7 @@ export async function writeCheckpoint(options: CheckpointOptions): Promise<void>
   disk.makeDirectory(target);
   const placed = version.placed();
   for (const [i, { table }] of placed.entries()) {
-    if (i % LINKS_A_TURN === LINKS_A_TURN - 1) await turnEnd(timers);
+    if (i % LINKS_A_TICK === LINKS_A_TICK - 1) await tickEnd(timers);
     disk.link(tablePath(directory, table.number), tablePath(target, table.number));
   }
   disk.syncDirectory(target);

@@ -324,7 +324,7 @@ export class Engine implements Store {
     this.#userBytes += batch.byteLength;
     if (!this.#turnEndAsked) {
       this.#turnEndAsked = true;
-      this.#env.timers.atTurnEnd(this.#turnEnd);
+      this.#env.timers.atTickEnd(this.#turnEnd);
     }
     return this.lastSequence;
   }

@@ -19,12 +19,12 @@ export interface Timers {
   after(delayMs: number, callback: () => void): Timer;
   every(intervalMs: number, callback: () => void): Timer;
   /** Runs the callback after the events that are ready now, at the end of this tick (setImmediate). */
-  atTurnEnd(callback: () => void): void;
+  atTickEnd(callback: () => void): void;
 }
 
 /** Resolves at the end of this tick. */
-export function turnEnd(timers: Pick<Timers, 'atTurnEnd'>): Promise<void> {
-  return new Promise((resolve) => timers.atTurnEnd(resolve));
+export function tickEnd(timers: Pick<Timers, 'atTickEnd'>): Promise<void> {
+  return new Promise((resolve) => timers.atTickEnd(resolve));
 }
 
 export function sleep(timers: Pick<Timers, 'after'>, ms: number): Promise<void> {

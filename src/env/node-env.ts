@@ -19,7 +19,7 @@ class NodeClock implements Clock {
 }
 
 /**
- * One setImmediate serves all `atTurnEnd` callbacks of a tick; callbacks that they add run in the next tick. A callback
+ * One setImmediate serves all `atTickEnd` callbacks of a tick; callbacks that they add run in the next tick. A callback
  * that throws ends the process, so the others need not run.
  */
 class NodeTimers implements Timers {
@@ -40,7 +40,7 @@ class NodeTimers implements Timers {
     return { cancel: () => clearInterval(interval) };
   }
 
-  atTurnEnd(callback: () => void): void {
+  atTickEnd(callback: () => void): void {
     if (this.#atEnd.push(callback) === 1) setImmediate(this.#runAtEnd);
   }
 }

@@ -17,13 +17,13 @@ import type { CentreFacts, CentreId } from '../keyspace/rows/centre.ts';
 
 const FORMAT = 1;
 
-/** A point in the history of a centre (history.ts). `run` identifies the process that advanced the count. */
+/** A point in the history of a centre (history.ts). `incarnation` identifies the process that advanced the count. */
 export interface Beat {
-  readonly run: number;
+  readonly incarnation: number;
   readonly count: number;
 }
 
-export const NO_BEAT: Beat = { run: 0, count: 0 };
+export const NO_BEAT: Beat = { incarnation: 0, count: 0 };
 
 export interface Peer {
   readonly id: CentreId;
@@ -140,12 +140,12 @@ export function readTexts(reader: ByteReader): string[] {
   return readList(reader, () => reader.name());
 }
 
-export function writeBeat(writer: ByteWriter, { run, count }: Beat): ByteWriter {
-  return writer.u32(run).u64(count);
+export function writeBeat(writer: ByteWriter, { incarnation, count }: Beat): ByteWriter {
+  return writer.u32(incarnation).u64(count);
 }
 
 export function readBeat(reader: ByteReader): Beat {
-  return { run: reader.u32(), count: reader.u64() };
+  return { incarnation: reader.u32(), count: reader.u64() };
 }
 
 export function encodeRecord(record: CentreRecord): Uint8Array {

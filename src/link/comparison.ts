@@ -9,13 +9,13 @@
 
 import { ByteWriter } from '../cluster/byte-cursor.ts';
 import { SLOT_COUNT } from '../cluster/slot.ts';
-import { messageOf, monotonicMs, sleep, turnEnd } from '../env/env.ts';
+import { messageOf, monotonicMs, sleep, tickEnd } from '../env/env.ts';
 import { hasCuts, linkHeaderOf } from '../keyspace/linked/link-header.ts';
-import { isLinkable } from '../keyspace/linked/linking.ts';
+import { isLinkable } from '../keyspace/linked/linked-keys.ts';
 import type { CentreId } from '../keyspace/rows/centre.ts';
 import type { Head } from '../keyspace/rows/head.ts';
 import type { RowName } from '../keyspace/rows/row-name.ts';
-import { LEAVES, RowHasher } from '../repl/owner/hash-trees.ts';
+import { LEAVES, RowHasher } from '../repl/replica/hash-trees.ts';
 import { latin1 } from '../util/bytes.ts';
 import type { Channel } from './channel.ts';
 import type { LinkDeps } from './link-deps.ts';
@@ -191,10 +191,10 @@ export class Comparison {
 
   /** Returns undefined for a row that is not linked. */
   private digestOf({ kind }: Pass, key: Uint8Array, head: Head): number | undefined {
-    const { linking } = this.deps.server.keyspace;
+    const { linkedKeys } = this.deps.server.keyspace;
     const header = linkHeaderOf(head);
     // A key that was written before its policy has no digest yet. Marking it converts it.
-    if (header === undefined) return linking.covers(key, key.length) && isLinkable(head) ? ALWAYS : undefined;
+    if (header === undefined) return linkedKeys.covers(key, key.length) && isLinkable(head) ? ALWAYS : undefined;
     // The digest of a collection that is being converted covers only a part of it.
     if (header.adoptedAt !== 0) return ALWAYS;
     // Digests leave out cuts. If a cut reached only this centre, a third one could meanwhile send the entry to a peer
@@ -235,7 +235,7 @@ export class Comparison {
       const marked = await Promise.all(some.map(({ row }) => this.deps.rows.mark(row, this.peer)));
       if (marked.includes(false)) throw new Error('a row could not be marked as unsent');
       this.markedRows += some.length;
-      await turnEnd(this.deps.server.env.timers);
+      await tickEnd(this.deps.server.env.timers);
     }
   }
 

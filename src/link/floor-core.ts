@@ -1,6 +1,6 @@
 /**
- * The proof of the floor, as pure functions from a centre's record to its next record. rounds.ts gathers the evidence.
- * See docs/design/links.md.
+ * The proof of the floor, as pure functions from a centre's record to its next record. watermark-poll.ts gathers the
+ * evidence. See docs/design/links.md.
  *
  * The metadata of a deletion (a *cut*) may be removed once no centre can send the deleted entry again. No step relies on
  * elapsed time. Each of these stamps follows the previous one:

@@ -27,7 +27,7 @@ export class Greetings {
   }
 
   get policies(): string {
-    return linkedPolicies(this.server.keyspace.linking.policies);
+    return linkedPolicies(this.server.keyspace.linkedKeys.policies);
   }
 
   /** `local` is this node's end of the connection. */

@@ -10,16 +10,19 @@
 import { type Beat, type CentreRecord, NO_BEAT } from './centre-record.ts';
 
 /** A peer that has been away for more runs than this can no longer tell whether the centre was restored. */
-const MAX_RUNS = 64;
+const MAX_INCARNATIONS = 64;
 
 export function lastBeat({ history }: CentreRecord): Beat {
   return history.at(-1) ?? NO_BEAT;
 }
 
-export function withBeat(record: CentreRecord, run: number): CentreRecord {
+export function withBeat(record: CentreRecord, incarnation: number): CentreRecord {
   const last = lastBeat(record);
-  const earlier = record.history.slice(last.run === run ? 0 : 1 - MAX_RUNS, last.run === run ? -1 : undefined);
-  return { ...record, history: [...earlier, { run, count: last.count + 1 }] };
+  const earlier = record.history.slice(
+    last.incarnation === incarnation ? 0 : 1 - MAX_INCARNATIONS,
+    last.incarnation === incarnation ? -1 : undefined,
+  );
+  return { ...record, history: [...earlier, { incarnation, count: last.count + 1 }] };
 }
 
 export function laterBeat(a: Beat, b: Beat): Beat {
@@ -28,7 +31,7 @@ export function laterBeat(a: Beat, b: Beat): Beat {
 
 /** Whether a centre with this record has lost a beat that it once told a peer. */
 export function hasLost({ history }: CentreRecord, told: Beat): boolean {
-  const isTooOld = history.length === MAX_RUNS && told.count < (history[0] as Beat).count;
+  const isTooOld = history.length === MAX_INCARNATIONS && told.count < (history[0] as Beat).count;
   if (told.count === 0 || isTooOld) return false;
-  return !history.some(({ run, count }) => run === told.run && count >= told.count);
+  return !history.some(({ incarnation, count }) => incarnation === told.incarnation && count >= told.count);
 }

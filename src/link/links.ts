@@ -35,7 +35,7 @@ import { PeerLink } from './peer-link.ts';
 import { Receiver } from './receiver.ts';
 import { RECORD_ROW, type RecordChange, RecordStore } from './record-store.ts';
 import { forget } from './roster.ts';
-import { Rounds } from './rounds.ts';
+import { WatermarkPoll } from './watermark-poll.ts';
 import type { Site } from './site.ts';
 import { answerHere, encodeDifferences, readQuestion } from './trees.ts';
 import { UnsentRows } from './unsent-rows.ts';
@@ -74,7 +74,7 @@ export class Links implements LinkControl {
   readonly receiver: Receiver;
   readonly writes: WriteRules;
   private readonly deps: LinkDeps;
-  private readonly rounds: Rounds;
+  private readonly poll: WatermarkPoll;
   private readonly peers = new Map<CentreId, PeerLink>();
   private timer: Timer | undefined = undefined;
   private ticking: Promise<void> | undefined = undefined;
@@ -105,10 +105,10 @@ export class Links implements LinkControl {
     };
     this.receiver = new Receiver(this.deps);
     this.writes = new WriteRules(this.deps, this.peers);
-    this.rounds = new Rounds({
+    this.poll = new WatermarkPoll({
       ...this.deps,
       hlc,
-      run: () => this.run,
+      incarnation: () => this.incarnation,
       stateOf: (peer) => this.peers.get(peer)?.connection.state ?? 'starting',
       hasCompared: (peer, generation) => this.peers.get(peer)?.comparison.hasCompared(generation) === true,
     });
@@ -203,7 +203,7 @@ export class Links implements LinkControl {
     const value = request.block();
     this.deps.records.adopt(value);
     if (kind === nodeRequest.STATUS) return encodeShares(this.shares());
-    const report = await this.rounds.report(decodeRecord(value), request.u64(), request.u64());
+    const report = await this.poll.report(decodeRecord(value), request.u64(), request.u64());
     return report && encodeReport(report);
   }
 
@@ -268,7 +268,7 @@ export class Links implements LinkControl {
     return this.deps.records.known !== undefined || this.deps.server.keyspace.features.isOn('linked');
   }
 
-  private get run(): number {
+  private get incarnation(): number {
     return (this.runId ??= Buffer.from(this.deps.server.env.random.bytes(4)).readUint32BE());
   }
 
@@ -306,10 +306,10 @@ export class Links implements LinkControl {
     if (isOutdated) this.changedMs = this.nowMs();
     const record = await (isOutdated ? records.refresh() : records.load());
     const isDue = this.nowMs() - this.roundMs >= ROUND_MS;
-    const isStarting = record.progress.settled < record.progress.generation && this.rounds.haveAllAnswered;
+    const isStarting = record.progress.settled < record.progress.generation && this.poll.haveAllAnswered;
     if ((isDue || isStarting) && site.coordinatorOf(slotOfRow(RECORD_ROW)) === site.self && !this.isStopped) {
       this.roundMs = this.nowMs();
-      await this.rounds.lead(record);
+      await this.poll.lead(record);
     }
     for (const id of record.forgotten) if (!this.isStopped) await this.clearMarks(id);
     this.lastFailure = '';
@@ -330,7 +330,7 @@ export class Links implements LinkControl {
     if (this.nowMs() - this.beatMs >= BUSY_BEAT_MS) {
       this.beatMs = this.nowMs();
       await records.change((record) => {
-        const next = withBeat(record, this.run);
+        const next = withBeat(record, this.incarnation);
         return { ...next, durableBeat: lastBeat(next) };
       });
     }

@@ -8,7 +8,7 @@
 import { CommandError } from '../commands/errors.ts';
 import { NOT_JOINED } from '../commands/errors-cluster.ts';
 import { featureError } from '../commands/features.ts';
-import { overTurns } from '../commands/sliced.ts';
+import { overTicks } from '../commands/sliced.ts';
 import { syncStore } from '../engine/store.ts';
 import { SYSTEM_DATABASE } from '../keyspace/rows/row-key.ts';
 import { rowNameOf } from '../keyspace/rows/row-namer.ts';
@@ -113,7 +113,7 @@ export class RecordStore {
       keyspace.commit(view);
       return after;
     };
-    const value = await overTurns(untilLoaded(attempt), Promise.resolve(), env.timers);
+    const value = await overTicks(untilLoaded(attempt), Promise.resolve(), env.timers);
     await syncStore(keyspace.store);
     return value;
   }

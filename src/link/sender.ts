@@ -12,7 +12,7 @@
  */
 
 import { EngineError } from '../engine/engine-error.ts';
-import { DiskError, type Timer, turnEnd } from '../env/env.ts';
+import { DiskError, type Timer, tickEnd } from '../env/env.ts';
 import { WHOLE } from '../keyspace/linked/link-header.ts';
 import { readUnsentKey } from '../keyspace/linked/link-index.ts';
 import type { CentreId } from '../keyspace/rows/centre.ts';
@@ -162,7 +162,7 @@ export class Sender {
         const isFull = rows.length === this.batchRows;
         await this.start(channel, rows);
         if (!isFull && this.scan === undefined) break;
-        await turnEnd(this.deps.server.env.timers);
+        await tickEnd(this.deps.server.env.timers);
       }
     } finally {
       this.isPumping = false;

@@ -1,7 +1,7 @@
 /**
  * The questions by which two centres find the linked rows in which they differ, and their answers. The trees have the
- * shape of those between replicas (repl/owner/hash-trees.ts), but hash a row's entries instead of its ballot. They are
- * built by a scan when a comparison needs them, so writes pay nothing for them.
+ * shape of those between replicas (repl/replica/hash-trees.ts), but hash a row's entries instead of its ballot. They
+ * are built by a scan when a comparison needs them, so writes pay nothing for them.
  *
  * ```
  * question  a list of items: u8 1 | u16 slot | the asker's leaves, as u32 words
@@ -18,8 +18,8 @@ import { Head, readHead } from '../keyspace/rows/head.ts';
 import { readNow } from '../keyspace/rows/read-now.ts';
 import { databaseOfHead } from '../keyspace/rows/row-key.ts';
 import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
-import { LEAVES, RowHasher, SLOT_WORDS } from '../repl/owner/hash-trees.ts';
-import { type RowVisitor, visitRows } from '../repl/owner/slot-walk.ts';
+import { LEAVES, RowHasher, SLOT_WORDS } from '../repl/replica/hash-trees.ts';
+import { type RowVisitor, visitRows } from '../repl/replica/slot-walk.ts';
 import { bytesOf } from '../util/bytes.ts';
 import { readList, writeList } from './centre-record.ts';
 import type { LinkDeps } from './link-deps.ts';

@@ -7,7 +7,7 @@
 
 import { SLOT_COUNT } from '../cluster/slot.ts';
 import { lookup, type Store } from '../engine/store.ts';
-import { type Timers, turnEnd } from '../env/env.ts';
+import { type Timers, tickEnd } from '../env/env.ts';
 import { keyAfter } from '../keyspace/cells/elements.ts';
 import { readUnsentKey, type UnsentListener, unsentKey } from '../keyspace/linked/link-index.ts';
 import type { CentreId } from '../keyspace/rows/centre.ts';
@@ -61,7 +61,7 @@ export class UnsentRows {
       for (let step = cursor.next(), seen = 1; step !== lookup.ABSENT; step = cursor.next(), seen++) {
         if (step === lookup.MISS) await cursor.load();
         else this.add(cursor.key, 1);
-        if (seen % COUNTED_PER_TICK === 0) await turnEnd(this.timers);
+        if (seen % COUNTED_PER_TICK === 0) await tickEnd(this.timers);
       }
     } finally {
       cursor.close();
@@ -118,7 +118,7 @@ export class UnsentRows {
       for (const entry of entries) if (!(await this.dropIfStale(entry))) return readUnsentKey(entry).since;
       if (entries.length < OLDEST_PAGE) return Infinity;
       after = entries.at(-1);
-      await turnEnd(this.timers);
+      await tickEnd(this.timers);
     }
   }
 

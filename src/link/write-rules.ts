@@ -53,7 +53,7 @@ export class WriteRules implements LinkedWrites {
     const awaited: RowName[] = [];
     for (const key of queuedKeys(client, command, args)) {
       const head = headKey(keyspace.physicalDatabase(client.database), key);
-      if (!keyspace.linking.covers(head, head.length)) continue;
+      if (!keyspace.linkedKeys.covers(head, head.length)) continue;
       if (this.tooFarBehind !== undefined) return this.tooFarBehind;
       if (this.levelOf(client, key) === EACH) awaited.push(latin1(head));
     }
@@ -64,12 +64,12 @@ export class WriteRules implements LinkedWrites {
   private mayBeAtEach({ cluster: { named } }: Client): boolean {
     const { config, keyspace } = this.deps.server;
     if (named !== undefined) return named.name === EACH;
-    return config.get('default-level') === EACH || keyspace.linking.policies.some(({ level }) => level === EACH);
+    return config.get('default-level') === EACH || keyspace.linkedKeys.policies.some(({ level }) => level === EACH);
   }
 
   private levelOf({ cluster: { named } }: Client, key: Uint8Array): string {
     const { config, keyspace } = this.deps.server;
-    return named?.name ?? policyOf(keyspace.linking.policies, latin1(key))?.level ?? config.get('default-level');
+    return named?.name ?? policyOf(keyspace.linkedKeys.policies, latin1(key))?.level ?? config.get('default-level');
   }
 
   private obstacle(): ErrorReply | undefined {

@@ -4,7 +4,7 @@
  */
 
 import { EngineError } from '../engine/engine-error.ts';
-import { turnEnd, type Timer } from '../env/env.ts';
+import { tickEnd, type Timer } from '../env/env.ts';
 import type { Server } from '../run/server-state.ts';
 import type { Hlc } from '../keyspace/versions/hlc.ts';
 
@@ -119,7 +119,7 @@ class Ticker implements Background {
       const mayBeMoreCuts = await this.server.linkedRows.sweeper.sweep();
       if (!mayBeMore && !mayBeMoreFields && !mayBeMoreCuts && !(await keyspace.collectGarbage())) return;
       if (clock.monotonicUs() - startUs > SWEEP_BUDGET_US) return;
-      await turnEnd(timers);
+      await tickEnd(timers);
     }
   }
 }

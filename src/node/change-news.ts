@@ -41,7 +41,7 @@ export class ChangeNews {
       get self() {
         return keeper.self;
       },
-      owners: (slot) => keeper.owners(slot),
+      replicas: (slot) => keeper.replicas(slot),
       nameOf: (id) => keeper.nameOf(id),
       nowMs,
       tell,

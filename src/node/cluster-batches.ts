@@ -8,7 +8,7 @@ import { decodeCommit } from '../repl/batch/batch-message.ts';
 import { BatchProposer } from '../repl/batch/batch-proposer.ts';
 import { BatchReplica } from '../repl/batch/batch-replica.ts';
 import type { RowInterest } from '../repl/feeds/row-interest.ts';
-import type { ClusterRun } from '../run/cluster/cluster-run.ts';
+import type { ClusterRunner } from '../run/cluster/cluster-runner.ts';
 import { readEvents } from '../run/cluster/pipeline/batch-events.ts';
 import { EMPTY } from '../util/bytes.ts';
 import type { MemberCalls } from './cluster-calls.ts';
@@ -16,12 +16,12 @@ import type { ClusterRows, NodeStorage } from './cluster-rows.ts';
 
 export function newBatches(
   { env, identity }: NodeStorage,
-  { owner, coordinator, outcomes, repair }: ClusterRows,
+  { replica, coordinator, outcomes, repair }: ClusterRows,
   { view, bus, interest }: { view: ClusterView; bus: Bus; interest: RowInterest },
 ): BatchProposer {
-  const replica = new BatchReplica({
+  const batchReplica = new BatchReplica({
     timers: env.timers,
-    owner,
+    replica,
     hlc: identity.hlc,
     isWriting: (row) => coordinator.isWriting(row),
     awaitsLease: (slot) => coordinator.leases?.keeps(slot) === true,
@@ -32,13 +32,13 @@ export function newBatches(
     view,
     bus,
     coordinator,
-    replica,
-    links: outcomes.links,
+    replica: batchReplica,
+    edges: outcomes.edges,
     giveUp: (target, slot) => repair.suspect(target, [slot]),
   });
 }
 
-export function serveBatches(calls: MemberCalls, { deps: { replica } }: BatchProposer, run: ClusterRun): void {
+export function serveBatches(calls: MemberCalls, { deps: { replica } }: BatchProposer, run: ClusterRunner): void {
   calls.serve(busMethod.CLAIM, ({ message }, answer) => replica.serve(message.payload, message.epoch, answer));
   calls.serve(busMethod.COMMIT, ({ message }, answer) => replica.commit(decodeCommit(message.payload), answer));
   calls.serve(busMethod.EVALUATE, ({ message }, answer) => void run.evaluate(message.payload).then(answer));

@@ -23,9 +23,9 @@ export class BulkEnds {
 
   constructor(options: BulkEndsOptions) {
     const { env, engine: store, state, identity, server, keeper, rows } = options;
-    const { owner, repair } = rows;
+    const { replica, repair } = rows;
     this.options = options;
-    const shared = { env, store, owner, trees: repair.trees, know: (slot: number) => repair.know(slot) };
+    const shared = { env, store, replica, trees: repair.trees, know: (slot: number) => repair.know(slot) };
     this.source = new BulkSource({ ...shared, state, view: keeper, newId: () => identity.hlc.next(), ask: this.ask });
     this.target = new BulkTarget({ ...shared, keyspace: server.keyspace });
   }

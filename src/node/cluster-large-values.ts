@@ -11,9 +11,9 @@ import { slotOfRow } from '../keyspace/rows/row-name.ts';
 import { isLockedState, lockOfState } from '../keyspace/state/row-state.ts';
 import { equalVersions } from '../keyspace/versions/version.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
-import type { Owner } from '../repl/owner/owner.ts';
-import type { RowCopies } from '../repl/owner/row-copies.ts';
-import { Uploads } from '../repl/owner/uploads.ts';
+import type { Replica } from '../repl/replica/replica.ts';
+import type { RowCopies } from '../repl/replica/row-copies.ts';
+import { Uploads } from '../repl/replica/uploads.ts';
 import { PHASE_TIMEOUT_MS } from '../repl/register/register-limits.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import { RemoteStreams } from '../run/cluster/remote-streams.ts';
@@ -34,7 +34,7 @@ const PATIENCE_MS = 600_000;
 
 /** The parts that are created after the uploads, and are used only later. */
 interface LaterParts {
-  readonly owner: Owner;
+  readonly replica: Replica;
   readonly coordinator: Coordinator;
 }
 
@@ -51,7 +51,7 @@ export function newUploads({ env, store, keyspace, calls }: UploadsDeps, parts: 
     env,
     store,
     keyspace,
-    votesOn: (slot, epoch) => parts.owner.votesOn(slot, epoch),
+    votesOn: (slot, epoch) => parts.replica.votesOn(slot, epoch),
     isUnlocked: (row, id) =>
       new Promise((resolve) => {
         const { coordinator } = parts;
@@ -98,7 +98,7 @@ interface TransferParts extends LaterParts {
 /** Creates what a transaction needs to upload and fetch values. */
 export function newTransfers(
   { env, calls, keeper }: SendingDeps,
-  { owner, coordinator, uploads, copies }: TransferParts,
+  { replica, coordinator, uploads, copies }: TransferParts,
 ): TransferDeps {
   return {
     env,
@@ -118,7 +118,7 @@ export function newTransfers(
       const slot = slotOfRow(row);
       // A replica that is not behind gets the transaction's lock in a moment. And a node that is deleting slots which
       // it does not own might delete a copy too.
-      const waits = owner.isThere(slot) ? !copies.isBehind(slot) : owner.slotsToDrop > 0;
+      const waits = replica.isThere(slot) ? !copies.isBehind(slot) : replica.slotsToDrop > 0;
       const { rowsCopied } = copies.counts;
       await (waits ? sleep(env.timers, COPY_WAIT_MS) : copies.bring(row, version));
       return !waits && copies.counts.rowsCopied > rowsCopied;

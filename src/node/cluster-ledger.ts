@@ -1,4 +1,4 @@
-/** Connects the search for lost writes (repl/eventual/lost-writes.ts) to the bus. */
+/** Connects the search for lost writes (repl/eventual/conflicts.ts) to the bus. */
 
 import { copyOf } from '../util/bytes.ts';
 import type { Bus } from '../cluster/bus.ts';
@@ -7,11 +7,11 @@ import { priority } from '../cluster/frame.ts';
 import type { Env } from '../env/env.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
 import type { Ledger } from '../repl/eventual/ledger.ts';
-import { LostWrites } from '../repl/eventual/lost-writes.ts';
+import { Conflicts } from '../repl/eventual/conflicts.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import type { MemberCalls } from './cluster-calls.ts';
 
-interface LostWritesDeps {
+interface ConflictsDeps {
   readonly env: Env;
   readonly bus: Bus;
   readonly keeper: TopologyKeeper;
@@ -20,9 +20,9 @@ interface LostWritesDeps {
   readonly ledger: Ledger;
 }
 
-export function newLostWrites({ env, bus, keeper, calls, coordinator, ledger }: LostWritesDeps): LostWrites {
+export function newLostWrites({ env, bus, keeper, calls, coordinator, ledger }: ConflictsDeps): Conflicts {
   const method = busMethod.LOST_WRITE;
-  const lost = new LostWrites({
+  const lost = new Conflicts({
     view: keeper,
     actor: coordinator.actor,
     ledger,

@@ -6,7 +6,7 @@
 import { centreNames, centreText, criticalCentres } from '../cluster/centres.ts';
 import type { Membership } from '../cluster/membership.ts';
 import type { Known, MemberStatus, NodeName } from '../cluster/swim-message.ts';
-import { isAnyMoving } from '../cluster/slot-runs.ts';
+import { isAnyMoving } from '../cluster/slot-stretches.ts';
 import type { Topology } from '../cluster/topology.ts';
 import type { Env, Timer } from '../env/env.ts';
 import { busAddress, type TopologyKeeper } from '../repl/topology/topology-keeper.ts';

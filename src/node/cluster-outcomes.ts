@@ -31,8 +31,8 @@ export function newOutcomes({ env, bus, keeper, calls, identity, state }: Outcom
       }),
     tell: (to, payload) => calls.tell(keeper.nameOf(to), method, payload),
   });
-  state.listen(outcomes.links);
-  bus.beforeEachFlush(() => outcomes.links.flush());
+  state.listen(outcomes.edges);
+  bus.beforeEachFlush(() => outcomes.edges.flush());
   calls.serve(method, ({ message }, answer) => answer(outcomes.answer(message.payload)));
   calls.hear(method, (payload) => outcomes.hear(payload));
   return outcomes;

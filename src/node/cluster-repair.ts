@@ -14,26 +14,26 @@ import type { Ledger } from '../repl/eventual/ledger.ts';
 import type { AskMember } from '../repl/reads/row-lists.ts';
 import { AntiEntropy } from '../repl/repair/anti-entropy.ts';
 import { encodeOwed, OwedRows } from '../repl/repair/owed-rows.ts';
-import type { SlotRange } from '../repl/owner/slot-list.ts';
-import { ownsAll } from '../repl/owner/owner-endpoint.ts';
+import type { SlotRange } from '../repl/replica/slot-list.ts';
+import { ownsAll } from '../repl/replica/replica-endpoint.ts';
 import { DamagedTables } from '../repl/recovery/damaged-tables.ts';
 import { GoneRows } from '../repl/purge/gone-rows.ts';
 import { decodePurgeRequest, encodeFloors, Purge } from '../repl/purge/purge.ts';
 import { PurgeSteps } from '../repl/purge/purge-steps.ts';
 import { SharedFlush } from '../repl/purge/shared-flush.ts';
-import { SlotFloors } from '../repl/purge/slot-floors.ts';
-import { visitRows } from '../repl/owner/slot-walk.ts';
+import { PurgeWatermarks } from '../repl/purge/purge-watermarks.ts';
+import { visitRows } from '../repl/replica/slot-walk.ts';
 import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
 import type { Version } from '../keyspace/versions/version.ts';
 import { LateHints } from '../repl/handoff/late-hints.ts';
-import { HashTrees } from '../repl/owner/hash-trees.ts';
+import { HashTrees } from '../repl/replica/hash-trees.ts';
 import { RowDeficit } from '../repl/repair/row-deficit.ts';
 import { decodeTreeRequest, encodeTreeRequest, TreeAnswers, type TreeRequest } from '../repl/repair/tree-answers.ts';
 import { TreeBuilder } from '../repl/repair/tree-builder.ts';
 import type { RepairControl, RepairReport } from '../repl/repair/repair-control.ts';
 import { RANGE_SLOTS } from '../repl/repair/range-table.ts';
 import { WeakWrites } from '../repl/purge/weak-writes.ts';
-import type { Owner } from '../repl/owner/owner.ts';
+import type { Replica } from '../repl/replica/replica.ts';
 import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 
@@ -47,7 +47,7 @@ export interface NodeRepairOptions {
   readonly calls: MemberCalls;
   readonly coordinator: Coordinator;
   readonly hints: Hints;
-  readonly owner: Owner;
+  readonly replica: Replica;
   readonly state: KeyspaceState;
   readonly ask: AskMember;
   readonly ledger: Ledger;
@@ -69,7 +69,7 @@ export class NodeRepair implements RepairControl {
   readonly trees: HashTrees;
   private readonly treeAnswers: TreeAnswers;
   private readonly builder: TreeBuilder;
-  private readonly floors: SlotFloors;
+  private readonly floors: PurgeWatermarks;
   private readonly gone: GoneRows;
   readonly weakWrites: WeakWrites;
   readonly purge: Purge;
@@ -79,7 +79,7 @@ export class NodeRepair implements RepairControl {
   readonly late: LateHints;
 
   constructor(options: NodeRepairOptions) {
-    const { env, engine, keeper, coordinator, hints, owner, state, ask } = options;
+    const { env, engine, keeper, coordinator, hints, replica, state, ask } = options;
     this.options = options;
     const versionAt = (at: MemberId, row: RowName, told: (version: Version | undefined) => void): void =>
       coordinator.deliver(at, { kind: 'read', row, digest: true }, priority.REPAIR, (answer) =>
@@ -90,7 +90,7 @@ export class NodeRepair implements RepairControl {
       view: keeper,
       values: engine,
       ask,
-      askTrees: (owner, request) => this.askTrees(owner, request),
+      askTrees: (replica, request) => this.askTrees(replica, request),
       versionAt,
       writeNoOp: (row, done) => coordinator.repairByNoOpWrite(row, done),
       hintsBetween: (member) => Math.max(hints.count(member), this.owed.of(member)),
@@ -116,10 +116,10 @@ export class NodeRepair implements RepairControl {
     const walk = { store: engine, state, timers: env.timers };
     const writeDelayMs = (): number => engine.writeDelayMs;
     this.treeAnswers = new TreeAnswers({ trees, walk });
-    const isThere = (slot: number): boolean => owner.isThere(slot);
+    const isThere = (slot: number): boolean => replica.isThere(slot);
     this.builder = new TreeBuilder({ env, view: keeper, walk, trees, isThere, writeDelayMs });
     state.listen(trees);
-    const isFilling = (slot: number): boolean => owner.isFilling(slot);
+    const isFilling = (slot: number): boolean => replica.isFilling(slot);
     const flushes = (this.flushes = new SharedFlush({ env, store: engine }));
     this.gone = new GoneRows({
       env,
@@ -130,11 +130,11 @@ export class NodeRepair implements RepairControl {
       endLock: (row, lock) => coordinator.endLock?.(row, lock),
       flush: () => flushes.flush(),
     });
-    this.floors = new SlotFloors({ inForce: state.floors, values: engine });
+    this.floors = new PurgeWatermarks({ inForce: state.floors, values: engine });
     this.purgeSteps = new PurgeSteps({
       env,
       view: keeper,
-      owner,
+      replica,
       floors: this.floors,
       trees,
       gone: this.gone,
@@ -170,7 +170,7 @@ export class NodeRepair implements RepairControl {
       store: engine,
       state,
       view: keeper,
-      owner,
+      replica,
       lost: (slots) => options.lost(slots),
       regained: () => options.regained(),
       lostHints: () => this.entropy.suspectAll(),
@@ -249,14 +249,14 @@ export class NodeRepair implements RepairControl {
 
   /** Resolves to undefined if this node does not serve the slots in this epoch, or cannot read them. */
   private async answerTrees(request: TreeRequest, epoch: number): Promise<Uint8Array | undefined> {
-    const { engine, keeper, owner } = this.options;
+    const { engine, keeper, replica } = this.options;
     const slots = request.kind === 'rows' ? [{ from: request.slot, end: request.slot + 1 }] : request.slots;
-    const isOurs = (): boolean => ownsAll(owner, keeper.topology, slots, epoch);
+    const isOurs = (): boolean => ownsAll(replica, keeper.topology, slots, epoch);
     if (!isOurs()) return undefined;
     const sequence = engine.lastSequence;
     try {
       const told = await this.treeAnswers.answer(request);
-      await new Promise<void>((resolve) => owner.whenDurable(sequence, resolve));
+      await new Promise<void>((resolve) => replica.whenDurable(sequence, resolve));
       return isOurs() ? told : undefined;
     } catch (error) {
       if (!(error instanceof EngineError)) throw error;
@@ -279,7 +279,7 @@ export class NodeRepair implements RepairControl {
 
   /** Builds the slot's Merkle tree now, if it is missing. Also resolves if the tree cannot be built. */
   async know(slot: number): Promise<void> {
-    if (!this.trees.isKnown(slot) && this.options.owner.isThere(slot)) await this.builder.build(slot);
+    if (!this.trees.isKnown(slot) && this.options.replica.isThere(slot)) await this.builder.build(slot);
   }
 
   /** Schedules a comparison for a member that may have missed writes in these slots. */

@@ -1,14 +1,14 @@
 /** Connects the restore of a backup to the replica, and to the parts that keep copies of system rows. */
 
 import type { ClusterView } from '../cluster/cluster-view.ts';
-import type { Owner } from '../repl/owner/owner.ts';
+import type { Replica } from '../repl/replica/replica.ts';
 import type { SystemRows } from '../run/cluster/system/system-rows.ts';
 import { NodeRestore } from '../run/restore/node-restore.ts';
 import type { NodeStorage } from './cluster-rows.ts';
 
 export function connectRestore(
   { env, engine, identity, server }: NodeStorage,
-  { view, owner, systemRows }: { view: ClusterView; owner: Owner; systemRows: SystemRows },
+  { view, replica, systemRows }: { view: ClusterView; replica: Replica; systemRows: SystemRows },
 ): void {
   const { keyspace } = server;
   const reload = async (): Promise<boolean> => {
@@ -20,5 +20,5 @@ export function connectRestore(
     server.links?.forgetRecord();
     return true;
   };
-  server.restore = new NodeRestore({ env, keyspace, hlc: identity.hlc, values: engine, view, owner, reload });
+  server.restore = new NodeRestore({ env, keyspace, hlc: identity.hlc, values: engine, view, replica, reload });
 }

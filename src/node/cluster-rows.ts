@@ -8,7 +8,7 @@ import { busMethod, METHOD_FAILED } from '../cluster/bus-method.ts';
 import { priority } from '../cluster/frame.ts';
 import type { Bus } from '../cluster/bus.ts';
 import type { MemberId } from '../cluster/member.ts';
-import { distinctOwners } from '../cluster/owners.ts';
+import { distinctReplicas } from '../cluster/replicas.ts';
 import type { Config } from '../config/config.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { Env } from '../env/env.ts';
@@ -17,18 +17,18 @@ import { Coordinator } from '../repl/coordinator/coordinator.ts';
 import { Forwarder } from '../repl/forwarding/forward.ts';
 import { Hints } from '../repl/handoff/hints.ts';
 import { Ledger } from '../repl/eventual/ledger.ts';
-import { type Deliver, LevelRun } from '../repl/eventual/level-run.ts';
-import type { LostWrites } from '../repl/eventual/lost-writes.ts';
+import { type Deliver, LevelRunner } from '../repl/eventual/level-runner.ts';
+import type { Conflicts } from '../repl/eventual/conflicts.ts';
 import type { KeepHint } from '../repl/coordinator/missed-writes.ts';
-import { NewOwners } from '../repl/eventual/new-owners.ts';
+import { NewReplicas } from '../repl/eventual/new-replicas.ts';
 import { ParkedWrites } from '../repl/handoff/parked-writes.ts';
 import type { Outcomes } from '../repl/forwarding/outcomes.ts';
-import { answerClientList } from '../repl/owner/client-lists.ts';
-import { ClusterExpiry } from '../repl/owner/cluster-expiry.ts';
-import { Owner } from '../repl/owner/owner.ts';
-import { OwnerEndpoint } from '../repl/owner/owner-endpoint.ts';
+import { answerClientList } from '../repl/replica/client-lists.ts';
+import { ClusterExpiry } from '../repl/replica/cluster-expiry.ts';
+import { Replica } from '../repl/replica/replica.ts';
+import { ReplicaEndpoint } from '../repl/replica/replica-endpoint.ts';
 import type { RollCall } from '../repl/recovery/roll-call.ts';
-import { RowCopies } from '../repl/owner/row-copies.ts';
+import { RowCopies } from '../repl/replica/row-copies.ts';
 import { SlotRecovery } from '../repl/recovery/slot-recovery.ts';
 import { isJournalRow, slotOfRow } from '../keyspace/rows/row-name.ts';
 import { ceilingVersion, type Version } from '../keyspace/versions/version.ts';
@@ -41,15 +41,15 @@ import { newOutcomes } from './cluster-outcomes.ts';
 import { NodeRepair } from './cluster-repair.ts';
 import { newLeaving } from './cluster-leaving.ts';
 import type { Leaving } from '../repl/topology/leaving.ts';
-import { newPendingRun, newPendingWrites } from './cluster-siblings.ts';
+import { newPendingRunner, newPendingWrites } from './cluster-siblings.ts';
 import type { PendingWrites } from '../repl/handoff/pending-writes.ts';
-import type { PendingRun } from '../run/cluster/pending-run.ts';
+import type { PendingRunner } from '../run/cluster/pending-run.ts';
 import { newRemoteStreams, newTransfers, newUploads } from './cluster-large-values.ts';
 import type { RemoteStreams } from '../run/cluster/remote-streams.ts';
-import type { Uploads } from '../repl/owner/uploads.ts';
+import type { Uploads } from '../repl/replica/uploads.ts';
 import type { TransferDeps } from '../run/cluster/value-transfers.ts';
 import type { Identity } from './identity.ts';
-import { RunCheck } from './run-check.ts';
+import { RollbackCheck } from './rollback-check.ts';
 
 /** The parts that every node has, whether or not it is in a cluster. */
 export interface NodeStorage {
@@ -86,8 +86,8 @@ export class ClusterRows {
   readonly transfers: TransferDeps;
   readonly streams: RemoteStreams;
   readonly copies: RowCopies;
-  readonly owner: Owner;
-  readonly runs: RunCheck;
+  readonly replica: Replica;
+  readonly runs: RollbackCheck;
   readonly rollCall: RollCall;
   readonly recovery: SlotRecovery;
   readonly hints: Hints;
@@ -95,24 +95,24 @@ export class ClusterRows {
   readonly repair: NodeRepair;
   readonly parked: ParkedWrites;
   /** Answers the requests of other coordinators. */
-  readonly endpoint: OwnerEndpoint;
+  readonly endpoint: ReplicaEndpoint;
   readonly expiry: ClusterExpiry;
-  readonly levelRun: LevelRun;
+  readonly levelRunner: LevelRunner;
   readonly pending: PendingWrites;
-  readonly pendingRun: PendingRun;
+  readonly pendingRunner: PendingRunner;
   readonly leaving: Leaving;
   readonly forwarder: Forwarder;
   private readonly options: ClusterRowsOptions;
   private readonly ledger = new Ledger();
   readonly outcomes: Outcomes;
-  private readonly lostWrites: LostWrites;
+  private readonly lostWrites: Conflicts;
 
   constructor(options: ClusterRowsOptions) {
     this.options = options;
     this.uploads = newUploads({ ...options, store: options.engine, keyspace: options.server.keyspace }, this);
     this.copies = this.newCopies();
-    this.owner = this.newOwner();
-    this.runs = new RunCheck({ ...options, owner: this.owner });
+    this.replica = this.newReplica();
+    this.runs = new RollbackCheck({ ...options, replica: this.replica });
     this.rollCall = this.runs.rollCall;
     this.recovery = this.newRecovery();
     this.hints = this.newHints();
@@ -127,10 +127,10 @@ export class ClusterRows {
     this.endpoint = this.newEndpoint();
     this.serveClientLists();
     this.expiry = this.newExpiry();
-    this.levelRun = this.newLevelRun();
+    this.levelRunner = this.newLevelRunner();
     this.leaving = newLeaving(options, this);
     this.pending = newPendingWrites(options, this);
-    this.pendingRun = newPendingRun(options, this);
+    this.pendingRunner = newPendingRunner(options, this);
     options.bus.onHealth((name, healthy) => {
       if (!healthy) return;
       // The peer may have coordinated rows of this node in the meantime.
@@ -151,7 +151,7 @@ export class ClusterRows {
       store: engine,
       memory: keyspace.cells,
       limit: () => config.get('cluster-copy-threshold'),
-      sources: (row) => distinctOwners(keeper.owners(slotOfRow(row))).filter((id) => id !== keeper.self),
+      sources: (row) => distinctReplicas(keeper.replicas(slotOfRow(row))).filter((id) => id !== keeper.self),
       ask: (to, request, answered) => this.ask(to, request, answered),
       cellsAhead: (row, version) => keyspace.cellsAhead(row, version),
       endCellsAhead: (ahead) => keyspace.endCellsAhead(ahead),
@@ -162,9 +162,9 @@ export class ClusterRows {
     return copies;
   }
 
-  private newOwner(): Owner {
+  private newReplica(): Replica {
     const { env, engine, feed, identity, keeper, mayHaveLostWrites, promisedBefore, server, state } = this.options;
-    return new Owner({
+    return new Replica({
       env,
       store: engine,
       state,
@@ -185,7 +185,7 @@ export class ClusterRows {
     return new SlotRecovery({
       env,
       view: keeper,
-      owner: this.owner,
+      replica: this.replica,
       promisedBefore,
       hasLostRecords,
       isExcused: (member) => this.runs.isExcused(member),
@@ -198,15 +198,15 @@ export class ClusterRows {
 
   private newParked(): ParkedWrites {
     const { env, identity, keeper } = this.options;
-    const { owner, hints, keepHint } = this;
-    return new ParkedWrites({ timers: env.timers, view: keeper, clock: identity.hlc, owner, hints, keepHint });
+    const { replica, hints, keepHint } = this;
+    return new ParkedWrites({ timers: env.timers, view: keeper, clock: identity.hlc, replica, hints, keepHint });
   }
 
-  private newEndpoint(): OwnerEndpoint {
+  private newEndpoint(): ReplicaEndpoint {
     const { env, engine, keeper, state } = this.options;
-    return new OwnerEndpoint({
+    return new ReplicaEndpoint({
       env,
-      owner: this.owner,
+      replica: this.replica,
       parked: this.parked,
       store: engine,
       state,
@@ -225,11 +225,11 @@ export class ClusterRows {
   }
 
   /** Answers a request about whole slots. Rejects with a `DamagedError` or an `EngineError`. */
-  private answerHere(method: number, payload: Uint8Array, epoch: number): ReturnType<OwnerEndpoint['answerSelf']> {
-    const { endpoint, owner } = this;
+  private answerHere(method: number, payload: Uint8Array, epoch: number): ReturnType<ReplicaEndpoint['answerSelf']> {
+    const { endpoint, replica } = this;
     if (method !== busMethod.CLIENT_LIST) return endpoint.answerSelf(method, payload, epoch);
     const answer = (plain: number, request: Uint8Array) => endpoint.answerSelf(plain, request, epoch);
-    return answerClientList({ owner, locked: this.options.state.locked, trees: this.repair.trees, answer }, payload);
+    return answerClientList({ replica, locked: this.options.state.locked, trees: this.repair.trees, answer }, payload);
   }
 
   /** Creates the sweeper of expired replicated rows. */
@@ -264,23 +264,23 @@ export class ClusterRows {
       env,
       view: keeper,
       bus,
-      owner: this.owner,
+      replica: this.replica,
       hlc: identity.hlc,
       actor: identity.actor,
       takesDirect: (member) =>
         config.get('cluster-direct-changes') && keeper.isHealthy(member) && keeper.supports(member, 'fast-path'),
-      links: this.outcomes.links,
+      edges: this.outcomes.edges,
       keepHint: this.keepHint,
       giveUp: (target, slot) => this.repair.suspect(target, [slot]),
       copies: this.copies,
     });
   }
 
-  private newLevelRun(): LevelRun {
+  private newLevelRunner(): LevelRunner {
     const { coordinator } = this;
     const { engine, env, identity, keeper } = this.options;
-    const newOwners = new NewOwners({ view: keeper, nowMs: () => coordinator.nowMs() });
-    return new LevelRun({
+    const newReplicas = new NewReplicas({ view: keeper, nowMs: () => coordinator.nowMs() });
+    return new LevelRunner({
       env,
       view: keeper,
       coordinator,
@@ -288,10 +288,10 @@ export class ClusterRows {
       actor: identity.actor,
       ledger: this.ledger,
       onWrite: () => this.repair.weakWrites.announce(),
-      hasNewOwner: (slot) => newOwners.has(slot),
+      hasNewReplica: (slot) => newReplicas.has(slot),
       deliver: this.newEventualDelivery(),
       keepHint: this.keepHint,
-      whenKept: (run) => this.owner.whenDurable(engine.lastSequence, run),
+      whenKept: (run) => this.replica.whenDurable(engine.lastSequence, run),
       centreOf: (id) => keeper.topology?.members.find((member) => member.id === id)?.dataCentre ?? '',
     });
   }
@@ -315,7 +315,7 @@ export class ClusterRows {
       env,
       view: keeper,
       bus,
-      owner: this.owner,
+      replica: this.replica,
       mayCoordinate: (slot) => this.coordinator.mayCoordinate(slot),
       outcomes: this.outcomes,
     });
@@ -328,7 +328,7 @@ export class ClusterRows {
     return new Hints({
       env,
       store: engine,
-      write: (batch) => this.owner.remembered.writeLocalRecords(batch),
+      write: (batch) => this.replica.remembered.writeLocalRecords(batch),
       view: keeper,
       send: (to, request, answered) => {
         const isWeak = this.hints.looseVersion(to, request.row) !== undefined;
@@ -355,7 +355,7 @@ export class ClusterRows {
 
   private newRepair(): NodeRepair {
     const { calls, engine, env, identity, keeper, server, state } = this.options;
-    const { coordinator, hints, owner } = this;
+    const { coordinator, hints, replica } = this;
     const ask: ClusterRows['ask'] = (to, request, answered) => this.ask(to, request, answered);
     return new NodeRepair({
       env,
@@ -364,14 +364,14 @@ export class ClusterRows {
       calls,
       coordinator,
       hints,
-      owner,
+      replica,
       state,
       ask,
       ledger: this.ledger,
       hasPendingWrites: (floor, slots) => this.pending.holdsBack(floor, slots),
       epochOf: (name) => this.options.epochOf(name),
       lost: (slots) => {
-        owner.recall.markRecovering(slots);
+        replica.recall.markRecovering(slots);
         this.recovery.lost(slots, ceilingVersion(identity.hlc.newest));
         void this.recovery.run();
         server.backups.mayLackWrites = true;

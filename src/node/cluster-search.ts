@@ -5,25 +5,25 @@ import type { ClusterView } from '../cluster/cluster-view.ts';
 import { priority } from '../cluster/frame.ts';
 import { monotonicMs } from '../env/env.ts';
 import type { LockedRows } from '../keyspace/rows/locked-rows.ts';
-import type { Owner } from '../repl/owner/owner.ts';
-import type { ClusterRun } from '../run/cluster/cluster-run.ts';
+import type { Replica } from '../repl/replica/replica.ts';
+import type { ClusterRunner } from '../run/cluster/cluster-runner.ts';
 import { CatalogRegister } from '../run/cluster/search/catalog-register.ts';
 import { ClusterSource, type ClusterSourceDeps } from '../run/cluster/search/cluster-source.ts';
 import { ReplicaSearch } from '../run/cluster/search/replica-search.ts';
 import type { MemberCalls } from './cluster-calls.ts';
 
 export interface ClusterSearchOptions {
-  readonly run: ClusterRun;
+  readonly run: ClusterRunner;
   readonly view: ClusterView;
   readonly calls: MemberCalls;
-  readonly owner: Owner;
+  readonly replica: Replica;
   readonly locked: LockedRows;
 }
 
-export function connectSearch({ run, view, calls, owner, locked }: ClusterSearchOptions): void {
+export function connectSearch({ run, view, calls, replica, locked }: ClusterSearchOptions): void {
   const { server, reader, levels } = run;
   const { env, keyspace, search, config } = server;
-  const own = new ReplicaSearch({ server, view, owner, locked });
+  const own = new ReplicaSearch({ server, view, replica, locked });
   calls.serve(busMethod.SEARCH, own.serve);
   const deps: ClusterSourceDeps = {
     env,

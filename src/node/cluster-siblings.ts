@@ -5,14 +5,14 @@ import type { Engine } from '../engine/engine.ts';
 import type { Env } from '../env/env.ts';
 import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
-import type { LevelRun } from '../repl/eventual/level-run.ts';
-import type { Owner } from '../repl/owner/owner.ts';
+import type { LevelRunner } from '../repl/eventual/level-runner.ts';
+import type { Replica } from '../repl/replica/replica.ts';
 import { PendingWrites } from '../repl/handoff/pending-writes.ts';
 import { hasHealthyMajority } from '../repl/register/quorum.ts';
 import type { Leaving } from '../repl/topology/leaving.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import { PendingDelivery } from '../run/cluster/pending-delivery.ts';
-import { PendingRun } from '../run/cluster/pending-run.ts';
+import { PendingRunner } from '../run/cluster/pending-run.ts';
 import { standInFor } from '../run/no-connection.ts';
 import type { Server } from '../run/server-state.ts';
 import { must } from '../util/assert.ts';
@@ -28,9 +28,9 @@ interface SiblingOptions {
 
 /** The parts of the node's replication that pending writes use. */
 interface Parts {
-  readonly owner: Owner;
+  readonly replica: Replica;
   readonly coordinator: Coordinator;
-  readonly levelRun: LevelRun;
+  readonly levelRunner: LevelRunner;
   readonly repair: NodeRepair;
   readonly pending: PendingWrites;
   readonly leaving: Leaving;
@@ -40,7 +40,7 @@ export function newPendingWrites({ env, engine, server, keeper }: SiblingOptions
   const delivery = new PendingDelivery({
     env,
     coordinator: rows.coordinator,
-    ledger: rows.levelRun.ledger,
+    ledger: rows.levelRunner.ledger,
     deliveredUpTo: (slot) => rows.repair.late.deliveredUpTo(slot),
     // SWAPDB is refused in a cluster, so the physical database is the logical one.
     newClient: (database) => standInFor(server, { isResp3: false, database }),
@@ -50,7 +50,7 @@ export function newPendingWrites({ env, engine, server, keeper }: SiblingOptions
   return new PendingWrites({
     env,
     store: engine,
-    write: (batch) => rows.owner.remembered.writeLocalRecords(batch),
+    write: (batch) => rows.replica.remembered.writeLocalRecords(batch),
     hasMajority: (row) => hasMajority(keeper, row),
     isLeaving: () => rows.leaving.isOn,
     onWrite: () => rows.repair.weakWrites.announce(),
@@ -61,13 +61,13 @@ export function newPendingWrites({ env, engine, server, keeper }: SiblingOptions
   });
 }
 
-export function newPendingRun({ env, server, keeper, bus }: SiblingOptions, rows: Parts): PendingRun {
+export function newPendingRunner({ env, server, keeper, bus }: SiblingOptions, rows: Parts): PendingRunner {
   const isEarlier = (identity: string): boolean => bus.lastCapabilitiesOf(identity)?.has('sibling-merges') === false;
-  return new PendingRun({
+  return new PendingRunner({
     timers: env.timers,
     view: keeper,
     features: server.keyspace.features,
-    levelRun: rows.levelRun,
+    levelRunner: rows.levelRunner,
     writes: rows.pending,
     hasMajority: (row) => hasMajority(keeper, row),
     hasEarlierRelease: () => keeper.topology?.members.some(({ identity }) => isEarlier(identity)) === true,

@@ -3,7 +3,7 @@
  *
  * ```
  * joining, rebalancer ─ plan ─▶ register ─▶ voters, this node's among them ─▶ keeper: the document in force
- *                  └─ moves ─▶ owners of the slot
+ *                  └─ moves ─▶ replicas of the slot
  * ```
  */
 
@@ -83,7 +83,7 @@ export class ClusterTopology {
       env,
       keeper,
       coordinator: rows.coordinator,
-      owner: rows.owner,
+      replica: rows.replica,
       repair: rows.repair,
       ask: this.bulk.ask,
       copied: (slot, bytes) => progress.copied(slot, bytes),
@@ -95,7 +95,7 @@ export class ClusterTopology {
       store: engine,
       state: options.state,
       view: keeper,
-      owner: rows.owner,
+      replica: rows.replica,
       ask: (to, request, answered) => rows.ask(to, request, answered),
     });
     const measure = (): Promise<Float64Array> => this.sizes.measure();

@@ -13,7 +13,7 @@ import { aboutOf, Membership } from '../cluster/membership.ts';
 import { ClusterWaits } from '../run/blocking/cluster-waits.ts';
 import type { ClusterDeps } from '../run/cluster/cluster-deps.ts';
 import { ClusterFacade } from '../run/cluster/layout/cluster-facade.ts';
-import { ClusterRun } from '../run/cluster/cluster-run.ts';
+import { ClusterRunner } from '../run/cluster/cluster-runner.ts';
 import { SoleReplica } from '../run/cluster/sole-replica.ts';
 import { SharedFollowing } from '../run/cluster/system/shared-following.ts';
 import type { Dispatcher } from '../run/dispatch.ts';
@@ -22,7 +22,7 @@ import { answerCursor, askForCursor } from '../run/cluster/scans/scan-cursors.ts
 import type { Config } from '../config/config.ts';
 import { formatHostPort } from '../config/cluster-options.ts';
 import { must } from '../util/assert.ts';
-import { sleep, type Timer, type TlsIdentity, turnEnd } from '../env/env.ts';
+import { sleep, type Timer, type TlsIdentity, tickEnd } from '../env/env.ts';
 import { busPortOf, checkBinding, entryOf, seedsOf, secretOf } from './cluster-config.ts';
 import { ChangeNews } from './change-news.ts';
 import { MemberCalls } from './cluster-calls.ts';
@@ -45,8 +45,8 @@ import { listenOnAll } from './binding.ts';
 import { BusAccess } from './bus-access.ts';
 import { callFormer, formerAddress, duplicateText } from './duplicate-node.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
-import type { OwnerEndpoint } from '../repl/owner/owner-endpoint.ts';
-import type { Owner } from '../repl/owner/owner.ts';
+import type { ReplicaEndpoint } from '../repl/replica/replica-endpoint.ts';
+import type { Replica } from '../repl/replica/replica.ts';
 import { Leases } from '../repl/lease/leases.ts';
 import { RowLists } from '../repl/reads/row-lists.ts';
 import { LostMembers } from '../repl/topology/lost-members.ts';
@@ -86,21 +86,21 @@ export class NodeCluster {
   readonly bus: Bus;
   readonly keeper: TopologyKeeper;
   readonly membership: Membership;
-  readonly owner: Owner;
+  readonly replica: Replica;
   readonly coordinator: Coordinator;
-  private readonly endpoint: OwnerEndpoint;
+  private readonly endpoint: ReplicaEndpoint;
   readonly rows: ClusterRows;
   private readonly batches: BatchProposer;
   readonly reach: ShardReach;
   readonly systemStamps: SystemStamps;
   /** Sends a request of the web console to another member. */
   readonly askForConsole: AskMember;
-  readonly transactions: ClusterRun['transactions'];
+  readonly transactions: ClusterRunner['transactions'];
   private readonly topology: ClusterTopology;
   private leases: Leases | undefined = undefined;
   private readonly options: NodeClusterOptions;
   readonly calls: MemberCalls;
-  readonly run: ClusterRun;
+  readonly run: ClusterRunner;
   private readonly news: ChangeNews;
   private readonly following: SharedFollowing;
   private readonly forwardServer: ForwardServer;
@@ -233,9 +233,9 @@ export class NodeCluster {
       outdated: () => this.outdated(),
     });
     this.batches = newBatches(options, this.rows, { view: keeper, bus: this.bus, interest: this.news.interest });
-    const { coordinator, endpoint, owner } = this.rows;
+    const { coordinator, endpoint, replica } = this.rows;
     server.repair = this.rows.repair;
-    this.owner = owner;
+    this.replica = replica;
     this.endpoint = endpoint;
     this.coordinator = coordinator;
     this.topology = new ClusterTopology({
@@ -286,7 +286,7 @@ export class NodeCluster {
 
   /** Whether this node abstains on some slots until it has recovered writes that it may have lost. */
   get isRecovering(): boolean {
-    return this.owner.isUndecided || this.owner.recall.recoveringSlots > 0;
+    return this.replica.isUndecided || this.replica.recall.recoveringSlots > 0;
   }
 
   /** Deletes expired replicated rows, and resolves to true if more are due. Returns undefined while standalone. */
@@ -365,11 +365,11 @@ export class NodeCluster {
   /** Fetches the writes that may have been lost. This node does not vote on a slot until it has recovered it. */
   private async recover(): Promise<void> {
     const { env, server } = this.options;
-    const { owner } = this;
+    const { replica } = this;
     const { recovery } = this.rows;
     server.backups.mayLackWrites = true;
     env.log.warn(`${this.options.whyForgotten}; recovering this node's slots from the other replicas`, {
-      slots: owner.recall.recoveringSlots,
+      slots: replica.recall.recoveringSlots,
     });
     await recovery.run();
     server.backups.mayLackWrites = false;
@@ -399,7 +399,7 @@ export class NodeCluster {
     if (this.isShared && !atOnce) await this.handOver();
     else this.membership.leave();
     this.leases?.close();
-    await turnEnd(env.timers);
+    await tickEnd(env.timers);
     this.batches.close();
     this.rows.recovery.close();
     this.rows.runs.close();
@@ -413,7 +413,7 @@ export class NodeCluster {
     await this.rows.repair.close();
     this.rows.hints.close();
     this.rows.pending.close();
-    this.rows.levelRun.close();
+    this.rows.levelRunner.close();
     this.rows.forwarder.close();
     this.coordinator.close();
     this.topology.register.close();
@@ -421,7 +421,7 @@ export class NodeCluster {
     this.rows.uploads.close();
     this.rows.streams.close();
     await this.bus.close();
-    await this.owner.close();
+    await this.replica.close();
     if (this.isShared) await this.rows.repair.save(this.options.identity.hlc.next());
   }
 
@@ -452,13 +452,13 @@ export class NodeCluster {
   // --- the bus -----------------------------------------------------------------------------------------------------
 
   /** Gives this node's commands the means to contact other members. */
-  private connect(rows: ClusterRun): void {
+  private connect(rows: ClusterRunner): void {
     const { calls, coordinator, news } = this;
     const { server } = this.options;
     server.blocked.shared = new ClusterWaits({ server, rows, watch: news.watch });
     coordinator.watched = news.interest.watched;
-    const { keeper: view, owner } = this;
-    rows.sole = new SoleReplica({ server, view, levels: rows.levels, owner, coordinator, interest: news.interest });
+    const { keeper: view, replica } = this;
+    rows.sole = new SoleReplica({ server, view, levels: rows.levels, replica, coordinator, interest: news.interest });
     this.leases = this.newLeases();
     serveBatches(calls, this.batches, rows);
     connectPubSub({ server, keeper: this.keeper, bus: this.bus, calls });
@@ -471,17 +471,17 @@ export class NodeCluster {
       server,
       calls,
       view: this.keeper,
-      runs: rows.levelRun,
+      runs: rows.levelRunner,
       isRecovering: () => this.isRecovering,
     });
-    connectSearch({ run: rows, view: this.keeper, calls, owner: this.owner, locked: this.options.state.locked });
+    connectSearch({ run: rows, view: this.keeper, calls, replica: this.replica, locked: this.options.state.locked });
     connectEviction({ server, view: this.keeper, bus: this.bus, calls, rows: this.rows, values: this.options.engine });
-    connectRestore(this.options, { view: this.keeper, owner: this.owner, systemRows: rows.systemRows });
+    connectRestore(this.options, { view: this.keeper, replica: this.replica, systemRows: rows.systemRows });
     rows.systemRows.rereadElsewhere = () => calls.askAll(busMethod.REREAD, EMPTY);
   }
 
   /** Registers the handlers for the requests of other members. */
-  private listenTo({ forwardServer, systemRows }: ClusterRun): void {
+  private listenTo({ forwardServer, systemRows }: ClusterRunner): void {
     const { bus } = this;
     this.topology.serve(bus);
     this.calls.serve(busMethod.LOST_CENTRE, this.topology.centres.onRequest);
@@ -513,46 +513,46 @@ export class NodeCluster {
 
   /** Creates the leases, and connects them to the bus. */
   private newLeases(): Leases {
-    const { calls, coordinator, keeper, news, owner, rows } = this;
+    const { calls, coordinator, keeper, news, replica, rows } = this;
     const { config, env } = this.options;
-    const journals = new Leases({
+    const leases = new Leases({
       env,
       isAllowed: ({ isWide }) =>
         config.get('cluster-journals') !== 'no' && (!isWide || config.get('cluster-journals') === 'all'),
       view: keeper,
       coordinator,
-      owner,
+      replica,
       trees: rows.repair.trees,
       know: (slot) => rows.repair.know(slot),
       coordinates: (slot) => rows.forwarder.coordinatorOf(slot) === keeper.self,
       ask: (to, payload, answered, timeoutMs) =>
-        calls.ask(keeper.nameOf(to), { method: busMethod.JOURNAL, payload }, answered, timeoutMs),
-      tell: (to, payload) => calls.tell(keeper.nameOf(to), busMethod.JOURNAL, payload),
+        calls.ask(keeper.nameOf(to), { method: busMethod.LEASE, payload }, answered, timeoutMs),
+      tell: (to, payload) => calls.tell(keeper.nameOf(to), busMethod.LEASE, payload),
       suspect: (member, slots) => rows.repair.suspect(member, slots),
       watched: news.interest.watched,
       changed: (row, state) => news.interest.noteChange(row, state),
     });
-    rows.forwarder.leases = journals;
-    this.bus.onHealth((name, isHealthy) => journals.met(name, isHealthy));
-    calls.serve(busMethod.JOURNAL, ({ message }, answer) => journals.answer(message.payload, answer));
-    calls.hear(busMethod.JOURNAL, (payload) => journals.hear(payload));
-    return journals;
+    rows.forwarder.leases = leases;
+    this.bus.onHealth((name, isHealthy) => leases.met(name, isHealthy));
+    calls.serve(busMethod.LEASE, ({ message }, answer) => leases.answer(message.payload, answer));
+    calls.hear(busMethod.LEASE, (payload) => leases.hear(payload));
+    return leases;
   }
 
   /** Creates the runner for commands on replicated rows. */
-  private newRun(host: ClusterDeps): ClusterRun {
+  private newRun(host: ClusterDeps): ClusterRunner {
     const { keeper } = this;
     const { register } = this.topology;
-    const { coordinator, forwarder, levelRun, transfers, streams } = this.rows;
+    const { coordinator, forwarder, levelRunner, transfers, streams } = this.rows;
     const { config, env, server } = this.options;
     server.linkedRows.sweeper.sweeps = (slot) => this.rows.expiry.sweeps(slot);
-    return new ClusterRun({
+    return new ClusterRunner({
       host,
       view: keeper,
       coordinator,
       forwarder,
-      levelRun,
-      pending: this.rows.pendingRun,
+      levelRunner,
+      pending: this.rows.pendingRunner,
       batches: this.batches,
       transfers,
       streams,

@@ -4,7 +4,7 @@ import { byMachine, machineOf } from '../cluster/machines.ts';
 import { busMethod, METHOD_FAILED } from '../cluster/bus-method.ts';
 import { ByteReader } from '../cluster/byte-cursor.ts';
 import type { MemberId } from '../cluster/member.ts';
-import { hasQuorumWithout } from '../cluster/owners.ts';
+import { hasQuorumWithout } from '../cluster/replicas.ts';
 import { SLOT_COUNT } from '../cluster/slot.ts';
 import { CommandError } from '../commands/errors.ts';
 import { messageOf } from '../env/env.ts';
@@ -18,7 +18,7 @@ import type { Links } from '../link/links.ts';
 import type { Site, SiteNode, ValueChange } from '../link/site.ts';
 import { QUORUM } from '../repl/coordinator/level.ts';
 import type { RowChange } from '../repl/coordinator/row-tasks.ts';
-import { slotRanges } from '../repl/owner/slot-list.ts';
+import { slotRanges } from '../repl/replica/slot-list.ts';
 import type { ChangeOutcome } from '../repl/register/register-deps.ts';
 import type { Server } from '../run/server-state.ts';
 import { must } from '../util/assert.ts';
@@ -105,24 +105,24 @@ export class LinkSite implements Site {
   }
 
   stores(slot: number): boolean {
-    return !this.isShared || this.shared.keeper.owners(slot).current.includes(this.self);
+    return !this.isShared || this.shared.keeper.replicas(slot).current.includes(this.self);
   }
 
   owns(slot: number): boolean {
-    return !this.isShared || this.shared.owner.owns(slot);
+    return !this.isShared || this.shared.replica.owns(slot);
   }
 
   async fence(stamp: number): Promise<boolean> {
     // A single node draws the stamp of a write in the tick in which it commits.
     if (!this.isShared) return this.hlc.observe(stamp);
-    const { owner } = this.shared;
+    const { replica } = this.shared;
     const version = ceilingVersion(stamp);
     const stored: number[] = [];
     for (let slot = 0; slot < SLOT_COUNT; slot++) if (this.stores(slot)) stored.push(slot);
     // A node that is recovering may have lost the marks that it would have to report.
-    if (!stored.every((slot) => owner.owns(slot))) return false;
-    if (!owner.refuseUpTo([{ from: 0, end: SLOT_COUNT }], version)) return false;
-    return await owner.journals.fence(slotRanges(stored), version);
+    if (!stored.every((slot) => replica.owns(slot))) return false;
+    if (!replica.refuseUpTo([{ from: 0, end: SLOT_COUNT }], version)) return false;
+    return await replica.journals.fence(slotRanges(stored), version);
   }
 
   oldestTransaction(): number {

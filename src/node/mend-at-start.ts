@@ -21,14 +21,14 @@ export async function mending<T>(engine: Engine, log: Log, run: () => Promise<T>
     try {
       return await run();
     } catch (error) {
-      if (!isCorruption(error) || !hasOtherOwners(engine) || !(await replaceDamaged(engine, log))) throw error;
+      if (!isCorruption(error) || !hasOtherReplicas(engine) || !(await replaceDamaged(engine, log))) throw error;
     }
   }
 }
 
 /** Reads all node-local rows, so that damage in them is found here instead of in a later step of the startup. */
 export async function readOwnRows(engine: Engine): Promise<void> {
-  if (!hasOtherOwners(engine)) return;
+  if (!hasOtherReplicas(engine)) return;
   const cursor = engine.cursor({ lower: localKey(''), upper: indexStart(0) });
   try {
     for (let step = cursor.next(); step !== lookup.ABSENT; step = cursor.next()) {
@@ -39,10 +39,10 @@ export async function readOwnRows(engine: Engine): Promise<void> {
   }
 }
 
-function hasOtherOwners(engine: Engine): boolean {
+function hasOtherReplicas(engine: Engine): boolean {
   const known = engine.getValue(TOPOLOGY_KNOWN);
   if (known === undefined) return false;
-  return decodeTopology(known).slots.every(({ owners }) => owners.current.length > 1);
+  return decodeTopology(known).slots.every(({ replicas }) => replicas.current.length > 1);
 }
 
 /** Replaces the SSTables that are known to be damaged. Returns false if none was replaced. */

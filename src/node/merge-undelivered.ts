@@ -9,8 +9,8 @@ import { databaseOfHead, keyOfHead, slotOfHead } from '../keyspace/rows/row-key.
 import type { RowName } from '../keyspace/rows/row-name.ts';
 import { type Version, ZERO_VERSION } from '../keyspace/versions/version.ts';
 import { deleteUndelivered, UndeliveredWrites } from '../repl/handoff/undelivered.ts';
-import { HeldRows } from '../repl/owner/held-rows.ts';
-import { OwnerRows } from '../repl/owner/owner-rows.ts';
+import { HeldRows } from '../repl/replica/held-rows.ts';
+import { ReplicaRows } from '../repl/replica/replica-rows.ts';
 import { PromiseTable } from '../repl/register/promise-table.ts';
 import type { Server } from '../run/server-state.ts';
 import { WritePace } from '../run/write-pace.ts';
@@ -27,7 +27,7 @@ export async function mergeUndelivered({ env, keyspace }: Server, store: Engine,
   const nowMs = env.clock.wallMs();
   const newVersion = (): Version => keyspace.newVersion(nowMs);
   const remembered = new HeldRows(store, new PromiseTable({ promisedBefore: ZERO_VERSION }).rows);
-  const rows = new OwnerRows({ store, state, remembered, newGeneration: () => newVersion().stamp });
+  const rows = new ReplicaRows({ store, state, remembered, newGeneration: () => newVersion().stamp });
   const isFlushed = (row: RowName, { stamp, actor }: Version): boolean => {
     const head = Buffer.from(row, 'latin1');
     return state.isFlushed(databaseOfHead(head), slotOfHead(head), stamp, actor);

@@ -6,7 +6,7 @@ import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
 import { BulkCopy } from '../repl/moves/bulk-copy.ts';
 import { ChosenCopies, movedBytes } from '../repl/moves/chosen-copies.ts';
 import { MovePace } from '../repl/moves/move-pace.ts';
-import type { Owner } from '../repl/owner/owner.ts';
+import type { Replica } from '../repl/replica/replica.ts';
 import type { SlotMoveDeps } from '../repl/moves/slot-move.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 
@@ -17,25 +17,25 @@ export function moveDeps(options: {
   env: Env;
   keeper: TopologyKeeper;
   coordinator: Coordinator;
-  owner: Owner;
+  replica: Replica;
   ask: SlotMoveDeps['ask'];
   repair: Pick<SlotMoveDeps, 'askTrees'>;
   /** Called with the bytes that were sent to the new replicas of a slot. */
   copied: (slot: number, bytes: number) => void;
 }): SlotMoveDeps {
-  const { env, keeper, coordinator, owner, ask, copied } = options;
+  const { env, keeper, coordinator, replica, ask, copied } = options;
   const pace = new MovePace(env, () => keeper.topology?.steering.limit ?? 0);
   const sent = (row: RowName, bytes: number): void => {
     pace.spend(bytes);
     copied(slotOfRow(row), bytes);
   };
-  const copies = new ChosenCopies({ view: keeper, coordinator, owner, sent });
+  const copies = new ChosenCopies({ view: keeper, coordinator, replica, sent });
   const bulk = new BulkCopy({ env, view: keeper, pace, ask, copied });
   return {
     env,
     pace,
     ask,
-    askTrees: (owner, request) => options.repair.askTrees(owner, request),
+    askTrees: (replica, request) => options.repair.askTrees(replica, request),
     copyInBulk: (job) => bulk.run(job),
     copy: (row, copy, epoch, done) => {
       if (keeper.epoch < epoch) done(false);
@@ -52,7 +52,7 @@ export function moveDeps(options: {
         state,
         reply: movedBytes(row, state),
       });
-      const { current, incoming } = keeper.owners(slotOfRow(row));
+      const { current, incoming } = keeper.replicas(slotOfRow(row));
       coordinator.changeHead(row, same, deadlineMs, (outcome) => {
         if (outcome.kind === 'done') sent(row, outcome.reply * incoming.filter((id) => !current.includes(id)).length);
         done(outcome.kind === 'done');

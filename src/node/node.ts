@@ -18,7 +18,7 @@ import type { EngineError } from '../engine/engine-error.ts';
 import { type EngineOptions, RESERVED_MEMTABLES } from '../engine/options.ts';
 import type { ManifestStore } from '../engine/manifest/manifest.ts';
 import { defaultTableFormat } from '../engine/table/writer.ts';
-import { turnEnd, type Env, type Log, type LoopDelay, type Timer } from '../env/env.ts';
+import { tickEnd, type Env, type Log, type LoopDelay, type Timer } from '../env/env.ts';
 import { BootMark } from './boot.ts';
 import { NodeCluster } from './cluster.ts';
 import type { Metric } from '../server/metrics/exposition.ts';
@@ -180,7 +180,7 @@ export class Node {
     const { env, config, machine, version } = options;
     const { hlc, actor, nodeId } = identity;
     const keyspace = new Keyspace({ store: engine, state, hlc, actor, features: new Features(engine) });
-    keyspace.cells.rest = () => turnEnd(env.timers);
+    keyspace.cells.rest = () => tickEnd(env.timers);
     keyspace.pieceLoader.timers = env.timers;
     const pieceBytes = config.get('string-piece-size');
     keyspace.pieceSizes = { pieceBytes, wholeBytes: Math.max(pieceBytes, config.get('string-max-whole-size')) };

@@ -54,7 +54,7 @@ export class SystemStamps {
     const { keeper, bus } = this.options;
     const own = this.ownStamps();
     if (own === undefined) return false;
-    if (SLOTS.some((slot) => keeper.owners(slot).current.includes(keeper.self))) return false;
+    if (SLOTS.some((slot) => keeper.replicas(slot).current.includes(keeper.self))) return false;
     return [...bus.neighbours].every((name) => {
       const heard = this.heard.get(name);
       return heard !== undefined && this.nowMs() - heard.atMs < VALID_MS && equalBytes(heard.stamps, own);

@@ -88,7 +88,7 @@ export class Flow {
 
 export interface AdmissionDeps {
   readonly clock: Pick<Clock, 'monotonicUs'>;
-  readonly timers: Pick<Timers, 'after' | 'atTurnEnd'>;
+  readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
   readonly peers: Peers;
   /** Called at the end of a tick in which queued connections have had their turns. */
   onQueueServed(): void;
@@ -261,7 +261,7 @@ export class Admission {
     if (this.isTickOpen) return;
     this.isTickOpen = true;
     this.budgetEndUs = nowUs + TICK_BUDGET_US;
-    this.deps.timers.atTurnEnd(this.onTickEnd);
+    this.deps.timers.atTickEnd(this.onTickEnd);
     if (nowUs < this.periodEndUs) return;
     // The period may have lasted longer than planned, for example while the node was idle.
     const targetUs = 1000 * this.targetMs;

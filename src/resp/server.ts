@@ -63,7 +63,7 @@ export class RespServer<Client> implements SessionHost {
   private sealedBytes = 0;
   private allEnded: (() => void) | undefined;
   private readonly stops: (() => void)[] = [];
-  private readonly onTurnEnd = (): void => this.endTurn();
+  private readonly onTickEnd = (): void => this.endTick();
 
   constructor(options: ServerOptions<Client>) {
     this.env = options.env;
@@ -72,7 +72,7 @@ export class RespServer<Client> implements SessionHost {
     this.limits = options.limits;
     this.pool = new BufferPool(Math.min(POOL_MAX_BYTES, this.limits.memoryBytes / 3));
     const { clock, timers } = this.env;
-    this.admission = new Admission({ clock, timers, peers: options.peers ?? NO_PEERS, onQueueServed: this.onTurnEnd });
+    this.admission = new Admission({ clock, timers, peers: options.peers ?? NO_PEERS, onQueueServed: this.onTickEnd });
     this.stats.admission = this.admission;
     const sweep = this.env.timers.every(SWEEP_INTERVAL_MS, () => this.sweep());
     this.stops.push(
@@ -145,7 +145,7 @@ export class RespServer<Client> implements SessionHost {
   hasOutput(session: AnySession): void {
     if (session.isListed) return;
     session.isListed = true;
-    if (this.listed.push(session) === 1) this.env.timers.atTurnEnd(this.onTurnEnd);
+    if (this.listed.push(session) === 1) this.env.timers.atTickEnd(this.onTickEnd);
   }
 
   closedByLimit(session: AnySession, reason: string): void {
@@ -196,7 +196,7 @@ export class RespServer<Client> implements SessionHost {
     }
   }
 
-  private endTurn(): void {
+  private endTick(): void {
     this.release.beforeReplies();
     const durableSequence = this.release.durableSequence();
     const { listed } = this;

@@ -14,7 +14,7 @@
 import { pushAll } from '../util/arrays.ts';
 import { EngineError } from '../engine/engine-error.ts';
 import { type Store, whenDurable } from '../engine/store.ts';
-import { turnEnd } from '../env/env.ts';
+import { tickEnd } from '../env/env.ts';
 import { LongChange, LongRun } from '../keyspace/cells/long-change.ts';
 import { budget } from '../util/budget.ts';
 import { Miss } from '../keyspace/rows/miss.ts';
@@ -26,7 +26,7 @@ import { INDEXED_DATABASE } from '../keyspace/indexes/local-indexes.ts';
 import { isNothing } from './blocking/blocked-clients.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand } from './client.ts';
 import type { ClusterDeps } from './cluster/cluster-deps.ts';
-import type { ClusterRun } from './cluster/cluster-run.ts';
+import type { ClusterRunner } from './cluster/cluster-runner.ts';
 import type { SoleReplica } from './cluster/sole-replica.ts';
 import { errorReplyOf } from './error-reply.ts';
 import { asFault, checkArguments, checkReply, guarded } from './handler-faults.ts';
@@ -38,7 +38,7 @@ import { localOnly, OVERLOADED } from '../commands/errors-cluster.ts';
 import { AFTER_PENDING, type AfterPending, PendingReply, whenSettled } from './pending-reply.ts';
 import { Refusals, unknownCommand } from './refusals.ts';
 import { ErrorReply, ownBytes, type Reply, SimpleString } from '../commands/reply.ts';
-import { inOneGo, overTurns } from '../commands/sliced.ts';
+import { inOneGo, overTicks } from '../commands/sliced.ts';
 import type { Server } from './server-state.ts';
 import { WritePace } from './write-pace.ts';
 import { CommandTable } from '../commands/table.ts';
@@ -76,7 +76,7 @@ export class Dispatcher {
   private sequence = 0;
   /** The client whose command ran last. */
   private running: Client | undefined = undefined;
-  private cluster: ClusterRun | undefined = undefined;
+  private cluster: ClusterRunner | undefined = undefined;
   /**
    * When the previous command ended, which is taken as the start of this one to save a clock reading; 0: there is
    * none.
@@ -118,7 +118,7 @@ export class Dispatcher {
   }
 
   /** Makes commands on rows go through the result of `make` while rows are shared with other nodes. */
-  share(make: (host: ClusterDeps) => ClusterRun): ClusterRun {
+  share(make: (host: ClusterDeps) => ClusterRunner): ClusterRunner {
     const { server, table } = this;
     const cluster = make({
       server,
@@ -156,7 +156,7 @@ export class Dispatcher {
       return enqueue(server, client, command, args);
     }
     if (this.cluster?.mustWait(client, command, args) === true) return AFTER_PENDING;
-    const ofLinks = this.keyspace.linking.isOn ? server.links?.writes.check(client, command, args) : undefined;
+    const ofLinks = this.keyspace.linkedKeys.isOn ? server.links?.writes.check(client, command, args) : undefined;
     if (typeof ofLinks === 'object') return this.reject(client, command, ofLinks);
     const delay = this.delayOf(client, command, args);
     if (ofLinks !== undefined) return ofLinks(this.runLater(client, command, args.copy(), delay));
@@ -183,7 +183,7 @@ export class Dispatcher {
     const command = this.table.resolve(args);
     const refusal = refusals.of(client, command, args);
     if (refusal !== undefined || command === undefined) return refusal ?? unknownCommand(args);
-    const ofLinks = this.keyspace.linking.isOn ? server.links?.writes.check(client, command, args) : undefined;
+    const ofLinks = this.keyspace.linkedKeys.isOn ? server.links?.writes.check(client, command, args) : undefined;
     if (typeof ofLinks === 'object') return ofLinks;
     const { once } = client.cluster;
     const runDelayed = (): Reply | Promise<Reply> => {
@@ -288,7 +288,7 @@ export class Dispatcher {
 
   /** Errors are replies, now and later. `undefined`: this node must run it on its own. */
   private startShared(
-    cluster: ClusterRun,
+    cluster: ClusterRunner,
     client: Client,
     command: AnyCommand,
     args: Args,
@@ -318,7 +318,7 @@ export class Dispatcher {
     const { server, view } = this;
     const startUs = this.endedUs > 0 ? this.endedUs : server.env.clock.monotonicUs();
     this.begin(view, command, client, this.wallMs(startUs));
-    view.mayTakeTurns = view.mayStream = false;
+    view.maySpanTicks = view.mayStream = false;
     let reply: Reply;
     let written = 0;
     try {
@@ -372,7 +372,7 @@ export class Dispatcher {
   private begin(view: View, command: AnyCommand, client: Client, wallMs: number): void {
     // A script reads rows one after another, perhaps over several ticks.
     view.waitsForHeld = command.access !== 'read' || command.meetsOtherRows !== undefined;
-    view.mayTakeTurns = command.takesTurns === true;
+    view.maySpanTicks = command.spansTicks === true;
     view.begin(client.database, wallMs);
     // EXEC and scripts use the replies of their commands, or may drop them.
     view.mayStream = command.runs === undefined && client.connection.takesStreams === true;
@@ -558,9 +558,9 @@ export class Dispatcher {
         const notes = notify.take();
         const runs = this.queuedRuns.splice(0);
         keyspace.paused = paused;
-        await ((isAnew ? undefined : resting.awaited?.()) ?? turnEnd(env.timers));
+        await ((isAnew ? undefined : resting.awaited?.()) ?? tickEnd(env.timers));
         // This tick may have read nothing since the slice, and sends its replies only at its end.
-        await turnEnd(env.timers);
+        await tickEnd(env.timers);
         keyspace.paused = undefined;
         // What others have left of runs that they had to abandon.
         this.forgetRun();
@@ -683,7 +683,7 @@ export class Dispatcher {
     // A scan shows whatever was written before it began.
     shown.sequenceSeen = this.store.lastSequence;
     if (first.done === true) return first.value;
-    return overTurns(slices, first.value, timers);
+    return overTicks(slices, first.value, timers);
   }
 
   /** Like `errorReplyOf`. An EXEC that fails has ended its transaction all the same. */

@@ -152,7 +152,7 @@ export class Server {
   sweepsExpired = true;
   /** The rows of linked keys, for the links to other centres. */
   readonly linkedRows: LinkedRows;
-  /** Used only without a cluster. The policies in force are in `keyspace.linking` either way. */
+  /** Used only without a cluster. The policies in force are in `keyspace.linkedKeys` either way. */
   readonly localPolicies: LocalPolicies;
   readonly saves: Saves;
   readonly backups: Backups;
@@ -201,7 +201,7 @@ export class Server {
       machine: this.machine,
       hasAll: () => {
         const { topology, self = 0 } = this.cluster ?? {};
-        return topology === undefined || topology.slots.every(({ owners }) => owners.current.includes(self));
+        return topology === undefined || topology.slots.every(({ replicas }) => replicas.current.includes(self));
       },
     });
     const values = options.values ?? new PassingValues();

@@ -1,8 +1,8 @@
 /** Writes wait while flush and compaction are too far behind to take them, and long changes leave them room. */
 
 import type { Store } from '../engine/store.ts';
-import { sleep, type Timers, turnEnd } from '../env/env.ts';
-import type { TurnHost } from '../keyspace/cells/long-change.ts';
+import { sleep, type Timers, tickEnd } from '../env/env.ts';
+import type { TickHost } from '../keyspace/cells/long-change.ts';
 import { isWrite } from '../commands/command.ts';
 import type { AnyCommand } from './client.ts';
 
@@ -10,7 +10,7 @@ import type { AnyCommand } from './client.ts';
 const OVERLOAD_PATIENCE_MS = 30_000;
 const OVERLOAD_POLL_MS = 10;
 
-export class WritePace implements TurnHost {
+export class WritePace implements TickHost {
   private readonly store: Store;
   private readonly timers: Timers;
 
@@ -26,7 +26,7 @@ export class WritePace implements TurnHost {
 
   /** What a long change does between its slices. */
   async rest(): Promise<void> {
-    await turnEnd(this.timers);
+    await tickEnd(this.timers);
     const delayMs = this.store.writeDelayMs;
     if (delayMs > 0) await sleep(this.timers, delayMs);
     if (this.isOverloaded) await this.overloadPasses();

@@ -48,7 +48,7 @@ async function hold(_view: View, args: Args, { server }: ServerContext): Promise
 function take(_view: View, _args: Args, { server }: ServerContext): Reply {
   refuseWhileRestoring(server);
   const topology = server.cluster?.topology;
-  return [server.backups.take(topology, server.keyspace.linking.policies), topology?.epoch ?? 0];
+  return [server.backups.take(topology, server.keyspace.linkedKeys.policies), topology?.epoch ?? 0];
 }
 
 /** KV.BACKUP RELEASE [name]: replies for how many microseconds writes were paused, or null if the pause ended early. */

@@ -88,8 +88,8 @@ export function sharedInfo(
   cluster: ClusterFacade,
   topology: Topology,
 ): readonly (readonly [string, string | number])[] {
-  const { byOwner, served, moving, shortOfReplicas } = slotCountsOf(cluster, topology);
-  const owners = topology.members.filter(({ id }) => (byOwner.get(id) ?? 0) > 0);
+  const { byReplica, served, moving, shortOfReplicas } = slotCountsOf(cluster, topology);
+  const replicas = topology.members.filter(({ id }) => (byReplica.get(id) ?? 0) > 0);
   const metrics = cluster.busMetrics();
   const critical = criticalCentres(topology);
   const namesOf = (centres: typeof critical): string => centres.map(({ name }) => centreText(name)).join();
@@ -101,7 +101,7 @@ export function sharedInfo(
     ['cluster_slots_pfail', 0],
     ['cluster_slots_fail', SLOT_COUNT - served],
     ['cluster_known_nodes', topology.members.length],
-    ['cluster_size', owners.length],
+    ['cluster_size', replicas.length],
     ['cluster_current_epoch', topology.epoch],
     ['cluster_my_epoch', topology.epoch],
     ['cluster_stats_messages_sent', metrics['messages_out'] ?? 0],
@@ -109,7 +109,7 @@ export function sharedInfo(
     ['total_cluster_links_buffer_limit_exceeded', 0],
     ['cluster_id', topology.clusterId],
     ['cluster_replicas', topology.replicas],
-    ['cluster_machines', byMachine(owners).size],
+    ['cluster_machines', byMachine(replicas).size],
     ['cluster_voters', topology.voters.current.length],
     ['cluster_voters_in_reach', topology.voters.current.filter((id) => cluster.isHealthy(id)).length],
     ['cluster_voters_changing', Number(topology.voters.incoming.length > 0)],
@@ -141,7 +141,7 @@ export function sharedLinks(cluster: ClusterFacade, topology: Topology): Reply {
 
 /** KV.MEMBERS: a map for each member of the topology. */
 export function memberMaps(cluster: ClusterFacade, topology: Topology): Reply {
-  const { byOwner: owned } = slotCountsOf(cluster, topology);
+  const { byReplica: owned } = slotCountsOf(cluster, topology);
   const firsts = rangesByMaster(layoutOf(cluster, topology).ranges);
   const machines = byMachine(topology.members);
   return topology.members.map((member) => {
@@ -190,7 +190,7 @@ export function ringMaps({ members, slots }: Topology): Reply {
     if (pairs?.at(-1) === slot - 1) pairs[pairs.length - 1] = slot;
     else pairs?.push(slot, slot);
   };
-  slots.forEach(({ owners: { current, incoming } }, slot) => {
+  slots.forEach(({ replicas: { current, incoming } }, slot) => {
     for (const id of current) extend(ranges.get(id)?.held, slot);
     for (const id of incoming) if (!current.includes(id)) extend(ranges.get(id)?.incoming, slot);
   });

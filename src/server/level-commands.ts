@@ -26,7 +26,7 @@ import { optionName, syntaxError } from '../commands/options.ts';
 import { policyAt, policyReply } from './policy-words.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
 import { container, FAST, integerOf, plainRow, type PlainRow } from './server-row.ts';
-import { LEVEL, OWNERS } from '../commands/syntax-words.ts';
+import { LEVEL, REPLICAS } from '../commands/syntax-words.ts';
 import type { Feature } from '../cluster/capabilities.ts';
 import type { Policy } from '../cluster/policy.ts';
 import type { Server } from '../run/server-state.ts';
@@ -167,7 +167,7 @@ async function deletePolicy(_view: View, args: Args, { server }: ServerContext):
 }
 
 function policiesOf({ rows, keyspace }: Server): readonly Policy[] {
-  return rows?.levels.policies ?? keyspace.linking.policies;
+  return rows?.levels.policies ?? keyspace.linkedKeys.policies;
 }
 
 function getPolicy(_view: View, args: Args, { server }: ServerContext): Reply {
@@ -192,7 +192,7 @@ const POLICY_ROWS: readonly PlainRow[] = [
   {
     name: 'set',
     arity: -4,
-    syntax: `prefix [LEVEL (${LEVEL})] ${OWNERS} [CONFLICT (REGISTER|SIBLINGS|CRDT)] [TTL milliseconds:i] [EVICTABLE]`,
+    syntax: `prefix [LEVEL (${LEVEL})] ${REPLICAS} [CONFLICT (REGISTER|SIBLINGS|CRDT)] [TTL milliseconds:i] [EVICTABLE]`,
     flags: ['admin'],
     since: '0.1.0',
     summary: 'Sets the policy of the keys with a prefix: LEVEL, R, W, CONFLICT, TTL, EVICTABLE.',
@@ -223,7 +223,7 @@ const rows: readonly PlainRow[] = [
   {
     name: 'kv.level',
     arity: -1,
-    syntax: `[${LEVEL}|(${OWNERS})|DEFAULT]`,
+    syntax: `[${LEVEL}|(${REPLICAS})|DEFAULT]`,
     flags: FAST,
     since: '0.1.0',
     summary: 'Returns or sets the consistency level of the connection.',
@@ -277,7 +277,7 @@ export const levelCommands: readonly ServerCommand[] = [
     ...plainRow('connection', {
       name: 'kv.with',
       arity: -3,
-      syntax: `(${LEVEL}|(${OWNERS})) command [arg]...`,
+      syntax: `(${LEVEL}|(${REPLICAS})) command [arg]...`,
       flags: FAST,
       since: '0.1.0',
       summary: 'Runs one command at the given consistency level.',

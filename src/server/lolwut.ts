@@ -13,11 +13,11 @@ export function lolwutText(version: string, random: () => number): string {
   const steps = 200;
   for (let step = 0; step < steps; step++) {
     const at = step / steps;
-    const owner = tokens.find((token) => token.at >= at) ?? tokens[0];
+    const replica = tokens.find((token) => token.at >= at) ?? tokens[0];
     const x = Math.round((COLUMNS / 2 - 2) * Math.sin(2 * Math.PI * at) + COLUMNS / 2);
     const y = Math.round((ROWS / 2 - 1) * -Math.cos(2 * Math.PI * at) + ROWS / 2 - 0.5);
     const row = canvas[y];
-    if (row !== undefined) row[x] = owner?.node ?? '.';
+    if (row !== undefined) row[x] = replica?.node ?? '.';
   }
   const drawing = canvas.map((row) => row.join('').trimEnd()).join('\n');
   return `${drawing}\n\n${count} nodes share a ring. Kvorum ver. ${version}\n`;

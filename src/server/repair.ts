@@ -4,7 +4,7 @@ import { SLOT_COUNT } from '../cluster/slot.ts';
 import type { Args } from '../commands/args.ts';
 import { CommandError } from '../commands/errors.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
-import type { SlotRange } from '../repl/owner/slot-list.ts';
+import type { SlotRange } from '../repl/replica/slot-list.ts';
 import type { RangeReport, RepairControl } from '../repl/repair/repair-control.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';

@@ -14,7 +14,7 @@ import { featureError } from '../commands/features.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import { ZERO_VERSION } from '../keyspace/versions/version.ts';
-import type { SlotRange } from '../repl/owner/slot-list.ts';
+import type { SlotRange } from '../repl/replica/slot-list.ts';
 import type { NodeRestore } from '../run/restore/node-restore.ts';
 import { must } from '../util/assert.ts';
 import { copyOf } from '../util/bytes.ts';

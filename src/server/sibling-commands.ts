@@ -100,8 +100,8 @@ function stringRow(view: View, args: Args): Row {
 /** The row of a key whose policy keeps siblings, and the context in argument 2. Throws `CommandError`. */
 function siblingRow(view: View, args: Args, server: Server): { row: Row; context: CausalContext } {
   const row = stringRow(view, args);
-  const hasPolicy = view.keyspace.linking.conflictOf(row.head, row.headLength) === 'siblings';
-  if (hasPolicy && server.rows === undefined) server.localPolicies.requireLinking();
+  const hasPolicy = view.keyspace.linkedKeys.conflictOf(row.head, row.headLength) === 'siblings';
+  if (hasPolicy && server.rows === undefined) server.localPolicies.requireLinkedKeys();
   const isLinked = hasPolicy && row.link !== undefined;
   if (!isLinked && server.rows?.keepsSiblings(nameOf(row)) !== true) throw new CommandError(NO_SIBLINGS);
   return { row, context: contextArgument(args, nameOf(row)) };
@@ -118,7 +118,7 @@ function getAll(view: View, args: Args): Reply {
 
 function set(view: View, args: Args, { server }: ServerContext): Reply {
   const { row, context } = siblingRow(view, args, server);
-  const dot = server.rows?.levelRun.newVersion() ?? view.keyspace.newVersion(view.nowMs);
+  const dot = server.rows?.levelRunner.newVersion() ?? view.keyspace.newVersion(view.nowMs);
   const before = view.siblings(row);
   const after = writeSibling(before, context, { dot, value: args.at(3).slice(), expiresAtMs: 0 });
   checkGrowth(before, after);

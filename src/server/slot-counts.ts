@@ -6,11 +6,11 @@
 import type { MemberId } from '../cluster/member.ts';
 import type { Topology } from '../cluster/topology.ts';
 import type { ClusterFacade } from '../run/cluster/layout/cluster-facade.ts';
-import { slotsByOwner, slotsInReach, slotsShortOfReplicas } from '../run/cluster/layout/cluster-layout.ts';
+import { slotsByReplica, slotsInReach, slotsShortOfReplicas } from '../run/cluster/layout/cluster-layout.ts';
 
 export interface SlotCounts {
   /** Slots of which each member is a replica. */
-  readonly byOwner: ReadonlyMap<MemberId, number>;
+  readonly byReplica: ReadonlyMap<MemberId, number>;
   /** Slots with a majority of their replicas reachable and not recovering. */
   readonly served: number;
   /** Slots that are to get other replicas. */
@@ -29,9 +29,9 @@ export function slotCountsOf(cluster: Pick<ClusterFacade, 'isShown' | 'isRecover
   if (before?.reach === reach) return before.counts;
   const isShown = (id: MemberId): boolean => shown.has(id);
   const counts = {
-    byOwner: slotsByOwner(topology),
+    byReplica: slotsByReplica(topology),
     served: slotsInReach(topology, (id) => voting.has(id)),
-    moving: topology.slots.filter(({ owners }) => owners.incoming.length > 0).length,
+    moving: topology.slots.filter(({ replicas }) => replicas.incoming.length > 0).length,
     shortOfReplicas: slotsShortOfReplicas(topology, isShown),
   };
   kept.set(topology, { reach, counts });

@@ -14,7 +14,7 @@ import type { Keyspace } from '../keyspace/rows/keyspace.ts';
 import type { RowSource } from '../keyspace/rows/row-source.ts';
 import { View } from '../keyspace/rows/view.ts';
 import type { Row } from '../keyspace/rows/row.ts';
-import type { TurnHost } from '../keyspace/cells/long-change.ts';
+import type { TickHost } from '../keyspace/cells/long-change.ts';
 import type { Server } from '../run/server-state.ts';
 import { isTaken, type RowCounts, rowName, type RowOptions, type RowSink } from './row-sink.ts';
 
@@ -32,7 +32,7 @@ export class DirectRows implements RowSink {
   readonly counts: RowCounts;
   private readonly keyspace: Keyspace;
   private readonly server: Server;
-  private readonly pace: TurnHost;
+  private readonly pace: TickHost;
   private readonly options: RowOptions;
   /** Writes what this one does not: large collections in parts, and functions. */
   private readonly others: RowSink;
@@ -46,7 +46,7 @@ export class DirectRows implements RowSink {
 
   constructor(parts: {
     readonly server: Server;
-    readonly pace: TurnHost;
+    readonly pace: TickHost;
     readonly options: RowOptions;
     readonly others: RowSink;
     /** The node has no rows at all, and no key comes twice: none needs to be looked up. */
@@ -65,7 +65,7 @@ export class DirectRows implements RowSink {
 
   row(row: RdbRow): Promise<void> | undefined {
     // The commit of a linked key may have to wait or refuse, which only a command can handle.
-    const isLinked = this.keyspace.linking.coversKey(row.key, 0, row.key.length);
+    const isLinked = this.keyspace.linkedKeys.coversKey(row.key, 0, row.key.length);
     if (!row.isFirst || !row.isLast || isLinked) return this.byOthers(row);
     const [first] = this.rows;
     if (first !== undefined && first.database !== row.database) return this.afterOthers(row);

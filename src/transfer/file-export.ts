@@ -4,7 +4,7 @@ import type { Disk, DiskFile } from '../env/env.ts';
 import { Crc64 } from '../rdb/crc64.ts';
 import { RdbFileWriter } from '../rdb/file-writer.ts';
 import { type Format, magicOf } from '../rdb/format.ts';
-import type { TurnHost } from '../keyspace/cells/long-change.ts';
+import type { TickHost } from '../keyspace/cells/long-change.ts';
 import type { Server } from '../run/server-state.ts';
 import { eachLocalRow, libraryCodesOf, type LocalRow } from './local-rows.ts';
 import { rowName } from './row-sink.ts';
@@ -39,7 +39,7 @@ export interface Exported {
 /** The rows of a node, or whatever else calls `take` for each. */
 export type EachRow = (take: (row: LocalRow) => Promise<void> | undefined) => Promise<void>;
 
-export async function exportNode(server: Server, pace: TurnHost, options: ExportOptions): Promise<Exported> {
+export async function exportNode(server: Server, pace: TickHost, options: ExportOptions): Promise<Exported> {
   return exportRows(await libraryCodesOf(server), (take) => eachLocalRow(server, pace, take), options);
 }
 

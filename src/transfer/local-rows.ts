@@ -3,7 +3,7 @@
 import { valueOfRow } from '../commands/keys/rdb-row.ts';
 import { libraryCodes } from '../run/scripts/function-libraries.ts';
 import type { RdbValue } from '../rdb/value.ts';
-import type { TurnHost } from '../keyspace/cells/long-change.ts';
+import type { TickHost } from '../keyspace/cells/long-change.ts';
 import { Miss } from '../keyspace/rows/miss.ts';
 import { scanStep } from '../keyspace/rows/row-scan.ts';
 import type { View } from '../keyspace/rows/view.ts';
@@ -32,12 +32,12 @@ export async function libraryCodesOf({ keyspace, env }: Server): Promise<Uint8Ar
 }
 
 /** Rows after which other work may run. */
-const ROWS_IN_A_TURN = 256;
+const ROWS_IN_A_TICK = 256;
 
 /** Calls `take` for each row, by database; a promise: the next row waits for it. */
 export async function eachLocalRow(
   { keyspace, config, env }: Server,
-  pace: TurnHost,
+  pace: TickHost,
   take: (row: LocalRow) => Promise<void> | undefined,
 ): Promise<void> {
   const walking = keyspace.newView();
@@ -56,7 +56,7 @@ export async function eachLocalRow(
         const row = await readRow(reading, database, rows.key, env.clock.wallMs());
         const busy = row === undefined ? undefined : take(row);
         if (busy !== undefined) await busy;
-        if (++seen % ROWS_IN_A_TURN === 0) await pace.rest();
+        if (++seen % ROWS_IN_A_TICK === 0) await pace.rest();
       }
     } finally {
       rows.close();

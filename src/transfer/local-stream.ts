@@ -3,7 +3,7 @@
 import { latin1 } from '../util/bytes.ts';
 import { assert } from '../util/assert.ts';
 import { Args } from '../commands/args.ts';
-import { turnEnd } from '../env/env.ts';
+import { tickEnd } from '../env/env.ts';
 import { CommandError } from '../commands/errors.ts';
 import { ErrorReply, NullArray, ownBytes, type Reply } from '../commands/reply.ts';
 import type { SavedIndex } from '../rdb/redisearch.ts';
@@ -115,7 +115,7 @@ export class LocalStream implements CommandStream {
 
   private async rest(): Promise<void> {
     const { timers, clock } = this.server.env;
-    await turnEnd(timers);
+    await tickEnd(timers);
     this.sliceStartUs = clock.monotonicUs();
   }
 

@@ -108,12 +108,12 @@ export class RemoteDataset {
 
   read(keys: readonly Uint8Array[], nowMs: () => number): Promise<RemoteKey[]> {
     const absent = keys.map((key): RemoteKey => ({ key, payload: null, expiresAtMs: 0 }));
-    return this.atOwners(keys, absent, (server, own) => readKeys(server, own, nowMs));
+    return this.atReplicas(keys, absent, (server, own) => readKeys(server, own, nowMs));
   }
 
   exist(keys: readonly Uint8Array[]): Promise<boolean[]> {
     const absent = keys.map(() => false);
-    return this.atOwners(keys, absent, async (server, own) => {
+    return this.atReplicas(keys, absent, async (server, own) => {
       const replies = await forEachKey(server, own, (key) => ['EXISTS', key]);
       const error = replies.find((reply) => reply instanceof RemoteError);
       if (error !== undefined) throw error;
@@ -171,7 +171,7 @@ export class RemoteDataset {
   }
 
   /** Asks each master for its own keys, and puts the answers into `results` in the order of `keys`. */
-  private async atOwners<T>(
+  private async atReplicas<T>(
     keys: readonly Uint8Array[],
     results: T[],
     ask: (server: RemoteServer, own: readonly Uint8Array[]) => Promise<T[]>,

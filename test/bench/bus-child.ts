@@ -15,7 +15,7 @@ const bus = new Bus({
   beforeFlush: () => undefined,
 });
 const reply = new Uint8Array(Number(process.argv[2] ?? 150)).fill(121);
-bus.onRequest(busMethod.OWNER, (_arrival, answer) => answer(reply));
+bus.onRequest(busMethod.REPLICA, (_arrival, answer) => answer(reply));
 await bus.listen({ host: '127.0.0.1', port: 0 });
 process.on('message', (message) => {
   if (message === 'cpu') process.send?.({ cpu: process.cpuUsage() });

@@ -31,7 +31,7 @@ const quiet = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {}
 
 interface Row {
   readonly kind: string;
-  readonly turn: number;
+  readonly tick: number;
   readonly requests: number;
   readonly seconds: number;
   readonly askUs: number;
@@ -92,7 +92,7 @@ function memoryNetwork(): Network {
 }
 
 /** Asks for a while; answers how many requests were answered and in which time. */
-async function load(bus: Bus, to: string, options: { turn: number; bytes: number; ms: number }): Promise<number> {
+async function load(bus: Bus, to: string, options: { tick: number; bytes: number; ms: number }): Promise<number> {
   const payload = new Uint8Array(options.bytes).fill(120);
   const now = (): number => performance.now();
   let waiting = 0;
@@ -106,13 +106,13 @@ async function load(bus: Bus, to: string, options: { turn: number; bytes: number
   const end = now() + options.ms;
   for (let nowMs = now(); nowMs < end || waiting > 0; nowMs = now()) {
     const outgoing = {
-      method: busMethod.OWNER,
+      method: busMethod.REPLICA,
       priority: priority.CLIENT,
       deadlineMs: nowMs + 5_000,
       epoch: 1,
       payload,
     };
-    const count = nowMs < end ? Math.min(options.turn, WINDOW - waiting) : 0;
+    const count = nowMs < end ? Math.min(options.tick, WINDOW - waiting) : 0;
     waiting += count;
     for (let i = 0; i < count; i++) bus.request(to, outgoing, ended);
     await new Promise((resolve) => setImmediate(resolve));
@@ -141,7 +141,7 @@ function childCpu(child: ChildProcess): Promise<number> {
   });
 }
 
-async function loopback(turn: number, bytes: number, ms: number): Promise<Row> {
+async function loopback(tick: number, bytes: number, ms: number): Promise<Row> {
   const child = fork(fileURLToPath(new URL('./bus-child.js', import.meta.url)), [String(bytes)]);
   try {
     const port = await new Promise<number>((resolve) => {
@@ -151,37 +151,37 @@ async function loopback(turn: number, bytes: number, ms: number): Promise<Row> {
     const to = 'b'.repeat(40);
     bus.know(to, `127.0.0.1:${port}`);
     await untilHealthy(bus, to);
-    await load(bus, to, { turn, bytes, ms: WARM_UP_MS });
+    await load(bus, to, { tick, bytes, ms: WARM_UP_MS });
     const before = [sum(process.cpuUsage()), await childCpu(child)] as const;
     const start = performance.now();
-    const requests = await load(bus, to, { turn, bytes, ms });
+    const requests = await load(bus, to, { tick, bytes, ms });
     const seconds = (performance.now() - start) / 1_000;
     const after = [sum(process.cpuUsage()), await childCpu(child)] as const;
     await bus.close();
     const [askUs, answerUs] = [(after[0] - before[0]) / requests, (after[1] - before[1]) / requests];
-    return { kind: 'loopback', turn, requests, seconds, askUs, answerUs };
+    return { kind: 'loopback', tick, requests, seconds, askUs, answerUs };
   } finally {
     child.disconnect();
   }
 }
 
-async function memory(turn: number, bytes: number, ms: number): Promise<Row> {
+async function memory(tick: number, bytes: number, ms: number): Promise<Row> {
   const env = { ...createNodeEnv({ log: quiet }), network: memoryNetwork() };
   const [a, b] = [newBus(env, 'a'), newBus(env, 'b')];
   const reply = new Uint8Array(bytes).fill(121);
-  b.onRequest(busMethod.OWNER, (_arrival, answer) => answer(reply));
+  b.onRequest(busMethod.REPLICA, (_arrival, answer) => answer(reply));
   await b.listen({ host: '127.0.0.1', port: 1 });
   const to = 'b'.repeat(40);
   a.know(to, '127.0.0.1:1');
   await untilHealthy(a, to);
-  await load(a, to, { turn, bytes, ms: WARM_UP_MS });
+  await load(a, to, { tick, bytes, ms: WARM_UP_MS });
   const before = sum(process.cpuUsage());
   const start = performance.now();
-  const requests = await load(a, to, { turn, bytes, ms });
+  const requests = await load(a, to, { tick, bytes, ms });
   const seconds = (performance.now() - start) / 1_000;
   const bothUs = (sum(process.cpuUsage()) - before) / requests;
   await Promise.all([a.close(), b.close()]);
-  return { kind: 'memory', turn, requests, seconds, askUs: bothUs, answerUs: Number.NaN };
+  return { kind: 'memory', tick, requests, seconds, askUs: bothUs, answerUs: Number.NaN };
 }
 
 export async function run(words: readonly string[]): Promise<void> {
@@ -190,16 +190,16 @@ export async function run(words: readonly string[]): Promise<void> {
     options: {
       seconds: { type: 'string', default: '4' },
       bytes: { type: 'string', default: '150' },
-      turns: { type: 'string', default: '1,10,50' },
+      ticks: { type: 'string', default: '1,10,50' },
       only: { type: 'string', default: '' },
     },
   });
   const bytes = Number(values.bytes);
   const ms = Number(values.seconds) * 1_000;
   const rows: Row[] = [];
-  for (const turn of values.turns.split(',').map(Number)) {
-    if (values.only !== 'memory') rows.push(await loopback(turn, bytes, ms));
-    if (values.only !== 'loopback') rows.push(await memory(turn, bytes, ms));
+  for (const tick of values.ticks.split(',').map(Number)) {
+    if (values.only !== 'memory') rows.push(await loopback(tick, bytes, ms));
+    if (values.only !== 'loopback') rows.push(await memory(tick, bytes, ms));
   }
   console.log(await machine());
   console.log(
@@ -207,7 +207,7 @@ export async function run(words: readonly string[]): Promise<void> {
       ['', 'requests a turn', 'requests/s', 'CPU asking, µs', 'CPU answering, µs', 'together, µs'],
       rows.map((row) => [
         row.kind,
-        String(row.turn),
+        String(row.tick),
         rate(row.requests / row.seconds),
         Number.isNaN(row.answerUs) ? '' : fixed(row.askUs, 2),
         fixed(row.answerUs, 2),

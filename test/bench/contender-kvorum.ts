@@ -4,7 +4,7 @@ import { Engine } from '../../src/engine/engine.ts';
 import { LmdbManifest } from '../../src/engine/manifest/lmdb.ts';
 import { Found, lookup, type Batch, type Lookup } from '../../src/engine/store.ts';
 import { createNodeEnv } from '../../src/env/node-env.ts';
-import { KEY_BYTES, keyOf, turn, writeKey, type Contender, type Sizes } from './engine-contenders.ts';
+import { KEY_BYTES, keyOf, tick, writeKey, type Contender, type Sizes } from './engine-contenders.ts';
 
 const MAX_VALUE_BYTES = 1 << 20;
 
@@ -76,7 +76,7 @@ export class KvorumContender implements Contender {
     batch.clear();
     for (let i = from; i < to; i++) this.#add(keys[i] as number, value);
     this.engine.write(batch);
-    await turn();
+    await tick();
     await this.#slowDown();
   }
 
@@ -87,7 +87,7 @@ export class KvorumContender implements Contender {
       this.#add(keys[i] as number, value);
       this.engine.write(batch);
     }
-    await turn();
+    await tick();
     await this.#slowDown();
   }
 

@@ -5,7 +5,7 @@
  */
 
 import { createRequire } from 'node:module';
-import { KEY_BYTES, keyOf, turn, writeKey, type Contender, type Sizes } from './engine-contenders.ts';
+import { KEY_BYTES, keyOf, tick, writeKey, type Contender, type Sizes } from './engine-contenders.ts';
 
 /** What of the binding is used here; it comes without types. */
 interface RocksBatch {
@@ -85,12 +85,12 @@ export class RocksContender implements Contender {
 
   async putBatch(keys: Uint32Array, from: number, to: number, value: Uint8Array): Promise<void> {
     this.#put(keys, from, to, value);
-    await turn();
+    await tick();
   }
 
   async putSingles(keys: Uint32Array, from: number, to: number, value: Uint8Array): Promise<void> {
     for (let i = from; i < to; i++) this.#put(keys, i, i + 1, value);
-    await turn();
+    await tick();
   }
 
   becomeDurable(): Promise<void> {
@@ -102,7 +102,7 @@ export class RocksContender implements Contender {
     batch._put(keyOf(key), value, NOTHING);
     batch._writeSync({ sync: true });
     batch._closeSync();
-    await turn();
+    await tick();
   }
 
   getAll(keys: Uint32Array, from: number, to: number): Promise<number> {

@@ -49,7 +49,7 @@ export function keyOf(number: number): Uint8Array {
 }
 
 /** The next turn of the event loop. */
-export const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+export const tick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** xorshift32: numbers in [0, 1) from a seed, which is mixed first (murmur3) so that neighbouring seeds are unlike each other. */
 export function generator(seed: number): () => number {

@@ -5,7 +5,7 @@ import { drawn, inParts, shuffled, type Contender, type Sizes } from './engine-c
 
 const BATCH = 1000;
 /** Operations that one turn of a busy server brings. */
-const TURN = 50;
+const TICK = 50;
 /** Writes one by one are not more than so many: LevelDB and LMDB take minutes otherwise. */
 const MAX_SINGLES = 300_000;
 const READS = 300_000;
@@ -57,7 +57,7 @@ async function batches({ contender, value }: Round, keys: Uint32Array): Promise<
 }
 
 async function singles({ contender, value }: Round, keys: Uint32Array): Promise<number> {
-  await inParts(keys.length, TURN, (from, to) => contender.putSingles(keys, from, to, value));
+  await inParts(keys.length, TICK, (from, to) => contender.putSingles(keys, from, to, value));
   return keys.length;
 }
 

@@ -68,8 +68,8 @@ async function measureRound(plan: Plan, number: number, samples: Samples): Promi
     const start = performance.now();
     const fresh = makeAll();
     for (let i = 0; i < stores.length; i++) {
-      const turn = (i + at + number) % stores.length;
-      const contender = (row.fresh === true ? fresh : stores)[turn] as Contender;
+      const tick = (i + at + number) % stores.length;
+      const contender = (row.fresh === true ? fresh : stores)[tick] as Contender;
       const place = `${directory}/${contender.name}${row.fresh === true ? '-fresh' : ''}`;
       const random = generator(number * 100 + at + 1);
       const perSecond = await timed(row, { contender, directory: place, sizes, value, count, random });

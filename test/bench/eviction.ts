@@ -16,7 +16,7 @@ import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { zipfianKeys } from './fixed-rate-load.ts';
 import { cpuUs } from './process-cpu.ts';
 import { fixed, machine, markdownTable } from './statistics.ts';
-import { PROBE_FLAGS, turnsOf } from './turns-seen.ts';
+import { PROBE_FLAGS, ticksOf } from './ticks-seen.ts';
 
 const POLICIES = ['lru', 'lfu', 'random'].flatMap((order) => [`allkeys-${order}`, `volatile-${order}`]);
 
@@ -194,13 +194,13 @@ class Cache {
   }
 }
 
-function cellsOf({ keys, hitRate, stored, slowestMs, cpuUs: us }: Measured, redis: Measured, turnMs: number): string[] {
+function cellsOf({ keys, hitRate, stored, slowestMs, cpuUs: us }: Measured, redis: Measured, tickMs: number): string[] {
   return [
     String(keys),
     fixed(100 * hitRate, 1),
     fixed(100 * (hitRate - redis.hitRate), 1),
     stored.map((share) => fixed(100 * share, 1)).join(' to '),
-    fixed(turnMs, 1),
+    fixed(tickMs, 1),
     fixed(slowestMs, 0),
     fixed(us, 0),
   ];
@@ -212,8 +212,8 @@ async function startCache(nodes: number, nodeFlags: readonly string[]): Promise<
 }
 
 /** Returns the most processor time that one turn of any node's event loop has taken since the last call. */
-async function longestTurnMs({ processes }: Cache): Promise<number> {
-  const seen = await Promise.all(processes.map(turnsOf));
+async function longestTickMs({ processes }: Cache): Promise<number> {
+  const seen = await Promise.all(processes.map(ticksOf));
   return seen.reduce((most, { longestMs }) => Math.max(most, longestMs), 0);
 }
 
@@ -265,12 +265,12 @@ export async function run(words: readonly string[]): Promise<void> {
     try {
       const keyBytes = await cache.bytesOfKey(valueBytes);
       for (const [policy, { redis, rows }] of results) {
-        await longestTurnMs(cache);
+        await longestTickMs(cache);
         const measured = await cache.measure(policy, redis.keys * keyBytes, workload);
         rows.push([
           policy,
           title,
-          ...cellsOf(measured, redis, await longestTurnMs(cache)),
+          ...cellsOf(measured, redis, await longestTickMs(cache)),
           fixed(cache.diskBytes / MIB, 0),
         ]);
         console.error(rows.at(-1)?.join(' | '));

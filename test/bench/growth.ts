@@ -24,7 +24,7 @@ const HELP = `npm run bench -- growth [options]
 
 const BATCH = 100;
 /** What one turn of a busy server brings. */
-const TURN = 50;
+const TICK = 50;
 const HOT_KEYS = 20_000;
 const SCANS = 2000;
 const SCAN_KEYS = 100;
@@ -124,7 +124,7 @@ async function measure(plan: Plan, count: number): Promise<Measured> {
   const openResidentBytes = resident().now;
   const random = generator(11);
   const gets = (keys: Uint32Array): Promise<number> =>
-    timed(keys.length, () => inParts(keys.length, TURN, (from, to) => contender.getAll(keys, from, to)));
+    timed(keys.length, () => inParts(keys.length, TICK, (from, to) => contender.getAll(keys, from, to)));
   const present = (drawnCount: number): Uint32Array => drawn(drawnCount, count, random).map(scrambled);
   // Filters and indexes come in, as in a server that has run for a while.
   await gets(present(reads));
@@ -138,7 +138,7 @@ async function measure(plan: Plan, count: number): Promise<Measured> {
   });
   const overwritten = present(WRITES);
   const putUs = await timed(WRITES, () =>
-    inParts(WRITES, TURN, (from, to) => contender.putSingles(overwritten, from, to, value)),
+    inParts(WRITES, TICK, (from, to) => contender.putSingles(overwritten, from, to, value)),
   );
   const residentBytes = resident().now;
   const metrics = contender.engine.metrics();

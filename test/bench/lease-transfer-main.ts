@@ -21,7 +21,7 @@ for (const [name, lead] of [
 ] as const) {
   thresholds.transferLead = lead;
   const stage = await openStage(3);
-  const node = must(stage.ownersOf('{t}a')[1], 'the slot has a second replica');
+  const node = must(stage.replicasOf('{t}a')[1], 'the slot has a second replica');
   // The lease is opened, and transferred, during this warm-up.
   await measure(stage, node, 1, 150);
   const alone = await measure(stage, node, 1, 200);

@@ -25,7 +25,7 @@
  *     budget             peak resident memory of a node with a memory-budget of 256 MiB and 10 GB of data
  *     linked             two linked centres: local latency, CPU of a write, lag, catching up, unlinked keys
  *     eviction           cache use beside redis-server: hit rate, stored bytes, stalls and disk space, by policy
- *     repair             how copies heal: equal and differing owners, a damaged table, a lost disk
+ *     repair             how copies heal: equal and differing replicas, a damaged table, a lost disk
  *     refill             how fast new replicas are filled, without a limit and with one
  *     trees              what keeping the hash trees costs a SET
  *     console            how soon the web console opens, and what an open page costs a node

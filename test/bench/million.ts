@@ -1,7 +1,7 @@
 /**
  * Collections of a million elements on one node, or on several: what a step costs, and for how long the longest turn of the
- * event loop was held meanwhile (turn-probe.ts). Of several nodes the first one is asked; costs are those of all, and the
- * longest turn is that of any.
+ * event loop was held meanwhile (tick-probe.ts). Of several nodes the first one is asked; costs are those of all, and
+ * the longest turn is that of any.
  */
 
 import { connect } from 'node:net';
@@ -13,8 +13,8 @@ import { RespError } from '../support/resp-decoder.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { cpuUs } from './process-cpu.ts';
 import { fixed, machine, markdownTable, median } from './statistics.ts';
-import type { TurnsSeen } from './turn-probe.ts';
-import { PROBE_FLAGS, turnsOf } from './turns-seen.ts';
+import type { TicksSeen } from './tick-probe.ts';
+import { PROBE_FLAGS, ticksOf } from './ticks-seen.ts';
 
 const HELP = `npm run bench -- million [options]
   --elements N     elements of a collection (default 1000000; with nodes 300000)
@@ -72,14 +72,14 @@ class Bench {
 
   /** Measures `work`, which tells what the line is called. */
   async measured(of: number, work: () => Promise<string>): Promise<number> {
-    await this.turns();
+    await this.ticks();
     const started = performance.now();
     const usedBefore = this.cpuUs();
     const told = await work();
     const ms = performance.now() - started;
     const each = (this.cpuUs() - usedBefore) / of;
-    const { turns, longestMs, long } = await this.turns();
-    this.lines.push([told, fixed(ms, 1), of === 1 ? '' : fixed(each, 2), fixed(longestMs, 1), `${long} of ${turns}`]);
+    const { ticks, longestMs, long } = await this.ticks();
+    this.lines.push([told, fixed(ms, 1), of === 1 ? '' : fixed(each, 2), fixed(longestMs, 1), `${long} of ${ticks}`]);
     console.error(this.lines.at(-1)?.join('  '));
     return each;
   }
@@ -108,10 +108,10 @@ class Bench {
   }
 
   /** What the probes have seen since they were asked last. */
-  private async turns(): Promise<TurnsSeen> {
-    const seen = await Promise.all(this.servers.map(turnsOf));
+  private async ticks(): Promise<TicksSeen> {
+    const seen = await Promise.all(this.servers.map(ticksOf));
     return {
-      turns: seen.reduce((sum, { turns }) => sum + turns, 0),
+      ticks: seen.reduce((sum, { ticks }) => sum + ticks, 0),
       longestMs: Math.max(...seen.map(({ longestMs }) => longestMs)),
       long: seen.reduce((sum, { long }) => sum + long, 0),
     };

@@ -1,6 +1,7 @@
 /**
- * How copies heal at three nodes, one thing after another: what it costs to compare equal owners, and owners that differ in a
- * thousand keys; a damaged table under load; a node whose disk is lost; and how space returns when everything is deleted.
+ * How copies heal at three nodes, one thing after another: what it costs to compare equal replicas, and replicas that
+ * differ in a thousand keys; a damaged table under load; a node whose disk is lost; and how space returns when
+ * everything is deleted.
  *
  * Bytes are those of the loopback interface, so nothing else should use it; what idle nodes send and use is taken off.
  */
@@ -108,7 +109,7 @@ async function tellAll(nodes: readonly ServerProcess[], word: 'PAUSE' | 'RESUME'
   for (const node of nodes) await ask(node, 'KV.REPAIR', word);
 }
 
-/** Has one node compare all its rows with the other owners; what that took beyond what idle nodes take. */
+/** Has one node compare all its rows with the other replicas; what that took beyond what idle nodes take. */
 async function compare(nodes: readonly ServerProcess[], node: ServerProcess): Promise<string> {
   const used = (): { bytes: number; us: number } => ({
     bytes: loopbackBytes(),
@@ -185,7 +186,7 @@ async function restart(
   cluster.nodes[index] = await startKvorum({ port, directory, flags, ownsDirectory: true });
 }
 
-/** One owner loses keys without a trace, as by a fault of its disk or of the program. */
+/** One replica loses keys without a trace, as by a fault of its disk or of the program. */
 async function dropKeys(directory: string, keys: number): Promise<void> {
   const env = createNodeEnv({ log: silentLog });
   const engine = await Engine.open({

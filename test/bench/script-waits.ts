@@ -7,8 +7,8 @@ import assert from 'node:assert/strict';
 import { RawClient } from '../support/raw-client.ts';
 import { startKvorum } from '../support/server-process.ts';
 import { fixed, markdownTable, quantile } from './statistics.ts';
-import type { TurnsSeen } from './turn-probe.ts';
-import { PROBE_FLAGS, turnsOf } from './turns-seen.ts';
+import type { TicksSeen } from './tick-probe.ts';
+import { PROBE_FLAGS, ticksOf } from './ticks-seen.ts';
 
 const SECONDS = 10;
 const NEW_SCRIPTS = 200;
@@ -34,7 +34,7 @@ function readAndWrite(client: RawClient): Promise<number[]> {
   });
 }
 
-function rowOf(name: string, times: readonly number[], { longestMs }: TurnsSeen): string[] {
+function rowOf(name: string, times: readonly number[], { longestMs }: TicksSeen): string[] {
   const sorted = times.toSorted((a, b) => a - b);
   const quantiles = [0.5, 0.99, 1].map((share) => fixed(quantile(sorted, share), 1));
   return [name, String(times.length), ...quantiles, String(times.filter((ms) => ms > 10).length), fixed(longestMs, 1)];
@@ -47,18 +47,18 @@ export async function printWaits(): Promise<void> {
   });
   try {
     const [runner, other] = await Promise.all([RawClient.connect(server), RawClient.connect(server)]);
-    await turnsOf(server);
-    const alone = rowOf('GET and SET', await readAndWrite(other), await turnsOf(server));
+    await ticksOf(server);
+    const alone = rowOf('GET and SET', await readAndWrite(other), await ticksOf(server));
     const ended = runner.call('EVAL', ENDLESS, '0');
-    const beside = rowOf(`beside a script of ${SECONDS} s`, await readAndWrite(other), await turnsOf(server));
+    const beside = rowOf(`beside a script of ${SECONDS} s`, await readAndWrite(other), await ticksOf(server));
     await other.call('KV.KILL');
     await ended;
     assert.equal(await other.call('EXISTS', 'k'), 0, 'nothing of the script stays');
-    await turnsOf(server);
+    await ticksOf(server);
     const first = await timesOf(runner, (i) =>
       i < NEW_SCRIPTS ? ['EVAL', `return redis.call('incrby', KEYS[1], ${i})`, '1', 'n'] : undefined,
     );
-    const rows = [alone, beside, rowOf('first run of a script', first, await turnsOf(server))];
+    const rows = [alone, beside, rowOf('first run of a script', first, await ticksOf(server))];
     await Promise.all([runner.close(), other.close()]);
     const header = ['until the reply', 'commands', 'median ms', 'p99', 'longest', 'over 10 ms', 'longest turn'];
     console.log(markdownTable(header, rows));

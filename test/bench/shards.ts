@@ -76,8 +76,8 @@ export async function run(words: readonly string[]): Promise<void> {
           return median(await Promise.all(separate.map((server) => cpuPerRequest(server, part, ['-t', test]))));
         };
         const sides = [() => cpuPerRequest(single, shape, ['-t', test]), ...kinds.map(side)];
-        while (performance.now() < warmAtMs) await inTurns(sides, 0);
-        const [alone = [], ...others] = await inTurns(sides, Number(values.rounds));
+        while (performance.now() < warmAtMs) await inTicks(sides, 0);
+        const [alone = [], ...others] = await inTicks(sides, Number(values.rounds));
         const cells = others.flatMap((figures) => [
           fixed(median(figures), 2),
           fixed(median(ratios(figures, alone)), 2),
@@ -93,7 +93,7 @@ export async function run(words: readonly string[]): Promise<void> {
 }
 
 /** Returns the figures of each side. The sides take turns, so that a change in the machine's speed hits them alike. */
-async function inTurns(sides: readonly (() => Promise<number>)[], rounds: number): Promise<number[][]> {
+async function inTicks(sides: readonly (() => Promise<number>)[], rounds: number): Promise<number[][]> {
   const figures = sides.map((): number[] => []);
   for (let round = 0; round <= rounds; round++) {
     for (const [at, side] of sides.entries()) {

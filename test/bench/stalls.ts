@@ -1,7 +1,7 @@
 /**
  * How long the engine holds the event loop under a mixed load with flushes and compactions: every turn does a few
  * writes, reads and short scans, and the time until the next turn begins is what a client's request would have waited
- * (turn-times.ts).
+ * (tick-times.ts).
  */
 
 import { mkdirSync, rmSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { resident } from './child.ts';
 import { KvorumContender } from './contender-kvorum.ts';
 import { KEY_BYTES, writeKey } from './engine-contenders.ts';
 import { fixed, machine } from './statistics.ts';
-import { measureTurns, turnTable } from './turn-times.ts';
+import { measureTicks, tickTable } from './tick-times.ts';
 import { commandLine } from '../support/command-line.ts';
 
 const HELP = `npm run bench -- stalls [options]
@@ -22,10 +22,10 @@ const HELP = `npm run bench -- stalls [options]
   --directory D    where the store goes (default /tmp/kvorum-bench/stalls)
 `;
 
-const WRITES_A_TURN = 20;
-const READS_A_TURN = 20;
+const WRITES_A_TICK = 20;
+const READS_A_TICK = 20;
 const SCAN_KEYS = 20;
-const LONG_TURN_MS = 10;
+const LONG_TICK_MS = 10;
 /** Long turns that are listed one by one. */
 const MAX_LONG_TOLD = 40;
 
@@ -46,13 +46,13 @@ class Load {
     this.#batch = contender.engine.newBatch();
   }
 
-  turn(): void {
+  tick(): void {
     const { engine } = this.contender;
-    for (let i = 0; i < WRITES_A_TURN && engine.writeDelayMs === 0; i++) this.#write();
+    for (let i = 0; i < WRITES_A_TICK && engine.writeDelayMs === 0; i++) this.#write();
     if (engine.writeDelayMs > 0) this.refused++;
-    for (let i = 0; i < READS_A_TURN; i++) this.#read();
+    for (let i = 0; i < READS_A_TICK; i++) this.#read();
     this.#scan();
-    this.operations += WRITES_A_TURN + READS_A_TURN + 1;
+    this.operations += WRITES_A_TICK + READS_A_TICK + 1;
   }
 
   #draw(): Uint8Array {
@@ -109,24 +109,24 @@ export async function run(words: readonly string[]): Promise<void> {
   await contender.open(values.directory, sizes);
   const load = new Load(contender, Number(values.keys));
   const long: string[] = [];
-  const { clock, held } = await measureTurns(
+  const { clock, held } = await measureTicks(
     Number(values.seconds) * 1000,
-    () => load.turn(),
+    () => load.tick(),
     (ms, heldMs) => {
       if (long.length < MAX_LONG_TOLD) long.push(`${fixed(heldMs, 1)} of ${fixed(ms, 1)}`);
     },
   );
   const { now, peak } = resident();
   console.log(
-    `${await machine()}\n${clock.turns} turns, ${load.operations} operations, ${load.refused} turns without writes`,
+    `${await machine()}\n${clock.ticks} turns, ${load.operations} operations, ${load.refused} turns without writes`,
   );
-  console.log(turnTable(clock, held));
-  for (const [name, turns] of [
+  console.log(tickTable(clock, held));
+  for (const [name, ticks] of [
     ['on the clock', clock],
     ['held', held],
   ] as const)
     console.log(
-      `${name}: longest ${fixed(turns.longestMs, 1)} ms; over ${LONG_TURN_MS} ms: ${fixed(turns.perMilleOver(LONG_TURN_MS), 3)} of a thousand`,
+      `${name}: longest ${fixed(ticks.longestMs, 1)} ms; over ${LONG_TICK_MS} ms: ${fixed(ticks.perMilleOver(LONG_TICK_MS), 3)} of a thousand`,
     );
   if (long.length > 0) console.log(`held for long (ms held of ms on the clock): ${long.join(', ')}`);
   console.log(`resident ${Math.round(now / 2 ** 20)} MiB, at most ${Math.round(peak / 2 ** 20)} MiB`);

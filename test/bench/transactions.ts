@@ -128,8 +128,8 @@ export async function run(words: readonly string[]): Promise<void> {
     for (const group of [alone, ...lines.filter((line) => !alone.includes(line)).map((line) => [line])]) {
       const samples = group.map(() => contenders.map((): Measured[] => []));
       for (let round = 0; round < Number(values.rounds); round++) {
-        const turn = [...contenders.entries()];
-        for (const [i, { servers }] of round % 2 === 0 ? turn : turn.toReversed()) {
+        const tick = [...contenders.entries()];
+        for (const [i, { servers }] of round % 2 === 0 ? tick : tick.toReversed()) {
           for (const [at, line] of group.entries()) samples[at]?.[i]?.push(await measure(line, servers));
         }
       }

@@ -3,7 +3,7 @@
  * Each SIGUSR2 prints `trees: WRITES MICROSECONDS` since the last one.
  */
 
-import { HashTrees } from '../../src/repl/owner/hash-trees.ts';
+import { HashTrees } from '../../src/repl/replica/hash-trees.ts';
 
 /** What takes longer was interrupted by another process. */
 const MAX_MS = 0.1;

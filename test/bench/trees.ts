@@ -20,7 +20,7 @@ const HELP = `npm run bench -- trees [options]
 
 const MAIN = fileURLToPath(new URL('trees-main.js', import.meta.url));
 const KEYS = 100_000;
-/** For the last owner's writes, and for what the nodes print. */
+/** For the last replica's writes, and for what the nodes print. */
 const PAUSE_MS = 200;
 
 export async function run(words: readonly string[]): Promise<void> {

@@ -10,7 +10,7 @@ import { messageType, priority, type Message, type PayloadWriter } from '../../s
 import { Town } from './bus-town.ts';
 
 function outgoing(payload: Uint8Array, rest: Partial<Outgoing> = {}): Outgoing {
-  return { method: busMethod.OWNER, priority: priority.CLIENT, deadlineMs: 1_000, epoch: 3, payload, ...rest };
+  return { method: busMethod.REPLICA, priority: priority.CLIENT, deadlineMs: 1_000, epoch: 3, payload, ...rest };
 }
 
 function written(payload: PayloadWriter): Uint8Array {
@@ -37,7 +37,7 @@ function pair(texts: readonly string[]): { batch: Batch; arrived: ArrivedBatch; 
     batch.add(outgoing(utf8(text)), CALLBACK, ended);
   });
   const payload = written(batch.payload);
-  const arrived = new ArrivedBatch(message(messageType.BATCH, payload, busMethod.OWNER), (_count, isFirst) => {
+  const arrived = new ArrivedBatch(message(messageType.BATCH, payload, busMethod.REPLICA), (_count, isFirst) => {
     if (isFirst) firsts++;
   });
   return { batch, arrived, ends, firsts: () => firsts };
@@ -122,7 +122,7 @@ void test('large answers leave in several messages', () => {
 void test('damaged batches and answers are noticed, and everybody still ends once', () => {
   const damagedBatches = ['', '\0', '\0\0\0\x05abc', '\0\0\0\x01ab'];
   for (const text of damagedBatches) {
-    const whole = message(messageType.BATCH, Buffer.from(text, 'latin1'), busMethod.OWNER);
+    const whole = message(messageType.BATCH, Buffer.from(text, 'latin1'), busMethod.REPLICA);
     assert.throws(() => new ArrivedBatch(whole, () => undefined), DamagedError, JSON.stringify(text));
   }
   fc.assert(

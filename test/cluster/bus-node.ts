@@ -15,7 +15,7 @@ const bus = new Bus({
   clusterId: () => 'sockets',
   beforeFlush: () => undefined,
 });
-bus.onRequest(busMethod.OWNER, ({ message }, answer) => answer(message.payload.slice()));
+bus.onRequest(busMethod.REPLICA, ({ message }, answer) => answer(message.payload.slice()));
 await bus.listen({ host: '127.0.0.1', port: Number(port) });
 process.on('disconnect', () => process.exit(0));
 process.send?.(bus.port);

@@ -32,7 +32,7 @@ async function newBus(
     clusterId: () => 'sockets',
     beforeFlush: () => undefined,
   });
-  bus.onRequest(busMethod.OWNER, ({ message }, answer) => answer(message.payload.slice()));
+  bus.onRequest(busMethod.REPLICA, ({ message }, answer) => answer(message.payload.slice()));
   await bus.listen({ host: '127.0.0.1', port: 0 });
   context.after(() => bus.close());
   return bus;
@@ -40,7 +40,7 @@ async function newBus(
 
 function outgoing(payload: Uint8Array): Outgoing {
   const deadlineMs = performance.now() + PATIENCE_MS;
-  return { method: busMethod.OWNER, priority: priority.CLIENT, deadlineMs, epoch: 1, payload };
+  return { method: busMethod.REPLICA, priority: priority.CLIENT, deadlineMs, epoch: 1, payload };
 }
 
 /** The answer's bytes, or what became of the request. */

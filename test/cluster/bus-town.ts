@@ -60,7 +60,7 @@ export class TownNode {
       epoch: () => 7,
       beforeFlush: () => this.beforeFlush(),
     });
-    for (const method of [busMethod.OWNER, busMethod.JOIN]) {
+    for (const method of [busMethod.REPLICA, busMethod.JOIN]) {
       this.bus.onRequest(method, ({ from, message, isLate }, answer) => {
         const text = latin1(message.payload);
         if (isLate) this.late.push(text);
@@ -78,7 +78,7 @@ export class TownNode {
 
   outgoing(text: string, options: { method?: number; waitMs?: number; priority?: Priority } = {}): Outgoing {
     return {
-      method: options.method ?? busMethod.OWNER,
+      method: options.method ?? busMethod.REPLICA,
       priority: options.priority ?? priority.CLIENT,
       deadlineMs: this.machine.env.clock.monotonicUs() / 1_000 + (options.waitMs ?? 5_000),
       epoch: 3,

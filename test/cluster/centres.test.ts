@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { criticalCentres, lossOf, membersIn } from '../../src/cluster/centres.ts';
 import type { Member } from '../../src/cluster/member.ts';
-import { isSafeToShrink, type Owners } from '../../src/cluster/owners.ts';
+import { isSafeToShrink, type Replicas } from '../../src/cluster/replicas.ts';
 import { SLOT_COUNT } from '../../src/cluster/slot.ts';
 import { applyChanges, foundTopology, planVoters, type Topology } from '../../src/cluster/topology.ts';
 import { decodeTopology, encodeTopology } from '../../src/cluster/topology-codec.ts';
@@ -16,7 +16,7 @@ function clusterOf(centres: string, current: readonly number[], incoming: readon
     const identity = String(id).repeat(40);
     return { id, identity, host: 'h', port: id, busPort: id, weight: 1, rack: `rack${id}`, dataCentre };
   });
-  const entry = { owners: { current, incoming }, since: 1 };
+  const entry = { replicas: { current, incoming }, since: 1 };
   const founded = foundTopology('0'.repeat(32), members[0] as Member, current.length);
   let topology: Topology = { ...founded, members, nextId: members.length + 1, slots: founded.slots.map(() => entry) };
   for (let step = planVoters(topology); step !== undefined; step = planVoters(topology)) {
@@ -33,8 +33,8 @@ function lose(topology: Topology, centres: string): Topology {
   ]);
 }
 
-function firstOwners({ slots }: Topology): Owners | undefined {
-  return slots[0]?.owners;
+function firstReplicas({ slots }: Topology): Replicas | undefined {
+  return slots[0]?.replicas;
 }
 
 test('voters are spread over data centres before racks', () => {
@@ -81,7 +81,7 @@ test('the lost members leave the replicas and the voters, and the document remem
   const before = clusterOf('aabb', [1, 2, 3], [1, 3, 4]);
   assert.equal(lossOf(before, membersIn(before, ['a'])).slotsAtRisk, SLOT_COUNT);
   const after = lose(before, 'a');
-  assert.deepEqual(after.slots[0], { owners: { current: [3], incoming: [] }, since: after.epoch });
+  assert.deepEqual(after.slots[0], { replicas: { current: [3], incoming: [] }, since: after.epoch });
   assert.deepEqual(after.voters, { current: [3], incoming: [] });
   assert.deepEqual(
     after.members.map(({ id }) => id),
@@ -97,12 +97,12 @@ test('the lost members leave the replicas and the voters, and the document remem
 test('a slot without a surviving replica is given to a survivor', () => {
   const before = clusterOf('abc', [1, 2]);
   assert.equal(lossOf(before, membersIn(before, ['a', 'b'])).slotsWithoutReplica, SLOT_COUNT);
-  assert.deepEqual(firstOwners(lose(before, 'ab')), { current: [3], incoming: [] });
+  assert.deepEqual(firstReplicas(lose(before, 'ab')), { current: [3], incoming: [] });
 });
 
 test('a slot that keeps its quorum is left to an ordinary move if its survivors alone could miss a write', () => {
   const after = lose(clusterOf('aabbc', [1, 2, 3, 4, 5]), 'a');
-  assert.deepEqual(firstOwners(after)?.current, [1, 2, 3, 4, 5]);
+  assert.deepEqual(firstReplicas(after)?.current, [1, 2, 3, 4, 5]);
   assert.deepEqual(
     after.members.map(({ weight }) => weight),
     [0, 0, 1, 1, 1],

@@ -97,7 +97,7 @@ export class FakeMachine {
     this.isStopped = false;
     for (const run of this.heldTimers.splice(0)) run();
     for (const run of this.heldReads.splice(0)) run();
-    for (const run of this.heldEnds.splice(0)) this.fabric.loop.postTurnEnd(run);
+    for (const run of this.heldEnds.splice(0)) this.fabric.loop.postTickEnd(run);
   }
 
   kill(): void {
@@ -137,11 +137,11 @@ export class FakeMachine {
         };
       },
       every: (intervalMs, callback) => this.every(intervalMs, callback),
-      atTurnEnd: (callback) => {
+      atTickEnd: (callback) => {
         const run = (): void => {
           if (this.isAlive) callback();
         };
-        loop.postTurnEnd(() => (this.isStopped ? void this.heldEnds.push(run) : run()));
+        loop.postTickEnd(() => (this.isStopped ? void this.heldEnds.push(run) : run()));
       },
     };
   }

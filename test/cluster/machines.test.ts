@@ -24,10 +24,10 @@ function machines(...shards: readonly number[]): Member[] {
 function checkTable(members: readonly Member[], table: SlotTable, copies: number): void {
   const machineById = new Map(members.map((member) => [member.id, machineOf(member)]));
   const loads = new Map<MemberId, number>();
-  for (const [slot, owners] of table.entries()) {
-    assert.equal(owners.length, copies);
-    assert.equal(new Set(owners.map((id) => machineById.get(id))).size, copies, `the machines of slot ${slot}`);
-    for (const id of owners) loads.set(id, (loads.get(id) ?? 0) + 1);
+  for (const [slot, replicas] of table.entries()) {
+    assert.equal(replicas.length, copies);
+    assert.equal(new Set(replicas.map((id) => machineById.get(id))).size, copies, `the machines of slot ${slot}`);
+    for (const id of replicas) loads.set(id, (loads.get(id) ?? 0) + 1);
   }
   for (const [id, perSlot] of fairShares(members, 3).perSlot) {
     const load = (loads.get(id) ?? 0) / (perSlot * SLOT_COUNT);

@@ -38,16 +38,16 @@ function checkTable(members: readonly Member[], replicas: number, table: SlotTab
   const shares = fairShares(members, replicas);
   const byId = new Map(members.map((each) => [each.id, each]));
   const load = new Map<number, number>();
-  for (const [slot, owners] of table.entries()) {
-    assert.equal(owners.length, shares.n, `slot ${slot} has ${owners.length} owners`);
-    assert.equal(new Set(owners).size, owners.length, `slot ${slot} has an owner twice`);
+  for (const [slot, replicas] of table.entries()) {
+    assert.equal(replicas.length, shares.n, `slot ${slot} has ${replicas.length} owners`);
+    assert.equal(new Set(replicas).size, replicas.length, `slot ${slot} has an owner twice`);
     const racks = new Map<string, number>();
     const dataCentres = new Map<string, number>();
-    for (const id of owners) {
-      const owner = byId.get(id) as Member;
+    for (const id of replicas) {
+      const replica = byId.get(id) as Member;
       load.set(id, (load.get(id) ?? 0) + 1);
-      racks.set(rackName(owner), (racks.get(rackName(owner)) ?? 0) + 1);
-      dataCentres.set(owner.dataCentre, (dataCentres.get(owner.dataCentre) ?? 0) + 1);
+      racks.set(rackName(replica), (racks.get(rackName(replica)) ?? 0) + 1);
+      dataCentres.set(replica.dataCentre, (dataCentres.get(replica.dataCentre) ?? 0) + 1);
     }
     for (const [rack, count] of racks)
       assert.ok(count <= (shares.caps.rack.get(rack) as number), `rack of slot ${slot}`);
@@ -64,7 +64,7 @@ function checkTable(members: readonly Member[], replicas: number, table: SlotTab
 function highestLeadership(members: readonly Member[], replicas: number, table: SlotTable): number {
   const shares = fairShares(members, replicas);
   const firsts = new Map<number, number>();
-  for (const owners of table) firsts.set(owners[0] as number, (firsts.get(owners[0] as number) ?? 0) + 1);
+  for (const replicas of table) firsts.set(replicas[0] as number, (firsts.get(replicas[0] as number) ?? 0) + 1);
   return Math.max(
     ...[...firsts].map(([id, count]) => (count * shares.n) / ((shares.perSlot.get(id) as number) * SLOT_COUNT)),
   );
@@ -163,10 +163,10 @@ void test('the plan is a function of members and table; a member without weight 
   const table = planTable(members, 3, []);
   assert.deepEqual(planTable(members, 3, []), table);
   assert.deepEqual(planTable(members, 3, table), table, 'nothing to do');
-  assert.ok(table.every((owners) => !owners.includes(4)));
+  assert.ok(table.every((replicas) => !replicas.includes(4)));
   const drained = members.map((each) => (each.id === 5 ? { ...each, weight: 0 } : each));
   const after = planTable(drained, 3, table);
-  assert.ok(after.every((owners) => owners.length === 3 && !owners.includes(5)));
+  assert.ok(after.every((replicas) => replicas.length === 3 && !replicas.includes(5)));
 });
 
 void test('neighbours stay together as members join: clients are told of ranges of slots, not of each', () => {
@@ -183,15 +183,15 @@ void test('neighbours stay together as members join: clients are told of ranges 
 });
 
 void test('two members hold everything twice, one holds it once', () => {
-  assert.ok(planTable([member(1)], 3, []).every((owners) => owners.length === 1));
+  assert.ok(planTable([member(1)], 3, []).every((replicas) => replicas.length === 1));
   const two = planTable([member(1), member(2)], 3, planTable([member(1)], 3, []));
-  assert.ok(two.every((owners) => owners.length === 2));
+  assert.ok(two.every((replicas) => replicas.length === 2));
 });
 
 void test('three racks, three replicas: each rack has one of every slot, whatever the weights', () => {
   const members = [1, 2, 3, 4, 5, 6, 7].map((id) => member(id, { rack: `r${id % 3}`, weight: id }));
   const racks = new Map(members.map((each) => [each.id, each.rack]));
-  for (const owners of planTable(members, 3, [])) assert.equal(new Set(owners.map((id) => racks.get(id))).size, 3);
+  for (const replicas of planTable(members, 3, [])) assert.equal(new Set(replicas.map((id) => racks.get(id))).size, 3);
 });
 
 void test('lowering the replication factor copies nothing', () => {

@@ -33,7 +33,7 @@ function join(topology: Topology, number: number): Topology {
 function settle(topology: Topology): Topology {
   const moves = planMoves(topology);
   const started = applyChanges(topology, [{ kind: 'start-moves', moves }]);
-  const running = moves.map((move) => move.slot).filter((slot) => started.slots[slot]?.owners.incoming.length !== 0);
+  const running = moves.map((move) => move.slot).filter((slot) => started.slots[slot]?.replicas.incoming.length !== 0);
   return applyChanges(started, [{ kind: 'finish-moves', slots: running }]);
 }
 
@@ -46,7 +46,7 @@ function cluster(size: number): Topology {
 void test('a founder owns everything; those who join own their share once the moves are done', () => {
   const topology = cluster(4);
   assert.deepEqual(planMoves(topology), [], 'nothing is left to move');
-  assert.ok(topology.slots.every(({ owners }) => owners.current.length === 3 && owners.incoming.length === 0));
+  assert.ok(topology.slots.every(({ replicas }) => replicas.current.length === 3 && replicas.incoming.length === 0));
   assert.deepEqual(
     topology.members.map((member) => member.id),
     [1, 2, 3, 4],
@@ -60,8 +60,8 @@ void test('a slot is in two hands while it moves; a request of before is stale, 
   const move = moves[0];
   assert.ok(move !== undefined && moves.length > 1_000);
   const started = applyChanges(joined, [{ kind: 'start-moves', moves: [move] }]);
-  const { owners, since } = started.slots[move.slot] as (typeof started.slots)[0];
-  assert.deepEqual(owners, { current: before.slots[move.slot]?.owners.current, incoming: move.to });
+  const { replicas, since } = started.slots[move.slot] as (typeof started.slots)[0];
+  assert.deepEqual(replicas, { current: before.slots[move.slot]?.replicas.current, incoming: move.to });
   assert.equal(since, started.epoch);
   assert.equal(isCurrent(started, move.slot, joined.epoch), false);
   const other = (move.slot + 1) % SLOT_COUNT;
@@ -69,17 +69,17 @@ void test('a slot is in two hands while it moves; a request of before is stale, 
   assert.equal(started.slots[other], joined.slots[other], 'what did not change is the same object');
   assert.ok(!planMoves(started).some(({ slot }) => slot === move.slot), 'what moves is left to finish');
   const cancelled = applyChanges(started, [{ kind: 'cancel-moves', slots: [move.slot] }]);
-  assert.deepEqual(cancelled.slots[move.slot]?.owners.current, owners.current);
+  assert.deepEqual(cancelled.slots[move.slot]?.replicas.current, replicas.current);
   assert.equal(cancelled.slots[move.slot]?.since, cancelled.epoch);
   const finished = applyChanges(started, [{ kind: 'finish-moves', slots: [move.slot] }]);
-  assert.deepEqual(finished.slots[move.slot]?.owners, { current: move.to, incoming: [] });
+  assert.deepEqual(finished.slots[move.slot]?.replicas, { current: move.to, incoming: [] });
 });
 
 void test('another order of the same owners moves nothing and makes no request stale', () => {
   const topology = cluster(3);
-  const to = [...must(topology.slots[0], 'slot 0').owners.current].reverse();
+  const to = [...must(topology.slots[0], 'slot 0').replicas.current].reverse();
   const turned = applyChanges(topology, [{ kind: 'start-moves', moves: [{ slot: 0, to }] }]);
-  assert.deepEqual(turned.slots[0]?.owners, { current: to, incoming: [] });
+  assert.deepEqual(turned.slots[0]?.replicas, { current: to, incoming: [] });
   assert.equal(isCurrent(turned, 0, topology.epoch), true);
 });
 
@@ -88,7 +88,7 @@ void test('a member leaves once it owns nothing and does not vote; its number is
   assert.throws(() => applyChanges(topology, [{ kind: 'remove-member', id: 4 }]), AssertionError);
   const leaver = { ...(topology.members[3] as Member), weight: 0 };
   topology = settle(applyChanges(topology, [{ kind: 'change-member', member: leaver }]));
-  assert.ok(tableOf(topology).every((owners) => !owners.includes(4)));
+  assert.ok(tableOf(topology).every((replicas) => !replicas.includes(4)));
   topology = applyChanges(topology, [{ kind: 'remove-member', id: 4 }]);
   topology = join(topology, 9);
   assert.equal(topology.members.at(-1)?.id, 5);

@@ -12,7 +12,7 @@ import { EXPIRY_PREFIX, headEnd } from '../../src/keyspace/rows/row-key.ts';
 import { Prng } from '../sim/prng.ts';
 import type { Word } from '../support/command-runner.ts';
 import { MemoryStore } from '../support/memory-store.ts';
-import { TurnsRunner } from '../support/turns-runner.ts';
+import { TicksRunner } from '../support/ticks-runner.ts';
 
 /** More than a turn changes, whatever the command. */
 const ELEMENTS = 2600;
@@ -125,8 +125,8 @@ function flat([command]: readonly Word[], reply: unknown): unknown {
 }
 
 /** With the rows that the words name, and some small ones. */
-async function filled(areWhole: boolean, ...words: readonly Word[]): Promise<TurnsRunner> {
-  const runner = new TurnsRunner({ store: new MemoryStore(), areWhole });
+async function filled(areWhole: boolean, ...words: readonly Word[]): Promise<TicksRunner> {
+  const runner = new TicksRunner({ store: new MemoryStore(), areWhole });
   for (const filling of FILLING) {
     const key = filling[1] === 'CREATE' || filling[1] === 'GROUP' ? 'st' : (filling[1] as Word);
     if (key === 'other' || words.includes(key)) await runner.run(9, ...filling);
@@ -135,7 +135,7 @@ async function filled(areWhole: boolean, ...words: readonly Word[]): Promise<Tur
 }
 
 /** All that the keys hold, but for the order of what has none. */
-async function content(runner: TurnsRunner, keys: readonly string[] = KEYS): Promise<unknown> {
+async function content(runner: TicksRunner, keys: readonly string[] = KEYS): Promise<unknown> {
   const all: [string, unknown][] = [];
   for (const database of [0, 1]) {
     await runner.run(8, 'SELECT', database);
@@ -165,7 +165,7 @@ async function content(runner: TurnsRunner, keys: readonly string[] = KEYS): Pro
 }
 
 /** Cells that no head names, when all garbage has been collected. */
-async function strayCells(runner: TurnsRunner): Promise<number> {
+async function strayCells(runner: TicksRunner): Promise<number> {
   while (await runner.keyspace.collectGarbage());
   const cursor = runner.store.cursor({
     lower: Uint8Array.of(0),
@@ -195,18 +195,18 @@ async function strayCells(runner: TurnsRunner): Promise<number> {
 test('in turns or in one go, a command does the same', async () => {
   for (const words of COMMANDS) {
     const line = words.join(' ');
-    const [inTurns, whole] = [await filled(false, ...words), await filled(true, ...words)];
+    const [inTicks, whole] = [await filled(false, ...words), await filled(true, ...words)];
     const expected = await whole.run(0, ...words);
     // The heads of rows are there: a miss of those has its own way.
-    inTurns.store.chill((key) => key.length > 16 && (key.at(-1) as number) % 16 === 0);
-    const reply = inTurns.begin(0, ...words);
-    const turns = await inTurns.untilDone(reply);
+    inTicks.store.chill((key) => key.length > 16 && (key.at(-1) as number) % 16 === 0);
+    const reply = inTicks.begin(0, ...words);
+    const ticks = await inTicks.untilDone(reply);
     assert.deepEqual(flat(words, await reply), flat(words, expected), line);
-    assert.deepEqual(await content(inTurns), await content(whole), line);
-    assert.equal(inTurns.keyspace.held.size, 0, line);
-    assert.equal(await strayCells(inTurns), 0, line);
-    assert.equal(inTurns.store.openCursors, 0, line);
-    assert.ok(turns > 0 || isQuick(words), `${line}: ${turns} turns`);
+    assert.deepEqual(await content(inTicks), await content(whole), line);
+    assert.equal(inTicks.keyspace.held.size, 0, line);
+    assert.equal(await strayCells(inTicks), 0, line);
+    assert.equal(inTicks.store.openCursors, 0, line);
+    assert.ok(ticks > 0 || isQuick(words), `${line}: ${ticks} turns`);
   }
 });
 
@@ -241,11 +241,11 @@ function sealed(out: RdbWriter): Uint8Array {
 test('DUMP and RESTORE in turns have the bytes and the errors of those in one go', async () => {
   const payloads: Uint8Array[] = [];
   for (const key of ['list', 'za', 'sa', 'h', 'st']) {
-    const [inTurns, whole] = [await filled(false, key), await filled(true, key)];
-    await inTurns.run(0, 'HPERSIST', 'h', 'FIELDS', 2, 'field1', 'field2');
+    const [inTicks, whole] = [await filled(false, key), await filled(true, key)];
+    await inTicks.run(0, 'HPERSIST', 'h', 'FIELDS', 2, 'field1', 'field2');
     await whole.run(0, 'HPERSIST', 'h', 'FIELDS', 2, 'field1', 'field2');
-    const dump = inTurns.begin(0, 'DUMP', key);
-    assert.ok((await inTurns.untilDone(dump)) > 0 || key === 'st', key);
+    const dump = inTicks.begin(0, 'DUMP', key);
+    assert.ok((await inTicks.untilDone(dump)) > 0 || key === 'st', key);
     await whole.run(0, 'MULTI');
     await whole.run(0, 'DUMP', key);
     assert.deepEqual([await dump], await whole.run(0, 'EXEC'), key);
@@ -269,13 +269,13 @@ test('DUMP and RESTORE in turns have the bytes and the errors of those in one go
   const longer = sealed(new RdbWriter().raw(list.subarray(0, list.length - 10)).u8(1));
   for (const payload of [list, ...others, sealed(nodes), twice(2, 1), twice(4, 2), twice(5, 3), flipped, cut, longer]) {
     for (const options of [[0], [5000], [1, 'ABSTTL'], [0, 'REPLACE']]) {
-      const [inTurns, whole] = [await filled(false, 'str'), await filled(true, 'str')];
+      const [inTicks, whole] = [await filled(false, 'str'), await filled(true, 'str')];
       for (const key of ['out', 'str']) {
         const words = ['RESTORE', key, options[0] as Word, payload, ...options.slice(1)];
         const line = `${key} ${payload[0]} ${payload.length} ${options.join(' ')}`;
-        assert.deepEqual(await inTurns.run(0, ...words), await whole.run(0, ...words), line);
-        assert.deepEqual(await content(inTurns), await content(whole), line);
-        assert.equal(await strayCells(inTurns), 0, line);
+        assert.deepEqual(await inTicks.run(0, ...words), await whole.run(0, ...words), line);
+        assert.deepEqual(await content(inTicks), await content(whole), line);
+        assert.equal(await strayCells(inTicks), 0, line);
       }
     }
   }
@@ -309,20 +309,20 @@ test('readers see what was before, writers wait in their order, others go on', a
     if (isQuick(words)) continue;
     for (const writer of [WRITERS[i % WRITERS.length]] as Commands) {
       const line = `${words.join(' ')}, ${writer.join(' ')}`;
-      const [inTurns, whole] = [await filled(false, ...words), await filled(true, ...words)];
-      const before = await inTurns.run(1, 'EXISTS', 'out');
-      const first = inTurns.begin(0, ...words);
-      const second = inTurns.begin(2, ...writer);
-      const third = inTurns.begin(3, 'MULTI').then(async () => {
-        await inTurns.begin(3, 'SADD', 'sb', 'from exec');
-        await inTurns.begin(3, 'RPUSH', 'other', 'c');
-        return inTurns.begin(3, 'EXEC');
+      const [inTicks, whole] = [await filled(false, ...words), await filled(true, ...words)];
+      const before = await inTicks.run(1, 'EXISTS', 'out');
+      const first = inTicks.begin(0, ...words);
+      const second = inTicks.begin(2, ...writer);
+      const third = inTicks.begin(3, 'MULTI').then(async () => {
+        await inTicks.begin(3, 'SADD', 'sb', 'from exec');
+        await inTicks.begin(3, 'RPUSH', 'other', 'c');
+        return inTicks.begin(3, 'EXEC');
       });
-      await inTurns.turn();
-      assert.ok(inTurns.keyspace.held.size > 0, line);
-      assert.equal(await inTurns.begin(1, 'EXISTS', 'out'), before, line);
-      assert.equal(await inTurns.begin(4, 'INCR', 'counter'), 1, line);
-      await inTurns.untilDone(Promise.all([first, second, third]));
+      await inTicks.tick();
+      assert.ok(inTicks.keyspace.held.size > 0, line);
+      assert.equal(await inTicks.begin(1, 'EXISTS', 'out'), before, line);
+      assert.equal(await inTicks.begin(4, 'INCR', 'counter'), 1, line);
+      await inTicks.untilDone(Promise.all([first, second, third]));
       const expected = [
         await whole.run(0, ...words),
         await whole.run(2, ...writer),
@@ -335,14 +335,14 @@ test('readers see what was before, writers wait in their order, others go on', a
         [flat(words, expected[0]), ...expected.slice(1)],
         line,
       );
-      assert.deepEqual(await content(inTurns), await content(whole), line);
-      assert.equal(await strayCells(inTurns), 0, line);
+      assert.deepEqual(await content(inTicks), await content(whole), line);
+      assert.equal(await strayCells(inTicks), 0, line);
     }
   }
 });
 
 /** What comes between, without asking for rows by their names. */
-const BETWEEN: readonly ((runner: TurnsRunner) => Promise<unknown>)[] = [
+const BETWEEN: readonly ((runner: TicksRunner) => Promise<unknown>)[] = [
   (runner) => runner.begin(1, 'FLUSHALL'),
   (runner) => runner.begin(1, 'SWAPDB', 0, 1),
   async (runner) => {
@@ -361,18 +361,18 @@ test('a flush, a swap of databases or an end of time under way makes a command b
     if (isQuick(words) || words[0] === 'BZMPOP') continue;
     for (const between of [BETWEEN[i % BETWEEN.length]] as typeof BETWEEN) {
       const line = `${words.join(' ')}, ${between.toString()}`;
-      const [inTurns, whole] = [await filled(false, ...words), await filled(true, ...words)];
-      const reply = inTurns.begin(0, ...words);
-      await inTurns.turn();
-      assert.ok(inTurns.keyspace.held.size > 0, line);
-      await between(inTurns);
+      const [inTicks, whole] = [await filled(false, ...words), await filled(true, ...words)];
+      const reply = inTicks.begin(0, ...words);
+      await inTicks.tick();
+      assert.ok(inTicks.keyspace.held.size > 0, line);
+      await between(inTicks);
       await between(whole);
       const expected = await whole.run(0, ...words);
-      await inTurns.untilDone(reply);
+      await inTicks.untilDone(reply);
       assert.deepEqual(flat(words, await reply), flat(words, expected), line);
-      assert.deepEqual(await content(inTurns), await content(whole), line);
-      assert.equal(await strayCells(inTurns), 0, line);
-      assert.equal(inTurns.store.openCursors, 0, line);
+      assert.deepEqual(await content(inTicks), await content(whole), line);
+      assert.equal(await strayCells(inTicks), 0, line);
+      assert.equal(inTicks.store.openCursors, 0, line);
     }
   }
 });
@@ -382,11 +382,11 @@ test('a flush of another database leaves alone the first row of this one, which 
     for (const flush of [['FLUSHDB'], ['FLUSHALL']]) {
       const line = `${String(words[0])}, ${String(flush[0])}`;
       const [runner, whole] = [await filled(false), await filled(true)];
-      const flushLast = async (each: TurnsRunner): Promise<unknown> => await each.run(8, ...flush);
+      const flushLast = async (each: TicksRunner): Promise<unknown> => await each.run(8, ...flush);
       await runner.run(0, 'SELECT', 1);
       await whole.run(0, 'SELECT', 1);
       const reply = runner.begin(0, ...words);
-      await runner.turn();
+      await runner.tick();
       assert.ok(runner.keyspace.held.size > 0, line);
       await flushLast(runner);
       await flushLast(whole);
@@ -404,12 +404,12 @@ test('two long changes whose rows a swap of databases exchanges do not wait for 
   await runner.run(1, 'SELECT', 1);
   await runner.run(1, 'SADD', 'sa', ...MANY);
   const [first, second] = [runner.begin(0, 'RENAME', 'sa', 'out'), runner.begin(1, 'RENAME', 'sa', 'out')];
-  await runner.turn();
+  await runner.tick();
   assert.equal(runner.keyspace.held.size, 4);
   await runner.run(8, 'SWAPDB', 0, 1);
   let over = 0;
   for (const each of [first, second]) void each.finally(() => over++);
-  for (let turns = 0; turns < 1000; turns++) await runner.turn();
+  for (let ticks = 0; ticks < 1000; ticks++) await runner.tick();
   assert.equal(over, 2);
   assert.deepEqual([await first, await second], ['OK', 'OK']);
   assert.deepEqual([await runner.run(0, 'SCARD', 'out'), await runner.run(1, 'SCARD', 'out')], [4999, ELEMENTS]);

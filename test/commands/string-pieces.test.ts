@@ -10,7 +10,7 @@ import { Row } from '../../src/keyspace/rows/row.ts';
 import type { Batch } from '../../src/engine/store.ts';
 import type { Word } from '../support/command-runner.ts';
 import { MemoryStore } from '../support/memory-store.ts';
-import { TurnsRunner } from '../support/turns-runner.ts';
+import { TicksRunner } from '../support/ticks-runner.ts';
 
 const { pieceBytes } = DEFAULT_PIECE_SIZES;
 const MIB = 1024 * 1024;
@@ -24,7 +24,7 @@ class CountingStore extends MemoryStore {
   }
 }
 
-type Runner = TurnsRunner<CountingStore>;
+type Runner = TicksRunner<CountingStore>;
 
 function isPiece(key: Uint8Array): boolean {
   return key[headEnd(key)] === CELL_ELEMENT;
@@ -32,7 +32,7 @@ function isPiece(key: Uint8Array): boolean {
 
 /** A server whose key `k` is a MiB of the letter a, which has three ones. */
 async function withString(): Promise<Runner> {
-  const runner = new TurnsRunner({ store: new CountingStore() });
+  const runner = new TicksRunner({ store: new CountingStore() });
   runner.keyspace.pieceLoader.timers = runner.server.env.timers;
   await runner.run(0, 'SET', 'k', Buffer.alloc(MIB, 'a'));
   return runner;
@@ -78,7 +78,7 @@ test('a command on a part of a string reads and writes only the pieces that it t
 });
 
 test('gaps are neither stored nor read', async () => {
-  const runner = new TurnsRunner({ store: new CountingStore() });
+  const runner = new TicksRunner({ store: new CountingStore() });
   const last = 2 ** 32 - 1;
   assert.equal(await runner.run(0, 'SETBIT', 'k', last, 1), 0);
   assert.equal(await runner.run(0, 'SETBIT', 'other', 7, 1), 0);
@@ -93,7 +93,7 @@ test('gaps are neither stored nor read', async () => {
 });
 
 test('a string in one record stays so until a part of it changes', async () => {
-  const runner = new TurnsRunner({ store: new CountingStore() });
+  const runner = new TicksRunner({ store: new CountingStore() });
   runner.keyspace.pieceSizes = { pieceBytes, wholeBytes: Infinity };
   await runner.run(0, 'SET', 'k', Buffer.alloc(MIB, 'a'), 'EX', 100);
   runner.keyspace.pieceSizes = DEFAULT_PIECE_SIZES;
@@ -151,7 +151,7 @@ test('a string that never stays in the block cache is read in one tick, while ot
   const replies: unknown[] = [];
   void runner.begin(0, 'EXEC').then((reply) => replies.push(reply));
   let changes = 0;
-  for (; replies.length === 0; await runner.turn()) {
+  for (; replies.length === 0; await runner.tick()) {
     assert.ok(changes < 100, 'the transaction makes progress');
     await runner.begin(1, 'SETRANGE', 'k', changes++, 'b');
     runner.store.chill(isPiece);

@@ -10,7 +10,7 @@ import { isIntact, restoreValue } from '../../src/rdb/payload.ts';
 import { Prng } from '../sim/prng.ts';
 import type { Word } from '../support/command-runner.ts';
 import { MemoryStore } from '../support/memory-store.ts';
-import { TurnsRunner } from '../support/turns-runner.ts';
+import { TicksRunner } from '../support/ticks-runner.ts';
 
 class CountingStore extends MemoryStore {
   openSnapshots = 0;
@@ -25,11 +25,11 @@ class CountingStore extends MemoryStore {
   }
 }
 
-type Runner = TurnsRunner<CountingStore>;
+type Runner = TicksRunner<CountingStore>;
 
 /** A server with pieces of 16 bytes, whose client 0 takes streams. */
 function newRunner(pieceBytes = 16): Runner {
-  const runner = new TurnsRunner({ store: new CountingStore() });
+  const runner = new TicksRunner({ store: new CountingStore() });
   runner.keyspace.pieceSizes = { pieceBytes, wholeBytes: 4 * pieceBytes };
   Object.assign(runner.client(0).connection, { takesStreams: true });
   return runner;

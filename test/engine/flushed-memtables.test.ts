@@ -16,7 +16,7 @@ class Turns {
   readonly timers = {
     after: never,
     every: never,
-    atTurnEnd: (callback: () => void): void => void this.#due.push(callback),
+    atTickEnd: (callback: () => void): void => void this.#due.push(callback),
   };
 
   end(): void {

@@ -12,7 +12,7 @@ import { WriteBatch } from '../../src/engine/log/write-batch.ts';
 
 const secret = { seed: 0x1234_5678, multiplier: 0x9abc_def1 };
 const FIRST_SEQUENCE = 1000;
-const timers = { after: never, every: never, atTurnEnd: (callback: () => void) => queueMicrotask(callback) };
+const timers = { after: never, every: never, atTickEnd: (callback: () => void) => queueMicrotask(callback) };
 
 function never(): never {
   throw new Error('nothing here takes time');

@@ -65,7 +65,7 @@ export function writeTable({ disk, number, records, tombstones, format, prefix }
 export class TestTurns {
   #waiting: (() => void)[] = [];
 
-  atTurnEnd(callback: () => void): void {
+  atTickEnd(callback: () => void): void {
     this.#waiting.push(callback);
   }
 

@@ -93,7 +93,7 @@ for (const policy of ['always', 'everysec'] as const satisfies readonly FsyncPol
         return { cancel() {} };
       },
       after: () => ({ cancel() {} }),
-      atTurnEnd: () => {},
+      atTickEnd: () => {},
     };
     const wal = newWal(disk, policy, timers);
     const files: WalFile[] = [];
@@ -115,7 +115,7 @@ for (const policy of ['always', 'everysec'] as const satisfies readonly FsyncPol
 
 test('a group whose place takes new space when it is written is saved with that of the spare file', async () => {
   const disk = new CopyOnWriteDisk();
-  const timers = { every: () => ({ cancel() {} }), after: () => ({ cancel() {} }), atTurnEnd: () => {} };
+  const timers = { every: () => ({ cancel() {} }), after: () => ({ cancel() {} }), atTickEnd: () => {} };
   const wal = newWal(disk, 'no', timers);
   let fullCount = 0;
   wal.onFull = () => fullCount++;

@@ -64,14 +64,14 @@ void test('timers: callbacks of a turn run together at its end, what they add wa
   const { timers } = newEnv();
   const seen: string[] = [];
   const done = gate();
-  timers.atTurnEnd(() => {
+  timers.atTickEnd(() => {
     seen.push('first');
-    timers.atTurnEnd(() => {
+    timers.atTickEnd(() => {
       seen.push('next turn');
       done.open();
     });
   });
-  timers.atTurnEnd(() => seen.push('second'));
+  timers.atTickEnd(() => seen.push('second'));
   void Promise.resolve().then(() => seen.push('microtask'));
   await done.opened;
   assert.deepEqual(seen, ['microtask', 'first', 'second', 'next turn']);

@@ -1,6 +1,6 @@
 /**
  * `npm run replace -- [options]`: a node and its data are lost, again and again, under a steady load of writes; each time
- * a new node takes its place. Then, when the nodes say that no row is left to copy, every owner must hold the last
+ * a new node takes its place. Then, when the nodes say that no row is left to copy, every replica must hold the last
  * acknowledged value of every key: each node is read at level `one`, which answers from its own copy and repairs nothing.
  */
 

@@ -17,7 +17,7 @@ import { KVORUM_MAIN, type ServerProcess, startServer } from '../support/server-
 const SECRET = 'nemesis';
 const FORM_TIMEOUT_MS = 180_000;
 
-/** How long the slots of a lost node may take to find other owners: each of their rows is read and written. */
+/** How long the slots of a lost node may take to find other replicas: each of their rows is read and written. */
 const FORGET_TIMEOUT_MS = 600_000;
 
 /** Port of every node in a namespace. */

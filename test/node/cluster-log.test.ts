@@ -28,7 +28,7 @@ void test('the log tells once who is gone, back or forgotten, and when slots hav
   assert.deepEqual(lines.splice(0), ['a member is down', 'a member is back', 'a member was stopped']);
   const document = (ids: readonly number[], incoming: readonly number[]): Topology => {
     const members = ids.map((id) => ({ id, identity: String(id), host: 'h', busPort: id }));
-    return { members, slots: [{ owners: { current: [1], incoming } }] } as unknown as Topology;
+    return { members, slots: [{ replicas: { current: [1], incoming } }] } as unknown as Topology;
   };
   const [still, moving] = [document([1, 2], []), document([1, 2], [2])];
   for (const next of [moving, still, moving, still]) {

@@ -96,7 +96,7 @@ void test('FLUSHDB empties one database, FLUSHALL all, on every owner', async ()
   assert.equal(await cluster.run(1, 'DBSIZE'), 0);
 });
 
-/** Runs a command at node 2, of which an owner hears nothing. */
+/** Runs a command at node 2, of which a replica hears nothing. */
 async function without(cluster: FakeCluster, absent: number, ...words: string[]): Promise<void> {
   cluster.unreachable.add(absent);
   cluster.unhealthy.add(absent);

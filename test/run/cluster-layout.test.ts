@@ -3,13 +3,13 @@ import { test } from 'node:test';
 import {
   rangesByMaster,
   rangesOf,
-  slotsByOwner,
+  slotsByReplica,
   slotsInReach,
   slotsShortOfReplicas,
   weightShare,
 } from '../../src/run/cluster/layout/cluster-layout.ts';
 import type { MemberId } from '../../src/cluster/member.ts';
-import type { Owners } from '../../src/cluster/owners.ts';
+import type { Replicas } from '../../src/cluster/replicas.ts';
 import { SLOT_COUNT } from '../../src/cluster/slot.ts';
 import { applyChanges, foundTopology, planMoves, type Topology } from '../../src/cluster/topology.ts';
 
@@ -18,13 +18,13 @@ function entryOf(number: number, weight = 1) {
   return { identity, host: '10.0.0.1', port: number, busPort: number, weight, rack: '', dataCentre: '' };
 }
 
-/** A topology whose slots have these owners, by the slot they begin at. */
-function topologyOf(members: number, owners: readonly (readonly [from: number, owners: Owners])[]): Topology {
+/** A topology whose slots have these replicas, by the slot they begin at. */
+function topologyOf(members: number, replicas: readonly (readonly [from: number, replicas: Replicas])[]): Topology {
   let topology = foundTopology('0'.repeat(32), entryOf(1), 3);
   for (let i = 2; i <= members; i++) topology = applyChanges(topology, [{ kind: 'add-member', member: entryOf(i) }]);
   const slots = topology.slots.map((_, slot) => {
-    const [, found] = owners.findLast(([from]) => from <= slot) as readonly [number, Owners];
-    return { owners: found, since: 1 };
+    const [, found] = replicas.findLast(([from]) => from <= slot) as readonly [number, Replicas];
+    return { replicas: found, since: 1 };
   });
   return { ...topology, slots };
 }
@@ -89,7 +89,7 @@ void test('a slot is in reach with a majority of its owners, of both sets while 
   assert.equal(slotsInReach(topology, without(4, 5)), 1_000);
   assert.equal(slotsInReach(topology, without(1, 2)), 0);
   assert.deepEqual(
-    [...slotsByOwner(topology)],
+    [...slotsByReplica(topology)],
     [
       [1, SLOT_COUNT],
       [2, SLOT_COUNT],
@@ -107,7 +107,7 @@ void test('a planned cluster of three: all slots once, and each member by its we
     [2, 3].map((i) => ({ kind: 'add-member', member: entryOf(i) })),
   );
   topology = applyChanges(topology, [{ kind: 'start-moves', moves: planMoves(topology) }]);
-  const moving = topology.slots.flatMap(({ owners }, slot) => (owners.incoming.length > 0 ? [slot] : []));
+  const moving = topology.slots.flatMap(({ replicas }, slot) => (replicas.incoming.length > 0 ? [slot] : []));
   topology = applyChanges(topology, [{ kind: 'finish-moves', slots: moving }]);
   const ranges = rangesOf(topology, all);
   let next = 0;

@@ -64,7 +64,7 @@ void test('a write at one node is read at every other; owners agree', async () =
   const cluster = new FakeCluster({ nodes: 5, replicas: 3 });
   assert.equal(await cluster.run(1, 'SET', 'key', 'value'), OK);
   for (const id of [1, 2, 3, 4, 5]) assert.equal(show(await cluster.run(id, 'GET', 'key')), 'value');
-  const holders = cluster.nodes.filter((node) => node.owner.rows.size > 0);
+  const holders = cluster.nodes.filter((node) => node.replica.rows.size > 0);
   assert.equal(holders.length, 3);
 });
 
@@ -98,7 +98,7 @@ void test('changes of a row meet at its first owner and share ACCEPTs; one round
     replies.map(Number).sort((a, b) => a - b),
     Array.from({ length: total }, (_, i) => i + 1),
   );
-  const asked = cluster.nodes.reduce((sum, node) => sum + node.owner.asked, 0);
+  const asked = cluster.nodes.reduce((sum, node) => sum + node.replica.asked, 0);
   assert.ok(asked <= 30, `${asked} requests to owners for ${total} changes`);
 });
 
@@ -233,7 +233,7 @@ void test('a row past its deadline is ended by whoever reads it', async () => {
   await cluster.run(1, 'SET', 'key', 'value', 'PX', '100');
   await cluster.loop.advance(200);
   assert.equal(await cluster.run(2, 'GET', 'key'), null);
-  const states = cluster.nodes.map((node) => [...node.owner.rows.values()].map((held) => held.value?.[1]));
+  const states = cluster.nodes.map((node) => [...node.replica.rows.values()].map((held) => held.value?.[1]));
   assert.ok(states.filter((types) => types[0] === 0).length >= 2, 'a majority has the tombstone');
   await cluster.run(1, 'SET', 'a', '1', 'PX', '100');
   await cluster.run(1, 'SET', 'b', '2');
@@ -263,7 +263,7 @@ void test('commands that change several rows are transactions: from any node, se
   assert.equal(show(await cluster.run(2, 'DEL', 'b', 'c', 'none')), 2);
   await cluster.loop.advance(1000);
   for (const node of cluster.nodes) {
-    for (const { value } of node.owner.rows.values()) assert.ok(!isLockedState(value), 'no lock is left');
+    for (const { value } of node.replica.rows.values()) assert.ok(!isLockedState(value), 'no lock is left');
   }
 });
 
@@ -387,7 +387,7 @@ void test('a transaction on rows of one slot is one message to the node that coo
     assert.match((await run(id, 'SMOVE', '{t}a', '{t}s', 'x')) as string, /^-WRONGTYPE/);
   }
   assert.equal(alone.length, 1);
-  // That node takes nothing any more: the next owner runs it, or it is refused, but never half done.
+  // That node takes nothing any more: the next replica runs it, or it is refused, but never half done.
   cluster.unreachable.add(alone[0] as number);
   const other = ((alone[0] as number) % 5) + 1;
   assert.equal(await run(other, 'MSET', '{t}a', '7', '{t}b', '7'), 'OK');
@@ -459,7 +459,7 @@ void test('a write that an owner missed becomes a hint, with a version that was 
       how,
     );
     const [hint] = cluster.hints;
-    const held = cluster.node(1).owner.held(hint?.row as string);
+    const held = cluster.node(1).replica.held(hint?.row as string);
     assert.deepEqual(hint?.version, held.version);
     assert.deepEqual(hint?.state, held.value);
   }
@@ -468,14 +468,14 @@ void test('a write that an owner missed becomes a hint, with a version that was 
 void test('an owner that refuses a write, since it has promised a higher ballot to somebody who is gone, gets it too', async () => {
   const cluster = new FakeCluster();
   assert.equal(await cluster.run(1, 'SET', 'key', '1'), OK);
-  const { owner, hlc } = cluster.node(3);
+  const { replica, hlc } = cluster.node(3);
   const row = rowNameOf(0, Buffer.from('key'), 0, 3);
   const ballot = { stamp: hlc.next() + 1_000, actor: 9 };
-  assert.equal(owner.answer({ kind: 'prepare', row, ballot, have: ballot }).kind, 'promised');
+  assert.equal(replica.answer({ kind: 'prepare', row, ballot, have: ballot }).kind, 'promised');
   assert.equal(await cluster.run(1, 'SET', 'key', '2'), OK);
   await cluster.loop.advance(100);
-  const { version, value } = cluster.node(1).owner.held(row);
-  assert.notDeepEqual(owner.held(row).version, version);
+  const { version, value } = cluster.node(1).replica.held(row);
+  assert.notDeepEqual(replica.held(row).version, version);
   assert.deepEqual(cluster.hints, [{ target: 3, row, version, state: value }]);
 });
 
@@ -515,7 +515,7 @@ void test('a state that is damaged is an error to whoever meets it', async () =>
   const cluster = new FakeCluster();
   await cluster.run(1, 'SET', 'key', 'value');
   for (const node of cluster.nodes) {
-    for (const [row, held] of node.owner.rows) node.owner.rows.set(row, { ...held, value: Buffer.from([9, 9, 9]) });
+    for (const [row, held] of node.replica.rows) node.replica.rows.set(row, { ...held, value: Buffer.from([9, 9, 9]) });
   }
   assert.match(show(await cluster.run(2, 'GET', 'key')) as string, /^-ERR the row cannot be read/);
   assert.match(show(await cluster.run(2, 'INCR', 'key')) as string, /^-ERR the row cannot be read/);

@@ -1,9 +1,10 @@
 /**
- * Clients that count on a `FakeCluster` whose messages come late or get lost, whose owners refuse at times and whose nodes fall
- * silent. Real dispatchers, coordinators and forwarders; what clients were told is judged by time alone. Half of the seeds flush.
+ * Clients that count on a `FakeCluster` whose messages come late or get lost, whose replicas refuse at times and whose
+ * nodes fall silent. Real dispatchers, coordinators and forwarders; what clients were told is judged by time alone.
+ * Half of the seeds flush.
  */
 
-import type { OwnerAnswer } from '../../src/repl/register/owner-message.ts';
+import type { ReplicaAnswer } from '../../src/repl/register/replica-message.ts';
 import { ErrorReply, type Reply } from '../../src/commands/reply.ts';
 import { Prng } from '../sim/prng.ts';
 import { show } from '../support/command-runner.ts';
@@ -12,7 +13,7 @@ import { FakeCluster } from '../support/fake-cluster.ts';
 const KEYS = ['a', 'b'] as const;
 const CLIENTS = 6;
 const COMMANDS = 25;
-const REFUSED: OwnerAnswer<Uint8Array> = { kind: 'unable', reason: 'refused' };
+const REFUSED: ReplicaAnswer<Uint8Array> = { kind: 'unable', reason: 'refused' };
 
 /** What a client was told of a counter, on the cluster's clock. */
 interface Told {
@@ -58,9 +59,9 @@ class Counters {
     };
     this.cluster = new FakeCluster({ nodes, replicas, seed, weather });
     this.cluster.requestTimeoutMs = 1_000 + Math.floor(6_000 * random.next());
-    for (const { id, owner } of this.cluster.nodes) {
-      const answer = owner.answer.bind(owner);
-      owner.answer = (request) => (this.refusing.has(id) && request.kind !== 'read' ? REFUSED : answer(request));
+    for (const { id, replica } of this.cluster.nodes) {
+      const answer = replica.answer.bind(replica);
+      replica.answer = (request) => (this.refusing.has(id) && request.kind !== 'read' ? REFUSED : answer(request));
     }
   }
 
@@ -94,7 +95,7 @@ class Counters {
     }
   }
 
-  /** Now and then a node falls silent, is out of reach or taken for it, or an owner refuses. */
+  /** Now and then a node falls silent, is out of reach or taken for it, or a replica refuses. */
   private async trouble(): Promise<void> {
     const { cluster, random, refusing } = this;
     const anyNode = (): number => 1 + Math.floor(cluster.nodes.length * random.next());

@@ -7,10 +7,10 @@ import { Dispatcher } from '../../src/run/dispatch.ts';
 import { RenamedCommands } from '../../src/run/renamed-commands.ts';
 import { argsOf } from '../support/command-runner.ts';
 import { MemoryStore } from '../support/memory-store.ts';
-import { TurnsRunner } from '../support/turns-runner.ts';
+import { TicksRunner } from '../support/ticks-runner.ts';
 
 test('a command that follows another one begins when that has ended, any other when it is executed', () => {
-  const runner = new TurnsRunner({ store: new MemoryStore() });
+  const runner = new TicksRunner({ store: new MemoryStore() });
   const dispatcher = new Dispatcher(runner.server, allCommands(runner.server));
   const stat = runner.server.commandStats.of(dispatcher.table.get('get') as AnyCommand);
   const tookUs = (waitedMs: number, follows: boolean): number => {
@@ -26,7 +26,7 @@ test('a command that follows another one begins when that has ended, any other w
 });
 
 test('a renamed KV.WITH may be nested to any depth', () => {
-  const runner = new TurnsRunner({ store: new MemoryStore() });
+  const runner = new TicksRunner({ store: new MemoryStore() });
   const dispatcher = new Dispatcher(runner.server, allCommands(runner.server));
   runner.server.renamed = new RenamedCommands(new Map([['kv.with', 'w']]), (name) => name === 'kv.with');
   const nested = argsOf([...Array.from({ length: 20_000 }, () => ['W', 'one']).flat(), 'GET', 'key']);

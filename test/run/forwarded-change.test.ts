@@ -18,11 +18,11 @@ import {
   ballot,
   BENCH_MS,
   benchClock,
-  benchOwner,
+  benchReplica,
   BenchView,
   rowOf,
   threeMembers,
-} from '../repl/owner-bench.ts';
+} from '../repl/replica-bench.ts';
 import { argsOf, CommandRunner, show } from '../support/command-runner.ts';
 import { MemoryStore } from '../support/memory-store.ts';
 
@@ -40,7 +40,7 @@ function overwriteAll(store: MemoryStore): void {
 
 void test('replies of a change that waits for its owners are in memory of their own', () => {
   const store = new MemoryStore();
-  const owner = benchOwner(store, new BenchView(threeMembers()));
+  const replica = benchReplica(store, new BenchView(threeMembers()));
   const keyspace = new Keyspace({ store, state: new KeyspaceState(), hlc: benchClock(), actor: 1 });
   const { client: standIn, server } = new CommandRunner();
   const clock = { wallMs: () => BENCH_MS, monotonicUs: () => 0 };
@@ -59,8 +59,8 @@ void test('replies of a change that waits for its owners are in memory of their 
   const values = Array.from({ length: 200 }, (_, i) => `value number ${i}`);
   handler.runOnRow(call('rpush', 'key', ...values), context, ROW, undefined, ballot(1));
   const state = handler.state as Uint8Array;
-  askNow(owner, { kind: 'accept', row: ROW, ballot: ballot(1), value: state, next: ballot(1) });
-  const here = owner.held(ROW)?.value as Uint8Array;
+  askNow(replica, { kind: 'accept', row: ROW, ballot: ballot(1), value: state, next: ballot(1) });
+  const here = replica.held(ROW)?.value as Uint8Array;
   assert.ok(isDelta(here));
   const answers: unknown[] = [];
   const host = {

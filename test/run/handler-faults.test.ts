@@ -14,7 +14,7 @@ import type { Server } from '../../src/run/server-state.ts';
 import { show } from '../support/command-runner.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { MemoryStore } from '../support/memory-store.ts';
-import { TurnsRunner } from '../support/turns-runner.ts';
+import { TicksRunner } from '../support/ticks-runner.ts';
 
 const FAILED = `-${INTERNAL_ERROR}`;
 const MIB = 2 ** 20;
@@ -58,8 +58,8 @@ class Target {
   }
 }
 
-function standalone(): Target & { runner: TurnsRunner } {
-  const runner = new TurnsRunner({ store: new MemoryStore() });
+function standalone(): Target & { runner: TicksRunner } {
+  const runner = new TicksRunner({ store: new MemoryStore() });
   return Object.assign(new Target([runner.server], (...words) => runner.run(0, ...words)), { runner });
 }
 

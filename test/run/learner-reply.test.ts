@@ -21,20 +21,20 @@ import { FakeCluster } from '../support/fake-cluster.ts';
 
 const ONE_WAY_MS = 0.5;
 
-/** Three owners of `key` among four nodes: who coordinates it, who owns it too, and who does not; with its row. */
+/** Three replicas of `key` among four nodes: who coordinates it, who owns it too, and who does not; with its row. */
 async function scene() {
   const cluster = new FakeCluster({ nodes: 4, replicas: 3 });
   await cluster.run(1, 'SET', 'key', '0');
-  const row = [1, 2, 3, 4].flatMap((id) => [...cluster.node(id).owner.rows.keys()])[0] as string;
+  const row = [1, 2, 3, 4].flatMap((id) => [...cluster.node(id).replica.rows.keys()])[0] as string;
   const slot = slotOfRow(row);
   const { forwarder, view } = cluster.node(1);
   const coordinator = forwarder.coordinatorOf(slot);
-  const [owner, third] = view.owners(slot).current.filter((id) => id !== coordinator) as [number, number];
-  const stranger = [1, 2, 3, 4].find((id) => !view.owners(slot).current.includes(id)) as number;
+  const [replica, third] = view.replicas(slot).current.filter((id) => id !== coordinator) as [number, number];
+  const stranger = [1, 2, 3, 4].find((id) => !view.replicas(slot).current.includes(id)) as number;
   // Its ballot is kept by now.
   await cluster.run(coordinator, 'SET', 'key', '1');
   for (const node of cluster.nodes) node.forwarder.counts.forwardsForetold = 0;
-  return { cluster, row, coordinator, owner, third, stranger };
+  return { cluster, row, coordinator, replica, third, stranger };
 }
 
 async function timed(cluster: FakeCluster, run: () => Promise<unknown>): Promise<number> {
@@ -44,11 +44,11 @@ async function timed(cluster: FakeCluster, run: () => Promise<unknown>): Promise
 }
 
 void test('a forwarded change takes one round trip at an owner, two at another node', async () => {
-  const { cluster, owner, stranger } = await scene();
-  assert.equal(await timed(cluster, () => cluster.run(owner, 'SET', 'key', '2')), 2 * ONE_WAY_MS);
+  const { cluster, replica, stranger } = await scene();
+  assert.equal(await timed(cluster, () => cluster.run(replica, 'SET', 'key', '2')), 2 * ONE_WAY_MS);
   assert.equal(await timed(cluster, () => cluster.run(stranger, 'SET', 'key', '3')), 4 * ONE_WAY_MS);
-  assert.equal(cluster.node(owner).forwarder.counts.forwardsForetold, 1);
-  assert.equal(cluster.node(owner).forwarder.counts.forwardsAsked, 0);
+  assert.equal(cluster.node(replica).forwarder.counts.forwardsForetold, 1);
+  assert.equal(cluster.node(replica).forwarder.counts.forwardsAsked, 0);
   assert.equal(cluster.node(stranger).forwarder.counts.forwardsForetold, 0);
 });
 
@@ -61,25 +61,25 @@ void test('a transaction over rows of several coordinators takes three round tri
 });
 
 void test('an owner whose own copy refuses the change asks what became of it, and wants no learner replies for a while', async () => {
-  const { cluster, row, owner, third } = await scene();
-  const ahead = { stamp: cluster.node(owner).hlc.next() + 1_000, actor: 9 };
-  cluster.node(owner).owner.answer({ kind: 'prepare', row, ballot: ahead, have: ZERO_VERSION });
-  assert.equal(await cluster.run(owner, 'SET', 'key', '2'), OK);
-  const { forwarder } = cluster.node(owner);
+  const { cluster, row, replica, third } = await scene();
+  const ahead = { stamp: cluster.node(replica).hlc.next() + 1_000, actor: 9 };
+  cluster.node(replica).replica.answer({ kind: 'prepare', row, ballot: ahead, have: ZERO_VERSION });
+  assert.equal(await cluster.run(replica, 'SET', 'key', '2'), OK);
+  const { forwarder } = cluster.node(replica);
   assert.equal(forwarder.counts.forwardsAsked, 1);
   assert.equal(forwarder.learnerFor(slotOfRow(row)), 0);
   assert.notEqual(cluster.node(third).forwarder.learnerFor(slotOfRow(row)), 0);
-  assert.equal(await cluster.run(owner, 'SET', 'key', '3'), OK);
+  assert.equal(await cluster.run(replica, 'SET', 'key', '3'), OK);
   assert.equal(forwarder.counts.forwardsForetold, 1);
   await cluster.loop.advance(1_100);
-  assert.equal(forwarder.learnerFor(slotOfRow(row)), owner);
+  assert.equal(forwarder.learnerFor(slotOfRow(row)), replica);
 });
 
 void test('without its coordinator nobody can tell what became of a change that the own copy has refused', async () => {
-  const { cluster, row, coordinator, owner } = await scene();
-  const ahead = { stamp: cluster.node(owner).hlc.next() + 1_000, actor: 9 };
-  cluster.node(owner).owner.answer({ kind: 'prepare', row, ballot: ahead, have: ZERO_VERSION });
-  const reply = cluster.node(owner).reply(['SET', 'key', '2']);
+  const { cluster, row, coordinator, replica } = await scene();
+  const ahead = { stamp: cluster.node(replica).hlc.next() + 1_000, actor: 9 };
+  cluster.node(replica).replica.answer({ kind: 'prepare', row, ballot: ahead, have: ZERO_VERSION });
+  const reply = cluster.node(replica).reply(['SET', 'key', '2']);
   await cluster.loop.advance(2 * ONE_WAY_MS);
   cluster.unreachable.add(coordinator);
   const { message } = (await cluster.loop.settle(reply)) as { message: string };
@@ -87,14 +87,14 @@ void test('without its coordinator nobody can tell what became of a change that 
 });
 
 void test('without a quorum nothing is borne out: a change that one owner has is not acknowledged', async () => {
-  const { cluster, owner, third } = await scene();
+  const { cluster, replica, third } = await scene();
   cluster.unhealthy.add(third);
   cluster.unreachable.add(third);
   // Its disk is full.
-  cluster.node(owner).owner.answer = () => ({ kind: 'unable', reason: 'refused' });
-  const { message } = (await cluster.run(owner, 'SET', 'key', '2')) as { message: string };
+  cluster.node(replica).replica.answer = () => ({ kind: 'unable', reason: 'refused' });
+  const { message } = (await cluster.run(replica, 'SET', 'key', '2')) as { message: string };
   assert.match(message, /^UNCERTAIN /);
-  assert.equal(cluster.node(owner).forwarder.counts.forwardsAsked, 1);
+  assert.equal(cluster.node(replica).forwarder.counts.forwardsAsked, 1);
 });
 
 void test('what a learner is told and asks comes back as it was; anything else is damage', () => {

@@ -6,9 +6,9 @@ import { levelOfPolicy } from '../../src/repl/coordinator/level.ts';
 import { show } from '../support/command-runner.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
-/** How often owners were asked, all nodes together. */
+/** How often replicas were asked, all nodes together. */
 function asked(cluster: FakeCluster): number {
-  return cluster.nodes.reduce((sum, node) => sum + node.owner.asked, 0);
+  return cluster.nodes.reduce((sum, node) => sum + node.replica.asked, 0);
 }
 
 function cut(cluster: FakeCluster, ...ids: number[]): void {
@@ -32,7 +32,7 @@ void test('every level that can be configured can be asked for', async () => {
 void test('a read at one asks one owner, at quorum two, at all three', async () => {
   const cluster = new FakeCluster();
   await cluster.run(1, 'SET', 'key', 'value');
-  for (const [level, owners] of [
+  for (const [level, replicas] of [
     ['one', 1],
     ['quorum', 2],
     ['all', 3],
@@ -43,7 +43,7 @@ void test('a read at one asks one owner, at quorum two, at all three', async () 
     const before = asked(cluster);
     assert.equal(show(await cluster.run(2, 'KV.WITH', level, 'GET', 'key')), 'value');
     await cluster.loop.advance(100);
-    assert.equal(asked(cluster) - before, owners, level);
+    assert.equal(asked(cluster) - before, replicas, level);
   }
   assert.equal(show(await cluster.run(2, 'KV.WITH', 'R', '3', 'W', '1', 'GET', 'key')), 'value');
 });
@@ -153,7 +153,7 @@ void test('all waits for every owner; when one does not get it, it says so and t
   const cluster = new FakeCluster();
   cluster.requestTimeoutMs = 300;
   assert.equal(await cluster.run(1, 'KV.WITH', 'all', 'SET', 'key', '1'), OK);
-  for (const node of cluster.nodes) assert.equal(node.owner.rows.size, 1);
+  for (const node of cluster.nodes) assert.equal(node.replica.rows.size, 1);
   cut(cluster, 3);
   assert.match(
     show(await cluster.run(1, 'KV.WITH', 'all', 'SET', 'key', '2')) as string,
@@ -442,9 +442,9 @@ void test('KV.EXPLAIN tells the way, the level and what each owner holds', async
   const released = ['command', 'path', 'level', 'slot', 'coordinator', 'microseconds', 'owners', 'reply'];
   assert.deepEqual(Object.keys(told), [...released, 'route']);
   assert.equal(told['route'], null);
-  const owners = (told['owners'] as [string, unknown][][]).map((each) => Object.fromEntries(each));
-  assert.equal(owners.length, 3);
-  assert.equal(new Set(owners.map((owner) => owner['version'])).size, 1);
+  const replicas = (told['owners'] as [string, unknown][][]).map((each) => Object.fromEntries(each));
+  assert.equal(replicas.length, 3);
+  assert.equal(new Set(replicas.map((replica) => replica['version'])).size, 1);
   const change = Object.fromEntries(show(await cluster.run(2, 'KV.EXPLAIN', 'INCR', 'n')) as [string, unknown][]);
   assert.equal(change['path'], 'change');
   assert.equal(change['reply'], 1);

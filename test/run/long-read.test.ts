@@ -81,13 +81,13 @@ void test('a long reply is the same in slices as in one turn, in both protocols'
         }
         const { loop } = cluster;
         let turns = 0;
-        const { postTurnEnd } = loop;
-        loop.postTurnEnd = (run) => {
+        const { postTickEnd } = loop;
+        loop.postTickEnd = (run) => {
           turns++;
-          postTurnEnd.call(loop, run);
+          postTickEnd.call(loop, run);
         };
         const reply = await cluster.run(id, ...words);
-        loop.postTurnEnd = postTurnEnd;
+        loop.postTickEnd = postTickEnd;
         assert.equal(written(reply, protocol), expected, `${line} at ${id}, RESP${protocol}`);
         assert.ok(turns >= 3, `${line}: ${turns} turns`);
         if (line === 'HGETALL h') assert.ok(reply instanceof BulksReply);

@@ -1,4 +1,4 @@
-/** SET has a short way through the handler of rows with several owners: it makes the same state as the long one. */
+/** SET has a short way through the handler of rows with several replicas: it makes the same state as the long one. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -11,7 +11,7 @@ import { deletedRowState, encodeRowState } from '../../src/keyspace/state/row-st
 import { RowHandler } from '../../src/run/cluster/row-handler.ts';
 import { Following } from '../../src/run/following.ts';
 import type { AnyCommand } from '../../src/run/client.ts';
-import { ballot, BENCH_MS, benchClock, rowOf, stringState } from '../repl/owner-bench.ts';
+import { ballot, BENCH_MS, benchClock, rowOf, stringState } from '../repl/replica-bench.ts';
 import { argsOf, CommandRunner } from '../support/command-runner.ts';
 import { MemoryStore } from '../support/memory-store.ts';
 

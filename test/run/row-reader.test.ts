@@ -7,7 +7,7 @@ import { rowNameOf } from '../../src/keyspace/rows/row-namer.ts';
 import type { RowName } from '../../src/keyspace/rows/row-name.ts';
 import { transactionRecordRow, type RowLock } from '../../src/keyspace/state/row-lock.ts';
 import { applyRowOp, type RowOp } from '../../src/repl/transactions/row-op.ts';
-import { stringState } from '../repl/owner-bench.ts';
+import { stringState } from '../repl/replica-bench.ts';
 import { show } from '../support/command-runner.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 

@@ -18,12 +18,12 @@ function entryOf(number: number) {
   return { identity, host: `10.0.0.${number}`, port: 6379, busPort: 16379, weight: 1, rack: '', dataCentre: '' };
 }
 
-/** A topology in which slots below 100 have the first owners, and the others the second. */
+/** A topology in which slots below 100 have the first replicas, and the others the second. */
 function topologyOf(low: readonly MemberId[], high: readonly MemberId[]): Topology {
   let topology = foundTopology('0'.repeat(32), entryOf(1), 3);
   for (const i of [2, 3]) topology = applyChanges(topology, [{ kind: 'add-member', member: entryOf(i) }]);
-  const owners = [low, high].map((current) => ({ current, incoming: [] }));
-  const slots = topology.slots.map((_, slot) => ({ owners: owners[slot < 100 ? 0 : 1]!, since: 1 }));
+  const replicas = [low, high].map((current) => ({ current, incoming: [] }));
+  const slots = topology.slots.map((_, slot) => ({ replicas: replicas[slot < 100 ? 0 : 1]!, since: 1 }));
   return { ...topology, slots };
 }
 

@@ -1,7 +1,7 @@
 /**
  * Virtual time and a deterministic event loop. It runs the same code as production with the same order of things:
  * an event, then all microtasks, then the next event that is ready; once nothing is ready the callbacks of
- * `atTurnEnd`; only then does time go on.
+ * `atTickEnd`; only then does time go on.
  *
  * Invariants: time never goes back; events of one moment run in the order they were asked for; nothing depends on
  * real time or real I/O.
@@ -125,7 +125,7 @@ export class EventLoop {
     };
   }
 
-  postTurnEnd(run: () => void): void {
+  postTickEnd(run: () => void): void {
     this.#turnEnd.push(run);
   }
 
@@ -311,7 +311,7 @@ export class Life implements Timers {
     };
   }
 
-  atTurnEnd(callback: () => void): void {
-    this.#loop.postTurnEnd(() => this.run(callback));
+  atTickEnd(callback: () => void): void {
+    this.#loop.postTickEnd(() => this.run(callback));
   }
 }

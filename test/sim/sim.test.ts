@@ -48,7 +48,7 @@ void test('time: events by moment and order, microtasks between them, the end of
   life.after(2, () => seen.push('late'));
   life.after(1, () => {
     seen.push('a');
-    life.atTurnEnd(() => seen.push('end'));
+    life.atTickEnd(() => seen.push('end'));
     void Promise.resolve()
       .then(() => Promise.resolve())
       .then(() => seen.push('microtask'));
@@ -79,7 +79,7 @@ void test('time: a repeating timer is not work that is left; settle drives it; a
   life.kill();
   await loop.advance(10);
   assert.equal(ticks, 3);
-  life.atTurnEnd(() => ticks++);
+  life.atTickEnd(() => ticks++);
   await loop.runUntilIdle();
   assert.equal(ticks, 3);
 });

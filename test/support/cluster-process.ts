@@ -41,7 +41,7 @@ export class ClusterProcess {
     return node;
   }
 
-  /** Waits until every running node sees `size` members, all slots with their owners and no slot on the move. */
+  /** Waits until every running node sees `size` members, all slots with their replicas and no slot on the move. */
   async settle(size: number): Promise<void> {
     const deadlineMs = performance.now() + FORM_TIMEOUT_MS;
     for (const node of this.nodes) {
@@ -73,7 +73,7 @@ export async function startCluster(options: ClusterOptions): Promise<ClusterProc
   return cluster;
 }
 
-/** Whether a node answers and sees `size` members, all slots with their owners and no slot on the move. */
+/** Whether a node answers and sees `size` members, all slots with their replicas and no slot on the move. */
 export async function isSettled(at: RawClientOptions, size: number): Promise<boolean> {
   const client = await RawClient.connect(at).catch(() => undefined);
   if (client === undefined) return false;

@@ -1,13 +1,13 @@
 /**
- * A cluster in one process under virtual time: real dispatchers, coordinators, forwarders and codecs around owners that
- * keep their rows in a map, and a bus that delays, loses and refuses what the test says.
+ * A cluster in one process under virtual time: real dispatchers, coordinators, forwarders and codecs around replicas
+ * that keep their rows in a map, and a bus that delays, loses and refuses what the test says.
  */
 
 import { allCommands } from '../../src/server/all-commands.ts';
 import { Args } from '../../src/commands/args.ts';
 import { Client } from '../../src/run/client.ts';
 import { RemoteStreams } from '../../src/run/cluster/remote-streams.ts';
-import { ClusterRun } from '../../src/run/cluster/cluster-run.ts';
+import { ClusterRunner } from '../../src/run/cluster/cluster-runner.ts';
 import { whenSettled } from '../../src/run/pending-reply.ts';
 import { Dispatcher } from '../../src/run/dispatch.ts';
 import { NO_CONNECTION } from '../../src/run/no-connection.ts';
@@ -20,7 +20,7 @@ import type { BusOutcome, Outgoing } from '../../src/cluster/bus-core.ts';
 import { MAX_FRAME_BYTES, messageType, type Message } from '../../src/cluster/frame.ts';
 import type { ClusterView } from '../../src/cluster/cluster-view.ts';
 import type { MemberId } from '../../src/cluster/member.ts';
-import type { Owners } from '../../src/cluster/owners.ts';
+import type { Replicas } from '../../src/cluster/replicas.ts';
 import type { Policy } from '../../src/cluster/policy.ts';
 import type { Topology } from '../../src/cluster/topology.ts';
 import type { Env } from '../../src/env/env.ts';
@@ -30,13 +30,13 @@ import { Forwarder } from '../../src/repl/forwarding/forward.ts';
 import type { RowType } from '../../src/keyspace/rows/head.ts';
 import type { KeepHint } from '../../src/repl/coordinator/missed-writes.ts';
 import { Ledger } from '../../src/repl/eventual/ledger.ts';
-import { LevelRun } from '../../src/repl/eventual/level-run.ts';
+import { LevelRunner } from '../../src/repl/eventual/level-runner.ts';
 import { Hlc } from '../../src/keyspace/versions/hlc.ts';
 import { Keyspace } from '../../src/keyspace/rows/keyspace.ts';
 import { KeyspaceState } from '../../src/keyspace/rows/keyspace-state.ts';
-import { decodeRequest, encodeAnswer } from '../../src/repl/register/owner-codec.ts';
+import { decodeRequest, encodeAnswer } from '../../src/repl/register/replica-codec.ts';
 import { isMarkRow, type RowName, slotOfRow } from '../../src/keyspace/rows/row-name.ts';
-import type { OwnerAnswer, OwnerRequest } from '../../src/repl/register/owner-message.ts';
+import type { ReplicaAnswer, ReplicaRequest } from '../../src/repl/register/replica-message.ts';
 import { PromiseTable } from '../../src/repl/register/promise-table.ts';
 import type { Held } from '../../src/repl/register/register-deps.ts';
 import { decodeRowState } from '../../src/keyspace/state/row-state.ts';
@@ -48,7 +48,7 @@ import {
   encodeCounts,
   encodeList,
   type SlotRange,
-} from '../../src/repl/owner/slot-list.ts';
+} from '../../src/repl/replica/slot-list.ts';
 import { decodeMarks, EVERY_DATABASE } from '../../src/keyspace/state/slot-marks.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../src/keyspace/versions/version.ts';
 import { EventLoop } from '../sim/event-loop.ts';
@@ -60,7 +60,7 @@ const DELAY_MS = 0.5;
 
 const NEVER: Held<Uint8Array> = { version: ZERO_VERSION, value: undefined };
 
-export class FakeOwner {
+export class FakeReplica {
   readonly rows = new Map<RowName, Held<Uint8Array>>();
   asked = 0;
   private readonly acceptor: Acceptor;
@@ -83,7 +83,7 @@ export class FakeOwner {
     }
   }
 
-  answer(request: OwnerRequest<Uint8Array>): OwnerAnswer<Uint8Array> {
+  answer(request: ReplicaRequest<Uint8Array>): ReplicaAnswer<Uint8Array> {
     this.asked++;
     const held = this.held(request.row);
     if (request.kind === 'read') {
@@ -104,15 +104,15 @@ export class FakeOwner {
   }
 }
 
-/** What an owner answers to LIST and COUNT. */
-function listed(owner: FakeOwner, method: number, payload: Uint8Array): Uint8Array {
-  // Rows under a mark have no value here, and are left out as by a real owner.
-  const names = [...owner.rows.keys()]
-    .filter((name) => !isMarkRow(name) && owner.held(name).value !== undefined)
+/** What a replica answers to LIST and COUNT. */
+function listed(replica: FakeReplica, method: number, payload: Uint8Array): Uint8Array {
+  // Rows under a mark have no value here, and are left out as by a real replica.
+  const names = [...replica.rows.keys()]
+    .filter((name) => !isMarkRow(name) && replica.held(name).value !== undefined)
     .sort();
   const inSlots = (name: RowName, slots: readonly SlotRange[]): boolean =>
     slots.some(({ from, end }) => slotOfRow(name) >= from && slotOfRow(name) < end);
-  const typeOf = (name: RowName): number => owner.held(name).value?.[1] ?? 0;
+  const typeOf = (name: RowName): number => replica.held(name).value?.[1] ?? 0;
   if (method === busMethod.COUNT) {
     const { slots, database, bySlot } = decodeCountRequest(payload);
     const live = new Map<number, number>();
@@ -130,7 +130,7 @@ function listed(owner: FakeOwner, method: number, payload: Uint8Array): Uint8Arr
     (name) => name.charCodeAt(2) === database && inSlots(name, slots) && (after === undefined || name > after),
   );
   const rows = wanted.slice(0, limit).map((name) => {
-    const { version, value } = owner.held(name);
+    const { version, value } = replica.held(name);
     const expiresAtMs = value === undefined ? 0 : decodeRowState(value).expiresAtMs;
     return { name, type: typeOf(name) as RowType, version, expiresAtMs };
   });
@@ -139,13 +139,13 @@ function listed(owner: FakeOwner, method: number, payload: Uint8Array): Uint8Arr
 
 export class FakeNode {
   readonly id: MemberId;
-  readonly owner: FakeOwner;
+  readonly replica: FakeReplica;
   readonly hlc: Hlc;
   readonly server: Server;
   readonly dispatcher: Dispatcher;
   readonly coordinator: Coordinator;
   readonly forwarder: Forwarder;
-  readonly commands: ClusterRun;
+  readonly commands: ClusterRunner;
   readonly view: FakeView;
   /** Its clients, made by `client`. */
   private readonly clients: Client[] = [];
@@ -167,14 +167,14 @@ export class FakeNode {
       log: { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} },
     };
     this.hlc = new Hlc({ wallMs: () => clock.wallMs(), ceiling: 0, persist: () => {} });
-    this.owner = new FakeOwner(this.hlc);
+    this.replica = new FakeReplica(this.hlc);
     this.view = new FakeView(cluster, id);
-    const { owner, hlc, view } = this;
+    const { replica, hlc, view } = this;
     const asked = {
-      ask: (request: OwnerRequest<Uint8Array>, _epoch: number, answer: (a: OwnerAnswer<Uint8Array>) => void) => {
-        loop.post(0, () => answer(owner.answer(request)));
+      ask: (request: ReplicaRequest<Uint8Array>, _epoch: number, answer: (a: ReplicaAnswer<Uint8Array>) => void) => {
+        loop.post(0, () => answer(replica.answer(request)));
       },
-      held: (row: RowName) => owner.held(row),
+      held: (row: RowName) => replica.held(row),
       answerNow: () => undefined,
       answerPlain: () => undefined,
       isDurable: () => true,
@@ -188,13 +188,13 @@ export class FakeNode {
     };
     const bus = { request: this.request.bind(this), ask: this.ask.bind(this), sendTogether: () => false };
     const keepHint: KeepHint = (target, row, version, state) => cluster.hints.push({ target, row, version, state }) > 0;
-    this.coordinator = new Coordinator({ env, view, bus, owner: asked, hlc, actor: id * 65_536 + 1, keepHint });
+    this.coordinator = new Coordinator({ env, view, bus, replica: asked, hlc, actor: id * 65_536 + 1, keepHint });
     this.forwarder = new Forwarder({
       env,
       view,
       bus,
-      owner: {
-        acceptedAt: (row, version) => (equalVersions(owner.held(row).version, version) ? 0 : undefined),
+      replica: {
+        acceptedAt: (row, version) => (equalVersions(replica.held(row).version, version) ? 0 : undefined),
         whenDurable: (_sequence, run) => run(),
       },
       mayCoordinate: (slot) => this.coordinator.mayCoordinate(slot),
@@ -209,7 +209,7 @@ export class FakeNode {
     this.server = new Server({ env, keyspace });
     this.dispatcher = new Dispatcher(this.server, allCommands(this.server));
     this.server.setCommands(this.dispatcher.table.rows);
-    let run: ClusterRun | undefined;
+    let run: ClusterRunner | undefined;
     this.dispatcher.share((host) => {
       const { coordinator, forwarder } = this;
       const lists = new RowLists({
@@ -218,13 +218,13 @@ export class FakeNode {
         ask: (to, request, answered) => cluster.askMember(to, request, answered),
         timers: env.timers,
       });
-      run = new ClusterRun({
+      run = new ClusterRunner({
         host,
         view,
         coordinator,
         forwarder,
         lists,
-        levelRun: new LevelRun({
+        levelRunner: new LevelRunner({
           env,
           view,
           coordinator,
@@ -252,7 +252,7 @@ export class FakeNode {
       });
       return run;
     });
-    this.commands = run as unknown as ClusterRun;
+    this.commands = run as unknown as ClusterRunner;
     this.server.scripts.exchange.askOthers = (payload) => cluster.askScripts(id, payload);
   }
 
@@ -302,8 +302,8 @@ export class FakeView implements ClusterView {
     return this.hasJoined ? this.cluster.topology : undefined;
   }
 
-  owners(slot: number): Owners {
-    return this.cluster.owners[Math.floor(slot / 7) % this.cluster.owners.length] as Owners;
+  replicas(slot: number): Replicas {
+    return this.cluster.replicas[Math.floor(slot / 7) % this.cluster.replicas.length] as Replicas;
   }
 
   nameOf(id: MemberId): string {
@@ -314,7 +314,7 @@ export class FakeView implements ClusterView {
     return id === this.self || !this.cluster.unhealthy.has(id);
   }
 
-  /** The fake owners answer only the plain LIST and COUNT. */
+  /** The fake replicas answer only the plain LIST and COUNT. */
   supports(_id: MemberId, capability: Parameters<ClusterView['supports']>[1]): boolean {
     return capability !== 'client-lists';
   }
@@ -350,14 +350,14 @@ export class FakeCluster {
   readonly loop = new EventLoop();
   readonly nodes: FakeNode[] = [];
   /** Owner sets; they take turns by slot. */
-  readonly owners: readonly Owners[];
+  readonly replicas: readonly Replicas[];
   readonly unhealthy = new Set<MemberId>();
   /** Nodes that take requests and answer nothing. */
   readonly silent = new Set<MemberId>();
   /** Nodes that nothing is sent to. */
   readonly unreachable = new Set<MemberId>();
   readonly methods: number[] = [];
-  /** Writes that owners missed. */
+  /** Writes that replicas missed. */
   readonly hints: { target: MemberId; row: RowName; version: Version; state: Uint8Array | undefined }[] = [];
   requestTimeoutMs = 5_000;
   readonly delayMs: number;
@@ -366,13 +366,13 @@ export class FakeCluster {
   /** Data centres of members. */
   readonly centres: Record<MemberId, string> = {};
 
-  /** `nodes` members, numbered from 1; every slot has the same `replicas` owners in turn. */
+  /** `nodes` members, numbered from 1; every slot has the same `replicas` replicas in turn. */
   constructor(options: { nodes?: number; replicas?: number; seed?: number; delayMs?: number; weather?: Weather } = {}) {
     const { nodes = 3, replicas = 3, seed = 1 } = options;
     this.delayMs = options.delayMs ?? DELAY_MS;
     this.weather = options.weather;
     const ids = Array.from({ length: nodes }, (_, i) => i + 1);
-    this.owners = ids.map((_, i) => ({
+    this.replicas = ids.map((_, i) => ({
       current: ids.map((_id, j) => ids[(i + j) % nodes] as number).slice(0, replicas),
       incoming: [],
     }));
@@ -399,7 +399,7 @@ export class FakeCluster {
     this.loop.post(waitMs * 1000, () => {
       const payload = isGone
         ? undefined
-        : Uint8Array.from(listed(this.node(to).owner, request.method, request.payload));
+        : Uint8Array.from(listed(this.node(to).replica, request.method, request.payload));
       answered(payload);
       payload?.fill(0xee);
     });
@@ -456,9 +456,9 @@ export class FakeCluster {
     outgoing: Outgoing,
     answer: (payload: Uint8Array, method?: number) => void,
   ): void {
-    if (outgoing.method === busMethod.OWNER) {
+    if (outgoing.method === busMethod.REPLICA) {
       const request = ownedRequest(decodeRequest(outgoing.payload));
-      answer(encodeAnswer(to.owner.answer(request) as Exclude<OwnerAnswer<Uint8Array>, { kind: 'unsent' }>));
+      answer(encodeAnswer(to.replica.answer(request) as Exclude<ReplicaAnswer<Uint8Array>, { kind: 'unsent' }>));
     } else if (outgoing.method === busMethod.FORWARD) {
       to.commands.forwardServer.serve(
         { from: String(from.id), address: '', message: messageOf(outgoing), isLate: false },
@@ -468,7 +468,7 @@ export class FakeCluster {
   }
 }
 
-function ownedRequest(request: OwnerRequest<Uint8Array>): OwnerRequest<Uint8Array> {
+function ownedRequest(request: ReplicaRequest<Uint8Array>): ReplicaRequest<Uint8Array> {
   return request.kind === 'accept' && request.value !== undefined
     ? { ...request, value: Uint8Array.from(request.value) }
     : request;

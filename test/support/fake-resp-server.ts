@@ -266,7 +266,7 @@ export class FakeRespServer implements CommandPort<FakeClient>, Release, Network
     return { cancel: () => this.intervals.splice(this.intervals.indexOf(callback), 1) };
   }
 
-  atTurnEnd(callback: () => void): void {
+  atTickEnd(callback: () => void): void {
     this.atEnd.push(callback);
   }
 }

@@ -51,7 +51,7 @@ function nodeAnswers(id: string): (word: string) => string {
 class Deadlines implements Timers {
   private readonly pending = new Set<() => void>();
   readonly every = timers.every.bind(timers);
-  readonly atTurnEnd = timers.atTurnEnd.bind(timers);
+  readonly atTickEnd = timers.atTickEnd.bind(timers);
 
   after(_delayMs: number, callback: () => void): { cancel(): void } {
     this.pending.add(callback);

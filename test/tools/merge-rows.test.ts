@@ -1,4 +1,4 @@
-/** What becomes of the owners' copies of a row when a cluster is restored from a backup. */
+/** What becomes of the replicas' copies of a row when a cluster is restored from a backup. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -9,8 +9,8 @@ import { packCollection, PackedElements, readCollectionHead } from '../../src/ke
 import { ELEMENT } from '../../src/keyspace/cells/elements.ts';
 import { HINT_PREFIX } from '../../src/repl/handoff/hints.ts';
 import { UndeliveredWrites } from '../../src/repl/handoff/undelivered.ts';
-import { HeldRows } from '../../src/repl/owner/held-rows.ts';
-import { OwnerRows } from '../../src/repl/owner/owner-rows.ts';
+import { HeldRows } from '../../src/repl/replica/held-rows.ts';
+import { ReplicaRows } from '../../src/repl/replica/replica-rows.ts';
 import { deltaState } from '../../src/keyspace/state/row-delta.ts';
 import { decodeRowState, deletedRowState, encodeRowState, isLockedState } from '../../src/keyspace/state/row-state.ts';
 import { elementsOf, wholeState } from '../../src/keyspace/state/row-whole.ts';
@@ -29,8 +29,8 @@ import { RowSource } from '../../src/tools/backup/row-source.ts';
 import { ByteWriter } from '../../src/cluster/byte-cursor.ts';
 import { CellsAhead } from '../../src/keyspace/cells/cells-ahead.ts';
 import { uploadedState } from '../../src/keyspace/state/row-upload.ts';
-import { putElement, putPart } from '../../src/repl/owner/upload-message.ts';
-import { Uploads } from '../../src/repl/owner/uploads.ts';
+import { putElement, putPart } from '../../src/repl/replica/upload-message.ts';
+import { Uploads } from '../../src/repl/replica/uploads.ts';
 import { LockEnding } from '../../src/tools/backup/settle-locks.ts';
 import { MemoryStore } from '../support/memory-store.ts';
 
@@ -40,7 +40,7 @@ const timers = {
     return { cancel: () => clearTimeout(timer) };
   },
   every: () => assert.fail('nothing is periodic'),
-  atTurnEnd: (callback: () => void) => void setImmediate(callback),
+  atTickEnd: (callback: () => void) => void setImmediate(callback),
 };
 
 function rowOf(key: string): RowName {
@@ -65,11 +65,11 @@ function hash(size: number, stamp: number): Uint8Array {
   return encodeRowState({ type: rowType.HASH, expiresAtMs: 0, modified: at(stamp), value });
 }
 
-/** The rows of one owner. */
+/** The rows of one replica. */
 class Copy {
   readonly store = new MemoryStore();
   readonly state = new KeyspaceState();
-  readonly rows: OwnerRows;
+  readonly rows: ReplicaRows;
   private generation = 0;
 
   /** `first`: its generations begin here, since each node numbers its own. */
@@ -77,7 +77,7 @@ class Copy {
     const { store, state } = this;
     this.generation = first;
     const remembered = new HeldRows(store, new PromiseTable({ promisedBefore: ZERO_VERSION }).rows);
-    this.rows = new OwnerRows({ store, state, remembered, newGeneration: () => this.generation++ });
+    this.rows = new ReplicaRows({ store, state, remembered, newGeneration: () => this.generation++ });
   }
 
   put(row: RowName, stamp: number, state: Uint8Array | undefined): void {
@@ -170,9 +170,9 @@ void test('the newest version of each row counts, whichever owner has it; delete
 
 void test('what a node has left of slots that are no longer its own does not count', async () => {
   const copies = [new Copy(), new Copy(100)];
-  const [former, owner] = copies as [Copy, Copy];
+  const [former, replica] = copies as [Copy, Copy];
   former.put(A, 10, text('left behind', 10));
-  owner.put(B, 10, text('there', 10));
+  replica.put(B, 10, text('there', 10));
   const target = await restored(copies, (copy, slot) => copy === 1 && slot < SLOT_COUNT);
   assert.equal(target.read(A), undefined);
   assert.equal(target.valueOf(B), 'there');
@@ -205,7 +205,7 @@ void test('what SWAPDB has moved is where clients saw it', async () => {
   assert.deepEqual([target.state.counts.total(0), target.state.counts.total(1)], [0, 2]);
 });
 
-/** Locks the rows at every owner and decides; the last owner has applied what it did to B. */
+/** Locks the rows at every replica and decides; the last replica has applied what it did to B. */
 async function endedAs(decision: (copy: Copy) => Decision | undefined): Promise<Copy> {
   const copies = [new Copy(), new Copy(100)];
   const [first, last] = copies as [Copy, Copy];

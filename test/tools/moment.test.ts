@@ -34,7 +34,7 @@ const parts = {
       return { cancel: () => undefined };
     },
     every: () => assert.fail('nothing is periodic'),
-    atTurnEnd: (callback: () => void) => void setImmediate(callback),
+    atTickEnd: (callback: () => void) => void setImmediate(callback),
   },
   clock: { wallMs: () => 1_234 },
   print: () => undefined,

@@ -170,7 +170,7 @@ export class SlotMove {
     return keys.length > 0;
   }
 
-  /** Moves the remaining keys, and tells all `masters` of the new owner. */
+  /** Moves the remaining keys, and tells all `masters` of the new replica. */
   async finish(masters: readonly At[]): Promise<void> {
     while (await this.moveKeys(100));
     for (const master of new Set([this.to, this.from, ...masters])) await this.setSlot(master, 'NODE', this.to);

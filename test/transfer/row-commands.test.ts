@@ -38,7 +38,7 @@ function sinkWith(errors: string[]): { sink: RowCommands; sent: string[]; time: 
   };
   const env = {
     clock: { wallMs: () => time.nowMs, monotonicUs: () => 0 },
-    timers: { after, every: after, atTurnEnd: queueMicrotask },
+    timers: { after, every: after, atTickEnd: queueMicrotask },
   };
   const options = { replaces: false, tell: assert.fail };
   return { sink: new RowCommands({ stream, env, options, format: () => COMMON }), sent, time };

@@ -107,7 +107,7 @@ export const blockingListCommands: readonly Command[] = [
     keys: numberedKeys(2),
     access: 'transaction',
     doc: listDoc('Pops elements from the first non-empty list, blocking until there is one.', '7.0.0', 'O(N+M)'),
-    takesTurns: true,
+    spansTicks: true,
     run: popMany,
     blocks: blocksOnNumberedKeys(rowType.LIST, undoPopMany),
   }),

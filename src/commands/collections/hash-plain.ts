@@ -9,7 +9,7 @@ import { commandsOf, docsOf, typedRowAt } from './collection-row.ts';
 import type { Command } from '../command.ts';
 import { CommandError, wrongArity } from '../errors.ts';
 import { fieldKeyAt, fieldsAt, fieldsOf, fieldsToFill } from './hash-fields.ts';
-import { fillInTurns } from './long-store.ts';
+import { fillInTicks } from './long-store.ts';
 import { OK, type Reply } from '../reply.ts';
 import { each } from '../events.ts';
 
@@ -26,7 +26,7 @@ export const plainHashCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: hashDoc('Sets fields of a hash.', '2.0.0', 'O(N) for N fields'),
-    takesTurns: true,
+    spansTicks: true,
     run: (view, args) => set(view, args, 'hset'),
   }),
   hashCommand({
@@ -38,7 +38,7 @@ export const plainHashCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: hashDoc('Sets fields of a hash, like HSET, and replies OK.', '2.0.0', 'O(N) for N fields'),
-    takesTurns: true,
+    spansTicks: true,
     run: (view, args) => {
       set(view, args, 'hmset');
       return OK;
@@ -123,7 +123,7 @@ function set(view: View, args: Args, name: string): Reply {
     const row = typedRowAt(view, args, 1, rowType.HASH);
     const filled = row.live
       ? undefined
-      : fillInTurns(view, row, { args, step: 2, type: rowType.HASH }, (cells, word) =>
+      : fillInTicks(view, row, { args, step: 2, type: rowType.HASH }, (cells, word) =>
           cells.add(ELEMENT, fieldKeyAt(args, word), args.at(word + 1)),
         );
     if (filled !== undefined) return filled;

@@ -12,7 +12,7 @@ import { eachSliced, typedRowAt } from './collection-row.ts';
 import type { Command } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { TWO_KEYS } from '../key-row.ts';
-import { fillInTurns } from './long-store.ts';
+import { fillInTicks } from './long-store.ts';
 import { addListed, type End, List, listCommand, listDoc, listOf, listToFill } from './list-row.ts';
 import { clampToSafe, parseInt64 } from '../number.ts';
 import { numberedKeys, popRequest, type PopRequest } from '../numkeys.ts';
@@ -36,7 +36,7 @@ export const listEndCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: listDoc('Prepends elements to a list.', '1.0.0', EACH_PUSHED),
-    takesTurns: true,
+    spansTicks: true,
     run: (view, args) => push(view, args, 'head'),
   }),
   listCommand({
@@ -48,7 +48,7 @@ export const listEndCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: listDoc('Appends elements to a list.', '1.0.0', EACH_PUSHED),
-    takesTurns: true,
+    spansTicks: true,
     run: (view, args) => push(view, args, 'tail'),
   }),
   listCommand({
@@ -82,7 +82,7 @@ export const listEndCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: listDoc('Removes and returns the first elements of a list.', '1.0.0', 'O(N) for N elements taken'),
-    takesTurns: true,
+    spansTicks: true,
     run: (view, args) => pop(view, args, 'head'),
   }),
   listCommand({
@@ -94,7 +94,7 @@ export const listEndCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: listDoc('Removes and returns the last elements of a list.', '1.0.0', 'O(N) for N elements taken'),
-    takesTurns: true,
+    spansTicks: true,
     run: (view, args) => pop(view, args, 'tail'),
   }),
   listCommand({
@@ -107,7 +107,7 @@ export const listEndCommands: readonly Command[] = [
     keys: numberedKeys(1),
     access: 'transaction',
     doc: listDoc('Pops elements from the first non-empty list.', '7.0.0', 'O(N+M) for N keys and M elements taken'),
-    takesTurns: true,
+    spansTicks: true,
     run: (view, args) => popFirst(view, popRequest(args, 1, endOf)) ?? NULL_ARRAY,
   }),
   listCommand({
@@ -143,7 +143,7 @@ function push(view: View, args: Args, end: End): Reply {
   const row = typedRowAt(view, args, 1, rowType.LIST);
   if (args.count > LONG_ELEMENTS && !row.live) {
     const words = args.count - 2;
-    const filled = fillInTurns(view, row, { args, step: 1, type: rowType.LIST }, (cells, word) =>
+    const filled = fillInTicks(view, row, { args, step: 1, type: rowType.LIST }, (cells, word) =>
       addListed(cells, end === 'tail' ? word - 2 : words - (word - 2) - 1, args.at(word)),
     );
     if (filled !== undefined) return filled;
@@ -196,7 +196,7 @@ function copyEnd(view: View, row: Row, end: End, count: number): Uint8Array[] {
   const elements = view.elements(row);
   const list = new List(elements);
   const range = end === 'head' ? list.range(0, count) : list.range(list.length - count, list.length, true);
-  if (view.mayTakeTurns) throw new LongChange(row, () => copySliced(elements, range));
+  if (view.maySpanTicks) throw new LongChange(row, () => copySliced(elements, range));
   return inOneGo(copySliced(elements, range));
 }
 

@@ -50,7 +50,7 @@ export function editList(
     else view.setWritten(row, rowType.LIST, cells, KEEP_DEADLINE);
     return indexes;
   }
-  if (!view.mayTakeTurns || list.length <= LONG_ELEMENTS) {
+  if (!view.maySpanTicks || list.length <= LONG_ELEMENTS) {
     return changeInPlace(list, list.indexesOf(value, most, reverse), edit);
   }
   // Elements near the end where the search begins are found without extra ticks.

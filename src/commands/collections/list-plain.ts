@@ -69,7 +69,7 @@ export const listPlainCommands: readonly Command[] = [
     access: 'update',
     doc: listDoc('Inserts an element before or after another one.', '2.2.0', 'O(N) for N elements before the pivot'),
     run: insert,
-    takesTurns: true,
+    spansTicks: true,
   }),
   listCommand({
     name: 'lrem',
@@ -81,7 +81,7 @@ export const listPlainCommands: readonly Command[] = [
     access: 'update',
     doc: listDoc('Deletes elements that equal a value.', '1.0.0', 'O(N) for N elements'),
     run: removeEqual,
-    takesTurns: true,
+    spansTicks: true,
   }),
   listCommand({
     name: 'ltrim',
@@ -241,9 +241,9 @@ function notNegative(args: Args, i: number, name: string): number {
   return clampToSafe(value);
 }
 
-function* findEqual(view: View, args: Args, inOneTurn: boolean): Sliced<Reply> {
+function* findEqual(view: View, args: Args, inOneTick: boolean): Sliced<Reply> {
   const { rank, count, limit } = searchOf(args);
-  const elements = inOneTurn ? elementsAt(view, args, 1, rowType.LIST) : lastingElementsAt(view, args, 1, rowType.LIST);
+  const elements = inOneTick ? elementsAt(view, args, 1, rowType.LIST) : lastingElementsAt(view, args, 1, rowType.LIST);
   if (elements === undefined) return count === undefined ? null : [];
   const list = new List(elements);
   const { length } = list;

@@ -28,7 +28,7 @@ export type MakeReply = (cells: CellsAhead) => Sliced<Reply>;
  * it in this tick. `make` must open its walks over the view's rows, and copy what it needs, in its first slice. Throws
  * `LongChange`.
  */
-export function inTurns(
+export function inTicks(
   view: View,
   row: Row,
   { type, expiresAtMs, isLong }: Becoming,
@@ -41,7 +41,7 @@ export function inTurns(
     // The result of `make`.
     return made.answer as Reply;
   }
-  if (isLong && view.mayTakeTurns) throw new LongChange(row, make);
+  if (isLong && view.maySpanTicks) throw new LongChange(row, make);
   return undefined;
 }
 
@@ -50,14 +50,14 @@ export function inTurns(
  * number of elements. Returns undefined if the caller must create the row itself, in this tick. If `put` gets the same
  * element twice, the last one counts. Throws `LongChange`.
  */
-export function fillInTurns(
+export function fillInTicks(
   view: View,
   row: Row,
   { args, step, type }: { args: Args; step: number; type: RowType },
   put: (cells: CellsAhead, word: number) => void,
 ): Reply | undefined {
   const isLong = args.count > step * LONG_ELEMENTS;
-  return inTurns(view, row, { type, expiresAtMs: 0, isLong }, (cells) => filled(cells, { args, step }, put));
+  return inTicks(view, row, { type, expiresAtMs: 0, isLong }, (cells) => filled(cells, { args, step }, put));
 }
 
 function* filled(

@@ -19,7 +19,7 @@ import { eachStepSliced, WRITTEN_ELEMENTS } from './collection-steps.ts';
 import type { Command } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { ALL_KEYS, rowAt } from '../key-row.ts';
-import { inTurns } from './long-store.ts';
+import { inTicks } from './long-store.ts';
 import { memberCopy, memberOf } from './member-key.ts';
 import { clampToSafe, parseInt64 } from '../number.ts';
 import { numberedKeys } from '../numkeys.ts';
@@ -108,7 +108,7 @@ function both(name: string, summary: string, algebra: Algebra, complexity: strin
       keys: ALL_KEYS,
       access: 'transaction',
       doc: setDoc(summary.replace('Returns', 'Stores'), '1.0.0', complexity),
-      takesTurns: true,
+      spansTicks: true,
       run: (view, args) => store(view, args, algebra),
     }),
   ];
@@ -116,14 +116,14 @@ function both(name: string, summary: string, algebra: Algebra, complexity: strin
 
 function membersOf(view: View, args: Args, algebra: Algebra): Reply {
   const members: Reply[] = [];
-  const steps = algebra.steps(setsAt(view, args, { from: 1, inOneTurn: true }), true);
+  const steps = algebra.steps(setsAt(view, args, { from: 1, inOneTick: true }), true);
   if (steps !== undefined) eachStep(steps, (key) => void members.push(memberCopy(key)));
   return new SetReply(members);
 }
 
 function* membersOfSliced(view: View, args: Args, algebra: Algebra): Sliced<Reply> {
   const members = new BulksReply('set');
-  const steps = algebra.steps(setsAt(view, args, { from: 1, inOneTurn: false }), false);
+  const steps = algebra.steps(setsAt(view, args, { from: 1, inOneTick: false }), false);
   if (steps !== undefined) yield* eachStepSliced(steps, (key) => members.add(memberOf(key)));
   return members;
 }
@@ -131,9 +131,9 @@ function* membersOfSliced(view: View, args: Args, algebra: Algebra): Sliced<Repl
 function store(view: View, args: Args, algebra: Algebra): Reply {
   const sets = { from: 2, end: args.count };
   const becoming = { type: rowType.SET, expiresAtMs: 0, isLong: isLong(view, args, algebra, sets) };
-  const stored = inTurns(view, rowAt(view, args, 1), becoming, (cells) => storeSliced(view, args, algebra, cells));
+  const stored = inTicks(view, rowAt(view, args, 1), becoming, (cells) => storeSliced(view, args, algebra, cells));
   if (stored !== undefined) return stored;
-  const steps = algebra.steps(setsAt(view, args, { from: 2, inOneTurn: true }), true);
+  const steps = algebra.steps(setsAt(view, args, { from: 2, inOneTick: true }), true);
   const keys: Uint8Array[] = [];
   if (steps !== undefined) eachStep(steps, (key) => void keys.push(key.slice()));
   const target = rowAt(view, args, 1);
@@ -147,12 +147,12 @@ function store(view: View, args: Args, algebra: Algebra): Reply {
 
 function* storeSliced(view: View, args: Args, algebra: Algebra, cells: CellsAhead): Sliced<Reply> {
   cells.begin();
-  const steps = algebra.steps(setsAt(view, args, { from: 2, inOneTurn: false }), false);
+  const steps = algebra.steps(setsAt(view, args, { from: 2, inOneTick: false }), false);
   if (steps !== undefined) yield* eachStepSliced(steps, (key) => cells.add(ELEMENT, key, EMPTY), WRITTEN_ELEMENTS);
   return cells.count;
 }
 
-function* countIntersection(view: View, args: Args, inOneTurn: boolean): Sliced<Reply> {
+function* countIntersection(view: View, args: Args, inOneTick: boolean): Sliced<Reply> {
   const numkeys = parseInt64(args.bytes, args.starts[1] as number, args.ends[1] as number);
   if (numkeys === undefined || numkeys <= 0) throw new CommandError('ERR numkeys should be greater than 0');
   const end = 2 + clampToSafe(numkeys);
@@ -163,7 +163,7 @@ function* countIntersection(view: View, args: Args, inOneTurn: boolean): Sliced<
     limit = limitOf(args, i + 1);
   }
   let count = 0;
-  const steps = intersect(setsAt(view, args, { from: 2, end, inOneTurn }), inOneTurn);
+  const steps = intersect(setsAt(view, args, { from: 2, end, inOneTick }), inOneTick);
   if (steps !== undefined) yield* eachStepSliced(steps, () => ++count !== limit);
   return count;
 }
@@ -178,11 +178,11 @@ function limitOf(args: Args, i: number): number {
 function setsAt(
   view: View,
   args: Args,
-  { from, end = args.count, inOneTurn }: { from: number; end?: number; inOneTurn: boolean },
+  { from, end = args.count, inOneTick }: { from: number; end?: number; inOneTick: boolean },
 ): (Elements | undefined)[] {
   const sets: (Elements | undefined)[] = [];
   for (let i = from; i < end; i++) {
-    sets.push(inOneTurn ? membersAt(view, args, i) : lastingElementsAt(view, args, i, rowType.SET));
+    sets.push(inOneTick ? membersAt(view, args, i) : lastingElementsAt(view, args, i, rowType.SET));
   }
   return sets;
 }

@@ -12,7 +12,7 @@ import { scanRow } from './collection-scan.ts';
 import { eachStepSliced } from './collection-steps.ts';
 import type { Command } from '../command.ts';
 import { TWO_KEYS } from '../key-row.ts';
-import { fillInTurns } from './long-store.ts';
+import { fillInTicks } from './long-store.ts';
 import { memberCopy, memberOf } from './member-key.ts';
 import { type Reply, SetReply } from '../reply.ts';
 import { walkable } from './collection-random.ts';
@@ -30,7 +30,7 @@ export const plainSetCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: setDoc('Adds members to a set.', '1.0.0', 'O(N) for N members'),
-    takesTurns: true,
+    spansTicks: true,
     run: add,
   }),
   setCommand({
@@ -113,7 +113,7 @@ function add(view: View, args: Args): Reply {
     const row = typedRowAt(view, args, 1, rowType.SET);
     const filled = row.live
       ? undefined
-      : fillInTurns(view, row, { args, step: 1, type: rowType.SET }, (cells, word) =>
+      : fillInTicks(view, row, { args, step: 1, type: rowType.SET }, (cells, word) =>
           cells.add(ELEMENT, memberKeyAt(args, word), EMPTY),
         );
     if (filled !== undefined) return filled;

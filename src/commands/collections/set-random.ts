@@ -34,7 +34,7 @@ export const randomSetCommands: readonly Command[] = [
     arity: -2,
     flags: ['write', 'fast'],
     access: 'update',
-    takesTurns: true,
+    spansTicks: true,
     doc: setDoc('Removes and returns random members.', '1.0.0', 'O(N) for N members returned'),
     run: pop,
   }),
@@ -71,7 +71,7 @@ function pop(view: View, args: Args, { random }: Context): Reply {
     view.setWritten(row, rowType.SET, made.cells, KEEP_DEADLINE);
     return made.answer as Reply;
   }
-  if (view.mayTakeTurns && Math.min(count, members.count) > mostInPlace(members.count)) {
+  if (view.maySpanTicks && Math.min(count, members.count) > mostInPlace(members.count)) {
     throw new LongChange(row, (cells) => popSliced(members, count, random, cells));
   }
   const picked = inOneGo(pickDifferent(walkable(members), count, random));

@@ -10,7 +10,7 @@ import { SLICED_FROM } from '../collections/collection-row.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { FIRST_KEY, keyCommand, keyDoc, rowAt } from '../key-row.ts';
-import { inTurns } from '../collections/long-store.ts';
+import { inTicks } from '../collections/long-store.ts';
 import { clampedIntegerOf } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import { COMMON, formatsByName } from '../../rdb/format.ts';
@@ -55,7 +55,7 @@ export const dumpCommands: readonly Command[] = [
     categories: ['keyspace', 'dangerous'],
     doc: keyDoc('Creates a key from the payload of a DUMP.', '2.6.0', 'O(N) for a value of N bytes'),
     run: restore,
-    takesTurns: true,
+    spansTicks: true,
   }),
 ];
 
@@ -95,7 +95,7 @@ function restore(view: View, args: Args): Reply {
   if (ttl < 0) throw new CommandError('ERR Invalid TTL value, must be >= 0');
   const payload = args.at(3);
   const deadlineMs = ttl === 0 ? 0 : Math.min(ttl + (options.absolute ? 0 : view.nowMs), Number.MAX_SAFE_INTEGER);
-  const stored = restoreInTurns(view, row, payload, deadlineMs);
+  const stored = restoreInTicks(view, row, payload, deadlineMs);
   if (stored !== undefined) {
     if (deadlineMs !== 0 && deadlineMs <= view.expiryMs) view.remove(row);
     return stored;
@@ -110,16 +110,16 @@ function restore(view: View, args: Args): Reply {
 }
 
 /** Restores a large value as a long change. Returns undefined if the caller must restore it in this tick. */
-function restoreInTurns(view: View, row: Row, payload: Uint8Array, expiresAtMs: number): Reply | undefined {
-  const inTurnsAs = (type: RowType, write: (cells: CellsAhead) => Sliced<boolean>): Reply | undefined =>
-    inTurns(view, row, { type, expiresAtMs, isLong: true }, (cells) => restoredSliced(payload, write(cells)));
+function restoreInTicks(view: View, row: Row, payload: Uint8Array, expiresAtMs: number): Reply | undefined {
+  const inTicksAs = (type: RowType, write: (cells: CellsAhead) => Sliced<boolean>): Reply | undefined =>
+    inTicks(view, row, { type, expiresAtMs, isLong: true }, (cells) => restoredSliced(payload, write(cells)));
   const type = slicedTypeOf(payload);
-  if (type !== undefined) return inTurnsAs(type, (cells) => restoreSliced(payload, type, cells));
+  if (type !== undefined) return inTicksAs(type, (cells) => restoreSliced(payload, type, cells));
   const { pieceBytes, wholeBytes } = view.keyspace.pieceSizes;
   const string = dumpedString(payload);
   if (string === undefined || string.length <= Math.max(SLICE_BYTES, wholeBytes) || !view.mayHavePieces(row))
     return undefined;
-  return inTurnsAs(rowType.PIECED_STRING, (cells) => restoreStringSliced(string, new PiecesAhead(cells, pieceBytes)));
+  return inTicksAs(rowType.PIECED_STRING, (cells) => restoreStringSliced(string, new PiecesAhead(cells, pieceBytes)));
 }
 
 /** `writing` is started only if the payload is intact. */

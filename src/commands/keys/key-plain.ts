@@ -81,7 +81,7 @@ export const plainKeyCommands: readonly Command[] = [
     keys: TWO_KEYS,
     access: 'transaction',
     doc: keyDoc('Renames a key, overwriting the destination.', '1.0.0'),
-    takesTurns: true,
+    spansTicks: true,
     run: rename,
   }),
   keyCommand({
@@ -94,7 +94,7 @@ export const plainKeyCommands: readonly Command[] = [
     keys: TWO_KEYS,
     access: 'transaction',
     doc: keyDoc('Renames a key if the destination does not exist.', '1.0.0'),
-    takesTurns: true,
+    spansTicks: true,
     run: renameIfFree,
   }),
   keyCommand({
@@ -107,7 +107,7 @@ export const plainKeyCommands: readonly Command[] = [
     keys: TWO_KEYS,
     access: 'transaction',
     doc: keyDoc('Copies a key with its expiry to another name or database.', '6.2.0', 'O(N) for a value of N bytes'),
-    takesTurns: true,
+    spansTicks: true,
     run: copy,
   }),
   keyCommand({
@@ -120,7 +120,7 @@ export const plainKeyCommands: readonly Command[] = [
     access: 'transaction',
     meetsOtherRows: 'always',
     doc: keyDoc('Moves a key to another database, unless it exists there.', '1.0.0'),
-    takesTurns: true,
+    spansTicks: true,
     run: move,
   }),
 ];

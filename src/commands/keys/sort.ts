@@ -19,7 +19,7 @@ import type { Command, Context, KeyFinder } from '../command.ts';
 import { CommandError, WRONG_TYPE } from '../errors.ts';
 import { FIRST_KEY, rowAt } from '../key-row.ts';
 import { addListed, listToFill } from '../collections/list-row.ts';
-import { inTurns, putSliced } from '../collections/long-store.ts';
+import { inTicks, putSliced } from '../collections/long-store.ts';
 import { memberCopy } from '../collections/member-key.ts';
 import { clampedIntegerOf } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
@@ -69,7 +69,7 @@ export const sortCommands: readonly Command[] = [
     readOnlyForm: (args) => (SORT_KEYS.find(args).length === 1 && !hasPattern(args) ? 'sort_ro' : undefined),
     needsAllKeys: patternDenied,
     categories: ['set', 'sortedset', 'list', 'dangerous'],
-    takesTurns: true,
+    spansTicks: true,
     doc: {
       summary: 'Sorts the elements of a list, a set or a sorted set, and returns or stores them.',
       since: '1.0.0',
@@ -170,7 +170,7 @@ function sort(view: View, args: Args, mayStore: boolean, context: Context): Repl
   if (options.storeAt !== 0) {
     const becoming = { type: rowType.LIST, expiresAtMs: 0, isLong: isLargeRow(view, row) && isAlone(options) };
     const target = rowAt(view, args, options.storeAt);
-    const stored = inTurns(view, target, becoming, (cells) => storeSliced(view, row, options, cells));
+    const stored = inTicks(view, target, becoming, (cells) => storeSliced(view, row, options, cells));
     if (stored !== undefined) return stored;
   }
   const sorted = inOrder(view, elementsOf(view, row), row, options);

@@ -13,8 +13,8 @@ import {
   RECORD,
   siblingsOfHeader,
 } from '../../keyspace/linked/link-header.ts';
-import { isLinkable, NO_EPOCH } from '../../keyspace/linked/linking.ts';
-import type { RowJournal } from '../../keyspace/linked/row-journal.ts';
+import { isLinkable, NO_EPOCH } from '../../keyspace/linked/linked-keys.ts';
+import type { RowEdits } from '../../keyspace/linked/row-edits.ts';
 import { DEADLINE, DUE, removeDueFields } from '../../keyspace/rows/field-deadlines.ts';
 import { headFlag, rowType, shownType } from '../../keyspace/rows/head.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
@@ -120,7 +120,7 @@ export function withoutRivalAdditions(linked: LinkedRow, { kind, entries }: Link
 
 /** Converts a linked row to the ordinary format if its policy has been removed. Returns true if it did. */
 export function release(view: View, row: Row): boolean {
-  const link = row.link as RowJournal;
+  const link = row.link as RowEdits;
   if (!isReleased(view, row)) return false;
   const { isSeen } = row;
   if (link.isStoredLinked && row.live && row.value === undefined) {
@@ -141,6 +141,6 @@ export function release(view: View, row: Row): boolean {
 
 /** Whether no policy links the row any more. */
 export function isReleased(view: View, row: Row): boolean {
-  if (view.keyspace.linking.conflictOf(row.head, row.headLength) !== undefined) return false;
-  return view.keyspace.linking.knows(linkHeaderOf(row.before)?.epoch ?? NO_EPOCH);
+  if (view.keyspace.linkedKeys.conflictOf(row.head, row.headLength) !== undefined) return false;
+  return view.keyspace.linkedKeys.knows(linkHeaderOf(row.before)?.epoch ?? NO_EPOCH);
 }

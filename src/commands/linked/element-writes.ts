@@ -3,8 +3,8 @@
 import { EMPTY, equalBytes } from '../../util/bytes.ts';
 import { SCATTER_BYTES } from '../../keyspace/cells/scattered-key.ts';
 import { elementKind, type Kind } from '../../keyspace/linked/link-header.ts';
-import { MAX_LINKED_BYTES } from '../../keyspace/linked/linking.ts';
-import type { ElementChange } from '../../keyspace/linked/row-journal.ts';
+import { MAX_LINKED_BYTES } from '../../keyspace/linked/linked-keys.ts';
+import type { ElementChange } from '../../keyspace/linked/row-edits.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { joinContexts, type SiblingRow } from '../../keyspace/versions/siblings.ts';
@@ -22,7 +22,7 @@ export function kindToWrite(view: View, { type, head, headLength }: Row): Kind {
   const kind = kindOfType(type);
   if (kind === undefined) throw new CommandError(`ERR a linked key cannot hold a ${typeName(type)}`);
   const keepsSiblings =
-    kind === elementKind.STRING && view.keyspace.linking.conflictOf(head, headLength) === 'siblings';
+    kind === elementKind.STRING && view.keyspace.linkedKeys.conflictOf(head, headLength) === 'siblings';
   return keepsSiblings ? elementKind.SIBLINGS : kind;
 }
 

@@ -14,7 +14,7 @@
 
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { ELEMENT } from '../../keyspace/cells/elements.ts';
-import { isLinkable } from '../../keyspace/linked/linking.ts';
+import { isLinkable } from '../../keyspace/linked/linked-keys.ts';
 import { rowType, type RowType } from '../../keyspace/rows/head.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';

@@ -26,12 +26,7 @@ import {
   RECORD,
   siblingsOfHeader,
 } from '../../keyspace/linked/link-header.ts';
-import {
-  type Journal,
-  type JournaledElements,
-  NO_CHANGES,
-  type RowJournal,
-} from '../../keyspace/linked/row-journal.ts';
+import { type Edits, type EditedElements, NO_CHANGES, type RowEdits } from '../../keyspace/linked/row-edits.ts';
 import type { CentreFacts } from '../../keyspace/rows/centre.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
@@ -69,7 +64,7 @@ export class LinkedRow {
   readonly row: Row;
   readonly elements: Elements;
   /** What handlers have done to the stored elements. The entries do not reflect that yet. */
-  readonly journal: Journal;
+  readonly edits: Edits;
   readonly header: LinkHeader;
   readonly centre: CentreFacts;
   /** Whether commands see a change. */
@@ -77,12 +72,12 @@ export class LinkedRow {
   private localStamp = 0;
 
   /** `elements` are the row's stored ones. Without them the row starts anew. */
-  constructor(view: View, row: Row, elements?: JournaledElements, header = new LinkHeader()) {
+  constructor(view: View, row: Row, elements?: EditedElements, header = new LinkHeader()) {
     this.view = view;
     this.row = row;
     this.centre = view.keyspace.centre.current();
     this.elements = elements ?? new Elements(row, PackedElements.NONE, 0, EMPTY);
-    this.journal = elements?.takeJournal() ?? NO_CHANGES;
+    this.edits = elements?.takeEdits() ?? NO_CHANGES;
     this.header = header;
   }
 
@@ -286,10 +281,10 @@ export class LinkedRow {
   /** Stages the row. One that has no entries and nothing to send becomes an ordinary tombstone. */
   seal(): void {
     const { row, header, view } = this;
-    const link = row.link as RowJournal;
+    const link = row.link as RowEdits;
     const { hasValues } = this;
-    const { linking } = view.keyspace;
-    if (linking.covers(row.head, row.headLength)) header.epoch = linking.epoch;
+    const { linkedKeys } = view.keyspace;
+    if (linkedKeys.covers(row.head, row.headLength)) header.epoch = linkedKeys.epoch;
     const isEmpty = !hasValues && header.digest === 0 && header.garbageAt === 0 && header.marks.length === 0;
     const { deadlineMs } = header;
     const isVisible = hasValues && (deadlineMs === 0 || deadlineMs > view.expiryMs);

@@ -6,8 +6,8 @@
 import { EMPTY, latin1 } from '../../util/bytes.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import { elementKind, type Kind } from '../../keyspace/linked/link-header.ts';
-import { isLinkable } from '../../keyspace/linked/linking.ts';
-import { JournaledElements, type RowJournal } from '../../keyspace/linked/row-journal.ts';
+import { isLinkable } from '../../keyspace/linked/linked-keys.ts';
+import { EditedElements, type RowEdits } from '../../keyspace/linked/row-edits.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
@@ -23,7 +23,7 @@ const FIELD_DEADLINES = 'ERR the fields of a linked hash cannot have deadlines';
 
 /** Throws `Miss`, and `CommandError` if the change could not be merged in another centre. */
 export function sealLinkedRow(view: View, row: Row): void {
-  const link = row.link as RowJournal;
+  const link = row.link as RowEdits;
   if (link.isSealed || !(row.dirty || (link.isDeletedAgain && isHidden(view, row)))) return;
   if (release(view, row)) return;
   const { isSeen, live } = row;
@@ -34,7 +34,7 @@ export function sealLinkedRow(view: View, row: Row): void {
     return;
   }
   const linked = link.isStoredLinked ? LinkedRow.open(view, row) : isNew ? begin(view, row) : adopt(view, row);
-  for (const change of linked.journal.values())
+  for (const change of linked.edits.values())
     applyChange(linked, linked.loadWith(linked.header.shownKind as Kind, change.key, change.original), change);
   if (live) writeKey(linked, isNew);
   else {
@@ -80,7 +80,7 @@ function isReplaced({ replaced, type, elements, value, link }: Row): boolean {
 /** Writes the elements of a collection that the view has created or copied. */
 function writeCollection(linked: LinkedRow, kind: Kind, elements: Elements): void {
   if (elements.meta.length > 0) throw new CommandError(FIELD_DEADLINES);
-  const changes = elements instanceof JournaledElements ? elements.takeJournal() : undefined;
+  const changes = elements instanceof EditedElements ? elements.takeEdits() : undefined;
   for (const key of keysOf(elements, ELEMENT)) {
     const change = changes?.get(latin1(key)) ?? overwrite(key, elements.get(ELEMENT, key) as Uint8Array);
     applyChange(linked, linked.load(kind, key), change);

@@ -35,14 +35,14 @@ export function refusingLinkedKeys<C>(command: Command<C>, container?: string): 
   const fullName = (container === undefined ? name : `${container} ${name}`).toUpperCase();
   const check = (view: View, args: Args): void => {
     const isLinked = keyIndexes(command, args).some((i) =>
-      view.keyspace.linking.coversKey(args.bytes, args.starts[i] as number, args.ends[i] as number),
+      view.keyspace.linkedKeys.coversKey(args.bytes, args.starts[i] as number, args.ends[i] as number),
     );
     if (isLinked) throw new CommandError(`ERR ${fullName} is not allowed on a linked key: ${reason}`);
   };
   return {
     ...command,
     run: (view, args, context) => {
-      if (view.keyspace.linking.isOn) check(view, args);
+      if (view.keyspace.linkedKeys.isOn) check(view, args);
       return run(view, args, context);
     },
   };

@@ -12,7 +12,7 @@ import { type Place, placeOfScore, scoresOf } from './geo-hash.ts';
 import { distanceText, geoCommand, geoDoc, placeAt, placeOfMember, placeReply, unitAt } from './geo-row.ts';
 import { cellsAround, distanceWithin, type Shape } from './geo-shape.ts';
 import { FIRST_KEY, rowAt, TWO_KEYS } from '../key-row.ts';
-import { inTurns } from '../collections/long-store.ts';
+import { inTicks } from '../collections/long-store.ts';
 import { clampedIntegerOf } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import type { Reply } from '../reply.ts';
@@ -80,7 +80,7 @@ export const geoSearchCommands: readonly Command[] = [
     flags: ['write', 'denyoom'],
     keys: TWO_KEYS,
     access: 'transaction',
-    takesTurns: true,
+    spansTicks: true,
     doc: geoDoc('Stores the members in a circle or a box as a sorted set.', '6.2.0', COMPLEXITY),
     run: (view, args) => search(view, args, { kind: 'search', store: 'always', key: 2, options: 3 }),
   }),
@@ -111,7 +111,7 @@ function bothRadius(words: string, arity: number, summary: string, form: Form): 
       flags: ['write', 'denyoom', 'movablekeys'],
       keys: WITH_STORED,
       access: 'transaction',
-      takesTurns: true,
+      spansTicks: true,
       doc: geoDoc(summary, '3.2.0', COMPLEXITY),
       run: (view, args) => search(view, args, form),
     }),
@@ -281,7 +281,7 @@ function search(view: View, args: Args, form: Form): Reply {
   if (target !== undefined) {
     const row = rowAt(view, args, target);
     const becoming = { type: rowType.SORTED_SET, expiresAtMs: 0, isLong };
-    const stored = inTurns(view, row, becoming, (cells) => storeSliced(set as SortedSet, request, cells));
+    const stored = inTicks(view, row, becoming, (cells) => storeSliced(set as SortedSet, request, cells));
     return stored ?? storeSortedSet(view, row, inOneGo(scoredMatches(set, request)));
   }
   return inOneGo(matchesOf(set, request)).map((match) => matchReply(match, request));

@@ -19,7 +19,7 @@ import { eachStepSliced } from '../collections/collection-steps.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError, WRONG_TYPE } from '../errors.ts';
 import { rowAt } from '../key-row.ts';
-import { inTurns } from '../collections/long-store.ts';
+import { inTicks } from '../collections/long-store.ts';
 import { memberCopy } from '../collections/member-key.ts';
 import { clampedIntegerOf, clampToSafe, parseInt64 } from '../number.ts';
 import { numberedKeys } from '../numkeys.ts';
@@ -97,7 +97,7 @@ function both(operation: Operation, what: string, complexity: string, storeSince
       flags: ['write', 'denyoom', 'movablekeys'],
       keys: numberedKeys(2, true),
       access: 'transaction',
-      takesTurns: true,
+      spansTicks: true,
       doc: sortedSetDoc(`Stores ${what}.`, storeSince, complexity),
       run: (view, args) => store(view, args, operation),
     }),
@@ -130,14 +130,14 @@ interface Words {
   readonly operation: Operation;
   readonly form: Form;
   /** Whether everything is read in one tick. */
-  readonly inOneTurn: boolean;
+  readonly inOneTick: boolean;
 }
 
 /** The keys of the forms that return the result. */
 const KEYS = numberedKeys(1);
 
 /** Parses the arguments from `at`, the number of keys, on. Throws `Miss`, `CommandError`. */
-function requestOf(view: View, args: Args, { at, operation, form, inOneTurn }: Words): Request {
+function requestOf(view: View, args: Args, { at, operation, form, inOneTick }: Words): Request {
   const keys = clampedIntegerOf(args, at);
   if (keys < 1) {
     const name = args.text(0).toLowerCase();
@@ -146,7 +146,7 @@ function requestOf(view: View, args: Args, { at, operation, form, inOneTurn }: W
   const end = at + 1 + keys;
   if (end > args.count) throw syntaxError();
   const sources: Source[] = [];
-  for (let i = at + 1; i < end; i++) sources.push(sourceAt(view, args, i, inOneTurn));
+  for (let i = at + 1; i < end; i++) sources.push(sourceAt(view, args, i, inOneTick));
   let aggregate: Aggregate = 'SUM';
   let withScores = false;
   let limit = 0;
@@ -163,11 +163,11 @@ function requestOf(view: View, args: Args, { at, operation, form, inOneTurn }: W
   return { sources, aggregate, withScores, limit };
 }
 
-function sourceAt(view: View, args: Args, i: number, inOneTurn: boolean): Source {
+function sourceAt(view: View, args: Args, i: number, inOneTick: boolean): Source {
   const row = rowAt(view, args, i);
   if (!row.live) return { elements: undefined, count: 0, isSet: false, weight: 1 };
   if (row.type !== rowType.SORTED_SET && row.type !== rowType.SET) throw new CommandError(WRONG_TYPE);
-  const elements = inOneTurn ? view.elements(row) : view.lastingElements(row);
+  const elements = inOneTick ? view.elements(row) : view.lastingElements(row);
   return { elements, count: elements.count, isSet: row.type === rowType.SET, weight: 1 };
 }
 
@@ -184,7 +184,7 @@ function limitAt(args: Args, i: number): number {
 }
 
 function* combined(view: View, args: Args, operation: Operation): Sliced<Reply> {
-  const request = requestOf(view, args, { at: 1, operation, form: 'reply', inOneTurn: true });
+  const request = requestOf(view, args, { at: 1, operation, form: 'reply', inOneTick: true });
   const members = yield* sortSliced(yield* combine(request, operation), compareScored);
   if (!request.withScores) return members.map(({ member }) => member);
   return new PairsReply(members.map(({ member, score }) => [member, new DoubleReply(score)]));
@@ -192,7 +192,7 @@ function* combined(view: View, args: Args, operation: Operation): Sliced<Reply> 
 
 /** Like `combined`, in slices: the reply too is encoded as it is made. */
 function* combinedSliced(view: View, args: Args, { protocol }: Context, operation: Operation): Sliced<Reply> {
-  const request = requestOf(view, args, { at: 1, operation, form: 'reply', inOneTurn: false });
+  const request = requestOf(view, args, { at: 1, operation, form: 'reply', inOneTick: false });
   const { withScores } = request;
   const members = yield* sortSliced(yield* combineSliced(request, operation), compareScored);
   if (withScores && protocol === 3) {
@@ -225,12 +225,12 @@ function isLongWork(counts: readonly number[], operation: Operation): boolean {
 
 function store(view: View, args: Args, operation: Operation): Reply {
   const words = { at: 2, operation, form: 'store' } as const;
-  const request = requestOf(view, args, { ...words, inOneTurn: true });
+  const request = requestOf(view, args, { ...words, inOneTick: true });
   const target = rowAt(view, args, 1);
   const counts = request.sources.map(({ count }) => count);
   const becoming = { type: rowType.SORTED_SET, expiresAtMs: 0, isLong: isLongWork(counts, operation) };
-  const stored = inTurns(view, target, becoming, function* (cells) {
-    const lasting = requestOf(view, args, { ...words, inOneTurn: false });
+  const stored = inTicks(view, target, becoming, function* (cells) {
+    const lasting = requestOf(view, args, { ...words, inOneTick: false });
     return yield* storeScoredSliced(cells, yield* combineSliced(lasting, operation));
   });
   if (stored !== undefined) return stored;
@@ -238,14 +238,14 @@ function store(view: View, args: Args, operation: Operation): Reply {
 }
 
 function countIntersection(view: View, args: Args): Reply {
-  const { sources, limit } = requestOf(view, args, { at: 1, operation: 'inter', form: 'count', inOneTurn: true });
+  const { sources, limit } = requestOf(view, args, { at: 1, operation: 'inter', form: 'count', inOneTick: true });
   let count = 0;
   eachInAll(bySize(sources), () => ++count !== limit);
   return count;
 }
 
 function* countSliced(view: View, args: Args): Sliced<Reply> {
-  const { sources, limit } = requestOf(view, args, { at: 1, operation: 'inter', form: 'count', inOneTurn: false });
+  const { sources, limit } = requestOf(view, args, { at: 1, operation: 'inter', form: 'count', inOneTick: false });
   let count = 0;
   yield* eachInAllSliced(bySize(sources), () => ++count !== limit);
   return count;

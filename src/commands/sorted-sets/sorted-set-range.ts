@@ -13,7 +13,7 @@ import type { Command } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { rowAt, TWO_KEYS } from '../key-row.ts';
 import { boundsOf } from '../collections/list-row.ts';
-import { inTurns } from '../collections/long-store.ts';
+import { inTicks } from '../collections/long-store.ts';
 import { clampedIntegerOf } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import { DoubleReply, PairsReply, type Reply } from '../reply.ts';
@@ -100,7 +100,7 @@ export const sortedSetRangeCommands: readonly Command[] = [
     flags: ['write', 'denyoom'],
     keys: TWO_KEYS,
     access: 'transaction',
-    takesTurns: true,
+    spansTicks: true,
     doc: sortedSetDoc('Stores a range of members as another sorted set.', '6.2.0', 'O(log(N)+M) for M members stored'),
     run: store,
   }),
@@ -249,7 +249,7 @@ function store(view: View, args: Args): Reply {
   const target = rowAt(view, args, 1);
   const isLong = set !== undefined && selection !== undefined && isLongSelection(set, selection);
   const becoming = { type: rowType.SORTED_SET, expiresAtMs: 0, isLong };
-  const stored = inTurns(view, target, becoming, function* (cells) {
+  const stored = inTicks(view, target, becoming, function* (cells) {
     cells.begin();
     if (set !== undefined && selection !== undefined) yield* storeRange(set, selection, cells);
     return cells.count;

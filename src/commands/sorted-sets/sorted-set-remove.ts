@@ -33,7 +33,7 @@ export const sortedSetRemoveCommands: readonly Command[] = [
     flags: ['write'],
     access: 'update',
     doc: sortedSetDoc('Deletes the members between two ranks.', '2.0.0', LOG_AND_M),
-    takesTurns: true,
+    spansTicks: true,
     run: removeByRank,
   }),
   sortedSetCommand({
@@ -45,7 +45,7 @@ export const sortedSetRemoveCommands: readonly Command[] = [
     flags: ['write'],
     access: 'update',
     doc: sortedSetDoc('Deletes the members between two scores.', '1.2.0', LOG_AND_M),
-    takesTurns: true,
+    spansTicks: true,
     run: removeByScore,
   }),
   sortedSetCommand({
@@ -57,7 +57,7 @@ export const sortedSetRemoveCommands: readonly Command[] = [
     flags: ['write'],
     access: 'update',
     doc: sortedSetDoc('Deletes the members in a lexicographic range.', '2.8.9', LOG_AND_M),
-    takesTurns: true,
+    spansTicks: true,
     run: removeByLex,
   }),
   sortedSetCommand({
@@ -69,7 +69,7 @@ export const sortedSetRemoveCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: sortedSetDoc('Pops the members with the lowest scores.', '5.0.0', 'O(log(N)*M) for M members taken'),
-    takesTurns: true,
+    spansTicks: true,
     run: (view, args, context) => pop(view, args, 'min', context),
   }),
   sortedSetCommand({
@@ -81,7 +81,7 @@ export const sortedSetRemoveCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: sortedSetDoc('Pops the members with the highest scores.', '5.0.0', 'O(log(N)*M) for M members taken'),
-    takesTurns: true,
+    spansTicks: true,
     run: (view, args, context) => pop(view, args, 'max', context),
   }),
   sortedSetCommand({
@@ -98,7 +98,7 @@ export const sortedSetRemoveCommands: readonly Command[] = [
       '7.0.0',
       'O(K)+O(M*log(N)) for K keys and M members taken',
     ),
-    takesTurns: true,
+    spansTicks: true,
     run: (view, args) => popFirstScored(view, popRequest(args, 1, scoreEndOf)) ?? NULL_ARRAY,
   }),
 ];

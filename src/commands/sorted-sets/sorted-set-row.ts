@@ -249,7 +249,7 @@ function isUpTo(member: Uint8Array, { max, maxExclusive }: LexRange): boolean {
   return typeof max === 'string' || compareBytes(member, max) <= -Number(maxExclusive);
 }
 
-/** Like `storeSortedSet`, in slices: for `inTurns`. */
+/** Like `storeSortedSet`, in slices: for `inTicks`. */
 export function* storeScoredSliced(cells: CellsAhead, members: readonly Scored[]): Sliced<Reply> {
   cells.begin();
   yield* putSliced(members, 2, ({ member, score }) => addScored(cells, member, score));

@@ -63,7 +63,7 @@ function take(view: View, row: Row, selection: Selection, told: Told): Taken {
   }
   const { range, skip, most } = selection;
   const set = new SortedSet(view.elements(row));
-  const limit = view.mayTakeTurns ? mostInPlace(set.count, 2) : Infinity;
+  const limit = view.maySpanTicks ? mostInPlace(set.count, 2) : Infinity;
   const members = set.list(range, Math.min(most, limit + 1), skip);
   if (members.length > limit) throw new LongChange(row, (cells) => keepOthers(set, selection, told, cells));
   if (members.length === set.count && members.length > 1) view.remove(row);

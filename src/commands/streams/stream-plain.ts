@@ -40,7 +40,7 @@ import {
 } from './stream-row.ts';
 import { producersOf } from './stream-idempotent.ts';
 import { contentIdOf } from './stream-producers.ts';
-import { type AddOptions, addOrTrimOptions, trim, trimInTurns, trims } from './stream-trim.ts';
+import { type AddOptions, addOrTrimOptions, trim, trimInTicks, trims } from './stream-trim.ts';
 import { each } from '../events.ts';
 import { addsEntry } from './stream-events.ts';
 import { TRIM } from '../syntax-words.ts';
@@ -112,7 +112,7 @@ export const plainStreamCommands: readonly Command[] = [
     access: 'update',
     doc: streamDoc('Deletes the oldest entries of a stream.', '5.0.0', 'O(N) for N trimmed entries'),
     run: trimNow,
-    takesTurns: true,
+    spansTicks: true,
   }),
   streamCommand({
     name: 'xsetid',
@@ -278,7 +278,7 @@ function remove(view: View, args: Args): Reply {
 function trimNow(view: View, args: Args): Reply {
   const options = addOrTrimOptions(args, false);
   const row = typedRowAt(view, args, 1, rowType.STREAM);
-  return row.live ? trimInTurns(view, row, options) : 0;
+  return row.live ? trimInTicks(view, row, options) : 0;
 }
 
 function setId(view: View, args: Args): Reply {

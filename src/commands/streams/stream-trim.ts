@@ -166,7 +166,7 @@ interface Surplus {
  * Like `trim`, on a live row; finding the place to cut a large stream may take several ticks. Throws `Miss`,
  * `LongChange`.
  */
-export function trimInTurns(view: View, row: Row, options: TrimOptions): number {
+export function trimInTicks(view: View, row: Row, options: TrimOptions): number {
   const stream = new Stream(view.elements(row));
   const made = view.made(row);
   if (made !== undefined) {
@@ -179,7 +179,7 @@ export function trimInTurns(view: View, row: Row, options: TrimOptions): number 
   const { policy, limit, approximate } = options;
   // With a limit there is not much to search.
   const isShort = approximate && limit > 0 && limit <= DEFAULT_LIMIT;
-  if (!view.mayTakeTurns || policy !== 'KEEPREF' || isShort || stream.length <= LOOKED_THROUGH)
+  if (!view.maySpanTicks || policy !== 'KEEPREF' || isShort || stream.length <= LOOKED_THROUGH)
     return trim(stream, options);
   throw new LongChange(row, () => surplusOf(view.lastingElements(row), options));
 }

@@ -11,7 +11,7 @@ import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { type BitOperation, combineBits } from './bitmap-bits.ts';
 import { bitmapCommand, bitmapDoc } from './bitmap-row.ts';
-import { inTurns } from '../collections/long-store.ts';
+import { inTicks } from '../collections/long-store.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { stores } from '../events.ts';
@@ -34,7 +34,7 @@ export const bitCombineCommands: readonly Command[] = [
     access: 'transaction',
     doc: bitmapDoc('Combines strings bit by bit and stores the result.', '2.6.0'),
     run: combine,
-    takesTurns: true,
+    spansTicks: true,
   }),
 ];
 
@@ -84,7 +84,7 @@ function combineIntoPieces(view: View, target: Row, combination: Combination): R
   const becoming = { type: rowType.PIECED_STRING, expiresAtMs: 0, isLong: length * sources.length > SLICE_BYTES };
   // A long change must not miss in its first slice, so the strings that have one record are read here.
   const wholes = sources.map((row) => (row.isInPieces ? undefined : stringOrEmpty(view, row)));
-  const reply = inTurns(view, target, becoming, (cells) => combineAhead(view, combination, wholes, cells));
+  const reply = inTicks(view, target, becoming, (cells) => combineAhead(view, combination, wholes, cells));
   if (reply !== undefined) return reply;
   // The sources are read first, since the target may be one of them.
   const readers = sources.map((row) => new WindowReader(new ListedSteps(partsOf(view, row))));

@@ -29,7 +29,7 @@ export const plainStringCommands: readonly Command[] = [
     looksAtOldValue,
     doc: stringDoc('Sets a key to a string, whatever its type was, optionally with a condition or an expiry.', '1.0.0'),
     run: set,
-    takesTurns: true,
+    spansTicks: true,
   }),
   stringCommand({
     name: 'get',
@@ -73,7 +73,7 @@ export const plainStringCommands: readonly Command[] = [
     access: 'update',
     doc: stringDoc('Sets a key to a string and returns the old value.', '1.0.0'),
     run: getAndSet,
-    takesTurns: true,
+    spansTicks: true,
   }),
   stringCommand({
     name: 'setnx',
@@ -85,7 +85,7 @@ export const plainStringCommands: readonly Command[] = [
     access: 'update',
     doc: stringDoc('Sets a key to a string if the key does not exist.', '1.0.0'),
     run: setIfAbsent,
-    takesTurns: true,
+    spansTicks: true,
   }),
   stringCommand({
     name: 'setex',
@@ -97,7 +97,7 @@ export const plainStringCommands: readonly Command[] = [
     access: 'overwrite',
     doc: stringDoc('Sets a key to a string that expires after some seconds.', '2.0.0'),
     run: (view, args) => setExpiring(view, args, EX, 'setex'),
-    takesTurns: true,
+    spansTicks: true,
   }),
   stringCommand({
     name: 'psetex',
@@ -109,7 +109,7 @@ export const plainStringCommands: readonly Command[] = [
     access: 'overwrite',
     doc: stringDoc('Sets a key to a string that expires after some milliseconds.', '2.6.0'),
     run: (view, args) => setExpiring(view, args, PX, 'psetex'),
-    takesTurns: true,
+    spansTicks: true,
   }),
   stringCommand({
     name: 'strlen',

@@ -24,7 +24,7 @@ export const stringRangeCommands: readonly Command[] = [
     access: 'update',
     doc: stringDoc('Adds bytes to the end of a string; a missing key counts as empty.', '2.0.0'),
     run: append,
-    takesTurns: true,
+    spansTicks: true,
   }),
   stringCommand({
     name: 'setrange',

@@ -32,7 +32,7 @@ export function partReply(view: View, row: Row, start: number, end: number): Rep
  * that may be long too, so that it reads that only once. Throws `Miss` and `LongChange`.
  */
 export function writeAhead(view: View, row: Row, value: Bytes): CellsAhead | undefined {
-  if (!view.mayTakeTurns || !isLong(view, value.length) || !view.mayHavePieces(row)) return undefined;
+  if (!view.maySpanTicks || !isLong(view, value.length) || !view.mayHavePieces(row)) return undefined;
   const made = view.made(row);
   if (made !== undefined) return made.cells;
   throw new LongChange(row, (cells) => written(value, new PiecesAhead(cells, view.keyspace.pieceSizes.pieceBytes)));

@@ -17,7 +17,7 @@
  * - An estimate only chooses compactions. What they drop is decided record by record (record-sieve.ts).
  */
 
-import { type Log, type Timer, type Timers, turnEnd } from '../../env/env.ts';
+import { type Log, type Timer, type Timers, tickEnd } from '../../env/env.ts';
 import { EngineError } from '../engine-error.ts';
 import { LEVELS, type Placed, totalBytes, type Version } from '../manifest/version.ts';
 import { hashKey } from '../table/bloom-filter.ts';
@@ -53,7 +53,7 @@ const MAX_VERIFIED_TABLES = 16;
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;
 
 export interface DeadSpaceDeps {
-  readonly timers: Pick<Timers, 'every' | 'atTurnEnd'>;
+  readonly timers: Pick<Timers, 'every' | 'atTickEnd'>;
   readonly log: Log;
   readonly options: ReclaimOptions;
   readonly tree: Pick<Tree, 'versions' | 'cache' | 'sample' | 'compactTables'>;
@@ -190,7 +190,7 @@ export class DeadSpace {
       // Judging a sample takes several lookups, and all samples together would hold up clients.
       if ((judged += samples.length) < TABLE_SAMPLES) continue;
       judged = 0;
-      await turnEnd(this.#deps.timers);
+      await tickEnd(this.#deps.timers);
       this.#checkOpen();
     }
     return sampled;

@@ -9,7 +9,7 @@
  * those of the present leg.
  */
 
-import { DiskError, turnEnd } from '../../env/env.ts';
+import { DiskError, tickEnd } from '../../env/env.ts';
 import { assert } from '../../util/assert.ts';
 import { type Bytes, EMPTY, equalBytes, pooledCopy, Viewer } from '../../util/bytes.ts';
 import { EngineError } from '../engine-error.ts';
@@ -122,7 +122,7 @@ export class StoreCursor implements Cursor {
   }
 
   async load(): Promise<void> {
-    if (this.isResting) await turnEnd(this.#state.timers);
+    if (this.isResting) await tickEnd(this.#state.timers);
     else if (this.#leg === leg.MERGE) await this.#merged?.load();
     else if (this.#missedKey !== undefined) await this.#state.fetch(this.#missedKey);
   }

@@ -70,6 +70,6 @@ export class FlushedMemtables {
 
   #letGo(memtable: Memtable): void {
     const timers = this.#timers;
-    timers.atTurnEnd(() => timers.atTurnEnd(() => this.#pool.give(memtable.release())));
+    timers.atTickEnd(() => timers.atTickEnd(() => this.#pool.give(memtable.release())));
   }
 }

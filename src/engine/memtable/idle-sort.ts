@@ -50,7 +50,7 @@ export class IdleSort {
     const options = this.#options;
     const isIdle = !this.#isClosed && options.writeCount() === writeCount;
     if (isIdle && !options.memtable().sortPending(0, PREFIXES - 1, SLICE_KEYS, options.pinned)) {
-      options.timers.atTurnEnd(() => this.#sortSlice(writeCount));
+      options.timers.atTickEnd(() => this.#sortSlice(writeCount));
       return;
     }
     this.#timer = undefined;

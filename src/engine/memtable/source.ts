@@ -158,7 +158,7 @@ export class MemtableSource implements Source {
         const added = this.#memtable.keyCount - keyCount;
         keyCount += added;
         if (this.#sort(SORT_SLICE_KEYS + added)) resolve();
-        else this.#timers.atTurnEnd(slice);
+        else this.#timers.atTickEnd(slice);
       };
       slice();
     });

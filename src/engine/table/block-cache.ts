@@ -114,7 +114,7 @@ export class BlockCache {
   misses = 0;
   evictions = 0;
   budgetBytes: number;
-  readonly #timers: Pick<Timers, 'atTurnEnd'>;
+  readonly #timers: Pick<Timers, 'atTickEnd'>;
   readonly #small = new Queue();
   readonly #main = new Queue();
   readonly #ghosts = new Queue();
@@ -131,7 +131,7 @@ export class BlockCache {
   readonly #atTurnEnd = (): void => this.#turnEnd();
 
   /** `scrub`: for tests; see `BlockFrames`. */
-  constructor(budgetBytes: number, timers: Pick<Timers, 'atTurnEnd'>, scrub = false) {
+  constructor(budgetBytes: number, timers: Pick<Timers, 'atTickEnd'>, scrub = false) {
     this.budgetBytes = budgetBytes;
     this.#timers = timers;
     this.#frames = new BlockFrames(framesLimit(budgetBytes), scrub);
@@ -299,7 +299,7 @@ export class BlockCache {
   #countTurns(): void {
     const idle = this.#turnsToCount === 0;
     this.#turnsToCount = 3;
-    if (idle) this.#timers.atTurnEnd(this.#atTurnEnd);
+    if (idle) this.#timers.atTickEnd(this.#atTurnEnd);
   }
 
   /** Keeps found data valid beyond the tick until `unkeep`: frames of dropped blocks are not reused. */
@@ -324,6 +324,6 @@ export class BlockCache {
     }
     // What this drops needs further tick ends.
     if (this.#turnsToCount === 0) this.#shrink();
-    else this.#timers.atTurnEnd(this.#atTurnEnd);
+    else this.#timers.atTickEnd(this.#atTurnEnd);
   }
 }

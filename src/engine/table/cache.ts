@@ -10,7 +10,7 @@
  */
 
 import type { Disk, Timers } from '../../env/env.ts';
-import { DiskError, turnEnd } from '../../env/env.ts';
+import { DiskError, tickEnd } from '../../env/env.ts';
 import { copyOf, EMPTY } from '../../util/bytes.ts';
 import { BlockCache } from './block-cache.ts';
 import type { Frame } from './block-frames.ts';
@@ -26,7 +26,7 @@ import { parseTail } from './tail.ts';
 export interface TableCacheOptions {
   readonly disk: Disk;
   readonly directory: string;
-  readonly timers: Pick<Timers, 'atTurnEnd'>;
+  readonly timers: Pick<Timers, 'atTickEnd'>;
   readonly blockCacheBytes: number;
   readonly indexCacheBytes: number;
   readonly maxOpenFiles: number;
@@ -47,7 +47,7 @@ export const defaultTableCacheOptions = { blockCacheBytes: 128 << 20, indexCache
 const SPARE_BUFFERS = 8;
 
 /** The reads of one tick copy at most this much from the page cache, which takes a few milliseconds. */
-const MAX_TURN_BYTES = 4 << 20;
+const MAX_TICK_BYTES = 4 << 20;
 
 /** One read from a table's file. */
 interface Read extends Handle {
@@ -169,7 +169,7 @@ export class TableCache {
     // The attempt that missed has started the device. A busy tick takes longer than that read, and if the page cache has
     // the part by its end, the trip through the thread pool is saved.
     if (this.#files.offersReadCached(table)) {
-      await turnEnd(this.#options.timers);
+      await tickEnd(this.#options.timers);
       if (table.peek(part) !== undefined || this.#loadCached(table, part, readAheadBytes)) return;
     }
     let failures = 0;
@@ -212,7 +212,7 @@ export class TableCache {
     if (table.damage !== undefined) throw table.damage;
     for (;;) {
       const read = nextRead(table, part, readAheadBytes);
-      if (read.length > MAX_BYTES_NOW || this.#turnBytes >= MAX_TURN_BYTES) return false;
+      if (read.length > MAX_BYTES_NOW || this.#turnBytes >= MAX_TICK_BYTES) return false;
       const frame = this.#frameFor(read);
       const bytes = frame?.bytes ?? this.#memoryFor(read);
       try {
@@ -225,7 +225,7 @@ export class TableCache {
         this.#release(table, read, bytes, frame);
       }
       this.readsNow++;
-      if (this.#turnBytes === 0) this.#options.timers.atTurnEnd(this.#newTurn);
+      if (this.#turnBytes === 0) this.#options.timers.atTickEnd(this.#newTurn);
       this.#turnBytes += read.length;
       if (read.part === part) return true;
     }

@@ -48,7 +48,7 @@ const NOTHING = new Uint8Array(0);
  */
 export function endCells(batch: Batch, before: Head, head: Uint8Array, headLength: number, emptied?: Elements): void {
   const { generation } = before;
-  // The row may have to adopt an upload's cells again (repl/owner/uploads.ts), so only the collector may delete them.
+  // The row may have to adopt an upload's cells again (repl/replica/uploads.ts), so only the collector may delete them.
   const isUpload = before.lock !== undefined && readLock(before.lock, 0).deadlineMs === INSTALLED;
   if (!isUpload && before.type === rowType.PIECED_STRING && countOf(before) >= DELETED_AT_ONCE_PIECES) {
     const [lower, upper] = cellRange(head, headLength, generation);

@@ -3,7 +3,7 @@
  * length of that field says what it is:
  *
  * ```
- * u64 BE   the exact packed size of the elements, which a replica stores (repl/owner/owner-rows.ts)
+ * u64 BE   the exact packed size of the elements, which a replica stores (repl/replica/replica-rows.ts)
  * u48 BE   an estimate of it, which a node stores while it counts its data for eviction (rows/row-sizes.ts)
  * none     the size is unknown
  * ```

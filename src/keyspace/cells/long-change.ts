@@ -45,7 +45,7 @@ export type Slices<T> = Generator<Promise<void> | undefined, T>;
 export type Make = (cells: CellsAhead) => Slices<unknown>;
 
 /**
- * Thrown by a handler that has staged nothing, and only if `view.mayTakeTurns`. The dispatcher then runs the slices,
+ * Thrown by a handler that has staged nothing, and only if `view.maySpanTicks`. The dispatcher then runs the slices,
  * and the handler again.
  */
 export class LongChange {
@@ -68,7 +68,7 @@ export interface Made {
 }
 
 /** Lets a long change yield between its slices. */
-export interface TurnHost {
+export interface TickHost {
   /** Resolves when other commands have run and the store accepts writes. */
   rest(): Promise<void>;
 }
@@ -127,7 +127,7 @@ export class LongRun {
   }
 
   /** Runs the slices, starting at once. */
-  async run(host: TurnHost): Promise<void> {
+  async run(host: TickHost): Promise<void> {
     const { slices, cells } = this;
     for (;;) {
       const step = slices.next();

@@ -11,7 +11,7 @@
  */
 
 import { bytesText } from '../../util/bytes.ts';
-import { type Env, turnEnd } from '../../env/env.ts';
+import { type Env, tickEnd } from '../../env/env.ts';
 import { budget, OutOfMemory } from '../../util/budget.ts';
 import { Miss } from '../rows/miss.ts';
 import type { CellNote } from './cell-memory.ts';
@@ -37,7 +37,7 @@ export class PieceLoader {
   loaded(cells: CellElements, first: number, past: number): LoadedPieces | undefined {
     const loaded = this.notes.size === 0 ? undefined : cells.note()?.pieces;
     if (loaded?.rangeAround(first, past)?.isDone !== true) return undefined;
-    if (this.readInTick.size === 0) this.timers?.atTurnEnd(() => this.readInTick.clear());
+    if (this.readInTick.size === 0) this.timers?.atTickEnd(() => this.readInTick.clear());
     this.readInTick.add(loaded);
     cells.sawAll();
     return loaded;
@@ -88,7 +88,7 @@ export class PieceLoader {
 
   /** Lets other commands run. All copies together may be as large as the longest reply. */
   private async rest(): Promise<void> {
-    if (this.timers !== undefined) await turnEnd(this.timers);
+    if (this.timers !== undefined) await tickEnd(this.timers);
     let bytes = 0;
     for (const loaded of this.notes.keys()) bytes += loaded.bytes;
     const limit = budget.maxReplyBytes;

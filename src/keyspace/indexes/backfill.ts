@@ -2,7 +2,7 @@
 
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
-import { type Env, messageOf, monotonicMs, type Timer, turnEnd } from '../../env/env.ts';
+import { type Env, messageOf, monotonicMs, type Timer, tickEnd } from '../../env/env.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
 import { BackfillStep } from './backfill-step.ts';
 import { total } from './slot-totals.ts';
@@ -84,7 +84,7 @@ export class Backfill {
           const { keys, damage } = await this.step(index, false);
           if (damage !== undefined) isSound = this.noteFailure(damage);
           left -= damage === undefined ? Math.max(keys, 1) : left;
-          await turnEnd(timers);
+          await tickEnd(timers);
         }
       }
       const unbuilt = indexes.stored.filter((index) => !index.isComplete);
@@ -125,7 +125,7 @@ export class Backfill {
     try {
       for (let next = slices.next(); ; next = slices.next()) {
         if (next.done === true) return { keys: next.value, damage: step.damage };
-        await (next.value ?? turnEnd(this.options.env.timers));
+        await (next.value ?? tickEnd(this.options.env.timers));
         if (!this.mayRun(index)) return { keys: 0, damage: undefined };
       }
     } finally {

@@ -33,7 +33,7 @@ import type { PausedView } from './paused-view.ts';
 import { RowWriter } from './row-writer.ts';
 import { View } from './view.ts';
 import type { Row } from './row.ts';
-import { Linking } from '../linked/linking.ts';
+import { LinkedKeys } from '../linked/linked-keys.ts';
 
 /** Physical databases are one byte; number 255 is for Kvorum's own rows. */
 export const DATABASE_LIMIT = 255;
@@ -42,7 +42,7 @@ export class Keyspace {
   readonly store: Store;
   readonly features: Features;
   readonly centre = new Centre();
-  readonly linking = new Linking(this.centre);
+  readonly linkedKeys = new LinkedKeys(this.centre);
   /**
    * Turns what a view has staged in a linked row into entries. It depends on the rules of Redis's types, so the server
    * sets it (commands/linked/local-changes.ts). Throws `Miss`, and an error for the client if the change is refused.

@@ -1,6 +1,6 @@
 /**
  * Expiry on a standalone node, which simply writes the tombstones. In a cluster, expiry is a replicated write
- * (repl/owner/cluster-expiry.ts).
+ * (repl/replica/cluster-expiry.ts).
  */
 
 import { latin1 } from '../../util/bytes.ts';

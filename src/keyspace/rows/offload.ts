@@ -17,7 +17,7 @@
  */
 
 import { deserialize, serialize } from 'node:v8';
-import { type Log, messageOf, type Thread, type Timer, type Timers, turnEnd } from '../../env/env.ts';
+import { type Log, messageOf, type Thread, type Timer, type Timers, tickEnd } from '../../env/env.ts';
 import { budget, mebibytes, OutOfMemory, OverBudget, work } from '../../util/budget.ts';
 import { Miss } from './miss.ts';
 
@@ -249,7 +249,7 @@ class Offload {
   /** Each waiter may use the budget of a tick, so they continue one per tick, after the command whose job has ended. */
   private async wake(timers: Timers): Promise<void> {
     for (const goOn of this.waiters.splice(0)) {
-      await turnEnd(timers);
+      await tickEnd(timers);
       goOn();
     }
   }

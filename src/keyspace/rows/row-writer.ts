@@ -1,7 +1,7 @@
 /**
  * The only writer of rows. It turns a row's old head and new value into the records of a batch. Local commits, expiry
  * and replicated writes all use it. Only short strings have a shortcut, which produces the same bytes
- * (repl/owner/plain-requests.ts).
+ * (repl/replica/plain-requests.ts).
  *
  * ```
  * value        up to MAX_INLINE_BYTES go into the head; a longer string is an element of its own; the elements of a

@@ -3,7 +3,7 @@
 import type { Elements } from '../cells/elements.ts';
 import { Head, LARGE, linkedType, rowType, type RowType } from './head.ts';
 import type { SiblingRow } from '../versions/siblings.ts';
-import type { RowJournal } from '../linked/row-journal.ts';
+import type { RowEdits } from '../linked/row-edits.ts';
 
 /** What WATCH remembers of a row: whether it was live, and its modification version. */
 export interface RowMark {
@@ -63,7 +63,7 @@ export class Row {
   /** The row's cells are already in the store (cells-ahead.ts), under a generation that no head refers to yet. */
   isWrittenAhead = false;
   /** Set if the row is linked with other centres, or will be once it is written. */
-  link: RowJournal | undefined = undefined;
+  link: RowEdits | undefined = undefined;
 
   constructor(capacity: number) {
     this.head = new Uint8Array(capacity);

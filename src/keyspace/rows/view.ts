@@ -58,8 +58,8 @@ import { decodeSiblings, visibleSibling } from '../versions/sibling-codec.ts';
 import { EMPTY_ROW, type SiblingRow, soleSibling, withoutValues } from '../versions/siblings.ts';
 import type { Version } from '../versions/version.ts';
 import { linkHeaderOf, RECORD, siblingsOfHeader } from '../linked/link-header.ts';
-import type { Linking } from '../linked/linking.ts';
-import { JournaledElements, RowJournal } from '../linked/row-journal.ts';
+import type { LinkedKeys } from '../linked/linked-keys.ts';
+import { EditedElements, RowEdits } from '../linked/row-edits.ts';
 import type { Centre } from './centre.ts';
 
 /** The part of the keyspace that a view uses. */
@@ -67,7 +67,7 @@ interface ViewedKeyspace extends ScannedKeyspace {
   readonly counts: CountedRows;
   readonly features: Features;
   readonly centre: Centre;
-  readonly linking: Linking;
+  readonly linkedKeys: LinkedKeys;
   readonly pieceSizes: PieceSizes;
   readonly pieceLoader: PieceLoader;
   /** The rows that long changes hold, by the text of their head keys. */
@@ -143,7 +143,7 @@ export class View {
   /** Whether the view has counted, scanned or changed a whole database. */
   private hasSeenAll = false;
   /** Whether a handler may throw `LongChange`. */
-  mayTakeTurns = false;
+  maySpanTicks = false;
   /** Whether the reply may be streamed (`stream`). `begin` resets it. */
   mayStream = false;
   /** The streams that the command has opened. */
@@ -228,7 +228,7 @@ export class View {
     const known = isNew ? undefined : this.known(row);
     if (known !== undefined) return known;
     this.lookUp(row);
-    if (row.link === undefined && this.keyspace.linking.covers(row.head, row.headLength)) this.link(row, false);
+    if (row.link === undefined && this.keyspace.linkedKeys.covers(row.head, row.headLength)) this.link(row, false);
     this.keyspace.paused?.checkRow(row, this);
     this.add(row);
     this.byHead?.set(headText(row), row);
@@ -249,8 +249,8 @@ export class View {
     const { kept } = this;
     const row = kept.take(this.store.writeCount, physical, bytes, start, end);
     if (row === undefined) return undefined;
-    const { held, paused, linking } = this.keyspace;
-    if (this.flushes.size > 0 || held.size > 0 || paused !== undefined || linking.covers(row.head, row.headLength)) {
+    const { held, paused, linkedKeys } = this.keyspace;
+    if (this.flushes.size > 0 || held.size > 0 || paused !== undefined || linkedKeys.covers(row.head, row.headLength)) {
       row.reset();
       return undefined;
     }
@@ -371,9 +371,9 @@ export class View {
   }
 
   /** The elements that the store has of a linked row, even if the view has replaced its value. Throws `Miss`. */
-  storedElements(row: Row): JournaledElements {
-    const link = row.link as RowJournal;
-    return (link.stored ??= new JournaledElements(row, this.openElements(row), link.isStoredLinked));
+  storedElements(row: Row): EditedElements {
+    const link = row.link as RowEdits;
+    return (link.stored ??= new EditedElements(row, this.openElements(row), link.isStoredLinked));
   }
 
   protected openElements(row: Row): Elements {
@@ -424,7 +424,7 @@ export class View {
     row.type = type;
     row.value = undefined;
     const elements = new Elements(row, PackedElements.NONE, 0, EMPTY);
-    return (row.elements = row.link === undefined ? elements : new JournaledElements(row, elements, false));
+    return (row.elements = row.link === undefined ? elements : new EditedElements(row, elements, false));
   }
 
   /** The value as it is stored. Requires: the row's head has one. Throws `Miss`. */
@@ -548,7 +548,7 @@ export class View {
       return;
     }
     const { base } = source;
-    if (this.mayTakeTurns && source.count > LONG_ELEMENTS && base instanceof CellElements) {
+    if (this.maySpanTicks && source.count > LONG_ELEMENTS && base instanceof CellElements) {
       throw new LongChange(to, (cells) => copyCells(base, source.meta, cells));
     }
     if (from.isInPieces) {
@@ -779,9 +779,9 @@ export class View {
   }
 
   private link(row: Row, isStoredLinked: boolean): void {
-    row.link = new RowJournal(isStoredLinked);
+    row.link = new RowEdits(isStoredLinked);
     // A long change writes its cells ahead of the commit, which could not derive their entries.
-    this.mayTakeTurns = false;
+    this.maySpanTicks = false;
   }
 
   private find(key: Uint8Array, length: number): void {

@@ -1,6 +1,6 @@
 /**
  * The flush markers of slots in a cluster. Every row at or below its slot's marker has been flushed. The marker itself
- * is a register in its slot (repl/owner/flush-core.ts). Each replica that applies it derives this local record:
+ * is a register in its slot (repl/replica/flush-core.ts). Each replica that applies it derives this local record:
  *
  * ```
  * key     row of this node "mark" | u16 BE slot                                  (rows of this node: row-key.ts)

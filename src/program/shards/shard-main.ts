@@ -89,14 +89,14 @@ class Shard implements ShardCalls {
   state(): ShardState {
     const { node, cluster } = this;
     const { members = [], slots = [] } = cluster.topology ?? {};
-    const isOwner = ({ owners }: SlotEntry): boolean => owners.current.includes(cluster.self);
-    const isMoving = ({ owners }: SlotEntry): boolean => owners.incoming.length > 0;
+    const isReplica = ({ replicas }: SlotEntry): boolean => replicas.current.includes(cluster.self);
+    const isMoving = ({ replicas }: SlotEntry): boolean => replicas.incoming.length > 0;
     return {
       nodeId: node.server.nodeId,
       whyNotReady: node.whyNotReady(),
       holdsData: node.holdsData(),
       machines: byMachine(members).size,
-      hasItsSlots: slots.some(isOwner) && !slots.some(isMoving),
+      hasItsSlots: slots.some(isReplica) && !slots.some(isMoving),
     };
   }
 

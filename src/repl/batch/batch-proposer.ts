@@ -6,14 +6,14 @@ import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import type { Env, Timer } from '../../env/env.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { CoordinatorBus } from '../coordinator/coordinator-deps.ts';
-import type { LinkRecorder } from '../lineage/link-recorder.ts';
+import type { EdgeRecorder } from '../lineage/edge-recorder.ts';
 import { tallyOf } from '../register/quorum.ts';
 import { PHASE_TIMEOUT_MS, transferMs } from '../register/register-limits.ts';
 import { BatchCore, type BatchEffect, type BatchEvent } from './batch-core.ts';
@@ -46,7 +46,7 @@ export interface BatchProposerDeps {
   readonly bus: Pick<CoordinatorBus, 'request'>;
   readonly coordinator: Coordinator;
   readonly replica: BatchReplica;
-  readonly links: Pick<LinkRecorder, 'record' | 'linksAll'>;
+  readonly edges: Pick<EdgeRecorder, 'record' | 'recordsAll'>;
   /** Schedules the repair of a slot at a replica that may lack a write. */
   giveUp(target: MemberId, slot: number): void;
 }
@@ -76,14 +76,14 @@ export class BatchProposer {
   }
 
   /** Returns the healthy replicas, or undefined if their rows cannot be part of a batch. */
-  replicasOf(owners: Owners): ReplicaSet | undefined {
+  replicasOf(replicas: Replicas): ReplicaSet | undefined {
     const { view, coordinator } = this.deps;
-    const tally = tallyOf(owners);
+    const tally = tallyOf(replicas);
     const members = view.topology?.members ?? [];
     if (members !== this.known.members) this.known = { members, ids: members.map(({ id }) => id) };
     // One ranking for all replica sets makes the reads of a batch meet at as few nodes as possible.
     const asked = coordinator.rank(this.known.ids).filter((id) => tally.bitOf(id) !== 0 && view.isHealthy(id));
-    if (owners.incoming.length > 0 || !tally.isQuorum(tally.maskOf(asked))) return undefined;
+    if (replicas.incoming.length > 0 || !tally.isQuorum(tally.maskOf(asked))) return undefined;
     return asked.every((member) => view.supports(member, 'claims')) ? { tally, asked } : undefined;
   }
 
@@ -171,7 +171,7 @@ class Proposal {
     if (atMs === Number.POSITIVE_INFINITY) return;
     // After a long tick, the answers may be waiting to be read. They come before the timeout.
     const wake = (): void => (core.wakeAtMs === atMs ? this.step({ kind: 'wake' }) : undefined);
-    this.timer = env.timers.after(Math.max(0, Math.ceil(atMs - coordinator.nowMs())), () => env.timers.atTurnEnd(wake));
+    this.timer = env.timers.after(Math.max(0, Math.ceil(atMs - coordinator.nowMs())), () => env.timers.atTickEnd(wake));
   }
 
   private carryOut(effect: BatchEffect): void {
@@ -185,7 +185,7 @@ class Proposal {
         break;
       case 'run':
         task.run((lingers) => {
-          this.recordLinks();
+          this.recordEdges();
           this.step({ kind: 'ran', lingers });
         });
         break;
@@ -243,15 +243,15 @@ class Proposal {
    * A replica that has not granted the claim may have accepted another node's write, which this one makes uncertain. That
    * node then searches the row's lineage, so the write must leave no gap in it.
    */
-  private recordLinks(): void {
-    const { links, coordinator } = this.deps;
-    const linksAll = links.linksAll(coordinator.nowMs());
+  private recordEdges(): void {
+    const { edges, coordinator } = this.deps;
+    const recordsAll = edges.recordsAll(coordinator.nowMs());
     for (const { row, ballot, before, written, witnesses, replicas } of this.task.rows) {
       if (written === undefined || ballot === undefined) continue;
       const { tally, asked } = replicas;
       const isUnanimous = this.core.style === 'direct' ? asked.length === tally.members.length : tally.isAll(witnesses);
-      if (linksAll || !isUnanimous)
-        links.record({ row, ballot, parent: modifiedOf(before), after: written, tasks: [] });
+      if (recordsAll || !isUnanimous)
+        edges.record({ row, ballot, parent: modifiedOf(before), after: written, tasks: [] });
     }
   }
 

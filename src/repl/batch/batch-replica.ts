@@ -59,8 +59,8 @@ export class BatchReplica {
   }
 
   private readonly sweep = (): void => {
-    const { owner, timers } = this.deps;
-    owner.claims.age(SWEEP_MS);
+    const { replica, timers } = this.deps;
+    replica.claims.age(SWEEP_MS);
     for (const batch of this.served) {
       batch.ageMs += SWEEP_MS;
       const { lifetimeMs } = batch.set;
@@ -68,7 +68,7 @@ export class BatchReplica {
       if (batch.ageMs > MAX_LIFETIMES * lifetimeMs) batch.abandon();
       else if (batch.ageMs > lifetimeMs) batch.expire();
     }
-    const isIdle = this.served.length === 0 && owner.claims.isEmpty;
+    const isIdle = this.served.length === 0 && replica.claims.isEmpty;
     this.timer = isIdle ? undefined : timers.after(SWEEP_MS, this.sweep);
   };
 }

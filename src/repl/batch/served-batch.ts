@@ -26,16 +26,16 @@ import {
   MAX_BATCH_BYTES,
   MAX_VALUE_BYTES,
 } from './batch-message.ts';
-import { type Claim, ClaimSet } from '../owner/claim-table.ts';
-import type { DurableGroup } from '../owner/durable-answers.ts';
-import type { Owner } from '../owner/owner.ts';
+import { type Claim, ClaimSet } from '../replica/claim-table.ts';
+import type { DurableGroup } from '../replica/durable-answers.ts';
+import type { Replica } from '../replica/replica.ts';
 
 /** A replica waits for the disk and for other batches for this part of a lifetime, and then refuses the rest. */
 const PATIENCE = 1 / 6;
 
 export interface ServedBatchDeps {
   readonly timers: Pick<Timers, 'after'>;
-  readonly owner: Owner;
+  readonly replica: Replica;
   readonly hlc: Pick<Hlc, 'observe' | 'newest'>;
   /** Whether this node has a proposal for the row in progress, whose outcome a claim could make uncertain. */
   isWriting(row: RowName): boolean;
@@ -70,13 +70,13 @@ export class ServedBatch implements DurableGroup {
     this.epoch = epoch;
     this.ended = ended;
     this.set = new ClaimSet(request.id, request.lifetimeMs);
-    if (request.style !== 'look') deps.owner.claims.open(this.set);
+    if (request.style !== 'look') deps.replica.claims.open(this.set);
   }
 
   // --- the first round -----------------------------------------------------------------------------------------------
 
   claim(answer: (answer: ClaimAnswer) => void): void {
-    this.begin((granted) => this.deps.owner.whenDurable(this.sequence, () => answer(granted)));
+    this.begin((granted) => this.deps.replica.whenDurable(this.sequence, () => answer(granted)));
   }
 
   /** Serves a direct request. */
@@ -99,11 +99,11 @@ export class ServedBatch implements DurableGroup {
   }
 
   private begin(granted: (answer: ClaimAnswer) => void): void {
-    const { owner, timers } = this.deps;
+    const { replica, timers } = this.deps;
     const { items, lifetimeMs } = this.request;
     this.granted = granted;
     // The engine's delay is served now, because the writes must not wait while their rows are claimed.
-    const delayMs = owner.store.writeDelayMs;
+    const delayMs = replica.store.writeDelayMs;
     if (delayMs <= 0 || items.every(({ ballot }) => ballot === undefined)) this.advance();
     else if (delayMs <= lifetimeMs * PATIENCE) timers.after(delayMs, this.advance);
     else this.conclude();
@@ -126,38 +126,38 @@ export class ServedBatch implements DurableGroup {
     try {
       grants[i] = this.grantOf(this.request.items[i] as ClaimItem, i);
     } catch (error) {
-      this.deps.owner.unableFor(error);
+      this.deps.replica.unableFor(error);
       grants[i] = 'refused';
     }
     return grants[i] !== undefined;
   }
 
   private conclude(): void {
-    const { owner, hlc } = this.deps;
+    const { replica, hlc } = this.deps;
     const { grants, set, reserved } = this;
     this.phase = 'holding';
     this.timer?.cancel();
     for (let i = 0; i < this.request.items.length; i++) {
       grants[i] ??= 'refused';
       const claim = set.claims[i];
-      if (claim?.state === 'queued') owner.claims.end(claim);
+      if (claim?.state === 'queued') replica.claims.end(claim);
     }
-    owner.claims.resume(set);
+    replica.claims.resume(set);
     const isAtOnce = this.timer === undefined;
     this.granted?.({ isAtOnce, reserved, newestStamp: hlc.newest, grants: grants as Grant[] });
     if (this.request.style === 'look') this.close();
   }
 
   private grantOf(item: ClaimItem, i: number): Grant | undefined {
-    const { owner } = this.deps;
+    const { replica } = this.deps;
     const slot = slotOfRow(item.row);
-    if (!owner.isThere(slot) || !owner.votesOn(slot, this.epoch)) return 'refused';
-    if (!owner.journals.learn(slot)) return this.load(i, owner.journals.load(slot));
+    if (!replica.isThere(slot) || !replica.votesOn(slot, this.epoch)) return 'refused';
+    if (!replica.journals.learn(slot)) return this.load(i, replica.journals.load(slot));
     return this.request.style === 'look' ? this.look(item, i) : this.hold(item, i, slot);
   }
 
   private look(item: ClaimItem, i: number): Grant | undefined {
-    const { claims, journals } = this.deps.owner;
+    const { claims, journals } = this.deps.replica;
     const { row } = item;
     const hiding = claims.hiding(row);
     if (hiding !== undefined) claims.wait(hiding, this.advance);
@@ -171,7 +171,7 @@ export class ServedBatch implements DurableGroup {
 
   private hold(item: ClaimItem, i: number, slot: number): Grant | undefined {
     const { deps, set } = this;
-    const { claims, journals, deferred } = deps.owner;
+    const { claims, journals, deferred } = deps.replica;
     const { row, ballot } = item;
     if (!journals.isFree(slot) || deps.awaitsLease(slot) || claims.isWanted(row)) return 'busy';
     if (deferred.isAnyMarkAwaited && deferred.marks.queueOf(slot) !== undefined) return 'busy';
@@ -193,7 +193,7 @@ export class ServedBatch implements DurableGroup {
 
   /** Applies the acceptor's rule for a PREPARE to the row that was just read. */
   private promise(row: RowName, ballot: Version, i: number): boolean {
-    const { promises, rows, store } = this.deps.owner;
+    const { promises, rows, store } = this.deps.replica;
     const slot = slotOfRow(row);
     const at = promises.rows.find(row);
     if (store.refusal !== undefined || compareVersions(ballot, rows.floor) <= 0) return false;
@@ -206,7 +206,7 @@ export class ServedBatch implements DurableGroup {
   }
 
   private read({ row, have, wants }: ClaimItem, i: number): Grant | undefined {
-    const { rows } = this.deps.owner;
+    const { rows } = this.deps.replica;
     const found = have === undefined && wants !== 'version' ? rows.lookUpWhole(row) : rows.lookUp(row);
     if (found === lookup.MISS) return this.load(i, rows.fetch(row));
     if (rows.isLocked) return 'refused';
@@ -226,7 +226,7 @@ export class ServedBatch implements DurableGroup {
     loaded.then(
       () => this.loaded(i),
       (error: unknown) => {
-        this.deps.owner.unableFor(error);
+        this.deps.replica.unableFor(error);
         this.loaded(i, 'refused');
       },
     );
@@ -242,7 +242,7 @@ export class ServedBatch implements DurableGroup {
   // --- the second round ----------------------------------------------------------------------------------------------
 
   commit({ lingers, isInDoubt, writes }: CommitRequest, answer: (confirmed: Uint8Array) => void): void {
-    const { owner } = this.deps;
+    const { replica } = this.deps;
     if (this.phase === 'claiming') this.conclude();
     this.lingers = lingers;
     if (this.phase !== 'holding' || isInDoubt) {
@@ -258,7 +258,7 @@ export class ServedBatch implements DurableGroup {
     const countDown = (): void => {
       if (--left > 0) return;
       this.written();
-      owner.whenDurable(this.sequence, () => answer(confirmed));
+      replica.whenDurable(this.sequence, () => answer(confirmed));
     };
     const done = (item: number, isAccepted: boolean): void => {
       const claim = claims[item];
@@ -272,7 +272,7 @@ export class ServedBatch implements DurableGroup {
   }
 
   private holds(claim: Claim | undefined): claim is Claim {
-    return claim?.state === 'held' && this.deps.owner.owns(slotOfRow(claim.row));
+    return claim?.state === 'held' && this.deps.replica.owns(slotOfRow(claim.row));
   }
 
   /**
@@ -286,14 +286,14 @@ export class ServedBatch implements DurableGroup {
       done(item, false);
       return;
     }
-    const accepted = deps.owner.acceptClaimed(claim.row, claim.ballot, value, this);
+    const accepted = deps.replica.acceptClaimed(claim.row, claim.ballot, value, this);
     if (accepted === true) deps.changed(claim.row, value);
     if (typeof accepted === 'boolean') done(item, accepted);
     else void accepted.then((isLoaded) => (isLoaded ? this.write(item, value, done) : done(item, false)));
   }
 
   private written(): void {
-    const { claims } = this.deps.owner;
+    const { claims } = this.deps.replica;
     if (!this.lingers || this.phase === 'ended') {
       this.close();
       return;
@@ -308,7 +308,7 @@ export class ServedBatch implements DurableGroup {
   /** Ends the claims for which requests wait. */
   expire(): void {
     for (const claim of this.set.claims) if (claim?.isAwaited === true) this.lose(claim);
-    this.deps.owner.claims.resume(this.set);
+    this.deps.replica.claims.resume(this.set);
   }
 
   /** Ends all claims without word from the proposer. */
@@ -318,7 +318,7 @@ export class ServedBatch implements DurableGroup {
   }
 
   private lose(claim: Claim): void {
-    const { promises, claims } = this.deps.owner;
+    const { promises, claims } = this.deps.replica;
     if (claim.state === 'held' && claim.ballot !== undefined) promises.raise(claim.row, claim.ballot);
     claims.end(claim);
   }
@@ -328,7 +328,7 @@ export class ServedBatch implements DurableGroup {
     this.phase = 'ended';
     this.timer?.cancel();
     this.ended();
-    this.deps.owner.claims.close(this.set);
+    this.deps.replica.claims.close(this.set);
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * Runs the handlers of writes at the row's coordinator. A write to a large collection runs on this node's copy of the
  * elements and is sent as a delta (keyspace/state/row-delta.ts). A replica that cannot apply the delta is sent the
- * complete state, or copies the collection in parts (owner/row-copies.ts).
+ * complete state, or copies the collection in parts (replica/row-copies.ts).
  */
 
 import { priority } from '../../cluster/frame.ts';
@@ -11,14 +11,14 @@ import type { Env } from '../../env/env.ts';
 import { isSendable } from '../../keyspace/state/row-delta.ts';
 import { baseOf, isDelta } from '../../keyspace/state/row-state.ts';
 import { isJournalRow, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
-import type { AcceptRequest, OwnerAnswer } from '../register/owner-message.ts';
+import type { AcceptRequest, ReplicaAnswer } from '../register/replica-message.ts';
 import type { RegisterCore } from '../register/register-core.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
-import type { CoordinatorOptions, CoordinatorOwner } from './coordinator-deps.ts';
+import type { CoordinatorOptions, CoordinatorReplica } from './coordinator-deps.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import type { MissedWrites } from './missed-writes.ts';
-import { type OwnerAsks, UNSENT } from './owner-asks.ts';
+import { type ReplicaAsks, UNSENT } from './replica-asks.ts';
 import { type RowTask, runTasks, type Whole } from './row-tasks.ts';
 
 /**
@@ -33,11 +33,11 @@ type Ran = ReturnType<typeof runTasks> | 'later' | 'moved' | 'elsewhere';
 export interface ChangeRunnerOptions {
   readonly self: () => MemberId;
   readonly timers: Pick<Env['timers'], 'after'>;
-  readonly owner: CoordinatorOwner;
+  readonly replica: CoordinatorReplica;
   readonly copies: CoordinatorOptions['copies'];
-  readonly asks: OwnerAsks;
+  readonly asks: ReplicaAsks;
   readonly missed: MissedWrites;
-  readonly links: CoordinatorOptions['links'];
+  readonly edges: CoordinatorOptions['edges'];
   readonly core: () => Pick<RegisterCore<Uint8Array, RowTask, undefined>, 'mayStillAsk' | 'isUnderWay' | 'isNeeded'>;
   /**
    * Whether another replica could act as the slot's coordinator in place of this node. This node needs one when it has
@@ -47,7 +47,7 @@ export interface ChangeRunnerOptions {
   /** Called when the data that the row's writes were waiting for is in memory. */
   loaded(row: RowName): void;
   ask(attempt: number, to: MemberId, request: Request): void;
-  answered(attempt: number, to: MemberId, request: Request, answer: OwnerAnswer<Uint8Array>): void;
+  answered(attempt: number, to: MemberId, request: Request, answer: ReplicaAnswer<Uint8Array>): void;
 }
 
 export class ChangeRunner {
@@ -55,7 +55,7 @@ export class ChangeRunner {
   private isClosed = false;
   /** The row whose writes are running. */
   private row: RowName = '';
-  private readonly whole: Whole = (state) => this.options.owner.whole(this.row, state);
+  private readonly whole: Whole = (state) => this.options.replica.whole(this.row, state);
 
   constructor(options: ChangeRunnerOptions) {
     this.options = options;
@@ -78,7 +78,7 @@ export class ChangeRunner {
   run(row: RowName, tasks: readonly RowTask[], value: Uint8Array | undefined, modified: Version): Ran {
     const ran = this.runOnCopy(row, tasks, value, modified);
     if (typeof ran === 'string') return ran;
-    this.options.links?.record({ row, ballot: modified, parent: modifiedOf(value), after: ran.value, tasks });
+    this.options.edges?.record({ row, ballot: modified, parent: modifiedOf(value), after: ran.value, tasks });
     return ran;
   }
 
@@ -87,12 +87,12 @@ export class ChangeRunner {
    * copy instead, which must have the delta's base version. `RegisterDeps.run` explains the string results.
    */
   private runOnCopy(row: RowName, tasks: readonly RowTask[], value: Uint8Array | undefined, modified: Version): Ran {
-    const { owner, copies, hasStandIn } = this.options;
+    const { replica, copies, hasStandIn } = this.options;
     const whole = this.wholeOf(row);
     try {
       if (!isDelta(value)) return runTasks(tasks, value, modified, whole);
       const base = baseOf(value);
-      const held = owner.held(row);
+      const held = replica.held(row);
       if (held !== undefined && equalVersions(held.version, base)) return runTasks(tasks, held.value, modified, whole);
       if (tasks.every(needsNoElements)) return runTasks(tasks, value, modified, noElements);
       const copied = copies?.at(row, base);
@@ -121,7 +121,7 @@ export class ChangeRunner {
   /**
    * Resends an ACCEPT to a replica that could not apply its delta, this time with the complete state from the local
    * copy. A collection larger than `cluster-copy-threshold` is not sent: the replica copies it in parts
-   * (owner/row-copies.ts).
+   * (replica/row-copies.ts).
    */
   sendWhole(attempt: number, to: MemberId, request: Request): void {
     const { copies, asks, missed, self } = this.options;
@@ -151,7 +151,7 @@ export class ChangeRunner {
       this.options.answered(attempt, to, request, UNSENT);
       return;
     }
-    const { timers, owner, asks } = this.options;
+    const { timers, replica, asks } = this.options;
     timers.after(COPIER_POLL_MS, () => {
       if (this.isClosed) return;
       if (!core.mayStillAsk(attempt)) this.options.answered(attempt, to, request, UNSENT);
@@ -159,7 +159,7 @@ export class ChangeRunner {
         // If possible, replace the delta by a reference to this node's copy of the collection, that is, its head and
         // version without elements. A reference makes the replica copy the collection in parts, even if the collection
         // is below that replica's own `cluster-copy-threshold`.
-        const held = owner.held(request.row);
+        const held = replica.held(request.row);
         const isHere = held !== undefined && equalVersions(held.version, request.ballot);
         const again = isHere ? { ...request, value: held.value } : request;
         asks.ask(to, again, priority.CLIENT, (answer) => {

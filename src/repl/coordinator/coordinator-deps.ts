@@ -3,26 +3,26 @@
 import type { Asker, Bundle } from '../../cluster/bus-batch.ts';
 import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import type { Env } from '../../env/env.ts';
 import type { Hlc } from '../../keyspace/versions/hlc.ts';
-import type { LinkRecorder } from '../lineage/link-recorder.ts';
+import type { EdgeRecorder } from '../lineage/edge-recorder.ts';
 import type { KeepHint } from './missed-writes.ts';
 import type { RowTask } from './row-tasks.ts';
-import type { DurableGroup } from '../owner/durable-answers.ts';
-import type { OwnProposals, Wanted } from '../owner/own-proposals.ts';
-import type { RowCopies } from '../owner/row-copies.ts';
+import type { DurableGroup } from '../replica/durable-answers.ts';
+import type { OwnProposals, Wanted } from '../replica/own-proposals.ts';
+import type { RowCopies } from '../replica/row-copies.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
+import type { ReplicaAnswer, ReplicaRequest } from '../register/replica-message.ts';
 import type { Held, RegisterLimits } from '../register/register-deps.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
-import type { ClaimTable } from '../owner/claim-table.ts';
+import type { ClaimTable } from '../replica/claim-table.ts';
 
 /** The part of `ClusterView` that the coordinator uses. */
 export interface CoordinatorView {
   readonly topology: { readonly epoch: number } | undefined;
   readonly self: MemberId;
-  owners(slot: number): Owners;
+  replicas(slot: number): Replicas;
   nameOf(id: MemberId): string;
   isHealthy(id: MemberId): boolean;
   rttMs(id: MemberId): number;
@@ -45,16 +45,20 @@ export interface CoordinatorBus {
  * The part of the local replica that the coordinator uses. The states that its methods return are copies, which the
  * caller may keep.
  */
-export interface CoordinatorOwner {
+export interface CoordinatorReplica {
   /** Expands a delta against the local copy into the complete state (row-delta.ts). Throws `Miss`, `EngineError`. */
   whole(row: RowName, state: Uint8Array): Uint8Array;
-  ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: (answer: OwnerAnswer<Uint8Array>) => void): void;
+  ask(request: ReplicaRequest<Uint8Array>, epoch: number, answer: (answer: ReplicaAnswer<Uint8Array>) => void): void;
   /**
    * Returns the local replica's answer if it can answer without waiting. Otherwise does nothing and returns undefined.
    * The caller may use the answer only once the WAL is durable up to the sequence number that this call leaves in
    * `group.sequence`.
    */
-  answerNow(request: OwnerRequest<Uint8Array>, epoch: number, group: DurableGroup): OwnerAnswer<Uint8Array> | undefined;
+  answerNow(
+    request: ReplicaRequest<Uint8Array>,
+    epoch: number,
+    group: DurableGroup,
+  ): ReplicaAnswer<Uint8Array> | undefined;
   /**
    * Like `answerNow`, but takes the encoded request in bytes[start, end) and returns an encoded answer. It handles only
    * the most frequent kinds of request, and returns undefined for the others.
@@ -110,7 +114,7 @@ export interface CoordinatorOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'log'>;
   readonly view: CoordinatorView;
   readonly bus: CoordinatorBus;
-  readonly owner: CoordinatorOwner;
+  readonly replica: CoordinatorReplica;
   readonly hlc: Hlc;
   /** Identifies this node in all versions that it issues. */
   readonly actor: number;
@@ -128,7 +132,7 @@ export interface CoordinatorOptions {
    * Records which writes each proposal of this node contains, so that a node that lost the answer to a forwarded write
    * can find out whether it took effect.
    */
-  readonly links?: Pick<LinkRecorder, 'record' | 'needsNewStamp' | 'linksAll'>;
+  readonly edges?: Pick<EdgeRecorder, 'record' | 'needsNewStamp' | 'recordsAll'>;
   /** Stores a hint for a replica that missed a write. */
   readonly keepHint?: KeepHint;
   /**

@@ -5,7 +5,7 @@
  * ```
  * changeDirectly ─▶ fast-path ─────▶ the bus, then the local replica
  * change, submit ─▶ fast-path, if the write is small and its ballot is cached
- *                └▶ register-core ─▶ owner-asks ─▶ the local replica and the bus
+ *                └▶ register-core ─▶ replica-asks ─▶ the local replica and the bus
  * read ─▶ row-reads ─▶ read-groups, or read-core ─▶ a no-op write if the replicas disagree
  * ```
  *
@@ -19,11 +19,11 @@ import { assert } from '../../util/assert.ts';
 import { priority, type Priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
-import type { CoordinatorOptions, CoordinatorOwner, CoordinatorView, RowLeases } from './coordinator-deps.ts';
+import type { CoordinatorOptions, CoordinatorReplica, CoordinatorView, RowLeases } from './coordinator-deps.ts';
 import { MAX_AHEAD_MS, type Hlc } from '../../keyspace/versions/hlc.ts';
-import { type AskedChange, OwnerAsks, REFUSED, UNSENT } from './owner-asks.ts';
+import { type AskedChange, ReplicaAsks, REFUSED, UNSENT } from './replica-asks.ts';
 import { isJournalRow, isSystemRow, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
-import type { AcceptRequest, OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
+import type { AcceptRequest, ReplicaAnswer, ReplicaRequest } from '../register/replica-message.ts';
 import { NotChosen } from './learner-reply.ts';
 import { MissedWrites } from './missed-writes.ts';
 import { RowBallots } from './row-ballots.ts';
@@ -87,8 +87,8 @@ interface Early {
 export class Coordinator {
   private readonly env: CoordinatorOptions['env'];
   private readonly view: CoordinatorView;
-  private readonly asks: OwnerAsks;
-  private readonly owner: CoordinatorOwner;
+  private readonly asks: ReplicaAsks;
+  private readonly replica: CoordinatorReplica;
   readonly copies: CoordinatorOptions['copies'];
   private readonly hlc: Hlc;
   /** Identifies this node in its ballots. */
@@ -152,12 +152,12 @@ export class Coordinator {
   };
 
   constructor(options: CoordinatorOptions) {
-    const { env, view, owner, hlc, links } = options;
+    const { env, view, replica, hlc, edges } = options;
     this.env = env;
     this.view = view;
-    this.asks = new OwnerAsks(options, (from, asked, answer) => this.answeredChange(from, asked, answer));
-    this.owner = owner;
-    this.ballots = new RowBallots(owner);
+    this.asks = new ReplicaAsks(options, (from, asked, answer) => this.answeredChange(from, asked, answer));
+    this.replica = replica;
+    this.ballots = new RowBallots(replica);
     this.copies = options.copies;
     this.hlc = hlc;
     this.actor = options.actor;
@@ -177,7 +177,7 @@ export class Coordinator {
         }),
       giveUp,
       isLeaving: (target, slot) => {
-        const { incoming } = view.owners(slot);
+        const { incoming } = view.replicas(slot);
         return incoming.length > 0 && !incoming.includes(target) && !view.isHealthy(target);
       },
     });
@@ -194,14 +194,14 @@ export class Coordinator {
         actor: options.actor,
         clock: hlc,
         random: () => env.random.next(),
-        owners: (slot) => view.owners(slot),
+        replicas: (slot) => view.replicas(slot),
         // An ACCEPT carries the epoch that is current when it is sent, not that of its PREPARE. So it may be sent only
         // if the slot's replica set has not changed since the PREPARE.
-        mayAccept: (slot, owners) => view.owners(slot) === owners,
-        held: (row) => owner.held(row),
+        mayAccept: (slot, replicas) => view.replicas(slot) === replicas,
+        held: (row) => replica.held(row),
         learnersOf,
         looks: (task) => task.looks === true,
-        needsNewStamp: (row, ballot, value) => links?.needsNewStamp(row, ballot, value) === true,
+        needsNewStamp: (row, ballot, value) => edges?.needsNewStamp(row, ballot, value) === true,
         remoteRttMs: () => view.remoteRttMs(),
         transferMs: (value) => transferMs(value?.length ?? 0),
         run: (row, changes, value, ballot) => this.runner.run(row, changes, value, ballot),
@@ -212,11 +212,11 @@ export class Coordinator {
     this.runner = new ChangeRunner({
       self: () => view.self,
       timers: env.timers,
-      owner,
+      replica,
       copies: this.copies,
       asks: this.asks,
       missed: this.missed,
-      links,
+      edges,
       core: () => this.register,
       hasStandIn: (slot) => this.hasStandIn(slot),
       loaded: (row) => this.carryOut(this.register.step({ kind: 'loaded', row }, this.nowMs())),
@@ -227,11 +227,11 @@ export class Coordinator {
       timers: env.timers,
       view,
       bus: options.bus,
-      owner,
+      replica,
       ballots: this.ballots,
       register: this.register,
       missed: this.missed,
-      links,
+      edges,
       giveUp,
       counts: this.counts,
       takesDirect: options.takesDirect ?? (() => false),
@@ -283,10 +283,10 @@ export class Coordinator {
 
   /** Returns the local copy of the row, or undefined if this node is not a replica or the row is not in memory. */
   held(row: RowName): Held<Uint8Array> | undefined {
-    return this.owner.held(row);
+    return this.replica.held(row);
   }
 
-  /** Whether the state is a collection so large that replicas copy it in parts (owner/row-copies.ts). */
+  /** Whether the state is a collection so large that replicas copy it in parts (replica/row-copies.ts). */
   isCopied(state: Uint8Array | undefined): boolean {
     return this.copies?.isCopied(state) === true;
   }
@@ -369,7 +369,7 @@ export class Coordinator {
 
   /** Reads the row from disk if `changeDirectly` has just failed for lack of it, and otherwise returns undefined. */
   fetchForDirect(row: RowName): Promise<void> | undefined {
-    return this.owner.fetchBase(row);
+    return this.replica.fetchBase(row);
   }
 
   private changeNext(row: RowName, task: DirectTask, deadlineMs: number): boolean {
@@ -540,11 +540,11 @@ export class Coordinator {
 
   // --- requests and answers ------------------------------------------------------------------------------------------
 
-  private askForChange(asked: AskedChange, owners: readonly MemberId[]): void {
+  private askForChange(asked: AskedChange, replicas: readonly MemberId[]): void {
     assert(this.readyBefore, 'a node must not propose before its clock is ready');
     const { row } = asked.request;
     const isJournal = isJournalRow(row);
-    for (const to of owners) {
+    for (const to of replicas) {
       // Never send a request about a lease's journal to a node that is not known to support leases. An earlier release
       // would mistake the journal for an ordinary row.
       const isForeign = isJournal && this.leases?.knows(to) !== true;
@@ -553,7 +553,7 @@ export class Coordinator {
     }
   }
 
-  private answeredChange(to: MemberId, { attempt, request }: AskedChange, answer: OwnerAnswer<Uint8Array>): void {
+  private answeredChange(to: MemberId, { attempt, request }: AskedChange, answer: ReplicaAnswer<Uint8Array>): void {
     const { kind } = answer;
     const isOver = !this.register.isUnderWay(attempt);
     // An acceptance after the attempt has ended needs no action. It is usually the last replica's vote, which arrives
@@ -574,7 +574,7 @@ export class Coordinator {
     this.tellCore(attempt, to, answer, nowMs);
   }
 
-  private tellCore(attempt: number, from: MemberId, answer: OwnerAnswer<Uint8Array>, nowMs = this.nowMs()): void {
+  private tellCore(attempt: number, from: MemberId, answer: ReplicaAnswer<Uint8Array>, nowMs = this.nowMs()): void {
     this.carryOut(this.register.step({ kind: 'answer', attempt, from, answer }, nowMs));
   }
 
@@ -585,7 +585,7 @@ export class Coordinator {
   deliverHint(
     to: MemberId,
     request: AcceptRequest<Uint8Array>,
-    answered: (answer: OwnerAnswer<Uint8Array>) => void,
+    answered: (answer: ReplicaAnswer<Uint8Array>) => void,
   ): void {
     if (!isDelta(request.value)) this.deliver(to, request, priority.REPAIR, answered);
     else if (this.isClosed) answered(REFUSED);
@@ -610,9 +610,9 @@ export class Coordinator {
    */
   deliver(
     to: MemberId,
-    request: OwnerRequest<Uint8Array>,
+    request: ReplicaRequest<Uint8Array>,
     level: Priority,
-    answered: (answer: OwnerAnswer<Uint8Array>) => void,
+    answered: (answer: ReplicaAnswer<Uint8Array>) => void,
   ): void {
     this.asks.ask(to, request, level, answered);
   }

@@ -27,40 +27,40 @@ import { assert } from '../../util/assert.ts';
 import { BATCH_BYTES } from '../../cluster/bus-batch.ts';
 import type { BusOutcome } from '../../cluster/bus-core.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import type { Timers } from '../../env/env.ts';
-import type { DurableGroup } from '../owner/durable-answers.ts';
+import type { DurableGroup } from '../replica/durable-answers.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import { type BallotCache, isOld } from '../register/ballot-cache.ts';
 import { RowTable } from '../register/row-table.ts';
-import { ACCEPTED_BYTES } from '../register/owner-codec.ts';
+import { ACCEPTED_BYTES } from '../register/replica-codec.ts';
 import { isInSystem, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import type { OwnerAnswer } from '../register/owner-message.ts';
+import type { ReplicaAnswer } from '../register/replica-message.ts';
 import { tallyOf } from '../register/quorum.ts';
 import type { RegisterCore } from '../register/register-core.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
-import type { CoordinatorBus, CoordinatorOptions, CoordinatorOwner, CoordinatorView } from './coordinator-deps.ts';
+import type { CoordinatorBus, CoordinatorOptions, CoordinatorReplica, CoordinatorView } from './coordinator-deps.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import type { MissedWrites } from './missed-writes.ts';
-import { type AnsweredChange, type AskedChange, REFUSED, UNSENT } from './owner-asks.ts';
+import { type AnsweredChange, type AskedChange, REFUSED, UNSENT } from './replica-asks.ts';
 import { type DirectTask, learnersOf, type RowTask, type Whole } from './row-tasks.ts';
 import { NO_ATTEMPT, BatchRoute, Proposal, ProposalBatch, BatchBundle, type BatchListener } from './proposal-batch.ts';
 
 const ACCEPTED = { kind: 'accepted' } as const;
 
-type Answer = OwnerAnswer<Uint8Array>;
+type Answer = ReplicaAnswer<Uint8Array>;
 
 export interface FastPathOptions {
-  readonly timers: Pick<Timers, 'atTurnEnd'>;
+  readonly timers: Pick<Timers, 'atTickEnd'>;
   readonly view: CoordinatorView;
   readonly bus: CoordinatorBus;
-  readonly owner: CoordinatorOwner;
+  readonly replica: CoordinatorReplica;
   readonly ballots: BallotCache;
   readonly register: RegisterCore<Uint8Array, RowTask, undefined>;
   readonly missed: Pick<MissedWrites, 'refused'>;
-  readonly links: CoordinatorOptions['links'];
+  readonly edges: CoordinatorOptions['edges'];
   /**
    * Schedules anti-entropy repair of the slot with the replica `target`, because it is unknown whether that replica has
    * stored a write.
@@ -118,7 +118,7 @@ export class FastPath implements BatchListener {
    * runs: `task` itself, or a wrapper around it that notifies blocked clients.
    */
   proposeDirect(row: RowName, task: DirectTask, change: RowTask, deadlineMs: number, nowMs: number): boolean {
-    const { register, owner } = this.options;
+    const { register, replica } = this.options;
     const route = this.routeFor(row, deadlineMs, nowMs);
     if (route === undefined || !(route.isDirect ??= this.isDirect(route)) || this.isAtWork(row)) return false;
     const ballot = register.newBallot();
@@ -128,17 +128,17 @@ export class FastPath implements BatchListener {
     // the write takes the full Paxos path, which reserves the row.
     const isReserved = learnersOf(task).length > 0;
     // A link names the state that the write replaces, so even a blind write must then read it.
-    const isLinked = task.receipts !== undefined || this.options.links?.linksAll(nowMs) === true;
+    const isLinked = task.receipts !== undefined || this.options.edges?.recordsAll(nowMs) === true;
     const wanted = { isReserved, isBlind: task.isBlind === true && !isLinked, unlocks: task.unlocks === true };
-    const held = ballot && owner.baseFor(row, ballot, wanted);
+    const held = ballot && replica.baseFor(row, ballot, wanted);
     if (ballot === undefined || held === undefined) return false;
     const proposal = new Proposal(row, ballot, change, deadlineMs, route);
     if (!this.runChange(proposal, held.value, ballot)) return false;
     if (!proposal.isShort || !register.reserve()) return false;
-    if (isLinked) this.recordLink(proposal, ballot, held.value);
+    if (isLinked) this.recordEdge(proposal, ballot, held.value);
     proposal.direct = task;
     proposal.builtOn = held.version;
-    owner.proposals.promise(row, ballot);
+    replica.proposals.promise(row, ballot);
     route.batch.writeRequest(proposal);
     this.addToBatch(proposal);
     return true;
@@ -158,11 +158,11 @@ export class FastPath implements BatchListener {
 
   private isDirect({ tally, bundles }: BatchRoute): boolean {
     const own = tally.bitOf(this.options.view.self);
-    const isEnough = ({ owner }: BatchBundle): boolean => tally.isQuorum(own | tally.bitOf(owner));
+    const isEnough = ({ replica }: BatchBundle): boolean => tally.isQuorum(own | tally.bitOf(replica));
     return (
       own !== 0 &&
       bundles.every(isEnough) &&
-      bundles.filter(({ owner }) => !this.options.takesDirect(owner)).length === 0
+      bundles.filter(({ replica }) => !this.options.takesDirect(replica)).length === 0
     );
   }
 
@@ -171,17 +171,17 @@ export class FastPath implements BatchListener {
    * write of the row has then been handed over to `RegisterCore`.
    */
   propose(row: RowName, change: RowTask, deadlineMs: number, nowMs: number): boolean {
-    const { register, ballots, owner } = this.options;
+    const { register, ballots, replica } = this.options;
     if (this.handOver(row, nowMs) || change.looks === true) return false;
     const route = this.routeFor(row, deadlineMs, nowMs);
-    const cached = route && ballots.take(row, route.owners, nowMs);
+    const cached = route && ballots.take(row, route.replicas, nowMs);
     if (route === undefined || cached === undefined) return false;
-    const held = owner.held(row);
+    const held = replica.held(row);
     if (held === undefined || !equalVersions(held.version, cached.version)) return false;
     const { ballot } = cached;
     // The write gets a fresh modification timestamp if the cached ballot is too old to serve as one.
     // `RegisterCore.startAccept` applies the same rule.
-    const isOutdated = this.options.links?.needsNewStamp(row, ballot, held.value) === true || isOld(cached, nowMs);
+    const isOutdated = this.options.edges?.needsNewStamp(row, ballot, held.value) === true || isOld(cached, nowMs);
     const modified = isOutdated ? register.newBallot() : ballot;
     const next = isDelta(held.value) ? undefined : register.newBallot();
     if (modified === undefined || next === undefined || !register.reserve()) {
@@ -195,7 +195,7 @@ export class FastPath implements BatchListener {
       ballots.put(row, cached);
       return false;
     }
-    this.recordLink(proposal, modified, held.value);
+    this.recordEdge(proposal, modified, held.value);
     const { batch, tally } = route;
     const { isShort } = proposal;
     if (isShort) batch.writeRequest(proposal);
@@ -225,8 +225,8 @@ export class FastPath implements BatchListener {
     }
   }
 
-  private recordLink({ row, value, change }: Proposal, ballot: Version, before: Uint8Array | undefined): void {
-    this.options.links?.record({ row, ballot, parent: modifiedOf(before), after: value, tasks: [change] });
+  private recordEdge({ row, value, change }: Proposal, ballot: Version, before: Uint8Array | undefined): void {
+    this.options.edges?.record({ row, ballot, parent: modifiedOf(before), after: value, tasks: [change] });
   }
 
   /**
@@ -234,11 +234,11 @@ export class FastPath implements BatchListener {
    * the WAL is durable up to `group.sequence`.
    */
   private acceptLocally(proposal: Proposal, group: DurableGroup): boolean {
-    const { owner } = this.options;
+    const { replica } = this.options;
     assert(proposal.builtOn === undefined, 'another replica must accept a direct write before the local one does');
     const { bytes, epoch } = proposal.route.batch;
-    if (owner.answerPlain(bytes, proposal.start, proposal.end, epoch, group) === ACCEPTED_BYTES) return true;
-    return owner.answerNow(proposal, epoch, group)?.kind === 'accepted';
+    if (replica.answerPlain(bytes, proposal.start, proposal.end, epoch, group) === ACCEPTED_BYTES) return true;
+    return replica.answerNow(proposal, epoch, group)?.kind === 'accepted';
   }
 
   /**
@@ -260,24 +260,24 @@ export class FastPath implements BatchListener {
   private routeFor(row: RowName, deadlineMs: number, nowMs: number): BatchRoute | undefined {
     const { view, register } = this.options;
     if (deadlineMs <= nowMs || isInSystem(row) || !register.isIdle(row)) return undefined;
-    const owners = view.owners(slotOfRow(row));
+    const replicas = view.replicas(slotOfRow(row));
     const epoch = view.topology?.epoch ?? 0;
     let { batch } = this;
     if (batch === undefined || !batch.isOpen || batch.isFull || batch.epoch !== epoch) {
       batch?.close();
       batch = new ProposalBatch(epoch, nowMs + PHASE_TIMEOUT_MS, this.bytes);
     }
-    return batch.routes.get(owners) ?? (batch.routes.has(owners) ? undefined : this.newRoute(batch, owners));
+    return batch.routes.get(replicas) ?? (batch.routes.has(replicas) ? undefined : this.newRoute(batch, replicas));
   }
 
-  private newRoute(batch: ProposalBatch, owners: Owners): BatchRoute | undefined {
+  private newRoute(batch: ProposalBatch, replicas: Replicas): BatchRoute | undefined {
     const { view, bus } = this.options;
-    const others = tallyOf(owners).members.filter((member) => member !== view.self);
-    batch.routes.set(owners, undefined);
+    const others = tallyOf(replicas).members.filter((member) => member !== view.self);
+    batch.routes.set(replicas, undefined);
     if (others.length === 0 || !others.every((member) => view.isHealthy(member))) return undefined;
     const bundles: BatchBundle[] = [];
     for (const member of others) {
-      let bundle = batch.bundles.find(({ owner }) => owner === member);
+      let bundle = batch.bundles.find(({ replica }) => replica === member);
       if (bundle === undefined) {
         bundle = new BatchBundle(this, batch, member);
         if (!bus.sendTogether(view.nameOf(member), bundle)) return undefined;
@@ -288,8 +288,8 @@ export class FastPath implements BatchListener {
       }
       bundles.push(bundle);
     }
-    const route = new BatchRoute(batch, owners, bundles);
-    batch.routes.set(owners, route);
+    const route = new BatchRoute(batch, replicas, bundles);
+    batch.routes.set(replicas, route);
     return route;
   }
 
@@ -301,8 +301,8 @@ export class FastPath implements BatchListener {
   }
 
   private voteWhenDurable(taken: readonly Proposal[], { sequence }: DurableGroup): void {
-    const { owner, view } = this.options;
-    owner.whenDurable(sequence, () => {
+    const { replica, view } = this.options;
+    replica.whenDurable(sequence, () => {
       for (const proposal of taken) this.countVote(proposal, view.self);
     });
   }
@@ -342,7 +342,7 @@ export class FastPath implements BatchListener {
   private acceptAfterPeer(proposal: Proposal, group: DurableGroup): boolean {
     proposal.builtOn = undefined;
     const isTaken = this.acceptLocally(proposal, group);
-    if (isTaken) this.options.owner.proposals.conclude(slotOfRow(proposal.row));
+    if (isTaken) this.options.replica.proposals.conclude(slotOfRow(proposal.row));
     else this.askLocalReplica(proposal);
     if ((proposal.refused | proposal.unable) === 0) return isTaken;
     const { tally } = proposal.route;
@@ -356,10 +356,10 @@ export class FastPath implements BatchListener {
    * was proposed, because the proposal counts the votes of that epoch's replicas.
    */
   private askLocalReplica(proposal: Proposal): void {
-    const { owner, view } = this.options;
+    const { replica, view } = this.options;
     this.moveToCore(proposal, this.options.nowMs());
-    owner.ask(proposal, proposal.route.batch.epoch, (answer) => {
-      owner.proposals.conclude(slotOfRow(proposal.row));
+    replica.ask(proposal, proposal.route.batch.epoch, (answer) => {
+      replica.proposals.conclude(slotOfRow(proposal.row));
       if (answer.kind !== 'accepted') this.noteMissed(proposal, view.self);
       this.options.tellCore(proposal.attempt, view.self, answer);
     });
@@ -388,13 +388,13 @@ export class FastPath implements BatchListener {
 
   /** Ends a direct write that no other replica is known to have accepted. The local replica never accepts it. */
   private withdraw(proposal: Proposal): void {
-    const { owner, view, giveUp, counts } = this.options;
+    const { replica, view, giveUp, counts } = this.options;
     const { tally } = proposal.route;
     const slot = slotOfRow(proposal.row);
     const isVoid = proposal.unable === 0 && proposal.attempt === NO_ATTEMPT;
     if (isVoid) this.forget(proposal);
     else this.moveToCore(proposal, this.options.nowMs());
-    owner.proposals.conclude(slot);
+    replica.proposals.conclude(slot);
     if (proposal.unable === 0) counts.collisions++;
     for (const member of tally.members) if ((tally.bitOf(member) & proposal.unable) !== 0) giveUp(member, slot);
     if (isVoid) {
@@ -422,7 +422,7 @@ export class FastPath implements BatchListener {
     if (proposal.direct === undefined) {
       assert(compareVersions(next, ballot) > 0, 'a used ballot must not be cached again');
       const sinceMs = route.batch.dueMs - PHASE_TIMEOUT_MS;
-      this.options.ballots.put(row, { ballot: next, version: ballot, owners: route.owners, sinceMs });
+      this.options.ballots.put(row, { ballot: next, version: ballot, replicas: route.replicas, sinceMs });
     }
     proposal.change.done({ kind: 'done', reply: undefined, version: ballot });
     proposal.follower?.();
@@ -466,7 +466,7 @@ export class FastPath implements BatchListener {
     proposal.attempt = this.options.register.adopt(proposal, nowMs);
     // If another write is waiting for this row, start it at the end of the tick rather than now. The caller may be
     // about to submit a write of the same row to `RegisterCore`.
-    if (proposal.follower !== undefined) this.options.timers.atTurnEnd(proposal.follower);
+    if (proposal.follower !== undefined) this.options.timers.atTickEnd(proposal.follower);
   }
 
   /** Hands overdue writes over to `RegisterCore`. */

@@ -20,11 +20,11 @@ interface Meaning {
   readonly isEnoughToRead: Enough;
   readonly isEnoughToWrite: Enough;
   /**
-   * Says whether a write at this level needs fewer replicas than a majority of `owners`, exactly a majority, or more.
+   * Says whether a write at this level needs fewer replicas than a majority of `replicas`, exactly a majority, or more.
    * With `fewer`, an overwrite is an eventual write, which is sent without Paxos. With `more`, the write waits for
    * further replicas after the majority has accepted.
    */
-  readonly writeNeeds: (owners: number) => 'fewer' | 'majority' | 'more';
+  readonly writeNeeds: (replicas: number) => 'fewer' | 'majority' | 'more';
   /**
    * The numbers of replicas that must answer a read (`r`) and a write (`w`), if the level states them explicitly. A
    * command is refused if its key has fewer replicas than that.
@@ -40,7 +40,7 @@ export interface Level extends Meaning {
 }
 
 const aMajority: Enough = (tally, mask) => tally.isQuorum(mask);
-const anyOwner: Enough = (tally, mask) => (mask & tally.currentMask) !== 0;
+const anyReplica: Enough = (tally, mask) => (mask & tally.currentMask) !== 0;
 
 function alike(isEnough: Enough, writeNeeds: ReturnType<Meaning['writeNeeds']>): Meaning {
   return { isEnoughToRead: isEnough, isEnoughToWrite: isEnough, writeNeeds: () => writeNeeds };
@@ -49,9 +49,9 @@ function alike(isEnough: Enough, writeNeeds: ReturnType<Meaning['writeNeeds']>):
 /** Builds a level that reads from `r` replicas and writes to `w`. A count of 0 means a majority. */
 function counted(r: number, w: number): Meaning {
   const soMany = (count: number): Enough => (count === 0 ? aMajority : (tally, mask) => hasCount(tally, mask, count));
-  const writeNeeds: Meaning['writeNeeds'] = (owners) => {
-    if (w > 0 && 2 * w <= owners) return 'fewer';
-    return 2 * (w - 1) > owners ? 'more' : 'majority';
+  const writeNeeds: Meaning['writeNeeds'] = (replicas) => {
+    if (w > 0 && 2 * w <= replicas) return 'fewer';
+    return 2 * (w - 1) > replicas ? 'more' : 'majority';
   };
   return { isEnoughToRead: soMany(r), isEnoughToWrite: soMany(w), writeNeeds, r, w };
 }
@@ -60,11 +60,11 @@ const MEANINGS: Readonly<Record<ConsistencyLevel, Meaning>> = {
   // At `quorum`, reads and writes of a single key are linearizable.
   quorum: alike(aMajority, 'majority'),
   // At `one`, reads may be stale, and the last write wins.
-  one: { ...alike(anyOwner, 'fewer'), takesAnyCopy: true },
+  one: { ...alike(anyReplica, 'fewer'), takesAnyCopy: true },
   all: alike((tally, mask) => tally.isAll(mask), 'more'),
   // At `session`, a read asks further replicas until it finds a version at least as new as those that this connection
   // has read and written (reads/row-reader.ts).
-  session: alike(anyOwner, 'fewer'),
+  session: alike(anyReplica, 'fewer'),
   // `available` is a sloppy quorum: a stored hint counts as a replica's acknowledgement of a write, and a read uses
   // whichever replicas answer (eventual/).
   available: {
@@ -121,7 +121,7 @@ export function levelText({ name, r = 0, w = 0 }: Level): string {
  * Returns how many replicas a key must have for this level, or 0 if the level states no explicit counts. Serving a key
  * with fewer replicas would silently weaken the level.
  */
-export function ownersAskedFor({ r = 0, w = 0 }: Level): number {
+export function replicasAskedFor({ r = 0, w = 0 }: Level): number {
   return Math.max(r, w);
 }
 

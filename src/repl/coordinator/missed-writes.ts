@@ -21,7 +21,7 @@
 import { assert } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import type { AcceptRequest } from '../register/owner-message.ts';
+import type { AcceptRequest } from '../register/replica-message.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import { markerOf } from '../../keyspace/state/row-whole.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';

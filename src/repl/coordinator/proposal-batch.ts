@@ -7,18 +7,18 @@ import { BATCH_BYTES, BATCH_PARTS, Bundle, REQUEST_HEADER } from '../../cluster/
 import type { BusOutcome } from '../../cluster/bus-core.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
-import type { DurableGroup } from '../owner/durable-answers.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
+import type { DurableGroup } from '../replica/durable-answers.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
-import { acceptLength, writeAccept } from '../register/owner-codec.ts';
+import { acceptLength, writeAccept } from '../register/replica-codec.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { AcceptRequest } from '../register/owner-message.ts';
+import type { AcceptRequest } from '../register/replica-message.ts';
 import { type Tally, tallyOf } from '../register/quorum.ts';
 import type { Begun } from '../register/register-attempt.ts';
 import type { Result } from '../register/register-deps.ts';
 import type { Chained } from '../register/row-table.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
-import type { AskedChange } from './owner-asks.ts';
+import type { AskedChange } from './replica-asks.ts';
 import type { DirectTask, RowTask } from './row-tasks.ts';
 
 /** The longest ACCEPT in a batch. A batch counts as full when one more ACCEPT of this size would not fit. */
@@ -93,8 +93,8 @@ export class Proposal
     return this;
   }
 
-  get owners(): Owners {
-    return this.route.owners;
+  get replicas(): Replicas {
+    return this.route.replicas;
   }
 
   get dueMs(): number {
@@ -116,17 +116,17 @@ export class Proposal
  */
 export class BatchRoute {
   readonly batch: ProposalBatch;
-  readonly owners: Owners;
+  readonly replicas: Replicas;
   readonly tally: Tally;
   /** For each remote replica, the requests that are sent to it as one message. */
   readonly bundles: readonly BatchBundle[];
   /** Whether every remote replica supports direct writes and forms a majority with this node. Computed on first use. */
   isDirect: boolean | undefined = undefined;
 
-  constructor(batch: ProposalBatch, owners: Owners, bundles: readonly BatchBundle[]) {
+  constructor(batch: ProposalBatch, replicas: Replicas, bundles: readonly BatchBundle[]) {
     this.batch = batch;
-    this.owners = owners;
-    this.tally = tallyOf(owners);
+    this.replicas = replicas;
+    this.tally = tallyOf(replicas);
     this.bundles = bundles;
   }
 }
@@ -149,7 +149,7 @@ export class ProposalBatch implements DurableGroup {
    * Caches the messages through which this batch reaches each replica set. The value is undefined for a set that the
    * batch cannot reach, for example because one of its replicas is unhealthy.
    */
-  readonly routes = new Map<Owners, BatchRoute | undefined>();
+  readonly routes = new Map<Replicas, BatchRoute | undefined>();
   isOpen = true;
   isSealed = false;
   /** The log sequence number that must be durable before the local replica's votes count. */
@@ -211,7 +211,7 @@ export interface BatchListener {
 
 /** The proposals of a batch that go to one remote replica. */
 export class BatchBundle extends Bundle {
-  readonly owner: MemberId;
+  readonly replica: MemberId;
   private readonly proposals: Proposal[] = [];
   /**
    * The ranges of the batch's bytes that hold this bundle's requests, as pairs of offsets: start, end, start, end, …
@@ -221,11 +221,11 @@ export class BatchBundle extends Bundle {
   private readonly listener: BatchListener;
   private readonly batch: ProposalBatch;
 
-  constructor(listener: BatchListener, batch: ProposalBatch, owner: MemberId) {
-    super({ method: busMethod.OWNER, epoch: batch.epoch, deadlineMs: batch.dueMs });
+  constructor(listener: BatchListener, batch: ProposalBatch, replica: MemberId) {
+    super({ method: busMethod.REPLICA, epoch: batch.epoch, deadlineMs: batch.dueMs });
     this.listener = listener;
     this.batch = batch;
-    this.owner = owner;
+    this.replica = replica;
   }
 
   get count(): number {
@@ -262,6 +262,6 @@ export class BatchBundle extends Bundle {
   }
 
   protected endRequests(from: number, to: number, outcome: BusOutcome): void {
-    this.listener.answered(this.proposals.slice(from, to), this.owner, outcome);
+    this.listener.answered(this.proposals.slice(from, to), this.replica, outcome);
   }
 }

@@ -19,15 +19,15 @@ import { BATCH_BYTES, BATCH_PARTS, Bundle, type Ended, REQUEST_HEADER } from '..
 import type { BusOutcome } from '../../cluster/bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
-import { digestRequestLength, encodeRequest, isDigestOf, writeDigestRequest } from '../register/owner-codec.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
+import { digestRequestLength, encodeRequest, isDigestOf, writeDigestRequest } from '../register/replica-codec.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { tallyOf } from '../register/quorum.ts';
 import { MAX_READS } from '../register/read-core.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import type { Held } from '../register/register-deps.ts';
-import type { CoordinatorBus, CoordinatorOwner, CoordinatorView } from './coordinator-deps.ts';
-import type { OwnerRanking } from './owner-ranking.ts';
+import type { CoordinatorBus, CoordinatorReplica, CoordinatorView } from './coordinator-deps.ts';
+import type { ReplicaRanking } from './replica-ranking.ts';
 import { type ElementsSent, type ReadDone, readOutcome } from './row-tasks.ts';
 
 /** A quorum read of a row. */
@@ -43,7 +43,7 @@ export interface Read {
  * general read path, `ReadCore`, that path reuses the request instead of sending it again.
  */
 export interface Asked {
-  readonly owner: MemberId;
+  readonly replica: MemberId;
   readonly epoch: number;
   readonly sentMs: number;
   /**
@@ -56,8 +56,8 @@ export interface Asked {
 export interface ReadGroupsOptions {
   readonly view: CoordinatorView;
   readonly bus: Pick<CoordinatorBus, 'sendTogether'>;
-  readonly owner: Pick<CoordinatorOwner, 'answerNow' | 'isDurable'>;
-  readonly ranking: OwnerRanking;
+  readonly replica: Pick<CoordinatorReplica, 'answerNow' | 'isDurable'>;
+  readonly ranking: ReplicaRanking;
   nowMs(): number;
   /** Called when `ReadGroups.wakeAtMs` may have changed, so that the caller can reset its timer. */
   waits(): void;
@@ -91,7 +91,7 @@ class GroupedRead implements Read {
 
 /** The reads of one tick that ask the same remote replica. */
 class ReadGroup extends Bundle {
-  readonly owner: MemberId;
+  readonly replica: MemberId;
   readonly openedMs: number;
   /**
    * `sentMs` is when this batch of reads was sent. At `dueMs`, its unanswered reads fall back to `ReadCore`, which asks
@@ -106,10 +106,10 @@ class ReadGroup extends Bundle {
   private isSealed = false;
   private readonly groups: ReadGroups;
 
-  constructor(groups: ReadGroups, owner: MemberId, epoch: number, nowMs: number) {
-    super({ method: busMethod.OWNER, epoch, deadlineMs: nowMs + PHASE_TIMEOUT_MS });
+  constructor(groups: ReadGroups, replica: MemberId, epoch: number, nowMs: number) {
+    super({ method: busMethod.REPLICA, epoch, deadlineMs: nowMs + PHASE_TIMEOUT_MS });
     this.groups = groups;
-    this.owner = owner;
+    this.replica = replica;
     this.openedMs = nowMs;
   }
 
@@ -173,7 +173,7 @@ export class ReadGroups {
   private open: ReadGroup[] = [];
   private sent: ReadGroup[] = [];
   /** Caches, for each replica set, the unsent batch that its reads join. */
-  private routes: Map<Owners, ReadGroup> | undefined = undefined;
+  private routes: Map<Replicas, ReadGroup> | undefined = undefined;
 
   constructor(options: ReadGroupsOptions) {
     this.options = options;
@@ -184,15 +184,15 @@ export class ReadGroups {
    * path (`ReadCore`).
    */
   add(row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone): boolean {
-    const { view, owner } = this.options;
+    const { view, replica } = this.options;
     if (this.pending >= MAX_READS || row.length > MAX_NAME_BYTES) return false;
-    const owners = view.owners(slotOfRow(row));
+    const replicas = view.replicas(slotOfRow(row));
     const epoch = view.topology?.epoch ?? 0;
-    const group = this.groupFor(owners, epoch);
+    const group = this.groupFor(replicas, epoch);
     if (group === undefined || deadlineMs <= group.openedMs) return false;
     const read = new GroupedRead(row, elements, deadlineMs, done);
     const request = { kind: 'read', row, digest: false, byReference: elements === 'none' } as const;
-    const own = owner.answerNow(request, group.epoch, read);
+    const own = replica.answerNow(request, group.epoch, read);
     if (own?.kind !== 'held') return false;
     read.own = own;
     group.include(read);
@@ -200,13 +200,13 @@ export class ReadGroups {
     return true;
   }
 
-  private groupFor(owners: Owners, epoch: number): ReadGroup | undefined {
-    const known = this.routes?.get(owners);
+  private groupFor(replicas: Replicas, epoch: number): ReadGroup | undefined {
+    const known = this.routes?.get(replicas);
     if (known?.takes(epoch) === true) return known;
-    const other = this.partnerAmong(owners);
+    const other = this.partnerAmong(replicas);
     if (other === undefined) return undefined;
-    const group = this.open.find((each) => each.owner === other && each.takes(epoch)) ?? this.newGroup(other, epoch);
-    if (group !== undefined) (this.routes ??= new Map()).set(owners, group);
+    const group = this.open.find((each) => each.replica === other && each.takes(epoch)) ?? this.newGroup(other, epoch);
+    if (group !== undefined) (this.routes ??= new Map()).set(replicas, group);
     return group;
   }
 
@@ -214,9 +214,9 @@ export class ReadGroups {
    * Returns the best-ranked remote replica if this node is a replica too and needs exactly that one for a quorum.
    * Otherwise returns undefined.
    */
-  private partnerAmong(owners: Owners): MemberId | undefined {
+  private partnerAmong(replicas: Replicas): MemberId | undefined {
     const { view, ranking } = this.options;
-    const tally = tallyOf(owners);
+    const tally = tallyOf(replicas);
     const own = tally.bitOf(view.self);
     if (own === 0 || tally.isQuorum(own)) return undefined;
     const other = ranking.rank(tally.members)[1] as MemberId;
@@ -236,34 +236,34 @@ export class ReadGroups {
     this.routes = undefined;
     if (group.count === 0) return;
     group.sentMs = this.options.nowMs();
-    group.dueMs = group.sentMs + this.options.ranking.hedgeAfterMs([group.owner]);
+    group.dueMs = group.sentMs + this.options.ranking.hedgeAfterMs([group.replica]);
     this.sent.push(group);
     this.wakeAtMs = Math.min(this.wakeAtMs, group.dueMs);
     this.options.waits();
   }
 
   answered(group: ReadGroup, read: GroupedRead, outcome: BusOutcome): void {
-    const { owner, ranking } = this.options;
+    const { replica, ranking } = this.options;
     const { own } = read;
     const isAnswer = outcome.kind === 'answered' && outcome.message.method === METHOD_ANSWERED;
     if (isAnswer && !group.isTimed) {
       group.isTimed = true;
-      ranking.took(group.owner, this.options.nowMs() - group.sentMs);
+      ranking.took(group.replica, this.options.nowMs() - group.sentMs);
     }
     if (own === undefined) {
       read.ended?.(outcome);
       return;
     }
-    const isAgreed = isAnswer && isDigestOf(outcome.message, own.version) && owner.isDurable(read.sequence);
+    const isAgreed = isAnswer && isDigestOf(outcome.message, own.version) && replica.isDurable(read.sequence);
     if (isAgreed) {
       this.forget(read);
       read.done(readOutcome(own.version, own.value, read.elements));
     } else this.leave(group, read, (ended) => ended(outcome));
   }
 
-  private leave({ owner, epoch, sentMs }: ReadGroup, read: GroupedRead, whenEnded: Asked['whenEnded']): void {
+  private leave({ replica, epoch, sentMs }: ReadGroup, read: GroupedRead, whenEnded: Asked['whenEnded']): void {
     this.forget(read);
-    this.options.left(read, { owner, epoch, sentMs, whenEnded });
+    this.options.left(read, { replica, epoch, sentMs, whenEnded });
   }
 
   private forget(read: GroupedRead): void {

@@ -1,9 +1,9 @@
 /** The coordinator's ballot cache, which adds rules for special rows to register/ballot-cache.ts. */
 
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import { BallotCache, type CachedBallot } from '../register/ballot-cache.ts';
 import { isInSystem, isMarkRow, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import type { CoordinatorOwner } from './coordinator-deps.ts';
+import type { CoordinatorReplica } from './coordinator-deps.ts';
 
 /**
  * How long a cached ballot stays usable for an internal row, such as a transaction record. The ballot becomes the row's
@@ -12,11 +12,11 @@ import type { CoordinatorOwner } from './coordinator-deps.ts';
 const SYSTEM_BALLOT_MS = 60_000;
 
 export class RowBallots extends BallotCache {
-  private readonly owner: Pick<CoordinatorOwner, 'refusesAll' | 'claims'>;
+  private readonly replica: Pick<CoordinatorReplica, 'refusesAll' | 'claims'>;
 
-  constructor(owner: RowBallots['owner']) {
+  constructor(replica: RowBallots['replica']) {
     super();
-    this.owner = owner;
+    this.replica = replica;
   }
 
   /**
@@ -27,14 +27,14 @@ export class RowBallots extends BallotCache {
     if (!isMarkRow(row)) super.put(row, cached);
   }
 
-  override take(row: RowName, owners: Owners, nowMs: number): CachedBallot | undefined {
-    const cached = super.take(row, owners, nowMs);
+  override take(row: RowName, replicas: Replicas, nowMs: number): CachedBallot | undefined {
+    const cached = super.take(row, replicas, nowMs);
     // The cached ballot is useless if the local replica has since made a higher promise for the whole slot, for example
     // to a purge (purge/purge.ts).
-    if (cached !== undefined && this.owner.refusesAll(slotOfRow(row), cached.ballot)) return undefined;
+    if (cached !== undefined && this.replica.refusesAll(slotOfRow(row), cached.ballot)) return undefined;
     // A batch is about to outbid it. A replica that the batch has not reached could still accept a write under it, whose
     // outcome would then be uncertain.
-    if (cached !== undefined && this.owner.claims.hiding(row) !== undefined) return undefined;
+    if (cached !== undefined && this.replica.claims.hiding(row) !== undefined) return undefined;
     return cached !== undefined && isInSystem(row) && nowMs - cached.sinceMs >= SYSTEM_BALLOT_MS ? undefined : cached;
   }
 }

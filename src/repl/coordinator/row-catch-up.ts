@@ -1,8 +1,8 @@
 /**
  * Delivers the hint for a large collection. Such a hint does not hold the elements (missed-writes.ts), so the currently
  * chosen version is read and sent. For a collection above `cluster-copy-threshold` only the version is sent, which
- * makes the replica copy the collection in parts (owner/row-copies.ts). While a complete collection is being delivered,
- * writes to the row wait. Otherwise each delta would again find the replica one version behind.
+ * makes the replica copy the collection in parts (replica/row-copies.ts). While a complete collection is being
+ * delivered, writes to the row wait. Otherwise each delta would again find the replica one version behind.
  *
  * Invariants: a row's writes wait for one delivery at a time, and for at most `MAX_WAIT_MS`. They then continue in
  * order. The delivery's own read, and any no-op write that it needs, do not wait.
@@ -12,10 +12,10 @@ import { must } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Env } from '../../env/env.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { AcceptRequest, OwnerAnswer } from '../register/owner-message.ts';
+import type { AcceptRequest, ReplicaAnswer } from '../register/replica-message.ts';
 import { MAX_CHANGES, PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import { isSendable } from '../../keyspace/state/row-delta.ts';
-import { type Answered, REFUSED } from './owner-asks.ts';
+import { type Answered, REFUSED } from './replica-asks.ts';
 import type { ElementsSent, ReadDone, ReadOutcome, RowTask } from './row-tasks.ts';
 
 /**
@@ -91,7 +91,7 @@ export class RowCatchUp {
     }
     this.waiting.set(row, []);
     let isOver = false;
-    const over = (answer: OwnerAnswer<Uint8Array>): void => {
+    const over = (answer: ReplicaAnswer<Uint8Array>): void => {
       if (isOver) return;
       isOver = true;
       longest.cancel();

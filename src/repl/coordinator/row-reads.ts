@@ -9,10 +9,10 @@ import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Env } from '../../env/env.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { AcceptRequest, OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
+import type { AcceptRequest, ReplicaAnswer, ReplicaRequest } from '../register/replica-message.ts';
 import { ReadCore, type ReadEffect } from '../register/read-core.ts';
-import type { OwnerAsks } from './owner-asks.ts';
-import { OwnerRanking } from './owner-ranking.ts';
+import type { ReplicaAsks } from './replica-asks.ts';
+import { ReplicaRanking } from './replica-ranking.ts';
 import { type Asked, type Read, ReadGroups, type ReadGroupsOptions } from './read-groups.ts';
 import { type ElementsSent, type ReadDone, readOutcome, type RowTask, NoOpWrite } from './row-tasks.ts';
 
@@ -24,9 +24,9 @@ type Reader = Pick<Read, 'elements' | 'done'>;
  */
 export type LookElsewhere = (row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone) => boolean;
 
-export interface RowReadsOptions extends Pick<ReadGroupsOptions, 'view' | 'bus' | 'owner'> {
+export interface RowReadsOptions extends Pick<ReadGroupsOptions, 'view' | 'bus' | 'replica'> {
   readonly env: Pick<Env, 'clock' | 'random'>;
-  readonly asks: Pick<OwnerAsks, 'ask' | 'answerOf'>;
+  readonly asks: Pick<ReplicaAsks, 'ask' | 'answerOf'>;
   /** Counters for INFO. */
   readonly counts: { reads: number; repairs: number; settles: number; noQuorum: number; overloaded: number };
   nowMs(): number;
@@ -44,7 +44,7 @@ export class RowReads {
    * requests.
    */
   lookElsewhere: LookElsewhere | undefined = undefined;
-  readonly ranking: OwnerRanking;
+  readonly ranking: ReplicaRanking;
   private readonly options: RowReadsOptions;
   private readonly groups: ReadGroups;
   private readonly core: ReadCore<Uint8Array>;
@@ -53,13 +53,13 @@ export class RowReads {
   private readonly freeReaders: number[] = [];
 
   constructor(options: RowReadsOptions) {
-    const { env, view, bus, owner } = options;
+    const { env, view, bus, replica } = options;
     this.options = options;
-    this.ranking = new OwnerRanking({ view, clock: env.clock, random: env.random });
+    this.ranking = new ReplicaRanking({ view, clock: env.clock, random: env.random });
     this.groups = new ReadGroups({
       view,
       bus,
-      owner,
+      replica,
       ranking: this.ranking,
       nowMs: () => options.nowMs(),
       waits: () => options.waits(),
@@ -67,7 +67,7 @@ export class RowReads {
     });
     this.core = new ReadCore<Uint8Array>({
       deps: {
-        owners: (slot) => view.owners(slot),
+        replicas: (slot) => view.replicas(slot),
         rank: (members) => this.ranking.rank(members),
         hedgeAfterMs: (members) => this.ranking.hedgeAfterMs(members),
       },
@@ -115,7 +115,7 @@ export class RowReads {
       const effect = effects[i] as ReadEffect<Uint8Array>;
       switch (effect.kind) {
         case 'ask':
-          if (effect.to === asked?.owner && effect.request.digest) this.listen(effect.attempt, asked);
+          if (effect.to === asked?.replica && effect.request.digest) this.listen(effect.attempt, asked);
           else this.ask(effect.attempt, effect.to, effect.request, nowMs);
           break;
         case 'done': {
@@ -144,7 +144,7 @@ export class RowReads {
     this.options.waits();
   }
 
-  private ask(attempt: number, to: MemberId, request: OwnerRequest<Uint8Array>, sentMs: number): void {
+  private ask(attempt: number, to: MemberId, request: ReplicaRequest<Uint8Array>, sentMs: number): void {
     this.options.asks.ask(to, request, priority.CLIENT, (answer) => {
       const nowMs = this.options.nowMs();
       if (answer.kind === 'held') this.ranking.took(to, nowMs - sentMs);
@@ -154,11 +154,13 @@ export class RowReads {
 
   private listen(attempt: number, asked: Asked): void {
     const { options } = this;
-    const { owner } = asked;
-    asked.whenEnded((outcome) => this.tellCore(attempt, owner, options.asks.answerOf(owner, outcome), options.nowMs()));
+    const { replica } = asked;
+    asked.whenEnded((outcome) =>
+      this.tellCore(attempt, replica, options.asks.answerOf(replica, outcome), options.nowMs()),
+    );
   }
 
-  private tellCore(attempt: number, from: MemberId, answer: OwnerAnswer<Uint8Array>, nowMs: number): void {
+  private tellCore(attempt: number, from: MemberId, answer: ReplicaAnswer<Uint8Array>, nowMs: number): void {
     this.carryOut(this.core.step({ kind: 'answer', attempt, from, answer }, nowMs), nowMs);
   }
 

@@ -3,7 +3,7 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
-import type { Receipted } from '../lineage/link-recorder.ts';
+import type { Receipted } from '../lineage/edge-recorder.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import { lacksCells } from '../../keyspace/state/row-upload.ts';

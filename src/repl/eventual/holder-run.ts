@@ -14,7 +14,7 @@ import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { RETRY_MS, type Run, WRITE_PHASE_MS } from '../coordinator/timed-run.ts';
 
 export interface HolderRunDeps {
-  readonly view: Pick<CoordinatorView, 'owners'>;
+  readonly view: Pick<CoordinatorView, 'replicas'>;
   readonly coordinator: Pick<Coordinator, 'deliver'>;
   nowMs(): number;
   begin(run: Run): void;
@@ -61,7 +61,7 @@ export class HolderRun implements Run {
 
   private ask(): void {
     const { deps, row } = this;
-    const tally = tallyOf(deps.view.owners(slotOfRow(row)));
+    const tally = tallyOf(deps.view.replicas(slotOfRow(row)));
     this.dueMs = Math.min(this.deadlineMs, deps.nowMs() + WRITE_PHASE_MS);
     this.open = 0;
     for (const to of tally.members) if ((this.mask & tally.bitOf(to)) === 0) this.open++;

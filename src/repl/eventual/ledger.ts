@@ -1,6 +1,6 @@
 /**
  * The ledger of discarded writes, which KV.LEDGER shows. It lists eventual writes that lost to a newer version,
- * writes that lost to an eventual write after a partition (lost-writes.ts), and writes of linked keys that lost to a
+ * writes that lost to an eventual write after a partition (conflicts.ts), and writes of linked keys that lost to a
  * concurrent one in another centre. Only the latest entries are kept, in memory.
  */
 

@@ -30,7 +30,7 @@ import type { Version } from '../../keyspace/versions/version.ts';
 const MAX_NOTICE_BYTES = 256 * 1024;
 
 export interface ChangeFeedDeps {
-  readonly timers: Pick<Timers, 'atTurnEnd'>;
+  readonly timers: Pick<Timers, 'atTickEnd'>;
   /** Reads the monotonic clock. */
   nowMs(): number;
   /** Returns an id for a new subscription. No id is ever returned twice. */
@@ -98,7 +98,7 @@ export class ChangeFeed implements RowListener {
     }
     if (this.isPlanned) return;
     this.isPlanned = true;
-    this.deps.timers.atTurnEnd(() => this.tell());
+    this.deps.timers.atTickEnd(() => this.tell());
   }
 
   private tell(): void {

@@ -23,13 +23,13 @@ import { type Bytes, latin1 } from '../../util/bytes.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
 import { type Head, isRowType, rowType, type RowType, shownType } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { isRowName, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import type { RunReceipt } from '../lineage/link-recorder.ts';
+import type { RunReceipt } from '../lineage/edge-recorder.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import { decodeRowState } from '../../keyspace/state/row-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
@@ -81,7 +81,7 @@ const INCOMPLETE = Uint8Array.of(0);
 
 export interface RowInterestDeps {
   readonly self: MemberId;
-  owners(slot: number): Owners;
+  replicas(slot: number): Replicas;
   nameOf(id: MemberId): string;
   /** Reads the monotonic clock. */
   nowMs(): number;
@@ -118,25 +118,25 @@ export class RowInterest implements RowListener {
   want(rows: Iterable<RowName>, durationMs: number): Map<MemberId, number> {
     const { deps } = this;
     const counts = new Map<MemberId, number>();
-    const byOwner = new Map<MemberId, ByteWriter>();
-    const send = (owner: MemberId, notice: ByteWriter): void =>
-      deps.tell(deps.nameOf(owner), busMethod.WANT_ROWS, notice.finish());
+    const byReplica = new Map<MemberId, ByteWriter>();
+    const send = (replica: MemberId, notice: ByteWriter): void =>
+      deps.tell(deps.nameOf(replica), busMethod.WANT_ROWS, notice.finish());
     for (const row of rows) {
-      for (const owner of distinctOwners(deps.owners(slotOfRow(row)))) {
-        counts.set(owner, (counts.get(owner) ?? 0) + 1);
-        if (owner === deps.self) {
+      for (const replica of distinctReplicas(deps.replicas(slotOfRow(row)))) {
+        counts.set(replica, (counts.get(replica) ?? 0) + 1);
+        if (replica === deps.self) {
           this.note(undefined, row, durationMs);
           continue;
         }
-        let notice = byOwner.get(owner);
-        if (notice === undefined) byOwner.set(owner, (notice = new ByteWriter().u32(durationMs)));
+        let notice = byReplica.get(replica);
+        if (notice === undefined) byReplica.set(replica, (notice = new ByteWriter().u32(durationMs)));
         notice.name(row);
         if (notice.length < NOTICE_BYTES) continue;
-        send(owner, notice);
-        byOwner.delete(owner);
+        send(replica, notice);
+        byReplica.delete(replica);
       }
     }
-    for (const [owner, notice] of byOwner) send(owner, notice);
+    for (const [replica, notice] of byReplica) send(replica, notice);
     return counts;
   }
 

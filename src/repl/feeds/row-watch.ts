@@ -49,7 +49,7 @@ const COVERED_POLL_MS = 60_000;
 
 export interface RowWatchDeps {
   readonly timers: Pick<Timers, 'every'>;
-  readonly view: Pick<ClusterView, 'owners' | 'isHealthy'>;
+  readonly view: Pick<ClusterView, 'replicas' | 'isHealthy'>;
   /** Reads the monotonic clock. */
   nowMs(): number;
   /** Subscribes to the rows at their replicas. Returns, for each replica, the number of rows subscribed to there. */
@@ -222,7 +222,7 @@ export class RowWatch {
 
   private pollRowsOf({ id }: Replica): void {
     for (const row of this.rows.keys()) {
-      if (tallyOf(this.deps.view.owners(slotOfRow(row))).bitOf(id) !== 0) this.deps.poll(row);
+      if (tallyOf(this.deps.view.replicas(slotOfRow(row))).bitOf(id) !== 0) this.deps.poll(row);
     }
   }
 
@@ -233,7 +233,7 @@ export class RowWatch {
 
   private isCovered(row: RowName): boolean {
     const { view } = this.deps;
-    const tally = tallyOf(view.owners(slotOfRow(row)));
+    const tally = tallyOf(view.replicas(slotOfRow(row)));
     let confirmed = 0;
     for (const member of tally.members) {
       if (this.replicas.get(member)?.state === 'confirmed') confirmed |= tally.bitOf(member);

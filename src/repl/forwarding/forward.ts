@@ -120,8 +120,8 @@ export interface ForwardTask {
   failed(reason: ForwardFailure): void;
 }
 
-/** What the forwarder needs from this node's replica. `Owner` implements it. */
-export interface ForwarderOwner {
+/** What the forwarder needs from this node's replica. `Replica` implements it. */
+export interface ForwarderReplica {
   acceptedAt(row: RowName, version: Version): number | undefined;
   whenDurable(sequence: number, run: () => void): void;
 }
@@ -189,7 +189,7 @@ export class Forwarder implements Asker<Underway> {
   private readonly env: Pick<Env, 'clock' | 'timers'>;
   private readonly view: CoordinatorView;
   private readonly bus: CoordinatorBus;
-  private readonly owner: ForwarderOwner;
+  private readonly replica: ForwarderReplica;
   private readonly mayCoordinate: (slot: number) => boolean;
   /** What the forwarder knows about leases. It is set after construction, when the node wires its parts together. */
   leases: (Pick<RowLeases, 'leaseholderOf' | 'declined'> & LeasedTransactions) | undefined = undefined;
@@ -209,7 +209,7 @@ export class Forwarder implements Asker<Underway> {
     env: Pick<Env, 'clock' | 'timers'>;
     view: CoordinatorView;
     bus: CoordinatorBus;
-    owner: ForwarderOwner;
+    replica: ForwarderReplica;
     mayCoordinate(slot: number): boolean;
     outcomes?: Outcomes;
   }) {
@@ -217,7 +217,7 @@ export class Forwarder implements Asker<Underway> {
     this.env = options.env;
     this.view = options.view;
     this.bus = options.bus;
-    this.owner = options.owner;
+    this.replica = options.replica;
     this.mayCoordinate = (slot) => options.mayCoordinate(slot);
   }
 
@@ -233,11 +233,11 @@ export class Forwarder implements Asker<Underway> {
     const { view } = this;
     const writer = this.leases?.leaseholderOf(slot);
     if (writer !== undefined && declined?.includes(writer) !== true) return writer;
-    const { current } = view.owners(slot);
+    const { current } = view.replicas(slot);
     for (let i = 0; i < current.length; i++) {
-      const owner = current[i] as MemberId;
-      if (declined?.includes(owner) === true) continue;
-      if (owner === view.self ? this.mayCoordinate(slot) : view.isHealthy(owner)) return owner;
+      const replica = current[i] as MemberId;
+      if (declined?.includes(replica) === true) continue;
+      if (replica === view.self ? this.mayCoordinate(slot) : view.isHealthy(replica)) return replica;
     }
     return view.self;
   }
@@ -250,7 +250,7 @@ export class Forwarder implements Asker<Underway> {
   learnerFor(slot: number): MemberId {
     const { view } = this;
     if (this.noLearnerUntilMs !== 0 && this.nowMs() >= this.noLearnerUntilMs) this.noLearnerUntilMs = 0;
-    return this.noLearnerUntilMs === 0 && view.owners(slot).current.includes(view.self) ? view.self : 0;
+    return this.noLearnerUntilMs === 0 && view.replicas(slot).current.includes(view.self) ? view.self : 0;
   }
 
   /** Sends a request to `target`, which is another node. The deadline is on the monotonic clock. */
@@ -357,13 +357,13 @@ export class Forwarder implements Asker<Underway> {
     }
     this.counts.forwardsForetold++;
     const { row, version, start } = notice;
-    const sequence = this.owner.acceptedAt(row, version);
+    const sequence = this.replica.acceptedAt(row, version);
     const isHere = sequence !== undefined;
     const reply = pooledCopy(payload);
     change.learned = { row, version, start, reply, sinceMs: this.nowMs(), isHere, isAsked: false };
     if (sequence === undefined) this.askIfChosen(change, change.learned);
     else {
-      this.owner.whenDurable(sequence, () => {
+      this.replica.whenDurable(sequence, () => {
         if (!change.isOver) this.handAnswer(change, reply, start);
       });
     }

@@ -2,29 +2,29 @@
  * Finds out whether a write took effect, after its coordinator has died or reported an uncertain outcome
  * (docs/design/forwarding.md).
  *
- * The search uses the recent history of each register, its lineage. Each proposed write is recorded as a *link* from
+ * The search uses the recent history of each register, its lineage. Each proposed write is recorded as an *edge* from
  * its modification version to that of the state it replaces. The write's id and expiry are HLC timestamps.
  *
  * ```
  * fence   make no-op writes of each register that may hold the write, until a version above its expiry is chosen
- * ask     collect the links of these registers from all reachable members (lineage/link-log.ts)
- * walk    follow the links from the chosen state back to the write's id (lineage/link.ts)
+ * ask     collect the edges of these registers from all reachable members (lineage/edge-log.ts)
+ * walk    follow the edges from the chosen state back to the write's id (lineage/edge.ts)
  *           the write is on the path         applied
  *           it is not                        not applied: it may be made again
- *           a link is missing                unknown
+ *           an edge is missing                unknown
  * ```
  *
  * The search is safe for the following reasons. The write is proposed only under a modification version in (id, expiry]
  * (tracked-request.ts), and a proposal's ballot is never above its modification version. So after the fence, a proposal
  * that includes the write is either in the history of the chosen state or can never be chosen. Modification versions
- * rise along that history (link-recorder.ts), so the walk meets every write whose version is above the id.
+ * rise along that history (edge-recorder.ts), so the walk meets every write whose version is above the id.
  *
- * Searches that run at the same time share their no-op writes, and one query for links.
+ * Searches that run at the same time share their no-op writes, and one query for edges.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
-import { Lineage, type Link, type Receipt } from '../lineage/link.ts';
-import type { LinkQuery } from '../lineage/link-log.ts';
+import { Lineage, type Edge, type Receipt } from '../lineage/edge.ts';
+import type { EdgeQuery } from '../lineage/edge-log.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
@@ -76,10 +76,10 @@ export interface OutcomeFinderDeps {
   /** Makes a no-op write of the register. Resolves to undefined if that fails. */
   look(row: RowName, deadlineMs: number): Promise<Fence | undefined>;
   /**
-   * Collects the recent history of some registers (their links) from this node and all reachable members. `isComplete`
+   * Collects the recent history of some registers (their edges) from this node and all reachable members. `isComplete`
    * is true if all of them have answered.
    */
-  ask(query: LinkQuery): Promise<{ readonly links: readonly Link[]; readonly isComplete: boolean }>;
+  ask(query: EdgeQuery): Promise<{ readonly edges: readonly Edge[]; readonly isComplete: boolean }>;
 }
 
 interface Known {
@@ -163,8 +163,8 @@ export class OutcomeFinder {
       for (const row of doubt.registers) lineages.set(row, new Lineage());
     }
     const ageMs = deps.nowMs() - beganMs + CLOCK_MARGIN_MS;
-    const { links, isComplete } = await deps.ask({ ageMs, origin: deps.self(), since, rows: new Set(lineages.keys()) });
-    for (const link of links) lineages.get(link.row)?.add(link);
+    const { edges, isComplete } = await deps.ask({ ageMs, origin: deps.self(), since, rows: new Set(lineages.keys()) });
+    for (const edge of edges) lineages.get(edge.row)?.add(edge);
     return { lineages, isComplete };
   }
 

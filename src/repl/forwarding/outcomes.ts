@@ -9,11 +9,11 @@
  * lock, which names that record, to the origin. The origin agrees only if it is still waiting for the transaction. If
  * the answer is then lost, the origin reads the record.
  *
- * The bus method is OUTCOME, and numbers are big-endian. A one-way message carries links, the records of which a
- * lineage consists (link-log.ts). A request is one of:
+ * The bus method is OUTCOME, and numbers are big-endian. A one-way message carries edges, the records of which a
+ * lineage consists (edge-log.ts). A request is one of:
  *
  * ```
- * query      u8 1 | as in link-log.ts                        answer: links
+ * query      u8 1 | as in edge-log.ts                        answer: edges
  * announce   u8 2 | u64 id | 24 bytes lock | the answer      answer: u8 1 go ahead, 0 do not commit
  * ```
  */
@@ -25,14 +25,14 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { type Env, monotonicMs, sleep } from '../../env/env.ts';
-import { WideSpans } from '../owner/span.ts';
+import { WideSpans } from '../replica/span.ts';
 import { type Hlc, MAX_AHEAD_MS, msOfStamp, STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import { journalRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { equalVersions } from '../../keyspace/versions/version.ts';
 import { LOCK_BYTES, readLock, type RowLock, writeLock } from '../../keyspace/state/row-lock.ts';
-import { type Link, MAX_RECEIPT_BYTES } from '../lineage/link.ts';
-import { decodeLinks, type LinkQuery, readQuery, writeQuery } from '../lineage/link-log.ts';
-import { LinkRecorder } from '../lineage/link-recorder.ts';
+import { type Edge, MAX_RECEIPT_BYTES } from '../lineage/edge.ts';
+import { decodeEdges, type EdgeQuery, readQuery, writeQuery } from '../lineage/edge-log.ts';
+import { EdgeRecorder } from '../lineage/edge-recorder.ts';
 import { listOfRuns, type OwnRun } from './own-runs.ts';
 import { type Fence, type Outcome, OutcomeFinder } from './outcome-finder.ts';
 import { NO_ANCHOR, type TrackedRequest } from './tracked-request.ts';
@@ -98,7 +98,7 @@ export interface OutcomesDeps {
 }
 
 export class Outcomes {
-  readonly links: LinkRecorder;
+  readonly edges: EdgeRecorder;
   /** Set by `ClusterTransactions`, which is in a higher layer. */
   registers: OutcomeRegisters | undefined = undefined;
   private readonly deps: OutcomesDeps;
@@ -122,10 +122,10 @@ export class Outcomes {
     this.deps = deps;
     this.spans = new WideSpans(view);
     const nowMs = (): number => this.nowMs();
-    const send = (to: MemberId, links: Uint8Array): void => {
-      if (this.isAble(to)) deps.tell(to, links);
+    const send = (to: MemberId, edges: Uint8Array): void => {
+      if (this.isAble(to)) deps.tell(to, edges);
     };
-    this.links = new LinkRecorder({ view, hlc, nowMs, send });
+    this.edges = new EdgeRecorder({ view, hlc, nowMs, send });
     this.finder = new OutcomeFinder({
       self: () => view.self,
       nowMs,
@@ -237,17 +237,17 @@ export class Outcomes {
     return outcome;
   }
 
-  private async askAll(query: LinkQuery): Promise<{ readonly links: readonly Link[]; readonly isComplete: boolean }> {
+  private async askAll(query: EdgeQuery): Promise<{ readonly edges: readonly Edge[]; readonly isComplete: boolean }> {
     const { view, ask } = this.deps;
     const payload = writeQuery(new ByteWriter().u8(requestKind.QUERY), query).finish();
     const others = (view.topology?.members ?? []).filter(({ id }) => id !== view.self && view.isHealthy(id));
     const answers = await Promise.all(others.map(({ id }) => ask(id, payload, QUERY_TIMEOUT_MS)));
     try {
-      const links = [this.linksFor(query), ...answers].flatMap((answer) => decodeLinks(answer ?? EMPTY));
-      return { links, isComplete: !answers.includes(undefined) };
+      const edges = [this.edgesFor(query), ...answers].flatMap((answer) => decodeEdges(answer ?? EMPTY));
+      return { edges, isComplete: !answers.includes(undefined) };
     } catch (thrown) {
       if (!(thrown instanceof DamagedError)) throw thrown;
-      return { links: [], isComplete: false };
+      return { edges: [], isComplete: false };
     }
   }
 
@@ -279,7 +279,7 @@ export class Outcomes {
   answer(payload: Uint8Array): Uint8Array {
     const reader = new ByteReader(payload);
     const kind = reader.u8();
-    if (kind === requestKind.QUERY) return this.linksFor(readQuery(reader));
+    if (kind === requestKind.QUERY) return this.edgesFor(readQuery(reader));
     if (kind !== requestKind.ANNOUNCE) throw new DamagedError('OUTCOME request from peer has an unknown type');
     const tracking = this.awaited.get(reader.u64());
     if (tracking === undefined) return Uint8Array.of(0);
@@ -288,16 +288,16 @@ export class Outcomes {
     return Uint8Array.of(1);
   }
 
-  /** Stores records of recent writes (links, see lineage/link.ts) that another node has sent. */
-  hear(links: Uint8Array): void {
-    this.links.log.append(links, this.nowMs());
+  /** Stores records of recent writes (edges, see lineage/edge.ts) that another node has sent. */
+  hear(edges: Uint8Array): void {
+    this.edges.log.append(edges, this.nowMs());
   }
 
   // --- parts -------------------------------------------------------------------------------------------------------
 
-  private linksFor(query: LinkQuery): Uint8Array {
-    this.links.flush();
-    return this.links.log.answer(query, this.nowMs());
+  private edgesFor(query: EdgeQuery): Uint8Array {
+    this.edges.flush();
+    return this.edges.log.answer(query, this.nowMs());
   }
 
   private isAble(member: MemberId): boolean {

@@ -10,7 +10,7 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 
-/** One execution of a write's handler that has changed the key. `earlier` links to the previous such execution. */
+/** One execution of a write's handler that has changed the key. `earlier` edges to the previous such execution. */
 export interface OwnRun<T> {
   readonly register: RowName;
   /** If `register` is the journal of a lease, this is one of the keys that the run has changed under that lease. */

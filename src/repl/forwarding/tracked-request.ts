@@ -33,7 +33,7 @@ export interface TrackedRequest {
   readonly origin: MemberId;
   readonly id: number;
   readonly expiry: number;
-  /** For a transaction, the slot that holds the journal of the wide lease that may run it (owner/span.ts). */
+  /** For a transaction, the slot that holds the journal of the wide lease that may run it (replica/span.ts). */
   readonly anchor: number;
 }
 

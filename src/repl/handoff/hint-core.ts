@@ -24,7 +24,7 @@ import { assert } from '../../util/assert.ts';
 import { DueHeap } from '../../cluster/due-heap.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { OwnerAnswer } from '../register/owner-message.ts';
+import type { ReplicaAnswer } from '../register/replica-message.ts';
 import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
 
 /**
@@ -88,7 +88,7 @@ export type HintEvent =
       readonly target: MemberId;
       readonly row: RowName;
       readonly version: Version;
-      readonly answer: OwnerAnswer<unknown>;
+      readonly answer: ReplicaAnswer<unknown>;
     }
   /** Anti-entropy has compared `target` with other replicas, which makes up for any hints that could not be stored. */
   | { readonly kind: 'repaired'; readonly target: MemberId }
@@ -328,7 +328,7 @@ export class HintCore {
     }
   }
 
-  private answered(id: MemberId, row: RowName, version: Version, answer: OwnerAnswer<unknown>, nowMs: number): void {
+  private answered(id: MemberId, row: RowName, version: Version, answer: ReplicaAnswer<unknown>, nowMs: number): void {
     const target = this.targetOf(id);
     const hint = target.hints.get(row);
     if (hint?.state !== 'sent') return;

@@ -22,16 +22,16 @@
 import { latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { distinctOwners } from '../../cluster/owners.ts';
+import { distinctReplicas } from '../../cluster/replicas.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Batch, type Store } from '../../engine/store.ts';
-import { monotonicMs, turnEnd, type Env, type Timer } from '../../env/env.ts';
+import { monotonicMs, tickEnd, type Env, type Timer } from '../../env/env.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { HintCore, type HintEffect, type HintEvent, type HintLimits } from './hint-core.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
-import type { AcceptRequest, OwnerAnswer } from '../register/owner-message.ts';
-import type { SlotRange } from '../owner/slot-list.ts';
+import type { AcceptRequest, ReplicaAnswer } from '../register/replica-message.ts';
+import type { SlotRange } from '../replica/slot-list.ts';
 import { localKey } from '../../keyspace/rows/row-key.ts';
 import {
   compareVersions,
@@ -59,12 +59,12 @@ export interface HintsOptions {
   readonly store: Store;
   /** If given, hints are written through this function instead of `store.write`. */
   readonly write?: (batch: Batch) => void;
-  readonly view: Pick<ClusterView, 'topology' | 'owners' | 'isHealthy' | 'onTopology'>;
+  readonly view: Pick<ClusterView, 'topology' | 'replicas' | 'isHealthy' | 'onTopology'>;
   /**
    * Sends a hint to a replica, at a lower priority than client traffic. Calls `answered` once, with `unable` on a
    * timeout.
    */
-  send(to: MemberId, request: AcceptRequest<Uint8Array>, answered: (answer: OwnerAnswer<Uint8Array>) => void): void;
+  send(to: MemberId, request: AcceptRequest<Uint8Array>, answered: (answer: ReplicaAnswer<Uint8Array>) => void): void;
   /** Makes a no-op write of the row. */
   settle(row: RowName): void;
   /**
@@ -130,7 +130,7 @@ export class Hints {
         if (step === lookup.ABSENT) break;
         if (step === lookup.MISS) await cursor.load();
         else this.take(cursor.key, cursor.value);
-        if (count % LOADED_PER_TICK === 0) await turnEnd(this.env.timers);
+        if (count % LOADED_PER_TICK === 0) await tickEnd(this.env.timers);
       }
     } finally {
       cursor.close();
@@ -207,7 +207,7 @@ export class Hints {
   undelivered(): number {
     const rows = new Set<RowName>();
     this.core.some((row) => {
-      const replicas = this.ownersOf(row);
+      const replicas = this.replicasOf(row);
       const lacking = replicas.filter((id) => this.core.looseVersion(id, row) !== undefined);
       const isDisplaced = (id: MemberId): boolean =>
         !replicas.includes(id) && this.core.looseVersion(id, row) !== undefined;
@@ -307,11 +307,11 @@ export class Hints {
   }
 
   private deliver(target: MemberId, row: RowName, version: Version): void {
-    if (!this.isOwner(target, row)) {
+    if (!this.isReplica(target, row)) {
       this.redirect(target, row, version);
       return;
     }
-    const answered = (answer: OwnerAnswer<Uint8Array>): void =>
+    const answered = (answer: ReplicaAnswer<Uint8Array>): void =>
       void this.step({ kind: 'answer', target, row, version, answer });
     this.read(target, row, (stored) => {
       if (stored === undefined || stored === 'refused') {
@@ -345,15 +345,15 @@ export class Hints {
    */
   private redirect(target: MemberId, row: RowName, version: Version): void {
     this.read(target, row, (stored) => {
-      let answer: OwnerAnswer<Uint8Array> = ACCEPTED;
+      let answer: ReplicaAnswer<Uint8Array> = ACCEPTED;
       if (stored === 'refused') answer = REFUSED;
       else if (stored?.loose === true) {
-        const owners = this.ownersOf(row).filter((owner) => owner !== target);
+        const replicas = this.replicasOf(row).filter((replica) => replica !== target);
         this.counts.redirected++;
-        for (const owner of owners) {
-          if (!this.keep(owner, row, stored.version, stored.state, true)) answer = REFUSED;
+        for (const replica of replicas) {
+          if (!this.keep(replica, row, stored.version, stored.state, true)) answer = REFUSED;
         }
-        if (owners.length === 0) answer = REFUSED;
+        if (replicas.length === 0) answer = REFUSED;
       }
       this.later(() => this.step({ kind: 'answer', target, row, version, answer }));
     });
@@ -395,15 +395,15 @@ export class Hints {
    * carried out.
    */
   private later(run: () => void): void {
-    this.env.timers.atTurnEnd(run);
+    this.env.timers.atTickEnd(run);
   }
 
-  private ownersOf(row: RowName): MemberId[] {
-    return this.view.topology === undefined ? [] : distinctOwners(this.view.owners(slotOfRow(row)));
+  private replicasOf(row: RowName): MemberId[] {
+    return this.view.topology === undefined ? [] : distinctReplicas(this.view.replicas(slotOfRow(row)));
   }
 
-  private isOwner(target: MemberId, row: RowName): boolean {
-    return this.ownersOf(row).includes(target);
+  private isReplica(target: MemberId, row: RowName): boolean {
+    return this.replicasOf(row).includes(target);
   }
 
   // --- targets -----------------------------------------------------------------------------------------------------
@@ -453,7 +453,7 @@ export class Hints {
         this.step({ kind: 'gone', target });
         continue;
       }
-      this.step({ kind: 'displaced', target, owns: (row) => isMember && this.isOwner(target, row) });
+      this.step({ kind: 'displaced', target, owns: (row) => isMember && this.isReplica(target, row) });
       if (isMember && this.core.onTheWay(target) === 0) this.displaced.delete(target);
     }
   }

@@ -40,7 +40,7 @@ export interface LateHintsOptions {
   readonly weakWrites: Pick<WeakWrites, 'announce' | 'passed'>;
   readonly ledger: Ledger;
   readonly ask: AskMember;
-  readonly view: Pick<ClusterView, 'topology' | 'self' | 'owners' | 'isHealthy'>;
+  readonly view: Pick<ClusterView, 'topology' | 'self' | 'replicas' | 'isHealthy'>;
   /** Returns the slot's purge watermark at this node: the timestamp at or below which tombstones count as absent. */
   floorOf(slot: number): number;
 }
@@ -87,7 +87,7 @@ export class LateHints {
     weakWrites.announce();
     const { passed } = weakWrites;
     if (passed === undefined) return undefined;
-    const replica = view.owners(slot).current.find((id) => id !== view.self && view.isHealthy(id)) ?? view.self;
+    const replica = view.replicas(slot).current.find((id) => id !== view.self && view.isHealthy(id)) ?? view.self;
     const told = await new Promise<number | undefined>((resolve) => this.askFloor(replica, slot, resolve));
     if (told === undefined) return undefined;
     const floor = Math.max(told, floorOf(slot));

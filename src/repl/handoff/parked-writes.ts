@@ -21,10 +21,10 @@ import { assert } from '../../util/assert.ts';
 import { copyOf } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { Timers } from '../../env/env.ts';
-import type { Answered, Owner } from '../owner/owner.ts';
+import type { Answered, Replica } from '../replica/replica.ts';
 import type { BallotClock } from '../register/acceptor.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
-import type { AcceptRequest, OwnerRequest, ReadRequest } from '../register/owner-message.ts';
+import type { AcceptRequest, ReplicaRequest, ReadRequest } from '../register/replica-message.ts';
 import { hasHealthyMajority } from '../register/quorum.ts';
 import { compareVersions } from '../../keyspace/versions/version.ts';
 import type { Hints } from './hints.ts';
@@ -41,9 +41,9 @@ const REFUSED = { kind: 'unable', reason: 'refused' } as const;
 
 export interface ParkedWritesOptions {
   readonly timers: Pick<Timers, 'after'>;
-  readonly view: Pick<ClusterView, 'self' | 'owners' | 'isHealthy'>;
+  readonly view: Pick<ClusterView, 'self' | 'replicas' | 'isHealthy'>;
   readonly clock: BallotClock;
-  readonly owner: Owner;
+  readonly replica: Replica;
   readonly hints: Pick<Hints, 'looseVersion' | 'read'>;
   readonly keepHint: KeepHint;
 }
@@ -60,22 +60,22 @@ export class ParkedWrites {
    * that this replica stores as a hint to itself while the slot is leased or recovering. Other requests are answered in
    * the ordinary way.
    */
-  concerns(request: OwnerRequest<Uint8Array>): boolean {
+  concerns(request: ReplicaRequest<Uint8Array>): boolean {
     if (request.isEventual !== true) return false;
-    const { owner, hints, view } = this.options;
+    const { replica, hints, view } = this.options;
     const slot = slotOfRow(request.row);
-    if (!owner.journals.isFree(slot) || !owner.owns(slot)) return true;
+    if (!replica.journals.isFree(slot) || !replica.owns(slot)) return true;
     return request.kind === 'read' && hints.looseVersion(view.self, request.row) !== undefined;
   }
 
   /**
    * Handles a request below quorum, and calls `answer` once. The request's bytes need to be valid only during the call.
    */
-  ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: Answered): void {
+  ask(request: ReplicaRequest<Uint8Array>, epoch: number, answer: Answered): void {
     assert(request.isEventual === true, 'only a request below quorum may see or cause a parked write');
     if (request.kind === 'accept') this.write(request, epoch, answer);
     else if (request.kind === 'read') this.read(request, epoch, answer);
-    else this.options.owner.ask(request, epoch, answer);
+    else this.options.replica.ask(request, epoch, answer);
   }
 
   private write(request: AcceptRequest<Uint8Array>, epoch: number, answer: Answered): void {
@@ -88,24 +88,24 @@ export class ParkedWrites {
   }
 
   private park({ row, ballot, value }: AcceptRequest<Uint8Array>, answer: Answered): void {
-    const { owner, view, clock, keepHint } = this.options;
-    const mayPark = owner.isThere(slotOfRow(row)) && clock.observe(ballot.stamp);
+    const { replica, view, clock, keepHint } = this.options;
+    const mayPark = replica.isThere(slotOfRow(row)) && clock.observe(ballot.stamp);
     if (!mayPark || !keepHint(view.self, row, ballot, value, true)) {
       answer(REFUSED);
       return;
     }
-    owner.whenAllDurable(() => answer(ACCEPTED));
+    replica.whenAllDurable(() => answer(ACCEPTED));
   }
 
   private read(request: ReadRequest, epoch: number, answer: Answered): void {
-    const { owner } = this.options;
+    const { replica } = this.options;
     const found: Answered = (result) => this.showParked(request, result, answer);
-    if (request.isAlone !== true) owner.ask(request, epoch, found);
-    else this.askBriefly(request, epoch, () => owner.ask({ ...request, skipsPending: true }, epoch, found), found);
+    if (request.isAlone !== true) replica.ask(request, epoch, found);
+    else this.askBriefly(request, epoch, () => replica.ask({ ...request, skipsPending: true }, epoch, found), found);
   }
 
   private showParked({ row }: ReadRequest, result: Parameters<Answered>[0], answer: Answered): void {
-    const { hints, owner, view } = this.options;
+    const { hints, replica, view } = this.options;
     const parked = hints.looseVersion(view.self, row);
     if (result.kind !== 'held' || parked === undefined || compareVersions(parked, result.version) <= 0) {
       answer(result);
@@ -113,7 +113,7 @@ export class ParkedWrites {
     }
     hints.read(view.self, row, (hint) => {
       if (hint === undefined || hint === 'refused') answer(result);
-      else owner.whenAllDurable(() => answer({ kind: 'held', version: hint.version, value: hint.state }));
+      else replica.whenAllDurable(() => answer({ kind: 'held', version: hint.version, value: hint.state }));
     });
   }
 
@@ -121,16 +121,21 @@ export class ParkedWrites {
    * Passes the request to this node's replica, and its answer to `answered`. If the request waits too long for a
    * lease's journal to close, calls `instead` and ignores the answer.
    */
-  private askBriefly(request: OwnerRequest<Uint8Array>, epoch: number, instead: () => void, answered: Answered): void {
-    const { owner, timers, view } = this.options;
+  private askBriefly(
+    request: ReplicaRequest<Uint8Array>,
+    epoch: number,
+    instead: () => void,
+    answered: Answered,
+  ): void {
+    const { replica, timers, view } = this.options;
     const slot = slotOfRow(request.row);
     const asked = { isOver: false };
-    owner.ask(request, epoch, (result) => {
+    replica.ask(request, epoch, (result) => {
       if (asked.isOver) return;
       asked.isOver = true;
       answered(result);
     });
-    if (asked.isOver || owner.journals.isFree(slot)) return;
+    if (asked.isOver || replica.journals.isFree(slot)) return;
     timers.after(hasHealthyMajority(view, slot) ? JOURNAL_WAIT_MS : 0, () => {
       if (asked.isOver) return;
       asked.isOver = true;

@@ -19,7 +19,7 @@ import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import { decodePending, encodePending, type PendingSiblings } from '../../keyspace/versions/pending-siblings.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { copyOf, latin1 } from '../../util/bytes.ts';
-import type { SlotRange } from '../owner/slot-list.ts';
+import type { SlotRange } from '../replica/slot-list.ts';
 import { PendingCore, type PendingEffect, type PendingEvent } from './pending-core.ts';
 
 /** Limits on the records of all keys together, and on that of one key, which each write of the key rewrites. */

@@ -13,7 +13,7 @@ import { siblingsOfState, stateOfSiblings } from '../../keyspace/state/sibling-s
 import { decodePending, mergePending, type PendingSiblings } from '../../keyspace/versions/pending-siblings.ts';
 import { compareVersions, maxVersion, type Version } from '../../keyspace/versions/version.ts';
 import { copyOf, latin1 } from '../../util/bytes.ts';
-import type { OwnerRows } from '../owner/owner-rows.ts';
+import type { ReplicaRows } from '../replica/replica-rows.ts';
 import { HINT_PREFIX, looseHintIn } from './hints.ts';
 import { PENDING_PREFIX } from './pending-writes.ts';
 
@@ -25,7 +25,7 @@ interface RowWrites {
 }
 
 export interface MergeTarget {
-  readonly rows: OwnerRows;
+  readonly rows: ReplicaRows;
   /** The time at which the writes count as delivered. */
   readonly nowMs: number;
   /** Returns a version above all that the store has. */
@@ -122,7 +122,7 @@ async function scan(
 }
 
 /** Resolves once `rows.stateRead` is the row's state. */
-async function lookUp(rows: OwnerRows, row: RowName): Promise<void> {
+async function lookUp(rows: ReplicaRows, row: RowName): Promise<void> {
   for (;;) {
     try {
       if (rows.lookUpWhole(row) !== lookup.MISS && rows.readHere()) return;

@@ -13,7 +13,7 @@
 import type { MemberId } from '../../cluster/member.ts';
 import type { NotChosen } from '../coordinator/learner-reply.ts';
 import { learnersOf, type RowTask } from '../coordinator/row-tasks.ts';
-import type { ProposedRun, RunReceipt } from '../lineage/link-recorder.ts';
+import type { ProposedRun, RunReceipt } from '../lineage/edge-recorder.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
@@ -101,7 +101,7 @@ export class JournalRound implements RowTask {
   writes: Writes = NO_WRITES;
   /**
    * The writes that this round made to each row when it last ran. They are recorded in the row's recent history
-   * (lineage/link.ts), in which a node can look up whether a write with an unknown outcome took effect.
+   * (lineage/edge.ts), in which a node can look up whether a write with an unknown outcome took effect.
    */
   rowRuns = new Map<RowName, ProposedRun>();
   /**
@@ -145,7 +145,7 @@ export class JournalRound implements RowTask {
 
   /**
    * Returns a receipt (the request's id and reply) for each forwarded transaction that commits with this round. The
-   * receipts are recorded in the journal's recent history (lineage/link.ts), where a node that got no answer can look
+   * receipts are recorded in the journal's recent history (lineage/edge.ts), where a node that got no answer can look
    * up its transaction's outcome.
    */
   receipts(): readonly RunReceipt[] {

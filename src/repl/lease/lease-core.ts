@@ -19,10 +19,10 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { assert, must, unreachable } from '../../util/assert.ts';
-import { isJournalOf, type Journal, versionOfEntry } from '../owner/journal-state.ts';
+import { isJournalOf, type Journal, versionOfEntry } from '../replica/journal-state.ts';
 import { type Tally, tallyOf } from '../register/quorum.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 
@@ -165,8 +165,8 @@ const DEFAULT_LIMITS: LeaseCoreLimits = { ...LEASE_LIMITS, maxWritesPerTransacti
 
 export interface LeaseCoreOptions {
   readonly self: MemberId;
-  readonly owners: Owners;
-  /** True if the lease covers all slots that have the replicas `owners`; false if it covers a single slot. */
+  readonly replicas: Replicas;
+  /** True if the lease covers all slots that have the replicas `replicas`; false if it covers a single slot. */
   readonly isWide: boolean;
   /** The previous leaseholder of the slot has offered the lease to this node. */
   readonly isTransfer: boolean;
@@ -212,7 +212,7 @@ export class LeaseCore {
   constructor(options: LeaseCoreOptions) {
     this.options = options;
     this.limits = { ...DEFAULT_LIMITS, ...options.limits };
-    this.tally = tallyOf(options.owners);
+    this.tally = tallyOf(options.replicas);
   }
 
   // --- queries -----------------------------------------------------------------------------------------------------

@@ -1,12 +1,12 @@
 /**
  * Counts the transactions on each span, to decide where a lease pays off and which node should hold it. A span is the
- * set of slots that one lease covers (owner/span.ts).
+ * set of slots that one lease covers (replica/span.ts).
  */
 
 import type { MemberId } from '../../cluster/member.ts';
 import { msOfStamp } from '../../keyspace/versions/hlc.ts';
 import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
-import type { Span } from '../owner/span.ts';
+import type { Span } from '../replica/span.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 
 /**

@@ -4,15 +4,15 @@
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import { monotonicMs, type Env } from '../../env/env.ts';
 import { journalRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { RowTask } from '../coordinator/row-tasks.ts';
-import type { HashTrees } from '../owner/hash-trees.ts';
-import type { Owner } from '../owner/owner.ts';
-import type { Span } from '../owner/span.ts';
+import type { HashTrees } from '../replica/hash-trees.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { Span } from '../replica/span.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import { LEASE_LIMITS, ROUND_TRIPS } from './lease-limits.ts';
 import { encodeMessage, type LeaseMessage } from './lease-message.ts';
@@ -21,7 +21,7 @@ export interface LeaseDeps {
   readonly env: Pick<Env, 'clock' | 'timers'>;
   readonly view: ClusterView;
   readonly coordinator: Coordinator;
-  readonly owner: Owner;
+  readonly replica: Replica;
   readonly trees: HashTrees;
   /** Whether the setting `cluster-journals` allows a lease on the slots of `span`. */
   isAllowed(span: Span): boolean;
@@ -64,8 +64,8 @@ export async function writeJournal(
   });
 }
 
-export function otherReplicas({ view }: LeaseDeps, owners: Owners): readonly MemberId[] {
-  return distinctOwners(owners).filter((member) => member !== view.self);
+export function otherReplicas({ view }: LeaseDeps, replicas: Replicas): readonly MemberId[] {
+  return distinctReplicas(replicas).filter((member) => member !== view.self);
 }
 
 /** Resolves with the replica's answer, or with undefined if there is none. */
@@ -76,7 +76,7 @@ export function askReplica(deps: LeaseDeps, to: MemberId, message: LeaseMessage)
   });
 }
 
-export function notifyReplicas(deps: LeaseDeps, owners: Owners, message: LeaseMessage): void {
+export function notifyReplicas(deps: LeaseDeps, replicas: Replicas, message: LeaseMessage): void {
   const payload = encodeMessage(message);
-  for (const member of otherReplicas(deps, owners)) deps.tell(member, payload);
+  for (const member of otherReplicas(deps, replicas)) deps.tell(member, payload);
 }

@@ -2,7 +2,7 @@
  * The time limits of leases, in milliseconds, each with its reason. None of them matters for safety, which rests on
  * ballots (docs/design/lease.md). A wrong value costs speed, or delays the recovery from a failure.
  *
- * How long a request waits for a journal at a replica is decided one layer below, in owner/waiting-line.ts. The
+ * How long a request waits for a journal at a replica is decided one layer below, in replica/waiting-line.ts. The
  * cooldown after a transfer is among the `thresholds` of lease-demand.ts, because simulations change it.
  */
 

@@ -1,7 +1,7 @@
 /**
- * The messages of leases, sent by the bus method JOURNAL: `u8 kind | u16 slot | u64 stamp | u32 actor`. The slot is the
+ * The messages of leases, sent by the bus method LEASE: `u8 kind | u16 slot | u64 stamp | u32 actor`. The slot is the
  * lease's home slot. The stamp and the actor form a version, which is the id of a journal or the version of an entry.
- * The version is zero in messages that need neither. A span is the set of slots that a lease covers (owner/span.ts).
+ * The version is zero in messages that need neither. A span is the set of slots that a lease covers (replica/span.ts).
  *
  * ```
  * 1 SAME       request: send the digest of the span's rows, if the journal with this id is open at your replica.

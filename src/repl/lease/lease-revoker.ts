@@ -5,7 +5,7 @@
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
-import { decodeJournal, encodeJournal, nextRevocationState } from '../owner/journal-state.ts';
+import { decodeJournal, encodeJournal, nextRevocationState } from '../replica/journal-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { JournalChange } from './lease-deps.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
@@ -25,7 +25,7 @@ const MAX_STEPS = 12;
 const STEPS_WITH_SELF = 3;
 
 export interface RevokerDeps {
-  readonly view: Pick<ClusterView, 'owners' | 'self' | 'isHealthy'>;
+  readonly view: Pick<ClusterView, 'replicas' | 'self' | 'isHealthy'>;
   /**
    * The home slots of the journals for which this node's replica currently refuses every PREPARE. The revoker adds a
    * slot to force its next attempt to use a majority of the other replicas.
@@ -111,7 +111,7 @@ export class LeaseRevoker {
    */
   private abstain(home: number): void {
     const { view, abstaining } = this.deps;
-    const others = view.owners(home).current.filter((member) => member !== view.self);
+    const others = view.replicas(home).current.filter((member) => member !== view.self);
     if (others.length >= 2 && others.every((member) => view.isHealthy(member))) abstaining.add(home);
   }
 }

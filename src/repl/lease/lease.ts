@@ -1,13 +1,13 @@
 /** One lease at this node: the shell that carries out the effects of lease-core.ts, and reports their results to it. */
 
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
 import { journalRowOf } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { must } from '../../util/assert.ts';
-import { decodeJournal, encodeJournal, type Journal, MAX_PAST, pastWith } from '../owner/journal-state.ts';
-import type { Span } from '../owner/span.ts';
+import { decodeJournal, encodeJournal, type Journal, MAX_PAST, pastWith } from '../replica/journal-state.ts';
+import type { Span } from '../replica/span.ts';
 import { LeaseCore, type LeaseEffect, type LeaseEvent } from './lease-core.ts';
 import { askReplica, type LeaseDeps, notifyReplicas, otherReplicas, writeJournal } from './lease-deps.ts';
 import { LEASE_LIMITS, ROUND_TRIPS } from './lease-limits.ts';
@@ -17,7 +17,7 @@ import { compareRows } from './same-rows.ts';
 
 /** What one lease needs from `Leases` (leases.ts), which manages all leases of the node. */
 export interface LeaseTable {
-  mayOpen(span: Span, owners: Owners): boolean;
+  mayOpen(span: Span, replicas: Replicas): boolean;
   /** Sends the event `drained` to the lease once this node has no write to the lease's slots in flight. */
   drain(lease: Lease): void;
   opened(lease: Lease): void;
@@ -28,14 +28,14 @@ export interface LeaseTable {
 
 export interface LeaseTerms {
   readonly span: Span;
-  readonly owners: Owners;
+  readonly replicas: Replicas;
   /** The previous leaseholder of the slot has offered the lease to this node. */
   readonly isTransfer: boolean;
 }
 
 export class Lease {
   readonly span: Span;
-  readonly owners: Owners;
+  readonly replicas: Replicas;
   readonly isTransfer: boolean;
   readonly core: LeaseCore;
   /** Queues the writes to the lease's slots, and runs them while the lease is open. */
@@ -53,20 +53,20 @@ export class Lease {
   private timer: Timer | undefined = undefined;
   private timerAtMs = Number.POSITIVE_INFINITY;
 
-  constructor(deps: LeaseDeps, table: LeaseTable, { span, owners, isTransfer }: LeaseTerms) {
-    const { view, owner } = deps;
+  constructor(deps: LeaseDeps, table: LeaseTable, { span, replicas, isTransfer }: LeaseTerms) {
+    const { view, replica } = deps;
     this.deps = deps;
     this.table = table;
     this.span = span;
-    this.owners = owners;
+    this.replicas = replicas;
     this.isTransfer = isTransfer;
     this.core = new LeaseCore({
       self: view.self,
-      owners,
+      replicas,
       isWide: span.isWide,
       isTransfer,
-      mayOpen: () => table.mayOpen(span, owners),
-      isTopologyUnchanged: () => view.owners(span.home) === owners && owner.journals.spans.isInForce(span),
+      mayOpen: () => table.mayOpen(span, replicas),
+      isTopologyUnchanged: () => view.replicas(span.home) === replicas && replica.journals.spans.isInForce(span),
       limits: {
         drainMs: LEASE_LIMITS.drainMs + ROUND_TRIPS.drain * view.remoteRttMs(),
         holdMs: LEASE_LIMITS.holdMs + ROUND_TRIPS.hold * view.remoteRttMs(),
@@ -112,7 +112,7 @@ export class Lease {
         must(this.answerHold, 'a hold has a request to answer')(this.encodeHoldAnswer(effect.isHolding));
         break;
       case 'release-holds':
-        notifyReplicas(deps, this.owners, { kind: kind.RELEASE, slot: span.home, version: ZERO_VERSION });
+        notifyReplicas(deps, this.replicas, { kind: kind.RELEASE, slot: span.home, version: ZERO_VERSION });
         break;
       case 'open-journal':
         void this.openJournal();
@@ -153,7 +153,7 @@ export class Lease {
   private async requestHolds(): Promise<void> {
     const { deps, span } = this;
     const request = { kind: span.isWide ? kind.HOLD : kind.HOLD_SLOT, slot: span.home, version: ZERO_VERSION };
-    const answers = await Promise.all(otherReplicas(deps, this.owners).map((to) => askReplica(deps, to, request)));
+    const answers = await Promise.all(otherReplicas(deps, this.replicas).map((to) => askReplica(deps, to, request)));
     // The journal's ballot must be above all earlier writes, so this node advances its clock to the newest timestamp
     // that each replica reports.
     const areAllHolding = answers.every(
@@ -183,7 +183,7 @@ export class Lease {
   }
 
   private apply(entry: Version): void {
-    const written = this.deps.owner.journals.chosen(this.span.home, entry);
+    const written = this.deps.replica.journals.chosen(this.span.home, entry);
     if (typeof written === 'boolean') {
       this.step({ kind: 'applied', outcome: written ? 'written' : this.isMissingHere(entry) ? 'missing' : 'failed' });
       return;
@@ -194,7 +194,7 @@ export class Lease {
 
   /** Whether this node's replica has yet to accept the entry. */
   private isMissingHere(entry: Version): boolean {
-    const held = this.deps.owner.held(journalRowOf(this.span.home));
+    const held = this.deps.replica.held(journalRowOf(this.span.home));
     return held === undefined || compareVersions(held.version, entry) < 0;
   }
 
@@ -204,7 +204,7 @@ export class Lease {
       const closed = this.core.closedJournal(decodeJournal(state));
       return closed === undefined ? state : encodeJournal(closed, ballot);
     });
-    const journal = decodeJournal(this.deps.owner.held(journalRowOf(home))?.value);
+    const journal = decodeJournal(this.deps.replica.held(journalRowOf(home))?.value);
     this.step({ kind: 'journal-closed', isClosedHere: journal?.isOpen === false });
   }
 
@@ -223,7 +223,7 @@ export class Lease {
 
   private holderDeps(): LeaseholderDeps {
     const { deps, core } = this;
-    const { env, view, owner, coordinator } = deps;
+    const { env, view, replica, coordinator } = deps;
     const { home, has } = this.span;
     return {
       home,
@@ -231,15 +231,15 @@ export class Lease {
       step: (event) => this.step(event),
       notChosen: coordinator.notChosen,
       covers: has,
-      areAllHealthy: () => view.owners(home).current.every((member) => view.isHealthy(member)),
-      held: (row) => owner.held(row),
-      load: (row) => owner.load(row),
-      whole: (row, state) => owner.whole(row, state),
+      areAllHealthy: () => view.replicas(home).current.every((member) => view.isHealthy(member)),
+      held: (row) => replica.held(row),
+      load: (row) => replica.load(row),
+      whole: (row, state) => replica.whole(row, state),
       submit: (row, task, deadlineMs) => coordinator.submit(row, task, deadlineMs),
-      tell: (version) => notifyReplicas(deps, view.owners(home), { kind: kind.CHOSEN, slot: home, version }),
+      tell: (version) => notifyReplicas(deps, view.replicas(home), { kind: kind.CHOSEN, slot: home, version }),
       nowMs: () => this.nowMs(),
       wallMs: () => env.clock.wallMs(),
-      atTurnEnd: (run) => env.timers.atTurnEnd(run),
+      atTickEnd: (run) => env.timers.atTickEnd(run),
       after: (ms, run) => void env.timers.after(ms, run),
       watched: (row, task) => deps.watched(row, task),
       changed: (row, state) => deps.changed(row, state),

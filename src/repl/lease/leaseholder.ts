@@ -20,7 +20,7 @@ import type { NotChosen } from '../coordinator/learner-reply.ts';
 import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
 import { runTasks } from '../coordinator/row-tasks.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
-import type { ProposedRun } from '../lineage/link-recorder.ts';
+import type { ProposedRun } from '../lineage/edge-recorder.ts';
 import { isDelta, isLockedState, modifiedOfState, modifiedState } from '../../keyspace/state/row-state.ts';
 import { journalRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome, Held } from '../register/register-deps.ts';
@@ -38,7 +38,7 @@ import {
   JournalRound,
   NO_WRITES,
 } from './journal-round.ts';
-import { decodeJournal, encodeEntry, encodeJournal, MAX_PAST, versionOfEntry } from '../owner/journal-state.ts';
+import { decodeJournal, encodeEntry, encodeJournal, MAX_PAST, versionOfEntry } from '../replica/journal-state.ts';
 import type { LeaseCore, LeaseEvent } from './lease-core.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 
@@ -78,7 +78,7 @@ export interface LeaseholderDeps extends NoticeDeps {
   /** Gives a write to this node's `Coordinator`, which proposes it. */
   submit(row: RowName, task: RowTask, deadlineMs: number): void;
   wallMs(): number;
-  atTurnEnd(run: () => void): void;
+  atTickEnd(run: () => void): void;
   /** Wraps a write so that clients that are blocked on the row are notified of the write. */
   watched(row: RowName, task: RowTask): RowTask;
   /** Reports a row's new state to the clients that wait for it in a blocking command such as BLPOP. */
@@ -168,7 +168,7 @@ export class Leaseholder {
   private schedule(): void {
     if (this.isScheduled || !this.deps.core.mayStartRound) return;
     this.isScheduled = true;
-    this.deps.atTurnEnd(() => {
+    this.deps.atTickEnd(() => {
       this.isScheduled = false;
       this.startRound();
     });
@@ -215,7 +215,7 @@ export class Leaseholder {
     for (const change of this.changes.splice(0, MAX_CHANGES)) {
       if (change.deadlineMs > nowMs) taken.push(change);
       // `task.done` is deferred because it could close the lease, which must not happen while a round is being built.
-      else this.deps.atTurnEnd(() => change.task.done({ kind: 'no-quorum' }));
+      else this.deps.atTickEnd(() => change.task.done({ kind: 'no-quorum' }));
     }
     return taken;
   }

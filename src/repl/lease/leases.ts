@@ -8,14 +8,14 @@
 
 import { allSupport } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
 import { isInSystem, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { memberWithActor, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { assert } from '../../util/assert.ts';
 import type { RowLeases } from '../coordinator/coordinator-deps.ts';
 import type { RowTask } from '../coordinator/row-tasks.ts';
-import { type Span, spanOfSlot, type WideSpans } from '../owner/span.ts';
+import { type Span, spanOfSlot, type WideSpans } from '../replica/span.ts';
 import type { TransactionRun } from '../transactions/transaction-run.ts';
 import type { JournalOutcome } from './journal-round.ts';
 import { LeaseDemand } from './lease-demand.ts';
@@ -51,10 +51,10 @@ export class Leases implements RowLeases {
 
   constructor(deps: LeaseDeps) {
     this.deps = deps;
-    const { env, view, owner, coordinator } = deps;
-    this.spans = owner.journals.spans;
+    const { env, view, replica, coordinator } = deps;
+    this.spans = replica.journals.spans;
     this.table = {
-      mayOpen: (span, owners) => this.mayOpen(span, owners),
+      mayOpen: (span, replicas) => this.mayOpen(span, replicas),
       drain: (lease) => this.drain(lease),
       opened: ({ isTransfer }) => {
         this.counts.journalsOpened++;
@@ -66,23 +66,23 @@ export class Leases implements RowLeases {
     };
     this.revoker = new LeaseRevoker({
       view,
-      abstaining: owner.journals.abstaining,
+      abstaining: replica.journals.abstaining,
       nowMs: () => this.nowMs(),
       isOwn: (home) => this.leases.has(home),
       change: (home, change) => writeJournal(deps, home, change),
     });
-    owner.journals.onCloseWanted = (home, id) => this.requestClose(home, id);
-    owner.journals.onEntryAwaited = (home) => this.requestNotice(home);
-    owner.journals.onUpdated = (home) => this.onJournalUpdated(home);
+    replica.journals.onCloseWanted = (home, id) => this.requestClose(home, id);
+    replica.journals.onEntryAwaited = (home) => this.requestNotice(home);
+    replica.journals.onUpdated = (home) => this.onJournalUpdated(home);
     // When a wide lease ends, schedule anti-entropy repair of its slots with every other replica. Hints are not enough:
     // a replica that has missed a journal entry gets no hints for the rows that the entry wrote, at most one for the
     // journal itself.
-    owner.journals.onWideClosed = (home, slots) => {
-      for (const member of view.owners(home).current) if (member !== view.self) deps.suspect(member, slots);
+    replica.journals.onWideClosed = (home, slots) => {
+      for (const member of view.replicas(home).current) if (member !== view.self) deps.suspect(member, slots);
     };
     coordinator.leases = this;
     this.unsubscribe = view.onTopology((next, previous) => {
-      this.closeWhere(({ owners, span }) => view.owners(span.home) !== owners || !this.spans.isInForce(span));
+      this.closeWhere(({ replicas, span }) => view.replicas(span.home) !== replicas || !this.spans.isInForce(span));
       if (previous !== undefined && next.lost.length > previous.lost.length) this.revokeAll();
     });
     this.reviewTimer = env.timers.every(LEASE_LIMITS.reviewMs, () => {
@@ -107,11 +107,11 @@ export class Leases implements RowLeases {
    * of Kvorum, which could not resolve an entry that is pending at its replica.
    */
   async finish(): Promise<void> {
-    const { owner, env } = this.deps;
+    const { replica, env } = this.deps;
     this.isFinishing = true;
     await Promise.all([...this.leases.values()].map((lease) => lease.close()));
-    for (const { home, id } of owner.journals.opened) this.requestClose(home, id);
-    if (owner.journals.opened.length === 0) return;
+    for (const { home, id } of replica.journals.opened) this.requestClose(home, id);
+    if (replica.journals.opened.length === 0) return;
     let timeout: Timer | undefined;
     await new Promise<void>((resolve) => {
       this.whenAllClosed = resolve;
@@ -140,7 +140,7 @@ export class Leases implements RowLeases {
   met(name: string, isHealthy: boolean): void {
     if (this.isClosed || !isHealthy) return;
     const { view } = this.deps;
-    this.closeWhere(({ owners }) => distinctOwners(owners).some((member) => view.nameOf(member) === name));
+    this.closeWhere(({ replicas }) => distinctReplicas(replicas).some((member) => view.nameOf(member) === name));
   }
 
   // --- routing -----------------------------------------------------------------------------------------------------
@@ -195,16 +195,16 @@ export class Leases implements RowLeases {
 
   /** Reports that `member` has declined a forwarded write. If `member` is the leaseholder, its journal gets closed. */
   declined(slot: number, member: MemberId): void {
-    if (this.leaseholderOf(slot) === member) this.deps.owner.journals.end(slot);
+    if (this.leaseholderOf(slot) === member) this.deps.replica.journals.end(slot);
   }
 
   /** Returns the slot's leaseholder, or undefined if there is none or it is unreachable. */
   leaseholderOf(slot: number): MemberId | undefined {
-    const { owner, view } = this.deps;
+    const { replica, view } = this.deps;
     // If the slot's lease is being transferred to this node, this node already counts as the leaseholder, so that
     // writes queue here.
     if (this.leases.size > 0 && this.leases.get(slot)?.isTransfer === true) return view.self;
-    const actor = owner.journals.leaseholderOf(slot);
+    const actor = replica.journals.leaseholderOf(slot);
     if (actor === undefined) return undefined;
     const member = memberWithActor(view.topology, actor);
     if (member === undefined || !view.isHealthy(member)) return undefined;
@@ -222,7 +222,8 @@ export class Leases implements RowLeases {
   /** Counts a transaction that runs without a lease, and acquires one if such transactions are frequent. */
   private noteDemand(slots: ReadonlySet<number>): void {
     const [slot] = slots;
-    if (slot === undefined || (this.deps.owner.journals.isWide(slot) && this.leaseholderOf(slot) !== undefined)) return;
+    if (slot === undefined || (this.deps.replica.journals.isWide(slot) && this.leaseholderOf(slot) !== undefined))
+      return;
     const span = slots.size === 1 ? spanOfSlot(slot) : this.spans.of(slots);
     if (span === undefined) {
       const crossed = new Set(Array.from(slots, (each) => this.spans.of([each])));
@@ -238,12 +239,12 @@ export class Leases implements RowLeases {
    * transactions need not be forwarded. The offer is made only if every member is a healthy replica of the slot,
    * because only replicas learn who the leaseholder is.
    */
-  private offerTransfer({ span, owners, core: { id } }: Lease, origin: MemberId): void {
+  private offerTransfer({ span, replicas, core: { id } }: Lease, origin: MemberId): void {
     const { view } = this.deps;
     const nowMs = this.nowMs();
     if (!this.demand.noteOrigin(span, origin, nowMs) || origin === view.self || id === undefined) return;
     this.demand.noteTransfer(span, nowMs);
-    const isHealthyReplica = (member: MemberId): boolean => owners.current.includes(member) && view.isHealthy(member);
+    const isHealthyReplica = (member: MemberId): boolean => replicas.current.includes(member) && view.isHealthy(member);
     if (view.topology?.members.every((member) => isHealthyReplica(member.id)) === true) {
       this.deps.tell(origin, encodeMessage({ kind: kind.OFFER, slot: span.home, version: id }));
     }
@@ -251,11 +252,11 @@ export class Leases implements RowLeases {
 
   private async acquire(span: Span, isTransfer: boolean): Promise<void> {
     const { view } = this.deps;
-    const owners = view.owners(span.home);
-    if (this.leases.size >= MAX_LEASES || !this.mayOpen(span, owners)) return;
-    if (!allSupport(view, 'leases', distinctOwners(owners)) || !(await computeHashes(this.deps, span))) return;
+    const replicas = view.replicas(span.home);
+    if (this.leases.size >= MAX_LEASES || !this.mayOpen(span, replicas)) return;
+    if (!allSupport(view, 'leases', distinctReplicas(replicas)) || !(await computeHashes(this.deps, span))) return;
     if (span.isWide) await this.closeSlotLeases(span);
-    this.add({ span, owners, isTransfer })?.step({ kind: 'acquire' });
+    this.add({ span, replicas, isTransfer })?.step({ kind: 'acquire' });
   }
 
   /**
@@ -264,20 +265,20 @@ export class Leases implements RowLeases {
   private async hold(span: Span | undefined, answer: (bytes: Uint8Array) => void): Promise<void> {
     let lease: Lease | undefined;
     if (span !== undefined) {
-      const owners = this.deps.view.owners(span.home);
-      if (this.mayOpen(span, owners) && hasHashes(this.deps, span)) {
+      const replicas = this.deps.view.replicas(span.home);
+      if (this.mayOpen(span, replicas) && hasHashes(this.deps, span)) {
         await this.closeSlotLeases(span);
-        lease = this.add({ span, owners, isTransfer: false });
+        lease = this.add({ span, replicas, isTransfer: false });
       }
     }
     if (lease === undefined) answer(Uint8Array.of(0));
     else lease.hold(answer);
   }
 
-  private mayOpen(span: Span, { incoming }: Owners): boolean {
-    const { owner, view, coordinator } = this.deps;
+  private mayOpen(span: Span, { incoming }: Replicas): boolean {
+    const { replica, view, coordinator } = this.deps;
     const { home } = span;
-    if (this.isFinishing || incoming.length > 0 || !owner.owns(home) || !view.isShared) return false;
+    if (this.isFinishing || incoming.length > 0 || !replica.owns(home) || !view.isShared) return false;
     return this.deps.isAllowed(span) && coordinator.mayCoordinate(home);
   }
 
@@ -292,8 +293,8 @@ export class Leases implements RowLeases {
    * if it would overlap another lease.
    */
   private add(terms: LeaseTerms): Lease | undefined {
-    const { span, owners } = terms;
-    if (!this.mayOpen(span, owners)) return undefined;
+    const { span, replicas } = terms;
+    if (!this.mayOpen(span, replicas)) return undefined;
     for (const { span: other } of this.leases.values()) {
       if (span.has(other.home) || other.has(span.home)) return undefined;
     }
@@ -322,7 +323,7 @@ export class Leases implements RowLeases {
     // so the check runs only once, at the end of the tick.
     coordinator.onChangeEnded = () => {
       coordinator.onChangeEnded = undefined;
-      env.timers.atTurnEnd(() => {
+      env.timers.atTickEnd(() => {
         for (const each of this.leases.values()) if (each.core.awaitsDrain) this.drain(each);
       });
     };
@@ -339,7 +340,7 @@ export class Leases implements RowLeases {
    * the slots' replicas at once, whereas an ordinary slot move waits for leases to end.
    */
   private revokeAll(): void {
-    for (const { home, id } of this.deps.owner.journals.opened) this.requestClose(home, id);
+    for (const { home, id } of this.deps.replica.journals.opened) this.requestClose(home, id);
   }
 
   /**
@@ -347,7 +348,7 @@ export class Leases implements RowLeases {
    * first. If it is unreachable or does not close the journal in time, this node revokes the lease.
    */
   private requestClose(home: number, id: Version): void {
-    const { view, env, owner } = this.deps;
+    const { view, env, replica } = this.deps;
     const lease = this.leases.get(home);
     this.demand.noteRevoked(lease?.span ?? spanOfSlot(home), id, env.clock.wallMs(), this.nowMs());
     if (lease !== undefined) {
@@ -361,7 +362,7 @@ export class Leases implements RowLeases {
     }
     this.deps.tell(leaseholder, encodeMessage({ kind: kind.WANTED, slot: home, version: id }));
     env.timers.after(LEASE_LIMITS.revokeAfterMs + ROUND_TRIPS.revoke * view.remoteRttMs(), () => {
-      if (!this.isClosed && owner.journals.has(home, id)) this.revoker.revoke(home);
+      if (!this.isClosed && replica.journals.has(home, id)) this.revoker.revoke(home);
     });
   }
 
@@ -374,12 +375,12 @@ export class Leases implements RowLeases {
   }
 
   private onJournalUpdated(home: number): void {
-    const { env, owner } = this.deps;
+    const { env, replica } = this.deps;
     const lease = this.leases.get(home);
     // The local replica calls this in the middle of storing the journal's new state. So the lease, which will apply the
     // entry to the rows, is told only at the end of the tick.
-    if (lease?.core.awaitsReplica === true) env.timers.atTurnEnd(() => lease.step({ kind: 'replica-updated' }));
-    if (this.whenAllClosed !== undefined && owner.journals.opened.length === 0) this.whenAllClosed();
+    if (lease?.core.awaitsReplica === true) env.timers.atTickEnd(() => lease.step({ kind: 'replica-updated' }));
+    if (this.whenAllClosed !== undefined && replica.journals.opened.length === 0) this.whenAllClosed();
   }
 
   // --- messages of other nodes -------------------------------------------------------------------------------------
@@ -409,7 +410,7 @@ export class Leases implements RowLeases {
         break;
       case kind.OFFER:
         this.demand.noteTransfer(spanOfSlot(slot), this.nowMs());
-        if (this.deps.owner.journals.has(slot, version)) void this.acquire(spanOfSlot(slot), true);
+        if (this.deps.replica.journals.has(slot, version)) void this.acquire(spanOfSlot(slot), true);
         break;
       case kind.WANTED:
         if (lease === undefined) this.revoker.revoke(slot);
@@ -424,7 +425,7 @@ export class Leases implements RowLeases {
    */
   private async applyChosen(home: number, version: Version): Promise<void> {
     for (;;) {
-      const applied = this.deps.owner.journals.chosen(home, version);
+      const applied = this.deps.replica.journals.chosen(home, version);
       if (typeof applied === 'boolean' || !(await applied)) return;
     }
   }

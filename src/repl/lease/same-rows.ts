@@ -7,10 +7,10 @@
  */
 
 import { ByteWriter } from '../../cluster/byte-cursor.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import { sleep } from '../../env/env.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
-import { type Span, spanOfSlot } from '../owner/span.ts';
+import { type Span, spanOfSlot } from '../replica/span.ts';
 import type { Comparison } from './lease-core.ts';
 import { askReplica, type LeaseDeps, otherReplicas } from './lease-deps.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
@@ -38,12 +38,12 @@ export async function computeHashes(deps: LeaseDeps, { slots }: Span): Promise<b
 /** Asks the other replicas for their digests. Returns a result for each replica that has the journal `id` open. */
 export async function compareRows(
   deps: LeaseDeps,
-  { span, owners }: { readonly span: Span; readonly owners: Owners },
+  { span, replicas }: { readonly span: Span; readonly replicas: Replicas },
   id: Version,
 ): Promise<readonly Comparison[]> {
   const results: Comparison[] = [];
   await Promise.all(
-    otherReplicas(deps, owners).map(async (member) => {
+    otherReplicas(deps, replicas).map(async (member) => {
       const answer = await askReplica(deps, member, { kind: kind.SAME, slot: span.home, version: id });
       if (answer?.[0] !== 1 || !hasHashes(deps, span)) return;
       results.push({ member, hasSameRows: Buffer.compare(answer.subarray(1), digestOf(deps, span)) === 0 });
@@ -58,19 +58,19 @@ export async function answerComparison(
   { slot, version }: LeaseMessage,
   answer: (bytes: Uint8Array) => void,
 ): Promise<void> {
-  const { owner, env, trees } = deps;
-  const { journals } = owner;
+  const { replica, env, trees } = deps;
+  const { journals } = replica;
   if (!journals.isWide(slot) && !trees.isKnown(slot)) {
     const computed = deps.know(slot);
     if (journals.has(slot, version)) await Promise.race([computed, sleep(env.timers, LEASE_LIMITS.hashWaitMs)]);
   }
   const span = journals.isWide(slot) ? journals.spans.at(slot) : spanOfSlot(slot);
-  if (span === undefined || !hasHashes(deps, span) || !owner.owns(slot) || !journals.has(slot, version)) {
+  if (span === undefined || !hasHashes(deps, span) || !replica.owns(slot) || !journals.has(slot, version)) {
     answer(Uint8Array.of(0));
     return;
   }
   const digest = Buffer.concat([Uint8Array.of(1), digestOf(deps, span)]);
-  owner.whenAllDurable(() => answer(digest));
+  replica.whenAllDurable(() => answer(digest));
 }
 
 function digestOf({ trees }: LeaseDeps, { slots }: Span): Uint8Array {

@@ -21,7 +21,7 @@ import { busMethod } from '../../cluster/bus-method.ts';
 import { ByteReader, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { type Env, monotonicMs, sleep } from '../../env/env.ts';
 import {
@@ -91,7 +91,7 @@ export class BulkCopy {
   /** Copies what it can of a batch, and resolves to the slots that are left. Requires: there is a new replica. */
   async run(job: BulkJob): Promise<readonly number[]> {
     const { env, view } = this.options;
-    const { current, incoming } = job.owners;
+    const { current, incoming } = job.replicas;
     const isLate = (id: MemberId): boolean => view.isHealthy(id) && !job.fenced.has(id);
     for (let ms = 0; ms < FENCE_WAIT_MS && current.some(isLate); ms += FENCE_POLL_MS)
       await sleep(env.timers, FENCE_POLL_MS);
@@ -120,10 +120,10 @@ export class BulkCopy {
   }
 
   /** A replica that is down may return with this release, but one that runs an earlier release is not waited for. */
-  private isWanted({ owners, isCancelled }: BulkJob): boolean {
+  private isWanted({ replicas, isCancelled }: BulkJob): boolean {
     const { view } = this.options;
     return (
-      !isCancelled() && distinctOwners(owners).every((id) => !view.isHealthy(id) || view.supports(id, 'bulk-copy'))
+      !isCancelled() && distinctReplicas(replicas).every((id) => !view.isHealthy(id) || view.supports(id, 'bulk-copy'))
     );
   }
 
@@ -169,7 +169,7 @@ export class BulkCopy {
     const verified: number[] = [];
     for (const [i, slot] of slots.entries()) {
       const reports = new Map(others.map((id, at) => [id, digests[at]?.[i]])).set(source, snapshot.digests[i]);
-      const verdict = judgeSlot(job.owners, source, reports);
+      const verdict = judgeSlot(job.replicas, source, reports);
       const failed = (open.get(slot) ?? 0) + Number(verdict === 'different');
       if (verdict === 'verified') verified.push(slot);
       else if (verdict === 'ineligible' || failed === COMPARISONS) open.delete(slot);
@@ -232,7 +232,7 @@ export class BulkCopy {
  * that leaves may disagree, because it might have the only copy of an eventual write.
  */
 export function judgeSlot(
-  { current, incoming }: Owners,
+  { current, incoming }: Replicas,
   source: MemberId,
   reports: ReadonlyMap<MemberId, SlotDigest | undefined>,
 ): 'verified' | 'different' | 'unknown' | 'ineligible' {

@@ -11,12 +11,12 @@
  * digests      for each slot: u8 0 not eligible, u8 1 no Merkle tree yet, or u8 2 | u64 digest
  * ```
  *
- * `slots` is encoded as in owner/slot-list.ts. Decoding anything else throws a `DamagedError`.
+ * `slots` is encoded as in replica/slot-list.ts. Decoding anything else throws a `DamagedError`.
  */
 
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { readSlots, slotRanges, writeSlots } from '../owner/slot-list.ts';
+import { readSlots, slotRanges, writeSlots } from '../replica/slot-list.ts';
 
 const requestKind = { digests: 1, open: 2, send: 3, close: 4 } as const;
 const digestKind = { INELIGIBLE: 0, UNBUILT: 1, KNOWN: 2 } as const;

@@ -17,12 +17,12 @@ import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Snapshot, Store } from '../../engine/store.ts';
-import { DiskError, type Env, monotonicMs, type Timer, turnEnd } from '../../env/env.ts';
+import { DiskError, type Env, monotonicMs, type Timer, tickEnd } from '../../env/env.ts';
 import type { KeyspaceState, RowListener } from '../../keyspace/rows/keyspace-state.ts';
-import type { HashTrees } from '../owner/hash-trees.ts';
-import type { Owner } from '../owner/owner.ts';
-import { ownsAll } from '../owner/owner-endpoint.ts';
-import { slotRanges } from '../owner/slot-list.ts';
+import type { HashTrees } from '../replica/hash-trees.ts';
+import type { Replica } from '../replica/replica.ts';
+import { ownsAll } from '../replica/replica-endpoint.ts';
+import { slotRanges } from '../replica/slot-list.ts';
 import {
   type BulkRequest,
   encodeDigests,
@@ -49,7 +49,7 @@ export interface BulkSourceOptions {
   readonly view: Pick<ClusterView, 'topology' | 'supports'>;
   readonly store: Store;
   readonly state: KeyspaceState;
-  readonly owner: Owner;
+  readonly replica: Replica;
   readonly trees: Pick<HashTrees, 'isKnown' | 'digest'>;
   /** Builds the slot's Merkle tree, if it is missing. */
   know(slot: number): Promise<void>;
@@ -110,26 +110,26 @@ export class BulkSource implements RowListener {
   }
 
   private serves(slots: readonly number[], epoch: number): boolean {
-    const { owner, view } = this.options;
-    return !this.isClosed && ownsAll(owner, view.topology, slotRanges(slots), epoch);
+    const { replica, view } = this.options;
+    return !this.isClosed && ownsAll(replica, view.topology, slotRanges(slots), epoch);
   }
 
   private async describe(
     { kind, slots }: Extract<BulkRequest, { kind: 'digests' | 'open' }>,
     epoch: number,
   ): Promise<Uint8Array | undefined> {
-    const { owner, state } = this.options;
+    const { replica, state } = this.options;
     if (!this.serves(slots, epoch)) return undefined;
     const used = slots.filter((slot) => state.counts.ofSlot(slot) > 0);
     await this.buildTrees(used);
     // No entry is as old as -1, so this only reads the slots' journals.
-    await owner.journals.stillness(slotRanges(used), -1);
-    await owner.claims.whenReadable();
+    await replica.journals.stillness(slotRanges(used), -1);
+    await replica.claims.whenReadable();
     if (!this.serves(slots, epoch) || (kind === 'open' && this.snapshots.size >= MAX_SNAPSHOTS)) return undefined;
     const digests = slots.map((slot) => this.digestOf(slot));
     const known = slots.filter((_, i) => typeof digests[i] === 'object');
     const id = kind === 'open' && known.length > 0 ? this.open(known) : 0;
-    await new Promise<void>((resolve) => owner.whenAllDurable(resolve));
+    await new Promise<void>((resolve) => replica.whenAllDurable(resolve));
     return kind === 'open' ? encodeOpenedSnapshot({ id, digests }) : encodeDigests(digests);
   }
 
@@ -140,13 +140,13 @@ export class BulkSource implements RowListener {
       if (trees.isKnown(slot)) continue;
       if (this.isClosed || monotonicMs(env.clock) > untilMs) return;
       await this.options.know(slot);
-      await turnEnd(env.timers);
+      await tickEnd(env.timers);
     }
   }
 
   private digestOf(slot: number): SlotDigest {
-    const { owner, state, trees } = this.options;
-    if (state.counts.ofSlot(slot) === 0 || !owner.journals.isFree(slot)) return 'ineligible';
+    const { replica, state, trees } = this.options;
+    if (state.counts.ofSlot(slot) === 0 || !replica.journals.isFree(slot)) return 'ineligible';
     if (!trees.isKnown(slot)) return 'unbuilt';
     const words = new Uint32Array(2);
     trees.digest(slot, words, 0);
@@ -216,7 +216,7 @@ export class BulkSource implements RowListener {
       left -= part.length;
       if (!this.snapshots.has(open.id)) return undefined;
       answers.push(this.deliver(open, part, { target, epoch }));
-      await turnEnd(timers);
+      await tickEnd(timers);
       if (answers.length === WINDOW_PARTS && (await answers.shift()) === false) return undefined;
     } while (left > 0 && reader.nextSlot < SLOT_COUNT && monotonicMs(clock) < untilMs);
     const isStored = !(await Promise.all(answers)).includes(false);

@@ -12,10 +12,10 @@ import { ByteReader, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
-import { DiskError, type Env, monotonicMs, sleep, type Timer, turnEnd } from '../../env/env.ts';
+import { DiskError, type Env, monotonicMs, sleep, type Timer, tickEnd } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
-import type { HashTrees } from '../owner/hash-trees.ts';
-import type { Owner } from '../owner/owner.ts';
+import type { HashTrees } from '../replica/hash-trees.ts';
+import type { Replica } from '../replica/replica.ts';
 import { BULK_IDLE_MS, PART_TIMEOUT_MS, PartBuffers } from './bulk-part.ts';
 import { PartLoader } from './part-loader.ts';
 
@@ -30,7 +30,7 @@ export interface BulkTargetOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly store: Store;
   readonly keyspace: Pick<Keyspace, 'cellsAhead' | 'endCellsAhead'>;
-  readonly owner: Pick<Owner, 'loader' | 'journals' | 'isThere' | 'votesOn' | 'whenAllDurable'>;
+  readonly replica: Pick<Replica, 'loader' | 'journals' | 'isThere' | 'votesOn' | 'whenAllDurable'>;
   readonly trees: Pick<HashTrees, 'isKnown'>;
   /** Builds the slot's Merkle tree, if it is missing. */
   know(slot: number): Promise<void>;
@@ -78,7 +78,7 @@ export class BulkTarget {
     const isStored = await copy.queue(part.written());
     this.waitingBytes -= length;
     copy.buffers.giveBack(part);
-    if (isStored) await new Promise<void>((resolve) => this.options.owner.whenAllDurable(resolve));
+    if (isStored) await new Promise<void>((resolve) => this.options.replica.whenAllDurable(resolve));
     return isStored;
   }
 }
@@ -101,7 +101,7 @@ class ArrivingCopy {
     this.onEnd = onEnd;
     this.loader = new PartLoader({
       keyspace: options.keyspace,
-      owner: options.owner,
+      replica: options.replica,
       checkSlot: (slot) => this.checkSlot(slot),
       buildTree: (slot) => (options.trees.isKnown(slot) ? undefined : options.know(slot)),
     });
@@ -128,7 +128,7 @@ class ArrivingCopy {
 
   private async storePart(entries: Uint8Array, untilMs: number): Promise<boolean> {
     const { env, store } = this.options;
-    await turnEnd(env.timers);
+    await tickEnd(env.timers);
     while (store.writeDelayMs > 0 && monotonicMs(env.clock) < untilMs) await sleep(env.timers, STALL_POLL_MS);
     try {
       const isStored = await this.loader.store(entries);
@@ -144,8 +144,8 @@ class ArrivingCopy {
   }
 
   private checkSlot(slot: number): void {
-    const { owner } = this.options;
-    if (owner.isThere(slot) && owner.votesOn(slot, this.epoch)) return;
+    const { replica } = this.options;
+    if (replica.isThere(slot) && replica.votesOn(slot, this.epoch)) return;
     throw new EngineError('refused', `this node does not serve slot ${slot} in the epoch of the move`);
   }
 }

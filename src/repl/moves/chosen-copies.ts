@@ -8,11 +8,11 @@ import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
 import { isInSystem, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import type { AcceptRequest } from '../register/owner-message.ts';
+import type { AcceptRequest } from '../register/replica-message.ts';
 import type { Held } from '../register/register-deps.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { ChosenCopy } from './move-core.ts';
-import type { Owner } from '../owner/owner.ts';
+import type { Replica } from '../replica/replica.ts';
 import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 
 /**
@@ -22,9 +22,9 @@ import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 const BATCHED_BYTES = 4_096;
 
 export interface ChosenCopiesOptions {
-  readonly view: Pick<ClusterView, 'self' | 'owners' | 'isHealthy'>;
+  readonly view: Pick<ClusterView, 'self' | 'replicas' | 'isHealthy'>;
   readonly coordinator: Pick<Coordinator, 'deliver'>;
-  readonly owner: Pick<Owner, 'held' | 'load'>;
+  readonly replica: Pick<Replica, 'held' | 'load'>;
   /**
    * Called with the bytes of a row that all its recipients together have received. A copy that one of them refuses is
    * not counted, because the no-op write that follows it is.
@@ -64,9 +64,9 @@ export class ChosenCopies {
 
   /** Reads this node's copy or, if it is no replica of the row, that of a replica which is not known to lack it. */
   private readFromSource(row: RowName, lacking: readonly MemberId[]): Promise<Held<Uint8Array> | undefined> {
-    const { view, owner } = this.options;
-    const sources = view.owners(slotOfRow(row)).current.filter((id) => !lacking.includes(id) && view.isHealthy(id));
-    if (sources.includes(view.self)) return heldAfterLoad(owner, row);
+    const { view, replica } = this.options;
+    const sources = view.replicas(slotOfRow(row)).current.filter((id) => !lacking.includes(id) && view.isHealthy(id));
+    if (sources.includes(view.self)) return heldAfterLoad(replica, row);
     return sources[0] === undefined ? Promise.resolve(undefined) : this.read(sources[0], row, false);
   }
 
@@ -97,13 +97,13 @@ export class ChosenCopies {
 
 /** Returns this node's copy of a row, or undefined if it does not serve the row. Rejects with an `EngineError`. */
 export async function heldAfterLoad(
-  owner: ChosenCopiesOptions['owner'],
+  replica: ChosenCopiesOptions['replica'],
   row: RowName,
 ): Promise<Held<Uint8Array> | undefined> {
-  const held = owner.held(row);
+  const held = replica.held(row);
   if (held !== undefined) return held;
-  await owner.load(row);
-  return owner.held(row);
+  await replica.load(row);
+  return replica.held(row);
 }
 
 /** Returns the bytes that a new replica of the row receives, including the elements to which the state only refers. */

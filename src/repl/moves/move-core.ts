@@ -11,7 +11,7 @@
  *           - otherwise, or if that fails, the row gets a no-op write under the joint quorum; the rest of O'
  *             receives it later, from a hint or from anti-entropy (repair/)
  * 4         the topology says O'                                                               (effect `done`)
- * 5         former replicas delete the slot when they receive that topology                    (owner/slot-drop.ts)
+ * 5         former replicas delete the slot when they receive that topology                    (replica/slot-drop.ts)
  * ```
  *
  * Why nothing is lost: a version that was chosen before the fence is stored at a majority of O, so any majority of
@@ -23,7 +23,7 @@
  * Why a version that a majority of O lists may be copied: a majority has accepted it, so it is chosen. A newer version
  * that was chosen before the fence would be stored at a majority of O, and so at one of the replicas that listed the
  * older version, which is a contradiction (mutants comparesNames and copiesMinority). Replicas list only durable
- * versions (owner/slot-queries.ts).
+ * versions (replica/slot-queries.ts).
  *
  * Listing and copying overlap, in the order of the row names. The *horizon* is the row up to which enough replicas have
  * listed their rows: a majority of O, and every responsive replica that is in both O and O'. Rows up to the horizon are
@@ -38,7 +38,7 @@
 import { assert } from '../../util/assert.ts';
 import { DueHeap } from '../../cluster/due-heap.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
 
@@ -183,12 +183,12 @@ export class MoveCore {
   private over = false;
   private effects: MoveEffect[] = [];
 
-  constructor(options: { slot: number; owners: Owners; limits?: Partial<MoveLimits>; copiesInBulk?: boolean }) {
+  constructor(options: { slot: number; replicas: Replicas; limits?: Partial<MoveLimits>; copiesInBulk?: boolean }) {
     this.slot = options.slot;
     this.bulk = options.copiesInBulk === true ? 'due' : 'over';
     this.limits = { ...DEFAULT_LIMITS, ...options.limits };
-    this.incoming = options.owners.incoming;
-    this.sources = options.owners.current.map((member, i) => ({
+    this.incoming = options.replicas.incoming;
+    this.sources = options.replicas.current.map((member, i) => ({
       member,
       bit: 1 << i,
       state: 'unknown',

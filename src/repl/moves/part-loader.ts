@@ -15,14 +15,14 @@ import { readCollectionHead } from '../../keyspace/cells/element-pack.ts';
 import { Head, headFlag, isHead, readHead } from '../../keyspace/rows/head.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import { databaseOfHead, HEAD_OVERHEAD, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
-import type { Owner } from '../owner/owner.ts';
-import type { LoadedRow } from '../owner/row-loader.ts';
-import type { SlotFill } from '../owner/slot-fill.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { LoadedRow } from '../replica/row-loader.ts';
+import type { SlotFill } from '../replica/slot-fill.ts';
 import { entryKind } from './bulk-part.ts';
 
 export interface PartLoaderOptions {
   readonly keyspace: Pick<Keyspace, 'cellsAhead' | 'endCellsAhead'>;
-  readonly owner: Pick<Owner, 'loader' | 'journals'>;
+  readonly replica: Pick<Replica, 'loader' | 'journals'>;
   /** Throws unless rows of the slot may be stored in this tick. */
   checkSlot(slot: number): void;
   /** Builds the slot's Merkle tree, or returns undefined if it has one. */
@@ -61,7 +61,7 @@ export class PartLoader {
   end(): void {
     if (this.isOver) return;
     this.isOver = true;
-    if (this.fill !== undefined) this.options.owner.loader.leave(this.fill);
+    if (this.fill !== undefined) this.options.replica.loader.leave(this.fill);
     if (this.collection !== undefined) this.options.keyspace.endCellsAhead(this.collection.cells);
   }
 
@@ -70,7 +70,7 @@ export class PartLoader {
    * where to continue and what to wait for.
    */
   private storeEntries(entries: Uint8Array, from: number): { at: number; wait: Promise<void> } | undefined {
-    const { loader } = this.options.owner;
+    const { loader } = this.options.replica;
     const reader = new ByteReader(entries, from);
     try {
       if (this.fill !== undefined) this.options.checkSlot(this.fill.slot);
@@ -122,7 +122,7 @@ export class PartLoader {
   }
 
   private endCollection({ row, cells }: NonNullable<PartLoader['collection']>): Promise<void> | undefined {
-    const { keyspace, owner } = this.options;
+    const { keyspace, replica } = this.options;
     const { bytes, valueStart, valueEnd } = row.head;
     if (cells.count !== readCollectionHead(bytes as Bytes, valueStart, valueEnd).count) {
       throw new DamagedError('a collection has lost elements to a damaged SSTable');
@@ -130,14 +130,14 @@ export class PartLoader {
     cells.write();
     const wait = this.add(row);
     if (wait !== undefined) return wait;
-    owner.loader.write();
+    replica.loader.write();
     keyspace.endCellsAhead(cells);
     this.collection = undefined;
     return undefined;
   }
 
   private add(row: LoadedRow): Promise<void> | undefined {
-    const { journals, loader } = this.options.owner;
+    const { journals, loader } = this.options.replica;
     const fill = must(this.fill, 'a row must belong to the slot that is being filled');
     const { slot } = fill;
     if (!journals.learn(slot)) {
@@ -151,17 +151,17 @@ export class PartLoader {
 
   /** Begins the row's slot, if it is another one. */
   private prepareSlot(name: Bytes): Promise<void> | undefined {
-    const { owner } = this.options;
+    const { replica } = this.options;
     const slot = slotOfHead(name);
     if (slot !== this.fill?.slot) {
       this.options.checkSlot(slot);
-      if (this.fill !== undefined) owner.loader.leave(this.fill);
-      this.fill = owner.loader.enter(slot);
+      if (this.fill !== undefined) replica.loader.leave(this.fill);
+      this.fill = replica.loader.enter(slot);
     }
     // The tree is built while the slot is still empty, and then follows the rows. A flush marker would discard it.
     if (slot === this.treeSlot || databaseOfHead(name) === SYSTEM_DATABASE) return undefined;
     this.treeSlot = slot;
-    owner.loader.write();
+    replica.loader.write();
     return this.options.buildTree?.(slot);
   }
 }

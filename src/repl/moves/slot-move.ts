@@ -6,7 +6,7 @@
  * ```
  * fence  ─▶ MOVE fence  ─▶ a replica answers once it uses that epoch, and reports its highest promise
  * bulk   ─▶ BULK_COPY   ─▶ a replica sends whole slots to the new ones (bulk-copy.ts); these slots are not listed
- * list   ─▶ LIST        ─▶ owner/slot-list.ts
+ * list   ─▶ LIST        ─▶ replica/slot-list.ts
  * settle ─▶ a copy of the chosen version for the replicas that lack it; otherwise a no-op write
  * done   ─▶ MOVE raise  ─▶ a majority of the incoming replicas promises at least what the fenced ones had promised
  *        ─▶ the rebalancer proposes the next topology
@@ -22,7 +22,7 @@
  * replica did. Everything that the incoming replicas choose later must be above that ballot, or the old write could
  * pass for the newer one.
  *
- * The MOVE message is defined in owner/move-message.ts.
+ * The MOVE message is defined in replica/move-message.ts.
  *
  * Invariants:
  * - No row is copied or rewritten under an epoch that is older than the move's.
@@ -31,7 +31,7 @@
 
 import { busMethod } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
 import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
 import { type TreeRequest, unequalSlots } from '../repair/tree-answers.ts';
@@ -44,9 +44,9 @@ import {
   type MoveLimits,
 } from './move-core.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import { encodeMoveRequest, YES } from '../owner/move-message.ts';
+import { encodeMoveRequest, YES } from '../replica/move-message.ts';
 import type { MovePace } from './move-pace.ts';
-import { ANY_DATABASE, listOf, encodeListRequest, slotRanges, type SlotRange } from '../owner/slot-list.ts';
+import { ANY_DATABASE, listOf, encodeListRequest, slotRanges, type SlotRange } from '../replica/slot-list.ts';
 import { maxVersion, readVersion, VERSION_BYTES, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 
 /** The most slots that are moved together. A batch of empty slots moves in about a tenth of a second. */
@@ -72,7 +72,7 @@ const RAISE_RETRY_MS = 50;
 export interface SlotBatch {
   /** The slots to move, in ascending order. There are at most `MAX_BATCH_SLOTS`. */
   readonly slots: readonly number[];
-  readonly owners: Owners;
+  readonly replicas: Replicas;
   /** The epoch of the topology that orders the move. */
   readonly epoch: number;
 }
@@ -96,7 +96,7 @@ export interface SlotMoveDeps {
     answered: (payload: Uint8Array | undefined) => void,
   ): void;
   /** Asks a replica about its Merkle trees. Resolves to undefined if it does not answer. */
-  askTrees(owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
+  askTrees(replica: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
   /** Copies whole slots to the new replicas, and resolves to the slots that are left. Without it, all slots are listed. */
   copyInBulk?(job: BulkJob): Promise<readonly number[]>;
   /** Sends this version of the row to the replicas that lack it. `done` is called once, with false on any failure. */
@@ -137,9 +137,10 @@ export class SlotMove {
     this.ranges = slotRanges(batch.slots);
     this.listed = this.ranges;
     const limits = { listLimit: LIST_ROWS, settleWindow: BATCH_SETTLE_WINDOW, ...deps.limits };
-    const { slots, owners } = batch;
-    const copiesInBulk = deps.copyInBulk !== undefined && owners.incoming.some((id) => !owners.current.includes(id));
-    this.core = new MoveCore({ slot: slots[0] ?? 0, owners, limits, copiesInBulk });
+    const { slots, replicas } = batch;
+    const copiesInBulk =
+      deps.copyInBulk !== undefined && replicas.incoming.some((id) => !replicas.current.includes(id));
+    this.core = new MoveCore({ slot: slots[0] ?? 0, replicas, limits, copiesInBulk });
   }
 
   start(): void {
@@ -227,18 +228,18 @@ export class SlotMove {
     );
   }
 
-  private noteLongList(owner: MemberId): void {
+  private noteLongList(replica: MemberId): void {
     const { listing } = this;
-    const { current, incoming } = this.batch.owners;
-    if (listing.has(owner) || !incoming.includes(owner)) return;
-    listing.add(owner);
+    const { current, incoming } = this.batch.replicas;
+    if (listing.has(replica) || !incoming.includes(replica)) return;
+    listing.add(replica);
     if (listing.size === incoming.length && 2 * listing.size > current.length) void this.leaveOutEqual();
   }
 
   private async leaveOutEqual(): Promise<void> {
-    const { slots, owners } = this.batch;
+    const { slots, replicas } = this.batch;
     const request = { kind: 'digests', slots: this.ranges } as const;
-    const digests = await Promise.all(owners.incoming.map((owner) => this.deps.askTrees(owner, request)));
+    const digests = await Promise.all(replicas.incoming.map((replica) => this.deps.askTrees(replica, request)));
     const unequal = new Set(digests.flatMap((each) => unequalSlots(slots, digests[0], each) ?? slots));
     // The first and the last slot are still listed even if their Merkle trees match. Each request for a page names the
     // row after which to continue, and that row must lie within the requested range of slots.
@@ -263,10 +264,10 @@ export class SlotMove {
    * the move.
    */
   private raise(): void {
-    const { epoch, owners } = this.batch;
+    const { epoch, replicas } = this.batch;
     const payload = encodeMoveRequest({ kind: 'raise', version: this.highest, slots: this.ranges });
     const timeoutMs = this.deps.limits?.timeoutMs ?? MOVE_ASK_TIMEOUT_MS;
-    const asked = owners.incoming.filter((to) => !this.raised.has(to));
+    const asked = replicas.incoming.filter((to) => !this.raised.has(to));
     // `open` counts the outstanding answers. It is set before the loop, because the callback for an unreachable member
     // runs immediately.
     let open = asked.length;
@@ -275,7 +276,7 @@ export class SlotMove {
         if (this.over) return;
         open--;
         if (answered?.[0] === YES) this.raised.add(to);
-        if (2 * this.raised.size > owners.incoming.length) {
+        if (2 * this.raised.size > replicas.incoming.length) {
           this.cancel();
           this.done();
         } else if (open === 0) {
@@ -300,22 +301,22 @@ const FAILED = { kind: 'failed' } as const;
 
 /** Groups the slots that are moving into batches with the same current and incoming replicas. */
 export function batchesOf(
-  slots: Iterable<readonly [slot: number, entry: { readonly owners: Owners }]>,
+  slots: Iterable<readonly [slot: number, entry: { readonly replicas: Replicas }]>,
   epoch: number,
   maxSlots = MAX_BATCH_SLOTS,
 ): SlotBatch[] {
-  const byOwners = new Map<string, { owners: Owners; slots: number[] }>();
+  const byReplicas = new Map<string, { replicas: Replicas; slots: number[] }>();
   const batches: SlotBatch[] = [];
-  for (const [slot, { owners }] of slots) {
-    if (owners.incoming.length === 0) continue;
-    const name = `${owners.current.join()}>${owners.incoming.join()}`;
-    let group = byOwners.get(name);
-    if (group === undefined) byOwners.set(name, (group = { owners, slots: [] }));
+  for (const [slot, { replicas }] of slots) {
+    if (replicas.incoming.length === 0) continue;
+    const name = `${replicas.current.join()}>${replicas.incoming.join()}`;
+    let group = byReplicas.get(name);
+    if (group === undefined) byReplicas.set(name, (group = { replicas, slots: [] }));
     group.slots.push(slot);
     if (group.slots.length < maxSlots) continue;
     batches.push({ ...group, epoch });
-    byOwners.delete(name);
+    byReplicas.delete(name);
   }
-  for (const group of byOwners.values()) batches.push({ ...group, epoch });
+  for (const group of byReplicas.values()) batches.push({ ...group, epoch });
   return batches;
 }

@@ -6,7 +6,7 @@
  * returned for it is rejected.
  */
 
-import { sameOwners } from '../../cluster/owners.ts';
+import { sameReplicas } from '../../cluster/replicas.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { SlotEntry, Topology } from '../../cluster/topology.ts';
 import type { Env, Timer } from '../../env/env.ts';
@@ -70,7 +70,7 @@ export class SlotMoves {
   run(slot: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.asked.set(slot, { resolve, reject });
-      if (this.fresh.push(slot) === 1) this.options.env.timers.atTurnEnd(() => this.begin());
+      if (this.fresh.push(slot) === 1) this.options.env.timers.atTickEnd(() => this.begin());
     });
   }
 
@@ -86,7 +86,7 @@ export class SlotMoves {
     this.fresh = [];
     if (topology === undefined) return;
     const entries = wanted.map((slot): [number, SlotEntry] => [slot, topology.slots[slot] as SlotEntry]);
-    for (const [slot, { owners }] of entries) if (owners.incoming.length === 0) this.reject(slot);
+    for (const [slot, { replicas }] of entries) if (replicas.incoming.length === 0) this.reject(slot);
     for (const batch of batchesOf(entries, topology.epoch)) {
       const move = new SlotMove(this.options.deps, batch, () => this.end(running));
       const running: Running = { batch, move };
@@ -128,13 +128,13 @@ export class SlotMoves {
 
   private giveUpEnded(next: Topology): void {
     for (const running of this.running) {
-      const { owners, slots, epoch } = running.batch;
+      const { replicas, slots, epoch } = running.batch;
       // `entry.since` is the epoch in which the slot's replicas last changed. It reveals a move that was cancelled and
       // then ordered again with the same replicas. Such a move must start over, because writes in between did not have
       // to reach the incoming replicas.
       const isUnchanged = slots.every((slot) => {
         const entry = next.slots[slot] as SlotEntry;
-        return entry.since <= epoch && sameOwners(entry.owners, owners);
+        return entry.since <= epoch && sameReplicas(entry.replicas, replicas);
       });
       if (isUnchanged) continue;
       this.remove(running);

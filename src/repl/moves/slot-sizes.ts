@@ -3,7 +3,7 @@
  * keys in the slot, and measures a sample of its keys. The bus method is SLOT_SIZES, big-endian:
  *
  * ```
- * request  slots, as in owner/slot-list.ts
+ * request  slots, as in replica/slot-list.ts
  * answer   u64 mean bytes of a key | u32 keys, for each slot
  * ```
  */
@@ -14,10 +14,10 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
-import { turnEnd } from '../../env/env.ts';
-import type { Owner } from '../owner/owner.ts';
-import { ANY_DATABASE, readSlots, slotRanges, writeSlots } from '../owner/slot-list.ts';
-import { listRows, type WalkDeps } from '../owner/slot-walk.ts';
+import { tickEnd } from '../../env/env.ts';
+import type { Replica } from '../replica/replica.ts';
+import { ANY_DATABASE, readSlots, slotRanges, writeSlots } from '../replica/slot-list.ts';
+import { listRows, type WalkDeps } from '../replica/slot-walk.ts';
 import { heldAfterLoad, movedBytes } from './chosen-copies.ts';
 import type { SlotMoveDeps } from './slot-move.ts';
 
@@ -30,7 +30,7 @@ const TIMEOUT_MS = 2_000;
 
 export interface SlotSizesOptions extends WalkDeps {
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy' | 'supports'>;
-  readonly owner: Pick<Owner, 'held' | 'load'>;
+  readonly replica: Pick<Replica, 'held' | 'load'>;
   readonly ask: SlotMoveDeps['ask'];
 }
 
@@ -75,8 +75,8 @@ export class SlotSizes {
     const { view } = this.options;
     const able = (view.topology?.members ?? []).filter(({ id }) => view.isHealthy(id) && view.supports(id, 'steering'));
     const slotsOf = new Map(able.map(({ id }): [MemberId, number[]] => [id, []]));
-    view.topology?.slots.forEach(({ owners }, slot) => {
-      slotsOf.get(owners.current.find((id) => slotsOf.has(id)) ?? 0)?.push(slot);
+    view.topology?.slots.forEach(({ replicas }, slot) => {
+      slotsOf.get(replicas.current.find((id) => slotsOf.has(id)) ?? 0)?.push(slot);
     });
     return slotsOf;
   }
@@ -109,7 +109,7 @@ export class SlotSizes {
         if (!(error instanceof EngineError)) throw error;
         break;
       }
-      await turnEnd(this.options.timers);
+      await tickEnd(this.options.timers);
     }
     return Math.round(sample.bytes / Math.max(1, sample.rows));
   }
@@ -118,7 +118,7 @@ export class SlotSizes {
     const slots = [{ from: slot, end: slot + 1 }];
     const request = { slots, database: ANY_DATABASE, deleted: false, limit: SAMPLE_ROWS, after: undefined };
     for (const { name } of (await listRows(this.options, request)).rows) {
-      const state = (await heldAfterLoad(this.options.owner, name))?.value;
+      const state = (await heldAfterLoad(this.options.replica, name))?.value;
       if (state === undefined) continue;
       sample.rows++;
       sample.bytes += movedBytes(name, state);

@@ -17,10 +17,10 @@
 
 import type { MemberId } from '../../cluster/member.ts';
 import { type Env, sleep } from '../../env/env.ts';
-import { listOf, slotRanges } from '../owner/slot-list.ts';
+import { listOf, slotRanges } from '../replica/slot-list.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
-import { LEAVES } from '../owner/hash-trees.ts';
+import { LEAVES } from '../replica/hash-trees.ts';
 import { compareLists } from '../repair/list-comparison.ts';
 import { isUnknownAt, type TreeRequest, unequalSlots } from '../repair/tree-answers.ts';
 
@@ -58,12 +58,12 @@ export interface ConvergenceOptions {
   readonly self: MemberId;
   readonly floor: number;
   /**
-   * Reads Merkle trees from the replica `owner`, which may be this node (the request TREE). The request carries the
+   * Reads Merkle trees from the replica `replica`, which may be this node (the request TREE). The request carries the
    * topology epoch in which the purge began. Resolves to undefined if there is no answer.
    */
-  askTrees(owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
+  askTrees(replica: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
   /** Reads a replica's version of a row. Resolves to undefined if the replica does not answer. */
-  versionAt(owner: MemberId, row: RowName): Promise<Version | undefined>;
+  versionAt(replica: MemberId, row: RowName): Promise<Version | undefined>;
 }
 
 export class Convergence {
@@ -74,28 +74,28 @@ export class Convergence {
   }
 
   /**
-   * Returns those of `slots` in which all replicas (`owners`) have the same row versions up to the purge watermark, the
-   * timestamp up to which tombstones are to be removed.
+   * Returns those of `slots` in which all replicas (`replicas`) have the same row versions up to the purge watermark,
+   * the timestamp up to which tombstones are to be removed.
    */
-  async among(owners: readonly MemberId[], slots: readonly number[]): Promise<number[]> {
+  async among(replicas: readonly MemberId[], slots: readonly number[]): Promise<number[]> {
     const converged = new Set(slots);
-    for (const owner of owners) {
-      if (owner === this.options.self) continue;
-      const { unequal, busy } = await this.byDigests(owner, [...converged]);
+    for (const replica of replicas) {
+      if (replica === this.options.self) continue;
+      const { unequal, busy } = await this.byDigests(replica, [...converged]);
       for (const slot of unequal) converged.delete(slot);
       if (busy.length > MAX_LISTED) continue;
-      for (const slot of busy) if (await this.byRows(owner, slot)) converged.add(slot);
+      for (const slot of busy) if (await this.byRows(replica, slot)) converged.add(slot);
     }
     return slots.filter((slot) => converged.has(slot));
   }
 
   /**
-   * Compares this node's Merkle digests of `slots` with those of the replica `owner`, several times. Returns in
+   * Compares this node's Merkle digests of `slots` with those of the replica `replica`, several times. Returns in
    * `unequal` the slots whose digests never matched. `busy` is the subset for which both replicas have built their
    * trees, so that the mismatch may be due to ongoing writes.
    */
   private async byDigests(
-    owner: MemberId,
+    replica: MemberId,
     slots: readonly number[],
   ): Promise<{ readonly unequal: readonly number[]; readonly busy: readonly number[] }> {
     const { env, self, askTrees } = this.options;
@@ -104,7 +104,7 @@ export class Convergence {
     for (let attempt = 0; attempt < ATTEMPTS && unequal.length > 0; attempt++) {
       if (attempt > 0) await sleep(env.timers, RETRY_MS);
       const request = { kind: 'digests', slots: slotRanges(unequal) } as const;
-      const [here, there] = await Promise.all([askTrees(self, request), askTrees(owner, request)]);
+      const [here, there] = await Promise.all([askTrees(self, request), askTrees(replica, request)]);
       const left = unequalSlots(unequal, here, there);
       if (left === undefined || here === undefined || there === undefined) continue;
       const unknown = new Set(unequal.filter((_, i) => isUnknownAt(here, 8 * i) || isUnknownAt(there, 8 * i)));
@@ -114,32 +114,34 @@ export class Convergence {
     return { unequal, busy };
   }
 
-  private async byRows(owner: MemberId, slot: number): Promise<boolean> {
+  private async byRows(replica: MemberId, slot: number): Promise<boolean> {
     const { env, self, floor, askTrees } = this.options;
-    const owners = [self, owner] as const;
-    const old: { readonly owner: MemberId; readonly row: RowName }[] = [];
+    const replicas = [self, replica] as const;
+    const old: { readonly replica: MemberId; readonly row: RowName }[] = [];
     const isListed = await compareLists({
       clock: env.clock,
       page: async (side, after) => {
         if (old.length > MAX_ASKED) return undefined;
         const request = { kind: 'rows', slot, leaves: ALL_LEAVES, limit: LIST_ROWS, after } as const;
-        return listOf(await askTrees(owners[side], request), owners[side], env.log);
+        return listOf(await askTrees(replicas[side], request), replicas[side], env.log);
       },
       found: ({ row, version, side, has }) => {
-        if (version.stamp <= floor) old.push({ owner: owners[1 - side] as MemberId, row });
-        if (has.stamp !== 0 && has.stamp <= floor) old.push({ owner: owners[side], row });
+        if (version.stamp <= floor) old.push({ replica: replicas[1 - side] as MemberId, row });
+        if (has.stamp !== 0 && has.stamp <= floor) old.push({ replica: replicas[side], row });
       },
       pause: (workedMs) => sleep(env.timers, Math.max(1, workedMs)),
     });
     return isListed && (await this.areOverwritten(old));
   }
 
-  private async areOverwritten(old: readonly { readonly owner: MemberId; readonly row: RowName }[]): Promise<boolean> {
+  private async areOverwritten(
+    old: readonly { readonly replica: MemberId; readonly row: RowName }[],
+  ): Promise<boolean> {
     const { env, floor, versionAt } = this.options;
     for (let at = 0; at < old.length; at += ASKED_AT_A_TIME) {
       await sleep(env.timers, at === 0 ? IN_FLIGHT_MS : 1);
       const some = old.slice(at, at + ASKED_AT_A_TIME);
-      const versions = await Promise.all(some.map(({ owner, row }) => versionAt(owner, row)));
+      const versions = await Promise.all(some.map(({ replica, row }) => versionAt(replica, row)));
       if (versions.some((version) => version === undefined || version.stamp <= floor)) return false;
     }
     return true;

@@ -12,14 +12,14 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
 import { monotonicMs, sleep, type Env } from '../../env/env.ts';
-import { visitRows } from '../owner/slot-walk.ts';
-import type { SlotRange } from '../owner/slot-list.ts';
+import { visitRows } from '../replica/slot-walk.ts';
+import type { SlotRange } from '../replica/slot-list.ts';
 import { Head, readHead } from '../../keyspace/rows/head.ts';
 import type { KeyspaceState, RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { databaseStart } from '../../keyspace/rows/row-key.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { readLock, type RowLock } from '../../keyspace/state/row-lock.ts';
-import type { HashTrees } from '../owner/hash-trees.ts';
+import type { HashTrees } from '../replica/hash-trees.ts';
 
 /** How many purgeable tombstones a scan of a slot collects before it stops to delete them. */
 const BATCH_ROWS = 1_024;
@@ -31,7 +31,7 @@ const MIN_EMPTIED_ROWS = 64;
  * The most slots that one range delete of tombstones covers. The more slots it spans, the more likely it is that one of
  * them is written between the scan and the delete.
  */
-const MAX_RUN_SLOTS = 1_024;
+const MAX_STRETCH_SLOTS = 1_024;
 
 /** To leave time for clients, the removal of tombstones pauses for this many times as long as it has just worked. */
 const PAUSE_FACTOR = 3;
@@ -137,7 +137,7 @@ export class GoneRows implements RowListener {
     for (let slot = this.waits.indexOf(1); slot >= 0 && !this.isClosed; slot = this.waits.indexOf(1, slot + 1)) {
       this.written[slot] = 0;
       const rows = await this.rowsToEmpty(slot);
-      if (run !== undefined && (rows === undefined || run.end !== slot || slot - run.from >= MAX_RUN_SLOTS)) {
+      if (run !== undefined && (rows === undefined || run.end !== slot || slot - run.from >= MAX_STRETCH_SLOTS)) {
         await this.end(run);
         run = undefined;
       }

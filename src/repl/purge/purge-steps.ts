@@ -4,22 +4,22 @@
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
-import { distinctOwners } from '../../cluster/owners.ts';
+import { distinctReplicas } from '../../cluster/replicas.ts';
 import type { Env } from '../../env/env.ts';
 import { ceilingVersion } from '../../keyspace/versions/version.ts';
-import type { HashTrees } from '../owner/hash-trees.ts';
-import type { Owner } from '../owner/owner.ts';
-import { ownsAll } from '../owner/owner-endpoint.ts';
-import { type SlotRange, slotRanges } from '../owner/slot-list.ts';
+import type { HashTrees } from '../replica/hash-trees.ts';
+import type { Replica } from '../replica/replica.ts';
+import { ownsAll } from '../replica/replica-endpoint.ts';
+import { type SlotRange, slotRanges } from '../replica/slot-list.ts';
 import type { GoneRows } from './gone-rows.ts';
 import { type PurgeRequest, type StepAnswer, stepAnswer } from './purge.ts';
-import type { SlotFloors } from './slot-floors.ts';
+import type { PurgeWatermarks } from './purge-watermarks.ts';
 
 export interface PurgeStepsDeps {
   readonly env: Pick<Env, 'log'>;
-  readonly view: Pick<ClusterView, 'topology' | 'self' | 'owners'> & { readonly epoch: number };
-  readonly owner: Owner;
-  readonly floors: SlotFloors;
+  readonly view: Pick<ClusterView, 'topology' | 'self' | 'replicas'> & { readonly epoch: number };
+  readonly replica: Replica;
+  readonly floors: PurgeWatermarks;
   readonly trees: Pick<HashTrees, 'upset'>;
   readonly gone: Pick<GoneRows, 'add'>;
   /** Whether this node stores a hint for one of the slots with a timestamp at or below the purge watermark `floor`. */
@@ -42,11 +42,11 @@ export class PurgeSteps {
    * topology epoch as the node that drives the purge.
    */
   async take({ step, floor, slots }: PurgeRequest, epoch: number): Promise<StepAnswer> {
-    const { env, view, owner, floors, trees, gone, hasHints, flush } = this.deps;
+    const { env, view, replica, floors, trees, gone, hasHints, flush } = this.deps;
     if (view.epoch !== epoch) return stepAnswer.NOT_NOW;
     // This node is a replica of all slots of a request or of none, so the first slot of each range tells which.
-    const isReplica = slots.some(({ from }) => distinctOwners(view.owners(from)).includes(view.self));
-    const mayAnswer = (): boolean => !isReplica || ownsAll(owner, view.topology, slots, epoch);
+    const isReplica = slots.some(({ from }) => distinctReplicas(view.replicas(from)).includes(view.self));
+    const mayAnswer = (): boolean => !isReplica || ownsAll(replica, view.topology, slots, epoch);
     if (!mayAnswer()) return stepAnswer.NOT_NOW;
     try {
       if (step === 'fence') {
@@ -96,9 +96,9 @@ export class PurgeSteps {
    * delayed write cannot resurrect a deleted key. Returns false if this node cannot promise that yet.
    */
   private async refuseBallots(slots: readonly SlotRange[], floor: number, isReplica: boolean): Promise<boolean> {
-    const { owner, isBehind } = this.deps;
-    if (!owner.refuseUpTo(slots, ceilingVersion(floor))) return false;
+    const { replica, isBehind } = this.deps;
+    if (!replica.refuseUpTo(slots, ceilingVersion(floor))) return false;
     if (!isReplica) return true;
-    return !isBehind() && (await owner.journals.fence(slots, ceilingVersion(floor)));
+    return !isBehind() && (await replica.journals.fence(slots, ceilingVersion(floor)));
   }
 }

@@ -44,7 +44,7 @@
  * u8 1 (fence), 2 (floor), 3 (purge) | u64 F | slots  u8 0: not now, 1: done, 2: the member still stores hints
  * u8 4 (floors) | u64 0 | slots                       for each slot, u64: its watermark
  * ```
- * `slots` is encoded as in owner/slot-list.ts. Decoding any other request throws a `DamagedError`. A member whose
+ * `slots` is encoded as in replica/slot-list.ts. Decoding any other request throws a `DamagedError`. A member whose
  * release does not know PURGE fails the request, and then nothing is removed.
  */
 
@@ -58,10 +58,10 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { isCurrent, type Topology } from '../../cluster/topology.ts';
 import { monotonicMs, sleep, type Env } from '../../env/env.ts';
 import type { AskMember } from '../reads/row-lists.ts';
-import { readSlots, slotRanges, type SlotRange, writeSlots } from '../owner/slot-list.ts';
+import { readSlots, slotRanges, type SlotRange, writeSlots } from '../replica/slot-list.ts';
 import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import { Convergence, type ConvergenceOptions } from './convergence.ts';
-import type { HashTrees } from '../owner/hash-trees.ts';
+import type { HashTrees } from '../replica/hash-trees.ts';
 import { encodeTreeRequest, type TreeRequest } from '../repair/tree-answers.ts';
 import type { WeakWrites } from './weak-writes.ts';
 
@@ -156,7 +156,7 @@ export interface PurgeOptions {
 }
 
 interface Group {
-  readonly owners: readonly MemberId[];
+  readonly replicas: readonly MemberId[];
   readonly slots: number[];
 }
 
@@ -228,7 +228,7 @@ export class Purge {
         for (const id of absent) this.blockers.set(id, AWAY);
         return;
       }
-      for (const { owners } of some) this.purgedMs.set(owners.join(), monotonicMs(env.clock));
+      for (const { replicas } of some) this.purgedMs.set(replicas.join(), monotonicMs(env.clock));
       await this.purge({ members, floor, epoch: topology.epoch }, some);
     }
   }
@@ -239,10 +239,10 @@ export class Purge {
    */
   private notHeldBy(member: MemberId, topology: Topology, groups: readonly Group[]): Group[] {
     const epoch = this.options.epochOf(member);
-    return groups.flatMap(({ owners, slots }) => {
-      const free = owners.includes(member) ? [] : slots.filter((slot) => isCurrent(topology, slot, epoch));
+    return groups.flatMap(({ replicas, slots }) => {
+      const free = replicas.includes(member) ? [] : slots.filter((slot) => isCurrent(topology, slot, epoch));
       if (free.length < slots.length) this.blockers.set(member, AWAY);
-      return free.length === 0 ? [] : [{ owners, slots: free }];
+      return free.length === 0 ? [] : [{ replicas, slots: free }];
     });
   }
 
@@ -254,8 +254,8 @@ export class Purge {
     const { env, view, trees, rowsIn } = this.options;
     const nowMs = monotonicMs(env.clock);
     const groups = new Map<string, Group>();
-    for (const [slot, { owners }] of topology.slots.entries()) {
-      const { current, incoming } = owners;
+    for (const [slot, { replicas }] of topology.slots.entries()) {
+      const { current, incoming } = replicas;
       const sinceMs = this.worthSinceMs[slot] as number;
       this.worthSinceMs[slot] = Number.NaN;
       if (current[0] !== view.self || incoming.length > 0) continue;
@@ -268,7 +268,7 @@ export class Purge {
       this.worthSinceMs[slot] = Number.isNaN(sinceMs) ? nowMs : sinceMs;
       if (!all && !(nowMs - sinceMs >= this.marginMs)) continue;
       const group = groups.get(name);
-      if (group === undefined) groups.set(name, { owners: current, slots: [slot] });
+      if (group === undefined) groups.set(name, { replicas: current, slots: [slot] });
       else group.slots.push(slot);
     }
     return groups.values();
@@ -288,13 +288,13 @@ export class Purge {
    * Raises each slot's purge watermark at lagging replicas to the highest watermark that is in effect at any replica.
    * Returns the slots whose watermarks were already equal at all replicas, or none if a replica did not answer.
    */
-  private async alignFloors(round: Round, { owners, slots }: Group): Promise<number[]> {
+  private async alignFloors(round: Round, { replicas, slots }: Group): Promise<number[]> {
     const { epoch } = round;
     const payload = encodePurgeRequest({ step: 'floors', floor: 0, slots: slotRanges(slots) });
     const request = { method: busMethod.PURGE, payload, epoch, timeoutMs: TIMEOUT_MS };
     const { floorOf, view } = this.options;
     const reported = await Promise.all(
-      owners.map(async (id) => {
+      replicas.map(async (id) => {
         if (id === view.self) return slots.map(floorOf);
         const answer = await this.send(id, request);
         if (answer?.length === 8 * slots.length) return decodeFloors(answer);
@@ -311,7 +311,7 @@ export class Purge {
       if (floors.every((each) => each[i] === highest)) aligned.push(slot);
       else lagging.set(highest, [...(lagging.get(highest) ?? []), slot]);
     }
-    for (const [floor, behind] of lagging) await this.enforce({ ...round, floor }, [{ owners, slots: behind }]);
+    for (const [floor, behind] of lagging) await this.enforce({ ...round, floor }, [{ replicas, slots: behind }]);
     return aligned;
   }
 
@@ -332,8 +332,8 @@ export class Purge {
     };
     await Promise.all(
       round.members.flatMap((member) => {
-        const own = groups.filter(({ owners }) => owners.includes(member)).map((group) => [group]);
-        const others = groups.filter(({ owners }) => !owners.includes(member));
+        const own = groups.filter(({ replicas }) => replicas.includes(member)).map((group) => [group]);
+        const others = groups.filter(({ replicas }) => !replicas.includes(member));
         return [...own, others].map((some) => ask(member, some));
       }),
     );
@@ -356,15 +356,15 @@ export class Purge {
   }
 
   /** Returns the group's slots in which all replicas have the same row versions up to the purge watermark `floor`. */
-  private converged({ floor, epoch }: Round, { owners, slots }: Group): Promise<number[]> {
+  private converged({ floor, epoch }: Round, { replicas, slots }: Group): Promise<number[]> {
     const { env, view, askSelf, versionAt } = this.options;
-    const askTrees = async (owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined> => {
+    const askTrees = async (replica: MemberId, request: TreeRequest): Promise<Uint8Array | undefined> => {
       if (this.isClosed || view.topology?.epoch !== epoch) return undefined;
-      if (owner === view.self) return await askSelf(request);
+      if (replica === view.self) return await askSelf(request);
       const payload = encodeTreeRequest(request);
-      return await this.send(owner, { method: busMethod.TREE, payload, epoch, timeoutMs: TIMEOUT_MS });
+      return await this.send(replica, { method: busMethod.TREE, payload, epoch, timeoutMs: TIMEOUT_MS });
     };
-    return new Convergence({ env, self: view.self, floor, askTrees, versionAt }).among(owners, slots);
+    return new Convergence({ env, self: view.self, floor, askTrees, versionAt }).among(replicas, slots);
   }
 
   /** Sends a request. Resolves to a copy of the answer, or to undefined if there is none. */

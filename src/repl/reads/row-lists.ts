@@ -8,7 +8,7 @@
  * - A count adds up live rows. Where the replicas' counts or digests differ, the slot is listed if it is small;
  *   otherwise the highest count is used.
  *
- * Replicas also name their locked rows (owner/client-lists.ts). If the transaction of a lock is decided, this node
+ * Replicas also name their locked rows (replica/client-lists.ts). If the transaction of a lock is decided, this node
  * resolves its locks, which applies the committed writes, and asks the replicas once more.
  *
  * The result has every row that was committed at a quorum before the call and still exists. It is not a snapshot: each
@@ -20,7 +20,7 @@
 import { busMethod } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { sleep, type Timers } from '../../env/env.ts';
-import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { markRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
@@ -35,9 +35,9 @@ import {
   type RowList,
   slotRanges,
   type SlotRange,
-} from '../owner/slot-list.ts';
-import { type ClientList, decodeClientList, encodeClientListRequest } from '../owner/client-lists.ts';
-import { marksOf } from '../owner/flush-core.ts';
+} from '../replica/slot-list.ts';
+import { type ClientList, decodeClientList, encodeClientListRequest } from '../replica/client-lists.ts';
+import { marksOf } from '../replica/flush-core.ts';
 import { EVERY_DATABASE } from '../../keyspace/state/slot-marks.ts';
 import { compareVersions, versionText } from '../../keyspace/versions/version.ts';
 import type { Locks } from '../../keyspace/rows/locked-rows.ts';
@@ -381,12 +381,12 @@ export class RowLists {
    * each member, or undefined if some slot has too few replicas left.
    */
   private quorums(slots: readonly number[], failed: ReadonlySet<MemberId>): Map<MemberId, number[]> | undefined {
-    const chosen = new Map<Owners, readonly MemberId[] | undefined>();
+    const chosen = new Map<Replicas, readonly MemberId[] | undefined>();
     const byMember = new Map<MemberId, number[]>();
     for (const slot of slots) {
-      const owners = this.view.owners(slot);
-      if (!chosen.has(owners)) chosen.set(owners, this.quorumOf(owners, failed));
-      const members = chosen.get(owners);
+      const replicas = this.view.replicas(slot);
+      if (!chosen.has(replicas)) chosen.set(replicas, this.quorumOf(replicas, failed));
+      const members = chosen.get(replicas);
       if (members === undefined) return undefined;
       for (const member of members) {
         const of = byMember.get(member);
@@ -397,10 +397,10 @@ export class RowLists {
     return byMember;
   }
 
-  private quorumOf(owners: Owners, failed: ReadonlySet<MemberId>): readonly MemberId[] | undefined {
-    const tally = tallyOf(owners);
+  private quorumOf(replicas: Replicas, failed: ReadonlySet<MemberId>): readonly MemberId[] | undefined {
+    const tally = tallyOf(replicas);
     const cost = (id: MemberId): number => (id === this.view.self ? -1 : Number(!this.view.isHealthy(id)));
-    const ranked = distinctOwners(owners)
+    const ranked = distinctReplicas(replicas)
       .filter((id) => !failed.has(id))
       .sort((a, b) => cost(a) - cost(b));
     let mask = 0;

@@ -1,7 +1,8 @@
 /**
  * The single entry point through which commands read a replicated row.
  *
- * 1. Find the newest version at a quorum (row-reads.ts), or at as many replicas as the level asks for (level-run.ts).
+ * 1. Find the newest version at a quorum (row-reads.ts), or at as many replicas as the level asks for
+ *    (level-runner.ts).
  * 2. If the row is locked, look up what its transaction has decided (transactions/transaction.ts). Levels that accept
  *    any copy skip this step, and show this node's pending writes instead.
  * 3. If the version is older than what the session has seen, ask a majority, and finally all replicas: the session's
@@ -20,7 +21,7 @@ import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { CoordinatorView } from '../coordinator/coordinator-deps.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { type Level, levelOfCounts, QUORUM } from '../coordinator/level.ts';
-import type { LevelRun } from '../eventual/level-run.ts';
+import type { LevelRunner } from '../eventual/level-runner.ts';
 import type { ElementsNeeded, ElementsSent, ReadDone, ReadOutcome } from '../coordinator/row-tasks.ts';
 import type { Reach, SessionToken } from '../eventual/session-token.ts';
 
@@ -37,14 +38,14 @@ export interface ReadOptions<E extends ElementsNeeded = ElementsNeeded> {
 /** Reads that include this node's pending writes to keys with siblings (handoff/pending-writes.ts). */
 export interface PendingReads {
   has(row: RowName): boolean;
-  /** Like `LevelRun.read`, but succeeds even if no replica answers. */
+  /** Like `LevelRunner.read`, but succeeds even if no replica answers. */
   read(row: RowName, options: ReadOptions, elements: ElementsSent, done: ReadDone): void;
 }
 
 /**
  * The result of a read that needs the elements of a large collection, when this node has no copy of the collection or
  * has another version. `isLarge` says that the collection is so large that replicas normally copy it in parts instead
- * of sending it whole (owner/row-copies.ts).
+ * of sending it whole (replica/row-copies.ts).
  */
 export interface Elsewhere {
   readonly kind: 'elsewhere';
@@ -54,9 +55,9 @@ export interface Elsewhere {
 export type RowRead<E extends ElementsNeeded = ElementsNeeded> = ReadOutcome | (E extends 'here' ? Elsewhere : never);
 
 export interface RowReaderOptions {
-  readonly view: Pick<CoordinatorView, 'owners'>;
+  readonly view: Pick<CoordinatorView, 'replicas'>;
   readonly coordinator: Pick<Coordinator, 'read' | 'held' | 'isCopied'>;
-  readonly levelRun: Pick<LevelRun, 'read'>;
+  readonly levelRunner: Pick<LevelRunner, 'read'>;
   readonly transactions: Pick<Transactions, 'readLocked'>;
   readonly pending?: PendingReads | undefined;
 }
@@ -74,7 +75,7 @@ export class RowReader {
    * the callback; later, the caller must check with `isHere`.
    */
   read(row: RowName, options: ReadOptions, done: (read: RowRead) => void): void {
-    const { coordinator, levelRun, transactions, pending } = this.options;
+    const { coordinator, levelRunner, transactions, pending } = this.options;
     const { level, elements, deadlineMs, session } = options;
     const sent = elements === 'whole' ? 'whole' : 'none';
     const found = (outcome: ReadOutcome): void => {
@@ -96,7 +97,7 @@ export class RowReader {
       (options.needsNoReplica === true || pending.has(row))
     )
       pending.read(row, options, sent, found);
-    else levelRun.read(row, level, sent, deadlineMs, found);
+    else levelRunner.read(row, level, sent, deadlineMs, found);
   }
 
   /** Reads a row like `read`, but returns a promise. */
@@ -115,7 +116,7 @@ export class RowReader {
   private levelAbove(level: Level, row: RowName): Level | undefined {
     if (level.name === 'session') return QUORUM;
     return level === QUORUM
-      ? levelOfCounts(this.options.view.owners(slotOfRow(row)).current.length, undefined)
+      ? levelOfCounts(this.options.view.replicas(slotOfRow(row)).current.length, undefined)
       : undefined;
   }
 

@@ -26,8 +26,8 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { SavedTable } from '../../engine/compaction/tree.ts';
 import type { Store } from '../../engine/store.ts';
 import type { TableMeta } from '../../engine/table/format.ts';
-import type { Owner } from '../owner/owner.ts';
-import { visitRows } from '../owner/slot-walk.ts';
+import type { Replica } from '../replica/replica.ts';
+import { visitRows } from '../replica/slot-walk.ts';
 import { indexRow } from '../../keyspace/rows/deadline-index.ts';
 import { isAbsentType, rowType } from '../../keyspace/rows/head.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
@@ -61,7 +61,7 @@ export interface DamagedTablesOptions {
   readonly store: HealedStore;
   readonly state: KeyspaceState;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy' | 'isShared'>;
-  readonly owner: Pick<Owner, 'recall' | 'isUndecided'>;
+  readonly replica: Pick<Replica, 'recall' | 'isUndecided'>;
   /**
    * Called for slots that are about to lose records. The callback must mark the slots as recovering and start their
    * recovery.
@@ -110,11 +110,11 @@ export class DamagedTables {
   }
 
   private mayHeal({ lower, upper }: Pick<TableMeta, 'lower' | 'upper'>): boolean {
-    const { view, owner } = this.options;
+    const { view, replica } = this.options;
     const { topology, self } = view;
-    if (topology === undefined || !view.isShared || owner.isUndecided) return false;
+    if (topology === undefined || !view.isShared || replica.isUndecided) return false;
     return slotsBetween(lower, upper).every((slot) => {
-      const { current = [], incoming = [] } = topology.slots[slot]?.owners ?? {};
+      const { current = [], incoming = [] } = topology.slots[slot]?.replicas ?? {};
       if (!current.includes(self)) return !incoming.includes(self);
       return incoming.length === 0 && current.length > 1 && current.every((id) => id === self || view.isHealthy(id));
     });
@@ -161,7 +161,7 @@ export class DamagedTables {
     const slots = new Set(
       lost.flatMap(({ after, upTo }) => slotsBetween(after ?? damaged.lower, upTo ?? damaged.upper)),
     );
-    return [...slots].filter((slot) => topology?.slots[slot]?.owners.current.includes(self));
+    return [...slots].filter((slot) => topology?.slots[slot]?.replicas.current.includes(self));
   }
 
   /**
@@ -169,7 +169,7 @@ export class DamagedTables {
    * recovering any more. Rejects with an `EngineError`, for example if another SSTable is damaged.
    */
   private async finishIfRecovered(): Promise<void> {
-    const { env, store, state, owner, lostHints, regained } = this.options;
+    const { env, store, state, replica, lostHints, regained } = this.options;
     if (this.lacksLocal) {
       const batch = store.newBatch();
       state.putAll(batch);
@@ -178,7 +178,7 @@ export class DamagedTables {
       for (let slot = 0; slot < SLOT_COUNT && !this.isClosed; slot++) await this.index(slot);
       this.lacksLocal = false;
     }
-    if (owner.recall.recoveringSlots > 0) return;
+    if (replica.recall.recoveringSlots > 0) return;
     const { open } = this;
     this.writeCounts();
     await store.flush();

@@ -30,7 +30,7 @@ interface Peer {
 }
 
 export interface PeerProgressOptions {
-  readonly timers: Pick<Timers, 'after' | 'atTurnEnd'>;
+  readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
   readonly store: Store;
   /** Writes records that belong to no slot. Throws `EngineError`. */
   write(batch: Batch): void;
@@ -91,7 +91,7 @@ export class PeerProgress {
     this.unstored.add(peer);
     if (this.writesBefore !== undefined) return;
     this.writesBefore = this.options.store.writeCount;
-    this.options.timers.atTurnEnd(this.endTick);
+    this.options.timers.atTickEnd(this.endTick);
   }
 
   /** Records that the member is down. `hasClosed` is true if it closed its connection, and false if it fell silent. */

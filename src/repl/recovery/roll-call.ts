@@ -10,8 +10,8 @@
  * ```
  *
  * Members know how far this node had written (write-progress.ts), which reveals an older copy of the directory, however
- * recent. They also know how far this node's clock had advanced (known-runs.ts). The clock reveals an older copy even
- * to members that missed the node's writes, and to members that run earlier releases.
+ * recent. They also know how far this node's clock had advanced (known-incarnations.ts). The clock reveals an older
+ * copy even to members that missed the node's writes, and to members that incarnation earlier releases.
  *
  * There are enough answers when the replicas that gave them form a quorum with this node. In addition, the node waits
  * until its first request to each replica has been answered or has failed, because the lost writes may be known to just
@@ -22,15 +22,15 @@
  * The neighbours (cluster/neighbours.ts) are asked before the other members. Only they are sure to be connected to a
  * running process with this node's identity, so a copy of its directory is refused before it leaves traces elsewhere.
  *
- * A rollback goes undetected while every member that saw the lost part of the run is unreachable.
+ * A rollback goes undetected while every member that saw the lost part of the incarnation is unreachable.
  *
- * A member whose release does not know RUN counts as having answered, because it reports a later run in its first
- * membership message instead.
+ * A member whose release does not know RUN counts as having answered, because it reports a later incarnation in its
+ * first membership message instead.
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Env, Timer } from '../../env/env.ts';
 
@@ -57,24 +57,24 @@ const WARN_AFTER_ROUNDS = 40;
  * member knows of writes or a process lifetime that the directory lacks. `none` means that the member knows of nothing
  * later. `missed` means that the member did not answer.
  */
-export type RunAnswer = 'later' | 'none' | 'missed';
+export type IncarnationAnswer = 'later' | 'none' | 'missed';
 
 export interface RollCallOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
-  readonly view: Pick<ClusterView, 'topology' | 'self' | 'owners' | 'onTopology'>;
+  readonly view: Pick<ClusterView, 'topology' | 'self' | 'replicas' | 'onTopology'>;
   readonly recall: {
     readonly unconfirmedSlots: number;
     isUnconfirmed(slot: number): boolean;
     heard(slots: readonly number[]): void;
   };
   isNeighbour(member: MemberId): boolean;
-  /** Asks a member whether this node's data directory was rolled back, with a RUN request. */
-  ask(member: MemberId, answered: (answer: RunAnswer) => void): void;
+  /** Asks a member whether this node's data directory was rolled back, with a INCARNATION request. */
+  ask(member: MemberId, answered: (answer: IncarnationAnswer) => void): void;
 }
 
-/** The result of the RUN requests to one member. */
+/** The result of the INCARNATION requests to one member. */
 interface Called {
-  state: 'asked' | RunAnswer;
+  state: 'asked' | IncarnationAnswer;
   isUnderway: boolean;
   /** Whether the last request was answered. */
   isAnswered: boolean;
@@ -118,12 +118,12 @@ export class RollCall {
 
   /**
    * Whether enough of these replicas have confirmed that this node's data directory was not rolled back, so that this
-   * node may vote with them. Also true if `owners` is undefined, or if this node is not one of the replicas.
+   * node may vote with them. Also true if `replicas` is undefined, or if this node is not one of the replicas.
    */
-  mayVote(owners: Owners | undefined): boolean {
+  mayVote(replicas: Replicas | undefined): boolean {
     const { self } = this.options.view;
-    if (owners === undefined) return true;
-    return [owners.current, owners.incoming].every((set) => !set.includes(self) || this.isEnough(set, self));
+    if (replicas === undefined) return true;
+    return [replicas.current, replicas.incoming].every((set) => !set.includes(self) || this.isEnough(set, self));
   }
 
   private isEnough(set: readonly MemberId[], self: MemberId): boolean {
@@ -218,13 +218,13 @@ export class RollCall {
   private confirmSlots(): void {
     const { recall, view } = this.options;
     if (recall.unconfirmedSlots === 0 || view.topology === undefined) return;
-    const verdicts = new Map<Owners, boolean>();
+    const verdicts = new Map<Replicas, boolean>();
     const heard: number[] = [];
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!recall.isUnconfirmed(slot)) continue;
-      const owners = view.owners(slot);
-      let verdict = verdicts.get(owners);
-      if (verdict === undefined) verdicts.set(owners, (verdict = this.mayVote(owners)));
+      const replicas = view.replicas(slot);
+      let verdict = verdicts.get(replicas);
+      if (verdict === undefined) verdicts.set(replicas, (verdict = this.mayVote(replicas)));
       if (verdict) heard.push(slot);
     }
     recall.heard(heard);

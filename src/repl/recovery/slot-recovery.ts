@@ -4,7 +4,7 @@
  * other replicas. For each batch of slots with the same replicas:
  *
  * 1. Raise: the other replicas promise at least what this replica ever promised, and so refuse all older ballots.
- * 2. Journals: this replica fetches the open journals with their pending entries (owner/journal-recall.ts).
+ * 2. Journals: this replica fetches the open journals with their pending entries (replica/journal-recall.ts).
  * 3. List: the other replicas list their rows.
  * 4. Read: this replica fetches each row of which another replica has a newer version. It then votes again.
  *
@@ -14,7 +14,7 @@
  * replicas answer. It is also enough if every quorum that included this replica includes a replica that answers and is
  * not recovering itself. For n replicas and quorums of q, that takes n − q + 1 answers. With three replicas, either
  * rule requires both other replicas. A node whose data directory was rolled back to an older copy need not wait for an
- * unreachable replica that took part in no write since the copy was made (node/run-check.ts).
+ * unreachable replica that took part in no write since the copy was made (node/rollback-check.ts).
  *
  * Why no chosen version is lost: take a version that was chosen with this replica's vote. Recovery asks at least one
  * other member of that quorum. If that member accepted the version before it promised in step 1, it lists the version.
@@ -35,7 +35,7 @@
  * it is found to be missing. An incomplete version is discarded, because every later write would build on it and no
  * other replica could ever copy it.
  *
- * The messages are defined in owner/recall-message.ts.
+ * The messages are defined in replica/recall-message.ts.
  *
  * Invariants:
  * - A slot's recovery ends only if its replicas have not changed since they were asked, and only once everything that
@@ -48,14 +48,14 @@ import { copyOf } from '../../util/bytes.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { distinctOwners, type Owners, sameMembers } from '../../cluster/owners.ts';
+import { distinctReplicas, type Replicas, sameMembers } from '../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { sleep, type Env } from '../../env/env.ts';
-import { type JournalCopy, journalCopy, rowsToJudge } from '../owner/journal-recall.ts';
-import { HOMES } from '../owner/span.ts';
-import { decodeAnswer } from '../register/owner-codec.ts';
+import { type JournalCopy, journalCopy, rowsToJudge } from '../replica/journal-recall.ts';
+import { HOMES } from '../replica/span.ts';
+import { decodeAnswer } from '../register/replica-codec.ts';
 import { isJournalRow, journalRowOf, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
-import type { OwnerAnswer } from '../register/owner-message.ts';
+import type { ReplicaAnswer } from '../register/replica-message.ts';
 import {
   ceilingVersion,
   compareVersions,
@@ -63,10 +63,10 @@ import {
   maxVersion,
   type Version,
 } from '../../keyspace/versions/version.ts';
-import type { Owner } from '../owner/owner.ts';
-import { decodeHomes, decodeRaised, encodeRecall, type Raised, type RecallRequest } from '../owner/recall-message.ts';
+import type { Replica } from '../replica/replica.ts';
+import { decodeHomes, decodeRaised, encodeRecall, type Raised, type RecallRequest } from '../replica/recall-message.ts';
 import { deletedRowState } from '../../keyspace/state/row-state.ts';
-import { ANY_DATABASE, listOf, encodeListRequest, slotRanges, type SlotRange } from '../owner/slot-list.ts';
+import { ANY_DATABASE, listOf, encodeListRequest, slotRanges, type SlotRange } from '../replica/slot-list.ts';
 
 /**
  * `BOOT` is the name under which the engine persists the reason why this node must recover its slots (node/boot.ts).
@@ -90,8 +90,8 @@ const RECOVERY_RETRY_MS = 100;
 
 export interface RecoveryOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
-  readonly view: Pick<ClusterView, 'topology' | 'self' | 'owners'>;
-  readonly owner: Pick<Owner, 'isBlocked' | 'isUndecided' | 'isThere' | 'recall' | 'journals' | 'whenAllDurable'>;
+  readonly view: Pick<ClusterView, 'topology' | 'self' | 'replicas'>;
+  readonly replica: Pick<Replica, 'isBlocked' | 'isUndecided' | 'isThere' | 'recall' | 'journals' | 'whenAllDurable'>;
   /** A ballot that is at least as high as every promise that this node made before it restarted. */
   readonly promisedBefore: Version;
   /** Whether `kvorum repair` has dropped damaged records from this node's data directory. */
@@ -123,13 +123,13 @@ export interface RecoveryOptions {
 interface Batch {
   /** Identifies the batch's set of replicas. All batches with the same replicas have the same name. */
   readonly name: string;
-  readonly owners: Owners;
+  readonly replicas: Replicas;
   readonly slots: number[];
 }
 
 /**
  * Another replica from which rows are recovered, and the bus method with which it is asked. The method is RECALL_HELD,
- * or RECALL if the replica has not reported its open journals (owner/recall-message.ts).
+ * or RECALL if the replica has not reported its open journals (replica/recall-message.ts).
  */
 interface Source {
   readonly id: MemberId;
@@ -192,8 +192,8 @@ export class SlotRecovery {
   }
 
   private async recoverAll(): Promise<void> {
-    const { owner, env } = this.options;
-    while (!this.isClosed && (owner.isUndecided || owner.recall.recoveringSlots > 0)) {
+    const { replica, env } = this.options;
+    while (!this.isClosed && (replica.isUndecided || replica.recall.recoveringSlots > 0)) {
       if (!(await this.recoverSome()) && !this.isClosed) await sleep(env.timers, RECOVERY_RETRY_MS);
     }
     // If the node is shutting down, never resolve: the caller would record the interrupted recovery as complete.
@@ -222,18 +222,18 @@ export class SlotRecovery {
 
   /** Returns the slots that can be recovered now, in batches with the same replicas. */
   private batches(): Batch[] {
-    const { view, owner } = this.options;
+    const { view, replica } = this.options;
     const { topology } = view;
     if (topology === undefined) return [];
     const open = new Map<string, Batch>();
     const batches: Batch[] = [];
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (!owner.recall.isSlotRecovering(slot) || owner.isBlocked(slot)) continue;
-      const owners = topology.slots[slot]?.owners as Owners;
-      const name = `${owners.current.join()}>${owners.incoming.join()}`;
+      if (!replica.recall.isSlotRecovering(slot) || replica.isBlocked(slot)) continue;
+      const replicas = topology.slots[slot]?.replicas as Replicas;
+      const name = `${replicas.current.join()}>${replicas.incoming.join()}`;
       let batch = open.get(name);
       if (batch === undefined || batch.slots.length === BATCH_SLOTS) {
-        open.set(name, (batch = { name, owners, slots: [] }));
+        open.set(name, (batch = { name, replicas, slots: [] }));
         batches.push(batch);
       }
       batch.slots.push(slot);
@@ -242,14 +242,14 @@ export class SlotRecovery {
   }
 
   /** Makes one attempt to recover a batch of slots. Returns false if the batch has to start over. */
-  private async recover({ owners, slots }: Batch): Promise<boolean> {
-    const { view, owner } = this.options;
+  private async recover({ replicas, slots }: Batch): Promise<boolean> {
+    const { view, replica } = this.options;
     const { topology, self } = view;
     if (topology === undefined) return false;
     const { epoch } = topology;
     const { losses } = this;
     const since = slots.map((slot) => topology.slots[slot]?.since);
-    const sets = [owners.current, owners.incoming].filter((set) => set.includes(self));
+    const sets = [replicas.current, replicas.incoming].filter((set) => set.includes(self));
     const others = [...new Set(sets.flat())].filter((id) => id !== self);
     const ranges = slotRanges(slots);
     const raised = await Promise.all(others.map((id) => this.raise(id, ranges, epoch)));
@@ -261,7 +261,7 @@ export class SlotRecovery {
     if (!sets.every((set) => isEnough(set, self, trusted) || isEnoughWithout(set, self, trusted, isExcused)))
       return false;
     const promised = others.filter((id) => answered.get(id) !== undefined);
-    const attempt = await this.recallJournals(promised, { owners, slots }, epoch);
+    const attempt = await this.recallJournals(promised, { replicas, slots }, epoch);
     if (attempt === undefined) return false;
     const listed = new Set<RowName>();
     const copied = await Promise.all(attempt.sources.map((source) => this.copyFrom(source, ranges, attempt, listed)));
@@ -279,7 +279,7 @@ export class SlotRecovery {
     const isSame = slots.every((slot, at) => now?.slots[slot]?.since === since[at]);
     if (!isSame || this.isClosed || losses !== this.losses) return false;
     for (const slot of slots) this.losing[slot] = 0;
-    owner.recall.markRecovered(slots);
+    replica.recall.markRecovered(slots);
     return true;
   }
 
@@ -322,10 +322,10 @@ export class SlotRecovery {
    */
   private async recallJournals(
     members: readonly MemberId[],
-    { owners, slots }: Omit<Batch, 'name'>,
+    { replicas, slots }: Omit<Batch, 'name'>,
     epoch: number,
   ): Promise<Attempt | undefined> {
-    const { view, owner } = this.options;
+    const { view, replica } = this.options;
     const request = { kind: 'journals', slots: slotRanges(slots) } as const;
     const answers = await Promise.all(
       members.map((id) => this.ask({ id, method: busMethod.RECALL_HELD }, request, epoch)),
@@ -339,8 +339,8 @@ export class SlotRecovery {
       if (!slots.includes(home)) {
         // A journal that is stored in a slot outside this batch belongs to a wide lease. It concerns this batch only if
         // its home slot has the same replicas as the batch.
-        if (!sameMembers(view.owners(home).current, owners.current) || !owner.isThere(home)) continue;
-        if (owner.recall.isSlotRecovering(home) && !slots.some((slot) => slot < HOMES)) return undefined;
+        if (!sameMembers(view.replicas(home).current, replicas.current) || !replica.isThere(home)) continue;
+        if (replica.recall.isSlotRecovering(home) && !slots.some((slot) => slot < HOMES)) return undefined;
       }
       if (!(await this.recallJournal(home, attempt))) return undefined;
     }
@@ -354,30 +354,30 @@ export class SlotRecovery {
   }
 
   private async mergeJournal(home: number, attempt: Attempt): Promise<boolean> {
-    const { owner } = this.options;
+    const { replica } = this.options;
     const row = journalRowOf(home);
-    const answers = await Promise.all(this.ownersAmong(attempt, row).map((from) => this.read(from, row, attempt)));
+    const answers = await Promise.all(this.replicasAmong(attempt, row).map((from) => this.read(from, row, attempt)));
     const copies: JournalCopy[] = [];
     for (const reply of answers) {
       if (reply?.kind !== 'held') return false;
       copies.push(journalCopy(reply.version, reply.value));
     }
-    const rows = [...rowsToJudge(copies)].filter((each) => owner.recall.isSlotRecovering(slotOfRow(each)));
+    const rows = [...rowsToJudge(copies)].filter((each) => replica.recall.isSlotRecovering(slotOfRow(each)));
     for (const from of attempt.sources) {
-      const owned = rows.filter((each) => this.ownersAmong(attempt, each).includes(from));
+      const owned = rows.filter((each) => this.replicasAmong(attempt, each).includes(from));
       if (!(await inWindows(owned, (each) => this.copyRow(from, each, undefined, attempt)))) return false;
     }
-    const isRestored = await owner.recall.restoreJournal(home, copies, {
+    const isRestored = await replica.recall.restoreJournal(home, copies, {
       anew: this.hasLostRecords(row),
-      isWritten: (id, each) => owner.journals.has(home, id) && !owner.journals.isPending(slotOfRow(each), each),
+      isWritten: (id, each) => replica.journals.has(home, id) && !replica.journals.isPending(slotOfRow(each), each),
     });
-    if (isRestored) await new Promise<void>((resolve) => owner.whenAllDurable(resolve));
+    if (isRestored) await new Promise<void>((resolve) => replica.whenAllDurable(resolve));
     return isRestored;
   }
 
-  private ownersAmong({ sources }: Attempt, row: RowName): readonly Source[] {
-    const owners = distinctOwners(this.options.view.owners(slotOfRow(row)));
-    return sources.filter(({ id }) => owners.includes(id));
+  private replicasAmong({ sources }: Attempt, row: RowName): readonly Source[] {
+    const replicas = distinctReplicas(this.options.view.replicas(slotOfRow(row)));
+    return sources.filter(({ id }) => replicas.includes(id));
   }
 
   private hasLostRecords(row: RowName): boolean {
@@ -389,7 +389,7 @@ export class SlotRecovery {
    * and its version is at or below its slot's purge watermark in `floors`. Returns false if the caller must try again.
    */
   private async dropGone(floors: ReadonlyMap<number, number>, listed: ReadonlySet<RowName>): Promise<boolean> {
-    const { owner, visit, adoptFloors, env } = this.options;
+    const { replica, visit, adoptFloors, env } = this.options;
     if (floors.size === 0 || visit === undefined) return true;
     try {
       for (const [slot, floor] of floors) {
@@ -399,7 +399,7 @@ export class SlotRecovery {
         });
         const version = ceilingVersion(floor);
         for (const row of gone) {
-          if (this.isClosed || !(await owner.recall.restore(row, version, deletedRowState(version)))) return false;
+          if (this.isClosed || !(await replica.recall.restore(row, version, deletedRowState(version)))) return false;
         }
       }
       await adoptFloors?.(floors);
@@ -440,9 +440,9 @@ export class SlotRecovery {
    * version. If `version` is undefined, the row is always fetched. Returns false if the batch has to start over.
    */
   private async copyRow(from: Source, row: RowName, version: Version | undefined, attempt: Attempt): Promise<boolean> {
-    const { owner, env } = this.options;
+    const { replica, env } = this.options;
     const hasLostRecords = this.hasLostRecords(row);
-    const held = await owner.recall.held(row);
+    const held = await replica.recall.held(row);
     if (held === undefined) return false;
     if (isJournalRow(row)) {
       const isSame = version !== undefined && equalVersions(held.version, version) && !hasLostRecords;
@@ -461,14 +461,14 @@ export class SlotRecovery {
       return true;
     }
     if (reply.kind !== 'held') return false;
-    if (!(await owner.recall.restore(row, reply.version, reply.value, isRenewal))) return false;
+    if (!(await replica.recall.restore(row, reply.version, reply.value, isRenewal))) return false;
     if (version === undefined && compareVersions(reply.version, held.version) <= 0) return true;
     this.restored++;
     if (hasLostRecords && order <= 0) this.renewed.add(row);
     return true;
   }
 
-  private async read(from: Source, row: RowName, { epoch }: Attempt): Promise<OwnerAnswer<Uint8Array> | undefined> {
+  private async read(from: Source, row: RowName, { epoch }: Attempt): Promise<ReplicaAnswer<Uint8Array> | undefined> {
     const answer = await this.ask(from, { kind: 'read', row }, epoch);
     return answer === undefined || this.isClosed ? undefined : decodeAnswer(answer);
   }

@@ -16,7 +16,7 @@
  * replicas get the write anyway. While a member is down, the row's other replicas get the report immediately.
  *
  * ```
- * PROGRESS notice   u64 run | u64 sequence number of the engine
+ * PROGRESS notice   u64 incarnation | u64 sequence number of the engine
  *                   | for each member that is down: u32 member | u64 sequence of the last write that it took part in
  * ```
  *
@@ -28,7 +28,7 @@ import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { isFullMesh } from '../../cluster/neighbours.ts';
-import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import type { Store } from '../../engine/store.ts';
 import type { Timer, Timers } from '../../env/env.ts';
@@ -43,7 +43,7 @@ import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 const PAUSE_MS_PER_MEMBER = 1;
 
 export interface Progress {
-  readonly run: number;
+  readonly incarnation: number;
   readonly sequence: number;
   /**
    * For each member that was down, the sequence number of the last write that the member took part in. No later write
@@ -52,8 +52,8 @@ export interface Progress {
   readonly absent: ReadonlyMap<MemberId, number>;
 }
 
-export function encodeProgress({ run, sequence, absent }: Progress): Uint8Array {
-  const writer = new ByteWriter().u64(run).u64(sequence);
+export function encodeProgress({ incarnation, sequence, absent }: Progress): Uint8Array {
+  const writer = new ByteWriter().u64(incarnation).u64(sequence);
   for (const [member, last] of absent) writer.u32(member).u64(last);
   return writer.finish();
 }
@@ -61,7 +61,7 @@ export function encodeProgress({ run, sequence, absent }: Progress): Uint8Array 
 /** Throws `DamagedError`. */
 export function decodeProgress(bytes: Uint8Array): Progress {
   const reader = new ByteReader(bytes);
-  const progress = { run: reader.u64(), sequence: reader.u64(), absent: new Map<MemberId, number>() };
+  const progress = { incarnation: reader.u64(), sequence: reader.u64(), absent: new Map<MemberId, number>() };
   while (reader.left > 0) progress.absent.set(reader.u32(), reader.u64());
   return progress;
 }
@@ -69,8 +69,8 @@ export function decodeProgress(bytes: Uint8Array): Progress {
 export interface WriteProgressOptions {
   readonly timers: Pick<Timers, 'after'>;
   readonly store: Pick<Store, 'lastSequence' | 'durableSequence' | 'onDurable'>;
-  readonly view: Pick<ClusterView, 'topology' | 'self' | 'isShared' | 'isHealthy' | 'owners'>;
-  readonly run: number;
+  readonly view: Pick<ClusterView, 'topology' | 'self' | 'isShared' | 'isHealthy' | 'replicas'>;
+  readonly incarnation: number;
   readonly actor: number;
   tell(member: MemberId, report: Uint8Array): void;
 }
@@ -95,7 +95,7 @@ export class WriteProgress implements RowListener {
   /** Like `owed`, but for the witnesses, whose reports may wait for the end of a pause. */
   private readonly due: Debts = new Map();
   /** The replica sets of the rows that were written since the last report. Used only in a large cluster. */
-  private readonly touched = new Set<Owners>();
+  private readonly touched = new Set<Replicas>();
   /** The members whose last report names a member that is down. They rely on getting every later report. */
   private readonly relying = new Set<MemberId>();
   private isSmall = true;
@@ -136,7 +136,7 @@ export class WriteProgress implements RowListener {
     this.written = this.options.store.lastSequence;
     if (!this.actors.includes(actor)) this.actors.push(actor);
     const slot = ((key[start] as number) << 8) | (key[start + 1] as number);
-    if (!this.isSmall) this.touched.add(this.options.view.owners(slot));
+    if (!this.isSmall) this.touched.add(this.options.view.replicas(slot));
     if (this.absent.length > 0 && actor === this.options.actor) this.slots.push(slot);
   }
 
@@ -156,8 +156,9 @@ export class WriteProgress implements RowListener {
   topologyChanged(next: Topology, previous: Topology | undefined): void {
     const { self } = this.options.view;
     if (!isFullMesh(next.members.length) && this.hasWritten && next.slots !== previous?.slots) {
-      next.slots.forEach(({ owners }, slot) => {
-        if (owners !== previous?.slots[slot]?.owners && distinctOwners(owners).includes(self)) this.touched.add(owners);
+      next.slots.forEach(({ replicas }, slot) => {
+        if (replicas !== previous?.slots[slot]?.replicas && distinctReplicas(replicas).includes(self))
+          this.touched.add(replicas);
       });
     }
     this.membersChanged();
@@ -205,15 +206,15 @@ export class WriteProgress implements RowListener {
       this.shared.set(proposer, written);
       addDebt(this.owed, proposer, written);
     }
-    for (const owners of new Set(slots.map((slot) => view.owners(slot)))) {
-      for (const member of distinctOwners(owners)) addDebt(this.owed, member, written);
+    for (const replicas of new Set(slots.map((slot) => view.replicas(slot)))) {
+      for (const member of distinctReplicas(replicas)) addDebt(this.owed, member, written);
     }
   }
 
   private noteReplicas(): void {
     const { due, written } = this;
     if (this.touched.size === 0) return;
-    for (const owners of this.touched) for (const member of distinctOwners(owners)) addDebt(due, member, written);
+    for (const replicas of this.touched) for (const member of distinctReplicas(replicas)) addDebt(due, member, written);
     this.touched.clear();
     due.delete(this.options.view.self);
   }
@@ -250,14 +251,14 @@ export class WriteProgress implements RowListener {
    * knows that already, does not understand such reports, or is down.
    */
   private tell(member: MemberId, sequence: number): boolean {
-    const { run, view } = this.options;
+    const { incarnation, view } = this.options;
     if (sequence <= (this.reported.get(member) ?? 0) || !this.listeners.has(member) || !view.isHealthy(member))
       return false;
     this.reported.set(member, sequence);
     const absent = new Map((this.isSmall ? this.absent : []).map((each) => [each, this.shared.get(each) ?? 0]));
     if (absent.size > 0) this.relying.add(member);
     else this.relying.delete(member);
-    this.options.tell(member, encodeProgress({ run, sequence, absent }));
+    this.options.tell(member, encodeProgress({ incarnation, sequence, absent }));
     return true;
   }
 }

@@ -33,7 +33,7 @@
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { FinalRefusal, NeedsWhole, TemporaryRefusal } from './owner-message.ts';
+import type { FinalRefusal, NeedsWhole, TemporaryRefusal } from './replica-message.ts';
 import type { PromiseTable } from './promise-table.ts';
 import { compareVersions, equalVersions, maxVersion, type Version } from '../../keyspace/versions/version.ts';
 

@@ -10,7 +10,7 @@
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import { FIRST_FIELD, RowRecords } from './row-records.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
@@ -42,7 +42,7 @@ export interface CachedBallot {
    * has this version.
    */
   readonly version: Version;
-  readonly owners: Owners;
+  readonly replicas: Replicas;
   /** When a majority's promises had arrived, on the monotonic clock. */
   readonly sinceMs: number;
 }
@@ -56,8 +56,8 @@ export function isOld({ sinceMs }: Pick<CachedBallot, 'sinceMs'>, nowMs: number)
 }
 
 /**
- * The offsets of the fields in a cache entry. `OWNERS` holds the number that `numberOf` gave to the row's replica set,
- * or 0 once the ballot has been removed from the cache.
+ * The offsets of the fields in a cache entry. `REPLICAS` holds the number that `numberOf` gave to the row's replica
+ * set, or 0 once the ballot has been removed from the cache.
  */
 const field = {
   BALLOT_STAMP: FIRST_FIELD,
@@ -65,7 +65,7 @@ const field = {
   VERSION_STAMP: FIRST_FIELD + 2,
   VERSION_ACTOR: FIRST_FIELD + 3,
   SINCE_MS: FIRST_FIELD + 4,
-  OWNERS: FIRST_FIELD + 5,
+  REPLICAS: FIRST_FIELD + 5,
 } as const;
 const FIELDS = 6;
 
@@ -73,7 +73,7 @@ export class BallotCache {
   private readonly rows: RowRecords;
   private readonly maxAgeMs: number;
   /** Gives each replica set a number, starting at 1, because a cache entry can hold only numbers. */
-  private readonly numbers = new WeakMap<Owners, number>();
+  private readonly numbers = new WeakMap<Replicas, number>();
   private lastNumber = 0;
 
   constructor(options: { limit?: number; maxAgeMs?: number } = {}) {
@@ -81,7 +81,7 @@ export class BallotCache {
     this.maxAgeMs = options.maxAgeMs ?? CACHED_BALLOT_MS;
   }
 
-  put(row: RowName, { ballot, version, owners, sinceMs }: CachedBallot): void {
+  put(row: RowName, { ballot, version, replicas, sinceMs }: CachedBallot): void {
     const { rows } = this;
     let at = rows.find(row);
     if (at < 0) at = rows.add(row);
@@ -91,18 +91,18 @@ export class BallotCache {
     numbers[at + field.VERSION_STAMP] = version.stamp;
     numbers[at + field.VERSION_ACTOR] = version.actor;
     numbers[at + field.SINCE_MS] = sinceMs;
-    numbers[at + field.OWNERS] = this.numberOf(owners);
+    numbers[at + field.REPLICAS] = this.numberOf(replicas);
   }
 
   /** Removes the row's ballot from the cache and returns it. Returns undefined if there is no usable ballot. */
-  take(row: RowName, owners: Owners, nowMs: number): CachedBallot | undefined {
+  take(row: RowName, replicas: Replicas, nowMs: number): CachedBallot | undefined {
     const at = this.rows.find(row);
     if (at < 0) return undefined;
     const { numbers } = this.rows;
-    const cached = numbers[at + field.OWNERS] as number;
-    numbers[at + field.OWNERS] = 0;
+    const cached = numbers[at + field.REPLICAS] as number;
+    numbers[at + field.REPLICAS] = 0;
     const sinceMs = numbers[at + field.SINCE_MS] as number;
-    if (cached === 0 || nowMs - sinceMs >= this.maxAgeMs || cached !== this.numberOf(owners)) return undefined;
+    if (cached === 0 || nowMs - sinceMs >= this.maxAgeMs || cached !== this.numberOf(replicas)) return undefined;
     return {
       ballot: {
         stamp: numbers[at + field.BALLOT_STAMP] as number,
@@ -112,25 +112,25 @@ export class BallotCache {
         stamp: numbers[at + field.VERSION_STAMP] as number,
         actor: numbers[at + field.VERSION_ACTOR] as number,
       },
-      owners,
+      replicas,
       sinceMs,
     };
   }
 
   drop(row: RowName): void {
     const at = this.rows.find(row);
-    if (at >= 0) this.rows.numbers[at + field.OWNERS] = 0;
+    if (at >= 0) this.rows.numbers[at + field.REPLICAS] = 0;
   }
 
   clear(): void {
     this.rows.clear();
   }
 
-  private numberOf(owners: Owners): number {
-    let number = this.numbers.get(owners);
+  private numberOf(replicas: Replicas): number {
+    let number = this.numbers.get(replicas);
     if (number === undefined) {
       number = ++this.lastNumber;
-      this.numbers.set(owners, number);
+      this.numbers.set(replicas, number);
     }
     return number;
   }

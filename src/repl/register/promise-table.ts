@@ -28,7 +28,7 @@ const MAX_PROMISES = 1_000_000;
 const PROMISE_FIELD = FIRST_FIELD;
 
 /**
- * A row's record in the promise table also caches the row's stored version, for `HeldRows` (owner/held-rows.ts). This
+ * A row's record in the promise table also caches the row's stored version, for `HeldRows` (replica/held-rows.ts). This
  * is the offset of those fields, which follow the promise. They are zero in a new record.
  */
 export const HELD_FIELD = FIRST_FIELD + 2;

@@ -8,10 +8,10 @@
 import { assert } from '../../util/assert.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 
 /** The number of bits in a mask. A slot has far fewer replicas, even during a move. */
-const MAX_OWNERS = 30;
+const MAX_REPLICAS = 30;
 
 /** Assigns a bit to each replica of a slot, and evaluates masks of these bits. */
 export class Tally {
@@ -24,11 +24,11 @@ export class Tally {
   private readonly incomingMask: number;
   private readonly all: number;
 
-  constructor(owners: Owners) {
-    this.members = distinctOwners(owners);
-    assert(owners.current.length > 0 && this.members.length <= MAX_OWNERS, 'a slot must have 1 to 30 replicas');
-    this.currentMask = this.maskOf(owners.current);
-    this.incomingMask = this.maskOf(owners.incoming);
+  constructor(replicas: Replicas) {
+    this.members = distinctReplicas(replicas);
+    assert(replicas.current.length > 0 && this.members.length <= MAX_REPLICAS, 'a slot must have 1 to 30 replicas');
+    this.currentMask = this.maskOf(replicas.current);
+    this.incomingMask = this.maskOf(replicas.incoming);
     this.all = this.currentMask | this.incomingMask;
   }
 
@@ -70,17 +70,17 @@ export class Tally {
   }
 }
 
-const tallies = new WeakMap<Owners, Tally>();
+const tallies = new WeakMap<Replicas, Tally>();
 
 /**
  * Returns the `Tally` (the assignment of mask bits to replicas) for a replica set. It is immutable, so all requests
  * share one.
  */
-export function tallyOf(owners: Owners): Tally {
-  let tally = tallies.get(owners);
+export function tallyOf(replicas: Replicas): Tally {
+  let tally = tallies.get(replicas);
   if (tally === undefined) {
-    tally = new Tally(owners);
-    tallies.set(owners, tally);
+    tally = new Tally(replicas);
+    tallies.set(replicas, tally);
   }
   return tally;
 }
@@ -92,10 +92,10 @@ class UnanimousTally extends Tally {
 }
 
 /** Returns a set of acceptors whose only quorum is all of them. */
-export function unanimous(members: readonly MemberId[]): Owners {
-  const owners = { current: members, incoming: [] };
-  tallies.set(owners, new UnanimousTally(owners));
-  return owners;
+export function unanimous(members: readonly MemberId[]): Replicas {
+  const replicas = { current: members, incoming: [] };
+  tallies.set(replicas, new UnanimousTally(replicas));
+  return replicas;
 }
 
 /** Whether the members in `mask` are a majority of those in `of`. Returns false if `of` is empty. */
@@ -110,8 +110,8 @@ export function bitCount(mask: number): number {
 }
 
 /** Whether a majority of the slot's replicas is healthy. This node always counts as healthy. */
-export function hasHealthyMajority(view: Pick<ClusterView, 'owners' | 'isHealthy'>, slot: number): boolean {
-  const tally = tallyOf(view.owners(slot));
+export function hasHealthyMajority(view: Pick<ClusterView, 'replicas' | 'isHealthy'>, slot: number): boolean {
+  const tally = tallyOf(view.replicas(slot));
   let healthy = 0;
   for (const member of tally.members) if (view.isHealthy(member)) healthy |= tally.bitOf(member);
   return tally.isQuorum(healthy);

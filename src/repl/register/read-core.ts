@@ -19,9 +19,9 @@ import { AssertionError, must } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { InFlight } from './in-flight.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
-import type { AcceptRequest, OwnerAnswer, ReadRequest } from './owner-message.ts';
+import type { AcceptRequest, ReplicaAnswer, ReadRequest } from './replica-message.ts';
 import { bitCount, tallyOf, type Tally } from './quorum.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import type { Held } from './register-deps.ts';
 import { compareVersions, equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
 
@@ -38,7 +38,7 @@ const READ_PHASE_TIMEOUT_MS = 1_000;
 const READ_TICK_MS = 2;
 
 export interface ReadDeps {
-  owners(slot: number): Owners;
+  replicas(slot: number): Replicas;
   /** Orders a slot's replicas by preference: this node first, then the healthy ones, fastest first. */
   rank(members: readonly MemberId[]): readonly MemberId[];
   /** How long to wait for these replicas before asking others too: about the 99th percentile of their latency. */
@@ -54,7 +54,7 @@ export type ReadEvent<V> =
       /** If the row is a large collection, the read returns only its head and version, without the elements. */
       readonly byReference?: boolean;
     }
-  | { readonly kind: 'answer'; readonly attempt: number; readonly from: MemberId; readonly answer: OwnerAnswer<V> }
+  | { readonly kind: 'answer'; readonly attempt: number; readonly from: MemberId; readonly answer: ReplicaAnswer<V> }
   | { readonly kind: 'wake' };
 
 export type ReadEffect<V> =
@@ -214,11 +214,11 @@ export class ReadCore<V> {
       return;
     }
     if (this.nextTickMs === Number.POSITIVE_INFINITY) this.nextTickMs = nowMs + this.tickMs;
-    const tally = tallyOf(this.deps.owners(slotOfRow(row)));
+    const tally = tallyOf(this.deps.replicas(slotOfRow(row)));
     this.begin(new ReadWork({ id, row, deadlineMs, byReference, tally }), nowMs);
   }
 
-  private take(work: ReadWork<V>, from: MemberId, answer: OwnerAnswer<V>, nowMs: number): void {
+  private take(work: ReadWork<V>, from: MemberId, answer: ReplicaAnswer<V>, nowMs: number): void {
     const place = work.tally.placeOf(from);
     if (place < 0) return;
     const bit = 1 << place;
@@ -254,7 +254,7 @@ export class ReadCore<V> {
     work.phase = 'quorum';
     work.attempt = ++this.lastId;
     this.attempts.set(work.attempt, work);
-    const tally = tallyOf(this.deps.owners(slotOfRow(work.row)));
+    const tally = tallyOf(this.deps.replicas(slotOfRow(work.row)));
     work.tally = tally;
     work.ranked = this.deps.rank(tally.members);
     for (let place = 0; place < tally.members.length; place++) work.seen[place] = undefined;

@@ -2,7 +2,7 @@
 
 import { assert } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { tallyOf, type Tally } from './quorum.ts';
 import type { Held, Result } from './register-deps.ts';
@@ -40,7 +40,7 @@ export interface Doubt<C, R> {
 export class Attempt<V, R> {
   readonly id: number;
   readonly ballot: Version;
-  readonly owners: Owners;
+  readonly replicas: Replicas;
   readonly tally: Tally;
   /**
    * For a PREPARE, this node's copy of the row when the attempt began. For an ACCEPT, the state from which the proposal
@@ -65,15 +65,15 @@ export class Attempt<V, R> {
   constructor(
     id: number,
     ballot: Version,
-    owners: Owners,
+    replicas: Replicas,
     held: Held<V> | undefined,
     result?: Result<V, R>,
     next = ballot,
   ) {
     this.id = id;
     this.ballot = ballot;
-    this.owners = owners;
-    this.tally = tallyOf(owners);
+    this.replicas = replicas;
+    this.tally = tallyOf(replicas);
     this.held = held;
     this.result = result;
     this.next = next;
@@ -100,7 +100,7 @@ export interface Begun<V, C, R> {
   readonly waiting: Waiting<C>;
   readonly ballot: Version;
   readonly next: Version;
-  readonly owners: Owners;
+  readonly replicas: Replicas;
   readonly result: Result<V, R>;
   /** The answers so far, as bit masks of the replicas that accepted, refused permanently and refused temporarily. */
   readonly yes: number;
@@ -174,12 +174,12 @@ export class AttemptTable<V, C, R> {
    * progress.
    */
   adopt(begun: Begun<V, C, R>): RowWork<V, C, R> {
-    const { row, waiting, ballot, next, owners, result, dueMs } = begun;
+    const { row, waiting, ballot, next, replicas, result, dueMs } = begun;
     const work = new RowWork<V, C, R>(row, waiting);
     work.batch = work.waiting;
     work.waiting = [];
     work.dueMs = dueMs;
-    const attempt = new Attempt<V, R>(this.newId(), ballot, owners, undefined, result, next);
+    const attempt = new Attempt<V, R>(this.newId(), ballot, replicas, undefined, result, next);
     attempt.yes = begun.yes;
     attempt.refused = begun.refused;
     attempt.unable = begun.unable;
@@ -234,11 +234,11 @@ export function wantsAll<V, C, R>(
   return !tally.isAll(yes | refused | unable);
 }
 
-/** Whether the replica `owner` can still accept the attempt's proposal, and its vote would complete a majority. */
-export function isDecisive<V, R>(attempt: Attempt<V, R>, owner: MemberId): boolean {
-  if (owner === 0) return false;
+/** Whether the replica `replica` can still accept the attempt's proposal, and its vote would complete a majority. */
+export function isDecisive<V, R>(attempt: Attempt<V, R>, replica: MemberId): boolean {
+  if (replica === 0) return false;
   const { tally, yes, refused, unable, needed } = attempt;
-  const bit = tally.bitOf(owner);
+  const bit = tally.bitOf(replica);
   return bit !== 0 && ((refused | unable | needed) & bit) === 0 && tally.isQuorum(yes | bit);
 }
 

@@ -38,11 +38,11 @@ import { BallotCache, type CachedBallot, isOld } from './ballot-cache.ts';
 import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import { InFlight } from './in-flight.ts';
 import { isMarkRow, slotOfRow, speaksForSlot, type RowName } from '../../keyspace/rows/row-name.ts';
-import type { OwnerAnswer, OwnerRequest } from './owner-message.ts';
+import type { ReplicaAnswer, ReplicaRequest } from './replica-message.ts';
 import { Attempt, AttemptTable, type Begun, type Doubt, RowWork, type Waiting } from './register-attempt.ts';
 import { changesOf, doubtOf, isDecisive, requeueNoOps, wantsAll } from './register-attempt.ts';
-import { backoffMs, DEFAULT_LIMITS, LAST_OWNERS_MS, MAX_MARK_AHEAD_MS } from './register-limits.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import { backoffMs, DEFAULT_LIMITS, LAST_REPLICAS_MS, MAX_MARK_AHEAD_MS } from './register-limits.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type {
   ChangeOutcome,
@@ -146,13 +146,13 @@ export class RegisterCore<V, C, R> {
     return work?.attempt !== undefined && this.mayAccept(work, work.attempt);
   }
 
-  /** Whether the attempt can still reach a majority, but only with the vote of the replica `owner`. */
-  isNeeded(attempt: number, owner: MemberId): boolean {
+  /** Whether the attempt can still reach a majority, but only with the vote of the replica `replica`. */
+  isNeeded(attempt: number, replica: MemberId): boolean {
     const under = this.attempts.workOf(attempt)?.attempt;
     if (under === undefined) return false;
     const { tally } = under;
     const no = under.refused | under.unable;
-    return !tally.isHopeless(no) && tally.isHopeless(no | tally.bitOf(owner));
+    return !tally.isHopeless(no) && tally.isHopeless(no | tally.bitOf(replica));
   }
 
   /**
@@ -240,7 +240,7 @@ export class RegisterCore<V, C, R> {
    * ACCEPT would carry the new epoch, so those that remain replicas would accept it.
    */
   protected mayAccept(work: RowWork<V, C, R>, attempt: Attempt<V, R>): boolean {
-    return this.deps.mayAccept(slotOfRow(work.row), attempt.owners);
+    return this.deps.mayAccept(slotOfRow(work.row), attempt.replicas);
   }
 
   /** Returns whichever of two answers to a PREPARE has the higher version. The proposal is computed from that state. */
@@ -295,7 +295,7 @@ export class RegisterCore<V, C, R> {
     work: RowWork<V, C, R>,
     attempt: Attempt<V, R>,
     from: MemberId,
-    answer: OwnerAnswer<V>,
+    answer: ReplicaAnswer<V>,
     nowMs: number,
   ): void {
     const bit = attempt.tally.bitOf(from);
@@ -376,29 +376,29 @@ export class RegisterCore<V, C, R> {
       this.rows.delete(work.row);
       return;
     }
-    const owners = this.deps.owners(slotOfRow(work.row));
+    const replicas = this.deps.replicas(slotOfRow(work.row));
     const local = this.deps.held(work.row);
-    const cached = this.ballots.take(work.row, owners, nowMs);
+    const cached = this.ballots.take(work.row, replicas, nowMs);
     if (
       cached !== undefined &&
       work.doubt === undefined &&
       local !== undefined &&
       equalVersions(local.version, cached.version)
     ) {
-      this.startAccept(work, owners, cached, local, nowMs);
+      this.startAccept(work, replicas, cached, local, nowMs);
     } else {
-      this.startPrepare(work, owners, local, nowMs);
+      this.startPrepare(work, replicas, local, nowMs);
     }
   }
 
-  private startPrepare(work: RowWork<V, C, R>, owners: Owners, local: Held<V> | undefined, nowMs: number): void {
+  private startPrepare(work: RowWork<V, C, R>, replicas: Replicas, local: Held<V> | undefined, nowMs: number): void {
     if (work.tries > 0 && speaksForSlot(work.row)) this.advanceClock(work.tries);
     const ballot = this.newBallot();
     if (ballot === undefined) {
       this.backOff(work, nowMs);
       return;
     }
-    const attempt = new Attempt<V, R>(this.attempts.newId(), ballot, owners, local);
+    const attempt = new Attempt<V, R>(this.attempts.newId(), ballot, replicas, local);
     const have = local?.version ?? ZERO_VERSION;
     let dueMs = nowMs + this.limits.phaseTimeoutMs;
     for (const waiting of work.waiting) if (waiting.deadlineMs < dueMs) dueMs = waiting.deadlineMs;
@@ -410,7 +410,7 @@ export class RegisterCore<V, C, R> {
     if (!attempt.isPromised) {
       if (attempt.tally.isHopeless(attempt.refused | attempt.unable)) this.backOff(work, nowMs);
     } else if (wantsAll(work, attempt, this.deps.looks))
-      work.dueMs = Math.min(work.dueMs, nowMs + LAST_OWNERS_MS + (this.deps.remoteRttMs?.() ?? 0));
+      work.dueMs = Math.min(work.dueMs, nowMs + LAST_REPLICAS_MS + (this.deps.remoteRttMs?.() ?? 0));
     else this.promised(work, attempt, nowMs);
   }
 
@@ -422,7 +422,7 @@ export class RegisterCore<V, C, R> {
     this.attempts.end(work);
     if (work.doubt !== undefined) this.judgeDoubt(work, work.doubt, attempt.best.version);
     if (work.doubt === undefined && work.waiting.length === 0) this.begin(work, nowMs);
-    else this.startAccept(work, attempt.owners, { ballot: attempt.ballot, sinceMs: nowMs }, attempt.best, nowMs);
+    else this.startAccept(work, attempt.replicas, { ballot: attempt.ballot, sinceMs: nowMs }, attempt.best, nowMs);
   }
 
   private judgeDoubt(work: RowWork<V, C, R>, doubt: Doubt<C, R>, found: Version): void {
@@ -442,7 +442,7 @@ export class RegisterCore<V, C, R> {
    */
   private startAccept(
     work: RowWork<V, C, R>,
-    owners: Owners,
+    replicas: Replicas,
     { ballot, sinceMs }: Pick<CachedBallot, 'ballot' | 'sinceMs'>,
     held: Held<V>,
     nowMs: number,
@@ -474,12 +474,12 @@ export class RegisterCore<V, C, R> {
       work.waiting = [...work.batch, ...work.waiting];
       work.batch = [];
       if (result === 'moved') this.backOff(work, nowMs);
-      else this.load(work, { ballot, version: held.version, owners, sinceMs }, nowMs);
+      else this.load(work, { ballot, version: held.version, replicas, sinceMs }, nowMs);
       return;
     }
     assert(result.replies.length === changes.length, 'a proposal must have one reply for each write');
     assert(compareVersions(next, ballot) > 0, 'the next ballot must be higher than the current one');
-    const attempt = new Attempt<V, R>(this.attempts.newId(), ballot, owners, held, result, next);
+    const attempt = new Attempt<V, R>(this.attempts.newId(), ballot, replicas, held, result, next);
     const request = { kind: 'accept', row: work.row, ballot, value: result.value, next } as const;
     const wayMs = this.deps.transferMs?.(result.value) ?? 0;
     this.ask(work, attempt, request, nowMs + this.limits.phaseTimeoutMs + wayMs);
@@ -536,8 +536,8 @@ export class RegisterCore<V, C, R> {
     }
     this.replyDone(batch, replies, first, attempt.ballot);
     if (this.mayCache(attempt)) {
-      const { next: ballot, ballot: version, owners } = attempt;
-      this.ballots.put(work.row, { ballot, version, owners, sinceMs: nowMs });
+      const { next: ballot, ballot: version, replicas } = attempt;
+      this.ballots.put(work.row, { ballot, version, replicas, sinceMs: nowMs });
     }
     this.begin(work, nowMs);
   }
@@ -620,7 +620,7 @@ export class RegisterCore<V, C, R> {
     this.deps.clock.observe(from.stamp + Math.min(MAX_MARK_AHEAD_MS, 2 ** Math.min(tries, 20)) * STAMPS_PER_MS);
   }
 
-  private ask(work: RowWork<V, C, R>, attempt: Attempt<V, R>, request: OwnerRequest<V>, dueMs: number): void {
+  private ask(work: RowWork<V, C, R>, attempt: Attempt<V, R>, request: ReplicaRequest<V>, dueMs: number): void {
     this.attempts.enter(work, attempt);
     work.dueMs = dueMs;
     this.emit({ kind: 'ask', attempt: attempt.id, to: attempt.tally.members, request });

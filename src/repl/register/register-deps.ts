@@ -1,9 +1,9 @@
 /** The events, effects and dependencies of the proposer (register-core.ts). */
 
 import type { MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { AcceptRequest, OwnerAnswer, OwnerRequest } from './owner-message.ts';
+import type { AcceptRequest, ReplicaAnswer, ReplicaRequest } from './replica-message.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
 /** A row's version and state at one replica. */
@@ -27,12 +27,12 @@ export interface RegisterDeps<V, C, R> {
   };
   /** Returns a uniformly distributed number in [0, 1). */
   random(): number;
-  owners(slot: number): Owners;
+  replicas(slot: number): Replicas;
   /**
-   * Whether the proposer may send its ACCEPT to `owners`, the replica set in which a majority answered its PREPARE. It
-   * may if they are still the slot's replicas, or if the ACCEPT will carry the topology epoch in which they were.
+   * Whether the proposer may send its ACCEPT to `replicas`, the replica set in which a majority answered its PREPARE.
+   * It may if they are still the slot's replicas, or if the ACCEPT will carry the topology epoch in which they were.
    */
-  mayAccept(slot: number, owners: Owners): boolean;
+  mayAccept(slot: number, replicas: Replicas): boolean;
   /** Returns this node's copy of the row, or undefined if this node is not a replica or the row is not in memory. */
   held(row: RowName): Held<V> | undefined;
   /**
@@ -48,7 +48,7 @@ export interface RegisterDeps<V, C, R> {
   /**
    * Whether a write on the state `value` must record a fresh timestamp as the row's modification time, although its
    * ballot is recent. For example, modification times must rise, so a ballot that is not newer than the state's
-   * modification time cannot be used (lineage/link-recorder.ts).
+   * modification time cannot be used (lineage/edge-recorder.ts).
    */
   needsNewStamp?(row: RowName, ballot: Version, value: V | undefined): boolean;
   /** Returns the extra time that a phase is allowed for sending this state to the replicas. The default is 0. */
@@ -93,7 +93,7 @@ export type RegisterEvent<V, C> =
       readonly kind: 'answer';
       readonly attempt: number;
       readonly from: MemberId;
-      readonly answer: OwnerAnswer<V>;
+      readonly answer: ReplicaAnswer<V>;
     }
   /** The data that the row's handlers wanted to read is in memory. */
   | { readonly kind: 'loaded'; readonly row: RowName }
@@ -115,7 +115,7 @@ export type RegisterEffect<V, C, R> =
       readonly kind: 'ask';
       readonly attempt: number;
       readonly to: readonly MemberId[];
-      readonly request: OwnerRequest<V>;
+      readonly request: ReplicaRequest<V>;
     }
   | { readonly kind: 'reply'; readonly change: C; readonly outcome: ChangeOutcome<R> }
   /** The write had no effect, and the caller should let another replica run it. */

@@ -6,7 +6,7 @@ import type { RegisterLimits } from './register-deps.ts';
 export const PHASE_TIMEOUT_MS = 1_000;
 
 /** How long the PREPARE of a no-op write waits for the remaining replicas once a majority has answered. */
-export const LAST_OWNERS_MS = 100;
+export const LAST_REPLICAS_MS = 100;
 
 /** The throughput that is assumed between two nodes that are busy or far apart. */
 const SLOW_BYTES_A_MS = 5_000;

@@ -20,14 +20,14 @@
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { runsOf } from '../../cluster/slot-runs.ts';
+import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
 import { monotonicMs } from '../../env/env.ts';
 import { minOf } from '../../util/arrays.ts';
 import { assert, must } from '../../util/assert.ts';
 import { EMPTY } from '../../util/bytes.ts';
-import type { SlotRange } from '../owner/slot-list.ts';
+import type { SlotRange } from '../replica/slot-list.ts';
 import type { JobDeps } from './job-deps.ts';
 import { runListJob } from './list-job.ts';
 import { OpenSlots } from './open-slots.ts';
@@ -104,8 +104,8 @@ export class AntiEntropy {
     this.timer = new WakeTimer(env, () => this.step({ kind: 'tick' }));
     this.repair = new RowRepair({
       ...options,
-      isWritable: (owner) => this.isWritable(owner),
-      abandoned: (owner, slots) => this.open.openOwned(owner, slots, view.topology),
+      isWritable: (replica) => this.isWritable(replica),
+      abandoned: (replica, slots) => this.open.openOwned(replica, slots, view.topology),
     });
     const { topology } = view;
     const hasCrashed = !this.open.load(values.getValue(OPEN_SLOTS)) && topology !== undefined;
@@ -189,12 +189,12 @@ export class AntiEntropy {
     this.isGaining = isGaining(next, view.self);
     if (previous?.clusterId !== next.clusterId) {
       this.open.clear();
-      for (const owner of lacking.owners) lacking.drop(owner);
+      for (const replica of lacking.replicas) lacking.drop(replica);
       return;
     }
     if (next.slots !== previous.slots) this.open.follow(next, previous, view.self, (id) => !view.isHealthy(id));
-    for (const owner of lacking.owners) {
-      lacking.drop(owner, (slot) => next.slots[slot]?.owners.current.includes(owner) !== true);
+    for (const replica of lacking.replicas) {
+      lacking.drop(replica, (slot) => next.slots[slot]?.replicas.current.includes(replica) !== true);
     }
     if (!this.open.isEmpty) this.wake();
   }
@@ -252,9 +252,9 @@ export class AntiEntropy {
     };
   }
 
-  private isWritable(owner: MemberId): boolean {
+  private isWritable(replica: MemberId): boolean {
     const { view, takesWrites } = this.options;
-    return view.isHealthy(owner) && takesWrites(owner);
+    return view.isHealthy(replica) && takesWrites(replica);
   }
 
   // --- status --------------------------------------------------------------------------------------------------------
@@ -305,9 +305,9 @@ export class AntiEntropy {
     const pending = new Uint8Array(topology.slots.length);
     for (const slot of open) pending[slot] = 1;
     const unverified: number[] = [];
-    for (const { from, end, entry } of runsOf(topology.slots)) {
-      const isCurrent = entry.owners.current.includes(self);
-      if (!isCurrent && !entry.owners.incoming.includes(self)) continue;
+    for (const { from, end, entry } of stretchesOf(topology.slots)) {
+      const isCurrent = entry.replicas.current.includes(self);
+      if (!isCurrent && !entry.replicas.incoming.includes(self)) continue;
       for (let slot = from; slot < end; slot++) if (!isCurrent || pending[slot] === 1) unverified.push(slot);
     }
     return unverified;
@@ -342,10 +342,10 @@ export class AntiEntropy {
 function isGaining(topology: Topology | undefined, self: MemberId): boolean {
   if (topology === undefined) return true;
   let ownsAny = false;
-  for (const { entry } of runsOf(topology.slots)) {
-    const { owners } = entry;
-    if (owners.current.includes(self)) ownsAny = true;
-    else if (owners.incoming.includes(self)) return true;
+  for (const { entry } of stretchesOf(topology.slots)) {
+    const { replicas } = entry;
+    if (replicas.current.includes(self)) ownsAny = true;
+    else if (replicas.incoming.includes(self)) return true;
   }
   return !ownsAny && topology.members.some(({ id, weight }) => id === self && weight > 0);
 }

@@ -17,7 +17,7 @@ export interface JobDeps {
    * Sends a TREE request, which reads Merkle trees, to a replica or to this node. Resolves to undefined without an
    * answer.
    */
-  askTrees(owner: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
+  askTrees(replica: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
   /** Reports a row that one of the two replicas lacks, or has in an older version. */
   found(lacking: LackingRow): void;
   /**

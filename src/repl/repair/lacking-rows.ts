@@ -47,7 +47,7 @@ interface Entry extends LackingRow {
 }
 
 export class LackingRows {
-  private readonly byOwner = new Map<MemberId, Map<RowName, Entry>>();
+  private readonly byReplica = new Map<MemberId, Map<RowName, Entry>>();
   private readonly due = new DueHeap<Entry>();
   private underWay = 0;
   private count = 0;
@@ -57,8 +57,8 @@ export class LackingRows {
   }
 
   /** Returns the number of rows that this replica lacks. */
-  of(owner: MemberId): number {
-    return this.byOwner.get(owner)?.size ?? 0;
+  of(replica: MemberId): number {
+    return this.byReplica.get(replica)?.size ?? 0;
   }
 
   /** When `next` will have a row to repair. Infinity means that nothing is due until `add` or `brought` is called. */
@@ -67,8 +67,8 @@ export class LackingRows {
   }
 
   add({ row, version, to }: LackingRow, nowMs: number): void {
-    let rows = this.byOwner.get(to);
-    if (rows === undefined) this.byOwner.set(to, (rows = new Map()));
+    let rows = this.byReplica.get(to);
+    if (rows === undefined) this.byReplica.set(to, (rows = new Map()));
     const known = rows.get(row);
     if (known !== undefined) {
       if (compareVersions(version, known.version) > 0) known.version = version;
@@ -98,7 +98,7 @@ export class LackingRows {
   brought({ row, to, version }: LackingRow, isThere: boolean, nowMs: number): void {
     assert(this.underWay > 0 && this.underWay <= WINDOW, 'the number of row repairs in progress is out of range');
     this.underWay--;
-    const entry = this.byOwner.get(to)?.get(row);
+    const entry = this.byReplica.get(to)?.get(row);
     if (entry?.isUnderWay !== true) return;
     entry.isUnderWay = false;
     if (isThere && compareVersions(entry.version, version) <= 0) this.remove(entry);
@@ -109,9 +109,9 @@ export class LackingRows {
   }
 
   /** Removes a replica's rows, in all slots or in those that `isDropped` selects. Returns the slots of those rows. */
-  drop(owner: MemberId, isDropped: (slot: number) => boolean = () => true): Set<number> {
+  drop(replica: MemberId, isDropped: (slot: number) => boolean = () => true): Set<number> {
     const slots = new Set<number>();
-    for (const entry of this.byOwner.get(owner)?.values() ?? []) {
+    for (const entry of this.byReplica.get(replica)?.values() ?? []) {
       const slot = slotOfRow(entry.row);
       if (!isDropped(slot)) continue;
       slots.add(slot);
@@ -120,16 +120,16 @@ export class LackingRows {
     return slots;
   }
 
-  get owners(): readonly MemberId[] {
-    return [...this.byOwner.keys()];
+  get replicas(): readonly MemberId[] {
+    return [...this.byReplica.keys()];
   }
 
   private remove(entry: Entry): void {
     assert(!entry.isOver, 'a lacking row was removed twice');
     entry.isOver = true;
-    const rows = this.byOwner.get(entry.to);
+    const rows = this.byReplica.get(entry.to);
     rows?.delete(entry.row);
     this.count--;
-    if (rows?.size === 0) this.byOwner.delete(entry.to);
+    if (rows?.size === 0) this.byReplica.delete(entry.to);
   }
 }

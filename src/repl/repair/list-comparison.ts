@@ -17,7 +17,7 @@
 
 import { assert } from '../../util/assert.ts';
 import { type Clock, monotonicMs } from '../../env/env.ts';
-import type { ListedRow, RowList } from '../owner/slot-list.ts';
+import type { ListedRow, RowList } from '../replica/slot-list.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 

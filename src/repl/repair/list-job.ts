@@ -14,7 +14,7 @@
 
 import { busMethod } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { ANY_DATABASE, encodeListRequest, listOf, slotRanges } from '../owner/slot-list.ts';
+import { ANY_DATABASE, encodeListRequest, listOf, slotRanges } from '../replica/slot-list.ts';
 import { type JobDeps, PAGE_ROWS } from './job-deps.ts';
 import { compareLists } from './list-comparison.ts';
 import type { Pair } from './open-slots.ts';
@@ -32,8 +32,8 @@ const MAX_FRUITLESS_POLLS = 12;
  */
 export async function runListJob({ member, against, slots }: Pair, deps: JobDeps): Promise<boolean> {
   const { env, view } = deps;
-  const owners = [member, against] as const;
-  const [one, other] = await digestsOf(owners, slots, deps);
+  const replicas = [member, against] as const;
+  const [one, other] = await digestsOf(replicas, slots, deps);
   const ranges = slotRanges(unequalSlots(slots, one, other) ?? slots);
   if (ranges.length === 0) return true;
   const epoch = view.topology?.epoch ?? 0;
@@ -44,22 +44,22 @@ export async function runListJob({ member, against, slots }: Pair, deps: JobDeps
       new Promise((resolve) => {
         const payload = encodeListRequest({ ...list, after });
         const request = { method: busMethod.LIST, payload, epoch, timeoutMs: LIST_TIMEOUT_MS };
-        deps.ask(owners[side], request, (answer) => resolve(listOf(answer, owners[side], env.log)));
+        deps.ask(replicas[side], request, (answer) => resolve(listOf(answer, replicas[side], env.log)));
       }),
-    found: ({ row, version, side }) => deps.found({ row, version, to: owners[side] }),
+    found: ({ row, version, side }) => deps.found({ row, version, to: replicas[side] }),
     pause: (workedMs) => deps.yieldStep(workedMs),
   });
 }
 
 /** Returns each replica's digests of the slots, or undefined for one that does not answer. */
 async function digestsOf(
-  owners: readonly MemberId[],
+  replicas: readonly MemberId[],
   slots: readonly number[],
   deps: JobDeps,
 ): Promise<(Uint8Array | undefined)[]> {
   const request = { kind: 'digests', slots: slotRanges(slots) } as const;
   for (let fewest = Infinity, fruitless = 0; ;) {
-    const answers = await Promise.all(owners.map((owner) => deps.askTrees(owner, request)));
+    const answers = await Promise.all(replicas.map((replica) => deps.askTrees(replica, request)));
     if (answers.includes(undefined)) return answers;
     const unbuilt = answers.flatMap((answer) =>
       slots.filter((_, i) => isUnknownAt(answer as Uint8Array, 8 * i)),

@@ -11,9 +11,9 @@
  * a write or a hint is dropped    its target, for that slot   nothing else would deliver the write
  * ```
  *
- * The durable value "open-slots" is `u8 1 | repeated: u32 member | slots`, with `slots` as in owner/slot-list.ts. It is
- * written at a clean stop, and is empty while the node runs. If it is absent, empty or of another format version, every
- * slot is opened.
+ * The durable value "open-slots" is `u8 1 | repeated: u32 member | slots`, with `slots` as in replica/slot-list.ts. It
+ * is written at a clean stop, and is empty while the node runs. If it is absent, empty or of another format version,
+ * every slot is opened.
  *
  * The class is pure. Invariant: a slot stays open for a member until `close` is called for the slot, the member no
  * longer owns the slot, the slot has no other replica, or this node joins another cluster.
@@ -21,11 +21,11 @@
 
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { distinctOwners } from '../../cluster/owners.ts';
+import { distinctReplicas } from '../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { changedRuns, runsOf } from '../../cluster/slot-runs.ts';
+import { changedStretches, stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { SlotEntry, Topology } from '../../cluster/topology.ts';
-import { readSlots, slotRanges, writeSlots } from '../owner/slot-list.ts';
+import { readSlots, slotRanges, writeSlots } from '../replica/slot-list.ts';
 
 const VERSION = 1;
 
@@ -81,16 +81,16 @@ export class OpenSlots {
    */
   openOwned(member: MemberId, slots: Iterable<number>, topology: Topology | undefined): void {
     for (const slot of slots) {
-      const owners = topology?.slots[slot]?.owners;
-      if (owners !== undefined && distinctOwners(owners).includes(member)) this.open(member, slot);
+      const replicas = topology?.slots[slot]?.replicas;
+      if (replicas !== undefined && distinctReplicas(replicas).includes(member)) this.open(member, slot);
     }
   }
 
   /** Marks all slots that this node stores as needing a comparison with each of their other replicas. */
   openAll({ slots }: Topology, self: MemberId): void {
-    for (const [slot, { owners }] of slots.entries()) {
-      if (!owners.current.includes(self)) continue;
-      for (const id of owners.current) if (id !== self) this.open(id, slot);
+    for (const [slot, { replicas }] of slots.entries()) {
+      if (!replicas.current.includes(self)) continue;
+      for (const id of replicas.current) if (id !== self) this.open(id, slot);
     }
   }
 
@@ -114,14 +114,14 @@ export class OpenSlots {
    * is removed from a slot while it is down, the hints that it stores are lost.
    */
   follow(next: Topology, previous: Topology, self: MemberId, isGone: (id: MemberId) => boolean): void {
-    for (const { from, end, entry, before } of changedRuns(next.slots, previous.slots)) {
+    for (const { from, end, entry, before } of changedStretches(next.slots, previous.slots)) {
       if (entry.since === before.since) continue;
-      const { current, incoming } = entry.owners;
+      const { current, incoming } = entry.replicas;
       // A slot that is still moving is marked for comparison only when its move ends.
       if (incoming.length > 0 || !current.includes(self)) continue;
       // If this node missed the topology in which the move began, it may have lost and regained the slot meanwhile.
-      const isGained = !before.owners.current.includes(self) || before.owners.incoming.length === 0;
-      const lost = before.owners.current.filter((id) => !current.includes(id));
+      const isGained = !before.replicas.current.includes(self) || before.replicas.incoming.length === 0;
+      const lost = before.replicas.current.filter((id) => !current.includes(id));
       if (!isGained && !lost.some(isGone)) continue;
       // A replica was removed while it was down, so its hints are lost and the remaining replicas must be compared. Of
       // each pair, the one with the lower id does that. A node that has gained the slot compares itself with all
@@ -137,8 +137,8 @@ export class OpenSlots {
    */
   private closeLost(member: MemberId, { slots }: Topology): void {
     const open = this.byMember.get(member);
-    for (const { from, end, entry } of runsOf(slots)) {
-      const { current, incoming } = entry.owners;
+    for (const { from, end, entry } of stretchesOf(slots)) {
+      const { current, incoming } = entry.replicas;
       if (!current.includes(member) && !incoming.includes(member)) open?.fill(0, from, end);
     }
     this.close(member, []);
@@ -154,7 +154,7 @@ export class OpenSlots {
     let against: MemberId | undefined;
     const slots: number[] = [];
     for (let slot = open.indexOf(1); slot >= 0 && slots.length < limit; slot = open.indexOf(1, slot + 1)) {
-      const { current, incoming } = (topology.slots[slot] as SlotEntry).owners;
+      const { current, incoming } = (topology.slots[slot] as SlotEntry).replicas;
       if (incoming.length > 0 || !current.includes(member)) continue;
       const others = current.filter((id) => id !== member);
       if (others.length === 0) open[slot] = 0;

@@ -5,12 +5,12 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
-import { sameList } from '../../cluster/owners.ts';
+import { sameList } from '../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { runsOf } from '../../cluster/slot-runs.ts';
+import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { minOf } from '../../util/arrays.ts';
-import type { SlotRange } from '../owner/slot-list.ts';
+import type { SlotRange } from '../replica/slot-list.ts';
 
 /** Anti-entropy compares slots in ranges of this many consecutive slots. */
 export const RANGE_SLOTS = 1_024;
@@ -78,16 +78,16 @@ export class RangeTable {
     if (topology?.slots === this.topology?.slots) return;
     this.topology = topology;
     const shared = new Map<number, { member: MemberId; from: number; slots: number[] }>();
-    for (const run of runsOf(topology?.slots ?? [])) {
-      const { current } = run.entry.owners;
+    for (const stretch of stretchesOf(topology?.slots ?? [])) {
+      const { current } = stretch.entry.replicas;
       if (!current.includes(self)) continue;
-      for (let from = startOf(run.from); from < run.end; from += RANGE_SLOTS) {
-        const end = Math.min(run.end, from + RANGE_SLOTS);
+      for (let from = startOf(stretch.from); from < stretch.end; from += RANGE_SLOTS) {
+        const end = Math.min(stretch.end, from + RANGE_SLOTS);
         for (const member of current) {
           if (member === self) continue;
           const range = shared.get(keyOf(member, from)) ?? { member, from, slots: [] };
           shared.set(keyOf(member, from), range);
-          for (let slot = Math.max(from, run.from); slot < end; slot++) range.slots.push(slot);
+          for (let slot = Math.max(from, stretch.from); slot < end; slot++) range.slots.push(slot);
         }
       }
     }

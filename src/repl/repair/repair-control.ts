@@ -1,6 +1,6 @@
 /** The interface behind KV.REPAIR: the state of this node's anti-entropy and purge, and an operator's controls. */
 
-import type { SlotRange } from '../owner/slot-list.ts';
+import type { SlotRange } from '../replica/slot-list.ts';
 
 export interface RangeReport {
   readonly slots: SlotRange;

@@ -10,7 +10,7 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Env, Timer } from '../../env/env.ts';
 import type { AskMember } from '../reads/row-lists.ts';
-import { ANY_DATABASE, decodeCounts, encodeCountRequest, slotRanges } from '../owner/slot-list.ts';
+import { ANY_DATABASE, decodeCounts, encodeCountRequest, slotRanges } from '../replica/slot-list.ts';
 
 const TICK_MS = 1_000;
 const TIMEOUT_MS = 900;
@@ -43,7 +43,7 @@ export class RowDeficit {
 
   private async count(): Promise<void> {
     this.isAsking = true;
-    const parts = await Promise.all([...this.byOwner()].map(([owner, slots]) => this.lackingOf(owner, slots)));
+    const parts = await Promise.all([...this.byReplica()].map(([replica, slots]) => this.lackingOf(replica, slots)));
     this.total = parts.reduce((sum, part) => sum + part, 0);
     this.isAsking = false;
   }
@@ -52,28 +52,28 @@ export class RowDeficit {
    * Picks for each slot another reachable replica that can count its rows, and returns the slots grouped by that
    * replica.
    */
-  private byOwner(): Map<MemberId, number[]> {
+  private byReplica(): Map<MemberId, number[]> {
     const { view, slots } = this.options;
-    const byOwner = new Map<MemberId, number[]>();
+    const byReplica = new Map<MemberId, number[]>();
     const entries = view.topology?.slots ?? [];
-    let owners: readonly MemberId[] | undefined;
+    let replicas: readonly MemberId[] | undefined;
     let other: MemberId | undefined;
     for (const slot of slots()) {
       // Most slots have the replicas of the one before them.
-      if (entries[slot]?.owners.current !== owners) {
-        owners = entries[slot]?.owners.current;
-        other = owners?.find((id) => id !== view.self && view.isHealthy(id));
+      if (entries[slot]?.replicas.current !== replicas) {
+        replicas = entries[slot]?.replicas.current;
+        other = replicas?.find((id) => id !== view.self && view.isHealthy(id));
       }
       if (other === undefined) continue;
-      const known = byOwner.get(other);
-      if (known === undefined) byOwner.set(other, [slot]);
+      const known = byReplica.get(other);
+      if (known === undefined) byReplica.set(other, [slot]);
       else known.push(slot);
     }
-    return byOwner;
+    return byReplica;
   }
 
-  private async lackingOf(owner: MemberId, slots: readonly number[]): Promise<number> {
-    const [there, here] = await Promise.all([this.ask(owner, slots), this.ask(this.options.view.self, slots)]);
+  private async lackingOf(replica: MemberId, slots: readonly number[]): Promise<number> {
+    const [there, here] = await Promise.all([this.ask(replica, slots), this.ask(this.options.view.self, slots)]);
     if (there === undefined) return 0;
     // `here` is undefined while this node is still deleting rows from an earlier time when it owned one of the slots.
     // This node's counts are then taken as 0.
@@ -81,12 +81,12 @@ export class RowDeficit {
   }
 
   /** Asks a replica for the number of live rows in each slot. Resolves to undefined if it does not answer. */
-  private ask(owner: MemberId, slots: readonly number[]): Promise<readonly number[] | undefined> {
+  private ask(replica: MemberId, slots: readonly number[]): Promise<readonly number[] | undefined> {
     const { options } = this;
     const payload = encodeCountRequest({ slots: slotRanges(slots), database: ANY_DATABASE, bySlot: true });
     const epoch = options.view.topology?.epoch ?? 0;
     return new Promise((resolve) => {
-      options.ask(owner, { method: busMethod.COUNT, payload, epoch, timeoutMs: TIMEOUT_MS }, (answered) => {
+      options.ask(replica, { method: busMethod.COUNT, payload, epoch, timeoutMs: TIMEOUT_MS }, (answered) => {
         try {
           resolve(answered === undefined ? undefined : decodeCounts(answered, true));
         } catch (thrown) {

@@ -9,7 +9,7 @@
  *
  * The row is not copied from one replica to the other. Instead the row's coordinator makes a no-op write at a quorum,
  * and sends that write to all replicas. So repair spreads only a state that is chosen. As with any write, a large
- * collection is copied in parts (owner/row-copies.ts).
+ * collection is copied in parts (replica/row-copies.ts).
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -22,15 +22,15 @@ import { type LackingRow, LackingRows } from './lacking-rows.ts';
 export interface RowRepairDeps {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   /** Reads a replica's version of a row. Reports undefined if the replica does not answer. */
-  versionAt(owner: MemberId, row: RowName, done: (version: Version | undefined) => void): void;
+  versionAt(replica: MemberId, row: RowName, done: (version: Version | undefined) => void): void;
   /** Makes a no-op write of the row. Calls `done` once, whatever the outcome. */
   writeNoOp(row: RowName, done: () => void): void;
   /** Whether the replica is reachable and accepts writes. */
-  isWritable(owner: MemberId): boolean;
+  isWritable(replica: MemberId): boolean;
   /**
    * Called when the repair of the replica's rows in `slots` is given up, so that those slots are compared again later.
    */
-  abandoned(owner: MemberId, slots: Iterable<number>): void;
+  abandoned(replica: MemberId, slots: Iterable<number>): void;
 }
 
 export class RowRepair {
@@ -65,18 +65,18 @@ export class RowRepair {
   close(): void {
     this.isClosed = true;
     this.timer.cancel();
-    for (const owner of this.lacking.owners) this.abandon(owner);
+    for (const replica of this.lacking.replicas) this.abandon(replica);
   }
 
-  private abandon(owner: MemberId): void {
-    this.deps.abandoned(owner, this.lacking.drop(owner));
+  private abandon(replica: MemberId): void {
+    this.deps.abandoned(replica, this.lacking.drop(replica));
   }
 
   private repairDue(): void {
     if (this.isClosed) return;
     // Give up on a replica that cannot take writes. It is compared again once it takes writes, and by then hints may
     // have delivered the rows.
-    for (const owner of this.lacking.owners) if (!this.deps.isWritable(owner)) this.abandon(owner);
+    for (const replica of this.lacking.replicas) if (!this.deps.isWritable(replica)) this.abandon(replica);
     for (;;) {
       const row = this.lacking.next(monotonicMs(this.deps.env.clock));
       if (row === undefined) break;

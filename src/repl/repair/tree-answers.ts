@@ -9,8 +9,8 @@
  *                | u16 limit | name of the last row received   in the format of LIST
  * ```
  *
- * `slots` is encoded as in owner/slot-list.ts. The name is empty for the first page. A hash of all ones means that the
- * slot's tree is not built yet. Decoding any other request throws a `DamagedError`.
+ * `slots` is encoded as in replica/slot-list.ts. The name is empty for the first page. A hash of all ones means that
+ * the slot's tree is not built yet. Decoding any other request throws a `DamagedError`.
  */
 
 import { latin1 } from '../../util/bytes.ts';
@@ -25,11 +25,11 @@ import {
   slotCount,
   type SlotRange,
   writeSlots,
-} from '../owner/slot-list.ts';
-import { visitRows, type WalkDeps } from '../owner/slot-walk.ts';
+} from '../replica/slot-list.ts';
+import { visitRows, type WalkDeps } from '../replica/slot-walk.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Head } from '../../keyspace/rows/head.ts';
-import { type HashTrees, RowHasher, SLOT_WORDS } from '../owner/hash-trees.ts';
+import { type HashTrees, RowHasher, SLOT_WORDS } from '../replica/hash-trees.ts';
 
 const DIGESTS = 1;
 const LEAVES_OF = 2;

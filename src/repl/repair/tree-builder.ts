@@ -8,10 +8,10 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { monotonicMs, sleep, type Env } from '../../env/env.ts';
 import { lookup } from '../../engine/store.ts';
-import { visitRows, type WalkDeps } from '../owner/slot-walk.ts';
+import { visitRows, type WalkDeps } from '../replica/slot-walk.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { databaseStart, slotOfHead } from '../../keyspace/rows/row-key.ts';
-import { type HashTrees, RowHasher, SLOT_WORDS } from '../owner/hash-trees.ts';
+import { type HashTrees, RowHasher, SLOT_WORDS } from '../replica/hash-trees.ts';
 
 /** After this much work the builder pauses for `PAUSE_FACTOR` times as long as it worked. */
 const WORK_MS = 1;

@@ -14,8 +14,8 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
-import { SLOT_WORDS } from '../owner/hash-trees.ts';
-import { listOf, slotRanges } from '../owner/slot-list.ts';
+import { SLOT_WORDS } from '../replica/hash-trees.ts';
+import { listOf, slotRanges } from '../replica/slot-list.ts';
 import { type JobDeps, PAGE_ROWS } from './job-deps.ts';
 import { compareLists } from './list-comparison.ts';
 import type { RangeBlocker, RangeOutcome, SharedRange } from './range-table.ts';
@@ -26,7 +26,7 @@ const IN_FLIGHT_MS = 300;
 
 export async function runTreeJob({ member, slots }: SharedRange, deps: JobDeps): Promise<RangeOutcome> {
   const { topology } = deps.view;
-  const stable = slots.filter((slot) => topology?.slots[slot]?.owners.incoming.length === 0);
+  const stable = slots.filter((slot) => topology?.slots[slot]?.replicas.incoming.length === 0);
   const digests = await differingHashes(member, stable, 'digests', deps);
   if (typeof digests === 'string') return { blocker: digests };
   let rowsDiffered = 0;
@@ -78,17 +78,17 @@ async function differingHashes(
  */
 async function compareRows(member: MemberId, slot: number, leaves: number, deps: JobDeps): Promise<number | undefined> {
   const { env, view } = deps;
-  const owners = [view.self, member] as const;
+  const replicas = [view.self, member] as const;
   let count = 0;
   const isCompared = await compareLists({
     clock: env.clock,
     page: async (side, after) => {
-      const page = await deps.askTrees(owners[side], { kind: 'rows', slot, leaves, limit: PAGE_ROWS, after });
-      return listOf(page, owners[side], env.log);
+      const page = await deps.askTrees(replicas[side], { kind: 'rows', slot, leaves, limit: PAGE_ROWS, after });
+      return listOf(page, replicas[side], env.log);
     },
     found: ({ row, version, side }) => {
       count++;
-      deps.found({ row, version, to: owners[side] });
+      deps.found({ row, version, to: replicas[side] });
     },
     pause: (workedMs) => deps.yieldStep(workedMs),
   });

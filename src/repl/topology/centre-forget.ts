@@ -26,7 +26,7 @@ import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from '../../cluster/bus-met
 import { centreNames, centreText, type Loss, lossOf, membersIn } from '../../cluster/centres.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { Member } from '../../cluster/member.ts';
-import { distinctOwners, type Owners } from '../../cluster/owners.ts';
+import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import type { Topology, TopologyChange } from '../../cluster/topology.ts';
 import { type Env, messageOf, monotonicMs, sleep } from '../../env/env.ts';
 import type { Hlc } from '../../keyspace/versions/hlc.ts';
@@ -290,10 +290,10 @@ function hasSameSides(topology: Topology, { lost, survivors }: Sides, centres: r
  * must accept. The survivor with the lowest id is always included, so that two concurrent commands share an acceptor
  * even if no voter survives.
  */
-function survivingVoters({ voters }: Topology, survivors: readonly Member[]): Owners {
+function survivingVoters({ voters }: Topology, survivors: readonly Member[]): Replicas {
   const ids = survivors.map(({ id }) => id);
   const lowest = minOf(ids);
-  return unanimous(ids.filter((id) => id === lowest || distinctOwners(voters).includes(id)));
+  return unanimous(ids.filter((id) => id === lowest || distinctReplicas(voters).includes(id)));
 }
 
 function reportOf({ topology, lost, survivors }: Sides): CentreReport {

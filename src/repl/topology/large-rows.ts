@@ -6,7 +6,7 @@
 
 import { textOf } from '../../util/bytes.ts';
 import { lookup, type Store } from '../../engine/store.ts';
-import { turnEnd, type Env } from '../../env/env.ts';
+import { tickEnd, type Env } from '../../env/env.ts';
 import { hasElements, Head, readHead, rowType } from '../../keyspace/rows/head.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import {
@@ -19,7 +19,7 @@ import {
 } from '../../keyspace/rows/row-key.ts';
 
 /** The number of records scanned in one tick of the event loop, which takes about a millisecond. */
-const CELLS_IN_TURN = 2_000;
+const CELLS_IN_TICK = 2_000;
 
 export interface LargeRow {
   readonly database: number;
@@ -63,7 +63,7 @@ export async function findLargeRow(
           return { database: databaseOfHead(key), key: textOf(keyOfHead(key.subarray(0, end))), bytes };
         }
       }
-      if (count % CELLS_IN_TURN === 0) await turnEnd(timers);
+      if (count % CELLS_IN_TICK === 0) await tickEnd(timers);
     }
   } finally {
     cursor.close();

@@ -12,7 +12,7 @@
 import { textOf, utf8 } from '../../util/bytes.ts';
 import type { Admission } from '../../cluster/bus-meeting.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
 
@@ -58,7 +58,7 @@ export class LostMembers {
    * Returns the topology's voters without those that this node refuses because their data centre is being declared
    * lost.
    */
-  surviving(voters: Owners): Owners {
+  surviving(voters: Replicas): Replicas {
     if (this.fenced.size === 0) return voters;
     const survives = (id: number): boolean => !this.fenced.has(this.keeper.nameOf(id));
     return { current: voters.current.filter(survives), incoming: voters.incoming.filter(survives) };

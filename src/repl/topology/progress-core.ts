@@ -7,9 +7,9 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
-import { sameMembers } from '../../cluster/owners.ts';
+import { sameMembers } from '../../cluster/replicas.ts';
 import { layoutText } from '../../cluster/steering.ts';
-import { changedRuns } from '../../cluster/slot-runs.ts';
+import { changedStretches } from '../../cluster/slot-stretches.ts';
 import type { SlotEntry, Topology } from '../../cluster/topology.ts';
 import { bytesToCopy, obstaclesTo, type RebalancePlan, type SlotBytes, transfersLeft } from './rebalance-plan.ts';
 import type { RebalanceReport, RebalanceState } from './rebalance-report.ts';
@@ -80,12 +80,12 @@ export class ProgressCore {
 
   /** Notes the moves that have ended in `next`. They are counted only by the rebalancer, from which the others hear. */
   follow(next: Topology, previous: Topology, isRebalancer: boolean): void {
-    for (const { from, end, entry, before } of isRebalancer ? changedRuns(next.slots, previous.slots) : []) {
+    for (const { from, end, entry, before } of isRebalancer ? changedStretches(next.slots, previous.slots) : []) {
       for (let slot = from; slot < end; slot++) this.noteEnd(slot, before, entry);
     }
     // A move that was given up starts from nothing, and a late copy for it does not count.
     for (const slot of this.moving.keys()) {
-      if (next.slots[slot]?.since !== previous.slots[slot]?.since || next.slots[slot]?.owners.incoming.length === 0) {
+      if (next.slots[slot]?.since !== previous.slots[slot]?.since || next.slots[slot]?.replicas.incoming.length === 0) {
         this.moving.delete(slot);
       }
     }
@@ -135,7 +135,7 @@ export class ProgressCore {
     const obstacles = down.length === 0 ? [] : transfers.map((move) => obstaclesTo(move.from, move.to, isHealthy));
     const remainder = {
       slots: transfers.length,
-      moving: topology.slots.filter(({ owners }) => owners.incoming.length > 0).length,
+      moving: topology.slots.filter(({ replicas }) => replicas.incoming.length > 0).length,
       blocked: obstacles.filter((members) => members.length > 0).length,
       waitsFor: down.filter((id) => obstacles.some((members) => members.includes(id))),
       bytes: bytesToCopy(transfers, this.slotBytes),
@@ -144,9 +144,9 @@ export class ProgressCore {
     return remainder;
   }
 
-  private noteEnd(slot: number, { owners }: SlotEntry, after: SlotEntry): void {
-    const { current, incoming } = owners;
-    if (incoming.length === 0 || !sameMembers(after.owners.current, incoming)) return;
+  private noteEnd(slot: number, { replicas }: SlotEntry, after: SlotEntry): void {
+    const { current, incoming } = replicas;
+    if (incoming.length === 0 || !sameMembers(after.replicas.current, incoming)) return;
     const bytes = this.moving.get(slot) ?? 0;
     this.total.slots++;
     this.finished.slots++;

@@ -56,9 +56,9 @@ export class RebalanceControl {
       next.members.map((member) => [member.id, { member, slotsNow: 0, slotsAfter: 0, bytesIn: 0 }]),
     );
     const goals = new Map(transfers.map((transfer) => [transfer.slot, transfer]));
-    for (const [slot, { owners }] of next.slots.entries()) {
-      const { to = owners.current, gaining = [] } = goals.get(slot) ?? {};
-      for (const id of owners.current) must(members.get(id), 'a replica is a member').slotsNow++;
+    for (const [slot, { replicas }] of next.slots.entries()) {
+      const { to = replicas.current, gaining = [] } = goals.get(slot) ?? {};
+      for (const id of replicas.current) must(members.get(id), 'a replica is a member').slotsNow++;
       for (const id of to) must(members.get(id), 'a replica is a member').slotsAfter++;
       for (const id of gaining) must(members.get(id), 'a replica is a member').bytesIn += slotBytes[slot] ?? 0;
     }

@@ -1,10 +1,10 @@
 /** Plans the moves for a topology document without holding up clients, and estimates how much they will copy. */
 
 import type { MemberId } from '../../cluster/member.ts';
-import { hasQuorumWithout, sameList, sameMembers } from '../../cluster/owners.ts';
-import { isAnyMoving, runsOf } from '../../cluster/slot-runs.ts';
+import { hasQuorumWithout, sameList, sameMembers } from '../../cluster/replicas.ts';
+import { isAnyMoving, stretchesOf } from '../../cluster/slot-stretches.ts';
 import { type Move, planMovesInSteps, type SlotEntry, type Topology } from '../../cluster/topology.ts';
-import { type Env, monotonicMs, sleep, turnEnd } from '../../env/env.ts';
+import { type Env, monotonicMs, sleep, tickEnd } from '../../env/env.ts';
 
 /** Planning pauses for this long whenever it has worked for this long, so that it does not occupy a whole core. */
 const SLICE_MS = 2;
@@ -38,7 +38,7 @@ export async function planRebalance(topology: Topology, deps: PlanDeps): Promise
   const { clock, timers } = deps.env;
   for (let restedMs = monotonicMs(clock); step.done !== true; step = steps.next()) {
     const isDue = monotonicMs(clock) - restedMs >= SLICE_MS;
-    await (isDue ? sleep(timers, SLICE_MS) : turnEnd(timers));
+    await (isDue ? sleep(timers, SLICE_MS) : tickEnd(timers));
     if (isDue) restedMs = monotonicMs(clock);
   }
   const moves = step.value;
@@ -55,12 +55,12 @@ export function transfersLeft({ slots }: Topology, planned: readonly Move[]): Tr
     const isAlike = last?.from === from && sameList(last.to, to);
     transfers.push({ slot, from, to, gaining: isAlike ? last.gaining : to.filter((id) => !from.includes(id)) });
   };
-  for (const { from, end, entry } of runsOf(slots)) {
-    const { current, incoming } = entry.owners;
+  for (const { from, end, entry } of stretchesOf(slots)) {
+    const { current, incoming } = entry.replicas;
     if (incoming.length > 0) for (let slot = from; slot < end; slot++) add(slot, current, incoming);
   }
   for (const { slot, to } of planned) {
-    const { current, incoming } = (slots[slot] as SlotEntry).owners;
+    const { current, incoming } = (slots[slot] as SlotEntry).replicas;
     if (incoming.length === 0 && !sameMembers(current, to)) add(slot, current, to);
   }
   return transfers;

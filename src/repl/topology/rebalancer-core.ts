@@ -23,8 +23,8 @@
 
 import { minOf, pushAll } from '../../util/arrays.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
-import { hasQuorumWithout, type Owners, sameList, sameMembers } from '../../cluster/owners.ts';
-import { runsOf } from '../../cluster/slot-runs.ts';
+import { hasQuorumWithout, type Replicas, sameList, sameMembers } from '../../cluster/replicas.ts';
+import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import { planMoves, planVoters, type Move, type Topology, type TopologyChange } from '../../cluster/topology.ts';
 import { obstaclesTo } from './rebalance-plan.ts';
 import { concluding } from './steering-plans.ts';
@@ -216,13 +216,13 @@ export class RebalancerCore {
     for (const moves of [this.finished, this.running]) {
       for (const [slot, since] of moves) {
         const entry = topology.slots[slot];
-        if (entry?.since !== since || entry.owners.incoming.length === 0) moves.delete(slot);
+        if (entry?.since !== since || entry.replicas.incoming.length === 0) moves.delete(slot);
       }
     }
     this.queue = [];
     this.moving = 0;
-    for (const { from, end, entry } of runsOf(topology.slots)) {
-      if (entry.owners.incoming.length === 0) continue;
+    for (const { from, end, entry } of stretchesOf(topology.slots)) {
+      if (entry.replicas.incoming.length === 0) continue;
       this.moving += end - from;
       for (let slot = from; slot < end; slot++) {
         if (!this.finished.has(slot) && !this.running.has(slot)) this.queue.push({ slot, since: entry.since });
@@ -333,13 +333,13 @@ export class RebalancerCore {
       this.unhealthySinceMs.size === 0 || obstaclesTo(from, to, view.isHealthy).length === 0;
     for (const move of planned) {
       const entry = view.topology.slots[move.slot];
-      const owners = entry?.owners;
-      if (owners === undefined) continue;
+      const replicas = entry?.replicas;
+      if (replicas === undefined) continue;
       // Skip a move that the topology document already lists, or that has become unnecessary.
-      if (sameList(owners.incoming.length > 0 ? owners.incoming : owners.current, move.to)) continue;
-      const reorders = sameMembers(owners.current, move.to);
+      if (sameList(replicas.incoming.length > 0 ? replicas.incoming : replicas.current, move.to)) continue;
+      const reorders = sameMembers(replicas.current, move.to);
       const canBegin =
-        owners.incoming.length === 0 && (reorders || (transfers < room && isClear(owners.current, move.to)));
+        replicas.incoming.length === 0 && (reorders || (transfers < room && isClear(replicas.current, move.to)));
       if (canBegin) taken.push(move);
       if (canBegin && !reorders) transfers++;
       left.push(move);
@@ -362,11 +362,11 @@ export class RebalancerCore {
       nowMs - sinceMs >= this.limits.cancelAfterMs ? [id] : [],
     );
     if (this.moving === 0 || (gone.length === 0 && !steering.isPaused)) return cancel;
-    const isStuck = ({ current, incoming }: Owners): boolean =>
+    const isStuck = ({ current, incoming }: Replicas): boolean =>
       !hasQuorumWithout(incoming, (id) => gone.includes(id)) && hasQuorumWithout(current, (id) => !view.isHealthy(id));
-    slots.forEach(({ owners, since }, slot) => {
-      if (owners.incoming.length === 0 || this.finished.has(slot)) return;
-      if (steering.isPaused || isStuck(owners)) cancel.set(slot, since);
+    slots.forEach(({ replicas, since }, slot) => {
+      if (replicas.incoming.length === 0 || this.finished.has(slot)) return;
+      if (steering.isPaused || isStuck(replicas)) cancel.set(slot, since);
     });
     return cancel;
   }
@@ -403,9 +403,9 @@ export class RebalancerCore {
  */
 function isInPlace({ members, slots }: Topology): boolean {
   const owning = new Set<MemberId>();
-  for (const { owners } of slots) {
-    if (owners.incoming.length > 0) return false;
-    for (const id of owners.current) owning.add(id);
+  for (const { replicas } of slots) {
+    if (replicas.incoming.length > 0) return false;
+    for (const id of replicas.current) owning.add(id);
   }
   const weighty = members.filter(({ weight }) => weight > 0);
   return owning.size === weighty.length && weighty.every(({ id }) => owning.has(id));
@@ -467,15 +467,15 @@ function changing(
     const changes: TopologyChange[] = [];
     const isMove = ([slot, since]: readonly [number, number]): boolean => {
       const entry = topology.slots[slot];
-      return entry !== undefined && entry.since === since && entry.owners.incoming.length > 0;
+      return entry !== undefined && entry.since === since && entry.replicas.incoming.length > 0;
     };
     const finish = [...wanted.finish].filter(isMove).map(([slot]) => slot);
     const cancel = [...wanted.cancel].filter(([slot]) => !wanted.finish.has(slot)).filter(isMove);
     if (finish.length > 0) changes.push({ kind: 'finish-moves', slots: finish });
     if (cancel.length > 0) changes.push({ kind: 'cancel-moves', slots: cancel.map(([slot]) => slot) });
     const start = wanted.start.filter(({ slot, to }) => {
-      const owners = topology.slots[slot]?.owners;
-      return owners !== undefined && owners.incoming.length === 0 && !sameList(owners.current, to);
+      const replicas = topology.slots[slot]?.replicas;
+      return replicas !== undefined && replicas.incoming.length === 0 && !sameList(replicas.current, to);
     });
     const mayStart = fingerprintOf(topology) === plannedFor && !topology.steering.isPaused;
     if (start.length > 0 && mayStart) changes.push({ kind: 'start-moves', moves: start });

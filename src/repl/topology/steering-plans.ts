@@ -146,7 +146,7 @@ function changesTo(topology: Topology, replicas: number, members: readonly Membe
 }
 
 function abandonMoves(topology: Topology): TopologyChange[] {
-  const slots = topology.slots.flatMap(({ owners }, slot) => (owners.incoming.length > 0 ? [slot] : []));
+  const slots = topology.slots.flatMap(({ replicas }, slot) => (replicas.incoming.length > 0 ? [slot] : []));
   return slots.length === 0 ? [] : [{ kind: 'cancel-moves', slots }];
 }
 

@@ -158,7 +158,8 @@ export function removing(name: NodeName): TopologyPlan {
 /** Returns the number of slots of which the member is a current or an incoming replica. */
 export function slotsOf(topology: Topology, id: number): number {
   let count = 0;
-  for (const { owners } of topology.slots) if (owners.current.includes(id) || owners.incoming.includes(id)) count++;
+  for (const { replicas } of topology.slots)
+    if (replicas.current.includes(id) || replicas.incoming.includes(id)) count++;
   return count;
 }
 

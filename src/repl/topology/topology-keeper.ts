@@ -12,7 +12,7 @@
  * - The document in force is stored as the durable value `topology-known`, so a crash never takes the node back to an
  *   epoch that it has left.
  * - The epoch in force only grows, except when the only member of a cluster joins another cluster.
- * - A slot's `Owners` object, and that of the voters, keep their identity as long as they do not change.
+ * - A slot's `Replicas` object, and that of the voters, keep their identity as long as they do not change.
  * - This node mentions only epochs that are in force, so a peer that hears of one can fetch its document here.
  */
 
@@ -27,9 +27,9 @@ import { type Capability, type CapabilitySet, OWN_CAPABILITIES } from '../../clu
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
-import { type Owners, OwnersBySlot } from '../../cluster/owners.ts';
+import { type Replicas, ReplicasBySlot } from '../../cluster/replicas.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
-import { runsOf } from '../../cluster/slot-runs.ts';
+import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import { adoptTopology, isReplicated, type Topology } from '../../cluster/topology.ts';
 import { decodeTopology, encodeTopology } from '../../cluster/topology-codec.ts';
 import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
@@ -94,7 +94,7 @@ export class TopologyKeeper implements ClusterView {
   /**
    * An index from each slot to its replicas in the current topology (or else in `former`). It is built on first use.
    */
-  private bySlot: OwnersBySlot | undefined = undefined;
+  private bySlot: ReplicasBySlot | undefined = undefined;
   /** The newest topology document known to be chosen. This node starts to use it as soon as it is durable. */
   private newest: Topology | undefined = undefined;
   private persisting = false;
@@ -143,14 +143,14 @@ export class TopologyKeeper implements ClusterView {
     return this.topology?.clusterId;
   }
 
-  owners(slot: number): Owners {
+  replicas(slot: number): Replicas {
     // While this node is leaving its single-node cluster, it has no topology, but requests that began earlier may still
     // ask for a slot's replicas. They get the old topology (`former`), in which this node is the only replica, and this
     // node then refuses them.
-    const topology = must(this.topology ?? this.former, 'owners are known once there is a document');
+    const topology = must(this.topology ?? this.former, 'replicas are known once there is a document');
     return slot === LOCAL_PREFIX
       ? topology.voters
-      : (this.bySlot ??= new OwnersBySlot(runsOf(topology.slots))).of(slot);
+      : (this.bySlot ??= new ReplicasBySlot(stretchesOf(topology.slots))).of(slot);
   }
 
   nameOf(id: MemberId): NodeName {

@@ -23,14 +23,14 @@ import { busMethod } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Owners } from '../../cluster/owners.ts';
+import type { Replicas } from '../../cluster/replicas.ts';
 import { adoptTopology, applyChanges, type Topology, type TopologyChange } from '../../cluster/topology.ts';
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
 import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
 import { MAX_AHEAD_MS, type Hlc } from '../../keyspace/versions/hlc.ts';
-import { decodeAnswer, encodeRequest } from '../register/owner-codec.ts';
-import type { OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
+import { decodeAnswer, encodeRequest } from '../register/replica-codec.ts';
+import type { ReplicaAnswer, ReplicaRequest } from '../register/replica-message.ts';
 import { RegisterCore } from '../register/register-core.ts';
 import type { RegisterEffect, RegisterLimits, Result } from '../register/register-deps.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
@@ -126,7 +126,7 @@ export class TopologyRegister {
    */
   private basis: Topology | undefined = undefined;
   /** While `changeWith` runs, returns the acceptors to ask instead of the topology's voters. */
-  private acceptorsOf: ((topology: Topology) => Owners) | undefined = undefined;
+  private acceptorsOf: ((topology: Topology) => Replicas) | undefined = undefined;
   private waiting: Planned[] = [];
   /** Whether a batch of changes is being proposed, or is chosen and waits for this node to store the new document. */
   private isBusy = false;
@@ -149,7 +149,7 @@ export class TopologyRegister {
         },
         clock: hlc,
         random: () => env.random.next(),
-        owners: () => {
+        replicas: () => {
           this.basis = must(keeper.topology, 'only a member changes the topology');
           return this.acceptorsOf?.(this.basis) ?? this.basis.voters;
         },
@@ -185,7 +185,7 @@ export class TopologyRegister {
    * of voters that can still form.
    */
   async changeWith(
-    acceptorsOf: (topology: Topology) => Owners,
+    acceptorsOf: (topology: Topology) => Replicas,
     plan: TopologyPlan,
     deadlineMs: number,
   ): Promise<Topology> {
@@ -303,9 +303,9 @@ export class TopologyRegister {
     if (!this.isClosed) this.timer.wakeAt(this.core.wakeAtMs);
   }
 
-  private ask(basis: Topology, attempt: number, to: MemberId, request: OwnerRequest<Uint8Array>): void {
+  private ask(basis: Topology, attempt: number, to: MemberId, request: ReplicaRequest<Uint8Array>): void {
     const { epoch } = basis;
-    const answered = (answer: OwnerAnswer<Uint8Array>): void => {
+    const answered = (answer: ReplicaAnswer<Uint8Array>): void => {
       if (this.isClosed) return;
       this.carryOut(this.core.step({ kind: 'answer', attempt, from: to, answer }, this.nowMs()));
     };
@@ -327,7 +327,7 @@ export class TopologyRegister {
     });
   }
 
-  private answerOf(payload: Uint8Array): OwnerAnswer<Uint8Array> {
+  private answerOf(payload: Uint8Array): ReplicaAnswer<Uint8Array> {
     try {
       return decodeAnswer(copyOf(payload));
     } catch (thrown) {

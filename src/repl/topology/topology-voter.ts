@@ -24,9 +24,9 @@ import { decodeTopology } from '../../cluster/topology-codec.ts';
 import type { Log } from '../../env/env.ts';
 import { Acceptor, type BallotClock } from '../register/acceptor.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
-import { decodeRequest, encodeAnswer } from '../register/owner-codec.ts';
+import { decodeRequest, encodeAnswer } from '../register/replica-codec.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { OwnerAnswer, OwnerRequest } from '../register/owner-message.ts';
+import type { ReplicaAnswer, ReplicaRequest } from '../register/replica-message.ts';
 import { PromiseTable } from '../register/promise-table.ts';
 import type { Held } from '../register/register-deps.ts';
 import { localKey } from '../../keyspace/rows/row-key.ts';
@@ -126,7 +126,7 @@ export class TopologyVoter {
   /** Handles another node's PREPARE, ACCEPT or read of the topology document (the bus method TOPOLOGY_ASK). */
   readonly onAsk = (arrival: Arrival, answer: Answer): void => {
     const { epoch, payload } = arrival.message;
-    let request: OwnerRequest<Uint8Array>;
+    let request: ReplicaRequest<Uint8Array>;
     try {
       request = decodeRequest(copyOf(payload));
     } catch (thrown) {
@@ -144,7 +144,7 @@ export class TopologyVoter {
    * Answers a PREPARE, ACCEPT or read of the topology document, calling `answer` at most once. The voter keeps the
    * request's bytes without copying them, so the caller must not reuse them.
    */
-  ask(request: OwnerRequest<Uint8Array>, epoch: number, answer: (answer: OwnerAnswer<Uint8Array>) => void): void {
+  ask(request: ReplicaRequest<Uint8Array>, epoch: number, answer: (answer: ReplicaAnswer<Uint8Array>) => void): void {
     const isTaken = this.view.reach(epoch, () => {
       if (epoch < this.view.epoch) answer({ kind: 'stale', epoch: this.view.epoch });
       else this.judge(request, answer);
@@ -152,7 +152,7 @@ export class TopologyVoter {
     if (!isTaken) answer(REFUSED);
   }
 
-  private judge(request: OwnerRequest<Uint8Array>, answer: (answer: OwnerAnswer<Uint8Array>) => void): void {
+  private judge(request: ReplicaRequest<Uint8Array>, answer: (answer: ReplicaAnswer<Uint8Array>) => void): void {
     if (request.row !== TOPOLOGY_ROW || !this.mayVote()) {
       answer(REFUSED);
       return;
@@ -181,8 +181,8 @@ export class TopologyVoter {
   }
 
   private judgeAccept(
-    request: Extract<OwnerRequest<Uint8Array>, { kind: 'accept' }>,
-    answer: (answer: OwnerAnswer<Uint8Array>) => void,
+    request: Extract<ReplicaRequest<Uint8Array>, { kind: 'accept' }>,
+    answer: (answer: ReplicaAnswer<Uint8Array>) => void,
   ): void {
     const { ballot, next, value } = request;
     if (value === undefined || !this.isOurs(value)) {
@@ -218,7 +218,7 @@ export class TopologyVoter {
    * Sends `verdict` once the last accepted topology document is durable. If storing it fails, sends a temporary refusal
    * instead.
    */
-  private whenDurable(answer: (answer: OwnerAnswer<Uint8Array>) => void, verdict: OwnerAnswer<Uint8Array>): void {
+  private whenDurable(answer: (answer: ReplicaAnswer<Uint8Array>) => void, verdict: ReplicaAnswer<Uint8Array>): void {
     this.durable.then(
       () => answer(verdict),
       () => answer(REFUSED),

@@ -264,7 +264,7 @@ export class RowLocking {
     if (outcome.kind !== 'done') return this.failureOf(outcome.kind, deadlineMs);
     if (outcome.reply.kind !== 'locked') return 'aborted';
     // The elements were requested, but the collection is too large to be sent. If this node is a replica, `aborted`
-    // makes the transaction retry, because the node may soon have copied the collection (owner/row-copies.ts).
+    // makes the transaction retry, because the node may soon have copied the collection (replica/row-copies.ts).
     if (isDelta(outcome.reply.state) && !mayComeYet) return this.deps.hasCopy(row) ? 'aborted' : 'too-large';
     locked.set(row, outcome.reply.state, outcome.version);
     return undefined;

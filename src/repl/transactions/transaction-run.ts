@@ -1,7 +1,7 @@
 /** The description of a transaction that callers pass in, and its possible outcomes. */
 
 import type { MemberId } from '../../cluster/member.ts';
-import type { RunReceipt } from '../lineage/link-recorder.ts';
+import type { RunReceipt } from '../lineage/edge-recorder.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Held } from '../register/register-deps.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
@@ -53,7 +53,7 @@ export interface TransactionRun {
   /**
    * Called when the writes of the last run of `body` are proposed in a lease's journal. `home` is the journal's slot,
    * and `written` is the version that the rows will get. For a forwarded transaction, returns a receipt: a record from
-   * which the sender can later learn the outcome (lineage/link.ts). Otherwise returns undefined.
+   * which the sender can later learn the outcome (lineage/edge.ts). Otherwise returns undefined.
    */
   proposedIn?(home: number, written: Version): RunReceipt | undefined;
   /** Called when the transaction will use two-phase commit rather than a lease. */

@@ -139,7 +139,7 @@ export interface TransactionDeps extends LockingDeps, Omit<RecordPoolDeps, 'read
    * Runs the transaction under a lease. Returns undefined if there is no suitable lease. Resolves to `elsewhere` if the
    * transaction had no effect and must use two-phase commit instead.
    */
-  inJournal?(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
+  underLease?(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
   /**
    * Whether the node that runs the lock's transaction is unreachable, or has been at some time since the transaction
    * began. If so, the transaction may be aborted before its lock expires.
@@ -236,8 +236,8 @@ export class Transactions {
       transaction.takesLocks?.();
       return await this.runOne(transaction);
     }
-    const journaled = this.deps.inJournal?.(transaction);
-    const outcome = journaled === undefined ? 'elsewhere' : await journaled;
+    const leased = this.deps.underLease?.(transaction);
+    const outcome = leased === undefined ? 'elsewhere' : await leased;
     if (outcome !== 'elsewhere') return outcome;
     transaction.takesLocks?.();
     return await this.batcher.run(transaction);

@@ -1,6 +1,6 @@
 /**
  * Sends a large new value to the replicas of its row, in parts, while a transaction has the row locked
- * (docs/design/large-values.md). The receiving side is owner/uploads.ts.
+ * (docs/design/large-values.md). The receiving side is replica/uploads.ts.
  *
  * Each part is read once and sent to all replicas, so the slowest one sets the pace. A replica that fails or becomes
  * unhealthy is left behind, and later copies the row from the others.
@@ -14,12 +14,12 @@ import { ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { EngineError } from '../../engine/engine-error.ts';
-import { DiskError, type Env, turnEnd } from '../../env/env.ts';
+import { DiskError, type Env, tickEnd } from '../../env/env.ts';
 import { elementLength } from '../../keyspace/cells/element-pack.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { type ElementScan, uploadedState } from '../../keyspace/state/row-upload.ts';
-import { putElement, putPart, type UploadName } from '../owner/upload-message.ts';
+import { putElement, putPart, type UploadName } from '../replica/upload-message.ts';
 import { type Tally, tallyOf } from '../register/quorum.ts';
 
 /** The most elements and bytes in one part of an upload. Such a part is about a millisecond of work for a node. */
@@ -37,7 +37,7 @@ const HEALTH_CHECK_MS = 100;
 
 export interface UploaderOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
-  readonly view: Pick<ClusterView, 'self' | 'topology' | 'owners' | 'isHealthy'>;
+  readonly view: Pick<ClusterView, 'self' | 'topology' | 'replicas' | 'isHealthy'>;
   /** Returns the size in bytes above which a value is not sent in one message. */
   limit(): number;
   /** Sends an UPLOAD request to a member, which may be this node. Calls `answered` once. */
@@ -92,7 +92,7 @@ class UploadRun {
     this.options = options;
     this.name = name;
     this.epoch = view.topology?.epoch ?? 0;
-    this.tally = tallyOf(view.owners(slotOfRow(name.row)));
+    this.tally = tallyOf(view.replicas(slotOfRow(name.row)));
     this.targets = this.tally.members.map((member) => ({ member, unanswered: 0, hasFailed: false }));
   }
 
@@ -102,7 +102,7 @@ class UploadRun {
       const part = this.newPart();
       hasMore = await this.fill(part, scan);
       this.sendToAll(part);
-      await turnEnd(this.options.env.timers);
+      await tickEnd(this.options.env.timers);
     }
     const uploaded = uploadedState(state, this.name.id, this.size);
     this.sendToAll(this.newPart(uploaded));

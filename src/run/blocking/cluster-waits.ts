@@ -30,7 +30,7 @@ import { MAX_ROWS } from '../../repl/transactions/transaction.ts';
 import { Args } from '../../commands/args.ts';
 import { type BlockedClients, isNothing, type SharedWaits, Waiter } from './blocked-clients.ts';
 import type { AnyCommand, Client } from '../client.ts';
-import type { ClusterRun } from '../cluster/cluster-run.ts';
+import type { ClusterRunner } from '../cluster/cluster-runner.ts';
 import type { Blocking } from '../../commands/command.ts';
 import { NO_SUCH_KEY, WRONG_TYPE } from '../../commands/errors.ts';
 import { NO_QUORUM, NOT_JOINED, OVERLOADED, TOO_MANY_KEYS, UNREAD } from '../../commands/errors-cluster.ts';
@@ -75,7 +75,7 @@ interface BlockingCommand {
 export class ClusterWaits implements SharedWaits {
   private readonly server: Server;
   private readonly blocked: BlockedClients;
-  private readonly rows: ClusterRun;
+  private readonly rows: ClusterRunner;
   private readonly watch: RowWatch;
   /** When each row is to be polled, on the monotonic clock. */
   private readonly polls = new Map<RowName, number>();
@@ -84,7 +84,7 @@ export class ClusterWaits implements SharedWaits {
   private readonly startingPoints = new StartingPoints();
   private timer: Timer | undefined = undefined;
 
-  constructor(options: { server: Server; rows: ClusterRun; watch: RowWatch }) {
+  constructor(options: { server: Server; rows: ClusterRunner; watch: RowWatch }) {
     this.server = options.server;
     this.blocked = options.server.blocked;
     this.rows = options.rows;

@@ -7,7 +7,7 @@
  * ```
  *
  * That is if the command runs alone. In a pipeline, a batch may run it instead (pipeline/). A write at a level above
- * `quorum` is confirmed with further replicas before the client is answered (level-run.ts).
+ * `quorum` is confirmed with further replicas before the client is answered (level-runner.ts).
  *
  * Invariant: the command ends exactly once, in `finish`, which hands the reply to the connection.
  */
@@ -20,7 +20,7 @@ import type { DirectTask } from '../../repl/coordinator/row-tasks.ts';
 import type { Forwarder, ForwardTask } from '../../repl/forwarding/forward.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { endsExpired, type Level, levelText, QUORUM } from '../../repl/coordinator/level.ts';
-import type { LevelRun, WriteTask } from '../../repl/eventual/level-run.ts';
+import type { LevelRunner, WriteTask } from '../../repl/eventual/level-runner.ts';
 import type { SessionToken } from '../../repl/eventual/session-token.ts';
 import { type OwnRun, withRun } from '../../repl/forwarding/own-runs.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
@@ -51,7 +51,7 @@ import type { TransferDeps } from './value-transfers.ts';
 import { discardStreams } from '../../commands/streamed-bulk.ts';
 import { readInSlices } from './long-read.ts';
 import { findOwnOutcome, type RowResult } from './own-outcome.ts';
-import type { PendingRun } from './pending-run.ts';
+import type { PendingRunner } from './pending-run.ts';
 import type { Order } from './client-cluster.ts';
 import type { Lines, OrderedCommand } from './pipeline/pipeline-order.ts';
 import { MAX_VALUE_BYTES } from '../../repl/batch/batch-message.ts';
@@ -62,14 +62,14 @@ import type { MemberId } from '../../cluster/member.ts';
 /** How many times a read of a frequently changing large collection is retried before it goes to the coordinator. */
 const MAX_TRIES = 3;
 
-/** What a command needs from the node. `ClusterRun` implements it. */
+/** What a command needs from the node. `ClusterRunner` implements it. */
 export interface RunDeps {
   readonly coordinator: Coordinator;
   readonly forwarder: Forwarder;
   readonly handler: RowHandler;
   readonly reader: RowReader;
-  readonly levelRun: LevelRun;
-  readonly pending: PendingRun | undefined;
+  readonly levelRunner: LevelRunner;
+  readonly pending: PendingRunner | undefined;
   readonly transactions: ClusterTransactions;
   readonly levels: ClusterLevels;
   readonly lines: Lines;
@@ -261,15 +261,15 @@ export class ClientCommand
     else if (reply instanceof ErrorReply) this.finish(reply);
     // The session may have seen a stamp from a node whose clock is ahead. The new write must get a higher stamp, so
     // advance this node's clock first, and fail if that is not possible.
-    else if (level.name === 'session' && !deps.levelRun.follow(client.cluster.session.highest))
+    else if (level.name === 'session' && !deps.levelRunner.follow(client.cluster.session.highest))
       this.failed('no-quorum');
-    else deps.levelRun.write(this.row, this.level, this, this.deadlineMs);
+    else deps.levelRunner.write(this.row, this.level, this, this.deadlineMs);
   }
 
   /** Stores a KV.SET or KV.DEL at this node, which merges it into the key's register as soon as it can. */
   private async writePending(): Promise<void> {
     const { deps, row } = this;
-    const stored = await (deps.pending as PendingRun).write(this).catch((thrown: unknown) => {
+    const stored = await (deps.pending as PendingRunner).write(this).catch((thrown: unknown) => {
       const error = errorOf(thrown);
       if (error === undefined) throw thrown;
       return error;
@@ -543,7 +543,7 @@ export class ClientCommand
       this.finish(reply);
       return;
     }
-    deps.levelRun.confirm(row, level, version, this.deadlineMs, (confirmed) => {
+    deps.levelRunner.confirm(row, level, version, this.deadlineMs, (confirmed) => {
       this.finish(confirmed ? reply : new ErrorReply(notEverywhere(levelText(level))));
     });
   }

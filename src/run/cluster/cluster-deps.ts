@@ -1,4 +1,4 @@
-/** What `ClusterRun` needs from the dispatcher, and what multi-key commands need from `ClusterRun`. */
+/** What `ClusterRunner` needs from the dispatcher, and what multi-key commands need from `ClusterRunner`. */
 
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand } from '../client.ts';

@@ -41,7 +41,7 @@ export async function explainOneKey(deps: ExplainDeps, run: ClientCommand): Prom
     ['slot', slotOfRow(row)],
     ['coordinator', coordinator],
     ['microseconds', Math.round(tookUs)],
-    ['owners', await explainOwners(deps, row)],
+    ['owners', await explainReplicas(deps, row)],
     ['reply', reply],
     ['route', explainRoute(view, run.lastRoute)],
   ]);
@@ -59,12 +59,12 @@ export function explainRoute(view: ClusterView, route: Route | undefined): Reply
 }
 
 /** Asks each replica for its version of the key, and measures how long the answer takes. */
-function explainOwners(deps: ExplainDeps, row: RowName): Promise<Reply[]> {
-  const { members } = tallyOf(deps.view.owners(slotOfRow(row)));
-  return Promise.all(members.map((id) => explainOwner(deps, row, id)));
+function explainReplicas(deps: ExplainDeps, row: RowName): Promise<Reply[]> {
+  const { members } = tallyOf(deps.view.replicas(slotOfRow(row)));
+  return Promise.all(members.map((id) => explainReplica(deps, row, id)));
 }
 
-function explainOwner({ view, coordinator, clock }: ExplainDeps, row: RowName, id: MemberId): Promise<Reply> {
+function explainReplica({ view, coordinator, clock }: ExplainDeps, row: RowName, id: MemberId): Promise<Reply> {
   const startUs = clock.monotonicUs();
   return new Promise((resolve) => {
     coordinator.deliver(id, { kind: 'read', row, digest: true }, priority.CLIENT, (answer) => {

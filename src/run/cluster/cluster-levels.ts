@@ -17,15 +17,15 @@ import {
   levelOfPolicy,
   levelText,
   ONE,
-  ownersAskedFor,
+  replicasAskedFor,
   QUORUM,
 } from '../../repl/coordinator/level.ts';
-import type { LevelRun } from '../../repl/eventual/level-run.ts';
+import type { LevelRunner } from '../../repl/eventual/level-runner.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { bitCount, tallyOf } from '../../repl/register/quorum.ts';
 import { keyOfHead } from '../../keyspace/rows/row-key.ts';
 import type { Client } from '../client.ts';
-import { NOT_JOINED, tooManyOwners } from '../../commands/errors-cluster.ts';
+import { NOT_JOINED, tooManyReplicas } from '../../commands/errors-cluster.ts';
 import { ErrorReply, OK, type Reply } from '../../commands/reply.ts';
 import type { RowHandler } from './row-handler.ts';
 
@@ -48,13 +48,13 @@ export const NOTHING_BEYOND: Beyond = () => undefined;
 export class ClusterLevels {
   /** The level of commands for which neither the client nor a policy chooses one. */
   defaultLevel: Level = QUORUM;
-  readonly runs: LevelRun;
+  readonly runs: LevelRunner;
   private readonly view: ClusterView;
   private readonly putPolicies: ChangePolicies;
   /** The policies that `applyPolicies` last configured the command handler with. */
   private followed: readonly Policy[] = NO_POLICIES;
 
-  constructor(options: { view: ClusterView; runs: LevelRun; config: Config; changePolicies: ChangePolicies }) {
+  constructor(options: { view: ClusterView; runs: LevelRunner; config: Config; changePolicies: ChangePolicies }) {
     this.view = options.view;
     this.runs = options.runs;
     this.putPolicies = options.changePolicies;
@@ -88,10 +88,10 @@ export class ClusterLevels {
 
   /** Returns an error text if the level asks for more replicas than the key has. */
   levelErrorFor(level: Level, row: RowName): string | undefined {
-    const wanted = ownersAskedFor(level);
+    const wanted = replicasAskedFor(level);
     if (wanted === 0) return undefined;
-    const owners = this.ownersOf(row);
-    return wanted > owners ? tooManyOwners(levelText(level), owners) : undefined;
+    const replicas = this.replicasOf(row);
+    return wanted > replicas ? tooManyReplicas(levelText(level), replicas) : undefined;
   }
 
   /** Whether the client, all policies and the server's default use the level `quorum`. */
@@ -113,9 +113,9 @@ export class ClusterLevels {
   }
 
   /** Whether the client's current command may run at a level that names a number of replicas. */
-  countsOwners({ cluster: { named } }: Client): boolean {
-    if (named !== undefined) return ownersAskedFor(named) > 0;
-    return this.policies.length > 0 || ownersAskedFor(this.defaultLevel) > 0;
+  countsReplicas({ cluster: { named } }: Client): boolean {
+    if (named !== undefined) return replicasAskedFor(named) > 0;
+    return this.policies.length > 0 || replicasAskedFor(this.defaultLevel) > 0;
   }
 
   /**
@@ -132,12 +132,12 @@ export class ClusterLevels {
 
   /** Whether a write at this level needs fewer replicas than a majority. */
   isBelow(level: Level, row: RowName): boolean {
-    return level.writeNeeds(this.ownersOf(row)) === 'fewer';
+    return level.writeNeeds(this.replicasOf(row)) === 'fewer';
   }
 
   /** Whether a write at this level needs more replicas than a majority. */
   isAbove(level: Level, row: RowName): boolean {
-    return level.writeNeeds(this.ownersOf(row)) === 'more';
+    return level.writeNeeds(this.replicasOf(row)) === 'more';
   }
 
   /** Whether the key's policy keeps the values of concurrent writes side by side (siblings, as in Dynamo). */
@@ -183,7 +183,7 @@ export class ClusterLevels {
           new Promise<number>((resolve) => {
             this.runs.holders(row, version, deadlineMs, (mask, isLast) => {
               const count = Math.max(0, bitCount(mask) - 1);
-              const isOver = count >= wanted || isLast || tallyOf(this.view.owners(slotOfRow(row))).isAll(mask);
+              const isOver = count >= wanted || isLast || tallyOf(this.view.replicas(slotOfRow(row))).isAll(mask);
               if (isOver) resolve(count);
               return isOver;
             });
@@ -192,11 +192,11 @@ export class ClusterLevels {
     );
     if (counts.length > 0) return minOf(counts);
     // The client has written nothing, so all replicas are up to date.
-    return this.view.topology === undefined ? 0 : this.view.owners(0).current.length - 1;
+    return this.view.topology === undefined ? 0 : this.view.replicas(0).current.length - 1;
   }
 
-  private ownersOf(row: RowName): number {
-    return this.view.owners(slotOfRow(row)).current.length;
+  private replicasOf(row: RowName): number {
+    return this.view.replicas(slotOfRow(row)).current.length;
   }
 }
 

@@ -90,12 +90,12 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     });
   }
 
-  inJournal(transaction: TransactionRun): ReturnType<NonNullable<TransactionDeps['inJournal']>> {
+  underLease(transaction: TransactionRun): ReturnType<NonNullable<TransactionDeps['underLease']>> {
     return this.forwarder.leases?.run(transaction);
   }
 
   hasCopy(row: RowName): boolean {
-    return this.view.owners(slotOfRow(row)).current.includes(this.view.self);
+    return this.view.replicas(slotOfRow(row)).current.includes(this.view.self);
   }
 
   copyOf(row: RowName): ReturnType<Coordinator['held']> {

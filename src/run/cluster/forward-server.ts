@@ -164,7 +164,7 @@ export class ForwardServer implements ServedDeps {
       return;
     }
     if (this.isRefusedWhileStopping(payload[start] as number, answer)) return;
-    if (tracked !== undefined && this.transactions.outcomes?.links.admit(tracked.id) !== true) {
+    if (tracked !== undefined && this.transactions.outcomes?.edges.admit(tracked.id) !== true) {
       answer(this.postponement());
       return;
     }

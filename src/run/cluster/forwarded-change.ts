@@ -12,7 +12,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import { type DirectTask, onlyLearner } from '../../repl/coordinator/row-tasks.ts';
 import { LearnerReply, type NotChosen } from '../../repl/coordinator/learner-reply.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
-import type { RunReceipt } from '../../repl/lineage/link-recorder.ts';
+import type { RunReceipt } from '../../repl/lineage/edge-recorder.ts';
 import { mayRunAt, type TrackedRequest } from '../../repl/forwarding/tracked-request.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { isDelta, isDeletedState, isLockedState, modifiedState } from '../../keyspace/state/row-state.ts';

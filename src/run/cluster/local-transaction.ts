@@ -8,7 +8,7 @@ import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import type { States } from '../../repl/transactions/row-locking.ts';
 import type { Writes } from '../../repl/transactions/row-op.ts';
 import type { Lacking, TransactionOutcome, TransactionRun } from '../../repl/transactions/transaction-run.ts';
-import type { RunReceipt } from '../../repl/lineage/link-recorder.ts';
+import type { RunReceipt } from '../../repl/lineage/edge-recorder.ts';
 import type { Reply } from '../../commands/reply.ts';
 import { discardStreams } from '../../commands/streamed-bulk.ts';
 import type { AnyCommand, Client } from '../client.ts';

@@ -15,7 +15,7 @@ import type { AnyCommand, ClientContext } from '../client.ts';
 import type { Reply } from '../../commands/reply.ts';
 import type { HandlingServer, RowCommand, States } from './row-handler.ts';
 import { asFault, checkReply } from '../handler-faults.ts';
-import { overTurns } from '../../commands/sliced.ts';
+import { overTicks } from '../../commands/sliced.ts';
 
 export interface LongRead {
   /** The reply, which refers to no shared memory. */
@@ -50,7 +50,7 @@ export async function readInSlices(
     const slices = runSliced(view, call.args.copy(), context);
     const first = slices.next();
     const { sequenceSeen } = view;
-    const reply = first.done === true ? first.value : await overTurns(slices, first.value, env.timers);
+    const reply = first.done === true ? first.value : await overTicks(slices, first.value, env.timers);
     checkReply(reply);
     return { reply, view, isOfOneMoment: view.sequenceSeen === sequenceSeen };
   } catch (thrown) {

@@ -27,7 +27,7 @@ import {
 import type { Coordinator, ReadOutcome } from '../../repl/coordinator/coordinator.ts';
 import type { Ledger } from '../../repl/eventual/ledger.ts';
 import type { Delivery } from '../../repl/handoff/pending-writes.ts';
-import { marksOf } from '../../repl/owner/flush-core.ts';
+import { marksOf } from '../../repl/replica/flush-core.ts';
 import type { Client } from '../client.ts';
 
 const READ_TIMEOUT_MS = 2_000;

@@ -26,7 +26,7 @@ import { type PendingSiblings, pendingWrite } from '../../keyspace/versions/pend
 import { mergeSiblings } from '../../keyspace/versions/siblings.ts';
 import { pendingActorOf, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import type { ElementsSent, ReadDone, ReadOutcome } from '../../repl/coordinator/row-tasks.ts';
-import type { LevelRun } from '../../repl/eventual/level-run.ts';
+import type { LevelRunner } from '../../repl/eventual/level-runner.ts';
 import type { PendingWrites } from '../../repl/handoff/pending-writes.ts';
 import type { PendingReads, ReadOptions } from '../../repl/reads/row-reader.ts';
 import { copyOf } from '../../util/bytes.ts';
@@ -45,7 +45,7 @@ export interface PendingRunDeps {
   readonly timers: Pick<Timers, 'after'>;
   readonly view: ClusterView;
   readonly features: Features;
-  readonly levelRun: LevelRun;
+  readonly levelRunner: LevelRunner;
   readonly writes: PendingWrites;
   hasMajority(row: RowName): boolean;
   /** Whether some member last announced a release that cannot merge siblings. */
@@ -66,7 +66,7 @@ export interface StoredWrite {
   readonly isMerged: boolean;
 }
 
-export class PendingRun implements PendingReads {
+export class PendingRunner implements PendingReads {
   private readonly deps: PendingRunDeps;
 
   constructor(deps: PendingRunDeps) {
@@ -92,15 +92,19 @@ export class PendingRun implements PendingReads {
   }
 
   read(row: RowName, { level, deadlineMs }: ReadOptions, elements: ElementsSent, done: ReadDone): void {
-    const { view, levelRun, writes } = this.deps;
+    const { view, levelRunner, writes } = this.deps;
     // These writes may be merged and forgotten during the read, after the replica has answered.
     const atStart = writes.pendingOf(row);
     const show = (version: Version, state: Uint8Array | undefined): void => {
-      done({ kind: 'done', version, state: withPending(state, writes.pendingOf(row) ?? atStart, levelRun.wallMs()) });
+      done({
+        kind: 'done',
+        version,
+        state: withPending(state, writes.pendingOf(row) ?? atStart, levelRunner.wallMs()),
+      });
     };
-    const reachable = (): MemberId[] => view.owners(slotOfRow(row)).current.filter((id) => view.isHealthy(id));
+    const reachable = (): MemberId[] => view.replicas(slotOfRow(row)).current.filter((id) => view.isHealthy(id));
     const ask = (untilMs: number): void =>
-      levelRun.read(row, level, elements, untilMs, (outcome) => {
+      levelRunner.read(row, level, elements, untilMs, (outcome) => {
         if (outcome.kind === 'done') show(outcome.version, outcome.state);
         else if (outcome.kind !== 'no-quorum') done(outcome);
         else if (untilMs < deadlineMs && reachable().some((id) => id !== view.self)) ask(deadlineMs);
@@ -111,8 +115,8 @@ export class PendingRun implements PendingReads {
   }
 
   private briefDeadline(deadlineMs: number): number {
-    const { view, levelRun } = this.deps;
-    return Math.min(deadlineMs, levelRun.nowMs() + READ_WAIT_MS + 2 * view.remoteRttMs());
+    const { view, levelRunner } = this.deps;
+    return Math.min(deadlineMs, levelRunner.nowMs() + READ_WAIT_MS + 2 * view.remoteRttMs());
   }
 
   /**
@@ -120,7 +124,7 @@ export class PendingRun implements PendingReads {
    * `CommandError` if the command is invalid.
    */
   async write(call: SiblingCall): Promise<StoredWrite | undefined> {
-    const { features, levelRun, writes } = this.deps;
+    const { features, levelRunner, writes } = this.deps;
     const { row, args } = call;
     const name = Buffer.from(row, 'latin1');
     const context = contextArgument(args, name);
@@ -134,11 +138,11 @@ export class PendingRun implements PendingReads {
     const read = await new Promise<ReadOutcome>((resolve) => this.read(row, options, 'none', resolve));
     if (read.kind !== 'done') return undefined;
     const state = read.state === undefined ? NEVER_WRITTEN : decodeRowState(read.state);
-    const before = siblingsOfState(state, levelRun.wallMs());
+    const before = siblingsOfState(state, levelRunner.wallMs());
     if (before === undefined && shownType(state.type) !== rowType.STRING) throw new CommandError(WRONG_TYPE);
     // The dot must be above a flush marker that the read has found, or the write would count as flushed.
-    levelRun.follow(read.version);
-    const issued = levelRun.tryVersion();
+    levelRunner.follow(read.version);
+    const issued = levelRunner.tryVersion();
     if (before === undefined || issued === undefined) return undefined;
     const dot = { stamp: issued.stamp, actor: pendingActorOf(issued.actor) };
     const value = call.command.siblings === 'set' ? copyOf(args.at(3)) : undefined;
@@ -154,11 +158,11 @@ export class PendingRun implements PendingReads {
 
   /** Resolves once the write is durable: to the version that has merged it, or to undefined if it is still pending. */
   private store(row: RowName, write: PendingSiblings): Promise<Version | undefined | 'refused'> {
-    const { timers, view, levelRun, writes } = this.deps;
+    const { timers, view, levelRunner, writes } = this.deps;
     return new Promise((resolve) => {
       const end = (version?: Version): void => {
         timer.cancel();
-        levelRun.whenKept(() => resolve(version));
+        levelRunner.whenKept(() => resolve(version));
       };
       const timer = timers.after(MERGE_WAIT_MS + 4 * view.remoteRttMs(), end);
       if (writes.add(row, write, end)) return;

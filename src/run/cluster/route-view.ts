@@ -11,7 +11,7 @@ import type { Forwarder } from '../../repl/forwarding/forward.ts';
 import type { RowAffinity } from '../../repl/transactions/row-affinity.ts';
 import type { ClusterLevels } from './cluster-levels.ts';
 import type { LargeValues } from './large-values.ts';
-import type { PendingRun } from './pending-run.ts';
+import type { PendingRunner } from './pending-run.ts';
 import type { CommandWrite, RouteView } from './route.ts';
 import type { HandlingServer } from './row-handler.ts';
 import { bytesOf } from '../../util/bytes.ts';
@@ -23,7 +23,7 @@ export interface RouteViewDeps {
   readonly affinity: RowAffinity;
   readonly levels: ClusterLevels;
   readonly large: LargeValues;
-  readonly pending: PendingRun | undefined;
+  readonly pending: PendingRunner | undefined;
   readonly server: Pick<HandlingServer, 'notify' | 'env' | 'keyspace'>;
 }
 
@@ -39,7 +39,7 @@ export class NodeRouteView implements RouteView {
   }
 
   replicasOf(slot: number): readonly MemberId[] {
-    return this.deps.view.owners(slot).current;
+    return this.deps.view.replicas(slot).current;
   }
 
   isHealthy(member: MemberId): boolean {
@@ -63,8 +63,8 @@ export class NodeRouteView implements RouteView {
   }
 
   isLinked(row: RowName): boolean {
-    const { linking } = this.deps.server.keyspace;
-    return linking.isOn && linking.covers(bytesOf(row), row.length);
+    const { linkedKeys } = this.deps.server.keyspace;
+    return linkedKeys.isOn && linkedKeys.covers(bytesOf(row), row.length);
   }
 
   takesPendingWrite(row: RowName): boolean {

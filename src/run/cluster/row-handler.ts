@@ -319,7 +319,7 @@ export class RowHandler {
    */
   isPlainSet({ command, args }: RowCommand): boolean {
     if (command.isPlainWithTwo !== true || args.count !== 3 || args.length(2) > MAX_INLINE_BYTES) return false;
-    if (this.server.keyspace.linking.coversKey(args.bytes, args.starts[1] as number, args.ends[1] as number))
+    if (this.server.keyspace.linkedKeys.coversKey(args.bytes, args.starts[1] as number, args.ends[1] as number))
       return false;
     return this.ttlMsOf === undefined && this.dotOf === undefined && !this.server.notify.isActive;
   }

@@ -7,7 +7,7 @@ import type { Coordinator, Whole } from '../../repl/coordinator/coordinator.ts';
 import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
 import type { ForwardFailure, ForwardTask } from '../../repl/forwarding/forward.ts';
 import { type DirectTask, type ElementsNeeded, onlyLearner } from '../../repl/coordinator/row-tasks.ts';
-import type { RunReceipt } from '../../repl/lineage/link-recorder.ts';
+import type { RunReceipt } from '../../repl/lineage/edge-recorder.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
 import { applyRowOp, type RowOp, type RowOpResult } from '../../repl/transactions/row-op.ts';

@@ -14,7 +14,7 @@ import { UNCERTAIN } from '../../commands/errors-cluster.ts';
 import { ErrorReply } from '../../commands/reply.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
-import type { RunReceipt } from '../../repl/lineage/link-recorder.ts';
+import type { RunReceipt } from '../../repl/lineage/edge-recorder.ts';
 import type { Outcomes } from '../../repl/forwarding/outcomes.ts';
 import { encodePostponed, type TrackedRequest } from '../../repl/forwarding/tracked-request.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -79,7 +79,7 @@ export class ServedTransaction {
 
   /**
    * Returns the receipt that lets the client's node find the transaction in the history of the lease's journal
-   * (repl/lineage/link.ts). Returns undefined if the request has no id, or the latest attempt produced no reply.
+   * (repl/lineage/edge.ts). Returns undefined if the request has no id, or the latest attempt produced no reply.
    */
   receipt(done: () => TransactionReply): RunReceipt | undefined {
     const { tracked } = this.options;

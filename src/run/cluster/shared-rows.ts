@@ -1,8 +1,8 @@
-/** What the rest of the server may ask about replicated data. `ClusterRun` implements it. */
+/** What the rest of the server may ask about replicated data. `ClusterRunner` implements it. */
 
 import type { Policy } from '../../cluster/policy.ts';
 import type { Ledger } from '../../repl/eventual/ledger.ts';
-import type { LevelRun } from '../../repl/eventual/level-run.ts';
+import type { LevelRunner } from '../../repl/eventual/level-runner.ts';
 import type { Args } from '../../commands/args.ts';
 import type { Reply } from '../../commands/reply.ts';
 import type { Client } from '../client.ts';
@@ -13,7 +13,7 @@ export interface SharedRows {
   /** Whether commands run through the replication protocols (`isReplicated` in cluster/topology.ts). */
   readonly isShared: boolean;
   readonly levels: ClusterLevels;
-  readonly levelRun: LevelRun;
+  readonly levelRunner: LevelRunner;
   /** The record of the writes that were discarded because a newer write won (last write wins). */
   readonly ledger: Ledger;
   /** Counts the writes of this node's clients. */

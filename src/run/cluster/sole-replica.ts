@@ -21,7 +21,7 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { RowInterest } from '../../repl/feeds/row-interest.ts';
-import type { Owner } from '../../repl/owner/owner.ts';
+import type { Replica } from '../../repl/replica/replica.ts';
 import { latin1 } from '../../util/bytes.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import type { Server } from '../server-state.ts';
@@ -35,7 +35,7 @@ export interface SoleReplicaOptions {
   readonly server: Pick<Server, 'keyspace' | 'notify' | 'following'>;
   readonly view: Pick<ClusterView, 'topology' | 'self'>;
   readonly levels: Pick<ClusterLevels, 'isPlainFor'>;
-  readonly owner: Pick<Owner, 'servesAtOnce' | 'noteOwnWrite'>;
+  readonly replica: Pick<Replica, 'servesAtOnce' | 'noteOwnWrite'>;
   readonly coordinator: Pick<Coordinator, 'isReady' | 'isWriting' | 'leases' | 'newestStamp' | 'actor'>;
   readonly interest: Pick<RowInterest, 'isWanted'>;
 }
@@ -57,7 +57,7 @@ export class SoleReplica {
 
   /** Whether the handler may run on the local store. */
   admits(client: Client, command: AnyCommand, args: Args): boolean {
-    const { server, view, levels, owner, coordinator } = this.options;
+    const { server, view, levels, replica, coordinator } = this.options;
     if (view.topology !== this.seen) this.follow(view.topology);
     // Earlier commands of the connection must take effect first.
     if (!this.hasAny || client.cluster.count > 0 || client.tracking !== undefined) return false;
@@ -68,8 +68,8 @@ export class SoleReplica {
     const { bytes, starts, ends, count } = args;
     const slot = (this.slot = slotOf(bytes, starts[planned.keyAt] as number, ends[planned.keyAt] as number));
     if (this.isSole[slot] === 0 || (ends[count - 1] as number) - (starts[0] as number) > MAX_BYTES) return false;
-    if (server.following.isOn || server.keyspace.linking.isOn || !levels.isPlainFor(client)) return false;
-    return coordinator.isReady && coordinator.leases?.keeps(slot) !== true && owner.servesAtOnce(slot);
+    if (server.following.isOn || server.keyspace.linkedKeys.isOn || !levels.isPlainFor(client)) return false;
+    return coordinator.isReady && coordinator.leases?.keeps(slot) !== true && replica.servesAtOnce(slot);
   }
 
   /** Whether the reply and the changes of the handler that has just run in `view` are those of the usual route. */
@@ -93,10 +93,10 @@ export class SoleReplica {
 
   /** Records the command for the slot's promises, for the client's session token, and for WAIT. */
   committed(client: Client, view: View, hasWritten: boolean): void {
-    const { server, owner, coordinator } = this.options;
+    const { server, replica, coordinator } = this.options;
     const { head, headLength, before, isSeen } = view.rows[0] as Row;
     const version = hasWritten ? { stamp: server.keyspace.committedStamp, actor: coordinator.actor } : undefined;
-    if (version !== undefined) owner.noteOwnWrite(this.slot, version);
+    if (version !== undefined) replica.noteOwnWrite(this.slot, version);
     const modified = (isSeen ? version : undefined) ?? { stamp: before.modifiedStamp, actor: before.modifiedActor };
     if (hasWritten) client.cluster.noteWrite(this.written, modified, false);
     else if (client.cluster.hasToken) client.cluster.noteRead(latin1(head, 0, headLength), modified, false);
@@ -107,7 +107,7 @@ export class SoleReplica {
     const { self } = this.options.view;
     if (topology?.slots !== this.seen?.slots) {
       this.isSole.fill(0);
-      topology?.slots.forEach(({ owners: { current, incoming } }, slot) => {
+      topology?.slots.forEach(({ replicas: { current, incoming } }, slot) => {
         if (current.length === 1 && current[0] === self && incoming.length === 0) this.isSole[slot] = 1;
       });
       this.hasAny = this.isSole.includes(1);

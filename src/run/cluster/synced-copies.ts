@@ -16,7 +16,7 @@ import { minOf } from '../../util/arrays.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { sleep, type Timers } from '../../env/env.ts';
-import type { LevelRun } from '../../repl/eventual/level-run.ts';
+import type { LevelRunner } from '../../repl/eventual/level-runner.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { tallyOf } from '../../repl/register/quorum.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
@@ -31,7 +31,7 @@ const PAUSE_MS = 100;
 
 export interface SyncedCopiesDeps {
   readonly view: ClusterView;
-  readonly runs: Pick<LevelRun, 'holders' | 'nowMs'>;
+  readonly runs: Pick<LevelRunner, 'holders' | 'nowMs'>;
   readonly timers: Timers;
   /**
    * Makes a member, which may be this node, fsync its WAL. Resolves to false if the member does not confirm that in
@@ -71,7 +71,7 @@ export class SyncedCopies {
     const { view } = this.deps;
     const holders = await Promise.all([...cluster.lastWrites()].map(([row, version]) => this.holdersOf(row, version)));
     const members = view.topology?.members.map(({ id }) => id) ?? [];
-    const replicas = view.owners(0).current.length;
+    const replicas = view.replicas(0).current.length;
     const majority = Math.floor(replicas / 2) + 1;
     const acknowledged = cluster.hasWeakWrites ? 1 : majority;
     const synced = new Set<MemberId>();
@@ -104,7 +104,7 @@ export class SyncedCopies {
     const { view, runs } = this.deps;
     return new Promise((resolve) => {
       runs.holders(row, version, runs.nowMs() + HOLDERS_MS + view.remoteRttMs(), (mask, isLast) => {
-        const tally = tallyOf(view.owners(slotOfRow(row)));
+        const tally = tallyOf(view.replicas(slotOfRow(row)));
         const has = (id: MemberId): boolean => (mask & tally.bitOf(id)) !== 0;
         const isDone = isLast || tally.members.every((id) => has(id) || (id !== view.self && !view.isHealthy(id)));
         if (isDone) resolve(tally.members.filter(has));

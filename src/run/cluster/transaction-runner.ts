@@ -182,7 +182,7 @@ export class TransactionRunner {
    * timeout, returns an error which says that the keys were written, but not to enough replicas.
    */
   async confirmed(reply: Reply, rows: Iterable<RowName>, beyond: Beyond, deadlineMs: number): Promise<Reply> {
-    const { levelRun, transactions } = this.runs;
+    const { levelRunner, transactions } = this.runs;
     const wanting: { row: RowName; level: Level }[] = [];
     for (const row of rows) {
       const level = beyond(row);
@@ -194,7 +194,7 @@ export class TransactionRunner {
         const version = await transactions.appliedVersion(row, deadlineMs);
         if (version === undefined) return level;
         const isConfirmed = await new Promise<boolean>((resolve) => {
-          levelRun.confirm(row, level, version, deadlineMs, resolve);
+          levelRunner.confirm(row, level, version, deadlineMs, resolve);
         });
         return isConfirmed ? undefined : level;
       }),

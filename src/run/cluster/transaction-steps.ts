@@ -11,7 +11,7 @@ import { utf8 } from '../../util/bytes.ts';
 import type { Answer } from '../../cluster/bus.ts';
 import { METHOD_FAILED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
-import { type Env, turnEnd } from '../../env/env.ts';
+import { type Env, tickEnd } from '../../env/env.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
@@ -82,7 +82,7 @@ export class TransactionSteps implements OpTaskDeps {
 
   /** Resolves when all steps so far have been started. */
   async started(): Promise<void> {
-    if (this.soon.length > 0) await turnEnd(this.options.env.timers);
+    if (this.soon.length > 0) await tickEnd(this.options.env.timers);
   }
 
   /**
@@ -90,7 +90,7 @@ export class TransactionSteps implements OpTaskDeps {
    * ACCEPT unlocks the key for one transaction and locks it for the next.
    */
   startSoon(task: OpTask): void {
-    if (this.soon.push(task) === 1) this.options.env.timers.atTurnEnd(this.startAll);
+    if (this.soon.push(task) === 1) this.options.env.timers.atTickEnd(this.startAll);
   }
 
   private readonly startAll = (): void => {

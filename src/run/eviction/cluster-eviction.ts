@@ -115,7 +115,7 @@ export class ClusterEviction {
 
   /** Whether this node is a replica of the slot, or is becoming one. */
   owns(slot: number): boolean {
-    const { current, incoming } = this.view.owners(slot);
+    const { current, incoming } = this.view.replicas(slot);
     return current.includes(this.view.self) || incoming.includes(this.view.self);
   }
 

@@ -183,7 +183,7 @@ export class Eviction implements ClusterEvictionHost, RowListener {
 
   mayEvict(head: Uint8Array, row: RowTraits): boolean {
     const { rule } = this;
-    return this.mayDelete && rule.policies === this.server.keyspace.linking.policies && rule.allows(head, row);
+    return this.mayDelete && rule.policies === this.server.keyspace.linkedKeys.policies && rule.allows(head, row);
   }
 
   evicted(head: Uint8Array): void {
@@ -234,7 +234,7 @@ export class Eviction implements ClusterEvictionHost, RowListener {
   private reviewSoon(): void {
     if (this.isReviewDue) return;
     this.isReviewDue = true;
-    this.server.env.timers.atTurnEnd(() => {
+    this.server.env.timers.atTickEnd(() => {
       this.isReviewDue = false;
       this.review();
     });
@@ -247,7 +247,7 @@ export class Eviction implements ClusterEvictionHost, RowListener {
     const widest = Math.min(this.ownScope, cluster?.verdict.scope ?? scope.ALL) as Scope;
     // The feature is never switched off, so removing the last evictable prefix does not make every key evictable.
     const isByPrefix = [...(topology?.features ?? []), ...keyspace.features.names].includes('evictable-prefixes');
-    const { policies } = keyspace.linking;
+    const { policies } = keyspace.linkedKeys;
     const under = `${topology?.epoch} ${config.get('maxmemory-policy')}`;
     const isSame = widest === rule.scope && policies === rule.policies && isByPrefix === rule.isByPrefix;
     if (isSame && under === this.sampledUnder) return;

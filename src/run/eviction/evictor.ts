@@ -6,7 +6,7 @@
 import { latin1 } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Config } from '../../config/config.ts';
-import { type Env, monotonicMs, turnEnd } from '../../env/env.ts';
+import { type Env, monotonicMs, tickEnd } from '../../env/env.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { sizeOfRow } from '../../keyspace/rows/row-sizes.ts';
 import type { Evictable } from './evictable.ts';
@@ -90,7 +90,7 @@ export class Evictor {
       // Without new victims the loop ends, and the end of a deletion in flight wakes it again.
       if (!this.removeBatch() && this.inFlight.size > 0) break;
       deps.progressed();
-      await turnEnd(deps.timers);
+      await tickEnd(deps.timers);
     } while (this.hasWork);
     this.isRunning = false;
   }

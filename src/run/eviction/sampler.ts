@@ -10,7 +10,7 @@ import { type Bytes, copyOf, latin1 } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { type Cursor, lookup, type Store } from '../../engine/store.ts';
-import { type Timers, turnEnd } from '../../env/env.ts';
+import { type Timers, tickEnd } from '../../env/env.ts';
 import { Head, readHead, rowType } from '../../keyspace/rows/head.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import {
@@ -43,7 +43,7 @@ const CELLS_STEPPED = 2;
 const END = databaseStart(SLOT_COUNT, 0);
 
 export interface SamplerDeps {
-  readonly timers: Pick<Timers, 'atTurnEnd'>;
+  readonly timers: Pick<Timers, 'atTickEnd'>;
   readonly store: Store;
   readonly state: KeyspaceState;
   /** Whether this node is a replica of the slot. Evicting the rows of another slot would free nothing here. */
@@ -179,7 +179,7 @@ export class Sampler {
       }
       if (++this.work < this.restsAtWork) continue;
       this.restsAtWork = this.work + WORK_PER_TICK;
-      await turnEnd(timers);
+      await tickEnd(timers);
     }
   }
 

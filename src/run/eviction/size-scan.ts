@@ -7,7 +7,7 @@
 import { copyOf } from '../../util/bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
-import { type Env, turnEnd } from '../../env/env.ts';
+import { type Env, tickEnd } from '../../env/env.ts';
 import { withEstimate } from '../../keyspace/cells/collection-size.ts';
 import { CellElements } from '../../keyspace/cells/element-cells.ts';
 import { elementLength, readCollectionHead } from '../../keyspace/cells/element-pack.ts';
@@ -17,7 +17,7 @@ import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { databaseOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { lacksSize, RowSizes, sizeOfRow } from '../../keyspace/rows/row-sizes.ts';
-import { visitRows } from '../../repl/owner/slot-walk.ts';
+import { visitRows } from '../../repl/replica/slot-walk.ts';
 
 /** The records that are read in one tick, which takes about a millisecond. A slot counts as several. */
 const RECORDS_PER_TICK = 1_000;
@@ -68,7 +68,7 @@ export class SizeScan {
   private async scanAll(): Promise<void> {
     const { env } = this.deps;
     // The caller may be in the middle of a write.
-    await turnEnd(env.timers);
+    await tickEnd(env.timers);
     // A slot that becomes unscanned meanwhile is added at the end of the set, so this loop reaches it too.
     for (const slot of this.sizes.unscanned) {
       if (this.isStopped) break;
@@ -108,7 +108,7 @@ export class SizeScan {
     this.deps.counted();
     for (const collection of unsized) await this.measure(collection);
     if (unsized.length > 0) sizes.rescan(slot);
-    if (this.isTickOver(hasRows ? RECORDS_PER_SLOT : 1)) await turnEnd(env.timers);
+    if (this.isTickOver(hasRows ? RECORDS_PER_SLOT : 1)) await tickEnd(env.timers);
   }
 
   private isTickOver(records: number): boolean {
@@ -135,7 +135,7 @@ export class SizeScan {
         }
         bytes += elementLength(steps.key, steps.value);
         if (steps.tag === ELEMENT) count++;
-        if (this.isTickOver(1)) await turnEnd(env.timers);
+        if (this.isTickOver(1)) await tickEnd(env.timers);
       }
     } finally {
       steps.close();

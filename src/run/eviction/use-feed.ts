@@ -33,7 +33,7 @@ export class UseFeed {
   add(slot: number, hash: number): boolean {
     const { view } = this.deps;
     if (!view.isShared) return true;
-    const { current, incoming } = view.owners(slot);
+    const { current, incoming } = view.replicas(slot);
     for (const member of current) this.addFor(member, hash);
     for (const member of incoming) if (!current.includes(member)) this.addFor(member, hash);
     return current.includes(view.self) || incoming.includes(view.self);

@@ -8,7 +8,7 @@ import { textOf, utf8 } from '../../util/bytes.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import type { Policy } from '../../cluster/policy.ts';
 import { featureError } from '../../commands/features.ts';
-import { NO_EPOCH } from '../../keyspace/linked/linking.ts';
+import { NO_EPOCH } from '../../keyspace/linked/linked-keys.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { RESTORED_POLICIES } from '../../repl/topology/topology-join.ts';
@@ -29,9 +29,9 @@ export class LocalPolicies {
 
   /** Resolves when the change is durable and in force. Rejects if the manifest cannot be written. */
   change(change: (before: readonly Policy[]) => readonly Policy[]): Promise<void> {
-    const { linking } = this.keyspace;
+    const { linkedKeys } = this.keyspace;
     const changed = this.changing.then(async () => {
-      const policies = change(linking.policies);
+      const policies = change(linkedKeys.policies);
       await this.values.setValue(RESTORED_POLICIES, utf8(JSON.stringify(policies)));
       this.follow(policies);
     });
@@ -43,17 +43,17 @@ export class LocalPolicies {
    * A standalone node keeps siblings only in linked rows. Restored policies do not switch that format on, so the first
    * write of siblings does. Throws `Miss`, after which the handler runs again, or `CommandError`.
    */
-  requireLinking(): void {
+  requireLinkedKeys(): void {
     if (this.mayLink) return;
     const obstacle = this.keyspace.features.refusal('linked');
     if (obstacle !== undefined) throw featureError('linked', obstacle);
-    this.follow(this.keyspace.linking.policies);
+    this.follow(this.keyspace.linkedKeys.policies);
     throw new Miss(() => Promise.resolve());
   }
 
   private follow(policies: readonly Policy[]): void {
-    const { linking, features } = this.keyspace;
+    const { linkedKeys, features } = this.keyspace;
     this.mayLink = features.isOn('linked');
-    linking.follow(policies, NO_EPOCH, this.mayLink);
+    linkedKeys.follow(policies, NO_EPOCH, this.mayLink);
   }
 }

@@ -23,7 +23,7 @@ export const MAX_PATTERNS = 1_024;
 const RETRY_MS = 100;
 
 export interface FollowersDeps {
-  readonly timers: Pick<Timers, 'after' | 'atTurnEnd'>;
+  readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
   readonly topics: Pick<Topics<Subscriber>, 'count' | 'names'>;
   isHealthy(member: NodeName): boolean;
   /**
@@ -80,7 +80,7 @@ export class PubSubFollowers {
   /** Called when a topic gets its first subscriber at this node, or loses its last. */
   changed(kind: TopicKind, name: Uint8Array, isAdded: boolean): void {
     if (this.followers.size === 0) return;
-    if (this.changes === undefined) this.deps.timers.atTurnEnd(() => this.flush());
+    if (this.changes === undefined) this.deps.timers.atTickEnd(() => this.flush());
     writeChange((this.changes ??= new ByteWriter()), kind, name, isAdded);
   }
 

@@ -31,8 +31,8 @@ import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import { type Hlc, msOfStamp } from '../../keyspace/versions/hlc.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { PartLoader } from '../../repl/moves/part-loader.ts';
-import type { Owner } from '../../repl/owner/owner.ts';
-import { type SlotRange, slotCount, slotRanges } from '../../repl/owner/slot-list.ts';
+import type { Replica } from '../../repl/replica/replica.ts';
+import { type SlotRange, slotCount, slotRanges } from '../../repl/replica/slot-list.ts';
 import { textOf, utf8 } from '../../util/bytes.ts';
 import { WritePace } from '../write-pace.ts';
 
@@ -60,7 +60,7 @@ export interface NodeRestoreOptions {
   readonly hlc: Hlc;
   readonly values: DurableValues;
   readonly view: Pick<ClusterView, 'topology' | 'self'>;
-  readonly owner: Pick<Owner, 'recall' | 'loader' | 'journals' | 'isThere' | 'isUndecided'>;
+  readonly replica: Pick<Replica, 'recall' | 'loader' | 'journals' | 'isThere' | 'isUndecided'>;
   /** Reads users, functions and the other system rows again. Resolves to false if it should be called again later. */
   reload(): Promise<boolean>;
 }
@@ -95,7 +95,7 @@ export class NodeRestore {
   get slots(): SlotRange[] {
     const { topology, self } = this.options.view;
     return slotRanges(
-      (topology?.slots ?? []).flatMap(({ owners }, slot) => (owners.current.includes(self) ? slot : [])),
+      (topology?.slots ?? []).flatMap(({ replicas }, slot) => (replicas.current.includes(self) ? slot : [])),
     );
   }
 
@@ -112,10 +112,10 @@ export class NodeRestore {
         this.loading(backup);
         return;
       }
-      const { env, keyspace, owner } = this.options;
+      const { env, keyspace, replica } = this.options;
       await this.observe(clockCeiling, 'the nodes that made the backup');
       // This only reads the journals from disk, because no entry is as old as -1.
-      await owner.journals.stillness([{ from: 0, end: SLOT_COUNT }], -1);
+      await replica.journals.stillness([{ from: 0, end: SLOT_COUNT }], -1);
       this.checkReady();
       const ballot = keyspace.newVersion(env.clock.wallMs());
       this.suspend(true);
@@ -136,8 +136,8 @@ export class NodeRestore {
     await this.pace.rest();
     let loader = this.loaders.get(clientId);
     if (loader === undefined) {
-      const { keyspace, owner } = this.options;
-      loader = new PartLoader({ keyspace, owner, checkSlot: (slot) => this.checkSlot(backup, slot) });
+      const { keyspace, replica } = this.options;
+      loader = new PartLoader({ keyspace, replica, checkSlot: (slot) => this.checkSlot(backup, slot) });
       this.loaders.set(clientId, loader);
     }
     try {
@@ -162,7 +162,7 @@ export class NodeRestore {
 
   /** Resolves when this node serves clients, for which a majority of the other nodes must have finished too. */
   async finish(backup: string): Promise<void> {
-    const { env, owner } = this.options;
+    const { env, replica } = this.options;
     await this.inTurn(async () => {
       if (this.record?.state === 'restored' && this.record.backup === backup) return;
       const record = this.loading(backup);
@@ -170,7 +170,7 @@ export class NodeRestore {
       if (missing > 0) throw new CommandError(`ERR ${missing} slots have not been loaded yet`);
       await this.store({ ...record, state: 'restored' });
       this.closeLoaders();
-      owner.recall.isSuspended = false;
+      replica.recall.isSuspended = false;
       env.log.info('restored a backup', { backup });
     });
     while (this.isOn && !this.isClosed && !(await this.options.reload())) await sleep(env.timers, RETRY_MS);
@@ -202,7 +202,7 @@ export class NodeRestore {
   }
 
   private checkReady(): void {
-    const { keyspace, view, owner } = this.options;
+    const { keyspace, view, replica } = this.options;
     if (view.topology === undefined || view.self === 0) throw new CommandError(NOT_JOINED);
     if (this.keys > 0) {
       throw new CommandError('ERR the node has keys, and a backup can only be restored into an empty cluster');
@@ -213,16 +213,16 @@ export class NodeRestore {
     if ((keyspace.centre.known?.peers.length ?? 0) > 0)
       throw new CommandError('ERR the cluster has links to other centres');
     // A move that has already listed the empty slots would not copy their restored rows.
-    if (view.topology.slots.some(({ owners }) => owners.incoming.length > 0))
+    if (view.topology.slots.some(({ replicas }) => replicas.incoming.length > 0))
       throw new CommandError('TRYAGAIN slots are moving');
-    if (owner.isUndecided || owner.recall.recoveringSlots > 0)
+    if (replica.isUndecided || replica.recall.recoveringSlots > 0)
       throw new CommandError('TRYAGAIN the node is recovering');
-    if (owner.journals.opened.length > 0) throw new CommandError('TRYAGAIN clients are running transactions');
+    if (replica.journals.opened.length > 0) throw new CommandError('TRYAGAIN clients are running transactions');
   }
 
   private checkSlot(backup: string, slot: number): void {
     this.loading(backup);
-    if (!this.options.owner.isThere(slot)) throw new CommandError(`ERR this node does not store slot ${slot}`);
+    if (!this.options.replica.isThere(slot)) throw new CommandError(`ERR this node does not store slot ${slot}`);
   }
 
   /** Waits until this node's clock has passed a timestamp. */
@@ -240,7 +240,7 @@ export class NodeRestore {
 
   private suspend(isSuspended: boolean): void {
     this.isOn = isSuspended;
-    this.options.owner.recall.isSuspended = isSuspended;
+    this.options.replica.recall.isSuspended = isSuspended;
   }
 
   private closeLoaders(): void {

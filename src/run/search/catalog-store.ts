@@ -9,7 +9,7 @@
 import { CommandError } from '../../commands/errors.ts';
 import { INDEXES_IN_SCRIPT } from '../../commands/errors-cluster.ts';
 import { CATALOG_KEY } from '../../commands/keys/index-catalog.ts';
-import { overTurns, type Sliced } from '../../commands/sliced.ts';
+import { overTicks, type Sliced } from '../../commands/sliced.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { whenDurable } from '../../engine/store.ts';
 import { DiskError, type Env, monotonicMs } from '../../env/env.ts';
@@ -133,7 +133,7 @@ export class CatalogStore {
   async refresh(): Promise<void> {
     try {
       if (this.shared?.isShared === true) await this.readShared(this.shared);
-      else await overTurns(this.readOwn(), Promise.resolve(), this.options.env.timers);
+      else await overTicks(this.readOwn(), Promise.resolve(), this.options.env.timers);
     } catch (thrown) {
       if (!(thrown instanceof CommandError || thrown instanceof EngineError || thrown instanceof DiskError))
         throw thrown;

@@ -88,7 +88,7 @@ export function ownershipOf(list: BackupList, node: string): (slot: number) => b
   const topology = topologyOf(list);
   const id = topology?.members.find(({ identity }) => identity === node)?.id;
   if (topology === undefined || id === undefined) return () => topology === undefined;
-  const owned = Uint8Array.from(topology.slots, ({ owners }) => Number(owners.current.includes(id)));
+  const owned = Uint8Array.from(topology.slots, ({ replicas }) => Number(replicas.current.includes(id)));
   return (slot) => owned[slot] === 1;
 }
 

@@ -8,12 +8,12 @@
  */
 
 import { type MergeTarget, UndeliveredWrites } from '../../repl/handoff/undelivered.ts';
-import { EntryRows } from '../../repl/owner/entry-rows.ts';
-import { HeldRows } from '../../repl/owner/held-rows.ts';
-import { decodeEntry, decodeJournal, type Entry } from '../../repl/owner/journal-state.ts';
-import { OwnerRows } from '../../repl/owner/owner-rows.ts';
-import type { SlotRange } from '../../repl/owner/slot-list.ts';
-import { HOMES } from '../../repl/owner/span.ts';
+import { EntryRows } from '../../repl/replica/entry-rows.ts';
+import { HeldRows } from '../../repl/replica/held-rows.ts';
+import { decodeEntry, decodeJournal, type Entry } from '../../repl/replica/journal-state.ts';
+import { ReplicaRows } from '../../repl/replica/replica-rows.ts';
+import type { SlotRange } from '../../repl/replica/slot-list.ts';
+import { HOMES } from '../../repl/replica/span.ts';
 import { PromiseTable } from '../../repl/register/promise-table.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
@@ -51,7 +51,7 @@ export class BackupRows {
   private readonly list: BackupList;
   private readonly directory: string;
   private readonly tables: FetchedTables;
-  private readonly owners: readonly ((slot: number) => boolean)[];
+  private readonly replicas: readonly ((slot: number) => boolean)[];
   /** The flush markers of each node, which are read once. */
   private readonly states: KeyspaceState[] = [];
   /** The last entries of the journals that may cover any slot. */
@@ -66,7 +66,7 @@ export class BackupRows {
     this.directory = directory;
     this.newestStamp = clockCeilingOf(list);
     this.tables = new FetchedTables(parts.env, place, directory);
-    this.owners = list.nodes.map(({ node }) => ownershipOf(list, node));
+    this.replicas = list.nodes.map(({ node }) => ownershipOf(list, node));
     parts.disk.makeDirectory(directory);
   }
 
@@ -77,7 +77,12 @@ export class BackupRows {
     try {
       for (const [i, node] of this.list.nodes.entries()) {
         const store = this.tables.storeOf(node, cacheBytesOf(this.list));
-        const source = await RowSource.open(store, this.owners[i] as (slot: number) => boolean, slots, this.states[i]);
+        const source = await RowSource.open(
+          store,
+          this.replicas[i] as (slot: number) => boolean,
+          slots,
+          this.states[i],
+        );
         this.states[i] = source.state;
         sources.push(source);
       }
@@ -127,7 +132,7 @@ export class BackupRows {
   ): Promise<void> {
     const { store, state, rows } = await this.openScratch();
     const journal = new EntryRows({
-      rows: this.newOwnerRows(store, state),
+      rows: this.newReplicaRows(store, state),
       copies: undefined,
       promises: undefined,
       isThere: () => true,
@@ -142,7 +147,7 @@ export class BackupRows {
     const locks = new LockEnding({ sources, store, state, stamp: this.newestStamp, rest: () => rows.rest() });
     for (const row of unsettled) await locks.end(row);
     this.newestStamp = locks.newest;
-    await this.deliver(sources, unsettled, this.newOwnerRows(store, state), () => rows.rest());
+    await this.deliver(sources, unsettled, this.newReplicaRows(store, state), () => rows.rest());
     await rows.rest();
     const settled = await RowSource.open(store, () => true, undefined, state);
     try {
@@ -157,7 +162,7 @@ export class BackupRows {
   private async deliver(
     sources: readonly RowSource[],
     names: readonly RowName[],
-    rows: OwnerRows,
+    rows: ReplicaRows,
     rest: () => Promise<void>,
   ): Promise<void> {
     const undelivered = must(this.undelivered, 'the undelivered writes have been read');
@@ -176,9 +181,9 @@ export class BackupRows {
   }
 
   /** Each instance remembers the rows that it has seen, so it must not be used after another has written. */
-  private newOwnerRows(store: Engine, state: KeyspaceState): OwnerRows {
+  private newReplicaRows(store: Engine, state: KeyspaceState): ReplicaRows {
     const remembered = new HeldRows(store, new PromiseTable({ promisedBefore: ZERO_VERSION }).rows);
-    return new OwnerRows({ store, state, remembered, newGeneration: () => ++this.newestStamp });
+    return new ReplicaRows({ store, state, remembered, newGeneration: () => ++this.newestStamp });
   }
 
   private get scratchDirectory(): string {

@@ -3,7 +3,7 @@
  *
  * ```
  * who is there ─► flush, while writes go on ─► one moment (moment.ts) ─► copy node by node (copy-tables.ts)
- *              ─► is a majority of the owners of each slot in it? ─► the list, last ─► tell the nodes ─► old ones go
+ *              ─► is a majority of the replicas of each slot in it? ─► the list, last ─► tell the nodes ─► old ones go
  * ```
  */
 
@@ -18,7 +18,7 @@ import { counted, type ToolParts } from '../tool.ts';
 import { type BackupList, backupNamesIn, bytesOfList, listFile, newBackupName, writeList } from './backup-list.ts';
 import { type CopiedNode, TableCopy } from './copy-tables.ts';
 import { letGo, type Taken, takeMoment } from './moment.ts';
-import { NodeError, NodeLink } from './node-link.ts';
+import { NodeError, NodeConnection } from './node-connection.ts';
 import { type BackupPlace, TABLES } from './place.ts';
 import { keepNewest } from './retention.ts';
 import { slotsText, unsureSlots } from './slot-cover.ts';
@@ -59,12 +59,12 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<void
   const { parts, place, force } = options;
   // A place that cannot be read should not cost clients a pause.
   await backupNamesIn(place);
-  const { links, members } = await linksToAll(options);
+  const { connections, members } = await connectionsToAll(options);
   let keeping: Timer | undefined;
   try {
-    parts.print(`${counted(links.length, 'node')}: ${links.map(({ address }) => address).join(', ')}`);
-    await Promise.all(links.map((link) => awaitQuiet(link, parts.timers)));
-    const moment = await takeMoment(links, parts);
+    parts.print(`${counted(connections.length, 'node')}: ${connections.map(({ address }) => address).join(', ')}`);
+    await Promise.all(connections.map((connection) => awaitQuiet(connection, parts.timers)));
+    const moment = await takeMoment(connections, parts);
     parts.print(`the backup's point in time is fixed; writes were paused for ${moment.heldMs.toFixed(1)} ms`);
     keeping = keepAll(moment.taken, parts.timers);
     let nodes: TakenTables[];
@@ -83,13 +83,16 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<void
     const copy = new TableCopy({ ...parts, rate: options.rate }, place);
     const copied = await copy.run(nodes);
     if (copied.length === 0) throw new Error('no node could be copied');
-    for (const { link, mayLackWrites, policies, features } of nodes) {
+    for (const { connection, mayLackWrites, policies, features } of nodes) {
       // A standalone node switches this feature on with its first policy.
       if (topology === undefined && policies === undefined && features.includes('linked')) {
         const advice = 'save the reply of KV.POLICY LIST, or upgrade the server';
-        parts.print(`THIS BACKUP LACKS THE POLICIES: the release of ${link.address} does not report them; ${advice}`);
+        parts.print(
+          `THIS BACKUP LACKS THE POLICIES: the release of ${connection.address} does not report them; ${advice}`,
+        );
       }
-      if (mayLackWrites) parts.print(`${link.address} is still recovering writes that it may have lost in a crash`);
+      if (mayLackWrites)
+        parts.print(`${connection.address} is still recovering writes that it may have lost in a crash`);
     }
     const sound = copied.filter(({ from }) => !from.mayLackWrites).map(({ from }) => from.node);
     const unsure = topology === undefined ? [] : unsureSlots(topology, new Set(sound));
@@ -104,11 +107,11 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<void
     await writeList(place, name, list);
     await refuseWhatWasRemoved(place, name, list);
     parts.print(`backup ${name} in ${place.name}: ${bytesText(bytesOfList(list))}, ${bytesText(copy.sentBytes)} sent`);
-    if (unsure.length === 0) await tellAll(links, moment.atMs, parts.print);
+    if (unsure.length === 0) await tellAll(connections, moment.atMs, parts.print);
     if (options.keep !== undefined) await keepNewest(place, options.keep, parts.print);
   } finally {
     keeping?.cancel();
-    for (const link of links) link.close();
+    for (const connection of connections) connection.close();
   }
 }
 
@@ -116,18 +119,18 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<void
 function keepAll(taken: readonly Taken[], timers: Timers): Timer {
   return timers.every(KEEP_MS, () => {
     // A node that does not answer is noticed when it is copied.
-    for (const { link, name } of taken) link.call('KV.BACKUP', 'KEEP', name).catch(() => undefined);
+    for (const { connection, name } of taken) connection.call('KV.BACKUP', 'KEEP', name).catch(() => undefined);
   });
 }
 
 interface Nodes {
-  readonly links: readonly NodeLink[];
+  readonly connections: readonly NodeConnection[];
   /** Identities of all members, whether they live or not. */
   readonly members: ReadonlySet<string>;
 }
 
 /** Links to all members that live, each of which has answered. Rejects if one lives but cannot be reached from here. */
-async function linksToAll(options: ClusterBackupOptions): Promise<Nodes> {
+async function connectionsToAll(options: ClusterBackupOptions): Promise<Nodes> {
   const { parts, login, force } = options;
   const { first, members } = await firstToAnswer(options);
   if (members.length === 0) {
@@ -138,36 +141,36 @@ async function linksToAll(options: ClusterBackupOptions): Promise<Nodes> {
       first.close();
       throw error;
     }
-    return { links: [first], members: new Set() };
+    return { connections: [first], members: new Set() };
   }
-  const links: NodeLink[] = [];
+  const connections: NodeConnection[] = [];
   try {
     for (const member of members) {
-      const link = new NodeLink(parts, addressIn(member.address), login);
-      links.push(link);
-      const gone = isGone(member) ? member.status : await whyGone({ parts, first, link, member, force });
+      const connection = new NodeConnection(parts, addressIn(member.address), login);
+      connections.push(connection);
+      const gone = isGone(member) ? member.status : await whyGone({ parts, first, connection, member, force });
       if (gone === undefined) continue;
       parts.print(`${member.address} is ${gone}: skipping it`);
-      links.pop();
-      link.close();
+      connections.pop();
+      connection.close();
     }
   } catch (error) {
-    for (const link of links) link.close();
+    for (const connection of connections) connection.close();
     throw error;
   } finally {
     first.close();
   }
-  return { links, members: new Set(members.map(({ id }) => id)) };
+  return { connections, members: new Set(members.map(({ id }) => id)) };
 }
 
 async function firstToAnswer({
   parts,
   at,
   login,
-}: ClusterBackupOptions): Promise<{ first: NodeLink; members: readonly Member[] }> {
+}: ClusterBackupOptions): Promise<{ first: NodeConnection; members: readonly Member[] }> {
   const silent: string[] = [];
   for (const address of at) {
-    const first = new NodeLink(parts, address, login);
+    const first = new NodeConnection(parts, address, login);
     try {
       return { first, members: membersIn(await first.call('KV.MEMBERS').catch(whenAlone), login.tls !== undefined) };
     } catch (error) {
@@ -189,16 +192,16 @@ function isGone({ status }: Member): boolean {
  */
 async function whyGone(asked: {
   readonly parts: ClusterBackupParts;
-  readonly first: NodeLink;
-  readonly link: NodeLink;
+  readonly first: NodeConnection;
+  readonly connection: NodeConnection;
   readonly member: Member;
   readonly force: boolean;
 }): Promise<string | undefined> {
-  const { parts, first, link, member, force } = asked;
+  const { parts, first, connection, member, force } = asked;
   const startMs = monotonicMs(parts.clock);
   for (;;) {
     try {
-      await refuseOlder(link);
+      await refuseOlder(connection);
       return undefined;
     } catch (error) {
       if (error instanceof NodeError && error.isAnswer) throw error;
@@ -226,26 +229,26 @@ function explained(error: unknown, { status }: Member): Error {
 }
 
 /** A node that has not joined has no members either, and its backup would be an empty one that looks complete. */
-async function refuseNotJoined(link: NodeLink): Promise<void> {
-  if (fieldsIn(await link.call('CLUSTER', 'INFO').catch(whenAlone)).get('cluster_state') !== 'fail') return;
-  throw new NodeError(link.address, 'it has not joined its cluster: specify a member', true);
+async function refuseNotJoined(connection: NodeConnection): Promise<void> {
+  if (fieldsIn(await connection.call('CLUSTER', 'INFO').catch(whenAlone)).get('cluster_state') !== 'fail') return;
+  throw new NodeError(connection.address, 'it has not joined its cluster: specify a member', true);
 }
 
 /** Also the first question to a node: whether it answers, and lets this tool in. */
-async function refuseOlder(link: NodeLink): Promise<void> {
+async function refuseOlder(connection: NodeConnection): Promise<void> {
   try {
-    await link.call('KV.BACKUP', 'RELEASE');
+    await connection.call('KV.BACKUP', 'RELEASE');
   } catch (error) {
     if (!(error instanceof NodeError && /unknown command/i.test(error.message))) throw error;
-    throw new NodeError(link.address, 'it runs an older release without cluster backups: upgrade it', true);
+    throw new NodeError(connection.address, 'it runs an older release without cluster backups: upgrade it', true);
   }
 }
 
 /** Writes the memtable out, and waits until compaction has nothing urgent to do. */
-async function awaitQuiet(link: NodeLink, timers: Timers): Promise<void> {
-  await link.callDisk('KV.BACKUP', 'FLUSH');
+async function awaitQuiet(connection: NodeConnection, timers: Timers): Promise<void> {
+  await connection.callDisk('KV.BACKUP', 'FLUSH');
   for (let waitedMs = 0; waitedMs < QUIET_MS; waitedMs += QUIET_POLL_MS) {
-    if (numberIn(fieldsIn(await link.call('INFO', 'engine')), 'compaction_running') === 0) return;
+    if (numberIn(fieldsIn(await connection.call('INFO', 'engine')), 'compaction_running') === 0) return;
     await sleep(timers, QUIET_POLL_MS);
   }
 }
@@ -274,8 +277,8 @@ function listOf(made: {
     sentBytes,
     unsureSlots: unsure.length,
     nodes: copied.map(({ from, tables }) => {
-      const { node, version, clockCeiling, features, link } = from;
-      return { node, address: link.address, version, clockCeiling, tables, features };
+      const { node, version, clockCeiling, features, connection } = from;
+      return { node, address: connection.address, version, clockCeiling, tables, features };
     }),
     ...(topology === undefined
       ? { policies: copied[0]?.from.policies ?? [] }
@@ -293,8 +296,14 @@ async function refuseWhatWasRemoved(place: BackupPlace, name: string, list: Back
   );
 }
 
-async function tellAll(links: readonly NodeLink[], momentMs: number, print: (line: string) => void): Promise<void> {
-  const told = await Promise.allSettled(links.map((link) => link.call('KV.BACKUP', 'DONE', String(momentMs))));
+async function tellAll(
+  connections: readonly NodeConnection[],
+  momentMs: number,
+  print: (line: string) => void,
+): Promise<void> {
+  const told = await Promise.allSettled(
+    connections.map((connection) => connection.call('KV.BACKUP', 'DONE', String(momentMs))),
+  );
   for (const each of told)
     if (each.status === 'rejected') print(`failed to record this backup on a node: ${messageOf(each.reason)}`);
 }

@@ -59,7 +59,7 @@ export class TableCopy {
         const tables = await this.copyNode(from, (placed) => isThere(from.node, placed));
         if (typeof tables === 'string') print(`lost ${tables}`);
         else copied.push({ from, tables });
-        await from.link.call('KV.BACKUP', 'END', from.name).catch(() => undefined);
+        await from.connection.call('KV.BACKUP', 'END', from.name).catch(() => undefined);
       }
     } finally {
       progress.end();
@@ -91,12 +91,19 @@ export class TableCopy {
       for (let at = 0; at < bytes;) {
         let piece: unknown;
         try {
-          piece = await from.link.read('KV.BACKUP', 'READ', from.name, String(number), String(at), String(CHUNK_BYTES));
+          piece = await from.connection.read(
+            'KV.BACKUP',
+            'READ',
+            from.name,
+            String(number),
+            String(at),
+            String(CHUNK_BYTES),
+          );
         } catch (error) {
           return messageOf(error);
         }
         if (!(piece instanceof Uint8Array) || piece.length === 0)
-          return `${from.link.address}: table ${number} is truncated`;
+          return `${from.connection.address}: table ${number} is truncated`;
         await to.write(piece, at);
         at += piece.length;
         this.sentBytes += piece.length;
@@ -110,7 +117,7 @@ export class TableCopy {
     try {
       verifyTableFile(disk, scratch, placed);
     } catch (error) {
-      return `${from.link.address}: ${messageOf(error)}`;
+      return `${from.connection.address}: ${messageOf(error)}`;
     }
     await this.place.put(name, scratch);
     return undefined;

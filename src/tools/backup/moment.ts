@@ -15,7 +15,7 @@
 
 import { maxOf } from '../../util/arrays.ts';
 import { sleep, type Timers, messageOf } from '../../env/env.ts';
-import type { NodeLink } from './node-link.ts';
+import type { NodeConnection } from './node-connection.ts';
 
 /** For how long writes are held at most, by attempt; the last one for all further ones. */
 const HOLD_MS = [250, 500, 1_000, 2_000];
@@ -25,15 +25,15 @@ const MAX_ATTEMPTS = 10;
 const REST_MS = 500;
 
 /** A node, as far as it is asked here. */
-type Asked = Pick<NodeLink, 'address' | 'call'>;
+type Asked = Pick<NodeConnection, 'address' | 'call'>;
 
-export interface Taken<L extends Asked = NodeLink> {
-  readonly link: L;
+export interface Taken<L extends Asked = NodeConnection> {
+  readonly connection: L;
   /** The name under which the node has the tables. */
   readonly name: string;
 }
 
-export interface Moment<L extends Asked = NodeLink> {
+export interface Moment<L extends Asked = NodeConnection> {
   readonly atMs: number;
   /** The longest time for which a node has held writes. */
   readonly heldMs: number;
@@ -42,14 +42,14 @@ export interface Moment<L extends Asked = NodeLink> {
 
 /** `print`: for what the operator should know. Rejects if a node fails, or never is still. */
 export async function takeMoment<L extends Asked>(
-  links: readonly L[],
+  connections: readonly L[],
   parts: { readonly timers: Timers; readonly clock: { wallMs(): number }; readonly print: (line: string) => void },
 ): Promise<Moment<L>> {
   let reason = '';
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     if (attempt > 0) await sleep(parts.timers, REST_MS);
     const holdMs = HOLD_MS[Math.min(attempt, HOLD_MS.length - 1)] as number;
-    const tried = await tryMoment(links, holdMs, () => parts.clock.wallMs());
+    const tried = await tryMoment(connections, holdMs, () => parts.clock.wallMs());
     if (typeof tried !== 'string') return tried;
     reason = tried;
   }
@@ -58,46 +58,48 @@ export async function takeMoment<L extends Asked>(
 
 /** Returns why it did not succeed, if another attempt may. */
 async function tryMoment<L extends Asked>(
-  links: readonly L[],
+  connections: readonly L[],
   holdMs: number,
   wallMs: () => number,
 ): Promise<Moment<L> | string> {
-  const held = await Promise.allSettled(links.map((link) => link.call('KV.BACKUP', 'HOLD', String(holdMs))));
+  const held = await Promise.allSettled(
+    connections.map((connection) => connection.call('KV.BACKUP', 'HOLD', String(holdMs))),
+  );
   const failed = held.find((each) => each.status === 'rejected');
   if (failed !== undefined) {
-    await Promise.allSettled(links.map((link) => link.call('KV.BACKUP', 'RELEASE')));
+    await Promise.allSettled(connections.map((connection) => connection.call('KV.BACKUP', 'RELEASE')));
     const reason = messageOf(failed.reason);
     if (!reason.includes('TRYAGAIN')) throw failed.reason;
     return reason;
   }
-  const names = await Promise.allSettled(links.map((link) => link.call('KV.BACKUP', 'TAKE')));
+  const names = await Promise.allSettled(connections.map((connection) => connection.call('KV.BACKUP', 'TAKE')));
   const atMs = wallMs();
   const answers = names.map((each) => (each.status === 'fulfilled' && Array.isArray(each.value) ? each.value : []));
   const nameOf = (i: number): string | undefined => answers[i]?.[0] as string | undefined;
   const released = await Promise.allSettled(
-    links.map((link, i) => {
+    connections.map((connection, i) => {
       const name = nameOf(i);
-      return link.call('KV.BACKUP', 'RELEASE', ...(name === undefined ? [] : [name]));
+      return connection.call('KV.BACKUP', 'RELEASE', ...(name === undefined ? [] : [name]));
     }),
   );
-  const taken = links.flatMap((link, i) => {
+  const taken = connections.flatMap((connection, i) => {
     const name = nameOf(i);
-    return name === undefined ? [] : [{ link, name }];
+    return name === undefined ? [] : [{ connection, name }];
   });
   const times = released.map((each) => (each.status === 'fulfilled' && each.value !== null ? Number(each.value) : -1));
   // A slot may be about to change replicas, and each node must have the rows of those that the backup names.
   const isSettled = new Set(answers.map(([, epoch]) => epoch)).size === 1;
-  if (taken.length === links.length && times.every((us) => us >= 0) && isSettled) {
+  if (taken.length === connections.length && times.every((us) => us >= 0) && isSettled) {
     return { atMs, heldMs: maxOf(times) / 1000, taken };
   }
   await letGo(taken);
   const broken = [...names, ...released].find((each) => each.status === 'rejected');
   if (broken !== undefined) throw broken.reason;
-  const early = links[times.findIndex((us) => us < 0)];
+  const early = connections[times.findIndex((us) => us < 0)];
   return early === undefined ? 'slots are moving between nodes' : `${early.address} resumed writes too early`;
 }
 
 /** Nodes that do not answer let go by themselves. */
 export async function letGo(taken: readonly Taken<Asked>[]): Promise<void> {
-  await Promise.allSettled(taken.map(({ link, name }) => link.call('KV.BACKUP', 'END', name)));
+  await Promise.allSettled(taken.map(({ connection, name }) => connection.call('KV.BACKUP', 'END', name)));
 }

@@ -8,11 +8,11 @@ import { databaseOfHead, elementKey, keyOfHead, slotOfHead, SYSTEM_DATABASE } fr
 import { MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { entryKind } from '../../repl/moves/bulk-part.ts';
-import type { SlotRange } from '../../repl/owner/slot-list.ts';
+import type { SlotRange } from '../../repl/replica/slot-list.ts';
 import { type Bytes, bytesText } from '../../util/bytes.ts';
 import { printable } from '../tool.ts';
 import type { RowSink } from './merge-rows.ts';
-import type { NodeLink } from './node-link.ts';
+import type { NodeConnection } from './node-connection.ts';
 import type { RowSource } from './row-source.ts';
 
 /** A node stores a chunk in one tick, which takes up to some tens of milliseconds. */
@@ -25,7 +25,7 @@ const MAX_QUEUED_REQUESTS = 16;
 const KEPT_FLAGS = headFlag.EXPIRES | headFlag.CELLS | headFlag.APART | headFlag.SIBLINGS;
 
 export interface Replica {
-  readonly link: NodeLink;
+  readonly connection: NodeConnection;
   /** Whether the node is to store the slot, and has not loaded it yet. */
   wants(slot: number): boolean;
 }
@@ -43,7 +43,7 @@ class Feed {
 
   /** Resolves when there is room for another request. Nothing is sent after a request that has failed. */
   async send(...words: readonly (string | Uint8Array)[]): Promise<void> {
-    this.last = this.last.then(() => this.replica.link.callDisk('KV.RESTORE', ...words));
+    this.last = this.last.then(() => this.replica.connection.callDisk('KV.RESTORE', ...words));
     // A later call reports the failure.
     this.last.catch(() => undefined);
     this.queued.push(this.last);

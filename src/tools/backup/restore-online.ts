@@ -13,7 +13,7 @@
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { messageOf, monotonicMs, sleep } from '../../env/env.ts';
 import { maxVersion } from '../../keyspace/versions/version.ts';
-import { type SlotRange, slotCount, slotRanges } from '../../repl/owner/slot-list.ts';
+import { type SlotRange, slotCount, slotRanges } from '../../repl/replica/slot-list.ts';
 import { bytesText } from '../../util/bytes.ts';
 import { counted } from '../tool.ts';
 import { type BackupList, bytesOfList, refuseMissingTables } from './backup-list.ts';
@@ -65,7 +65,7 @@ export class OnlineRestore {
     try {
       if (nodes.some(({ loaded }) => loaded.includes(0))) {
         await target.setUp(
-          nodes.map(({ link }) => link),
+          nodes.map(({ connection }) => connection),
           name,
           list,
         );
@@ -100,7 +100,8 @@ export class OnlineRestore {
         if (!isWaiting) parts.print(`waiting for part 1/${part.count} to begin the restore`);
         isWaiting = true;
         await sleep(parts.env.timers, BEGIN_POLL_MS);
-      } else if (loading.length > 0) await Promise.all(absent.map(({ link }) => target.beginAt(link, name, list)));
+      } else if (loading.length > 0)
+        await Promise.all(absent.map(({ connection }) => target.beginAt(connection, name, list)));
       else if (nodes.some(({ keys }) => keys > 0)) throw this.notEmpty(nodes);
       else await target.begin(name, list);
     }
@@ -123,8 +124,8 @@ export class OnlineRestore {
     const feeds = new ReplicaFeeds({
       backup: name,
       version: nodes.map(({ ballot }) => ballot).reduce(maxVersion),
-      replicas: nodes.map(({ link, slots, loaded }) => ({
-        link,
+      replicas: nodes.map(({ connection, slots, loaded }) => ({
+        connection,
         wants: (slot) => slots[slot] === 1 && loaded[slot] === 0,
       })),
       databases: () => rows.databases,
@@ -183,7 +184,7 @@ export class OnlineRestore {
       return;
     }
     await target.finish(
-      nodes.map(({ link }) => link),
+      nodes.map(({ connection }) => connection),
       name,
     );
     parts.print(`backup ${name} is restored, and the cluster serves clients`);

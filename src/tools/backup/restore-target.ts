@@ -9,20 +9,20 @@ import type { Answer, Login } from '../ask-server.ts';
 import { fieldIn, progressText, statusIn } from '../cluster/rebalance-text.ts';
 import { membersIn } from '../status/node-facts.ts';
 import { type BackupList, clockCeilingOf, policiesOf } from './backup-list.ts';
-import { type LinkParts, NodeError, NodeLink } from './node-link.ts';
+import { type ConnectionParts, NodeError, NodeConnection } from './node-connection.ts';
 
 /** How long a cluster may take to become ready: a new one has to place its slots, and leases have to end. */
 const READY_MS = 120_000;
 const READY_POLL_MS = 500;
 
-export interface TargetParts extends LinkParts {
+export interface TargetParts extends ConnectionParts {
   readonly clock: Clock;
   readonly print: (line: string) => void;
 }
 
 /** A reply to KV.RESTORE STATUS. The arrays have a 1 for each slot that is meant. */
 export interface NodeStatus {
-  readonly link: NodeLink;
+  readonly connection: NodeConnection;
   readonly state: string;
   readonly backup: string;
   readonly ballot: Version;
@@ -37,19 +37,19 @@ export function isLoading({ state }: NodeStatus): boolean {
 
 /** The methods reject with an error for the operator. */
 export class RestoreTarget {
-  readonly links: readonly NodeLink[];
+  readonly connections: readonly NodeConnection[];
   private readonly parts: TargetParts;
 
   /** The first of these addresses that answers names the members. */
   static async at(addresses: readonly Address[], login: Login, parts: TargetParts): Promise<RestoreTarget> {
     const silent: string[] = [];
     for (const address of addresses) {
-      const first = new NodeLink(parts, address, login);
+      const first = new NodeConnection(parts, address, login);
       try {
         const members = membersIn(await first.call('KV.MEMBERS'), login.tls !== undefined);
         if (members.length === 0) throw new NodeError(formatHostPort(address), NOT_A_MEMBER, true);
         return new RestoreTarget(
-          members.map((member) => new NodeLink(parts, addressIn(member.address), login)),
+          members.map((member) => new NodeConnection(parts, addressIn(member.address), login)),
           parts,
         );
       } catch (error) {
@@ -62,21 +62,29 @@ export class RestoreTarget {
     throw new Error(silent.join('\n'));
   }
 
-  private constructor(links: readonly NodeLink[], parts: TargetParts) {
-    this.links = links;
+  private constructor(connections: readonly NodeConnection[], parts: TargetParts) {
+    this.connections = connections;
     this.parts = parts;
   }
 
   statuses(): Promise<NodeStatus[]> {
     return Promise.all(
-      this.links.map(async (link) => {
-        const reply = await link.call('KV.RESTORE', 'STATUS').catch((error: unknown) => {
-          throw explained(error, link);
+      this.connections.map(async (connection) => {
+        const reply = await connection.call('KV.RESTORE', 'STATUS').catch((error: unknown) => {
+          throw explained(error, connection);
         });
         const [stamp = 0, actor = 0] = numbersIn(fieldIn(reply, 'ballot'));
         const [state, backup] = [String(fieldIn(reply, 'state')), String(fieldIn(reply, 'backup'))];
         const [slots, loaded] = [slotsIn(fieldIn(reply, 'slots')), slotsIn(fieldIn(reply, 'loaded'))];
-        return { link, state, backup, ballot: { stamp, actor }, keys: Number(fieldIn(reply, 'keys')), slots, loaded };
+        return {
+          connection,
+          state,
+          backup,
+          ballot: { stamp, actor },
+          keys: Number(fieldIn(reply, 'keys')),
+          slots,
+          loaded,
+        };
       }),
     );
   }
@@ -95,22 +103,23 @@ export class RestoreTarget {
   }
 
   /** Makes a node begin that an interrupted `begin` has not reached. */
-  async beginAt(link: NodeLink, name: string, list: BackupList): Promise<void> {
-    await link.callDisk('KV.RESTORE', 'BEGIN', name, String(clockCeilingOf(list)));
+  async beginAt(connection: NodeConnection, name: string, list: BackupList): Promise<void> {
+    await connection.callDisk('KV.RESTORE', 'BEGIN', name, String(clockCeilingOf(list)));
   }
 
   /** One node after another, because the first changes the topology for all. */
-  async setUp(links: readonly NodeLink[], name: string, list: BackupList): Promise<void> {
+  async setUp(connections: readonly NodeConnection[], name: string, list: BackupList): Promise<void> {
     const policies = JSON.stringify(policiesOf(list));
     const features = new Set(list.nodes.flatMap((node) => node.features ?? []));
-    for (const link of links) await link.callDiskList(['KV.RESTORE', 'SETUP', name, policies, ...features]);
+    for (const connection of connections)
+      await connection.callDiskList(['KV.RESTORE', 'SETUP', name, policies, ...features]);
   }
 
   /** Asks all nodes at once, since none can finish without a majority. */
-  async finish(links: readonly NodeLink[], name: string): Promise<void> {
+  async finish(connections: readonly NodeConnection[], name: string): Promise<void> {
     await Promise.all(
-      links.map((link) =>
-        link.readDisk('KV.RESTORE', 'FINISH', name).catch((error: unknown) => {
+      connections.map((connection) =>
+        connection.readDisk('KV.RESTORE', 'FINISH', name).catch((error: unknown) => {
           // The node has closed the connection, because the restored users do not include this tool's.
           if (!(error instanceof NodeError && /: (?:NOAUTH|WRONGPASS|NOPERM)/.test(error.message))) throw error;
         }),
@@ -120,16 +129,18 @@ export class RestoreTarget {
 
   /** Reaches as many nodes as possible, and then rejects if any has failed. */
   async cancel(): Promise<void> {
-    const failures = await failuresOf(this.links.map((link) => link.callDisk('KV.RESTORE', 'CANCEL')));
+    const failures = await failuresOf(
+      this.connections.map((connection) => connection.callDisk('KV.RESTORE', 'CANCEL')),
+    );
     if (failures.length > 0) throw new Error(`not every node has cancelled:\n${failures.map(messageOf).join('\n')}`);
   }
 
   close(): void {
-    for (const link of this.links) link.close();
+    for (const connection of this.connections) connection.close();
   }
 
   private async whyUnbalanced(): Promise<string | undefined> {
-    const status = statusIn(await (this.links[0] as NodeLink).call('KV.REBALANCE', 'STATUS'));
+    const status = statusIn(await (this.connections[0] as NodeConnection).call('KV.REBALANCE', 'STATUS'));
     if (status.state === 'idle' || (status.state === 'paused' && status.slotsLeft === 0)) return undefined;
     const reason = `it is rebalancing (${progressText(status)})`;
     if (status.state === 'paused') throw new Error(`the cluster is not ready: ${reason}`);
@@ -138,7 +149,7 @@ export class RestoreTarget {
 
   /** Returns the reason if a node is not ready yet. */
   private async tryToBegin(name: string, list: BackupList): Promise<string | undefined> {
-    const failures = await failuresOf(this.links.map((link) => this.beginAt(link, name, list)));
+    const failures = await failuresOf(this.connections.map((connection) => this.beginAt(connection, name, list)));
     if (failures.length === 0) return undefined;
     await this.cancel();
     const final = failures.find((error) => !messageOf(error).includes(': TRYAGAIN '));
@@ -149,7 +160,7 @@ export class RestoreTarget {
 
 const NOT_A_MEMBER = 'it is not a member of a cluster; to restore a standalone server, use --dir';
 
-function explained(error: unknown, { address }: NodeLink): unknown {
+function explained(error: unknown, { address }: NodeConnection): unknown {
   if (!(error instanceof NodeError)) return error;
   if (!error.isAnswer) return new Error(`${error.message}; a restore needs every member`, { cause: error });
   if (/unknown command/i.test(error.message)) {

@@ -1,6 +1,6 @@
 /** Writes the rows of a backup to the store of a new node, as rows that only this node has. */
 
-import { sleep, turnEnd, type Timers } from '../../env/env.ts';
+import { sleep, tickEnd, type Timers } from '../../env/env.ts';
 import type { Batch, Store } from '../../engine/store.ts';
 import { cellRange } from '../../keyspace/cells/element-cells.ts';
 import { Head, headFlag } from '../../keyspace/rows/head.ts';
@@ -17,7 +17,7 @@ const VALUE_FLAGS = headFlag.SIBLINGS | headFlag.APART | headFlag.CELLS;
 const BATCH_BYTES = 1 << 18;
 
 /** Bytes written in one tick: the log is written when it ends. */
-const TURN_BYTES = 1 << 20;
+const TICK_BYTES = 1 << 20;
 
 const NOTHING = new Head();
 
@@ -30,7 +30,7 @@ export class RestoredRows {
   private readonly databases: () => Uint8Array | undefined;
   private readonly writer: RowWriter;
   private readonly cells: Batch;
-  private ofTurn = 0;
+  private ofTick = 0;
 
   /**
    * `state`: that of the store. `databases`: where SWAPDB has put a database, by its place; default: nowhere else. A node
@@ -73,7 +73,7 @@ export class RestoredRows {
     this.rows++;
     if ((head.flags & headFlag.APART) !== 0) await this.copyElement(source, elementKey(name, name.length));
     if ((head.flags & headFlag.CELLS) !== 0) await this.copyCells(source, name, head.generation);
-    if (this.ofTurn >= TURN_BYTES) await this.rest();
+    if (this.ofTick >= TICK_BYTES) await this.rest();
   }
 
   private async copyElement(source: RowSource, key: Uint8Array): Promise<void> {
@@ -93,7 +93,7 @@ export class RestoredRows {
       if (cells.byteLength < BATCH_BYTES) return undefined;
       this.write(cells);
       cells.clear();
-      return this.ofTurn >= TURN_BYTES ? this.rest() : undefined;
+      return this.ofTick >= TICK_BYTES ? this.rest() : undefined;
     });
     this.write(cells);
   }
@@ -111,14 +111,14 @@ export class RestoredRows {
   private write(batch: Batch): void {
     this.store.write(batch);
     this.bytes += batch.byteLength;
-    this.ofTurn += batch.byteLength;
+    this.ofTick += batch.byteLength;
   }
 
   /** Lets the log, flushes and compaction catch up. Rejects if the disk is full. */
   async rest(): Promise<void> {
     const { store, timers } = this;
-    this.ofTurn = 0;
-    await turnEnd(timers);
+    this.ofTick = 0;
+    await tickEnd(timers);
     if (store.writeDelayMs > 0) await sleep(timers, store.writeDelayMs);
     while (store.refusal?.code === 'overloaded') await sleep(timers, 10);
     if (store.refusal !== undefined) throw new Error(store.refusal.message);

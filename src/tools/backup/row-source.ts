@@ -9,7 +9,7 @@ import { databaseStart, elementKey, headEnd, rowEnd, slotOfHead } from '../../ke
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { encodeRowState } from '../../keyspace/state/row-state.ts';
 import { compareVersions } from '../../keyspace/versions/version.ts';
-import type { SlotRange } from '../../repl/owner/slot-list.ts';
+import type { SlotRange } from '../../repl/replica/slot-list.ts';
 import { printable } from '../tool.ts';
 
 /** Cells of a row that are stepped over before the rest is skipped. */

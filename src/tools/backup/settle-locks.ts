@@ -8,10 +8,10 @@ import { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { CellElements } from '../../keyspace/cells/element-cells.ts';
 import { copyCells } from '../../keyspace/cells/long-change.ts';
 import { isUploaded } from '../../keyspace/state/row-upload.ts';
-import { storedUploads } from '../../repl/owner/uploads.ts';
+import { storedUploads } from '../../repl/replica/uploads.ts';
 import { EMPTY } from '../../util/bytes.ts';
-import { HeldRows } from '../../repl/owner/held-rows.ts';
-import { OwnerRows } from '../../repl/owner/owner-rows.ts';
+import { HeldRows } from '../../repl/replica/held-rows.ts';
+import { ReplicaRows } from '../../repl/replica/replica-rows.ts';
 import { decodeRowState, isLockedState, lockOfState, unlockedState } from '../../keyspace/state/row-state.ts';
 import { wholeState } from '../../keyspace/state/row-whole.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -27,7 +27,7 @@ import { newestString, type RowSource } from './row-source.ts';
 export class LockEnding {
   private readonly sources: readonly RowSource[];
   private readonly store: Store;
-  private readonly rows: OwnerRows;
+  private readonly rows: ReplicaRows;
   private readonly rest: () => Promise<void>;
   private stamp: number;
 
@@ -45,7 +45,7 @@ export class LockEnding {
     this.stamp = options.stamp;
     this.rest = options.rest;
     const remembered = new HeldRows(store, new PromiseTable({ promisedBefore: ZERO_VERSION }).rows);
-    this.rows = new OwnerRows({ store, state, remembered, newGeneration: () => this.nextStamp() });
+    this.rows = new ReplicaRows({ store, state, remembered, newGeneration: () => this.nextStamp() });
   }
 
   /** The highest stamp that was used. */

@@ -1,12 +1,12 @@
 /** Which slots a backup has for certain: those of which it has a majority of the replicas. */
 
-import { slotRanges } from '../../repl/owner/slot-list.ts';
+import { slotRanges } from '../../repl/replica/slot-list.ts';
 import type { Topology } from '../../cluster/topology.ts';
 
 /** Slots of which some write may be missing, if only these nodes (by identity) are there. */
 export function unsureSlots({ members, slots }: Topology, nodes: ReadonlySet<string>): number[] {
   const there = new Set(members.filter(({ identity }) => nodes.has(identity)).map(({ id }) => id));
-  return slots.flatMap(({ owners: { current } }, slot) => {
+  return slots.flatMap(({ replicas: { current } }, slot) => {
     const count = current.filter((id) => there.has(id)).length;
     return 2 * count > current.length ? [] : [slot];
   });

@@ -25,7 +25,7 @@ export interface TakenTables extends Taken {
 
 /** Rejects if the node does not answer, or could not write its tables. */
 export async function tablesOf(taken: Taken): Promise<TakenTables> {
-  const fields = mapIn(await taken.link.readDisk('KV.BACKUP', 'TABLES', taken.name));
+  const fields = mapIn(await taken.connection.readDisk('KV.BACKUP', 'TABLES', taken.name));
   const text = (name: string): string => {
     const value = fields.get(name);
     return value instanceof Uint8Array ? textOf(value) : String(value);

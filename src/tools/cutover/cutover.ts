@@ -16,7 +16,7 @@ import { EVERYTHING } from '../../transfer/file-import.ts';
 import type { ClusterShard } from '../../transfer/follow/source-shards.ts';
 import { RemoteDataset } from '../../transfer/remote-dataset.ts';
 import type { ServerAddress } from '../../transfer/remote-server.ts';
-import { NodeError, NodeLink } from '../backup/node-link.ts';
+import { NodeError, NodeConnection } from '../backup/node-connection.ts';
 import { fieldsIn, numberIn } from '../status/node-facts.ts';
 import { backlogOf, checkFollows, type Goal, type Info } from './backlog.ts';
 import { type CloseMethod, WriteGate } from './write-gate.ts';
@@ -63,22 +63,22 @@ export async function reopen(source: ServerAddress, shards: readonly ClusterShar
   for (const gate of gatesOf(source, shards, deps)) {
     try {
       await gate.reopen();
-      deps.print(`${gate.link.address} is open to writes`);
+      deps.print(`${gate.connection.address} is open to writes`);
     } catch (error) {
       failures.push(messageOf(error));
     } finally {
-      gate.link.close();
+      gate.connection.close();
     }
   }
   if (failures.length > 0) throw new Error(`not every master was reopened:\n${failures.join('\n')}`);
 }
 
 function gatesOf(source: ServerAddress, shards: readonly ClusterShard[], { env }: CutoverDeps): WriteGate[] {
-  return shards.map((shard) => new WriteGate(new NodeLink(env, shard, source), shard));
+  return shards.map((shard) => new WriteGate(new NodeConnection(env, shard, source), shard));
 }
 
-async function infoOf(link: NodeLink): Promise<Info> {
-  return fieldsIn(String(await link.read('INFO')));
+async function infoOf(connection: NodeConnection): Promise<Info> {
+  return fieldsIn(String(await connection.read('INFO')));
 }
 
 /** Rejects as soon as the operator interrupts, so that a target that hangs does not keep the source closed. */
@@ -93,14 +93,14 @@ function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
 class Cutover {
   private readonly request: CutoverRequest;
   private readonly deps: CutoverDeps;
-  private target: NodeLink;
+  private target: NodeConnection;
   private gates: readonly WriteGate[] = [];
   private hasBegunToClose = false;
 
   constructor(request: CutoverRequest, deps: CutoverDeps) {
     this.request = request;
     this.deps = deps;
-    this.target = new NodeLink(deps.env, request.target, request.target);
+    this.target = new NodeConnection(deps.env, request.target, request.target);
   }
 
   async run(): Promise<void> {
@@ -114,7 +114,7 @@ class Cutover {
 
   disconnect(): void {
     this.target.close();
-    for (const { link } of this.gates) link.close();
+    for (const { connection } of this.gates) connection.close();
   }
 
   /** Everything before the promotion. */
@@ -128,12 +128,12 @@ class Cutover {
     checkFollows(before, [source, ...shards]);
     // Most of the backlog is applied while the application can still write.
     await this.catchUp({ ...before, rounds: 1 });
-    print(`${this.target.address} follows ${this.gates.map(({ link }) => link.address).join(', ')}`);
+    print(`${this.target.address} follows ${this.gates.map(({ connection }) => connection.address).join(', ')}`);
 
     if (closeWith !== 'none') {
       print(`closing the source; if this program is killed, reopen it with: ${this.request.reopenCommand}`);
       this.hasBegunToClose = true;
-      for (const gate of this.gates) print(`${gate.link.address} is closed: ${await gate.close(closeWith)}`);
+      for (const gate of this.gates) print(`${gate.connection.address} is closed: ${await gate.close(closeWith)}`);
     }
     await this.catchUp(await this.goal());
     print('the lag is 0');
@@ -164,7 +164,7 @@ class Cutover {
       const shards = numberIn(info, 'shard_count');
       if (!info.has('following_node') || shards < 2 || connections >= CONNECTIONS_PER_SHARD * shards) return;
       this.target.close();
-      this.target = new NodeLink(this.deps.env, target, target);
+      this.target = new NodeConnection(this.deps.env, target, target);
     }
   }
 
@@ -182,7 +182,7 @@ class Cutover {
   /** What the target needs in order to have every write that the source has taken until now. */
   private async goal(): Promise<Goal> {
     const masters = await Promise.all(
-      this.gates.map(async ({ link }) => ({ address: link.address, info: await infoOf(link) })),
+      this.gates.map(async ({ connection }) => ({ address: connection.address, info: await infoOf(connection) })),
     );
     const target = { address: this.target.address, info: await infoOf(this.target) };
     // The round that is in progress may have passed a key before its last write.
@@ -253,7 +253,7 @@ class Cutover {
     if (!this.hasBegunToClose) return new Error(`${reason}\nNothing was changed.`, { cause });
     const closed: string[] = [];
     for (const gate of this.gates) {
-      if (gate.wasClosed) closed.push(`${gate.link.address} was closed by an earlier run`);
+      if (gate.wasClosed) closed.push(`${gate.connection.address} was closed by an earlier run`);
       await gate.undo().catch((error: unknown) => closed.push(messageOf(error)));
     }
     const state =

@@ -7,7 +7,7 @@ import { slotOf } from '../../cluster/slot.ts';
 import { utf8 } from '../../util/bytes.ts';
 import type { ClusterShard } from '../../transfer/follow/source-shards.ts';
 import type { BytesAnswer } from '../ask-server.ts';
-import { NodeError, type NodeLink } from '../backup/node-link.ts';
+import { NodeError, type NodeConnection } from '../backup/node-connection.ts';
 
 /**
  * `min-replicas` makes every write fail at once. `pause` makes writes wait, so they run if the server is reopened while
@@ -34,15 +34,15 @@ interface Setting {
 }
 
 export class WriteGate {
-  readonly link: NodeLink;
+  readonly connection: NodeConnection;
   private readonly shard: ClusterShard;
   /** What this run has sent to close the server, even if no reply came. */
   private sent: 'min-replicas' | 'pause' | undefined = undefined;
   /** An earlier run had closed the server. */
   wasClosed = false;
 
-  constructor(link: NodeLink, shard: ClusterShard) {
-    this.link = link;
+  constructor(connection: NodeConnection, shard: ClusterShard) {
+    this.connection = connection;
     this.shard = shard;
   }
 
@@ -62,7 +62,7 @@ export class WriteGate {
       reasons.push(reply.message);
     }
     const advice = 'stop all writers yourself, and give --close-with none';
-    throw new Error(`${this.link.address} cannot be closed to writes (${reasons.join('; ')}): ${advice}`);
+    throw new Error(`${this.connection.address} cannot be closed to writes (${reasons.join('; ')}): ${advice}`);
   }
 
   /** Rejects if the server has been reopened. A pause cannot be seen, but only CLIENT UNPAUSE or a restart ends it. */
@@ -70,14 +70,14 @@ export class WriteGate {
     if (this.sent !== 'min-replicas' && !this.wasClosed) return;
     const setting = await this.setting();
     if (setting === undefined || setting.value < CLOSED_REPLICAS) {
-      throw new Error(`${this.link.address} was reopened to writes during the cut-over`);
+      throw new Error(`${this.connection.address} was reopened to writes during the cut-over`);
     }
   }
 
   /** Takes back what this run has done. */
   async undo(): Promise<void> {
     if (this.sent === 'min-replicas') await this.restoreSetting();
-    if (this.sent === 'pause') await this.link.read('CLIENT', 'UNPAUSE');
+    if (this.sent === 'pause') await this.connection.read('CLIENT', 'UNPAUSE');
     this.sent = undefined;
   }
 
@@ -127,7 +127,7 @@ export class WriteGate {
   private async restoreSetting(): Promise<boolean> {
     const setting = await this.setting();
     if (setting === undefined || setting.value < CLOSED_REPLICAS) return false;
-    await this.link.read('CONFIG', 'SET', setting.name, String(setting.value - CLOSED_REPLICAS));
+    await this.connection.read('CONFIG', 'SET', setting.name, String(setting.value - CLOSED_REPLICAS));
     return true;
   }
 
@@ -142,7 +142,7 @@ export class WriteGate {
 
   /** Returns the error if the server refuses the command. Rejects if it does not answer, or cannot for the moment. */
   private ask(name: string, ...args: readonly string[]): Promise<BytesAnswer | NodeError> {
-    return this.link.read(name, ...args).catch((error: unknown) => {
+    return this.connection.read(name, ...args).catch((error: unknown) => {
       if (error instanceof NodeError && error.isAnswer && !/: (?:BUSY|LOADING) /.test(error.message)) return error;
       throw error;
     });

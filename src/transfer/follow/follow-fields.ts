@@ -46,9 +46,9 @@ export function followFields(follower: Follower, nowMs: number, upAtMs: number):
   if (indexes.lastError !== undefined) fields.push(['last_index_error', indexes.lastError.replaceAll(/\s+/g, ' ')]);
   for (const [i, feed] of feeds.entries()) {
     const { host, port } = feed.address;
-    const link = feed.isLinked && feed.stream?.isLoaded === true ? 'up' : 'down';
+    const connection = feed.isLinked && feed.stream?.isLoaded === true ? 'up' : 'down';
     const place = `offset=${appliedOffset(feed)},replid=${feed.stream?.id ?? ''}`;
-    fields.push([`source${i}`, `host=${host},port=${port},link=${link},${place}`]);
+    fields.push([`source${i}`, `host=${host},port=${port},link=${connection},${place}`]);
   }
   if (rounds !== undefined) {
     fields.push(
@@ -65,17 +65,17 @@ export function appliedOffset({ stream }: SourceFeed): number {
 }
 
 /** Bytes that were received and are not applied yet. */
-function backlogOf({ stream, link }: SourceFeed): number {
+function backlogOf({ stream, connection }: SourceFeed): number {
   if (stream === undefined) return 0;
-  const file = stream.isLoaded ? 0 : Math.max((stream.fileBytes ?? link?.fileRead ?? 0) - stream.loadedBytes, 1);
+  const file = stream.isLoaded ? 0 : Math.max((stream.fileBytes ?? connection?.fileRead ?? 0) - stream.loadedBytes, 1);
   return file + stream.received - stream.applied;
 }
 
 function syncFields({ feeds: all, loadStartMs }: StreamFollower, nowMs: number, silentSeconds: number): Fields {
   const feeds = all.filter(({ stream }) => stream?.isLoaded !== true);
-  const sizes = feeds.map(({ stream, link }) => stream?.fileBytes ?? link?.fileBytes ?? 0);
+  const sizes = feeds.map(({ stream, connection }) => stream?.fileBytes ?? connection?.fileBytes ?? 0);
   const total = sizes.includes(0) ? 0 : sizes.reduce((a, b) => a + b, 0);
-  const read = sum(feeds, ({ stream, link }) => stream?.fileBytes ?? link?.fileRead ?? 0);
+  const read = sum(feeds, ({ stream, connection }) => stream?.fileBytes ?? connection?.fileRead ?? 0);
   const loaded = sum(feeds, ({ stream }) => stream?.loadedBytes ?? 0);
   const seconds = (nowMs - loadStartMs) / 1000;
   return [

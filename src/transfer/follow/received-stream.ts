@@ -8,7 +8,7 @@ import { latin1 } from '../../util/bytes.ts';
 import type { Disk, DiskFile } from '../../env/env.ts';
 import { AofReader } from '../../rdb/aof-reader.ts';
 import { FileWindow } from '../../rdb/file-window.ts';
-import type { StreamPlace } from './source-link.ts';
+import type { StreamPlace } from './source-connection.ts';
 import { Spool } from './spool.ts';
 
 /** A larger transaction is applied in pieces: it would not fit into one transaction of a cluster, or into memory. */

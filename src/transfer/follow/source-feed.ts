@@ -6,7 +6,7 @@ import type { ServerAddress } from '../remote-server.ts';
 import { type FollowDeps, NoReplication, Wakeup, watchSilence } from './follow-deps.ts';
 import { type AppliedPlace, ReceivedStream } from './received-stream.ts';
 import type { Endpoint } from './source-connections.ts';
-import { type LinkEvents, SourceLink, type StreamPlace } from './source-link.ts';
+import { type SourceEvents, SourceConnection, type StreamPlace } from './source-connection.ts';
 
 const RETRY_MS = 1_000;
 const ACKNOWLEDGE_MS = 1_000;
@@ -26,7 +26,7 @@ export class SourceFeed {
   address: ServerAddress;
   /** Replaced by each full synchronization; undefined before the first one. */
   stream: ReceivedStream | undefined = undefined;
-  link: SourceLink | undefined = undefined;
+  connection: SourceConnection | undefined = undefined;
   isLinked = false;
   /** Why the link is down; undefined while it is up, and before the first attempt has failed. */
   failure: string | undefined = undefined;
@@ -63,7 +63,7 @@ export class SourceFeed {
 
   acknowledge(): void {
     const { stream } = this;
-    this.link?.acknowledge(stream?.isLoaded === true ? stream.applied : 0);
+    this.connection?.acknowledge(stream?.isLoaded === true ? stream.applied : 0);
   }
 
   /** Stops receiving. What was received can still be applied. */
@@ -78,10 +78,10 @@ export class SourceFeed {
   }
 
   private reconnect(): void {
-    const { link } = this;
-    this.link = undefined;
+    const { connection } = this;
+    this.connection = undefined;
     this.isLinked = false;
-    link?.close();
+    connection?.close();
     this.retry.wake();
   }
 
@@ -103,21 +103,29 @@ export class SourceFeed {
     const { deps } = this.options;
     const { log, network, timers } = deps.server.env;
     const source = formatHostPort(address);
-    const silence = watchSilence(deps, (seconds) => link.close(`${source} has sent nothing for ${seconds} seconds`));
+    const silence = watchSilence(deps, (seconds) =>
+      connection.close(`${source} has sent nothing for ${seconds} seconds`),
+    );
     const events = this.events(() => silence.heard());
-    const link = new SourceLink({ network, address, listeningPort: deps.server.port, takesDiskless, events });
-    this.link = link;
+    const connection = new SourceConnection({
+      network,
+      address,
+      listeningPort: deps.server.port,
+      takesDiskless,
+      events,
+    });
+    this.connection = connection;
     const beat = timers.every(ACKNOWLEDGE_MS, () => this.acknowledge());
     try {
       const canResume = stream !== undefined && (stream.isLoaded || stream.fileBytes !== undefined);
-      await link.open(canResume ? { id: stream.id, offset: stream.received } : undefined);
-      if (this.link !== link) return;
+      await connection.open(canResume ? { id: stream.id, offset: stream.received } : undefined);
+      if (this.connection !== connection) return;
       if (this.failure !== undefined) log.info('the link to the source is up again', { source });
       this.isLinked = true;
       this.failure = undefined;
-      await link.ended;
+      await connection.ended;
     } catch (error) {
-      if (this.link !== link) return;
+      if (this.connection !== connection) return;
       this.isLinked = false;
       const reason = messageOf(error);
       if (error instanceof NoReplication) this.refusal = error;
@@ -126,7 +134,7 @@ export class SourceFeed {
     } finally {
       beat.cancel();
       silence.cancel();
-      link.close();
+      connection.close();
     }
   }
 
@@ -137,7 +145,7 @@ export class SourceFeed {
     return this.stream;
   }
 
-  private events(heard: () => void): LinkEvents {
+  private events(heard: () => void): SourceEvents {
     const { options } = this;
     const { deps } = options;
     return {
@@ -169,8 +177,8 @@ export class SourceFeed {
 
 /** Whether the server accepts PSYNC now. */
 export async function acceptsPsync(deps: FollowDeps, address: ServerAddress): Promise<boolean> {
-  const silence = watchSilence(deps, () => link.close());
-  const link = new SourceLink({
+  const silence = watchSilence(deps, () => connection.close());
+  const connection = new SourceConnection({
     network: deps.server.env.network,
     address,
     listeningPort: deps.server.port,
@@ -178,12 +186,12 @@ export async function acceptsPsync(deps: FollowDeps, address: ServerAddress): Pr
     events: undefined,
   });
   try {
-    await link.open(undefined);
+    await connection.open(undefined);
     return true;
   } catch {
     return false;
   } finally {
     silence.cancel();
-    link.close();
+    connection.close();
   }
 }

@@ -5,7 +5,7 @@ import type { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
-import { messageOf, monotonicMs, type Timer, type TlsIdentity, turnEnd } from '../../env/env.ts';
+import { messageOf, monotonicMs, type Timer, type TlsIdentity, tickEnd } from '../../env/env.ts';
 import type { Client } from '../../run/client.ts';
 import type { Dispatcher } from '../../run/dispatch.ts';
 import { type FollowClaims, LEASE_MS } from '../../run/following.ts';
@@ -122,7 +122,7 @@ export class Transfer implements TransferControl {
     if (follower === undefined) return;
     await follower.finish(false);
     // The log is written at the end of the tick, and must have everything up to the places.
-    await turnEnd(this.parts.server.env.timers);
+    await tickEnd(this.parts.server.env.timers);
     const { places } = follower;
     if (places !== undefined) this.file.write({ ...this.stateOf(follower), streams: places });
   }

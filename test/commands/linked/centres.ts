@@ -5,7 +5,7 @@ import { Args } from '../../../src/commands/args.ts';
 import type { Reply } from '../../../src/commands/reply.ts';
 import { type LinkHeader, linkHeaderOf } from '../../../src/keyspace/linked/link-header.ts';
 import { garbageIndex, readUnsentKey, UNSENT_PREFIX } from '../../../src/keyspace/linked/link-index.ts';
-import { NO_EPOCH } from '../../../src/keyspace/linked/linking.ts';
+import { NO_EPOCH } from '../../../src/keyspace/linked/linked-keys.ts';
 import { keyPastPrefix } from '../../../src/keyspace/cells/elements.ts';
 import { firstKeys } from '../../../src/keyspace/rows/first-keys.ts';
 import { Head, readHead } from '../../../src/keyspace/rows/head.ts';
@@ -40,11 +40,11 @@ export class TestCentre extends CommandRunner {
       { prefix: 'sib:', conflict: 'siblings' },
       { prefix: 'local:', conflict: 'register' },
     ] as const;
-    this.keyspace.linking.follow(policies, NO_EPOCH);
+    this.keyspace.linkedKeys.follow(policies, NO_EPOCH);
   }
 
   unlink(): void {
-    this.keyspace.linking.follow([], NO_EPOCH);
+    this.keyspace.linkedKeys.follow([], NO_EPOCH);
   }
 
   setFloor(floor: number): void {

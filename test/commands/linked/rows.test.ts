@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PART_ELEMENTS } from '../../../src/commands/linked/parts.ts';
 import { whyRefused } from '../../../src/commands/linked/refusals.ts';
-import { MAX_LINKED_BYTES } from '../../../src/keyspace/linked/linking.ts';
+import { MAX_LINKED_BYTES } from '../../../src/keyspace/linked/linked-keys.ts';
 import { isLinkedType, rowType, type RowType } from '../../../src/keyspace/rows/head.ts';
 import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
 import { packCollection } from '../../../src/keyspace/cells/element-pack.ts';
@@ -200,10 +200,10 @@ void test('a key whose policy was removed becomes ordinary, and takes no merge',
 
 void test('a node that has not heard of the policy yet keeps a linked row linked', async () => {
   const [here] = twoCentres();
-  const { linking } = here.keyspace;
-  linking.follow(linking.policies, 8);
+  const { linkedKeys } = here.keyspace;
+  linkedKeys.follow(linkedKeys.policies, 8);
   await here.run('incr', 'k');
-  linking.follow([], 7);
+  linkedKeys.follow([], 7);
   await here.run('incr', 'k');
   assert.ok(isLinkedType((await here.head('k')).type));
 });

@@ -2,7 +2,7 @@
  * Collections over the real engine on the simulated disk, against plain maps: elements set, added, deleted and walked over
  * with bounds, both ways, packed and in cells; several commands in a view, keys deleted, made anew, replaced by strings,
  * copied, expired and flushed, with memtables so small that they are frozen all the time, through clean ends, kills and
- * power cuts. The garbage collector leaves no cell that nothing names, and an owner of rows reads what was written.
+ * power cuts. The garbage collector leaves no cell that nothing names, and a replica of rows reads what was written.
  */
 
 import assert from 'node:assert/strict';
@@ -20,8 +20,8 @@ import { Keyspace } from '../../../src/keyspace/rows/keyspace.ts';
 import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
 import { LongChange, LongRun, type Slices } from '../../../src/keyspace/cells/long-change.ts';
 import { Miss } from '../../../src/keyspace/rows/miss.ts';
-import { HeldRows } from '../../../src/repl/owner/held-rows.ts';
-import { OwnerRows } from '../../../src/repl/owner/owner-rows.ts';
+import { HeldRows } from '../../../src/repl/replica/held-rows.ts';
+import { ReplicaRows } from '../../../src/repl/replica/replica-rows.ts';
 import { PromiseTable } from '../../../src/repl/register/promise-table.ts';
 import { EXPIRY_PREFIX, headEnd, headKey, localKey, slotOfHead } from '../../../src/keyspace/rows/row-key.ts';
 import { decodeRowState } from '../../../src/keyspace/state/row-state.ts';
@@ -177,7 +177,7 @@ class Run {
     });
     let slices = 0;
     const rest = async (): Promise<void> => {
-      await new Promise<void>((resolve) => life.atTurnEnd(resolve));
+      await new Promise<void>((resolve) => life.atTickEnd(resolve));
       await keyspace.collectGarbage();
       if (++slices < stopAfter) return;
       stop();
@@ -305,9 +305,9 @@ class Run {
     if (isInCells && expected.elements.size < 10) this.#met.shrunk++;
   }
 
-  /** An owner reads each collection as one packed state. */
+  /** A replica reads each collection as one packed state. */
   async #checkOwner(engine: Engine, state: KeyspaceState): Promise<void> {
-    const owner = new OwnerRows({
+    const replica = new ReplicaRows({
       store: engine,
       state,
       remembered: new HeldRows(engine, new PromiseTable({ promisedBefore: ZERO_VERSION }).rows),
@@ -317,10 +317,10 @@ class Run {
       if (expected.text !== undefined) continue;
       const name = Buffer.from(headKey(0, Buffer.from(key))).toString('latin1');
       for (;;) {
-        if (owner.lookUp(name) !== lookup.MISS && owner.readState()) break;
-        await this.#loop.settle(owner.fetch(name));
+        if (replica.lookUp(name) !== lookup.MISS && replica.readState()) break;
+        await this.#loop.settle(replica.fetch(name));
       }
-      const { value, type } = decodeRowState(owner.stateRead as Uint8Array);
+      const { value, type } = decodeRowState(replica.stateRead as Uint8Array);
       assert.equal(type, rowType.SORTED_SET);
       const { count, meta, end } = readCollectionHead(value);
       const packed = [...new PackedElements(value, end).all()];

@@ -50,10 +50,10 @@ export async function assertRecordsAgree(store: Store, index: StoredIndex): Prom
   ]);
   const listed = new MemoryStore();
   const batch = listed.newBatch();
-  const owner = { number, noteSeveralValues: () => {}, noteDue: () => {} };
+  const replica = { number, noteSeveralValues: () => {}, noteDue: () => {} };
   for (const [key, record] of records) {
     const after = bytesOf(record);
-    putEntryChanges(batch, owner, { key: key.slice(RECORD_KEY_AT), before: undefined, after, document: undefined });
+    putEntryChanges(batch, replica, { key: key.slice(RECORD_KEY_AT), before: undefined, after, document: undefined });
     const slot = slotOfRecord(bytesOf(key));
     if (after[0] === termsKind.DOCUMENT) documents[slot] = (documents[slot] as number) - 1;
   }

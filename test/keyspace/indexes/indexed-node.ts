@@ -1,12 +1,12 @@
 /** A standalone keyspace with commands and indexes, over the real engine on a simulated disk. */
 
 import { bytesOf } from '../../../src/util/bytes.ts';
-import { overTurns, type Sliced } from '../../../src/commands/sliced.ts';
+import { overTicks, type Sliced } from '../../../src/commands/sliced.ts';
 import type { Reply } from '../../../src/commands/reply.ts';
 import type { Engine } from '../../../src/engine/engine.ts';
 import type { EngineOptions } from '../../../src/engine/options.ts';
 import { lookup } from '../../../src/engine/store.ts';
-import { type Env, sleep, turnEnd } from '../../../src/env/env.ts';
+import { type Env, sleep, tickEnd } from '../../../src/env/env.ts';
 import type { LocalIndexes } from '../../../src/keyspace/indexes/local-indexes.ts';
 import { Keyspace } from '../../../src/keyspace/rows/keyspace.ts';
 import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
@@ -85,7 +85,7 @@ export class IndexedNode {
   /** Runs the first slice now, and the others whenever the loop is driven. */
   begin<T>(slices: Sliced<T>): Promise<T> {
     const first = slices.next();
-    return first.done === true ? Promise.resolve(first.value) : overTurns(slices, first.value, this.life);
+    return first.done === true ? Promise.resolve(first.value) : overTicks(slices, first.value, this.life);
   }
 
   finish<T>(slices: Sliced<T>): Promise<T> {
@@ -93,7 +93,7 @@ export class IndexedNode {
   }
 
   endTick(): Promise<void> {
-    return this.loop.settle(turnEnd(this.life));
+    return this.loop.settle(tickEnd(this.life));
   }
 
   wait(ms: number): Promise<void> {

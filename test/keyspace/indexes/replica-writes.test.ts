@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { latin1 } from '../../../src/util/bytes.ts';
-import { inOneGo, overTurns } from '../../../src/commands/sliced.ts';
+import { inOneGo, overTicks } from '../../../src/commands/sliced.ts';
 import { BackfillStep } from '../../../src/keyspace/indexes/backfill-step.ts';
 import { LocalIndexes } from '../../../src/keyspace/indexes/local-indexes.ts';
 import type { StoredIndex } from '../../../src/keyspace/indexes/stored-index.ts';
@@ -12,7 +12,7 @@ import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
 import { markRowOf, type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { encodeRowState, type RowState } from '../../../src/keyspace/state/row-state.ts';
 import { encodeMarks, EVERY_DATABASE } from '../../../src/keyspace/state/slot-marks.ts';
-import { encodeRequest } from '../../../src/repl/register/owner-codec.ts';
+import { encodeRequest } from '../../../src/repl/register/replica-codec.ts';
 import { compileSearch } from '../../../src/search/compile.ts';
 import { parseCreate } from '../../../src/search/create-parser.ts';
 import { NO_STATISTICS } from '../../../src/search/search.ts';
@@ -20,12 +20,12 @@ import {
   askNow,
   ballot,
   BENCH_MS,
-  benchOwner,
+  benchReplica,
   BenchView,
   realTimers,
   rowOf,
   threeMembers,
-} from '../../repl/owner-bench.ts';
+} from '../../repl/replica-bench.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
 import { assertRecordsAgree } from './index-checks.ts';
 
@@ -34,7 +34,7 @@ const DEFINITION = parseCreate('idx ON JSON SCHEMA $.color AS color TAG'.split('
 class Replica {
   private readonly store = new MemoryStore();
   private readonly state = new KeyspaceState();
-  private readonly owner = benchOwner(this.store, new BenchView(threeMembers()), this.state);
+  private readonly replica = benchReplica(this.store, new BenchView(threeMembers()), this.state);
   private readonly indexes = new LocalIndexes(this.store, this.state, () => true);
 
   createIndex(): this {
@@ -54,7 +54,7 @@ class Replica {
         assert.equal(first.done, false);
         meanwhile();
       }
-      if (first.done !== true) await overTurns(slices, first.value, realTimers);
+      if (first.done !== true) await overTicks(slices, first.value, realTimers);
     }
     await assertRecordsAgree(store, index);
   }
@@ -70,8 +70,8 @@ class Replica {
     const state = encodeRowState({ type, expiresAtMs: 0, modified: version, value });
     const request = { kind: 'accept', row, ballot: version, next: version, value: state } as const;
     const bytes = encodeRequest(request);
-    if (this.owner.answerPlain(bytes, 0, bytes.length, 1_000, { sequence: 0 }) !== undefined) return;
-    assert.equal(askNow(this.owner, request).kind, 'accepted');
+    if (this.replica.answerPlain(bytes, 0, bytes.length, 1_000, { sequence: 0 }) !== undefined) return;
+    assert.equal(askNow(this.replica, request).kind, 'accepted');
   }
 
   redKeys(): string[] {

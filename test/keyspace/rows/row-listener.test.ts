@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { latin1 } from '../../../src/util/bytes.ts';
 import { lookup, type Store } from '../../../src/engine/store.ts';
-import { encodeRequest } from '../../../src/repl/register/owner-codec.ts';
+import { encodeRequest } from '../../../src/repl/register/replica-codec.ts';
 import { deletedRowState, encodeRowState, lockedState } from '../../../src/keyspace/state/row-state.ts';
 import { Head, readHead, rowType } from '../../../src/keyspace/rows/head.ts';
 import { Keyspace } from '../../../src/keyspace/rows/keyspace.ts';
@@ -20,11 +20,11 @@ import {
   ballot,
   BENCH_MS,
   benchClock,
-  benchOwner,
+  benchReplica,
   BenchView,
   rowOf,
   threeMembers,
-} from '../../repl/owner-bench.ts';
+} from '../../repl/replica-bench.ts';
 
 const KEYS = 12;
 
@@ -95,7 +95,7 @@ void test('commits and sweeps of a single node are heard', async () => {
 void test('what an owner accepts is heard, also by the short way for strings', () => {
   const store = new MemoryStore();
   const state = new KeyspaceState();
-  const owner = benchOwner(store, new BenchView(threeMembers()), state);
+  const replica = benchReplica(store, new BenchView(threeMembers()), state);
   const tree = new Tree();
   state.listen(tree);
   const random = new Prng(2);
@@ -109,8 +109,8 @@ void test('what an owner accepts is heard, also by the short way for strings', (
     const row = rowOf(`key ${random.below(KEYS)}`);
     const request = { kind: 'accept', row, ballot: version, value, next: version } as const;
     const bytes = encodeRequest(request);
-    if (owner.answerPlain(bytes, 0, bytes.length, 1_000, { sequence: 0 }) !== undefined) plain++;
-    else assert.equal(askNow(owner, request).kind, 'accepted');
+    if (replica.answerPlain(bytes, 0, bytes.length, 1_000, { sequence: 0 }) !== undefined) plain++;
+    else assert.equal(askNow(replica, request).kind, 'accepted');
     assert.equal(tree.sum, treeOf(store, state), `after step ${step}`);
   }
   assert.ok(plain > 100 && tree.heard === 1_999);

@@ -1,4 +1,4 @@
-/** Large collections in a cluster: told against a version they are the same states as whole, at every owner. */
+/** Large collections in a cluster: told against a version they are the same states as whole, at every replica. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -12,11 +12,11 @@ import { Head, headFlag, readHead, rowType } from '../../../src/keyspace/rows/he
 import { Keyspace } from '../../../src/keyspace/rows/keyspace.ts';
 import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
 import type { Topology } from '../../../src/cluster/topology.ts';
-import type { Owner } from '../../../src/repl/owner/owner.ts';
+import type { Replica } from '../../../src/repl/replica/replica.ts';
 import { RowReader } from '../../../src/repl/reads/row-reader.ts';
 import { Ledger } from '../../../src/repl/eventual/ledger.ts';
 import { type Level, levelNamed } from '../../../src/repl/coordinator/level.ts';
-import { LevelRun } from '../../../src/repl/eventual/level-run.ts';
+import { LevelRunner } from '../../../src/repl/eventual/level-runner.ts';
 import { markRowOf, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { createFilter } from '../../../src/keyspace/rows/row-filter.ts';
 import { rowFilterState } from '../../../src/keyspace/rows/row-filter-state.ts';
@@ -35,12 +35,12 @@ import {
   ballot,
   BENCH_MS,
   benchClock,
-  benchOwner,
+  benchReplica,
   BenchView,
   rowOf,
   threeMembers,
-} from '../../repl/owner-bench.ts';
-import { TestCluster } from '../../repl/owner-cluster.ts';
+} from '../../repl/replica-bench.ts';
+import { TestCluster } from '../../repl/replica-cluster.ts';
 
 const KEY = Buffer.from('key');
 const ROW = rowOf('key');
@@ -78,17 +78,17 @@ const fill: Edit = (elements) => {
   for (let i = 100; i < 200; i++) elements.set(ELEMENT, Buffer.from(`field${i}`), Buffer.from('x'.repeat(20)));
 };
 
-function newOwner(): { store: MemoryStore; owner: Owner } {
+function newReplica(): { store: MemoryStore; replica: Replica } {
   const store = new MemoryStore();
-  return { store, owner: benchOwner(store, new BenchView(threeMembers())) };
+  return { store, replica: benchReplica(store, new BenchView(threeMembers())) };
 }
 
-function accept(owner: Owner, version: Version, value: Uint8Array | undefined): string {
-  return askNow(owner, { kind: 'accept', row: ROW, ballot: version, value, next: version }).kind;
+function accept(replica: Replica, version: Version, value: Uint8Array | undefined): string {
+  return askNow(replica, { kind: 'accept', row: ROW, ballot: version, value, next: version }).kind;
 }
 
-function whole(owner: Owner): Uint8Array | undefined {
-  const told = askNow(owner, { kind: 'read', row: ROW, digest: false });
+function whole(replica: Replica): Uint8Array | undefined {
+  const told = askNow(replica, { kind: 'read', row: ROW, digest: false });
   assert.ok(told.kind === 'held');
   return told.value;
 }
@@ -103,47 +103,47 @@ function headOf(store: Store): Head {
 }
 
 void test('a large collection stands in cells; whole it is the bytes that were sent, here it names its own copy', () => {
-  const { store, owner } = newOwner();
+  const { store, replica } = newReplica();
   const state = edited(store, undefined, ballot(1), fill) as Uint8Array;
-  assert.equal(accept(owner, ballot(1), state), 'accepted');
+  assert.equal(accept(replica, ballot(1), state), 'accepted');
   assert.notEqual(headOf(store).flags & headFlag.CELLS, 0);
-  assert.deepEqual(whole(owner), state);
-  const held = owner.held(ROW);
+  assert.deepEqual(whole(replica), state);
+  const held = replica.held(ROW);
   assert.deepEqual(held?.version, ballot(1));
   assert.ok(isDelta(held?.value) && held.value.length < 100);
-  assert.deepEqual(owner.whole(ROW, held.value), state);
-  const byReference = askNow(owner, { kind: 'read', row: ROW, digest: false, byReference: true });
+  assert.deepEqual(replica.whole(ROW, held.value), state);
+  const byReference = askNow(replica, { kind: 'read', row: ROW, digest: false, byReference: true });
   assert.deepEqual(byReference, { kind: 'held', version: ballot(1), value: held.value });
 });
 
 void test('a change against a version is taken by who holds that version; others change nothing and want it whole', () => {
-  const [a, b] = [newOwner(), newOwner()];
+  const [a, b] = [newReplica(), newReplica()];
   const first = edited(a.store, undefined, ballot(1), fill) as Uint8Array;
-  for (const { owner } of [a, b]) accept(owner, ballot(1), first);
-  const second = edited(a.store, a.owner.held(ROW)?.value, ballot(2), put('new', '1')) as Uint8Array;
+  for (const { replica } of [a, b]) accept(replica, ballot(1), first);
+  const second = edited(a.store, a.replica.held(ROW)?.value, ballot(2), put('new', '1')) as Uint8Array;
   assert.ok(isDelta(second) && second.length < 150);
-  assert.equal(accept(a.owner, ballot(2), second), 'accepted');
-  assert.equal(accept(a.owner, ballot(2), second), 'accepted', 'a repetition');
-  const third = edited(a.store, a.owner.held(ROW)?.value, ballot(3), put('field100', 'y')) as Uint8Array;
-  assert.equal(accept(a.owner, ballot(3), third), 'accepted');
+  assert.equal(accept(a.replica, ballot(2), second), 'accepted');
+  assert.equal(accept(a.replica, ballot(2), second), 'accepted', 'a repetition');
+  const third = edited(a.store, a.replica.held(ROW)?.value, ballot(3), put('field100', 'y')) as Uint8Array;
+  assert.equal(accept(a.replica, ballot(3), third), 'accepted');
   // b missed the second one.
-  assert.equal(accept(b.owner, ballot(3), third), 'need');
-  assert.deepEqual(b.owner.held(ROW)?.version, ballot(1));
-  assert.deepEqual(whole(b.owner), first);
+  assert.equal(accept(b.replica, ballot(3), third), 'need');
+  assert.deepEqual(b.replica.held(ROW)?.version, ballot(1));
+  assert.deepEqual(whole(b.replica), first);
   const prepare = { kind: 'prepare', row: ROW, ballot: ballot(2, 1), have: ballot(1) } as const;
-  assert.equal(askNow(b.owner, prepare).kind, 'promised', 'it has promised nothing by it');
-  assert.equal(accept(b.owner, ballot(2), second), 'accepted');
-  assert.equal(accept(b.owner, ballot(1), second), 'conflict');
-  assert.equal(accept(b.owner, ballot(3), third), 'accepted');
-  assert.deepEqual(whole(b.owner), whole(a.owner));
-  const next = edited(a.store, a.owner.held(ROW)?.value, ballot(9), put('k', 'v')) as Uint8Array;
-  assert.equal(accept(newOwner().owner, ballot(9), next), 'need', 'a row that was never written');
+  assert.equal(askNow(b.replica, prepare).kind, 'promised', 'it has promised nothing by it');
+  assert.equal(accept(b.replica, ballot(2), second), 'accepted');
+  assert.equal(accept(b.replica, ballot(1), second), 'conflict');
+  assert.equal(accept(b.replica, ballot(3), third), 'accepted');
+  assert.deepEqual(whole(b.replica), whole(a.replica));
+  const next = edited(a.store, a.replica.held(ROW)?.value, ballot(9), put('k', 'v')) as Uint8Array;
+  assert.equal(accept(newReplica().replica, ballot(9), next), 'need', 'a row that was never written');
 });
 
 void test('changes of one ACCEPT build on one another; a lock and a deadline touch only the head', () => {
-  const { store, owner } = newOwner();
-  accept(owner, ballot(1), edited(store, undefined, ballot(1), fill));
-  const here = owner.held(ROW)?.value;
+  const { store, replica } = newReplica();
+  accept(replica, ballot(1), edited(store, undefined, ballot(1), fill));
+  const here = replica.held(ROW)?.value;
   const one = edited(store, here, ballot(2), put('a', '1'));
   const two = edited(store, one, ballot(2), (elements) => {
     assert.equal(elements.count, 101);
@@ -152,23 +152,23 @@ void test('changes of one ACCEPT build on one another; a lock and a deadline tou
     elements.delete(ELEMENT, Buffer.from('field150'));
     elements.set(ELEMENT, Buffer.from('b'), Buffer.from('2'));
   });
-  const expected = edited(store, whole(owner), ballot(2), (elements) => {
+  const expected = edited(store, whole(replica), ballot(2), (elements) => {
     elements.delete(ELEMENT, Buffer.from('field150'));
     elements.set(ELEMENT, Buffer.from('b'), Buffer.from('2'));
   });
-  assert.deepEqual(owner.whole(ROW, two as Uint8Array), expected);
-  assert.equal(accept(owner, ballot(2), two), 'accepted');
-  assert.deepEqual(whole(owner), expected);
+  assert.deepEqual(replica.whole(ROW, two as Uint8Array), expected);
+  assert.equal(accept(replica, ballot(2), two), 'accepted');
+  assert.deepEqual(whole(replica), expected);
 });
 
 void test('many changes of one ACCEPT give what they give on the whole state, also if some are abandoned', () => {
   for (let seed = 1; seed <= 10; seed++) {
     const random = new Prng(seed);
-    const { store, owner } = newOwner();
+    const { store, replica } = newReplica();
     const keyspace = keyspaceOf(store);
-    accept(owner, ballot(1), edited(store, undefined, ballot(1), fill));
-    let delta = owner.held(ROW)?.value;
-    let expected = whole(owner);
+    accept(replica, ballot(1), edited(store, undefined, ballot(1), fill));
+    let delta = replica.held(ROW)?.value;
+    let expected = whole(replica);
     for (let i = 0; i < 60; i++) {
       const key = `field${random.between(95, 205)}`;
       const range = { reverse: seed % 2 === 0, ...(random.chance(0.2) ? { upper: Buffer.from(key) } : {}) };
@@ -192,17 +192,17 @@ void test('many changes of one ACCEPT give what they give on the whole state, al
       // What a command has staged is valid only until its tick ends.
       for (const bytes of lent) bytes.fill(0);
     }
-    assert.equal(accept(owner, ballot(2), delta), 'accepted');
-    assert.deepEqual(whole(owner), expected);
-    assert.equal(wholeLength(owner.held(ROW)?.value as Uint8Array), expected?.length);
+    assert.equal(accept(replica, ballot(2), delta), 'accepted');
+    assert.deepEqual(whole(replica), expected);
+    assert.equal(wholeLength(replica.held(ROW)?.value as Uint8Array), expected?.length);
   }
 });
 
 void test('a change takes over the changes before it in its ACCEPT, instead of decoding them', () => {
-  const { store, owner } = newOwner();
-  accept(owner, ballot(1), edited(store, undefined, ballot(1), fill));
+  const { store, replica } = newReplica();
+  accept(replica, ballot(1), edited(store, undefined, ballot(1), fill));
   const firsts = new Set<unknown>();
-  let state = owner.held(ROW)?.value;
+  let state = replica.held(ROW)?.value;
   for (let i = 0; i < 10; i++) {
     state = edited(store, state, ballot(2), (elements) => {
       put(`new${i}`, 'value')(elements);
@@ -215,21 +215,21 @@ void test('a change takes over the changes before it in its ACCEPT, instead of d
 void test('what a transaction told against one copy with its lock says the same against any other with it', () => {
   for (let seed = 1; seed <= 40; seed++) {
     const random = new Prng(seed);
-    const [a, b, c] = [newOwner(), newOwner(), newOwner()];
+    const [a, b, c] = [newReplica(), newReplica(), newReplica()];
     const first = edited(a.store, undefined, ballot(1), fill);
-    for (const { owner } of [a, b, c]) accept(owner, ballot(1), first);
+    for (const { replica } of [a, b, c]) accept(replica, ballot(1), first);
     // Told by changes here, whole there: the cells are the same, of other generations.
-    const more = edited(a.store, a.owner.held(ROW)?.value, ballot(2), put('more', 'x'.repeat(random.below(2_000))));
-    for (const { owner } of [a, b]) accept(owner, ballot(2), more);
-    accept(c.owner, ballot(2), whole(a.owner));
+    const more = edited(a.store, a.replica.held(ROW)?.value, ballot(2), put('more', 'x'.repeat(random.below(2_000))));
+    for (const { replica } of [a, b]) accept(replica, ballot(2), more);
+    accept(c.replica, ballot(2), whole(a.replica));
     const lock = { id: ballot(3), slot: 1, lane: 1, deadlineMs: 1e9 };
     const op = { kind: 'lock', lock, marks: [], waits: false, byReference: true } as const;
-    const locked = applyRowOp(op, a.owner.held(ROW)?.value, ballot(4), 0);
+    const locked = applyRowOp(op, a.replica.held(ROW)?.value, ballot(4), 0);
     assert.ok(isDelta(locked.state) && locked.result.kind === 'locked' && isDelta(locked.result.state));
-    for (const { owner } of [a, b, c]) assert.equal(accept(owner, ballot(4), locked.state), 'accepted');
+    for (const { replica } of [a, b, c]) assert.equal(accept(replica, ballot(4), locked.state), 'accepted');
     // Settled since, at those who coordinate it.
-    const settled = b.owner.held(ROW)?.value;
-    for (const { owner } of [b, c]) assert.equal(accept(owner, ballot(5), settled), 'accepted');
+    const settled = b.replica.held(ROW)?.value;
+    for (const { replica } of [b, c]) assert.equal(accept(replica, ballot(5), settled), 'accepted');
     const edit: Edit = (elements) => {
       if (random.chance(0.3)) {
         elements.dropRange({ tag: ELEMENT, lower: Buffer.from('field12'), upper: Buffer.from('field14') }, 20);
@@ -238,16 +238,16 @@ void test('what a transaction told against one copy with its lock says the same 
       elements.delete(ELEMENT, Buffer.from(`field${random.between(150, 160)}`));
       if (random.chance(0.2)) for (let i = 100; i < 220; i++) elements.delete(ELEMENT, Buffer.from(`field${i}`));
     };
-    const write = edited(a.store, unlockedState(a.owner.held(ROW)?.value as Uint8Array), ZERO_VERSION, edit);
+    const write = edited(a.store, unlockedState(a.replica.held(ROW)?.value as Uint8Array), ZERO_VERSION, edit);
     const apply = { kind: 'apply', lock, write: { state: write } } as const;
-    const wholeNow = whole(b.owner) as Uint8Array;
+    const wholeNow = whole(b.replica) as Uint8Array;
     const byWhole = applyRowOp(apply, wholeNow, ballot(6), 0).state as Uint8Array;
     assert.deepEqual([isDelta(byWhole), isLockedState(byWhole)], [false, false]);
-    for (const { owner } of [b, c]) {
-      const { state } = applyRowOp(apply, owner.held(ROW)?.value, ballot(6), 0, (told) => owner.whole(ROW, told));
-      assert.equal(accept(owner, ballot(6), state), 'accepted');
-      assert.deepEqual(whole(owner), byWhole);
-      const size = wholeLength(owner.held(ROW)?.value as Uint8Array);
+    for (const { replica } of [b, c]) {
+      const { state } = applyRowOp(apply, replica.held(ROW)?.value, ballot(6), 0, (told) => replica.whole(ROW, told));
+      assert.equal(accept(replica, ballot(6), state), 'accepted');
+      assert.deepEqual(whole(replica), byWhole);
+      const size = wholeLength(replica.held(ROW)?.value as Uint8Array);
       assert.equal(size, byWhole.length, 'as its head says');
     }
     assert.equal(applyRowOp(apply, byWhole, ballot(7), 0).state, byWhole, 'the lock has gone');
@@ -255,34 +255,34 @@ void test('what a transaction told against one copy with its lock says the same 
 });
 
 void test('changes of one ACCEPT may be more than fit on a stack', () => {
-  const { store, owner } = newOwner();
-  accept(owner, ballot(1), edited(store, undefined, ballot(1), fill));
-  const one = edited(store, owner.held(ROW)?.value, ballot(2), (elements) => {
+  const { store, replica } = newReplica();
+  accept(replica, ballot(1), edited(store, undefined, ballot(1), fill));
+  const one = edited(store, replica.held(ROW)?.value, ballot(2), (elements) => {
     for (let i = 0; i < 150_000; i++) elements.add(ELEMENT, Buffer.from(`m${i}`), EMPTY);
   });
   const two = edited(store, one, ballot(2), put('a', '1'));
   assert.ok(isDelta(two));
-  assert.equal(accept(owner, ballot(2), two), 'accepted');
+  assert.equal(accept(replica, ballot(2), two), 'accepted');
 });
 
 void test('a collection of which cells were lost is not told whole: others would take it for the state of its version', () => {
-  const { store, owner } = newOwner();
-  accept(owner, ballot(1), edited(store, undefined, ballot(1), fill));
-  const here = owner.held(ROW)?.value as Uint8Array;
+  const { store, replica } = newReplica();
+  accept(replica, ballot(1), edited(store, undefined, ballot(1), fill));
+  const here = replica.held(ROW)?.value as Uint8Array;
   const head = Buffer.from(ROW, 'latin1');
   const batch = store.newBatch();
   batch.delete(cellKey(head, head.length, headOf(store).generation, ELEMENT, Buffer.from('field150')));
   store.write(batch);
   const amnesia = { kind: 'unable', reason: 'amnesia' };
-  assert.deepEqual(askNow(owner, { kind: 'read', row: ROW, digest: false }), amnesia);
+  assert.deepEqual(askNow(replica, { kind: 'read', row: ROW, digest: false }), amnesia);
   assert.deepEqual(
-    askNow(owner, { kind: 'prepare', row: ROW, ballot: ballot(5), have: ZERO_VERSION }),
+    askNow(replica, { kind: 'prepare', row: ROW, ballot: ballot(5), have: ZERO_VERSION }),
     amnesia,
     'nor promised',
   );
-  assert.throws(() => owner.whole(ROW, here), { code: 'corruption' });
-  assert.equal(accept(owner, ballot(6), edited(store, undefined, ballot(6), fill)), 'accepted', 'whole it heals');
-  assert.equal(askNow(owner, { kind: 'read', row: ROW, digest: false }).kind, 'held');
+  assert.throws(() => replica.whole(ROW, here), { code: 'corruption' });
+  assert.equal(accept(replica, ballot(6), edited(store, undefined, ballot(6), fill)), 'accepted', 'whole it heals');
+  assert.equal(askNow(replica, { kind: 'read', row: ROW, digest: false }).kind, 'held');
 });
 
 void test('walks over cells that nobody waits for are ended', async () => {
@@ -294,14 +294,14 @@ void test('walks over cells that nobody waits for are ended', async () => {
   view.begin(0, BENCH_MS);
   fill(view.create(view.row(KEY), rowType.HASH));
   keyspace.commit(view);
-  const owner = benchOwner(store, new BenchView(threeMembers()), state, hlc);
+  const replica = benchReplica(store, new BenchView(threeMembers()), state, hlc);
   for (let i = 0; i < 5; i++) {
     store.chill((key) => key.length > ROW.length + 10);
-    assert.equal(owner.held(ROW), undefined, 'it has no size yet, and is not in memory as a whole');
+    assert.equal(replica.held(ROW), undefined, 'it has no size yet, and is not in memory as a whole');
   }
   await new Promise((resolve) => setImmediate(resolve));
   assert.ok(store.openCursors <= 1, `${store.openCursors} cursors`);
-  const told = await ask(owner, { kind: 'read', row: ROW, digest: false });
+  const told = await ask(replica, { kind: 'read', row: ROW, digest: false });
   assert.equal(told.kind, 'held');
   assert.equal(store.openCursors, 0);
 });
@@ -310,7 +310,7 @@ void test('a flush mark that comes late takes no cells from a newer collection',
   const store = new MemoryStore();
   const state = new KeyspaceState();
   await state.load(store);
-  const owner = benchOwner(store, new BenchView(threeMembers()), state);
+  const replica = benchReplica(store, new BenchView(threeMembers()), state);
   const slot = slotOfRow(ROW);
   const mark = (version: Version, marks: readonly DatabaseMark[]): string => {
     const value = encodeRowState({
@@ -319,7 +319,7 @@ void test('a flush mark that comes late takes no cells from a newer collection',
       modified: version,
       value: encodeMarks(marks),
     });
-    return askNow(owner, { kind: 'accept', row: markRowOf(slot), ballot: version, value, next: version }).kind;
+    return askNow(replica, { kind: 'accept', row: markRowOf(slot), ballot: version, value, next: version }).kind;
   };
   /** Cells of the row that compaction would drop. */
   const dropped = (by: KeyspaceState): number => {
@@ -332,13 +332,13 @@ void test('a flush mark that comes late takes no cells from a newer collection',
     cursor.close();
     return count;
   };
-  accept(owner, ballot(5), edited(store, undefined, ballot(5), fill));
-  // A mark between the two was taken by another owner alone.
-  accept(owner, ballot(10), edited(store, owner.held(ROW)?.value, ballot(10), put('new', '1')));
-  const before = whole(owner);
+  accept(replica, ballot(5), edited(store, undefined, ballot(5), fill));
+  // A mark between the two was taken by another replica alone.
+  accept(replica, ballot(10), edited(store, replica.held(ROW)?.value, ballot(10), put('new', '1')));
+  const before = whole(replica);
   const old = { database: 0, mark: ballot(7) };
   assert.equal(mark(ballot(20), [old]), 'accepted');
-  assert.deepEqual(whole(owner), before);
+  assert.deepEqual(whole(replica), before);
   assert.equal(dropped(state), 0);
   // The record of the marks is written again, and read by the next life.
   assert.equal(mark(ballot(21), [old, { database: 1, mark: ballot(21) }]), 'accepted');
@@ -351,27 +351,27 @@ void test('a flush mark that comes late takes no cells from a newer collection',
 });
 
 void test('a collection is as large as what is left of it, where ranges went too', () => {
-  const { store, owner } = newOwner();
+  const { store, replica } = newReplica();
   const mixed: Edit = (elements) => {
     for (let i = 0; i < 1_000; i++) elements.set(ELEMENT, Buffer.from(`a${i}`), EMPTY);
     for (let i = 0; i < 10; i++) elements.set(ELEMENT, Buffer.from(`b${i}`), Buffer.alloc(100_000));
   };
-  accept(owner, ballot(1), edited(store, undefined, ballot(1), mixed));
-  const told = edited(store, owner.held(ROW)?.value, ballot(2), (elements) =>
+  accept(replica, ballot(1), edited(store, undefined, ballot(1), mixed));
+  const told = edited(store, replica.held(ROW)?.value, ballot(2), (elements) =>
     elements.dropRange({ tag: ELEMENT, lower: Buffer.from('a'), upper: Buffer.from('b') }, 1_000),
   ) as Uint8Array;
   assert.ok(isDelta(told));
-  assert.equal(accept(owner, ballot(2), told), 'accepted');
-  assert.equal(wholeLength(told), whole(owner)?.length);
-  assert.equal(wholeLength(owner.held(ROW)?.value as Uint8Array), whole(owner)?.length, 'as its head says');
+  assert.equal(accept(replica, ballot(2), told), 'accepted');
+  assert.equal(wholeLength(told), whole(replica)?.length);
+  assert.equal(wholeLength(replica.held(ROW)?.value as Uint8Array), whole(replica)?.length, 'as its head says');
 });
 
 void test('what a long range took is found in slices, and once', async () => {
-  const { store, owner } = newOwner();
+  const { store, replica } = newReplica();
   const many: Edit = (elements) => {
     for (let i = 10_000; i < 30_000; i++) elements.add(ELEMENT, Buffer.from(`k${i}`), Buffer.alloc(i % 300));
   };
-  accept(owner, ballot(1), edited(store, undefined, ballot(1), many));
+  accept(replica, ballot(1), edited(store, undefined, ballot(1), many));
   const keyspace = keyspaceOf(store);
   let rests = 0;
   keyspace.cells.rest = () => {
@@ -380,7 +380,7 @@ void test('what a long range took is found in slices, and once', async () => {
   };
   const drop: Edit = (elements) =>
     elements.dropRange({ tag: ELEMENT, lower: Buffer.from('k12'), upper: Buffer.from('k28') }, 16_000);
-  const here = owner.held(ROW)?.value;
+  const here = replica.held(ROW)?.value;
   let told: Uint8Array | undefined;
   for (let runs = 0; told === undefined; runs++) {
     assert.ok(runs < 2);
@@ -392,8 +392,8 @@ void test('what a long range took is found in slices, and once', async () => {
     }
   }
   assert.equal(rests, 10);
-  assert.equal(accept(owner, ballot(2), told), 'accepted');
-  assert.equal(wholeLength(told), whole(owner)?.length);
+  assert.equal(accept(replica, ballot(2), told), 'accepted');
+  assert.equal(wholeLength(told), whole(replica)?.length);
   assert.equal(store.openCursors, 0);
 });
 
@@ -401,7 +401,7 @@ void test('random changes: told against versions, told whole, and by turns, owne
   let [deltas, cells, heads] = [0, 0, 0];
   for (let seed = 1; seed <= 30; seed++) {
     const random = new Prng(seed);
-    const [a, b, c] = [newOwner(), newOwner(), newOwner()];
+    const [a, b, c] = [newReplica(), newReplica(), newReplica()];
     for (let step = 1; step <= 60; step++) {
       const version = ballot(step);
       const isGrowing = random.chance(0.6);
@@ -432,17 +432,17 @@ void test('random changes: told against versions, told whole, and by turns, owne
         const once = edited(store, state, version, edit);
         return isTwofold ? edited(store, edited(store, once, version, more), version, edit) : once;
       };
-      const told = made(a.store, a.owner.held(ROW)?.value);
-      const full = made(b.store, whole(b.owner));
+      const told = made(a.store, a.replica.held(ROW)?.value);
+      const full = made(b.store, whole(b.replica));
       if (isDelta(told)) {
         deltas++;
         assert.equal(wholeLength(told), Math.max(told.length, full?.length ?? 0), `seed ${seed} step ${step}`);
       }
-      assert.equal(accept(a.owner, version, told), 'accepted');
-      assert.equal(accept(b.owner, version, full), 'accepted');
+      assert.equal(accept(a.replica, version, told), 'accepted');
+      assert.equal(accept(b.replica, version, full), 'accepted');
       // By turns, whatever form its copy has.
-      assert.equal(accept(c.owner, version, step % 3 === 0 ? full : told), 'accepted', `seed ${seed} step ${step}`);
-      for (const { owner } of [a, b, c]) assert.deepEqual(whole(owner), full, `seed ${seed} step ${step}`);
+      assert.equal(accept(c.replica, version, step % 3 === 0 ? full : told), 'accepted', `seed ${seed} step ${step}`);
+      for (const { replica } of [a, b, c]) assert.deepEqual(whole(replica), full, `seed ${seed} step ${step}`);
       if ((headOf(a.store).flags & headFlag.CELLS) === 0) heads++;
       else cells++;
     }
@@ -452,8 +452,8 @@ void test('random changes: told against versions, told whole, and by turns, owne
 
 function threeOwning(): Topology {
   const topology = threeMembers();
-  const owners = { current: [1, 2, 3], incoming: [] };
-  return { ...topology, slots: topology.slots.map(({ since }) => ({ owners, since })) };
+  const replicas = { current: [1, 2, 3], incoming: [] };
+  return { ...topology, slots: topology.slots.map(({ since }) => ({ replicas, since })) };
 }
 
 class Editing implements RowTask {
@@ -501,16 +501,16 @@ void test('an owner that was away is brought up to date whole, while the row is 
   await cluster.run(cluster.kernel.nowMs + 2_000);
   assert.deepEqual([...new Set(tasks.map(({ outcome }) => outcome))], ['done']);
   assert.equal(first.hints.count(3), 0);
-  const states = cluster.nodes.map(({ owner }) => whole(owner));
+  const states = cluster.nodes.map(({ replica }) => whole(replica));
   assert.deepEqual(states[1], states[0]);
   assert.deepEqual(states[2], states[0]);
-  const accepts = third.owner.counts.accepts;
+  const accepts = third.replica.counts.accepts;
   for (let i = 0; i < 10; i++) {
     change(put(`again${i}`, 'v'));
     await cluster.run(cluster.kernel.nowMs + 20);
   }
-  assert.equal(third.owner.counts.accepts, accepts + 10);
-  assert.deepEqual(whole(third.owner), whole(first.owner));
+  assert.equal(third.replica.counts.accepts, accepts + 10);
+  assert.deepEqual(whole(third.replica), whole(first.replica));
   cluster.close();
 });
 
@@ -518,25 +518,25 @@ void test('with two owners left, one of them behind, changes go through: the pro
   const cluster = new TestCluster({ members: 3, topology: threeOwning(), random: new Prng(6) });
   const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   const state = edited(first.store, undefined, ballot(1), fill);
-  for (const { owner } of [first, second]) accept(owner, ballot(1), state);
+  for (const { replica } of [first, second]) accept(replica, ballot(1), state);
   // The third one has another version of the row than the majority.
-  accept(third.owner, ballot(0), edited(third.store, undefined, ballot(0), put('other', 'v')));
+  accept(third.replica, ballot(0), edited(third.store, undefined, ballot(0), put('other', 'v')));
   second.up = false;
   const task = new Editing(first.store, put('new', 'v'));
   first.coordinator.submit(ROW, task, 3_000);
   await cluster.run(500);
   assert.equal(task.outcome, 'done');
-  assert.deepEqual(whole(third.owner), whole(first.owner));
-  assert.notDeepEqual(third.owner.held(ROW)?.version, ZERO_VERSION);
+  assert.deepEqual(whole(third.replica), whole(first.replica));
+  assert.notDeepEqual(third.replica.held(ROW)?.version, ZERO_VERSION);
   cluster.close();
 });
 
 void test('while an owner is brought up to date owners may disagree: what settles that does not wait for it', async () => {
   const cluster = new TestCluster({ members: 3, topology: threeOwning(), random: new Prng(7) });
   const states = [1, 2, 3].map((count) => edited(cluster.node(1).store, undefined, ballot(count), fill) as Uint8Array);
-  for (const { id, owner } of cluster.nodes) accept(owner, ballot(4 - id), states[3 - id]);
+  for (const { id, replica } of cluster.nodes) accept(replica, ballot(4 - id), states[3 - id]);
   const first = cluster.node(1);
-  const marker = first.owner.held(ROW)?.value;
+  const marker = first.replica.held(ROW)?.value;
   assert.ok(isDelta(marker));
   const answers: string[] = [];
   const request = { kind: 'accept', row: ROW, ballot: ballot(3), value: marker, next: ballot(3) } as const;
@@ -546,7 +546,7 @@ void test('while an owner is brought up to date owners may disagree: what settle
   await cluster.run(1_000);
   assert.deepEqual(answers, ['accepted']);
   assert.equal(task.outcome, 'done');
-  assert.deepEqual(whole(cluster.node(3).owner), whole(first.owner));
+  assert.deepEqual(whole(cluster.node(3).replica), whole(first.replica));
   cluster.close();
 });
 
@@ -556,17 +556,17 @@ void test('at level all a quorum decides what a large collection is where its ow
   const cluster = new TestCluster({ members: 3, topology: threeOwning(), random: new Prng(8) });
   const first = cluster.node(1);
   const state = edited(first.store, undefined, ballot(1), fill);
-  for (const { owner } of cluster.nodes) accept(owner, ballot(1), state);
+  for (const { replica } of cluster.nodes) accept(replica, ballot(1), state);
   // Nobody else has it: it may never be chosen.
-  accept(first.owner, ballot(2), edited(first.store, first.owner.held(ROW)?.value, ballot(2), put('new', 'v')));
+  accept(first.replica, ballot(2), edited(first.store, first.replica.held(ROW)?.value, ballot(2), put('new', 'v')));
   const { env, view, coordinator, hlc } = first;
   const ledger = new Ledger();
-  const levels = new LevelRun({ env, view, coordinator, hlc, actor: 9, ledger, centreOf: () => '' });
+  const levels = new LevelRunner({ env, view, coordinator, hlc, actor: 9, ledger, centreOf: () => '' });
   const holders: number[] = [];
-  const reader = new RowReader({ view, coordinator, levelRun: levels, transactions: NO_LOCKS });
+  const reader = new RowReader({ view, coordinator, levelRunner: levels, transactions: NO_LOCKS });
   reader.read(ROW, { level: levelNamed('all') as Level, elements: 'here', deadlineMs: 3_000 }, (read) => {
     assert.equal(read.kind, 'done');
-    holders.push(cluster.nodes.filter(({ owner }) => isSame(owner.held(ROW)?.version, read.version)).length);
+    holders.push(cluster.nodes.filter(({ replica }) => isSame(replica.held(ROW)?.version, read.version)).length);
   });
   await cluster.run(1_000);
   assert.equal(holders.length, 1);
@@ -580,12 +580,12 @@ void test('below quorum a collection that is too large to be sent is read where 
   const huge: Edit = (elements) => {
     for (let i = 0; i < 32; i++) elements.set(ELEMENT, Buffer.from(`k${i}`), Buffer.alloc(1024 * 1024));
   };
-  accept(first.owner, ballot(1), edited(first.store, undefined, ballot(1), huge));
+  accept(first.replica, ballot(1), edited(first.store, undefined, ballot(1), huge));
   const { env, view, coordinator, hlc } = second;
   const ledger = new Ledger();
-  const levels = new LevelRun({ env, view, coordinator, hlc, actor: 9, ledger, centreOf: () => '' });
+  const levels = new LevelRunner({ env, view, coordinator, hlc, actor: 9, ledger, centreOf: () => '' });
   const ends: string[] = [];
-  const reader = new RowReader({ view, coordinator, levelRun: levels, transactions: NO_LOCKS });
+  const reader = new RowReader({ view, coordinator, levelRunner: levels, transactions: NO_LOCKS });
   for (const elements of ['here', 'none', 'whole'] as const) {
     const options = { level: levelNamed('one') as Level, elements, deadlineMs: 1_000 };
     reader.read(ROW, options, ({ kind }) => ends.push(`${elements}: ${kind}`));

@@ -8,8 +8,8 @@ import { deletedRowState } from '../../../src/keyspace/state/row-state.ts';
 import { type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../../../src/repl/register/register-deps.ts';
 import { Prng } from '../../sim/prng.ts';
-import { rowOf, sharedBy, stringState, textOf } from '../owner-bench.ts';
-import { TestCluster, type TestNode } from '../owner-cluster.ts';
+import { rowOf, sharedBy, stringState, textOf } from '../replica-bench.ts';
+import { TestCluster, type TestNode } from '../replica-cluster.ts';
 
 const SEEDS = Number(process.env['KVORUM_SIM_SEEDS'] ?? 30);
 

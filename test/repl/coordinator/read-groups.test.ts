@@ -5,8 +5,8 @@ import { test } from 'node:test';
 import type { MemberId } from '../../../src/cluster/member.ts';
 import type { RowName } from '../../../src/keyspace/rows/row-name.ts';
 import { Prng } from '../../sim/prng.ts';
-import { askNow, ballot, rowOf, sharedBy, stringState, textOf } from '../owner-bench.ts';
-import { TestCluster } from '../owner-cluster.ts';
+import { askNow, ballot, rowOf, sharedBy, stringState, textOf } from '../replica-bench.ts';
+import { TestCluster } from '../replica-cluster.ts';
 
 const ROWS = Array.from({ length: 50 }, (_, i) => rowOf(`key:${i}`));
 const topology = sharedBy(ROWS);
@@ -20,13 +20,13 @@ function clusterWith(seed: number): TestCluster {
   return cluster;
 }
 
-/** Gives these owners a version of the rows, whose text is its number and the row's name. */
-function put(cluster: TestCluster, owners: readonly MemberId[], rows: readonly RowName[], number: number): void {
+/** Gives these replicas a version of the rows, whose text is its number and the row's name. */
+function put(cluster: TestCluster, replicas: readonly MemberId[], rows: readonly RowName[], number: number): void {
   const version = ballot(number);
-  for (const id of owners) {
+  for (const id of replicas) {
     for (const row of rows) {
       const value = stringState(textIn(row, number), version);
-      askNow(cluster.node(id).owner, { kind: 'accept', row, ballot: version, next: version, value });
+      askNow(cluster.node(id).replica, { kind: 'accept', row, ballot: version, next: version, value });
     }
   }
 }

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { latin1, utf8 } from '../../../src/util/bytes.ts';
 import { type ReadDone, type RowTask, runTasks, NoOpWrite } from '../../../src/repl/coordinator/row-tasks.ts';
-import { ballot, stringState } from '../owner-bench.ts';
+import { ballot, stringState } from '../replica-bench.ts';
 
 const whole = (state: Uint8Array): Uint8Array => state;
 

@@ -1,4 +1,4 @@
-/** Who hears of changes of rows: owners are asked, for a time, and tell what the row has become. */
+/** Who hears of changes of rows: replicas are asked, for a time, and tell what the row has become. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -27,7 +27,7 @@ class Nodes {
   private table(self: number): RowInterest {
     return new RowInterest({
       self,
-      owners: () => ({ current: [1, 2, 3], incoming: [] }),
+      replicas: () => ({ current: [1, 2, 3], incoming: [] }),
       nameOf: (id) => `n${id}`,
       nowMs: () => this.nowMs,
       tell: (name, method, payload) => {

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteWriter } from '../../../src/cluster/byte-cursor.ts';
-import { type Link, writeLink } from '../../../src/repl/lineage/link.ts';
-import { decodeLinks, LinkLog } from '../../../src/repl/lineage/link-log.ts';
+import { type Edge, writeEdge } from '../../../src/repl/lineage/edge.ts';
+import { decodeEdges, EdgeLog } from '../../../src/repl/lineage/edge-log.ts';
 import { OutcomeFinder } from '../../../src/repl/forwarding/outcome-finder.ts';
 import type { Version } from '../../../src/keyspace/versions/version.ts';
 
@@ -16,7 +16,7 @@ const EXPIRY = 200;
 const at = (stamp: number): Version => ({ stamp, actor: 7 });
 
 /** `by`: the member whose request with the id ID is in the proposal. The answer is the proposal's stamp. */
-function link(modified: number, parent: number, by?: number): Link {
+function edge(modified: number, parent: number, by?: number): Edge {
   const receipts = by === undefined ? [] : [{ origin: by, id: ID, answer: Uint8Array.of(modified) }];
   return { row: ROW, modified: at(modified), parent: at(parent), receipts };
 }
@@ -24,12 +24,12 @@ function link(modified: number, parent: number, by?: number): Link {
 /** `fences`: the version and the modification version that each no-op write finds; the last one is repeated. */
 async function find(
   fences: readonly (readonly [number, number])[],
-  links: readonly Link[],
+  edges: readonly Edge[],
   isComplete = true,
 ): Promise<unknown> {
-  const log = new LinkLog();
+  const log = new EdgeLog();
   const writer = new ByteWriter();
-  for (const each of links) writeLink(writer, each);
+  for (const each of edges) writeEdge(writer, each);
   log.append(writer.finish(), 0);
   let nowMs = 0;
   let looks = 0;
@@ -41,7 +41,7 @@ async function find(
       const fence = fences[Math.min(looks++, fences.length - 1)];
       return Promise.resolve(fence && { version: at(fence[0]), modified: at(fence[1]) });
     },
-    ask: (query) => Promise.resolve({ links: decodeLinks(log.answer(query, nowMs)), isComplete }),
+    ask: (query) => Promise.resolve({ edges: decodeEdges(log.answer(query, nowMs)), isComplete }),
   });
   return await finder.find({
     registers: [ROW],
@@ -56,17 +56,17 @@ async function find(
 }
 
 void test('a write that others have overwritten is found, with the answer of the run that was chosen', async () => {
-  const links = [link(110, 90, ORIGIN), link(120, 90, ORIGIN), link(210, 120), link(220, 210)];
-  assert.deepEqual(await find([[230, 220]], links), { result: 120 });
+  const edges = [edge(110, 90, ORIGIN), edge(120, 90, ORIGIN), edge(210, 120), edge(220, 210)];
+  assert.deepEqual(await find([[230, 220]], edges), { result: 120 });
 });
 
 void test('the receipt of a proposal that was not chosen does not count', async () => {
-  assert.equal(await find([[230, 90]], [link(110, 90, ORIGIN)]), 'not-applied');
-  assert.equal(await find([[230, 210]], [link(110, 90, ORIGIN), link(210, 90)]), 'not-applied');
+  assert.equal(await find([[230, 90]], [edge(110, 90, ORIGIN)]), 'not-applied');
+  assert.equal(await find([[230, 210]], [edge(110, 90, ORIGIN), edge(210, 90)]), 'not-applied');
 });
 
 void test('the request of another node with the same id does not count', async () => {
-  assert.equal(await find([[230, 110]], [link(110, 90, ORIGIN + 1)]), 'not-applied');
+  assert.equal(await find([[230, 110]], [edge(110, 90, ORIGIN + 1)]), 'not-applied');
 });
 
 void test('a write is not ruled out before its expiry', async () => {
@@ -74,16 +74,16 @@ void test('a write is not ruled out before its expiry', async () => {
     [EXPIRY, 90],
     [230, 150],
   ] as const;
-  assert.deepEqual(await find(fences, [link(150, 90, ORIGIN)]), { result: 150 });
+  assert.deepEqual(await find(fences, [edge(150, 90, ORIGIN)]), { result: 150 });
   assert.equal(await find([[EXPIRY, 90]], []), 'unknown');
 });
 
 void test('the outcome is unknown without a majority, a link, or the answer of a member', async () => {
   assert.equal(await find([], []), 'unknown');
-  assert.equal(await find([[230, 210]], [link(210, 110)]), 'unknown');
+  assert.equal(await find([[230, 210]], [edge(210, 110)]), 'unknown');
   assert.equal(await find([[230, 90]], [], false), 'unknown');
 });
 
 void test('a request that has only published is not made again', async () => {
-  assert.equal(await find([[230, 90]], [link(90, 90, ORIGIN)]), 'unknown');
+  assert.equal(await find([[230, 90]], [edge(90, 90, ORIGIN)]), 'unknown');
 });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { HINT_OVERHEAD_BYTES, HintCore, type HintEffect, type HintEvent } from '../../../src/repl/handoff/hint-core.ts';
-import type { OwnerAnswer } from '../../../src/repl/register/owner-message.ts';
+import type { ReplicaAnswer } from '../../../src/repl/register/replica-message.ts';
 
 const LIMITS = {
   maxBytes: 10 * (HINT_OVERHEAD_BYTES + 10),
@@ -33,7 +33,7 @@ class Script {
     return this.step({ kind: 'reachable', target });
   }
 
-  answer(row: string, stamp: number, answer: OwnerAnswer<unknown>, target = 1): string[] {
+  answer(row: string, stamp: number, answer: ReplicaAnswer<unknown>, target = 1): string[] {
     return this.step({ kind: 'answer', target, row, version: version(stamp), answer });
   }
 
@@ -111,7 +111,7 @@ void test('a target that refuses everything is asked now and then, and gets all 
   const script = new Script(100);
   const sent: string[] = [];
   const run = (effects: string[]): void => void sent.push(...effects.filter((effect) => effect.startsWith('deliver')));
-  const answerAll = (answer: OwnerAnswer<unknown>): void => {
+  const answerAll = (answer: ReplicaAnswer<unknown>): void => {
     while (sent.length > 0) run(script.answer(sent.shift()?.split(' ')[1] ?? '', 1, answer));
   };
   run(script.reachable());
@@ -192,7 +192,7 @@ void test('whatever happens: bytes are what is kept and bounded, and once all is
         sent = sent.slice(1);
         const { row, version: delivered } = first;
         const held = has.get(row) ?? 0;
-        let given: OwnerAnswer<unknown> = how === 1 ? { kind: 'unable', reason: 'refused' } : { kind: 'unsent' };
+        let given: ReplicaAnswer<unknown> = how === 1 ? { kind: 'unable', reason: 'refused' } : { kind: 'unsent' };
         if (how === 0) {
           given = held > delivered.stamp ? { kind: 'conflict', max: version(held), held: version(held) } : ACCEPTED;
           has.set(row, Math.max(held, delivered.stamp));

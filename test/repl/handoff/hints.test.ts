@@ -5,17 +5,17 @@ import { test } from 'node:test';
 import type { Timers } from '../../../src/env/env.ts';
 import { Hints } from '../../../src/repl/handoff/hints.ts';
 import { type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
-import type { AcceptRequest, OwnerAnswer } from '../../../src/repl/register/owner-message.ts';
+import type { AcceptRequest, ReplicaAnswer } from '../../../src/repl/register/replica-message.ts';
 import { applyChanges } from '../../../src/cluster/topology.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
-import { ballot, BenchView, rowOf, stringState, threeMembers } from '../owner-bench.ts';
+import { ballot, BenchView, rowOf, stringState, threeMembers } from '../replica-bench.ts';
 import { silent } from '../../support/silent-log.ts';
 
 /** Every slot is owned by members 1 and 2. */
-function twoOwners() {
+function twoReplicas() {
   const topology = threeMembers();
-  const owners = { current: [1, 2], incoming: [] };
-  return { ...topology, slots: topology.slots.map(({ since }) => ({ owners, since })) };
+  const replicas = { current: [1, 2], incoming: [] };
+  return { ...topology, slots: topology.slots.map(({ since }) => ({ replicas, since })) };
 }
 
 class HealthView extends BenchView {
@@ -27,11 +27,11 @@ class HealthView extends BenchView {
 
 class Bench {
   readonly store: MemoryStore;
-  readonly view = new HealthView(twoOwners());
+  readonly view = new HealthView(twoReplicas());
   readonly sent: {
     row: RowName;
     request: AcceptRequest<Uint8Array>;
-    answered: (a: OwnerAnswer<Uint8Array>) => void;
+    answered: (a: ReplicaAnswer<Uint8Array>) => void;
   }[] = [];
   readonly settled: RowName[] = [];
   readonly brought: { readonly row: RowName; done(isDone: boolean): void }[] = [];
@@ -52,7 +52,7 @@ class Bench {
         };
       },
       every: () => ({ cancel() {} }),
-      atTurnEnd: (run) => {
+      atTickEnd: (run) => {
         this.due.push({ atMs: this.nowMs, run });
       },
     };
@@ -182,7 +182,7 @@ void test('hints for who owns the slot no longer, or is no member any more, go a
   assert.equal(bench.hints.count(3), 0);
   const { topology } = bench.view;
   assert.ok(topology !== undefined);
-  const slots = topology.slots.map(({ since }) => ({ owners: { current: [1], incoming: [] }, since }));
+  const slots = topology.slots.map(({ since }) => ({ replicas: { current: [1], incoming: [] }, since }));
   bench.view.set(applyChanges({ ...topology, slots }, [{ kind: 'remove-member', id: 2 }]));
   assert.equal(bench.hints.count(2), 0);
   assert.equal(bench.store.size, 0);
@@ -200,7 +200,7 @@ void test('a loose hint goes to those who own the slot in the target’s place, 
   const bench = new Bench(store);
   const { topology } = bench.view;
   assert.ok(topology !== undefined);
-  const slots = topology.slots.map(({ since }) => ({ owners: { current: [3, 1], incoming: [] }, since }));
+  const slots = topology.slots.map(({ since }) => ({ replicas: { current: [3, 1], incoming: [] }, since }));
   const moved = applyChanges({ ...topology, slots }, [{ kind: 'remove-member', id: 2 }]);
   await bench.hints.load();
   bench.view.set({ ...topology, slots, epoch: moved.epoch });
@@ -230,7 +230,7 @@ void test('a loose hint of a member that is gone stays until there is room for i
   const { topology } = bench.view;
   assert.ok(topology !== undefined);
   assert.ok(bench.hints.keep(2, rowOf('a'), ballot(3), undefined, true));
-  const slots = topology.slots.map(({ since }) => ({ owners: { current: [1], incoming: [] }, since }));
+  const slots = topology.slots.map(({ since }) => ({ replicas: { current: [1], incoming: [] }, since }));
   bench.store.refusal = { code: 'disk-full', message: 'the disk is full' };
   bench.view.set(applyChanges({ ...topology, slots }, [{ kind: 'remove-member', id: 2 }]));
   bench.pass(2_000);

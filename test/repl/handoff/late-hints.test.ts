@@ -1,4 +1,4 @@
-/** What becomes of a write that only a hint has, once its owners refuse its version. */
+/** What becomes of a write that only a hint has, once its replicas refuse its version. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -10,7 +10,7 @@ import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { LateHints, type LateHintsOptions } from '../../../src/repl/handoff/late-hints.ts';
 import { encodeFloors } from '../../../src/repl/purge/purge.ts';
 import { silent } from '../../support/silent-log.ts';
-import { ballot, rowOf, stringState } from '../owner-bench.ts';
+import { ballot, rowOf, stringState } from '../replica-bench.ts';
 
 const row = rowOf('a');
 const hint: LateHint = { row, version: ballot(5), state: stringState('late', ballot(5)) };
@@ -42,7 +42,7 @@ function bring(
     ledger,
     coordinator,
     ask,
-    view: { topology: undefined, owners: () => assert.fail('no owners are needed'), isHealthy: () => true, self: 1 },
+    view: { topology: undefined, replicas: () => assert.fail('no owners are needed'), isHealthy: () => true, self: 1 },
     floorOf: () => 0,
   });
   late.bring(2, hint, (isDone) => (seen.isDone = isDone));

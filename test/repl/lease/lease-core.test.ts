@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Version, ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import { LeaseCore, type LeaseEffect, type LeaseEvent, type LeaseState } from '../../../src/repl/lease/lease-core.ts';
-import { encodeEntry, type Journal } from '../../../src/repl/owner/journal-state.ts';
+import { encodeEntry, type Journal } from '../../../src/repl/replica/journal-state.ts';
 import { AssertionError } from '../../../src/util/assert.ts';
 import { Prng } from '../../sim/prng.ts';
 
@@ -43,7 +43,7 @@ class Model {
     this.needsHolds = isWide || isTransfer;
     this.core = new LeaseCore({
       self: 1,
-      owners: { current: [1, ...this.others], incoming: [] },
+      replicas: { current: [1, ...this.others], incoming: [] },
       isWide,
       isTransfer,
       mayOpen: () => random.chance(0.95),
@@ -194,7 +194,7 @@ function journalWith(entry: Version): Journal {
 function openLease(): LeaseCore {
   const core = new LeaseCore({
     self: 1,
-    owners: { current: [1, 2, 3], incoming: [] },
+    replicas: { current: [1, 2, 3], incoming: [] },
     isWide: true,
     isTransfer: false,
     mayOpen: () => true,

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LeaseDemand, thresholds } from '../../../src/repl/lease/lease-demand.ts';
 import { LEASE_LIMITS } from '../../../src/repl/lease/lease-limits.ts';
-import { spanOfSlot } from '../../../src/repl/owner/span.ts';
+import { spanOfSlot } from '../../../src/repl/replica/span.ts';
 import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
 
 const SPAN = spanOfSlot(7);

@@ -1,14 +1,14 @@
-/** A node closes a journal whose register it finds open, though the other owners refuse what it proposes. */
+/** A node closes a journal whose register it finds open, though the other replicas refuse what it proposes. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { LeaseRevoker } from '../../../src/repl/lease/lease-revoker.ts';
-import { encodeEntry, encodeJournal } from '../../../src/repl/owner/journal-state.ts';
+import { encodeEntry, encodeJournal } from '../../../src/repl/replica/journal-state.ts';
 import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 
 const ID = { stamp: 5, actor: 1 };
-const JOURNAL = { isWide: true, id: ID, chosen: ZERO_VERSION, discarded: [], past: [] };
+const LEASE = { isWide: true, id: ID, chosen: ZERO_VERSION, discarded: [], past: [] };
 
 /**
  * For each step whether it went without this node's promise. Its own state is open, and refused; that of the others is
@@ -19,14 +19,14 @@ async function steps(healthy: readonly number[]): Promise<boolean[]> {
   const made: boolean[] = [];
   const last = encodeEntry({ version: ID, was: [], writes: new Map() });
   new LeaseRevoker({
-    view: { self: 1, owners: () => ({ current: [1, 2, 3], incoming: [] }), isHealthy: (id) => healthy.includes(id) },
+    view: { self: 1, replicas: () => ({ current: [1, 2, 3], incoming: [] }), isHealthy: (id) => healthy.includes(id) },
     abstaining,
     nowMs: () => 0,
     isOwn: () => false,
     change: (home, change) => {
       const isOpen = !abstaining.has(home);
       const version = { stamp: 10 + made.push(!isOpen), actor: 1 };
-      change(encodeJournal({ ...JOURNAL, isOpen, last: isOpen ? last : undefined }, ID), version);
+      change(encodeJournal({ ...LEASE, isOpen, last: isOpen ? last : undefined }, ID), version);
       return Promise.resolve(isOpen ? { kind: 'uncertain' } : { kind: 'done', reply: undefined, version });
     },
   }).revoke(0);

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DamagedError } from '../../../src/cluster/byte-cursor.ts';
-import type { Owners } from '../../../src/cluster/owners.ts';
+import type { Replicas } from '../../../src/cluster/replicas.ts';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import { silentLog } from '../../../src/env/env.ts';
 import { BulkCopy, judgeSlot } from '../../../src/repl/moves/bulk-copy.ts';
@@ -23,11 +23,11 @@ const X = { high: 1, low: 2 };
 const Y = { high: 1, low: 3 };
 
 /** Member 3 leaves, and member 4 is new. */
-const REPLACED: Owners = { current: [1, 2, 3], incoming: [1, 2, 4] };
+const REPLACED: Replicas = { current: [1, 2, 3], incoming: [1, 2, 4] };
 
 /** `digests` are those of members 1, 2 and so on. Member 1 is the source. */
-function verdictOf(owners: Owners, ...digests: (SlotDigest | undefined)[]): string {
-  return judgeSlot(owners, 1, new Map(digests.map((digest, i) => [i + 1, digest])));
+function verdictOf(replicas: Replicas, ...digests: (SlotDigest | undefined)[]): string {
+  return judgeSlot(replicas, 1, new Map(digests.map((digest, i) => [i + 1, digest])));
 }
 
 void test('a slot is verified only by a majority, and not against a replica that leaves', () => {
@@ -73,7 +73,7 @@ async function copy(options: {
     ask: (to, { payload }, answered) => answered(answer(to, decodeBulkRequest(payload))),
     copied: () => undefined,
   });
-  const job = { slots: [1, 2, 3], owners: REPLACED, epoch: 5, fenced: new Set([1, 2]), isCancelled: () => false };
+  const job = { slots: [1, 2, 3], replicas: REPLACED, epoch: 5, fenced: new Set([1, 2]), isCancelled: () => false };
   return { left: await loop.settle(bulk.run(job)), asked };
 }
 

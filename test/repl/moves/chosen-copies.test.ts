@@ -1,12 +1,12 @@
-/** Copies of chosen versions, for owners that lack them. */
+/** Copies of chosen versions, for replicas that lack them. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ChosenCopies } from '../../../src/repl/moves/chosen-copies.ts';
 import { markRowOf, type RowName } from '../../../src/keyspace/rows/row-name.ts';
-import type { OwnerAnswer } from '../../../src/repl/register/owner-message.ts';
+import type { ReplicaAnswer } from '../../../src/repl/register/replica-message.ts';
 import type { Held } from '../../../src/repl/register/register-deps.ts';
-import { ballot, rowOf, stringState } from '../owner-bench.ts';
+import { ballot, rowOf, stringState } from '../replica-bench.ts';
 
 const ROW = rowOf('key');
 const HELD: Held<Uint8Array> = { version: ballot(5), value: stringState('value', ballot(5)) };
@@ -16,19 +16,19 @@ const HELD: Held<Uint8Array> = { version: ballot(5), value: stringState('value',
  * turn. Returns whether the row is there, and how many requests were sent.
  */
 async function send(
-  answers: readonly OwnerAnswer<Uint8Array>[],
+  answers: readonly ReplicaAnswer<Uint8Array>[],
   { row = ROW, held = HELD, self = 1 }: { row?: RowName; self?: number; held?: Held<Uint8Array> | 'none' } = {},
 ): Promise<{ isThere: boolean; asked: number }> {
   let asked = 0;
   const copies = new ChosenCopies({
-    view: { self, owners: () => ({ current: [1, 4, 5], incoming: [1, 2, 3] }), isHealthy: () => true },
+    view: { self, replicas: () => ({ current: [1, 4, 5], incoming: [1, 2, 3] }), isHealthy: () => true },
     sent: () => undefined,
-    owner: { held: () => (held === 'none' ? undefined : held), load: () => Promise.resolve() },
+    replica: { held: () => (held === 'none' ? undefined : held), load: () => Promise.resolve() },
     coordinator: {
       deliver: (_to, request, _priority, answered) => {
         const copy = { kind: 'accept', row, ballot: ballot(5), next: ballot(5), value: HELD.value };
         if (request.kind !== 'read') assert.deepEqual(request, copy);
-        answered(answers[asked++] as OwnerAnswer<Uint8Array>);
+        answered(answers[asked++] as ReplicaAnswer<Uint8Array>);
       },
     },
   });
@@ -54,7 +54,7 @@ void test("nothing is sent of a row that this node has in an older version, or n
   assert.deepEqual(await send([], { row: markRowOf(7) }), none);
 });
 
-function heldAt(stamp: number): OwnerAnswer<Uint8Array> {
+function heldAt(stamp: number): ReplicaAnswer<Uint8Array> {
   return { kind: 'held', version: ballot(stamp), value: HELD.value };
 }
 

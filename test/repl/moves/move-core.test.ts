@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Owners } from '../../../src/cluster/owners.ts';
+import type { Replicas } from '../../../src/cluster/replicas.ts';
 import { MoveCore, type MoveAnswer, type MoveEffect } from '../../../src/repl/moves/move-core.ts';
 
-const OWNERS = { current: [1, 2, 3], incoming: [4, 5, 6] };
+const REPLICAS = { current: [1, 2, 3], incoming: [4, 5, 6] };
 const LIMITS = { listLimit: 2, settleWindow: 2, timeoutMs: 100, retryMs: 10 };
 
 class Script {
   readonly core: MoveCore;
   nowMs = 0;
-  /** Number of the open question to each owner. */
+  /** Number of the open question to each replica. */
   private readonly open = new Map<number, number>();
 
-  constructor(owners: Owners = OWNERS, copiesInBulk = false) {
-    this.core = new MoveCore({ slot: 7, owners, limits: LIMITS, copiesInBulk });
+  constructor(replicas: Replicas = REPLICAS, copiesInBulk = false) {
+    this.core = new MoveCore({ slot: 7, replicas, limits: LIMITS, copiesInBulk });
   }
 
   start(): string[] {
@@ -77,7 +77,7 @@ void test('fence at a majority, then lists page by page, each row settled once, 
 });
 
 void test('the bulk copy begins once a majority is fenced, and the lists wait for its end', () => {
-  const script = new Script(OWNERS, true);
+  const script = new Script(REPLICAS, true);
   script.start();
   assert.deepEqual(script.answer(1, { kind: 'fenced' }), []);
   assert.deepEqual(script.answer(2, { kind: 'fenced' }), ['bulk-copy']);

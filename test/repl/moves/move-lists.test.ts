@@ -5,16 +5,21 @@ import { test } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
 import { busMethod } from '../../../src/cluster/bus-method.ts';
 import type { MemberId } from '../../../src/cluster/member.ts';
-import type { Owners } from '../../../src/cluster/owners.ts';
+import type { Replicas } from '../../../src/cluster/replicas.ts';
 import { silentLog } from '../../../src/env/env.ts';
 import { BURST_COPIES, MovePace } from '../../../src/repl/moves/move-pace.ts';
-import { decodeListRequest, encodeList, type ListedRow, type ListRequest } from '../../../src/repl/owner/slot-list.ts';
+import {
+  decodeListRequest,
+  encodeList,
+  type ListedRow,
+  type ListRequest,
+} from '../../../src/repl/replica/slot-list.ts';
 import { SlotMove, type SlotMoveDeps } from '../../../src/repl/moves/slot-move.ts';
 import { type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { VERSION_BYTES } from '../../../src/keyspace/versions/version.ts';
 import { rowType } from '../../../src/keyspace/rows/head.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
-import { ballot } from '../owner-bench.ts';
+import { ballot } from '../replica-bench.ts';
 
 const SLOTS = Array.from({ length: 40 }, (_, slot) => slot);
 const ROWS = SLOTS.flatMap((slot) =>
@@ -29,16 +34,16 @@ const ODD = must(ROWS[2_050], 'a row').name;
 
 /** Moves the slots while member 3 is dead. */
 async function move(
-  owners: Owners,
+  replicas: Replicas,
   hasTrees: boolean,
 ): Promise<{ listed: number; changed: RowName[]; copied: number; tookMs: number }> {
   const loop = new EventLoop();
   const timers = loop.life();
   const env = { clock: { wallMs: () => 0, monotonicUs: () => loop.nowUs }, timers, log: silentLog };
   const seen = { listed: 0, changed: [] as RowName[], copied: 0, tookMs: 0 };
-  const page = (owner: MemberId, { slots, after = '', limit }: ListRequest): Uint8Array => {
+  const page = (replica: MemberId, { slots, after = '', limit }: ListRequest): Uint8Array => {
     const isAsked = (slot: number): boolean => slots.some(({ from, end }) => from <= slot && slot < end);
-    const left = ROWS.filter(({ name }) => name > after && isAsked(slotOfRow(name)) && (owner !== 2 || name !== ODD));
+    const left = ROWS.filter(({ name }) => name > after && isAsked(slotOfRow(name)) && (replica !== 2 || name !== ODD));
     seen.listed += Math.min(limit, left.length);
     return encodeList({ rows: left.slice(0, limit), complete: left.length <= limit });
   };
@@ -48,24 +53,26 @@ async function move(
     ask: (to, { method, payload }, answered) => {
       if (to === 3) return;
       const yes = Uint8Array.of(1, ...new Uint8Array(VERSION_BYTES));
-      timers.atTurnEnd(() => answered(method === busMethod.LIST ? page(to, decodeListRequest(payload)) : yes));
+      timers.atTickEnd(() => answered(method === busMethod.LIST ? page(to, decodeListRequest(payload)) : yes));
     },
-    askTrees: (owner) => {
+    askTrees: (replica) => {
       const digests = new Uint8Array(8 * SLOTS.length);
-      digests[8 * slotOfRow(ODD)] = owner;
+      digests[8 * slotOfRow(ODD)] = replica;
       return Promise.resolve(hasTrees ? digests : undefined);
     },
     copy: (_row, _copy, _epoch, done) => {
       seen.copied++;
-      timers.atTurnEnd(() => done(true));
+      timers.atTickEnd(() => done(true));
     },
     settle: (row, _epoch, done) => {
       seen.changed.push(row);
-      timers.atTurnEnd(() => done(true));
+      timers.atTickEnd(() => done(true));
     },
   };
   const beganUs = loop.nowUs;
-  await loop.settle(new Promise<void>((done) => new SlotMove(world, { slots: SLOTS, owners, epoch: 1 }, done).start()));
+  await loop.settle(
+    new Promise<void>((done) => new SlotMove(world, { slots: SLOTS, replicas, epoch: 1 }, done).start()),
+  );
   return { ...seen, tookMs: (loop.nowUs - beganUs) / 1000 };
 }
 

@@ -1,4 +1,7 @@
-/** Batches of slots that move between whole owners: all of 16,384 empty slots, full slots under changes, and what is left. */
+/**
+ * Batches of slots that move between whole replicas: all of 16,384 empty slots, full slots under changes, and what is
+ * left.
+ */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -8,11 +11,11 @@ import { applyChanges, type SlotEntry, type Topology } from '../../../src/cluste
 import { MovePace } from '../../../src/repl/moves/move-pace.ts';
 import { rowType } from '../../../src/keyspace/rows/head.ts';
 import { decodeRowState, encodeRowState } from '../../../src/keyspace/state/row-state.ts';
-import { decodeMoveRequest, encodeMoveRequest } from '../../../src/repl/owner/move-message.ts';
+import { decodeMoveRequest, encodeMoveRequest } from '../../../src/repl/replica/move-message.ts';
 import { batchesOf, SlotMove } from '../../../src/repl/moves/slot-move.ts';
 import { Prng } from '../../sim/prng.ts';
-import { rowOf, stringState, threeMembers } from '../owner-bench.ts';
-import { TestCluster } from '../owner-cluster.ts';
+import { rowOf, stringState, threeMembers } from '../replica-bench.ts';
+import { TestCluster } from '../replica-cluster.ts';
 
 /** Moves everything from member 1 to 1, 2 and 3, batch by batch; returns the settled rows. */
 async function moveAll(cluster: TestCluster, before: Topology): Promise<{ topology: Topology; settled: number }> {
@@ -52,7 +55,7 @@ async function moveAll(cluster: TestCluster, before: Topology): Promise<{ topolo
     move.start();
     return move;
   });
-  const isDone = (): boolean => topology.slots.every(({ owners }) => owners.incoming.length === 0);
+  const isDone = (): boolean => topology.slots.every(({ replicas }) => replicas.incoming.length === 0);
   await cluster.run(60_000, isDone);
   assert.ok(isDone());
   for (const move of running) assert.deepEqual(move.progress.settled, move.progress.found);
@@ -126,21 +129,24 @@ void test('full slots arrive whole while they are written, and leavers keep noth
   const leaver = cluster.node(1);
   leaver.hear(leaving);
   leaver.hear(left);
-  await cluster.run(kernel.nowMs + 1_000, () => leaver.owner.slotsToDrop === 0);
+  await cluster.run(kernel.nowMs + 1_000, () => leaver.replica.slotsToDrop === 0);
   assert.equal(leaver.state.counts.total(0), 0);
-  assert.equal(leaver.owner.held(rows[0] as string), undefined);
+  assert.equal(leaver.replica.held(rows[0] as string), undefined);
   cluster.close();
 });
 
 void test('batches are of slots with the same owners', () => {
-  const owners = { current: [1], incoming: [2] };
+  const replicas = { current: [1], incoming: [2] };
   const others = { current: [1], incoming: [3] };
   const stays = { current: [1], incoming: [] };
-  const slots = [owners, others, stays, { ...owners }, owners].map((each): SlotEntry => ({ owners: each, since: 1 }));
+  const slots = [replicas, others, stays, { ...replicas }, replicas].map((each): SlotEntry => ({
+    replicas: each,
+    since: 1,
+  }));
   assert.deepEqual(batchesOf(slots.entries(), 7, 2), [
-    { owners, slots: [0, 3], epoch: 7 },
-    { owners: others, slots: [1], epoch: 7 },
-    { owners, slots: [4], epoch: 7 },
+    { replicas, slots: [0, 3], epoch: 7 },
+    { replicas: others, slots: [1], epoch: 7 },
+    { replicas, slots: [4], epoch: 7 },
   ]);
 });
 
@@ -149,14 +155,16 @@ void test('incoming owners promise no less than those that were fenced before th
   const cluster = new TestCluster({ members: 3, topology: first, random: new Prng(3) });
   const slot = 42;
   const moving = applyChanges(first, [{ kind: 'start-moves', moves: [{ slot, to: [2, 3] }] }]);
-  // An owner promised a ballot, ahead of the others' clocks, to a coordinator of before the move.
+  // A replica promised a ballot, ahead of the others' clocks, to a coordinator of before the move.
   const high = { stamp: cluster.node(1).hlc.next() + 2048 * 200, actor: 99 };
   const row = `\0\u002a\0late\0`;
-  cluster.node(1).owner.ask({ kind: 'prepare', row, ballot: high, have: { stamp: 0, actor: 0 } }, first.epoch, () => 0);
+  cluster
+    .node(1)
+    .replica.ask({ kind: 'prepare', row, ballot: high, have: { stamp: 0, actor: 0 } }, first.epoch, () => 0);
   for (const node of cluster.nodes) node.hear(moving);
   const driver = cluster.node(3);
   let done = false;
-  const { owners } = moving.slots[slot] as SlotEntry;
+  const { replicas } = moving.slots[slot] as SlotEntry;
   const move = new SlotMove(
     {
       env: driver.env,
@@ -166,7 +174,7 @@ void test('incoming owners promise no less than those that were fenced before th
       copy: (_row, _copy, _epoch, isThere) => isThere(true),
       settle: (_row, _epoch, settled) => settled(true),
     },
-    { slots: [slot], owners, epoch: moving.epoch },
+    { slots: [slot], replicas, epoch: moving.epoch },
     () => {
       done = true;
     },
@@ -175,10 +183,10 @@ void test('incoming owners promise no less than those that were fenced before th
   await cluster.run(1_000, () => done);
   assert.ok(done);
   const raised = [2, 3].filter((id) => {
-    const { owner } = cluster.node(id);
+    const { replica } = cluster.node(id);
     const told: string[] = [];
     const below = { stamp: high.stamp - 1, actor: 7 };
-    owner.ask({ kind: 'prepare', row, ballot: below, have: { stamp: 0, actor: 0 } }, moving.epoch, (answer) => {
+    replica.ask({ kind: 'prepare', row, ballot: below, have: { stamp: 0, actor: 0 } }, moving.epoch, (answer) => {
       told.push(answer.kind);
     });
     return told[0] === 'conflict';
@@ -194,7 +202,7 @@ void test('owners out of reach, which answer in the same moment, are asked again
   const moving = applyChanges(first, [{ kind: 'start-moves', moves: [{ slot, to: [1, 2, 3] }] }]);
   const driver = cluster.node(1);
   for (const node of cluster.nodes) node.hear(moving);
-  const { owners } = moving.slots[slot] as SlotEntry;
+  const { replicas } = moving.slots[slot] as SlotEntry;
   let raises = 0;
   const move = new SlotMove(
     {
@@ -213,7 +221,7 @@ void test('owners out of reach, which answer in the same moment, are asked again
       copy: (_row, _copy, _epoch, isThere) => isThere(true),
       settle: (_row, _epoch, settled) => settled(true),
     },
-    { slots: [slot], owners, epoch: moving.epoch },
+    { slots: [slot], replicas, epoch: moving.epoch },
     () => assert.fail('nobody has promised'),
   );
   // Time goes on by itself while answers of this node are on their way in promises.

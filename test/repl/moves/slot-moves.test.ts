@@ -6,7 +6,7 @@ import { applyChanges, type Topology } from '../../../src/cluster/topology.ts';
 import { MovePace } from '../../../src/repl/moves/move-pace.ts';
 import { SlotMoves, type SlotMovesOptions } from '../../../src/repl/moves/slot-moves.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
-import { threeMembers } from '../owner-bench.ts';
+import { threeMembers } from '../replica-bench.ts';
 
 const MOVE = [{ slot: 7, to: [1, 2, 3] }];
 

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { DurableValues } from '../../../src/cluster/durable-values.ts';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
-import type { SlotRange } from '../../../src/repl/owner/slot-list.ts';
-import { SlotFloors } from '../../../src/repl/purge/slot-floors.ts';
+import type { SlotRange } from '../../../src/repl/replica/slot-list.ts';
+import { PurgeWatermarks } from '../../../src/repl/purge/purge-watermarks.ts';
 
 /** Each write takes one turn of the event loop. */
 class SlowValues implements DurableValues {
@@ -24,8 +24,8 @@ class SlowValues implements DurableValues {
   }
 }
 
-function open(values: DurableValues): SlotFloors {
-  const floors = new SlotFloors({ inForce: new Float64Array(SLOT_COUNT), values });
+function open(values: DurableValues): PurgeWatermarks {
+  const floors = new PurgeWatermarks({ inForce: new Float64Array(SLOT_COUNT), values });
   floors.follow('cluster');
   return floors;
 }

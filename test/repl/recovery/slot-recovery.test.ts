@@ -1,6 +1,6 @@
 /**
- * Who is asked by an owner that has forgotten something, the bytes of the questions, what is brought after a repair; the
- * rest: sim/node/forgetting.
+ * Who is asked by a replica that has forgotten something, the bytes of the questions, what is brought after a repair;
+ * the rest: sim/node/forgetting.
  */
 
 import assert from 'node:assert/strict';
@@ -11,17 +11,17 @@ import { packCollection } from '../../../src/keyspace/cells/element-pack.ts';
 import { ELEMENT, keyPastPrefix } from '../../../src/keyspace/cells/elements.ts';
 import { ELEMENT_HEADER, rowType } from '../../../src/keyspace/rows/head.ts';
 import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
-import { answerMove, encodeMoveRequest } from '../../../src/repl/owner/move-message.ts';
-import { decodeRecall, encodeRecall } from '../../../src/repl/owner/recall-message.ts';
+import { answerMove, encodeMoveRequest } from '../../../src/repl/replica/move-message.ts';
+import { decodeRecall, encodeRecall } from '../../../src/repl/replica/recall-message.ts';
 import { isEnough, SlotRecovery } from '../../../src/repl/recovery/slot-recovery.ts';
-import { Owner } from '../../../src/repl/owner/owner.ts';
+import { Replica } from '../../../src/repl/replica/replica.ts';
 import { markRowOf, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { encodeRowState } from '../../../src/keyspace/state/row-state.ts';
 import { encodeMarks, slotMarkKey } from '../../../src/keyspace/state/slot-marks.ts';
 import { type Version, ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import { Prng } from '../../sim/prng.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
-import { TestCluster, type TestNode } from '../owner-cluster.ts';
+import { TestCluster, type TestNode } from '../replica-cluster.ts';
 import {
   ask,
   askNow,
@@ -32,7 +32,7 @@ import {
   rowOf,
   stringState,
   threeMembers,
-} from '../owner-bench.ts';
+} from '../replica-bench.ts';
 import { silent } from '../../support/silent-log.ts';
 
 void test('each quorum that the owner was part of must have somebody who answers', () => {
@@ -68,12 +68,12 @@ void test('a suspect owner votes on nothing, moves nothing, takes what others ho
   const view = new BenchView(threeMembers());
   const env = { timers: realTimers, log: silent };
   const parts = { env, store, state: new KeyspaceState(), hlc: benchClock(), view, mayHaveLostWrites: true };
-  const owner = new Owner({ ...parts, promisedBefore: { stamp: ballot(50).stamp, actor: 9 } });
+  const replica = new Replica({ ...parts, promisedBefore: { stamp: ballot(50).stamp, actor: 9 } });
   const row = rowOf('key');
   const amnesia = { kind: 'unable', reason: 'amnesia' } as const;
-  assert.equal(owner.recall.recoveringSlots, 16_384);
-  assert.deepEqual(askNow(owner, { kind: 'read', row, digest: false }), amnesia);
-  assert.deepEqual(askNow(owner, { kind: 'prepare', row, ballot: ballot(99), have: ZERO_VERSION }), amnesia);
+  assert.equal(replica.recall.recoveringSlots, 16_384);
+  assert.deepEqual(askNow(replica, { kind: 'read', row, digest: false }), amnesia);
+  assert.deepEqual(askNow(replica, { kind: 'prepare', row, ballot: ballot(99), have: ZERO_VERSION }), amnesia);
   const late = {
     kind: 'accept',
     row,
@@ -81,24 +81,24 @@ void test('a suspect owner votes on nothing, moves nothing, takes what others ho
     value: stringState('late', ballot(99)),
     next: ballot(99),
   } as const;
-  assert.deepEqual(askNow(owner, late), amnesia);
-  assert.equal(owner.held(row), undefined);
+  assert.deepEqual(askNow(replica, late), amnesia);
+  assert.equal(replica.held(row), undefined);
   const fence = encodeMoveRequest({ kind: 'fence', slots: [{ from: 0, end: 16_384 }] });
-  assert.deepEqual([...(await answerMove(fence, 1, 9, owner))], [0]);
+  assert.deepEqual([...(await answerMove(fence, 1, 9, replica))], [0]);
   // Below what it promised, as what others took from coordinators of before.
   const state = stringState('value', ballot(7));
-  assert.ok(await owner.recall.restore(row, ballot(7), state));
-  assert.ok(await owner.recall.restore(row, ballot(3), stringState('older', ballot(3))));
-  assert.deepEqual((await owner.recall.held(row))?.version, ballot(7));
-  owner.recall.markRecovered(Array.from({ length: 16_384 }, (_, slot) => slot));
-  assert.equal(owner.recall.recoveringSlots, 0);
-  const held = askNow(owner, { kind: 'read', row, digest: false });
+  assert.ok(await replica.recall.restore(row, ballot(7), state));
+  assert.ok(await replica.recall.restore(row, ballot(3), stringState('older', ballot(3))));
+  assert.deepEqual((await replica.recall.held(row))?.version, ballot(7));
+  replica.recall.markRecovered(Array.from({ length: 16_384 }, (_, slot) => slot));
+  assert.equal(replica.recall.recoveringSlots, 0);
+  const held = askNow(replica, { kind: 'read', row, digest: false });
   assert.ok(held.kind === 'held');
   assert.deepEqual(held.version, ballot(7));
   assert.equal(Buffer.compare(held.value ?? new Uint8Array(), state), 0);
-  const conflict = askNow(owner, { kind: 'prepare', row, ballot: ballot(40), have: ZERO_VERSION });
+  const conflict = askNow(replica, { kind: 'prepare', row, ballot: ballot(40), have: ZERO_VERSION });
   assert.equal(conflict.kind, 'conflict', 'it promised that no more');
-  assert.notDeepEqual([...(await answerMove(fence, 1, 9, owner))], [0]);
+  assert.notDeepEqual([...(await answerMove(fence, 1, 9, replica))], [0]);
 });
 
 function collection(count: number, modified: Version): Uint8Array {
@@ -114,7 +114,7 @@ function collection(count: number, modified: Version): Uint8Array {
 /** A node that owns all slots with two others, started anew on its store after a repair that has lost records. */
 class Repaired {
   readonly cluster: TestCluster;
-  readonly owner: Owner;
+  readonly replica: Replica;
   readonly recovery: SlotRecovery;
   private isOver = false;
 
@@ -123,11 +123,11 @@ class Repaired {
     const { env, store, view, hlc } = cluster.node(1);
     const promisedBefore = { stamp: ballot(50).stamp, actor: 9 };
     const parts = { env, store, state: new KeyspaceState(), hlc, view, promisedBefore };
-    this.owner = new Owner({ ...parts, mayHaveLostWrites: true });
+    this.replica = new Replica({ ...parts, mayHaveLostWrites: true });
     this.recovery = new SlotRecovery({
       env,
       view,
-      owner: this.owner,
+      replica: this.replica,
       promisedBefore,
       hasLostRecords: true,
       ask: (to, request, answered) => cluster.node(1).askMember(to, request, answered),
@@ -137,14 +137,14 @@ class Repaired {
 
   async run(): Promise<void> {
     await this.cluster.run(20_000, () => this.isOver);
-    assert.ok(this.isOver && this.owner.recall.recoveringSlots === 0);
+    assert.ok(this.isOver && this.replica.recall.recoveringSlots === 0);
   }
 }
 
 function newCluster(): TestCluster {
   const topology = threeMembers();
-  const owners = { current: [1, 2, 3], incoming: [] };
-  const slots = topology.slots.map(({ since }) => ({ owners, since }));
+  const replicas = { current: [1, 2, 3], incoming: [] };
+  const slots = topology.slots.map(({ since }) => ({ replicas, since }));
   return new TestCluster({ members: 3, topology: { ...topology, slots }, random: new Prng(1) });
 }
 
@@ -169,9 +169,12 @@ void test('after a repair what stands apart from its head is brought anew: it ma
   const [first, second] = [cluster.node(1), cluster.node(2)];
   const [gone, older, string] = [rowOf('gone'), rowOf('older'), rowOf('string')];
   const long = stringState('v'.repeat(5_000), ballot(1));
-  for (const { owner } of cluster.nodes) {
+  for (const { replica } of cluster.nodes) {
     const accept = (row: string, value: Uint8Array): void =>
-      assert.equal(askNow(owner, { kind: 'accept', row, ballot: ballot(1), value, next: ballot(1) }).kind, 'accepted');
+      assert.equal(
+        askNow(replica, { kind: 'accept', row, ballot: ballot(1), value, next: ballot(1) }).kind,
+        'accepted',
+      );
     for (const row of [gone, older]) accept(row, collection(100, ballot(1)));
     accept(string, long);
   }
@@ -181,13 +184,13 @@ void test('after a repair what stands apart from its head is brought anew: it ma
   damage(first, older, /field1001$/, Buffer.alloc(20, 'o'));
   damage(first, string, /^.$/s, Buffer.alloc(5_000, 'o'));
   const repaired = new Repaired(cluster);
-  const { owner } = repaired;
-  assert.equal(owner.held(gone), undefined, 'it runs no handler on its own copy');
-  const byReference = askNow(owner, { kind: 'read', row: gone, digest: false, byReference: true });
+  const { replica } = repaired;
+  assert.equal(replica.held(gone), undefined, 'it runs no handler on its own copy');
+  const byReference = askNow(replica, { kind: 'read', row: gone, digest: false, byReference: true });
   assert.deepEqual(byReference, { kind: 'unable', reason: 'amnesia' });
   await repaired.run();
   for (const row of [gone, older, string]) {
-    const told = askNow(owner, { kind: 'read', row, digest: false });
+    const told = askNow(replica, { kind: 'read', row, digest: false });
     assert.ok(told.kind === 'held');
     assert.deepEqual(told.version, ballot(1));
     assert.deepEqual(told.value, row === string ? long : collection(100, ballot(1)));
@@ -198,9 +201,9 @@ void test('after a repair what stands apart from its head is brought anew: it ma
 void test('after a repair a version that no other owner has is forgotten if a part of it is gone, and kept if not', async () => {
   const cluster = newCluster();
   const [damaged, whole] = [rowOf('damaged'), rowOf('whole')];
-  const acceptBoth = ({ owner }: TestNode, version: Version): void => {
+  const acceptBoth = ({ replica }: TestNode, version: Version): void => {
     const request = { kind: 'accept', ballot: version, value: collection(100, version), next: version } as const;
-    for (const row of [damaged, whole]) assert.equal(askNow(owner, { ...request, row }).kind, 'accepted');
+    for (const row of [damaged, whole]) assert.equal(askNow(replica, { ...request, row }).kind, 'accepted');
   };
   for (const node of cluster.nodes) acceptBoth(node, ballot(1));
   acceptBoth(cluster.node(1), ballot(2));
@@ -209,7 +212,7 @@ void test('after a repair a version that no other owner has is forgotten if a pa
   await repaired.run();
   for (const row of [damaged, whole]) {
     const version = ballot(row === damaged ? 1 : 2);
-    const told = askNow(repaired.owner, { kind: 'read', row, digest: false });
+    const told = askNow(repaired.replica, { kind: 'read', row, digest: false });
     assert.ok(told.kind === 'held');
     assert.deepEqual([told.version, told.value], [version, collection(100, version)]);
   }
@@ -221,7 +224,7 @@ void test('a row that nobody has whole any more does not keep the others from be
   const row = rowOf('key');
   for (const node of cluster.nodes) {
     const request = { kind: 'accept', row, ballot: ballot(1), next: ballot(1) } as const;
-    askNow(node.owner, { ...request, value: collection(100, ballot(1)) });
+    askNow(node.replica, { ...request, value: collection(100, ballot(1)) });
     damage(node, row, /field1000$/, undefined);
   }
   await new Repaired(cluster).run();
@@ -232,7 +235,7 @@ void test('after a repair a flush mark is set anew where its row is there and wh
   const cluster = newCluster();
   const row = rowOf('key');
   const mark = markRowOf(slotOfRow(row));
-  for (const { owner } of cluster.nodes) {
+  for (const { replica } of cluster.nodes) {
     const key = {
       kind: 'accept',
       row,
@@ -240,7 +243,7 @@ void test('after a repair a flush mark is set anew where its row is there and wh
       value: stringState('v', ballot(1)),
       next: ballot(1),
     } as const;
-    assert.equal(askNow(owner, key).kind, 'accepted');
+    assert.equal(askNow(replica, key).kind, 'accepted');
     const value = encodeRowState({
       type: rowType.STRING,
       expiresAtMs: 0,
@@ -248,7 +251,7 @@ void test('after a repair a flush mark is set anew where its row is there and wh
       value: encodeMarks([{ database: 0, mark: ballot(2) }]),
     });
     assert.equal(
-      (await ask(owner, { kind: 'accept', row: mark, ballot: ballot(2), value, next: ballot(2) })).kind,
+      (await ask(replica, { kind: 'accept', row: mark, ballot: ballot(2), value, next: ballot(2) })).kind,
       'accepted',
     );
   }
@@ -258,7 +261,7 @@ void test('after a repair a flush mark is set anew where its row is there and wh
   store.write(batch);
   const repaired = new Repaired(cluster);
   await repaired.run();
-  const told = askNow(repaired.owner, { kind: 'read', row, digest: true });
+  const told = askNow(repaired.replica, { kind: 'read', row, digest: true });
   assert.deepEqual(told, { kind: 'held', version: ballot(2), value: undefined });
   cluster.close();
 });

@@ -12,10 +12,10 @@ const LONG_MS = 10 * 60_000;
 void test('a ballot that was promised long ago saves a round trip, and the row’s age is that of its last change', async () => {
   const cluster = new FakeCluster({ nodes: 3, replicas: 3 });
   await cluster.run(1, 'SET', 'key', '0');
-  const [row] = [...cluster.node(1).owner.rows.keys()] as [RowName];
+  const [row] = [...cluster.node(1).replica.rows.keys()] as [RowName];
   const coordinator = cluster.node(1).forwarder.coordinatorOf(slotOfRow(row));
-  const { owner } = cluster.node(coordinator);
-  const modified = (): Version => modifiedOf(owner.held(row).value);
+  const { replica } = cluster.node(coordinator);
+  const modified = (): Version => modifiedOf(replica.held(row).value);
   await cluster.loop.advance(LONG_MS);
   const startUs = cluster.loop.nowUs;
   assert.equal(await cluster.run(coordinator, 'SET', 'key', '1'), OK);

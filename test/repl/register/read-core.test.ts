@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { unreachable } from '../../../src/util/assert.ts';
-import type { OwnerAnswer } from '../../../src/repl/register/owner-message.ts';
-import type { Owners } from '../../../src/cluster/owners.ts';
+import type { ReplicaAnswer } from '../../../src/repl/register/replica-message.ts';
+import type { Replicas } from '../../../src/cluster/replicas.ts';
 import { READ_RETRY_MS, ReadCore, type ReadEffect } from '../../../src/repl/register/read-core.ts';
-import { ROW } from '../scripted-owners.ts';
+import { ROW } from '../scripted-replicas.ts';
 
 const HEDGE_MS = 7;
 
@@ -14,9 +14,9 @@ class Script {
   nowMs = 0;
   private attempt = 0;
 
-  constructor(owners: Owners, maxReads?: number) {
+  constructor(replicas: Replicas, maxReads?: number) {
     this.core = new ReadCore<string>({
-      deps: { owners: () => owners, rank: (members) => members, hedgeAfterMs: () => HEDGE_MS },
+      deps: { replicas: () => replicas, rank: (members) => members, hedgeAfterMs: () => HEDGE_MS },
       tickMs: 1,
       ...(maxReads === undefined ? {} : { maxReads }),
     });
@@ -30,7 +30,7 @@ class Script {
     return this.answer(from, { kind: 'held', version: { stamp, actor: 1 }, value });
   }
 
-  answer(from: number, answer: OwnerAnswer<string>): string[] {
+  answer(from: number, answer: ReplicaAnswer<string>): string[] {
     return this.show(this.core.step({ kind: 'answer', attempt: this.attempt, from, answer }, this.nowMs));
   }
 

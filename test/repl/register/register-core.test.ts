@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { backoffMs, MAX_BACKOFF_MS } from '../../../src/repl/register/register-limits.ts';
 import { markRowOf } from '../../../src/keyspace/rows/row-name.ts';
-import { CountingClock, ROW, ScriptedCoordinator, ScriptedOwner } from '../scripted-owners.ts';
+import { CountingClock, ROW, ScriptedCoordinator, ScriptedReplica } from '../scripted-replicas.ts';
 
-const OWNERS = { current: [0, 1, 2], incoming: [] };
+const REPLICAS = { current: [0, 1, 2], incoming: [] };
 
-function threeOwners(): [ScriptedOwner, ScriptedOwner, ScriptedOwner] {
-  return [new ScriptedOwner(), new ScriptedOwner(), new ScriptedOwner()];
+function threeReplicas(): [ScriptedReplica, ScriptedReplica, ScriptedReplica] {
+  return [new ScriptedReplica(), new ScriptedReplica(), new ScriptedReplica()];
 }
 
 function kinds(coordinator: ScriptedCoordinator): string[] {
@@ -15,46 +15,46 @@ function kinds(coordinator: ScriptedCoordinator): string[] {
 }
 
 void test('a first change takes PREPARE and ACCEPT, the next one ACCEPT alone', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(5);
   assert.deepEqual(kinds(a), ['prepare>0', 'prepare>1', 'prepare>2']);
-  a.settle(owners);
+  a.settle(replicas);
   assert.deepEqual(
     a.outcomes.map((outcome) => outcome.kind === 'done' && outcome.reply),
     [5],
   );
   a.submit(6);
   assert.deepEqual(kinds(a), ['accept>0', 'accept>1', 'accept>2']);
-  a.settle(owners);
+  a.settle(replicas);
   assert.deepEqual(
-    owners.map((owner) => owner.held.value),
+    replicas.map((replica) => replica.held.value),
     [11, 11, 11],
   );
 });
 
 void test('changes that wait go into one ACCEPT, each with its own reply', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(1);
   a.submit(2);
   a.submit(3);
-  a.settle(owners);
+  a.settle(replicas);
   assert.deepEqual(
     a.outcomes.map((outcome) => outcome.kind === 'done' && outcome.reply),
     [1, 3, 6],
   );
-  assert.equal(owners[1].held.value, 6);
+  assert.equal(replicas[1].held.value, 6);
 });
 
 void test('changes that are held go into one ACCEPT even where nothing is under way', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(1);
-  a.settle(owners);
+  a.settle(replicas);
   a.submitTogether(2, 3);
   assert.deepEqual(kinds(a), ['accept>0', 'accept>1', 'accept>2']);
-  a.settle(owners);
+  a.settle(replicas);
   assert.deepEqual(
     a.outcomes.map((outcome) => outcome.kind === 'done' && outcome.reply),
     [1, 3, 6],
@@ -62,28 +62,28 @@ void test('changes that are held go into one ACCEPT even where nothing is under 
 });
 
 void test('a majority is enough; the third owner may be silent', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(5);
   for (const to of [0, 1]) {
     const ask = a.request(to);
-    a.hear(ask, owners[to as 0 | 1].answer(ask.request));
+    a.hear(ask, replicas[to as 0 | 1].answer(ask.request));
   }
   assert.deepEqual(kinds(a), ['prepare>2', 'accept>0', 'accept>1', 'accept>2']);
   a.request(2);
   for (const to of [0, 1]) {
     const ask = a.request(to);
-    a.hear(ask, owners[to as 0 | 1].answer(ask.request));
+    a.hear(ask, replicas[to as 0 | 1].answer(ask.request));
   }
   assert.equal(a.outcomes[0]?.kind, 'done');
 });
 
 void test('an answer of an earlier attempt, of a stranger or given twice counts for nothing', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(5);
   const ask = a.request(0);
-  const answer = owners[0].answer(ask.request);
+  const answer = replicas[0].answer(ask.request);
   a.hear(ask, answer);
   a.hear(ask, answer);
   a.hear({ ...ask, to: 7 }, answer);
@@ -95,8 +95,8 @@ void test('an answer of an earlier attempt, of a stranger or given twice counts 
 });
 
 void test('without a majority for PREPARE nothing happens: no-quorum at the deadline', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(5, 350);
   while (a.outcomes.length === 0) a.wake();
   assert.deepEqual(a.outcomes, [{ kind: 'no-quorum' }]);
@@ -105,51 +105,54 @@ void test('without a majority for PREPARE nothing happens: no-quorum at the dead
   assert.ok(a.sent.every((ask) => ask.request.kind === 'prepare'));
 });
 
-/** A coordinator whose change, of a row that is 1, was taken by owner 0 alone, and who asks for promises again. */
-function inDoubt(deadlineMs?: number, change = 5): { owners: ReturnType<typeof threeOwners>; a: ScriptedCoordinator } {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+/** A coordinator whose change, of a row that is 1, was taken by replica 0 alone, and who asks for promises again. */
+function inDoubt(
+  deadlineMs?: number,
+  change = 5,
+): { replicas: ReturnType<typeof threeReplicas>; a: ScriptedCoordinator } {
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(1);
-  a.settle(owners);
+  a.settle(replicas);
   a.submit(change, deadlineMs);
   const ask = a.request(0);
-  a.hear(ask, owners[0].answer(ask.request));
+  a.hear(ask, replicas[0].answer(ask.request));
   a.sent.length = 0;
   a.wake();
-  return { owners, a };
+  return { replicas, a };
 }
 
-function hearFrom(a: ScriptedCoordinator, owners: readonly ScriptedOwner[], ...from: number[]): void {
+function hearFrom(a: ScriptedCoordinator, replicas: readonly ScriptedReplica[], ...from: number[]): void {
   for (const to of from) {
     const ask = a.request(to);
-    a.hear(ask, (owners[to] as ScriptedOwner).answer(ask.request));
+    a.hear(ask, (replicas[to] as ScriptedReplica).answer(ask.request));
   }
 }
 
 void test('an ACCEPT that one owner has taken is found by the next PREPARE: it is done once, when the next version is chosen', () => {
-  const { owners, a } = inDoubt();
+  const { replicas, a } = inDoubt();
   assert.deepEqual(kinds(a), ['prepare>0', 'prepare>1', 'prepare>2'], 'its ballot is not used again');
   assert.equal(a.outcomes.length, 1, 'not answered yet');
   a.submit(10);
-  hearFrom(a, owners, 0, 1);
+  hearFrom(a, replicas, 0, 1);
   assert.equal(a.outcomes.length, 1, 'not chosen yet');
-  a.settle(owners);
+  a.settle(replicas);
   assert.deepEqual(
     a.outcomes.map((outcome) => outcome.kind === 'done' && outcome.reply),
     [1, 6, 16],
   );
   assert.deepEqual(
-    owners.map((owner) => owner.held.value),
+    replicas.map((replica) => replica.held.value),
     [16, 16, 16],
   );
 });
 
 void test('who looks is told what belongs to the version that he is told, also when he was in doubt', () => {
-  const { owners, a } = inDoubt(undefined, 0);
+  const { replicas, a } = inDoubt(undefined, 0);
   a.submit(10);
-  hearFrom(a, owners, 0, 1);
-  a.settle(owners);
-  const { version, value } = owners[0].held;
+  hearFrom(a, replicas, 0, 1);
+  a.settle(replicas);
+  const { version, value } = replicas[0].held;
   assert.equal(value, 11);
   assert.deepEqual(a.outcomes.slice(1), [
     { kind: 'done', reply: 11, version },
@@ -158,49 +161,49 @@ void test('who looks is told what belongs to the version that he is told, also w
 });
 
 void test('an ACCEPT that a majority never saw is run again, on what that majority holds', () => {
-  const { owners, a } = inDoubt();
-  hearFrom(a, owners, 1, 2);
-  a.settle(owners);
+  const { replicas, a } = inDoubt();
+  hearFrom(a, replicas, 1, 2);
+  a.settle(replicas);
   assert.deepEqual(
     a.outcomes.map((outcome) => outcome.kind === 'done' && outcome.reply),
     [1, 6],
   );
   assert.deepEqual(
-    owners.map((owner) => owner.held.value),
+    replicas.map((replica) => replica.held.value),
     [6, 6, 6],
   );
 });
 
 void test('a later version of another coordinator may be built on an ACCEPT in doubt: nobody can tell', () => {
-  const { owners, a } = inDoubt();
-  const b = new ScriptedCoordinator(20, OWNERS);
+  const { replicas, a } = inDoubt();
+  const b = new ScriptedCoordinator(20, REPLICAS);
   b.clock.last = 50;
   b.submit(100);
-  b.settle(owners);
-  a.settle(owners);
+  b.settle(replicas);
+  a.settle(replicas);
   while (a.outcomes.length < 2) {
     a.wake();
-    a.settle(owners);
+    a.settle(replicas);
   }
   assert.deepEqual(a.outcomes[1], { kind: 'uncertain' });
-  assert.equal(owners[1].held.value, 106);
+  assert.equal(replicas[1].held.value, 106);
 });
 
 void test('what is run again and leaves no trace is not out: the first proposal may still be found', () => {
-  const { owners, a } = inDoubt();
-  hearFrom(a, owners, 1, 2);
+  const { replicas, a } = inDoubt();
+  hearFrom(a, replicas, 1, 2);
   const late = [0, 1, 2].map((to) => (to === 0 ? (a.request(0), a.request(0)) : a.request(to)));
   for (const ask of late) a.hear(ask, { kind: 'unsent' });
   a.wake();
-  hearFrom(a, owners, 0, 1);
-  a.settle(owners);
+  hearFrom(a, replicas, 0, 1);
+  a.settle(replicas);
   assert.deepEqual(a.outcomes[1], { kind: 'uncertain' }, 'it is in the state, and its first reply is forgotten');
-  assert.equal(owners[0].held.value, 6);
+  assert.equal(replicas[0].held.value, 6);
 });
 
 void test('a second unknown outcome, or the deadline, is told as it is', () => {
   const second = inDoubt();
-  hearFrom(second.a, second.owners, 0, 1);
+  hearFrom(second.a, second.replicas, 0, 1);
   while (second.a.outcomes.length < 2) second.a.wake();
   assert.deepEqual(second.a.outcomes[1], { kind: 'uncertain' });
   const late = inDoubt(50);
@@ -212,23 +215,23 @@ void test('a second unknown outcome, or the deadline, is told as it is', () => {
 });
 
 void test('a flush mark is never in doubt: what one owner has flushed nobody finds out by the mark', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.row = markRowOf(0);
   a.submit(5);
-  hearFrom(a, owners, 0, 1);
+  hearFrom(a, replicas, 0, 1);
   a.request(2);
-  hearFrom(a, owners, 0);
+  hearFrom(a, replicas, 0);
   a.wake();
   assert.deepEqual(a.outcomes, [{ kind: 'uncertain' }]);
   assert.equal(a.core.pending, 0);
 });
 
 void test('what is in doubt is answered a phase after its own deadline, whoever shares the doubt', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(1);
-  a.settle(owners);
+  a.settle(replicas);
   a.refuseRun = 'later';
   a.submit(5, 250);
   a.submit(10, 2_000);
@@ -238,7 +241,7 @@ void test('what is in doubt is answered a phase after its own deadline, whoever 
   assert.deepEqual(a.outcomes[1], { kind: 'uncertain' });
   assert.ok(a.nowMs <= 350, String(a.nowMs));
   a.sent.splice(0, a.sent.length - 3);
-  a.settle(owners);
+  a.settle(replicas);
   assert.deepEqual(
     a.outcomes.slice(2).map((outcome) => outcome.kind === 'done' && outcome.reply),
     [11],
@@ -251,21 +254,21 @@ void test('what is in doubt is answered a phase after its own deadline, whoever 
 });
 
 void test('who owns the row itself is told the outcome as soon as a majority lacks only him', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.learner = 2;
   a.submit(5);
-  hearFrom(a, owners, 0, 1);
+  hearFrom(a, replicas, 0, 1);
   assert.deepEqual(a.told, []);
   a.request(2);
   const [ask] = a.sent;
-  hearFrom(a, owners, 0);
+  hearFrom(a, replicas, 0);
   assert.ok(ask?.request.kind === 'accept');
   assert.deepEqual(a.told, [ask.request.ballot]);
   const another = new ScriptedCoordinator(10, { current: [0, 1, 2, 3, 4], incoming: [] });
   another.learner = 2;
   another.submit(5);
-  const five = [...threeOwners(), ...threeOwners()];
+  const five = [...threeReplicas(), ...threeReplicas()];
   hearFrom(another, five, 0, 1, 3);
   another.sent.splice(0, 2);
   hearFrom(another, five, 0);
@@ -275,53 +278,53 @@ void test('who owns the row itself is told the outcome as soon as a majority lac
 });
 
 void test('an ACCEPT that every owner refused for good starts over and happens once', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
-  const b = new ScriptedCoordinator(20, OWNERS);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
+  const b = new ScriptedCoordinator(20, REPLICAS);
   a.submit(1);
-  a.settle(owners);
+  a.settle(replicas);
   a.submit(5);
   const late = [0, 1, 2].map((to) => a.request(to));
   b.clock.last = 50;
   b.submit(100);
-  b.settle(owners);
-  for (const ask of late) a.hear(ask, (owners[ask.to] as ScriptedOwner).answer(ask.request));
+  b.settle(replicas);
+  for (const ask of late) a.hear(ask, (replicas[ask.to] as ScriptedReplica).answer(ask.request));
   assert.equal(a.outcomes.length, 1, 'not answered yet');
   a.wake();
-  a.settle(owners);
+  a.settle(replicas);
   assert.deepEqual(
     a.outcomes.map((outcome) => outcome.kind === 'done' && outcome.reply),
     [1, 106],
   );
 });
 
-/** A coordinator that may use its ballot again, though these owners have promised a higher one since. */
-function outpromised(...at: number[]): { owners: ReturnType<typeof threeOwners>; a: ScriptedCoordinator } {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+/** A coordinator that may use its ballot again, though these replicas have promised a higher one since. */
+function outpromised(...at: number[]): { replicas: ReturnType<typeof threeReplicas>; a: ScriptedCoordinator } {
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(1);
-  a.settle(owners);
-  const other = new ScriptedCoordinator(20, OWNERS, owners[2]);
+  a.settle(replicas);
+  const other = new ScriptedCoordinator(20, REPLICAS, replicas[2]);
   other.clock.observe(1_000);
   other.submit(100);
-  for (const to of at) (owners[to] as ScriptedOwner).answer(other.request(to).request);
+  for (const to of at) (replicas[to] as ScriptedReplica).answer(other.request(to).request);
   a.submit(5);
   assert.deepEqual(kinds(a), ['accept>0', 'accept>1', 'accept>2']);
-  return { owners, a };
+  return { replicas, a };
 }
 
 void test('an owner that refuses after the majority has accepted takes the next change', () => {
-  const { owners, a } = outpromised(2);
-  hearFrom(a, owners, 0, 1);
+  const { replicas, a } = outpromised(2);
+  hearFrom(a, replicas, 0, 1);
   const late = a.request(2);
-  const answer = owners[2].answer(late.request);
+  const answer = replicas[2].answer(late.request);
   assert.equal(answer.kind, 'conflict');
   if (answer.kind === 'conflict') a.core.outpromised(ROW, answer.max);
   a.submit(6);
   assert.deepEqual(kinds(a), ['prepare>0', 'prepare>1', 'prepare>2']);
-  a.settle(owners);
+  a.settle(replicas);
   assert.deepEqual(
-    owners.map((owner) => owner.held.value),
+    replicas.map((replica) => replica.held.value),
     [12, 12, 12],
   );
 });
@@ -331,10 +334,10 @@ void test('a request that never left counts as refused for good, a refusal for n
     { answers: ['unsent', 'unsent', 'unsent'], next: 0 },
     { answers: ['unsent', 'unable', 'unsent'], next: 3 },
   ] as const) {
-    const owners = threeOwners();
-    const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+    const replicas = threeReplicas();
+    const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
     a.submit(1);
-    a.settle(owners);
+    a.settle(replicas);
     a.submit(5);
     for (const kind of answers) {
       const ask = a.sent.shift() as (typeof a.sent)[0];
@@ -346,78 +349,78 @@ void test('a request that never left counts as refused for good, a refusal for n
 
 void test('two deliveries of one ACCEPT would make a change happen twice: the bus must deliver once', () => {
   const run = (secondCopyFirst: boolean): { outcome: string | undefined; value: number | undefined } => {
-    const owners = threeOwners();
-    const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
-    const b = new ScriptedCoordinator(20, OWNERS);
+    const replicas = threeReplicas();
+    const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
+    const b = new ScriptedCoordinator(20, REPLICAS);
     a.submit(1);
-    a.settle(owners);
+    a.settle(replicas);
     a.submit(5);
     const toX = a.request(0);
-    const firstAnswer = owners[0].answer(toX.request);
+    const firstAnswer = replicas[0].answer(toX.request);
     b.clock.last = 50;
     b.submit(100);
-    b.settle(owners);
-    const secondAnswer = owners[0].answer(toX.request);
+    b.settle(replicas);
+    const secondAnswer = replicas[0].answer(toX.request);
     a.hear(toX, secondCopyFirst ? secondAnswer : firstAnswer);
     for (const to of [1, 2]) {
       const ask = a.request(to);
-      a.hear(ask, (owners[to] as ScriptedOwner).answer(ask.request));
+      a.hear(ask, (replicas[to] as ScriptedReplica).answer(ask.request));
     }
     if (a.outcomes.length === 1) a.wake();
-    a.settle(owners);
-    return { outcome: a.outcomes[1]?.kind, value: owners[1].held.value };
+    a.settle(replicas);
+    return { outcome: a.outcomes[1]?.kind, value: replicas[1].held.value };
   };
   assert.deepEqual(run(false), { outcome: 'uncertain', value: 106 });
   assert.deepEqual(run(true), { outcome: 'done', value: 111 }, 'the violation that a second copy causes');
 });
 
 void test('a cached ballot of other owners is not used, nor one whose version the own copy has left behind', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(1);
-  a.settle(owners);
-  a.owners = { current: [0, 1, 2], incoming: [] };
+  a.settle(replicas);
+  a.replicas = { current: [0, 1, 2], incoming: [] };
   a.submit(1);
   assert.equal(a.sent[0]?.request.kind, 'prepare');
-  a.settle(owners);
-  const b = new ScriptedCoordinator(20, OWNERS);
+  a.settle(replicas);
+  const b = new ScriptedCoordinator(20, REPLICAS);
   b.clock.last = 50;
   b.submit(100);
-  b.settle(owners);
+  b.settle(replicas);
   a.submit(1);
   assert.equal(a.sent[0]?.request.kind, 'prepare');
 });
 
 void test('during a move a quorum is a majority of the old and of the new owners', () => {
-  const owners = [0, 1, 2, 3, 4].map(() => new ScriptedOwner());
+  const replicas = [0, 1, 2, 3, 4].map(() => new ScriptedReplica());
   const a = new ScriptedCoordinator(10, { current: [0, 1, 2], incoming: [2, 3, 4] });
   a.submit(5);
   for (const to of [0, 1, 2]) {
     const ask = a.request(to);
-    a.hear(ask, (owners[to] as ScriptedOwner).answer(ask.request));
+    a.hear(ask, (replicas[to] as ScriptedReplica).answer(ask.request));
   }
   assert.ok(
     a.sent.every(({ request }) => request.kind === 'prepare'),
     'no majority of the new owners yet',
   );
-  a.settle(owners);
+  a.settle(replicas);
   assert.equal(a.outcomes[0]?.kind, 'done');
 });
 
 void test('a stale epoch is reported and the change tries again with the owners known then', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS);
   a.submit(5);
   for (const to of [0, 1]) a.hear(a.request(to), { kind: 'stale', epoch: 9 });
   a.request(2);
   a.wake();
   assert.equal(a.sent.length, 3);
-  a.settle(owners);
+  a.settle(replicas);
   assert.equal(a.outcomes[0]?.kind, 'done');
 });
 
 void test('more changes than the limit are refused before anything is sent', () => {
-  const a = new ScriptedCoordinator(10, OWNERS);
+  const a = new ScriptedCoordinator(10, REPLICAS);
   for (let i = 0; i < 5; i++) a.submit(i);
   assert.deepEqual(a.outcomes, [{ kind: 'overloaded' }]);
 });
@@ -431,25 +434,25 @@ void test('the wait after a refusal grows, is bounded and never the same for two
 });
 
 void test('promises of former owners are no leave to accept: the change begins again with those who own the slot now', () => {
-  const owners = [...threeOwners(), ...threeOwners()];
-  const a = new ScriptedCoordinator(10, OWNERS);
+  const replicas = [...threeReplicas(), ...threeReplicas()];
+  const a = new ScriptedCoordinator(10, REPLICAS);
   a.submit(5);
   const prepares = [0, 1, 2].map((to) => a.request(to));
   // The slot begins to move: a quorum is a majority of both from now on, and requests carry the new epoch.
-  a.owners = { current: [0, 1, 2], incoming: [3, 4, 5] };
-  for (const ask of prepares.slice(0, 2)) a.hear(ask, (owners[ask.to] as ScriptedOwner).answer(ask.request));
+  a.replicas = { current: [0, 1, 2], incoming: [3, 4, 5] };
+  for (const ask of prepares.slice(0, 2)) a.hear(ask, (replicas[ask.to] as ScriptedReplica).answer(ask.request));
   assert.deepEqual(
     kinds(a),
     [0, 1, 2, 3, 4, 5].map((to) => `prepare>${to}`),
   );
-  a.settle(owners);
+  a.settle(replicas);
   assert.equal(a.outcomes[0]?.kind, 'done');
-  assert.ok(owners.filter((owner) => owner.held.value === 5).length > 3, 'both majorities have it');
+  assert.ok(replicas.filter((replica) => replica.held.value === 5).length > 3, 'both majorities have it');
 });
 
 void test('without stamps a change waits: before PREPARE, and between PREPARE and ACCEPT', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.clock.isUsedUp = true;
   a.submit(5);
   assert.deepEqual(a.sent, []);
@@ -457,12 +460,12 @@ void test('without stamps a change waits: before PREPARE, and between PREPARE an
   a.wake();
   assert.deepEqual(kinds(a), ['prepare>0', 'prepare>1', 'prepare>2']);
   a.clock.isUsedUp = true;
-  a.settle(owners);
+  a.settle(replicas);
   assert.deepEqual(a.outcomes, [], 'nothing was proposed');
   a.clock.isUsedUp = false;
   a.wake();
-  a.settle(owners);
-  assert.deepEqual([a.outcomes.length, ...owners.map((owner) => owner.held.value)], [1, 5, 5, 5]);
+  a.settle(replicas);
+  assert.deepEqual([a.outcomes.length, ...replicas.map((replica) => replica.held.value)], [1, 5, 5, 5]);
   a.clock.isUsedUp = true;
   a.submit(7, a.nowMs + 50);
   while (a.outcomes.length < 2) a.wake();
@@ -470,15 +473,15 @@ void test('without stamps a change waits: before PREPARE, and between PREPARE an
 });
 
 void test('an owner that wants a proposal whole is sent it once; what becomes of it there is unknown until it answers', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(5);
   for (const to of [0, 1, 2]) {
     const prepare = a.request(to);
-    a.hear(prepare, owners[to as 0].answer(prepare.request));
+    a.hear(prepare, replicas[to as 0].answer(prepare.request));
   }
   const [first, second] = [a.request(0), a.request(1)];
-  a.hear(first, owners[0].answer(first.request));
+  a.hear(first, replicas[0].answer(first.request));
   a.hear(second, { kind: 'need' });
   assert.deepEqual(a.outcomes, []);
   assert.equal(a.wholes.length, 1);
@@ -493,15 +496,15 @@ void test('an owner that wants a proposal whole is sent it once; what becomes of
 });
 
 void test('an owner that wants a proposal whole when the slot has other owners is not sent it: its vote would be another one', () => {
-  const owners = [...threeOwners(), ...threeOwners()];
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+  const replicas = [...threeReplicas(), ...threeReplicas()];
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(1);
-  a.settle(owners);
+  a.settle(replicas);
   a.submit(5);
-  hearFrom(a, owners, 0);
+  hearFrom(a, replicas, 0);
   const late = a.request(1);
-  // Owner 1 stays; a majority of the new owners has neither seen the proposal nor promised anything above it.
-  a.owners = { current: [1, 3, 4], incoming: [] };
+  // Owner 1 stays; a majority of the new replicas has neither seen the proposal nor promised anything above it.
+  a.replicas = { current: [1, 3, 4], incoming: [] };
   a.hear(late, { kind: 'need' });
   assert.deepEqual(a.wholes, []);
   a.hear(a.request(2), { kind: 'stale', epoch: 2 });
@@ -510,10 +513,10 @@ void test('an owner that wants a proposal whole when the slot has other owners i
 });
 
 void test('what handlers want to read is brought in first: the promise is kept, and nothing is sent before', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(5);
-  a.settle(owners);
+  a.settle(replicas);
   a.refuseRun = 'later';
   a.submit(6);
   assert.deepEqual(kinds(a), []);
@@ -522,7 +525,7 @@ void test('what handlers want to read is brought in first: the promise is kept, 
   a.refuseRun = undefined;
   a.loaded();
   assert.deepEqual(kinds(a), ['accept>0', 'accept>1', 'accept>2'], 'without a PREPARE');
-  a.settle(owners);
+  a.settle(replicas);
   assert.deepEqual(
     a.outcomes.map((outcome) => outcome.kind === 'done' && outcome.reply),
     [5, 11, 18],
@@ -534,19 +537,19 @@ void test('what handlers want to read is brought in first: the promise is kept, 
   a.submit(1);
   a.refuseRun = undefined;
   a.wake();
-  a.settle(owners);
-  assert.equal(owners[2].held.value, 19);
+  a.settle(replicas);
+  assert.equal(replicas[2].held.value, 19);
 });
 
 void test('a state that is not this node’s own copy any more is found anew', () => {
-  const owners = threeOwners();
-  const a = new ScriptedCoordinator(10, OWNERS, owners[0]);
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.refuseRun = 'moved';
   a.submit(5);
-  a.settle(owners);
-  assert.equal(owners[0].held.value, undefined);
+  a.settle(replicas);
+  assert.equal(replicas[0].held.value, undefined);
   a.refuseRun = undefined;
   a.wake();
-  a.settle(owners);
-  assert.equal(owners[0].held.value, 5);
+  a.settle(replicas);
+  assert.equal(replicas[0].held.value, 5);
 });

@@ -1,6 +1,6 @@
 /**
  * The engine records that changes of rows write, byte by byte and in their order: by a commit of a single node, and by
- * an owner that accepts the same change. They are on the disks of users, so they stay as they are.
+ * a replica that accepts the same change. They are on the disks of users, so they stay as they are.
  *
  * `fixtures/row-records.txt` has them as text: after `put` (`replace`: it may take the place of the last record of its
  * key), `delete` or `range` come key and value in hex, with (xx*n) for a byte that is repeated.
@@ -29,7 +29,16 @@ import { Keyspace } from '../../../src/keyspace/rows/keyspace.ts';
 import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
 import { argsOf, CommandRunner, START_MS } from '../../support/command-runner.ts';
 import { MemoryBatch, MemoryStore } from '../../support/memory-store.ts';
-import { askNow, ballot, BENCH_MS, benchClock, benchOwner, BenchView, rowOf, threeMembers } from '../owner-bench.ts';
+import {
+  askNow,
+  ballot,
+  BENCH_MS,
+  benchClock,
+  benchReplica,
+  BenchView,
+  rowOf,
+  threeMembers,
+} from '../replica-bench.ts';
 
 /** Compiled tests stand in dist/test/repl, the file in test/repl/fixtures. */
 const FIXTURE = new URL('../../../../test/repl/fixtures/row-records.txt', import.meta.url);
@@ -151,12 +160,12 @@ async function byCommit(): Promise<string[]> {
   return journal.lines;
 }
 
-/** What an owner writes that accepts these changes from a coordinator. */
+/** What a replica writes that accepts these changes from a coordinator. */
 function byAccept(): string[] {
   const store = new MemoryStore();
   const state = new KeyspaceState();
   const hlc = benchClock();
-  const owner = benchOwner(store, new BenchView(threeMembers()), state, hlc);
+  const replica = benchReplica(store, new BenchView(threeMembers()), state, hlc);
   const keyspace = new Keyspace({ store, state, hlc, actor: 1 });
   const { client, server } = new CommandRunner();
   const { context } = client;
@@ -173,10 +182,10 @@ function byAccept(): string[] {
   let count = 0;
   const accept = (row: RowName, value: Uint8Array | undefined): void => {
     const version = ballot(count);
-    const answer = askNow(owner, { kind: 'accept', row, ballot: version, value, next: version });
+    const answer = askNow(replica, { kind: 'accept', row, ballot: version, value, next: version });
     assert.equal(answer.kind, 'accepted');
   };
-  const held = (row: RowName): Uint8Array | undefined => owner.held(row)?.value;
+  const held = (row: RowName): Uint8Array | undefined => replica.held(row)?.value;
   for (const words of changes()) {
     count++;
     journal.title(words);

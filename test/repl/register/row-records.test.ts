@@ -87,27 +87,27 @@ void test('tables grow and keep what they have; many rows come and go', () => {
 });
 
 void test('a ballot is handed out once, to the same owners, before it is too old', () => {
-  const owners = { current: [1, 2, 3], incoming: [] };
+  const replicas = { current: [1, 2, 3], incoming: [] };
   const others = { current: [1, 2, 3], incoming: [] };
-  const entry = { ballot: { stamp: 9, actor: 4 }, version: { stamp: 8, actor: 3 }, owners, sinceMs: 100 };
+  const entry = { ballot: { stamp: 9, actor: 4 }, version: { stamp: 8, actor: 3 }, replicas, sinceMs: 100 };
   const ballots = new BallotCache({ limit: 2, maxAgeMs: 50 });
   ballots.put(rowOf('a'), entry);
-  assert.deepEqual(ballots.take(rowOf('a'), owners, 149), entry);
-  assert.equal(ballots.take(rowOf('a'), owners, 149), undefined);
+  assert.deepEqual(ballots.take(rowOf('a'), replicas, 149), entry);
+  assert.equal(ballots.take(rowOf('a'), replicas, 149), undefined);
   ballots.put(rowOf('a'), entry);
   assert.equal(ballots.take(rowOf('a'), others, 149), undefined);
-  assert.equal(ballots.take(rowOf('a'), owners, 149), undefined, 'it is gone, whoever asked');
+  assert.equal(ballots.take(rowOf('a'), replicas, 149), undefined, 'it is gone, whoever asked');
   ballots.put(rowOf('a'), entry);
-  assert.equal(ballots.take(rowOf('a'), owners, 150), undefined);
+  assert.equal(ballots.take(rowOf('a'), replicas, 150), undefined);
   ballots.put(rowOf('a'), entry);
   ballots.put(rowOf('b'), entry);
   ballots.put(rowOf('c'), { ...entry, version: { stamp: 7, actor: 7 } });
-  assert.equal(ballots.take(rowOf('a'), owners, 149), undefined, 'the oldest is dropped');
-  assert.deepEqual(ballots.take(rowOf('b'), owners, 149), entry);
-  assert.deepEqual(ballots.take(rowOf('c'), owners, 149)?.version, { stamp: 7, actor: 7 });
+  assert.equal(ballots.take(rowOf('a'), replicas, 149), undefined, 'the oldest is dropped');
+  assert.deepEqual(ballots.take(rowOf('b'), replicas, 149), entry);
+  assert.deepEqual(ballots.take(rowOf('c'), replicas, 149)?.version, { stamp: 7, actor: 7 });
   ballots.put(rowOf('c'), entry);
   ballots.clear();
-  assert.equal(ballots.take(rowOf('c'), owners, 149), undefined);
+  assert.equal(ballots.take(rowOf('c'), replicas, 149), undefined);
 });
 
 void test('with a secret rows have prints of their own too', () => {

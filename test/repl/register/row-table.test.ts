@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RowTable } from '../../../src/repl/register/row-table.ts';
 import { Prng } from '../../sim/prng.ts';
-import { rowOf } from '../owner-bench.ts';
+import { rowOf } from '../replica-bench.ts';
 
 interface Entry {
   readonly row: string;

@@ -1,11 +1,11 @@
-/** The parts that find out which owners lack rows, and remember it until they have them. */
+/** The parts that find out which replicas lack rows, and remember it until they have them. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { applyChanges, foundTopology, type Topology, type TopologyChange } from '../../../src/cluster/topology.ts';
 import { MissedWrites } from '../../../src/repl/coordinator/missed-writes.ts';
-import { decodeCountRequest, encodeCounts, type ListedRow, type RowList } from '../../../src/repl/owner/slot-list.ts';
+import { decodeCountRequest, encodeCounts, type ListedRow, type RowList } from '../../../src/repl/replica/slot-list.ts';
 import { LackingRows } from '../../../src/repl/repair/lacking-rows.ts';
 import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import { type Difference, ListComparison, type Side } from '../../../src/repl/repair/list-comparison.ts';
@@ -30,13 +30,13 @@ function pageOf(held: Held, after: string | undefined, limit: number): RowList {
   return { rows: rows.slice(0, limit), complete: rows.length <= limit };
 }
 
-/** What the comparison of two owners tells, when their pages have these lengths. */
-function compare(owners: readonly [Held, Held], limits: readonly [number, number]): Difference[] {
+/** What the comparison of two replicas tells, when their pages have these lengths. */
+function compare(replicas: readonly [Held, Held], limits: readonly [number, number]): Difference[] {
   const comparison = new ListComparison();
   const found: Difference[] = [];
   for (let { wanted } = comparison; wanted.length > 0; { wanted } = comparison) {
     for (const side of wanted) {
-      found.push(...comparison.take(side, pageOf(owners[side], comparison.after(side), limits[side])));
+      found.push(...comparison.take(side, pageOf(replicas[side], comparison.after(side), limits[side])));
     }
   }
   return found;
@@ -48,14 +48,16 @@ const limit = fc.integer({ min: 1, max: 4 });
 void test('a comparison tells each row that one owner lacks, or has in an older version, once', () => {
   fc.assert(
     fc.property(held, held, limit, limit, (a, b, one, other) => {
-      const owners = [new Map(Object.entries(a)), new Map(Object.entries(b))] as const;
-      const expected = [...new Set([...owners[0].keys(), ...owners[1].keys()])].sort().flatMap((row): Difference[] => {
-        const [left, right] = [owners[0].get(row) ?? 0, owners[1].get(row) ?? 0];
-        const side: Side = left > right ? 1 : 0;
-        const has = left === 0 || right === 0 ? ZERO_VERSION : version(Math.min(left, right));
-        return left === right ? [] : [{ row, version: version(Math.max(left, right)), side, has }];
-      });
-      assert.deepEqual(compare(owners, [one, other]), expected);
+      const replicas = [new Map(Object.entries(a)), new Map(Object.entries(b))] as const;
+      const expected = [...new Set([...replicas[0].keys(), ...replicas[1].keys()])]
+        .sort()
+        .flatMap((row): Difference[] => {
+          const [left, right] = [replicas[0].get(row) ?? 0, replicas[1].get(row) ?? 0];
+          const side: Side = left > right ? 1 : 0;
+          const has = left === 0 || right === 0 ? ZERO_VERSION : version(Math.min(left, right));
+          return left === right ? [] : [{ row, version: version(Math.max(left, right)), side, has }];
+        });
+      assert.deepEqual(compare(replicas, [one, other]), expected);
     }),
   );
 });

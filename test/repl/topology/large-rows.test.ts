@@ -6,7 +6,7 @@ import { findLargeRow } from '../../../src/repl/topology/large-rows.ts';
 import { Keyspace } from '../../../src/keyspace/rows/keyspace.ts';
 import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
-import { BENCH_MS, benchClock, realTimers } from '../owner-bench.ts';
+import { BENCH_MS, benchClock, realTimers } from '../replica-bench.ts';
 
 const LIMIT = 20_000;
 

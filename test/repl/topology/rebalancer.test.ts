@@ -72,14 +72,14 @@ class Scene {
       if (effect.kind === 'change') {
         this.topology = applyPlans(this.topology, [effect.plan]).next;
         checkTopology(this.topology);
-        const moving = this.topology.slots.filter(({ owners }) => owners.incoming.length > 0).length;
+        const moving = this.topology.slots.filter(({ replicas }) => replicas.incoming.length > 0).length;
         this.mostMoving = Math.max(this.mostMoving, moving);
         this.look(id);
         this.take(id, core.step({ kind: 'changed' }, this.nowMs));
       } else {
         const { slot, since } = effect;
-        const owners = this.topology.slots[slot]?.owners;
-        const done = owners?.incoming.every((each) => this.isHealthy(each)) === true;
+        const replicas = this.topology.slots[slot]?.replicas;
+        const done = replicas?.incoming.every((each) => this.isHealthy(each)) === true;
         if (done) this.runs.set(slot, (this.runs.get(slot) ?? 0) + 1);
         this.take(id, core.step({ kind: 'moved', slot, since, done }, this.nowMs));
       }
@@ -98,11 +98,11 @@ class Scene {
   }
 
   get isMoving(): boolean {
-    return this.topology.slots.some(({ owners }) => owners.incoming.length > 0);
+    return this.topology.slots.some(({ replicas }) => replicas.incoming.length > 0);
   }
 
-  ownersOf(id: MemberId): number {
-    return this.topology.slots.filter(({ owners }) => owners.current.includes(id)).length;
+  replicasOf(id: MemberId): number {
+    return this.topology.slots.filter(({ replicas }) => replicas.current.includes(id)).length;
   }
 }
 
@@ -110,14 +110,14 @@ void test('three members: each slot is moved once, in batches, and three vote', 
   const scene = new Scene(founded(3), { movingSlots: 1_024, concurrency: 100 });
   scene.settle();
   assert.deepEqual([...scene.topology.voters.current].sort(), [1, 2, 3]);
-  assert.equal(scene.topology.slots.filter(({ owners }) => owners.current.length === 3).length, 16_384);
+  assert.equal(scene.topology.slots.filter(({ replicas }) => replicas.current.length === 3).length, 16_384);
   assert.equal(scene.runs.size, 16_384);
   assert.ok([...scene.runs.values()].every((times) => times === 1));
   assert.ok(scene.mostMoving <= 1_024 && scene.mostRunning <= 101, `${scene.mostMoving} ${scene.mostRunning}`);
   assert.ok(scene.topology.epoch < 60, `${scene.topology.epoch} epochs`);
   // Firsts are shared out.
   for (const id of [1, 2, 3]) {
-    const firsts = scene.topology.slots.filter(({ owners }) => owners.current[0] === id).length;
+    const firsts = scene.topology.slots.filter(({ replicas }) => replicas.current[0] === id).length;
     assert.ok(Math.abs(firsts - 16_384 / 3) < 400, `${firsts} firsts`);
   }
 });
@@ -144,7 +144,7 @@ void test('a rebalancer that goes is followed by another, who finishes what it b
   assert.equal(rebalancerOf(scene.topology, scene.isHealthy), 2);
   for (let i = 0; i < 60; i++) scene.round();
   // What needs the one that is down waits for it; all else goes on.
-  assert.ok(scene.ownersOf(5) > 1_000);
+  assert.ok(scene.replicasOf(5) > 1_000);
   scene.down.clear();
   scene.settle();
   assert.equal(scene.topology.voters.current.length, 3);
@@ -171,7 +171,7 @@ void test('two rebalancers at once do each move, and no harm', () => {
     }
   }
   scene.settle();
-  assert.equal(scene.ownersOf(3), 16_384);
+  assert.equal(scene.replicasOf(3), 16_384);
 });
 
 void test('moves that somebody else has cancelled are planned again, the last ones too', () => {
@@ -181,14 +181,14 @@ void test('moves that somebody else has cancelled are planned again, the last on
   const slots = [...scene.topology.slots.keys()].slice(8_192);
   scene.topology = applyChanges(scene.topology, [{ kind: 'cancel-moves', slots }]);
   scene.settle();
-  assert.equal(scene.ownersOf(2), 16_384);
+  assert.equal(scene.replicasOf(2), 16_384);
 });
 
 void test('nothing moves to a member that is not there; when it goes under way, its moves are cancelled', () => {
   const scene = new Scene(founded(2), { movingSlots: 1_000, concurrency: 10 });
   scene.down.add(2);
   for (let i = 0; i < 30; i++) scene.round();
-  assert.equal(scene.ownersOf(2), 0);
+  assert.equal(scene.replicasOf(2), 0);
   assert.equal(scene.isMoving, false);
   scene.down.clear();
   while (!scene.isMoving) scene.round();
@@ -197,7 +197,7 @@ void test('nothing moves to a member that is not there; when it goes under way, 
   assert.equal(scene.isMoving, false, 'slots that cannot be written are given back');
   scene.down.clear();
   scene.settle(2_000);
-  assert.equal(scene.ownersOf(2), 16_384);
+  assert.equal(scene.replicasOf(2), 16_384);
 });
 
 void test('a member that comes while slots move has its share in the end', () => {
@@ -206,7 +206,7 @@ void test('a member that comes while slots move has its share in the end', () =>
     for (let i = 0; i < after || !scene.isMoving; i++) scene.round();
     scene.topology = applyChanges(scene.topology, [{ kind: 'add-member', member: entryOf(3) }]);
     scene.settle();
-    assert.equal(scene.ownersOf(3), 16_384, `after ${after} rounds`);
+    assert.equal(scene.replicasOf(3), 16_384, `after ${after} rounds`);
     assert.equal(scene.topology.voters.current.length, 3);
   }
 });
@@ -215,10 +215,10 @@ void test('a member without weight gives all away', () => {
   const scene = new Scene(founded(4), { movingSlots: 16_384, concurrency: 16_384 });
   scene.settle();
   const member = scene.topology.members[0];
-  assert.ok(member !== undefined && scene.ownersOf(1) > 10_000);
+  assert.ok(member !== undefined && scene.replicasOf(1) > 10_000);
   scene.topology = applyChanges(scene.topology, [{ kind: 'change-member', member: { ...member, weight: 0 } }]);
   scene.settle();
-  assert.equal(scene.ownersOf(1), 0);
+  assert.equal(scene.replicasOf(1), 0);
   assert.deepEqual([...scene.topology.voters.current].sort(), [2, 3, 4]);
 });
 
@@ -240,7 +240,7 @@ void test('voters never change in a way that needs those who are gone', () => {
       assert.ok(set.length === 0 || 2 * set.filter((id) => id !== 3).length > set.length);
   }
   assert.ok(!scene.topology.voters.current.includes(3), steps.join(' '));
-  assert.equal(scene.ownersOf(3), 0);
+  assert.equal(scene.replicasOf(3), 0);
 });
 
 void test('nodes that join over a bus come to own their shares; a rebalancer that crashes is followed', async () => {
@@ -273,7 +273,9 @@ void test('nodes that join over a bus come to own their shares; a rebalancer tha
   await net.loop.settle(third.joining.enter([first.address]));
   await net.loop.advance(6_000);
   for (const node of nodes) {
-    assert.ok(node.topology.slots.every(({ owners }) => owners.current.length === 3 && owners.incoming.length === 0));
+    assert.ok(
+      node.topology.slots.every(({ replicas }) => replicas.current.length === 3 && replicas.incoming.length === 0),
+    );
     assert.deepEqual([...node.topology.voters.current].sort(), [1, 2, 3]);
   }
   assert.equal(moved.length, 16_384);
@@ -283,7 +285,7 @@ void test('nodes that join over a bus come to own their shares; a rebalancer tha
   nodes.push(fourth);
   await net.loop.settle(fourth.joining.enter([second.address]));
   await net.loop.advance(4_000);
-  const owned = second.topology.slots.filter(({ owners }) => owners.current.includes(4)).length;
+  const owned = second.topology.slots.filter(({ replicas }) => replicas.current.includes(4)).length;
   assert.ok(owned > 3_000, `${owned} slots are the fourth member's`);
   hear.cancel();
   for (const rebalancer of rebalancers) rebalancer.close();

@@ -66,7 +66,7 @@ const STEERED = after(PLAIN, () => [{ kind: 'add-feature', feature: 'steering' }
 const GROWING = after(STEERED, joining(4), starting(movesTo([1, 2, 4], 0, 10)));
 
 const weightsOf = ({ members }: Topology): number[] => members.map(({ weight }) => weight);
-const movingIn = ({ slots }: Topology): number => slots.filter(({ owners }) => owners.incoming.length > 0).length;
+const movingIn = ({ slots }: Topology): number => slots.filter(({ replicas }) => replicas.incoming.length > 0).length;
 
 void test('a cluster that is not steered keeps the format of the releases, and a steered one stores its settings', () => {
   assert.equal(encodeTopology(after(PLAIN, joining(4)))[5], 1);
@@ -93,7 +93,7 @@ void test('a pause finishes the moves that are copied and gives up the others, a
   const paused = after(asked, ...look(asked).flatMap((effect) => (effect.kind === 'change' ? [effect.plan] : [])));
   assert.equal(movingIn(paused), 0);
   assert.deepEqual(
-    [paused.slots[0]?.owners.current, paused.slots[1]?.owners.current],
+    [paused.slots[0]?.replicas.current, paused.slots[1]?.replicas.current],
     [
       [1, 2, 4],
       [1, 2, 3],
@@ -151,7 +151,7 @@ void test('a slot does not shrink to replicas that lack a healthy majority', () 
   const lowered = after(STEERED, rearranging({ replicas: 2, members: [] }));
   const next = after(lowered, startOf(lowered, [...movesTo([1, 3], 0, 2), ...movesTo([1, 2], 2, 3)], 3));
   assert.deepEqual(
-    next.slots.slice(0, 3).map(({ owners }) => owners.incoming),
+    next.slots.slice(0, 3).map(({ replicas }) => replicas.incoming),
     [[], [], [1, 2]],
   );
 });

@@ -17,7 +17,7 @@ function moved(topology: Topology): Topology {
   const moves = planMoves(topology);
   if (moves.length === 0) return topology;
   const started = applyChanges(topology, [{ kind: 'start-moves', moves }]);
-  const moving = started.slots.flatMap(({ owners }, slot) => (owners.incoming.length > 0 ? [slot] : []));
+  const moving = started.slots.flatMap(({ replicas }, slot) => (replicas.incoming.length > 0 ? [slot] : []));
   return moving.length === 0 ? started : applyChanges(started, [{ kind: 'finish-moves', slots: moving }]);
 }
 
@@ -91,7 +91,7 @@ void test('a member that is gone gives its slots to the others, stops voting and
   await desk.forget(2);
   assert.deepEqual(desk.members, [1, 3, 4]);
   assert.deepEqual(desk.topology.voters, { current: [1, 3], incoming: [] });
-  assert.ok(desk.topology.slots.every(({ owners }) => owners.current.length === 3));
+  assert.ok(desk.topology.slots.every(({ replicas }) => replicas.current.length === 3));
   // Once more: it is done.
   await desk.forget(2);
   assert.deepEqual(desk.members, [1, 3, 4]);

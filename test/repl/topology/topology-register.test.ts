@@ -178,12 +178,12 @@ void test('a node between two clusters has an owner to name for what was begun i
   const net = new TopologyNet(5);
   const [first] = (await cluster(net, 1)) as [TopologyNode];
   const { keeper } = first;
-  const owners = keeper.owners(7);
+  const replicas = keeper.replicas(7);
   const former = keeper.withdraw();
   assert.ok(former !== undefined && keeper.self === 0 && keeper.topology === undefined);
-  assert.equal(keeper.owners(7), owners);
+  assert.equal(keeper.replicas(7), replicas);
   keeper.restore(former);
-  assert.equal(keeper.owners(7), owners);
+  assert.equal(keeper.replicas(7), replicas);
   assert.equal(keeper.self, 1);
 });
 
@@ -222,7 +222,7 @@ void test('who is forgotten while it is away learns of it, and keeps nothing for
   second.keeper.heard(first.entry.identity, first.keeper.epoch);
   await net.loop.advance(1_000);
   assert.deepEqual([second.keeper.self, second.keeper.isShared, second.keeper.epoch], [0, true, 3]);
-  assert.deepEqual(second.keeper.owners(5).current, [1]);
+  assert.deepEqual(second.keeper.replicas(5).current, [1]);
 });
 
 void test('plans that wait go together; one that is refused leaves the others alone', async () => {

@@ -43,7 +43,9 @@ class Clients {
   }
 
   hasLocks(): boolean {
-    return this.cluster.nodes.some(({ owner }) => [...owner.rows.values()].some(({ value }) => isLockedState(value)));
+    return this.cluster.nodes.some(({ replica }) =>
+      [...replica.rows.values()].some(({ value }) => isLockedState(value)),
+    );
   }
 
   async expectIdle(): Promise<void> {
@@ -89,9 +91,9 @@ void test('a transaction that takes over locks adds its other keys, and unlocks 
 void test('a transaction that begins after a flush does not run on states that were locked before it', async () => {
   const clients = new Clients();
   await clients.contend();
-  for (const { owner } of clients.cluster.nodes) {
-    for (const [row, { value, version }] of owner.rows) {
-      if (isLockedState(value)) owner.rows.set(row, { version: { ...version, actor: 2 ** 31 }, value: undefined });
+  for (const { replica } of clients.cluster.nodes) {
+    for (const [row, { value, version }] of replica.rows) {
+      if (isLockedState(value)) replica.rows.set(row, { version: { ...version, actor: 2 ** 31 }, value: undefined });
     }
   }
   assert.equal(await clients.cluster.loop.settle(clients.increment(0, 'a', 'b')), 1);

@@ -1,6 +1,6 @@
 /**
  * What the clients of one run saw, and what must be true of it. Knows operations and outcomes; nothing of ballots,
- * quorums or owners.
+ * quorums or replicas.
  */
 
 import type { RowName } from '../../../src/keyspace/rows/row-name.ts';

@@ -15,7 +15,7 @@ import { compareVersions, equalVersions, ZERO_VERSION, type Version } from '../.
 import type { Change } from './operation.ts';
 import { productRules, type Rules } from './rules.ts';
 
-/** Copies what only one owner has to whoever lacks it. */
+/** Copies what only one replica has to whoever lacks it. */
 class CopiesMinority extends MoveCore {
   protected override isChosen(): boolean {
     return true;
@@ -114,9 +114,9 @@ class RetriesAlways extends OpenRegister {
 /** Puts the ballot of a failed ACCEPT back for the next change. */
 class ReusesBallot extends OpenRegister {
   protected override abandon(work: RowWork<number, Change, number>, attempt: Attempt<number, number>): void {
-    const { ballot, held, owners } = attempt;
+    const { ballot, held, replicas } = attempt;
     const version = held?.version ?? ZERO_VERSION;
-    this.ballots.put(work.row, { ballot, version, owners, sinceMs: Number.MAX_VALUE });
+    this.ballots.put(work.row, { ballot, version, replicas, sinceMs: Number.MAX_VALUE });
   }
 
   /** Else the next attempt would begin with PREPARE. */
@@ -156,8 +156,8 @@ class BuildsOnAnyState extends OpenRegister {
   }
 }
 
-/** Asks those who promised to accept, though they are not all owners any more. */
-class AsksFormerOwners extends OpenRegister {
+/** Asks those who promised to accept, though they are not all replicas any more. */
+class AsksFormerReplicas extends OpenRegister {
   protected override mayAccept(): boolean {
     return true;
   }
@@ -224,12 +224,12 @@ export const mutants: Readonly<Record<string, Rules>> = {
 };
 
 /**
- * Too rare for random schedules: not caught in 12,000 seeds each, asksFormerOwners in those that were tried.
- * test/repl/register/register-core.test.ts has the directed schedules: every owner must have refused an ACCEPT that one of them
- * takes, or has taken, after all; and what was promised by former owners goes to their successors.
+ * Too rare for random schedules: not caught in 12,000 seeds each, asksFormerReplicas in those that were tried.
+ * test/repl/register/register-core.test.ts has the directed schedules: every replica must have refused an ACCEPT that
+ * one of them takes, or has taken, after all; and what was promised by former replicas goes to their successors.
  */
 export const rareMutants: Readonly<Record<string, Rules>> = {
   deliversTwice: { ...productRules, deliversOnce: false },
-  asksFormerOwners: { ...productRules, register: (options) => new AsksFormerOwners(options) },
+  asksFormerReplicas: { ...productRules, register: (options) => new AsksFormerReplicas(options) },
   passingRefusalIsFinal: { ...productRules, tellsPassingRefusals: false },
 };

@@ -1,6 +1,6 @@
 /**
  * One simulated node: the product's acceptor, register core, read core and clock around a simulated disk, with a thin
- * shell that carries their effects out. It coordinates for any row and is an owner of some.
+ * shell that carries their effects out. It coordinates for any row and is a replica of some.
  */
 
 import { assert } from '../../../src/util/assert.ts';
@@ -8,10 +8,10 @@ import type { Acceptor } from '../../../src/repl/register/acceptor.ts';
 import { BallotCache } from '../../../src/repl/register/ballot-cache.ts';
 import { Hlc } from '../../../src/keyspace/versions/hlc.ts';
 import { slotOfRow, type RowName } from '../../../src/keyspace/rows/row-name.ts';
-import type { AcceptRequest, OwnerAnswer, OwnerRequest } from '../../../src/repl/register/owner-message.ts';
+import type { AcceptRequest, ReplicaAnswer, ReplicaRequest } from '../../../src/repl/register/replica-message.ts';
 import { PromiseTable } from '../../../src/repl/register/promise-table.ts';
 import type { MemberId } from '../../../src/cluster/member.ts';
-import type { Owners } from '../../../src/cluster/owners.ts';
+import type { Replicas } from '../../../src/cluster/replicas.ts';
 import type { ReadCore, ReadEffect } from '../../../src/repl/register/read-core.ts';
 import type { RegisterCore } from '../../../src/repl/register/register-core.ts';
 import type { ChangeOutcome, Held, RegisterEffect } from '../../../src/repl/register/register-deps.ts';
@@ -34,7 +34,7 @@ export interface World {
   readonly swarm: Swarm;
   readonly rules: Rules;
   readonly nodes: SimNode[];
-  /** Told of every state that an owner takes. */
+  /** Told of every state that a replica takes. */
   applied(node: MemberId, row: RowName, version: Version, value: number | undefined): void;
 }
 
@@ -52,11 +52,11 @@ interface Request {
   readonly epoch: number;
   readonly asker: Asker;
   readonly attempt: number;
-  readonly request: OwnerRequest<number>;
+  readonly request: ReplicaRequest<number>;
   /** The value of an ACCEPT, told against a base. */
   readonly delta?: Delta | undefined;
   /** For asker `other`. */
-  readonly answered?: (answer: OwnerAnswer<number>) => void;
+  readonly answered?: (answer: ReplicaAnswer<number>) => void;
 }
 
 const HEDGE_MS = 4;
@@ -122,8 +122,8 @@ export class SimNode {
         actor: this.id * 65_536 + life,
         clock: hlc,
         random: () => this.random.next(),
-        owners: (slot) => this.owners(slot),
-        mayAccept: (slot, owners) => this.owners(slot) === owners,
+        replicas: (slot) => this.replicas(slot),
+        mayAccept: (slot, replicas) => this.replicas(slot) === replicas,
         held: (row) => this.held(row),
         run: (row, changes, value, ballot, built) => this.run(row, changes, value, { ballot, built }),
       },
@@ -137,7 +137,7 @@ export class SimNode {
     });
     this.reads = rules.read({
       deps: {
-        owners: (slot) => this.owners(slot),
+        replicas: (slot) => this.replicas(slot),
         rank: (members) => [...members].sort((a, b) => Number(b === this.id) - Number(a === this.id)),
         hedgeAfterMs: () => HEDGE_MS,
       },
@@ -200,12 +200,12 @@ export class SimNode {
     });
   }
 
-  /** Asks another owner on behalf of a third party; `answered` is called at most once. */
+  /** Asks another replica on behalf of a third party; `answered` is called at most once. */
   ask(
     to: MemberId,
     epoch: number,
-    request: OwnerRequest<number>,
-    answered: (answer: OwnerAnswer<number>) => void,
+    request: ReplicaRequest<number>,
+    answered: (answer: ReplicaAnswer<number>) => void,
   ): void {
     this.send(to, { from: this, life: this.life, epoch, asker: 'other', attempt: 0, request, answered });
   }
@@ -320,7 +320,7 @@ export class SimNode {
 
   // --- messages ----------------------------------------------------------------------------------------------------
 
-  private sendAsk(asker: Asker, attempt: number, to: MemberId, request: OwnerRequest<number>): void {
+  private sendAsk(asker: Asker, attempt: number, to: MemberId, request: ReplicaRequest<number>): void {
     const { proposal } = this;
     const delta = request.kind === 'accept' && proposal?.ballot === request.ballot ? proposal.delta : undefined;
     this.send(to, { from: this, life: this.life, epoch: this.view, asker, attempt, request, delta });
@@ -344,7 +344,7 @@ export class SimNode {
   }
 
   /** An answer to a request of this node. */
-  private hear(request: Request, from: MemberId, answer: OwnerAnswer<number>): void {
+  private hear(request: Request, from: MemberId, answer: ReplicaAnswer<number>): void {
     this.inLife(request.life, () => {
       const now = this.world.kernel.nowMs;
       if (request.asker === 'other') request.answered?.(answer);
@@ -378,7 +378,7 @@ export class SimNode {
     }
   }
 
-  private takePrepare(request: Request, prepare: Extract<OwnerRequest<number>, { kind: 'prepare' }>): void {
+  private takePrepare(request: Request, prepare: Extract<ReplicaRequest<number>, { kind: 'prepare' }>): void {
     const { held, sequence } = this.lookUp(prepare.row);
     const verdict = this.acceptor.prepare(prepare.row, prepare.ballot, held.version);
     if (verdict.kind !== 'promise') {
@@ -390,7 +390,7 @@ export class SimNode {
     this.answer(request, { kind: 'promised', version: held.version, value }, sequence);
   }
 
-  private takeAccept(request: Request, accept: Extract<OwnerRequest<number>, { kind: 'accept' }>): void {
+  private takeAccept(request: Request, accept: Extract<ReplicaRequest<number>, { kind: 'accept' }>): void {
     const { held, sequence } = this.lookUp(accept.row);
     const { rules } = this.world;
     const verdict =
@@ -414,7 +414,7 @@ export class SimNode {
   }
 
   /** Sends an answer once the write with this sequence is durable. */
-  private answer(request: Request, answer: OwnerAnswer<number>, sequence: number): void {
+  private answer(request: Request, answer: ReplicaAnswer<number>, sequence: number): void {
     const send = (): void => {
       const to = request.from;
       this.world.network.send(this.id, to.id, () => to.hear(request, this.id, answer));
@@ -442,10 +442,10 @@ export class SimNode {
 
   // --- rows --------------------------------------------------------------------------------------------------------
 
-  owners(slot: number): Owners {
-    const owners = this.world.placement.owners(this.view, slot);
-    if (this.world.rules.joinsQuorums) return owners;
-    return { current: owners.current, incoming: [] };
+  replicas(slot: number): Replicas {
+    const replicas = this.world.placement.replicas(this.view, slot);
+    if (this.world.rules.joinsQuorums) return replicas;
+    return { current: replicas.current, incoming: [] };
   }
 
   /** Forgets the rows of a slot that this node owns no longer. */

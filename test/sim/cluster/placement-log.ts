@@ -4,12 +4,12 @@
  */
 
 import { must } from '../../../src/util/assert.ts';
-import type { Owners } from '../../../src/cluster/owners.ts';
+import type { Replicas } from '../../../src/cluster/replicas.ts';
 
 export class PlacementLog {
-  private readonly epochs: (readonly Owners[])[];
+  private readonly epochs: (readonly Replicas[])[];
 
-  constructor(first: readonly Owners[]) {
+  constructor(first: readonly Replicas[]) {
     this.epochs = [first];
   }
 
@@ -21,22 +21,22 @@ export class PlacementLog {
     return must(this.epochs[0], 'a first epoch').length;
   }
 
-  owners(epoch: number, slot: number): Owners {
+  replicas(epoch: number, slot: number): Replicas {
     return must(this.epochs[epoch]?.[slot], `owners of slot ${slot} in epoch ${epoch}`);
   }
 
-  /** A new epoch in which `slot` has these owners; the others keep theirs. */
-  commit(slot: number, owners: Owners): number {
+  /** A new epoch in which `slot` has these replicas; the others keep theirs. */
+  commit(slot: number, replicas: Replicas): number {
     const next = [...must(this.epochs.at(-1), 'a last epoch')];
-    next[slot] = owners;
+    next[slot] = replicas;
     this.epochs.push(next);
     return this.latest;
   }
 
-  /** Whether the slot's owners are the same in both epochs and in every one between. */
+  /** Whether the slot's replicas are the same in both epochs and in every one between. */
   unchanged(slot: number, from: number, to: number): boolean {
     for (let epoch = from + 1; epoch <= to; epoch++) {
-      if (this.owners(epoch, slot) !== this.owners(epoch - 1, slot)) return false;
+      if (this.replicas(epoch, slot) !== this.replicas(epoch - 1, slot)) return false;
     }
     return true;
   }

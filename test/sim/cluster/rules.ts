@@ -18,7 +18,7 @@ export interface Rules {
   read(options: ConstructorParameters<typeof ReadCore<number>>[0]): ReadCore<number>;
   /** What a new life counts as promised, given the clock ceiling that the last one persisted. */
   promisedBefore(ceiling: number): Version;
-  /** How an owner judges a value that a third party delivers. */
+  /** How a replica judges a value that a third party delivers. */
   redelivered(acceptor: Acceptor, row: RowName, ballot: Version, held: Version): AcceptVerdict;
   /** Answers that show a version wait until it is durable. */
   readonly waitsForDisk: boolean;
@@ -26,14 +26,14 @@ export interface Rules {
   readonly deliversOnce: boolean;
   /** A refusal that may pass is told from one that holds for ever. */
   readonly tellsPassingRefusals: boolean;
-  /** During a move a quorum is one of the old and of the new owners. */
+  /** During a move a quorum is one of the old and of the new replicas. */
   readonly joinsQuorums: boolean;
-  /** An owner that knows of a change of owners refuses requests of before. */
+  /** A replica that knows of a change of replicas refuses requests of before. */
   readonly fences: boolean;
   /** How a move brings the rows over. */
   readonly copies: 'majority' | 'one' | 'none';
   move(options: ConstructorParameters<typeof MoveCore>[0]): MoveCore;
-  /** A move leaves a row alone if the owners list it in the same version; otherwise if they list it. */
+  /** A move leaves a row alone if the replicas list it in the same version; otherwise if they list it. */
   readonly comparesVersions: boolean;
 }
 

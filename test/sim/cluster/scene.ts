@@ -2,14 +2,14 @@
  * One run: a cluster of five nodes under the faults of a seed, clients, then healing, then the checks.
  *
  * First phase, safety: everything that the swarm options allow goes wrong. Second phase, liveness: nothing goes wrong
- * any more; every row must be readable again and all its owners must come to hold the same.
+ * any more; every row must be readable again and all its replicas must come to hold the same.
  */
 
 import { must } from '../../../src/util/assert.ts';
 import type { RowName } from '../../../src/keyspace/rows/row-name.ts';
 import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import type { MemberId } from '../../../src/cluster/member.ts';
-import type { Owners } from '../../../src/cluster/owners.ts';
+import type { Replicas } from '../../../src/cluster/replicas.ts';
 import { versionText, type Version } from '../../../src/keyspace/versions/version.ts';
 import { Prng } from '../prng.ts';
 import { History } from './history.ts';
@@ -88,7 +88,7 @@ class Scene {
     this.world = {
       kernel: this.kernel,
       network: new Network(this.kernel, root.split('network'), this.swarm),
-      placement: new PlacementLog(firstOwners(this.swarm.nodes)),
+      placement: new PlacementLog(firstReplicas(this.swarm.nodes)),
       swarm: this.swarm,
       rules: options.rules ?? productRules,
       nodes,
@@ -154,8 +154,8 @@ class Scene {
   private coordinatorOf(row: RowName): SimNode | undefined {
     const { nodes, placement } = this.world;
     if (this.random.chance(this.swarm.sticky)) {
-      const owners = placement.owners(placement.latest, slotOfRow(row)).current;
-      return owners.map((id) => nodes[id] as SimNode).find((node) => node.up);
+      const replicas = placement.replicas(placement.latest, slotOfRow(row)).current;
+      return replicas.map((id) => nodes[id] as SimNode).find((node) => node.up);
     }
     const up = nodes.filter((node) => node.up);
     return up.length === 0 ? undefined : this.random.pick(up);
@@ -257,7 +257,7 @@ class Scene {
     });
   }
 
-  /** A third party delivers what some owner holds, now or much later, to another: a hint, a repair, anti-entropy. */
+  /** A third party delivers what some replica holds, now or much later, to another: a hint, a repair, anti-entropy. */
   private redeliverLater(): void {
     this.kernel.after(this.random.next() * 2 * this.swarm.gossipMs, () => {
       if (this.kernel.nowMs > this.swarm.runMs + HEALING_MS / 2) return;
@@ -268,8 +268,8 @@ class Scene {
 
   private redeliver(row: RowName, from?: SimNode): void {
     const { placement, nodes } = this.world;
-    const owners = placement.owners(placement.latest, slotOfRow(row));
-    const members = [...new Set([...owners.current, ...owners.incoming])];
+    const replicas = placement.replicas(placement.latest, slotOfRow(row));
+    const members = [...new Set([...replicas.current, ...replicas.incoming])];
     const holder = from ?? must(nodes[this.random.pick(members)], 'owners are nodes');
     const target = this.random.pick(members);
     const held = holder.store.read(row)?.held;
@@ -293,15 +293,15 @@ class Scene {
 
   private startMove(slot: number): void {
     const { placement, nodes } = this.world;
-    const owners = placement.owners(placement.latest, slot);
-    if (owners.incoming.length > 0) return;
-    const others = nodes.map((node) => node.id).filter((id) => !owners.current.includes(id));
-    const to = [...owners.current];
-    const full = must(placement.owners(0, slot), 'the first owners').current.length;
+    const replicas = placement.replicas(placement.latest, slot);
+    if (replicas.incoming.length > 0) return;
+    const others = nodes.map((node) => node.id).filter((id) => !replicas.current.includes(id));
+    const to = [...replicas.current];
+    const full = must(placement.replicas(0, slot), 'the first owners').current.length;
     // Owners are given up, and nobody takes their place; later others do.
     if (to.length < full) to.push(this.random.pick(others));
     else if (this.moves % 3 === 2) to.splice(this.random.below(to.length), this.random.between(1, 2));
-    else if (this.random.chance(0.3)) to.splice(0, to.length, ...others, this.random.pick(owners.current));
+    else if (this.random.chance(0.3)) to.splice(0, to.length, ...others, this.random.pick(replicas.current));
     else to[this.random.below(to.length)] = this.random.pick(others);
     this.moves++;
     new SlotMove({ world: this.world, random: this.random.split(`move ${this.moves}`), slot, to }).start();
@@ -342,14 +342,14 @@ class Scene {
   }
 
   /**
-   * With nothing going on any more, all owners of a row must come to hold the same. An owner that has promised a ballot
-   * of a coordinator that is gone refuses what is older; then, as in anti-entropy, a change that changes nothing brings
-   * it up.
+   * With nothing going on any more, all replicas of a row must come to hold the same. A replica that has promised a
+   * ballot of a coordinator that is gone refuses what is older; then, as in anti-entropy, a change that changes nothing
+   * brings it up.
    */
   private converge(): void {
     const { placement } = this.world;
     for (const row of this.rows) {
-      if (placement.owners(placement.latest, slotOfRow(row)).incoming.length > 0) {
+      if (placement.replicas(placement.latest, slotOfRow(row)).incoming.length > 0) {
         this.violations.add('a move that never ends');
       }
       this.kernel.run(this.kernel.nowMs + 20);
@@ -361,11 +361,11 @@ class Scene {
     }
   }
 
-  /** What the owners of a row hold. */
+  /** What the replicas of a row hold. */
   private statesOf(row: RowName): Set<string> {
     const { placement, nodes } = this.world;
-    const owners = placement.owners(placement.latest, slotOfRow(row)).current;
-    const held = owners.map((id) => (nodes[id] as SimNode).store.read(row)?.held);
+    const replicas = placement.replicas(placement.latest, slotOfRow(row)).current;
+    const held = replicas.map((id) => (nodes[id] as SimNode).store.read(row)?.held);
     return new Set(held.map((entry) => (entry === undefined ? '' : `${versionText(entry.version)}=${entry.value}`)));
   }
 
@@ -380,7 +380,7 @@ class Scene {
   }
 }
 
-function firstOwners(nodes: number): Owners[] {
+function firstReplicas(nodes: number): Replicas[] {
   return Array.from({ length: SLOTS }, (_, slot) => ({
     current: [0, 1, 2].map((i) => (slot + i) % nodes),
     incoming: [],

@@ -1,10 +1,11 @@
 /**
- * Moves one slot to other owners while everything goes on: the product's move core, driven by some node. When that node
- * crashes another one begins anew from what the document says. Leavers forget the slot at some time after the move.
+ * Moves one slot to other replicas while everything goes on: the product's move core, driven by some node. When that
+ * node crashes another one begins anew from what the document says. Leavers forget the slot at some time after the
+ * move.
  */
 
 import type { MemberId } from '../../../src/cluster/member.ts';
-import type { Owners } from '../../../src/cluster/owners.ts';
+import type { Replicas } from '../../../src/cluster/replicas.ts';
 import type {
   ChosenCopy,
   MoveAnswer,
@@ -29,7 +30,7 @@ export class SlotMove {
   private readonly world: World;
   private readonly random: Prng;
   private readonly slot: number;
-  private readonly owners: Owners;
+  private readonly replicas: Replicas;
   private readonly epoch: number;
   private driver: SimNode | undefined;
   private life = 0;
@@ -40,9 +41,9 @@ export class SlotMove {
     this.random = options.random;
     this.slot = options.slot;
     const { placement } = this.world;
-    const from = placement.owners(placement.latest, this.slot).current;
-    this.owners = { current: from, incoming: options.to };
-    this.epoch = placement.commit(this.slot, this.owners);
+    const from = placement.replicas(placement.latest, this.slot).current;
+    this.replicas = { current: from, incoming: options.to };
+    this.epoch = placement.commit(this.slot, this.replicas);
   }
 
   start(): void {
@@ -72,7 +73,7 @@ export class SlotMove {
     this.driver = driver;
     this.life = driver.life;
     const limits = { listLimit: 1, settleWindow: 2, timeoutMs: 25, retryMs: 10 };
-    this.core = this.world.rules.move({ slot: this.slot, owners: this.owners, limits });
+    this.core = this.world.rules.move({ slot: this.slot, replicas: this.replicas, limits });
     this.step(this.core, { kind: 'start' });
   }
 
@@ -91,10 +92,10 @@ export class SlotMove {
   private carryOut(core: MoveCore, driver: SimNode, effect: MoveEffect): void {
     switch (effect.kind) {
       case 'ask': {
-        const owner = this.world.nodes[effect.to] as SimNode;
+        const replica = this.world.nodes[effect.to] as SimNode;
         this.world.network.send(driver.id, effect.to, () => {
-          if (!owner.up) return;
-          const answer = this.answer(owner, effect.request);
+          if (!replica.up) return;
+          const answer = this.answer(replica, effect.request);
           this.world.network.send(effect.to, driver.id, () =>
             this.step(core, { kind: 'answer', id: effect.id, answer }),
           );
@@ -112,19 +113,19 @@ export class SlotMove {
     }
   }
 
-  private answer(owner: SimNode, request: MoveRequest): MoveAnswer {
+  private answer(replica: SimNode, request: MoveRequest): MoveAnswer {
     const { rules } = this.world;
-    if (rules.fences) owner.view = Math.max(owner.view, this.epoch);
+    if (rules.fences) replica.view = Math.max(replica.view, this.epoch);
     if (request.kind === 'fence') return { kind: 'fenced' };
     const { after, limit } = request;
-    const rows = owner.store
+    const rows = replica.store
       .rows()
       .filter((row) => slotOfRow(row) === request.slot && (after === undefined || row > after))
       .sort();
     // A list shows only what is durable.
-    owner.store.sync(owner.store.unsynced);
+    replica.store.sync(replica.store.unsynced);
     const listed = rows.slice(0, limit).flatMap((name) => {
-      const held = owner.store.read(name)?.held;
+      const held = replica.store.read(name)?.held;
       return held === undefined ? [] : [{ name, version: rules.comparesVersions ? held.version : ZERO_VERSION }];
     });
     return { kind: 'rows', rows: listed, complete: rows.length <= limit };
@@ -169,10 +170,10 @@ export class SlotMove {
 
   /** What a hurried implementation does. */
   private copyFromOne(row: RowName): void {
-    const source = this.world.nodes[this.owners.current[0] as MemberId] as SimNode;
+    const source = this.world.nodes[this.replicas.current[0] as MemberId] as SimNode;
     const held = source.store.read(row)?.held;
     if (held === undefined) return;
-    for (const member of this.owners.incoming) {
+    for (const member of this.replicas.incoming) {
       const target = this.world.nodes[member] as SimNode;
       const there = target.store.read(row)?.held;
       if (there === undefined || there.version.stamp < held.version.stamp) target.store.write(row, held);
@@ -181,11 +182,11 @@ export class SlotMove {
   }
 
   private complete(): void {
-    const epoch = this.world.placement.commit(this.slot, { current: this.owners.incoming, incoming: [] });
+    const epoch = this.world.placement.commit(this.slot, { current: this.replicas.incoming, incoming: [] });
     this.tell(epoch);
     this.finished = true;
-    for (const member of this.owners.current) {
-      if (this.owners.incoming.includes(member)) continue;
+    for (const member of this.replicas.current) {
+      if (this.replicas.incoming.includes(member)) continue;
       const leaver = this.world.nodes[member] as SimNode;
       this.world.kernel.after(this.random.next() * 300, () => this.leave(leaver, epoch));
     }
@@ -195,7 +196,7 @@ export class SlotMove {
     if (!leaver.up) return;
     leaver.view = Math.max(leaver.view, epoch);
     const { placement } = this.world;
-    const owners = placement.owners(placement.latest, this.slot);
-    if (!owners.current.includes(leaver.id) && !owners.incoming.includes(leaver.id)) leaver.leave(this.slot);
+    const replicas = placement.replicas(placement.latest, this.slot);
+    if (!replicas.current.includes(leaver.id) && !replicas.incoming.includes(leaver.id)) leaver.leave(this.slot);
   }
 }

@@ -22,7 +22,7 @@ export interface Swarm extends NetworkFaults {
   readonly moves: boolean;
   /** Mean time between deliveries of values by third parties; 0: none. */
   readonly gossipMs: number;
-  /** Probability that a value is delivered by a third party as soon as an owner has it, racing its coordinator. */
+  /** Probability that a value is delivered by a third party as soon as a replica has it, racing its coordinator. */
   readonly eagerness: number;
   /** How long third parties hold a value back at most. */
   readonly gossipLateMs: number;
@@ -41,7 +41,7 @@ export interface Swarm extends NetworkFaults {
   readonly ballotLimit: number;
   readonly ballotAgeMs: number;
   readonly maxBatch: number;
-  /** Share of operations that go to the row's first healthy owner, as the router would do. */
+  /** Share of operations that go to the row's first healthy replica, as the router would do. */
   readonly sticky: number;
   /** Mean wait of a client between operations. */
   readonly thinkMs: number;

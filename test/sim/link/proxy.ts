@@ -64,7 +64,7 @@ export class Proxy {
 
   private accept(caller: Connection): ConnectionEvents {
     const tunnel = new Tunnel(caller);
-    if (this.isCut) this.timers.atTurnEnd(() => caller.destroy());
+    if (this.isCut) this.timers.atTickEnd(() => caller.destroy());
     else this.connect(tunnel);
     return {
       onData: (bytes, end) => {
@@ -88,7 +88,7 @@ export class Proxy {
       onFail: () => tunnel.destroy(),
       onOpen: (upstream) => {
         tunnel.upstream = upstream;
-        this.timers.atTurnEnd(() => tunnel.flush());
+        this.timers.atTickEnd(() => tunnel.flush());
         return {
           onData: (bytes, end) => {
             if (!tunnel.isCallerGone) tunnel.caller.write(copyOf(bytes.subarray(0, end)));

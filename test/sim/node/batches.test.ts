@@ -158,7 +158,7 @@ for (const nodes of [3, 5]) {
 
 scenario('a batch wakes a client that is blocked at another node', async (seed) => {
   const stage = await distantNodes(5, seed);
-  const [writer, waiter] = [0, 1, 2, 3, 4].filter((i) => !stage.ownersOf('jobs').includes(i)) as [number, number];
+  const [writer, waiter] = [0, 1, 2, 3, 4].filter((i) => !stage.replicasOf('jobs').includes(i)) as [number, number];
   const popped = sendPipeline(stage, waiter, [['BLPOP', 'jobs', '0']]);
   await stage.loop.advance(1_100);
   await repliesTo(stage, writer, [

@@ -1,4 +1,4 @@
-/** Tables in which bits have rotted heal from the other owners, while clients are served. */
+/** Tables in which bits have rotted heal from the other replicas, while clients are served. */
 
 import assert from 'node:assert/strict';
 import { must } from '../../../src/util/assert.ts';
@@ -96,7 +96,7 @@ for (const [part, text] of [
     const nodes = machines.map(({ node }) => must(node, 'it serves'));
     assert.deepEqual(await loop.settle(differingRows(nodes)), []);
     for (const index of machines.keys()) assert.equal(await stage.ask(index, 'DBSIZE'), ':301');
-    // The healed owner is one of the two that are left.
+    // The healed replica is one of the two that are left.
     machines[2]?.end('killed');
     await loop.advance(1_000);
     await expectAll(stage, 1);
@@ -176,7 +176,7 @@ async function withDamagedField(
   fields?: number,
 ): Promise<{ readonly stage: Stage; readonly at: number }> {
   const stage = await Stage.open({ nodes: 3, seed });
-  const [at] = stage.ownersOf('large') as [number];
+  const [at] = stage.replicasOf('large') as [number];
   const machine = must(stage.machines[at], 'a machine');
   await fill(stage, fields);
   await stage.loop.settle(engineOf(machine).compact());

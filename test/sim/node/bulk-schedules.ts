@@ -3,7 +3,7 @@
 import { must } from '../../../src/util/assert.ts';
 import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
-import { stringState } from '../../repl/owner-bench.ts';
+import { stringState } from '../../repl/replica-bench.ts';
 import { clusterOf, rowOf } from './inside.ts';
 import { addressOf, RebalanceScene } from './rebalance-scene.ts';
 
@@ -24,7 +24,7 @@ async function everyReplicaLacksAWrite(seed: number): Promise<string | undefined
   await stage.loop.advance(1_000);
   const ballot = { stamp: stage.loop.clock.wallMs() * STAMPS_PER_MS, actor: 7 };
   for (const index of [0, 1, 2]) {
-    const { owner, keeper } = must(clusterOf(must(scene.machine(index).node, 'a node')), 'a cluster');
+    const { replica, keeper } = must(clusterOf(must(scene.machine(index).node, 'a node')), 'a cluster');
     for (const key of keys.toSpliced(index, 1)) {
       const request = {
         kind: 'accept',
@@ -33,7 +33,7 @@ async function everyReplicaLacksAWrite(seed: number): Promise<string | undefined
         next: ballot,
         value: stringState('1', ballot),
       } as const;
-      owner.ask(request, keeper.epoch, ({ kind }) => kind === 'accepted' || stage.violations.push(`${key}: ${kind}`));
+      replica.ask(request, keeper.epoch, ({ kind }) => kind === 'accepted' || stage.violations.push(`${key}: ${kind}`));
     }
   }
   await moveAllToNewNode(scene);

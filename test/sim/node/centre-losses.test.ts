@@ -58,7 +58,7 @@ longScenario('with five copies, the lost members are drained, and a second comma
   await destroy(centres, [0, 1]);
   assert.match(await stage.loop.settle(confirm(stage, 2, 'a')), DONE);
   await incrementAll(stage, 3, 2);
-  const isDrained = (): boolean => topologyAt(stage, 4).slots.every(({ owners }) => owners.current.length === 3);
+  const isDrained = (): boolean => topologyAt(stage, 4).slots.every(({ replicas }) => replicas.current.length === 3);
   await stage.until(isDrained, 'the lost members are drained', 50);
   assert.match(await stage.loop.settle(confirm(stage, 4, 'a')), DONE);
   await stage.settled([2, 3, 4], 3);

@@ -26,7 +26,7 @@ export const combinedMutants: Readonly<Record<string, CombinedMutant>> = {
     file: 'repl/topology/topology-keeper.js',
     find: 'isReplicated(next)',
     replace:
-      'next.members.length > 1 || this.self === 0 || next.slots.some(({ owners }) => owners.incoming.length > 0)',
+      'next.members.length > 1 || this.self === 0 || next.slots.some(({ replicas }) => replicas.incoming.length > 0)',
     needs: 'shrink',
   },
   endsTransactionEarly: {

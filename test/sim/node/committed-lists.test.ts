@@ -117,11 +117,11 @@ scenario('two replicas that have each missed another key do not pass for equal',
   });
   // Each key is at a majority: at its own node, and at the third one, which then fails.
   for (const index of [0, 1]) {
-    const { owner, keeper, coordinator, rows } = clusterOf(must(stage.machines[index], 'a machine'));
+    const { replica, keeper, coordinator, rows } = clusterOf(must(stage.machines[index], 'a machine'));
     await stage.loop.settle(rows.repair.know(slot));
     const ballot = coordinator.newVersion();
     const request = { kind: 'accept', row: rowOf(`{s}${index}`), ballot, value, next: ballot } as const;
-    const answered = new Promise((resolve) => owner.ask(request, keeper.epoch, resolve));
+    const answered = new Promise((resolve) => replica.ask(request, keeper.epoch, resolve));
     assert.deepEqual(await stage.loop.settle(answered), { kind: 'accepted' });
   }
   stage.machines[2]?.end('killed');

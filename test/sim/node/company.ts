@@ -14,7 +14,7 @@ const MORE_TURNS = 100;
 export const MEETING_MS = 1_000;
 
 export abstract class Company {
-  /** Its rows, for the check that their owners come to hold the same. */
+  /** Its rows, for the check that their replicas come to hold the same. */
   abstract readonly keys: readonly string[];
   protected readonly world: TalkerWorld;
   protected readonly random: Prng;

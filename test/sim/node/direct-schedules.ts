@@ -6,7 +6,7 @@ import { clusterOf } from './inside-repair.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
 
-/** Until changes begin after a start, and all owners have one. */
+/** Until changes begin after a start, and all replicas have one. */
 const READY_MS = 300;
 
 /** Much less than until a silent node counts as gone. */
@@ -68,7 +68,7 @@ export async function collidingChanges(seed: number): Promise<string | undefined
   return stage.violations[0] ?? wrong[0] ?? (collisions < 20 ? `only ${collisions} changes have collided` : undefined);
 }
 
-/** An owner has not got the last change yet: its own must not be built on what it has. */
+/** A replica has not got the last change yet: its own must not be built on what it has. */
 export async function staleProposer(seed: number): Promise<string | undefined> {
   const stage = await open(seed);
   const [writer, , behind] = NODES;
@@ -82,7 +82,9 @@ export async function staleProposer(seed: number): Promise<string | undefined> {
   return stage.violations[0] ?? (isRight ? undefined : `two INCR were answered ${first} and ${String(second)}`);
 }
 
-/** Both other owners take a change, and their connections break before they have said so: it must not be made again. */
+/**
+ * Both other replicas take a change, and their connections break before they have said so: it must not be made again.
+ */
 export async function lostDirectAnswers(seed: number): Promise<string | undefined> {
   const stage = await open(seed);
   const { network, loop, machines } = stage;
@@ -101,8 +103,8 @@ export async function lostDirectAnswers(seed: number): Promise<string | undefine
 }
 
 /**
- * Two owners begin a change of one row. The earlier one reaches the other proposer, the later one the third owner: if that proposer took
- * the earlier one in spite of its own ballot, both would be chosen, and built on the same state.
+ * Two replicas begin a change of one row. The earlier one reaches the other proposer, the later one the third replica:
+ * if that proposer took the earlier one in spite of its own ballot, both would be chosen, and built on the same state.
  */
 export async function forgottenOwnPromise(seed: number): Promise<string | undefined> {
   const stage = await open(seed);
@@ -150,7 +152,7 @@ export async function journalAmongDirect(seed: number): Promise<string | undefin
 /** A coordinator that writes under a cached ballot is cut off. Its own vote must not be enough to answer the client. */
 export async function loneCoordinator(seed: number): Promise<string | undefined> {
   const stage = await open(seed);
-  const [coordinator] = stage.ownersOf('n') as [number];
+  const [coordinator] = stage.replicasOf('n') as [number];
   // A write that may publish a notification does not take the fast path.
   await stage.ask(coordinator, 'CONFIG', 'SET', 'notify-keyspace-events', 'KEA');
   for (let i = 0; i < 3; i++) await stage.ask(coordinator, 'INCR', 'n');

@@ -26,7 +26,7 @@ scenario('a row that one owner lacks is found and brought; equal owners exchange
   const version = { stamp: clusterOf(must(machines[1], 'a machine')).coordinator.newVersion().stamp, actor: 77 };
   // A majority has deleted it.
   for (const machine of machines.slice(1)) {
-    const { recall } = clusterOf(machine).owner;
+    const { recall } = clusterOf(machine).replica;
     assert.equal(await loop.settle(recall.restore(row, version, deletedRowState(version))), true);
   }
   assert.notEqual(await stage.versionAt(0, 'key7'), await stage.versionAt(1, 'key7'));
@@ -99,13 +99,13 @@ scenario('an owner that has promised to refuse a write at level one gets it all 
   const { loop, machines } = stage;
   assert.equal(await stage.ask(0, 'SET', 'k', 'old'), '+OK');
   await loop.advance(1_000);
-  const [writer, owner] = [must(machines[0], 'a machine'), must(machines[2], 'a machine')].map(clusterOf);
+  const [writer, replica] = [must(machines[0], 'a machine'), must(machines[2], 'a machine')].map(clusterOf);
   // A change that never went on: nobody else knows of this promise.
   const ballot = { stamp: must(writer, 'a node').coordinator.newVersion().stamp + 500 * STAMPS_PER_MS, actor: 77 };
   const prepare = { kind: 'prepare', row: rowOf('k'), ballot, have: ballot } as const;
-  const epoch = must(must(owner, 'a node').keeper.topology, 'a document').epoch;
+  const epoch = must(must(replica, 'a node').keeper.topology, 'a document').epoch;
   const promised = new Promise<string>((told) =>
-    must(owner, 'a node').owner.ask(prepare, epoch, ({ kind }) => told(kind)),
+    must(replica, 'a node').replica.ask(prepare, epoch, ({ kind }) => told(kind)),
   );
   assert.equal(await loop.settle(promised), 'promised');
   assert.equal(await stage.ask(0, 'KV.WITH', 'one', 'SET', 'k', 'new'), '+OK');

@@ -11,7 +11,7 @@ import type { Prng } from '../prng.ts';
 import { Backups } from './backups.ts';
 import type { Company } from './company.ts';
 import { keyName } from './client.ts';
-import { hasJournalFor, idOf, isSettled, memberOf, ownersOf, topologyOf, votesOnAll } from './inside.ts';
+import { hasJournalFor, idOf, isSettled, memberOf, replicasOf, topologyOf, votesOnAll } from './inside.ts';
 import type { Machine, MachineWorld } from './machine.ts';
 import { calmNetwork } from './network-faults.ts';
 import type { Swarm } from './swarm.ts';
@@ -171,7 +171,7 @@ export class Episodes {
     const hasAll = ({ node }: Machine): boolean => {
       const slots = (node && topologyOf(node)?.slots) ?? [];
       return slots.every(
-        ({ owners }) => [...owners.current, ...owners.incoming].join() === `${memberOf(node as Node)}`,
+        ({ replicas }) => [...replicas.current, ...replicas.incoming].join() === `${memberOf(node as Node)}`,
       );
     };
     await this.until(() => hasAll(survivor), 'the members are not drained');
@@ -307,9 +307,9 @@ export class Episodes {
     if (swarm.tag !== '') tags.push(swarm.tag.slice(1, -1));
     this.tag = this.random.pick(tags);
     const nodes = machines.map(({ node }) => must(node, 'all nodes serve'));
-    const owners = ownersOf(must(nodes[0], 'a node'), this.tag);
+    const replicas = replicasOf(must(nodes[0], 'a node'), this.tag);
     const [a, b, c] = this.random.shuffle(
-      machines.filter((_, i) => owners.includes(memberOf(must(nodes[i], 'a node')))),
+      machines.filter((_, i) => replicas.includes(memberOf(must(nodes[i], 'a node')))),
     );
     return [must(a, 'a replica'), must(b, 'a replica'), must(c, 'a replica')];
   }

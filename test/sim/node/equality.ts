@@ -1,4 +1,4 @@
-/** Whether all owners of a slot hold the same rows, and what the nodes say of that themselves. */
+/** Whether all replicas of a slot hold the same rows, and what the nodes say of that themselves. */
 
 import { must } from '../../../src/util/assert.ts';
 import { busMethod } from '../../../src/cluster/bus-method.ts';
@@ -7,11 +7,11 @@ import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import type { Topology } from '../../../src/cluster/topology.ts';
 import type { NodeCluster } from '../../../src/node/cluster.ts';
 import type { Node } from '../../../src/node/node.ts';
-import type { OwnerEndpoint } from '../../../src/repl/owner/owner-endpoint.ts';
-import { ANY_DATABASE, decodeList, encodeListRequest } from '../../../src/repl/owner/slot-list.ts';
+import type { ReplicaEndpoint } from '../../../src/repl/replica/replica-endpoint.ts';
+import { ANY_DATABASE, decodeList, encodeListRequest } from '../../../src/repl/replica/slot-list.ts';
 import { type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { versionText, type Version } from '../../../src/keyspace/versions/version.ts';
-import { RowHasher, SLOT_WORDS } from '../../../src/repl/owner/hash-trees.ts';
+import { RowHasher, SLOT_WORDS } from '../../../src/repl/replica/hash-trees.ts';
 import { Head } from '../../../src/keyspace/rows/head.ts';
 import { memberOf, topologyOf } from './inside.ts';
 
@@ -24,7 +24,7 @@ function clusterOf(node: Node): NodeCluster {
   return must((node as unknown as { readonly cluster: NodeCluster | undefined }).cluster, 'a node of a cluster');
 }
 
-/** What INFO says of rows that owners lack, by node; undefined: none does. */
+/** What INFO says of rows that replicas lack, by node; undefined: none does. */
 export function rowsToCopy(nodes: readonly Node[]): string | undefined {
   const left = nodes.flatMap((node) => {
     const metrics = clusterOf(node).coordinator.repairMetrics?.() ?? {};
@@ -34,13 +34,13 @@ export function rowsToCopy(nodes: readonly Node[]): string | undefined {
   return left.length === 0 ? undefined : left.join(', ');
 }
 
-/** Rows that the product has brought to owners that lacked them. */
+/** Rows that the product has brought to replicas that lacked them. */
 export function rowsBrought(nodes: readonly Node[]): number {
   return nodes.reduce((sum, node) => sum + (clusterOf(node).coordinator.repairMetrics?.()['rowsBrought'] ?? 0), 0);
 }
 
 /**
- * Rows, tombstones and those of the system included, of which the owners do not all have the same version, as text.
+ * Rows, tombstones and those of the system included, of which the replicas do not all have the same version, as text.
  * Requires: no slot moves, and somebody drives the loop.
  */
 export async function differingRows(nodes: readonly Node[]): Promise<string[]> {
@@ -54,7 +54,7 @@ export async function differingRows(nodes: readonly Node[]): Promise<string[]> {
   }
   const names = new Set([...held.values()].flatMap((rows) => [...rows.keys()]));
   for (const name of names) {
-    const { current } = must(topology.slots[slotOfRow(name)], 'a slot').owners;
+    const { current } = must(topology.slots[slotOfRow(name)], 'a slot').replicas;
     const versions = current.map((id) => {
       const version = held.get(id)?.get(name);
       return version === undefined ? 'nothing' : versionText(version);
@@ -92,11 +92,11 @@ function wrongTrees(node: Node, rows: ReadonlyMap<RowName, Version>): string[] {
 
 /** The versions of all rows in the slots that the node owns. */
 async function rowsOf(node: Node, { slots, epoch }: Topology): Promise<ReadonlyMap<RowName, Version>> {
-  const { endpoint } = clusterOf(node) as unknown as { readonly endpoint: OwnerEndpoint };
+  const { endpoint } = clusterOf(node) as unknown as { readonly endpoint: ReplicaEndpoint };
   const self = memberOf(node);
   const rows = new Map<RowName, Version>();
   for (let from = 0; from < SLOT_COUNT;) {
-    const isOwned = (slot: number): boolean => slots[slot]?.owners.current.includes(self) === true;
+    const isOwned = (slot: number): boolean => slots[slot]?.replicas.current.includes(self) === true;
     let end = from + 1;
     while (end < SLOT_COUNT && isOwned(end) === isOwned(from)) end++;
     let after: RowName | undefined;

@@ -12,7 +12,7 @@ void test('KV.EXPLAIN shows the route of a write', async () => {
   const stage = await Stage.open({ nodes: 3, seed: 1 });
   // A node that has just started does not use the fast path yet.
   await stage.loop.advance(500);
-  const [first, second] = stage.ownersOf('{t}') as [number, number];
+  const [first, second] = stage.replicasOf('{t}') as [number, number];
   const node = must(stage.machines[second]?.node, 'it runs');
   const self = memberOf(node);
   const coordinator = memberOf(must(stage.machines[first]?.node, 'it runs'));

@@ -1,7 +1,7 @@
 /**
- * A simulated client that writes its own keys at level `available`, often where no owner can be reached, and deletes them at
- * `quorum`. In the end each key must be what its last acknowledged operation made of it, or one of unknown outcome: nothing
- * acknowledged is lost, though only a hint has it, and nothing that was deleted returns.
+ * A simulated client that writes its own keys at level `available`, often where no replica can be reached, and deletes
+ * them at `quorum`. In the end each key must be what its last acknowledged operation made of it, or one of unknown
+ * outcome: nothing acknowledged is lost, though only a hint has it, and nothing that was deleted returns.
  */
 
 import type { Prng } from '../prng.ts';

@@ -1,7 +1,7 @@
 /** Each replica's index entries follow its rows, whichever way the rows arrive or leave. */
 
 import assert from 'node:assert/strict';
-import { overTurns } from '../../../src/commands/sliced.ts';
+import { overTicks } from '../../../src/commands/sliced.ts';
 import { compileSearch } from '../../../src/search/compile.ts';
 import { NO_STATISTICS } from '../../../src/search/search.ts';
 import { must } from '../../../src/util/assert.ts';
@@ -65,7 +65,7 @@ async function assertIndexed(stage: Stage, machine: Machine): Promise<number> {
   for (const query of ['*', '@rank:[2 6]', ...COLORS.map((color) => `@color:{${color}}`)]) {
     const search = compileSearch(definition, { query, dialect: 2 });
     const request = { id, search, nowMs, statistics: NO_STATISTICS, limit: KEYS.length };
-    const answer = await stage.loop.settle(overTurns(indexes.search(request), undefined, env.timers));
+    const answer = await stage.loop.settle(overTicks(indexes.search(request), undefined, env.timers));
     assertAnswer(answer, request, documents);
   }
   return documents.size;

@@ -1,10 +1,13 @@
-/** What the checks see of a node's inside, past its commands: the topology in force, and rows as this owner holds them. */
+/**
+ * What the checks see of a node's inside, past its commands: the topology in force, and rows as this replica holds
+ * them.
+ */
 
 import { must } from '../../../src/util/assert.ts';
 import type { NodeCluster } from '../../../src/node/cluster.ts';
 import type { Node } from '../../../src/node/node.ts';
 import { type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
-import type { OwnerAnswer } from '../../../src/repl/register/owner-message.ts';
+import type { ReplicaAnswer } from '../../../src/repl/register/replica-message.ts';
 import { headKey, slotOfHead } from '../../../src/keyspace/rows/row-key.ts';
 import type { DurableValues } from '../../../src/cluster/durable-values.ts';
 import type { Topology } from '../../../src/cluster/topology.ts';
@@ -46,62 +49,67 @@ export function isSettled(nodes: readonly (Node | undefined)[], members: number)
   if (topologies.some((topology) => topology?.epoch !== first.epoch)) return false;
   const wanted = Math.min(first.replicas, members);
   const owning = new Set<number>();
-  for (const { owners } of first.slots) {
-    if (owners.incoming.length > 0 || owners.current.length !== wanted) return false;
-    for (const id of owners.current) owning.add(id);
+  for (const { replicas } of first.slots) {
+    if (replicas.incoming.length > 0 || replicas.current.length !== wanted) return false;
+    for (const id of replicas.current) owning.add(id);
   }
   // One that has just joined owns nothing yet: its moves are still to come.
   return owning.size === members;
 }
 
-export function ownersOf(node: Node, key: string): readonly number[] {
+export function replicasOf(node: Node, key: string): readonly number[] {
   const topology = must(topologyOf(node), 'a node of a cluster');
   const slot = slotOfHead(headKey(0, Buffer.from(key, 'latin1')));
-  return must(topology.slots[slot], 'a slot').owners.current;
+  return must(topology.slots[slot], 'a slot').replicas.current;
 }
 
-/** What this owner holds of a key of database 0, version and state, as text. Requires: somebody drives the loop. */
+/** What this replica holds of a key of database 0, version and state, as text. Requires: somebody drives the loop. */
 export function heldBy(node: Node, key: string): Promise<string> {
   const cluster = must(clusterOf(node), 'a node of a cluster');
   const row = rowOf(key);
   return new Promise((resolve) => {
-    cluster.owner.ask({ kind: 'read', row, digest: false }, cluster.keeper.epoch, (answer: OwnerAnswer<Uint8Array>) => {
-      if (answer.kind !== 'held') resolve(`refused ${JSON.stringify(answer)}`);
-      else resolve(`${versionText(answer.version)} ${Buffer.from(answer.value ?? []).toString('hex')}`);
-    });
+    cluster.replica.ask(
+      { kind: 'read', row, digest: false },
+      cluster.keeper.epoch,
+      (answer: ReplicaAnswer<Uint8Array>) => {
+        if (answer.kind !== 'held') resolve(`refused ${JSON.stringify(answer)}`);
+        else resolve(`${versionText(answer.version)} ${Buffer.from(answer.value ?? []).toString('hex')}`);
+      },
+    );
   });
 }
 
 /** Slots that this node does not vote on, since it may have forgotten something. */
 export function suspectSlotsOf(node: Node): number {
-  return clusterOf(node)?.owner.recall.recoveringSlots ?? 0;
+  return clusterOf(node)?.replica.recall.recoveringSlots ?? 0;
 }
 
 /** Whether this node votes on every slot that it owns. */
 export function votesOnAll(node: Node): boolean {
-  const { keeper, owner } = must(clusterOf(node), 'a node of a cluster');
+  const { keeper, replica } = must(clusterOf(node), 'a node of a cluster');
   return (
-    keeper.topology?.slots.every(({ owners }, slot) => !owners.current.includes(keeper.self) || owner.owns(slot)) ===
-    true
+    keeper.topology?.slots.every(
+      ({ replicas }, slot) => !replicas.current.includes(keeper.self) || replica.owns(slot),
+    ) === true
   );
 }
 
-/** Whether this node, as an owner, has an open journal for the key's slot. */
+/** Whether this node, as a replica, has an open journal for the key's slot. */
 export function hasJournalFor(node: Node, key: string): boolean {
-  return clusterOf(node)?.owner.journals.leaseholderOf(slotOfRow(rowOf(key))) !== undefined;
+  return clusterOf(node)?.replica.journals.leaseholderOf(slotOfRow(rowOf(key))) !== undefined;
 }
 
 /** The version that this node has of a key of database 0, as text, whether it votes or not. */
 export async function versionAt(node: Node, key: string): Promise<string> {
-  const held = await must(clusterOf(node), 'a node of a cluster').owner.recall.held(rowOf(key));
+  const held = await must(clusterOf(node), 'a node of a cluster').replica.recall.held(rowOf(key));
   return held === undefined ? 'unknown' : versionText(held.version);
 }
 
-export type OwnerCounts = NodeCluster['owner']['counts'];
+export type ReplicaCounts = NodeCluster['replica']['counts'];
 
-/** What this node has done as an owner so far, as of now. */
-export function ownerCountsOf(node: Node): OwnerCounts {
-  return { ...must(clusterOf(node), 'a node of a cluster').owner.counts };
+/** What this node has done as a replica so far, as of now. */
+export function replicaCountsOf(node: Node): ReplicaCounts {
+  return { ...must(clusterOf(node), 'a node of a cluster').replica.counts };
 }
 
 /** Changes that this node has sent to other nodes so far. */

@@ -1,8 +1,8 @@
 /** Directed schedules (schedules.ts) about journals: rows that change together, without locks. */
 
 import { must } from '../../../src/util/assert.ts';
-import { decodeJournal, type Journal } from '../../../src/repl/owner/journal-state.ts';
-import type { Owner } from '../../../src/repl/owner/owner.ts';
+import { decodeJournal, type Journal } from '../../../src/repl/replica/journal-state.ts';
+import type { Replica } from '../../../src/repl/replica/replica.ts';
 import { journalRowOf, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { clusterOf, repairOf } from './inside-repair.ts';
 import { idOf, rowOf } from './inside.ts';
@@ -49,7 +49,7 @@ async function openJournal(stage: Stage, index: number): Promise<number> {
 /** The writer of a journal is cut off: nobody is told that a change was made that only the writer has. */
 export async function lonelyJournal(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
-  const [writer, other] = stage.ownersOf(ROW) as [number, number];
+  const [writer, other] = stage.replicasOf(ROW) as [number, number];
   const added = await openJournal(stage, writer);
   stage.isolate(writer, 'both');
   const reply = await increment(stage, writer, ROW);
@@ -61,7 +61,7 @@ export async function lonelyJournal(seed: number): Promise<string | undefined> {
 /** The coordinator of a slot has missed a change, and no journal begins on the rows that it has. */
 export async function journalOfOldRows(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
-  const [writer, other] = stage.ownersOf(ROW) as [number, number];
+  const [writer, other] = stage.replicasOf(ROW) as [number, number];
   await stage.ask(other, 'SET', OTHER, '1');
   stage.network.cut(machineName(other), machineName(writer));
   for (let i = 0; i < 3; i++) await stage.ask(other, 'INCR', OTHER);
@@ -73,10 +73,13 @@ export async function journalOfOldRows(seed: number): Promise<string | undefined
   return stage.violations[0] ?? (reply === expected ? undefined : `${before ?? 'nothing'} and one are ${reply}`);
 }
 
-/** The writer is cut off as soon as it has answered: the other owners have the entry, and do not know that it is chosen. */
+/**
+ * The writer is cut off as soon as it has answered: the other replicas have the entry, and do not know that it is
+ * chosen.
+ */
 export async function untoldEntry(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
-  const [writer, other] = stage.ownersOf(ROW) as [number, number];
+  const [writer, other] = stage.replicasOf(ROW) as [number, number];
   await openJournal(stage, writer);
   let reply: string | undefined;
   void stage.begin(writer, 'EVAL', INCR, '2', ROW, COUNT).then((told) => (reply = told));
@@ -90,7 +93,7 @@ export async function untoldEntry(seed: number): Promise<string | undefined> {
 /** The writer is started again at once, and may not coordinate for seconds: the others do not wait for that. */
 export async function restartedWriter(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
-  const [writer, other] = stage.ownersOf(ROW) as [number, number];
+  const [writer, other] = stage.replicasOf(ROW) as [number, number];
   const added = await openJournal(stage, writer);
   await stage.loop.advance(TOLD_MS);
   const machine = must(stage.machines[writer], 'a machine');
@@ -105,13 +108,13 @@ export async function restartedWriter(seed: number): Promise<string | undefined>
   return stage.violations[0] ?? (isRight ? undefined : `it was told ${reply} after ${Math.round(tookMs)} ms`);
 }
 
-function ownerAt(stage: Stage, index: number): Owner {
-  return clusterOf(must(stage.machines[index], 'a machine')).owner;
+function replicaAt(stage: Stage, index: number): Replica {
+  return clusterOf(must(stage.machines[index], 'a machine')).replica;
 }
 
 /** The journal of the slot, as this machine has it. */
 function journalAt(stage: Stage, index: number): Journal | undefined {
-  return decodeJournal(ownerAt(stage, index).held(journalRowOf(SLOT))?.value);
+  return decodeJournal(replicaAt(stage, index).held(journalRowOf(SLOT))?.value);
 }
 
 /**
@@ -121,7 +124,7 @@ function journalAt(stage: Stage, index: number): Journal | undefined {
 export async function twoClosers(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
   const { network, loop } = stage;
-  const [writer, closer, third] = stage.ownersOf(ROW) as [number, number, number];
+  const [writer, closer, third] = stage.replicasOf(ROW) as [number, number, number];
   const machineAt = (index: number): Machine => must(stage.machines[index], 'a machine');
   await loop.advance(TAKEN_OVER_MS);
   network.cut(machineName(writer), machineName(third));
@@ -131,9 +134,9 @@ export async function twoClosers(seed: number): Promise<string | undefined> {
 
   network.cut(machineName(writer), machineName(closer));
   network.cut(machineName(third), machineName(closer));
-  const { prepares } = stage.ownerCounts(third);
-  ownerAt(stage, closer).journals.end(SLOT);
-  await stage.until(() => stage.ownerCounts(third).prepares > prepares, 'the closer asks for promises');
+  const { prepares } = stage.replicaCounts(third);
+  replicaAt(stage, closer).journals.end(SLOT);
+  await stage.until(() => stage.replicaCounts(third).prepares > prepares, 'the closer asks for promises');
   stage.isolate(closer, 'out');
   network.mend(machineName(third), machineName(closer));
   await stage.until(() => journalAt(stage, closer)?.id.actor !== opener, 'the closer takes the entry again');
@@ -160,13 +163,13 @@ export async function twoClosers(seed: number): Promise<string | undefined> {
 }
 
 /**
- * An owner has missed the opening of a journal, and has promised more since. One of the two that have the journal is lost, and
- * forgotten: the slot must move though no client asks for its rows.
+ * A replica has missed the opening of a journal, and has promised more since. One of the two that have the journal is
+ * lost, and forgotten: the slot must move though no client asks for its rows.
  */
 export async function missedOpening(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
   const { network, loop, machines } = stage;
-  const [writer, lost, third] = stage.ownersOf(ROW) as [number, number, number];
+  const [writer, lost, third] = stage.replicasOf(ROW) as [number, number, number];
   const identity = must(idOf(machines[lost]?.node), 'its identity');
   await loop.advance(TAKEN_OVER_MS);
   network.cut(machineName(writer), machineName(third));
@@ -175,9 +178,9 @@ export async function missedOpening(seed: number): Promise<string | undefined> {
   await stage.ask(writer, 'EVAL', `return redis.call('SETNX', KEYS[1], 0)`, '2', ROW, COUNT);
   await loop.advance(TOLD_MS);
   for (const row of [ROW, COUNT].map((key) => rowOf(key))) {
-    const { version, value } = must(ownerAt(stage, writer).held(row), 'the row');
+    const { version, value } = must(replicaAt(stage, writer).held(row), 'the row');
     const request = { kind: 'accept', row, ballot: version, next: version, value } as const;
-    await loop.settle(new Promise((done) => ownerAt(stage, third).ask(request, Infinity, done)));
+    await loop.settle(new Promise((done) => replicaAt(stage, third).ask(request, Infinity, done)));
   }
   for (const machine of machines) machine.end('killed');
   network.mendAll();

@@ -70,7 +70,7 @@ scenario(
     const stage = await withFastDisks(seed);
     const { moved, writer } = await withJournal(stage);
     const client = (writer + 1) % 3;
-    // An owner whose answer is there before the writer's disk leaves nothing to be foretold.
+    // A replica whose answer is there before the writer's disk leaves nothing to be foretold.
     for (const other of [client, (writer + 2) % 3]) stage.network.lag(machineName(other), machineName(writer), 20_000);
     const foretold = await infoOf(stage, client, 'forwards_foretold');
     for (let more = 1; more <= 10; more++) assert.equal(await move(stage, client), `:${moved + more}`);
@@ -179,9 +179,9 @@ scenario('it stays with the coordinator while transactions come from all nodes',
   for (const index of [0, 1, 2]) assert.equal(await infoOf(stage, index, 'journals_borrowed'), 0);
 });
 
-/** Keeps the journal in use for so long, and sees that the owners have the same of this key by then, and know it. */
+/** Keeps the journal in use for so long, and sees that the replicas have the same of this key by then, and know it. */
 async function expectHealed(stage: Stage, writer: number, key: string): Promise<void> {
-  // Often at first: a journal that was closed is open again before the owners are compared.
+  // Often at first: a journal that was closed is open again before the replicas are compared.
   for (let i = 0; i < 400; i++) {
     assert.match((await move(stage, writer)) ?? '', /^:\d+$/);
     await stage.loop.advance(i < 250 ? 20 : 500);
@@ -199,14 +199,16 @@ scenario(
   async (seed) => {
     const stage = await Stage.open({ nodes: 3, seed });
     const key = '{slot}never';
-    const { coordinator, owner } = must(
-      clusterOf(must(stage.machines[stage.ownersOf(key)[2] ?? 0]?.node, 'an owner')),
+    const { coordinator, replica } = must(
+      clusterOf(must(stage.machines[stage.replicasOf(key)[2] ?? 0]?.node, 'an owner')),
       'its cluster',
     ).rows;
     const ballot = { stamp: coordinator.newestStamp + 1, actor: 1 };
     const request = { kind: 'accept', row: rowOf(key), ballot, next: ballot, value: undefined } as const;
     await stage.loop.advance(5_000);
-    const answer = await stage.loop.settle(new Promise<{ kind: string }>((done) => owner.ask(request, Infinity, done)));
+    const answer = await stage.loop.settle(
+      new Promise<{ kind: string }>((done) => replica.ask(request, Infinity, done)),
+    );
     assert.equal(answer.kind, 'accepted');
     await expectHealed(stage, (await withJournal(stage)).writer, key);
   },

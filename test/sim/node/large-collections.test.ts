@@ -1,4 +1,6 @@
-/** Collections that are too large to be sent whole: owners that lack them copy them (src/repl/owner/row-copies.ts). */
+/**
+ * Collections that are too large to be sent whole: replicas that lack them copy them (src/repl/replica/row-copies.ts).
+ */
 
 import assert from 'node:assert/strict';
 import { Prng } from '../prng.ts';
@@ -51,7 +53,7 @@ for (const [what, missed] of [
     async (seed) => {
       const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 4_000 });
       assert.deepEqual(await fill(stage, 0, 0, FIELDS), []);
-      const late = stage.ownersOf('hash')[0] as number;
+      const late = stage.replicasOf('hash')[0] as number;
       const other = (late + 1) % 3;
       const machine = stage.machines[late] as Machine;
       // What is not on its disk yet would be missing too.
@@ -77,7 +79,7 @@ for (const [what, threshold] of [
 ] as const) {
   scenario(`changes wait for an owner that copies the collection${what} while another one is away`, async (seed) => {
     const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 4_000 });
-    const [first, late, away] = stage.ownersOf('hash') as [number, number, number];
+    const [first, late, away] = stage.replicasOf('hash') as [number, number, number];
     assert.equal(await stage.ask(late, 'CONFIG', 'SET', 'cluster-copy-threshold', threshold), '+OK');
     stage.isolate(late, 'both');
     await stage.loop.advance(1_000);
@@ -92,7 +94,7 @@ for (const [what, threshold] of [
 
 scenario('owners that lack different rows of a slot do not send changes to and fro all the time', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 4_000 });
-  const [first, second, third] = stage.ownersOf('hash') as [number, number, number];
+  const [first, second, third] = stage.replicasOf('hash') as [number, number, number];
   stage.isolate(first, 'both');
   await stage.loop.advance(1_000);
   assert.deepEqual(await fill(stage, second, 0, 5 * FIELDS), []);
@@ -123,7 +125,7 @@ scenario(
   async (seed) => {
     const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 4_000 });
     assert.deepEqual(await fill(stage, 0, 0, FIELDS), []);
-    const [first, second] = stage.ownersOf('hash') as [number, number];
+    const [first, second] = stage.replicasOf('hash') as [number, number];
     stage.isolate(second, 'both');
     await stage.loop.advance(1_000);
     assert.deepEqual(await fill(stage, first, FIELDS, 200), []);
@@ -151,7 +153,7 @@ scenario('a node that joins copies large collections, also those from when the c
   await stage.until(() => machine.node !== undefined, 'it serves');
   await stage.settled([0, 1, 2, 3], 4);
   for (let index = 0; index < 4; index++) assert.equal(await stage.ask(index, 'HLEN', 'hash'), `:${FIELDS}`);
-  for (const index of stage.ownersOf('hash')) await holdsFields(stage, index, FIELDS);
+  for (const index of stage.replicasOf('hash')) await holdsFields(stage, index, FIELDS);
 });
 
 /** Some commands on collections of every type, the `i`-th ones; a few of them end a row's life. */
@@ -268,11 +270,11 @@ scenario(
   async (seed) => {
     const stage = await Stage.open({ nodes: 4, seed });
     await fillWithMore(stage, 'large');
-    const owners = stage.ownersOf('large');
-    const stranger = [0, 1, 2, 3].find((index) => !owners.includes(index)) as number;
+    const replicas = stage.replicasOf('large');
+    const stranger = [0, 1, 2, 3].find((index) => !replicas.includes(index)) as number;
     assert.equal(await stage.ask(stranger, 'EVAL', WRITE_BOTH, '2', 'large', 'other', 'new'), '+OK');
     assert.equal(await stage.ask(stranger, 'HGET', 'large', 'n'), '$new');
-    assert.equal(await stage.ask(owners[0] as number, 'GET', 'other'), '$new');
+    assert.equal(await stage.ask(replicas[0] as number, 'GET', 'other'), '$new');
     // A user who may not do everything is no reason to run it here, unless it is a script.
     await stage.ask(stranger, 'ACL', 'SETUSER', 'app', 'on', '>password', '~*', '+@all', '-flushall');
     const login = ['AUTH', 'app', 'password'];
@@ -324,7 +326,7 @@ scenario(
     const turn = "redis.call('RPUSH', KEYS[1], redis.call('LPOP', KEYS[1]))";
     const turnLocked = `${turn} return redis.call('SET', KEYS[2], ARGV[1])`;
     await stage.ask(0, 'RPUSH', 'large', ...Array.from({ length: 800 }, (_, i) => `member:${i}`));
-    const [first, second] = stage.ownersOf('large') as [number, number];
+    const [first, second] = stage.replicasOf('large') as [number, number];
     const untilUs = loop.nowUs + 2_000_000;
     const replies = new Set<string | undefined>();
     const repeat = async (index: number, ...commands: string[][]): Promise<void> => {
@@ -356,8 +358,8 @@ scenario('a node without large collections has their owners read and change them
   for (const key of ['set:1', 'set:2', 'set:3']) assert.equal(await stage.ask(0, 'SADD', key, ...fields), ':400');
   await stage.loop.advance(100);
   for (const key of ['set:1', 'set:2', 'set:3']) {
-    const owners = stage.ownersOf(key);
-    const stranger = [0, 1, 2, 3].find((index) => !owners.includes(index)) as number;
+    const replicas = stage.replicasOf(key);
+    const stranger = [0, 1, 2, 3].find((index) => !replicas.includes(index)) as number;
     for (const level of ['one', 'available', 'quorum']) {
       assert.equal(await stage.ask(stranger, 'KV.WITH', level, 'SCARD', key), ':400', level);
       assert.equal(await stage.ask(stranger, 'KV.WITH', level, 'SISMEMBER', key, 'member:7'), ':1', level);
@@ -376,9 +378,9 @@ scenario('a session that has read a large collection at one owner goes on withou
   const others = Array.from({ length: 8 }, (_, i) => `other${i}`);
   for (const key of others) await stage.ask(0, 'SET', key, 'old');
   await stage.ask(0, 'SADD', 'large', ...Array.from({ length: 400 }, (_, i) => `member:${i}`));
-  const owners = stage.ownersOf('large');
-  const stranger = [0, 1, 2, 3].find((index) => !owners.includes(index)) as number;
-  stage.machines[owners[2] as number]?.end('killed');
+  const replicas = stage.replicasOf('large');
+  const stranger = [0, 1, 2, 3].find((index) => !replicas.includes(index)) as number;
+  stage.machines[replicas[2] as number]?.end('killed');
   await stage.loop.advance(1_000);
   for (const key of others) {
     const read = [['KV.TOKEN'], ['KV.WITH', 'one', 'SCARD', 'large'], ['PING']];

@@ -18,7 +18,7 @@ const copying = {
 export const largeValueMutants = {
   keepsRemovedElements: {
     why: 'a replica applies a delta to a used collection although it has missed earlier changes',
-    file: 'repl/owner/accept-requests.js',
+    file: 'repl/replica/accept-requests.js',
     find: 'acceptor.accept(row, ballot, next, rows.floor, base)',
     replace:
       'acceptor.accept(row, ballot, next, rows.floor, rows.isInCells && !copies?.uploads?.at(row, base ?? ballot) ? undefined : base)',
@@ -28,7 +28,7 @@ export const largeValueMutants = {
   },
   losesUploadedPiece: {
     why: 'a replica stores the first piece in the third part of each upload as zeros',
-    file: 'repl/owner/uploads.js',
+    file: 'repl/replica/uploads.js',
     find: 'cells.add(tag, element, value);',
     replace: 'cells.add(tag, element, part.number === 2 && value === part.elements[0].value ? EMPTY : value);',
     nodes: 3,
@@ -37,7 +37,7 @@ export const largeValueMutants = {
   },
   collectsUploads: {
     why: 'after a restart the garbage collector deletes the pieces of an upload that a committed transaction needs',
-    file: 'repl/owner/uploads.js',
+    file: 'repl/replica/uploads.js',
     find: 'this.options.keyspace.spareCells(upload);',
     replace: '',
     nodes: 5,

@@ -120,7 +120,7 @@ longScenario(
       const unsent = await stage.loop.settle(
         firstKeys(store, { lower: unsentKey(PEER, 0), upper: unsentKey(PEER + 1, 0) }, 100),
       );
-      const owned = keys.filter((key) => stage.ownersOf(key).includes(index));
+      const owned = keys.filter((key) => stage.replicasOf(key).includes(index));
       assert.ok(owned.length > 0 && owned.every((key) => unsent.some((entry) => Buffer.from(entry).includes(key))));
     }
     for (const key of keys) await send(stage, 3, key, peer);

@@ -16,7 +16,7 @@ const HOLDER = 3;
 
 /** A key that the holder does not own. */
 function foreignKey(stage: Stage): string {
-  for (let i = 0; ; i++) if (!stage.ownersOf(`k${i}`).includes(HOLDER)) return `k${i}`;
+  for (let i = 0; ; i++) if (!stage.replicasOf(`k${i}`).includes(HOLDER)) return `k${i}`;
 }
 
 /** Four nodes, the last of which has locked KEY. Its lane is in a slot that is not its own, as after a move. */
@@ -120,7 +120,7 @@ scenario('plain writes get their share of a key that transactions at five nodes 
 
 scenario('a transaction writes uncontended keys directly, and still wakes a write that waits for it', async (seed) => {
   const stage = (await Stage.open({ nodes: 4, seed })).withFastDisks();
-  const [coordinator, holder] = stage.ownersOf(KEY) as [number, number];
+  const [coordinator, holder] = stage.replicasOf(KEY) as [number, number];
   // A node that has just started delays its first writes, and does not make them directly.
   await stage.loop.advance(500);
   assert.equal(await stage.ask(holder, 'SET', KEY, '1'), '+OK');

@@ -31,7 +31,7 @@ async function filled(seed: number, nodes = 3): Promise<Stage> {
   assert.equal(await stage.ask(0, 'HSET', 'h', ...MARKS.flatMap((name) => [name, '0'])), `:${MARKS.length}`);
   assert.equal(await stage.ask(0, 'ZADD', 'z', ...MARKS.flatMap((name) => ['0', name])), `:${MARKS.length}`);
   const { loop } = stage;
-  loop.postTurnEnd = (run) => void loop.post(TURN_US, run);
+  loop.postTickEnd = (run) => void loop.post(TURN_US, run);
   return stage;
 }
 
@@ -124,8 +124,8 @@ scenario('a long read shows one version of what is being changed, and others hav
 
 scenario('so it does at a node that does not own the key', async (seed) => {
   const stage = await filled(seed, 5);
-  const owners = stage.ownersOf('h');
-  await readWhileWritten(stage, [[0, 1, 2, 3, 4].find((index) => !owners.includes(index)) as number]);
+  const replicas = stage.replicasOf('h');
+  await readWhileWritten(stage, [[0, 1, 2, 3, 4].find((index) => !replicas.includes(index)) as number]);
 });
 
 scenario('a client that leaves during a long read takes nothing with it', async (seed) => {

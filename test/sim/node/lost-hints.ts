@@ -1,7 +1,7 @@
 /**
  * A directed schedule (schedules.ts): a node joins and is cut off while slots move to it, so that the others, who are a
- * majority of the new owners, end the moves without it. One of them, with the hints that it keeps for the newcomer, is
- * lost for good, and a new node takes its place. In the end every owner must have every row.
+ * majority of the new replicas, end the moves without it. One of them, with the hints that it keeps for the newcomer,
+ * is lost for good, and a new node takes its place. In the end every replica must have every row.
  */
 
 import { must } from '../../../src/util/assert.ts';

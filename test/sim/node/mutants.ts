@@ -47,7 +47,7 @@ const together = {
 
 const alone = { padding: 0, keys: ['register'], sessions: 0, clients: 2, joins: false } as const;
 
-/** Large collections that owners miss changes of. */
+/** Large collections that replicas miss changes of. */
 const copying = {
   ...cutting,
   keys: ['hash', 'set'],
@@ -77,9 +77,9 @@ export const mutants = {
     swarm: { ...crashing, ...busy },
     seed: 1,
   },
-  ownersAnswerBeforeDurable: {
+  replicasAnswerBeforeDurable: {
     why: 'an owner answers before what it shows is on its disk',
-    file: 'repl/owner/durable-answers.js',
+    file: 'repl/replica/durable-answers.js',
     find: 'const { waiting } = this;\n        let at',
     replace:
       'if (sequence >= 0) {\n            give(answer);\n            return;\n        }\n        const { waiting } = this;\n        let at',
@@ -90,7 +90,7 @@ export const mutants = {
   },
   takesStaleEpochs: {
     why: 'an owner takes requests that were addressed by an older document to other owners',
-    file: 'repl/owner/owner.js',
+    file: 'repl/replica/replica.js',
     find: 'if (!isCurrent(topology, slot, epoch)) {',
     replace: 'if (epoch < 0) {',
     nodes: 5,
@@ -100,7 +100,7 @@ export const mutants = {
   },
   hintsCountTowardsW: {
     why: 'an owner out of reach counts as having taken the write, since a hint is kept for it',
-    file: 'repl/coordinator/owner-asks.js',
+    file: 'repl/coordinator/replica-asks.js',
     find: "if (outcome.kind === 'unsent')\n            return UNSENT;",
     replace: "if (outcome.kind === 'unsent')\n            return { kind: 'accepted' };",
     nodes: 3,
@@ -129,7 +129,7 @@ export const mutants = {
   },
   takesUnknownForUnsent: {
     why: 'a request whose connection broke counts as never sent, so that it is made again',
-    file: 'repl/coordinator/owner-asks.js',
+    file: 'repl/coordinator/replica-asks.js',
     find: "if (outcome.kind === 'unsent')",
     replace: "if (outcome.kind === 'unsent' || outcome.kind === 'unknown')",
     nodes: 3,
@@ -139,7 +139,7 @@ export const mutants = {
   },
   votesThoughItForgot: {
     why: 'an owner whose machine lost power under everysec votes on what it may have forgotten',
-    file: 'repl/owner/owner-recall.js',
+    file: 'repl/replica/replica-recall.js',
     find: 'isSlotRecovering(slot) {\n        return this.count > 0 && this.suspect[slot] === 1;',
     replace: 'isSlotRecovering(slot) {\n        return false;',
     nodes: 3,
@@ -163,7 +163,7 @@ export const mutants = {
     file: 'repl/coordinator/coordinator.js',
     find: 'read(row, elements, deadlineMs, done) {\n',
     replace:
-      'read(row, elements, deadlineMs, done) {\n        const own = this.owner.held(row);\n' +
+      'read(row, elements, deadlineMs, done) {\n        const own = this.replica.held(row);\n' +
       "        if (own !== undefined) { done({ kind: 'done', version: own.version, state: own.value }); return; }\n",
     nodes: 3,
     swarm: { ...cutting, ...busy },
@@ -181,7 +181,7 @@ export const mutants = {
   groupsShowWhatIsNotDurable: {
     why: 'a read in a group counts a copy that is not on the disk yet',
     file: 'repl/coordinator/read-groups.js',
-    find: ' && owner.isDurable(read.sequence)',
+    find: ' && replica.isDurable(read.sequence)',
     replace: '',
     nodes: 3,
     swarm: {},
@@ -272,7 +272,7 @@ export const mutants = {
   },
   forgetsChangesSinceCopy: {
     why: 'an owner that has copied a large collection takes the next change without those made since the copy began',
-    file: 'repl/owner/row-copies.js',
+    file: 'repl/replica/row-copies.js',
     find: 'for (const delta of path)',
     replace: 'for (const delta of [])',
     nodes: 3,
@@ -282,7 +282,7 @@ export const mutants = {
   },
   skipsEarlierChanges: {
     why: 'an owner that has missed changes of a large collection takes the next one without them',
-    file: 'repl/owner/owner-rows.js',
+    file: 'repl/replica/replica-rows.js',
     find: 'for (const earlier of from?.changes ?? [])',
     replace: 'for (const earlier of [])',
     nodes: 3,
@@ -340,7 +340,7 @@ export const mutants = {
   },
   purgesPastJournals: {
     why: 'the journal of many slots goes on under a ballot from before a purge',
-    file: 'repl/owner/owner-journals.js',
+    file: 'repl/replica/replica-journals.js',
     find: 'this.deps.promises.raiseSlot(open.home, floor);',
     replace: ';',
     nodes: 3,
@@ -380,7 +380,7 @@ export const mutants = {
   },
   proposesWithoutPromise: {
     why: 'the node that makes a direct change does not promise its ballot, so that it and one more are no majority',
-    file: 'repl/owner/own-proposals.js',
+    file: 'repl/replica/own-proposals.js',
     find: 'this.promises.raise(row, ballot);',
     replace: '',
     nodes: 3,
@@ -400,7 +400,7 @@ export const mutants = {
   },
   outbidsOpenProposals: {
     why: 'an owner promises others a higher ballot while its own direct change is open, which then is uncertain',
-    file: 'repl/owner/own-proposals.js',
+    file: 'repl/replica/own-proposals.js',
     find: '|| this.open[slot] === 0 ||',
     replace: '|| this.open[slot] >= 0 ||',
     nodes: 3,
@@ -440,7 +440,7 @@ export const mutants = {
   },
   leavesRefusedJournalOpen: {
     why: 'a move proposes for ever an open journal that one of the two owners who are left cannot take',
-    file: 'repl/owner/owner-journals.js',
+    file: 'repl/replica/replica-journals.js',
     find: 'isFound && isOpen',
     replace: 'false',
     nodes: 3,
@@ -460,7 +460,7 @@ export const mutants = {
   },
   losesToRepairs: {
     why: 'a write below quorum gives way to any newer version, though that is a repair of an older write',
-    file: 'repl/eventual/level-run.js',
+    file: 'repl/eventual/level-runner.js',
     find: 'if (this.leaveHint(holder))',
     replace: 'if (holder < 0)',
     nodes: 3,
@@ -480,7 +480,7 @@ export const mutants = {
   },
   forgetsLeaves: {
     why: 'the hash tree does not follow a row that is written again',
-    file: 'repl/owner/hash-trees.js',
+    file: 'repl/replica/hash-trees.js',
     find: 'this.hasher.replace(key, start, end, before, after, base);',
     replace: ';',
     nodes: 3,
@@ -490,7 +490,7 @@ export const mutants = {
   },
   trustsOldTrees: {
     why: 'hash trees of the last clean stop count after a crash too',
-    file: 'repl/owner/hash-trees.js',
+    file: 'repl/replica/hash-trees.js',
     find: 'await values.setValue(TREES, new Uint8Array(0));',
     replace: '',
     nodes: 3,
@@ -500,7 +500,7 @@ export const mutants = {
   },
   readsPendingRows: {
     why: 'an owner shows the old state of a row whose new one may be chosen',
-    file: 'repl/owner/deferred-requests.js',
+    file: 'repl/replica/deferred-requests.js',
     find: '!journals.isPending(slot, row)',
     replace: 'true',
     nodes: 3,
@@ -510,7 +510,7 @@ export const mutants = {
   },
   forgetsAcceptedEntries: {
     why: 'an owner that has missed what became of an entry gives it up, though its vote has counted',
-    file: 'repl/owner/owner-journals.js',
+    file: 'repl/replica/replica-journals.js',
     find: 'const blocker = chosen === undefined ? undefined : this.entries.write(chosen);',
     replace: 'const blocker = undefined;',
     nodes: 3,
@@ -519,7 +519,7 @@ export const mutants = {
   },
   writesPartOfEntry: {
     why: 'an owner writes only some of the rows that were changed together',
-    file: 'repl/owner/entry-rows.js',
+    file: 'repl/replica/entry-rows.js',
     find: 'for (const [row, state] of entry.writes) {',
     replace: 'for (const [row, state] of [...entry.writes].slice(0, 1)) {',
     nodes: 3,

@@ -74,8 +74,8 @@ void test('a cluster without faults answers everything, and a seed replays exact
 
 scenario('a write that an owner misses while it is cut off comes to it as a hint', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
-  const owners = stage.ownersOf('k');
-  const [first, second, last] = owners as [number, number, number];
+  const replicas = stage.replicasOf('k');
+  const [first, second, last] = replicas as [number, number, number];
   stage.isolate(last, 'both');
   await stage.loop.advance(1_000);
   assert.equal(await stage.ask(first, 'SET', 'k', 'v'), '+OK');
@@ -99,7 +99,7 @@ scenario('one of three owners answers no quorum, and says so', async (seed) => {
 
 scenario('a write below quorum that is refused does not come later as a hint', async (seed) => {
   const stage = await Stage.open({ nodes: 4, seed });
-  const stranger = stage.machines.findIndex((_, index) => !stage.ownersOf('k').includes(index));
+  const stranger = stage.machines.findIndex((_, index) => !stage.replicasOf('k').includes(index));
   stage.isolate(stranger, 'both');
   await stage.loop.advance(1_000);
   assert.match((await stage.ask(stranger, 'KV.WITH', 'one', 'SET', 'k', 'v')) ?? '', /^-NOQUORUM/);

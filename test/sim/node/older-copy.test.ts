@@ -15,7 +15,7 @@ async function stop(stage: Stage, machine: Machine): Promise<void> {
 scenario('an owner on an older copy of its directory gets back what it had before it votes', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
-  const [first, second, third] = stage.ownersOf('k') as [number, number, number];
+  const [first, second, third] = stage.replicasOf('k') as [number, number, number];
   const [a, b, c] = [first, second, third].map((index) => machines[index]) as [Machine, Machine, Machine];
   assert.equal(await stage.ask(first, 'SET', 'k', 'old'), '+OK');
   await loop.advance(100);
@@ -58,12 +58,12 @@ async function readsWhile(stage: Stage, index: number, ms: number): Promise<stri
 }
 
 /**
- * What the second owner has forgotten, only the first one has, which is gone for now; the third one was paused while it
- * was written. `image`: the directory of the second one that is put back.
+ * What the second replica has forgotten, only the first one has, which is gone for now; the third one was paused while
+ * it was written. `image`: the directory of the second one that is put back.
  */
 async function meetPaused(stage: Stage, image: ReturnType<SimDisk['image']>): Promise<void> {
   const { loop, machines } = stage;
-  const [first, second, third] = stage.ownersOf('k') as [number, number, number];
+  const [first, second, third] = stage.replicasOf('k') as [number, number, number];
   const [a, b, c] = [first, second, third].map((index) => machines[index]) as [Machine, Machine, Machine];
   c.pause();
   await loop.advance(800);
@@ -91,7 +91,7 @@ scenario(
   async (seed) => {
     const stage = await Stage.open({ nodes: 3, seed });
     const { loop, machines } = stage;
-    const second = stage.ownersOf('k')[1] as number;
+    const second = stage.replicasOf('k')[1] as number;
     const b = machines[second] as Machine;
     assert.equal(await stage.ask(second, 'SET', 'k', 'old'), '+OK');
     await loop.advance(100);
@@ -106,7 +106,7 @@ scenario(
 scenario('a copy that was taken while the node ran is an older one too', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
-  const second = stage.ownersOf('k')[1] as number;
+  const second = stage.replicasOf('k')[1] as number;
   assert.equal(await stage.ask(second, 'SET', 'k', 'old'), '+OK');
   await loop.advance(100);
   const image = (machines[second] as Machine).disk.image();

@@ -67,7 +67,7 @@ export function settingOf(seed: number): OutcomeSetting {
 function keyAt(stage: Stage, name: string, index: number, first: number): string {
   for (let i = first; ; i++) {
     const key = name.startsWith('{') ? `${name.slice(0, -1)}${i}}` : `${name}${i}`;
-    if (stage.ownersOf(key)[0] === index) return key;
+    if (stage.replicasOf(key)[0] === index) return key;
   }
 }
 

@@ -13,12 +13,12 @@ function hasJournal(stage: Stage, index: number): boolean {
   return hasJournalFor(must(stage.machines[index]?.node, 'it serves'), KEY);
 }
 
-/** Runs transactions on KEY and `other` until all owners have a journal. Returns whether that happened. */
+/** Runs transactions on KEY and `other` until all replicas have a journal. Returns whether that happened. */
 async function openJournal(stage: Stage, other: string): Promise<boolean> {
-  const owners = stage.ownersOf(KEY);
+  const replicas = stage.replicasOf(KEY);
   for (let i = 0; i < 100; i++) {
-    assert.equal(await stage.ask(must(owners[0], 'an owner'), 'MSET', KEY, 'before', other, 'x'), '+OK');
-    if (owners.every((index) => hasJournal(stage, index))) return true;
+    assert.equal(await stage.ask(must(replicas[0], 'an owner'), 'MSET', KEY, 'before', other, 'x'), '+OK');
+    if (replicas.every((index) => hasJournal(stage, index))) return true;
   }
   return false;
 }
@@ -46,12 +46,12 @@ for (const [name, nodes, other] of [
     scenario(`with ${name} open, weak levels are served by replica ${survivor} alone`, async (seed) => {
       // At level `available` a write is answered from hints alone if the replica's disk stalls.
       const stage = (await Stage.open({ nodes, seed })).withFastDisks();
-      const owners = stage.ownersOf(KEY);
-      const left = must(owners[survivor], 'an owner');
-      const asked = [...stage.machines.keys()].find((index) => !owners.includes(index)) ?? left;
+      const replicas = stage.replicasOf(KEY);
+      const left = must(replicas[survivor], 'an owner');
+      const asked = [...stage.machines.keys()].find((index) => !replicas.includes(index)) ?? left;
       assert.ok(await openJournal(stage, other));
       // The last entry is still pending at a replica that is not the writer.
-      for (const index of owners) if (index !== left) stage.machines[index]?.end('killed');
+      for (const index of replicas) if (index !== left) stage.machines[index]?.end('killed');
       await expectWrites(stage, asked);
       // The writer closes its own copy of the journal. Any other replica needs a majority for that.
       assert.equal(hasJournal(stage, left), survivor > 0);

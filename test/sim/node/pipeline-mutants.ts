@@ -15,7 +15,7 @@ export const pipelineMutants = {
   },
   readsPastClaim: {
     why: 'a replica answers reads of a key that a batch has claimed',
-    file: 'repl/owner/claim-table.js',
+    file: 'repl/replica/claim-table.js',
     find: 'isAlone === true ? undefined : this.hiding(row)',
     replace: 'undefined',
     ...directed,
@@ -23,7 +23,7 @@ export const pipelineMutants = {
   },
   readsPastOwnClaim: {
     why: 'the proposer of a direct batch answers reads of a key whose write is undecided',
-    file: 'repl/owner/claim-table.js',
+    file: 'repl/replica/claim-table.js',
     find: 'isAlone === true ? undefined : this.hiding(row)',
     replace: 'undefined',
     ...directed,
@@ -31,7 +31,7 @@ export const pipelineMutants = {
   },
   listsPastClaim: {
     why: 'a replica lists keys while a batch has claimed one',
-    file: 'repl/owner/claim-table.js',
+    file: 'repl/replica/claim-table.js',
     find: 'if (claims.length === 0)',
     replace: 'if (true)',
     ...directed,
@@ -39,7 +39,7 @@ export const pipelineMutants = {
   },
   writesPastSharedClaim: {
     why: 'a replica accepts writes of a key that a batch has read',
-    file: 'repl/owner/claim-table.js',
+    file: 'repl/replica/claim-table.js',
     find: ': this.anyOn(row)',
     replace: ': this.hiding(row)',
     ...directed,

@@ -91,7 +91,7 @@ async function batchAtOneReplica(
 ): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
   const { loop, network, machines } = stage;
-  const [reader, other, writer] = stage.ownersOf('{k}') as [number, number, number];
+  const [reader, other, writer] = stage.replicasOf('{k}') as [number, number, number];
   const cut = (from: number, to: number): void => network.cut(machineName(from), machineName(to));
   for (const index of [reader, writer]) await stage.ask(index, 'CONFIG', 'SET', 'request-timeout', '5000');
   await prepareKeys(stage, writer);
@@ -132,7 +132,7 @@ function changeBehindBatch(seed: number): Promise<string | undefined> {
 async function collidingBatch(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
   const { loop, network } = stage;
-  const [other, third, writer] = stage.ownersOf('{k}') as [number, number, number];
+  const [other, third, writer] = stage.replicasOf('{k}') as [number, number, number];
   await prepareKeys(stage, writer);
   for (const from of [other, third]) network.lag(machineName(from), machineName(writer), ARRIVED_MS * 1_000);
   await stage.ask(other, 'SET', '{k}data', 'other');
@@ -153,15 +153,15 @@ async function collidingBatch(seed: number): Promise<string | undefined> {
 async function farAndNear(seed: number) {
   const stage = await Stage.open({ nodes: 5, seed, appendfsync: 'everysec' });
   const data = 'data';
-  const owners = stage.withFastDisks().ownersOf(data);
-  const overlapOf = (key: string): number[] => stage.ownersOf(key).filter((index) => owners.includes(index));
+  const replicas = stage.withFastDisks().replicasOf(data);
+  const overlapOf = (key: string): number[] => stage.replicasOf(key).filter((index) => replicas.includes(index));
   const candidates = Array.from({ length: 200 }, (_, i) => `flag${i}`);
   const flag = must(
     candidates.find((key) => overlapOf(key).length === 1),
     'a key with other replicas',
   );
   const [origin] = overlapOf(flag) as [number];
-  const far = owners.filter((index) => index !== origin) as [number, number];
+  const far = replicas.filter((index) => index !== origin) as [number, number];
   for (const key of [data, flag]) await stage.ask(origin, 'SET', key, 'old');
   const lag = (ms: number): void => {
     for (const to of far) stage.network.lag(machineName(origin), machineName(to), ms * 1_000);
@@ -195,10 +195,10 @@ async function tornRead(seed: number, isAlone: boolean): Promise<string | undefi
   const { stage, data, flag, far, origin, lag } = await farAndNear(seed);
   lag(0);
   const reader = must(
-    stage.ownersOf(flag).find((index) => index !== origin),
+    stage.replicasOf(flag).find((index) => index !== origin),
     'a replica of the flag only',
   );
-  for (const to of isAlone ? far : stage.ownersOf(data))
+  for (const to of isAlone ? far : stage.replicasOf(data))
     stage.network.lag(machineName(reader), machineName(to), 100_000);
   await stage.loop.advance(HEALED_MS);
   await stage.ask(reader, 'CONFIG', 'SET', 'request-timeout', '5000');
@@ -218,7 +218,7 @@ async function crossedReads(seed: number): Promise<string | undefined> {
   ]);
   await stage.loop.advance(2);
   const near = must(
-    stage.ownersOf(flag).find((index) => index !== origin),
+    stage.replicasOf(flag).find((index) => index !== origin),
     'a replica of the flag only',
   );
   await stage.ask(near, 'SET', flag, 'new');

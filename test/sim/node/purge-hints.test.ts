@@ -12,13 +12,13 @@ const NOTICED_MS = 2_000;
 /** Until hints have arrived, and clocks have passed what was promised. */
 const DELIVERED_MS = 10_000;
 
-/** A key that the first machine does not own, and its owners. */
-function foreignKey(stage: Stage): { readonly key: string; readonly owners: readonly number[] } {
+/** A key that the first machine does not own, and its replicas. */
+function foreignKey(stage: Stage): { readonly key: string; readonly replicas: readonly number[] } {
   const key = must(
-    Array.from({ length: 100 }, (_, i) => `key${i}`).find((each) => !stage.ownersOf(each).includes(0)),
+    Array.from({ length: 100 }, (_, i) => `key${i}`).find((each) => !stage.replicasOf(each).includes(0)),
     'no machine owns everything',
   );
-  return { key, owners: stage.ownersOf(key) };
+  return { key, replicas: stage.replicasOf(key) };
 }
 
 /** The first machine is cut off and keeps a write of the key in hints; the others write the key later, and delete it. */
@@ -36,11 +36,11 @@ async function deleteBehindHint(stage: Stage, key: string): Promise<void> {
 scenario('a write that no owner has comes to them from its hint, though they were started since', async (seed) => {
   const stage = await Stage.open({ nodes: 5, seed });
   const { loop, machines } = stage;
-  const { key, owners } = foreignKey(stage);
-  for (const index of owners) machines[index]?.end('killed');
+  const { key, replicas } = foreignKey(stage);
+  for (const index of replicas) machines[index]?.end('killed');
   await loop.advance(NOTICED_MS);
   assert.equal(await stage.ask(0, 'KV.WITH', 'available', 'SET', key, 'v'), '+OK');
-  for (const index of owners) machines[index]?.start();
+  for (const index of replicas) machines[index]?.start();
   await stage.settled([0, 1, 2, 3, 4], 5);
   await loop.advance(DELIVERED_MS);
   assert.equal(await stage.ask(0, 'GET', key), '$v');
@@ -52,9 +52,9 @@ scenario(
   async (seed) => {
     const stage = await Stage.open({ nodes: 5, seed });
     const { loop, machines, network } = stage;
-    const { key, owners } = foreignKey(stage);
+    const { key, replicas } = foreignKey(stage);
     const others = machines.slice(1);
-    const first = machines[owners[0] as number] as Machine;
+    const first = machines[replicas[0] as number] as Machine;
     assert.equal(await stage.ask(2, 'KV.WITH', 'one', 'SET', 'other', 'v'), '+OK');
     await loop.advance(NOTICED_MS);
     await deleteBehindHint(stage, key);
@@ -79,7 +79,7 @@ scenario('without them it holds up its own slots only, and nothing comes back wi
   const { loop, machines } = stage;
   const [away, ...others] = machines as [Machine, ...Machine[]];
   const keys = Array.from({ length: 60 }, (_, i) => `key${i}`);
-  const own = keys.filter((key) => stage.ownersOf(key).includes(0));
+  const own = keys.filter((key) => stage.replicasOf(key).includes(0));
   assert.ok(own.length > 0 && own.length < keys.length);
   for (const key of keys) await stage.ask(0, 'SET', key, 'v');
   await loop.advance(NOTICED_MS);
@@ -130,7 +130,7 @@ scenario(
     await stage.until(() => stage.members(2) === 4, 'it is a member');
     stage.isolate(2, 'both');
     await stage.settled([0, 1, 3], 4);
-    const lost = keys.filter((key) => !stage.ownersOf(key).includes(2));
+    const lost = keys.filter((key) => !stage.replicasOf(key).includes(2));
     assert.ok(lost.length > 0);
     for (const key of lost) assert.equal(await stage.ask(0, 'DEL', key), ':1');
     await loop.advance(DELIVERED_MS);

@@ -1,4 +1,6 @@
-/** Deleted rows are removed for good, and nothing comes back: from an owner that was away, an old copy, or a late hint. */
+/**
+ * Deleted rows are removed for good, and nothing comes back: from a replica that was away, an old copy, or a late hint.
+ */
 
 import assert from 'node:assert/strict';
 import { must } from '../../../src/util/assert.ts';
@@ -6,7 +8,7 @@ import { lockedState } from '../../../src/keyspace/state/row-state.ts';
 import { Prng } from '../prng.ts';
 import { SimDisk } from '../disk.ts';
 import { differingRows } from './equality.ts';
-import { ownerCountsOf, rowOf } from './inside.ts';
+import { replicaCountsOf, rowOf } from './inside.ts';
 import { clusterOf, compared, deletedRows, purge, repairOf } from './inside-repair.ts';
 import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
@@ -24,7 +26,7 @@ async function deleteAll(stage: Stage, index: number, keys: readonly string[]): 
   await stage.loop.advance(1_000);
 }
 
-/** All owners agree, and none of these keys is anywhere. */
+/** All replicas agree, and none of these keys is anywhere. */
 async function expectGone(stage: Stage, keys: readonly string[]): Promise<void> {
   const nodes = stage.machines.map(({ node }) => must(node, 'it serves'));
   for (const index of stage.machines.keys()) {
@@ -55,7 +57,7 @@ scenario('after a purge changes of other rows of the slots are refused by nobody
   await deleteAll(stage, 1, keys.slice(0, 10));
   await purge(stage);
   const refused = (): number[] =>
-    stage.machines.map((machine) => ownerCountsOf(must(machine.node, 'it serves')).conflicts);
+    stage.machines.map((machine) => replicaCountsOf(must(machine.node, 'it serves')).conflicts);
   const before = refused();
   await setAll(stage, keys);
   assert.deepEqual(refused(), before);
@@ -149,7 +151,7 @@ for (const [where, prefix] of [
     const workers = Promise.all([first, work(1), work(2)]);
     await stage.until(() => jobs > 800, 'jobs are deleted', 100);
     const journals = (): unknown[] =>
-      machines.flatMap((machine) => clusterOf(machine).owner.journals.opened.map(({ id }) => id));
+      machines.flatMap((machine) => clusterOf(machine).replica.journals.opened.map(({ id }) => id));
     const before = journals();
     const deleted = Math.min(...machines.map(deletedRows));
     assert.ok(deleted > 400 && before.length > 0);

@@ -39,7 +39,7 @@ export const queryMutants = {
   ignoresJournals: {
     why: 'a replica answers while a journal entry is pending, which may be acknowledged already',
     file: 'run/cluster/search/replica-search.js',
-    find: 'owner.journals.whenEntriesWritten(buckets.slots)',
+    find: 'replica.journals.whenEntriesWritten(buckets.slots)',
     replace: 'undefined',
     seed: 4,
   },

@@ -11,11 +11,11 @@ const ARRIVED_MS = 2;
 
 const HEALED_MS = 8_000;
 
-/** A change is at a second owner, but not on its disk yet. What a reader there is shown must outlast a power cut. */
+/** A change is at a second replica, but not on its disk yet. What a reader there is shown must outlast a power cut. */
 export async function readerWithSlowDisk(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed, appendfsync: 'always' });
   const { loop, machines } = stage;
-  const [writer, reader, third] = stage.ownersOf('k') as [number, number, number];
+  const [writer, reader, third] = stage.replicasOf('k') as [number, number, number];
   await loop.advance(NOTICED_MS);
   stage.isolate(third, 'both');
   await loop.advance(NOTICED_MS);

@@ -15,8 +15,8 @@ export const rebalanceMutants = {
   },
   linksOnlyForwardedWrites: {
     why: 'writes on the fast path leave gaps in the lineage after a change of the topology, so outcomes stay uncertain',
-    file: 'repl/lineage/link-recorder.js',
-    find: 'return nowMs < this.linksAllUntilMs;',
+    file: 'repl/lineage/edge-recorder.js',
+    find: 'return nowMs < this.recordsAllUntilMs;',
     replace: 'return false;',
     nodes: 3,
     swarm: {},
@@ -45,7 +45,7 @@ export const rebalanceMutants = {
   },
   loadsOverNewerRows: {
     why: 'a row of a snapshot replaces what a client has written at the new replica since',
-    file: 'repl/owner/row-loader.js',
+    file: 'repl/replica/row-loader.js',
     find: 'compareVersions(head, before) <= 0',
     replace: 'false',
     nodes: 3,
@@ -56,7 +56,7 @@ export const rebalanceMutants = {
   },
   missesWritesDuringFill: {
     why: 'a bulk copy takes a row for absent that a client has written since the copy of its slot began',
-    file: 'repl/owner/row-loader.js',
+    file: 'repl/replica/row-loader.js',
     find: 'fill !== this.reporting',
     replace: 'false',
     nodes: 3,

@@ -12,7 +12,7 @@ export async function overwrittenAfterNewEpoch(seed: number): Promise<string | u
   const { stage } = scene;
   await scene.steer(0, 'LIMIT', '1mb');
   await stage.loop.advance(100);
-  const [coordinator, origin, writer] = stage.ownersOf('k') as [number, number, number];
+  const [coordinator, origin, writer] = stage.replicasOf('k') as [number, number, number];
   await stage.ask(origin, 'CONFIG', 'SET', 'cluster-direct-changes', 'no');
   stage.network.cut(machineName(coordinator), machineName(origin));
   const increment = stage.begin(origin, 'INCR', 'k');

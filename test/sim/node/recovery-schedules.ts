@@ -36,18 +36,18 @@ function cutPower(stage: Stage, index: number, keepsAll: boolean): void {
   if (image !== undefined) machine.disk = new SimDisk({ loop: stage.loop, random: new Prng(index), image });
 }
 
-/** Three keys with the same owners, in one slot or in several. */
+/** Three keys with the same replicas, in one slot or in several. */
 function keysFor(stage: Stage, journal: PowerLoss['journal']): string[] {
   if (journal === 'slot') return ['{slot}a', '{slot}b', '{slot}list'];
-  const ownersOf = (key: string): string =>
+  const replicasOf = (key: string): string =>
     stage
-      .ownersOf(key)
+      .replicasOf(key)
       .toSorted((a, b) => a - b)
       .join();
   // The slot of this key may be the home of a wide journal.
-  const owners = ownersOf('{06S}');
+  const replicas = replicasOf('{06S}');
   return Array.from({ length: 200 }, (_, i) => `key${i}`)
-    .filter((key) => ownersOf(key) === owners)
+    .filter((key) => replicasOf(key) === replicas)
     .slice(0, 3);
 }
 
@@ -86,8 +86,8 @@ export async function powerLossWithJournal({ seed, nodes, journal }: PowerLoss):
   const stage = await Stage.open({ nodes, seed, appendfsync: 'everysec', copyThreshold: random.pick([0, 1 << 20]) });
   const { loop } = stage;
   const keys = keysFor(stage, journal);
-  const owners = stage.ownersOf(must(keys[0], 'a key'));
-  const [writer, second] = owners as [number, number, number];
+  const replicas = stage.replicasOf(must(keys[0], 'a key'));
+  const [writer, second] = replicas as [number, number, number];
   const phase = (['open', 'opening', 'open', 'lagging', 'closing'] as const)[seed % 5];
   await insist(stage, writer, 'EVAL', ADD, '3', ...keys, ELEMENT);
   await insist(stage, writer, 'SET', 'idle', 'v');
@@ -95,7 +95,7 @@ export async function powerLossWithJournal({ seed, nodes, journal }: PowerLoss):
 
   const adders = new Adders(stage, writer, keys);
   const isOpen = (index: number): boolean => stage.openJournals(index) > 0;
-  await stage.until(() => owners.some(isOpen), 'an owner has a journal');
+  await stage.until(() => replicas.some(isOpen), 'an owner has a journal');
   if (phase !== 'opening') while (!(await hasOpenedJournal(stage, writer))) await loop.advance(1);
   if (phase === 'lagging') stage.isolate(second, 'in');
   await loop.advance(upTo(random, phase === 'opening' ? 1 : 20));
@@ -106,7 +106,7 @@ export async function powerLossWithJournal({ seed, nodes, journal }: PowerLoss):
     await restart(stage, [writer]);
   }
 
-  const spared = random.pick([...owners, undefined]);
+  const spared = random.pick([...replicas, undefined]);
   const lost = stage.machines.map((_, index) => index).filter((index) => index !== spared);
   const forgetful = random.pick([[], [random.pick(lost)], lost]);
   const stopped = adders.stop();
@@ -121,7 +121,7 @@ export async function powerLossWithJournal({ seed, nodes, journal }: PowerLoss):
   }
 
   const what = `phase ${phase}, machines ${lost.join()} lost power, ${forgetful.join() || 'none'} lost data`;
-  for (const index of owners) {
+  for (const index of replicas) {
     const idle = await insist(stage, index, 'GET', 'idle');
     if (idle !== '$v') return `${what}: a key that no client changed reads as ${idle}`;
     const counts = await insist(stage, index, 'EVAL', COUNTS, '3', ...keys);
@@ -136,7 +136,7 @@ export async function powerLossWithJournal({ seed, nodes, journal }: PowerLoss):
   return stage.violations[0];
 }
 
-/** Two of three owners lose power, and only one of them returns. No node may report that the cluster is ok. */
+/** Two of three replicas lose power, and only one of them returns. No node may report that the cluster is ok. */
 export async function stateWhileRecovering(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed, appendfsync: 'everysec' });
   const stateAt = async (index: number): Promise<string | undefined> =>
@@ -154,14 +154,14 @@ export async function stateWhileRecovering(seed: number): Promise<string | undef
 }
 
 /**
- * An owner has lost acknowledged writes with the power, and is stopped cleanly at some moment of its recovery. After its next
- * start it must not vote without them.
+ * A replica has lost acknowledged writes with the power, and is stopped cleanly at some moment of its recovery. After
+ * its next start it must not vote without them.
  */
 export async function stopDuringRecovery(seed: number, nodes = 3): Promise<string | undefined> {
   const random = new Prng(seed).split('stop');
   const stage = await Stage.open({ nodes, seed, appendfsync: 'everysec' });
   const { loop } = stage;
-  const [writer, forgets, late] = stage.ownersOf('k') as [number, number, number];
+  const [writer, forgets, late] = stage.replicasOf('k') as [number, number, number];
   const machine = machineAt(stage, forgets);
   await insist(stage, writer, 'SET', 'k', 'old');
   machineAt(stage, late).end('killed');

@@ -7,7 +7,7 @@ import { scenario } from './scenario.ts';
 // Two batches of a recovery, at a fraction of the cost of all slots.
 useSlots(2_048);
 const { powerLossWithJournal, stopDuringRecovery } = await import('./recovery-schedules.ts');
-const { snapshotNeedsBothOwners, snapshotWithOwnerDown, youngSnapshot } = await import('./snapshot-schedules.ts');
+const { snapshotNeedsBothReplicas, snapshotWithReplicaDown, youngSnapshot } = await import('./snapshot-schedules.ts');
 
 for (const nodes of [3, 5]) {
   for (const journal of ['slot', 'wide'] as const) {
@@ -38,9 +38,9 @@ for (const nodes of [3, 5]) {
 }
 
 scenario('a young snapshot does not wait for a replica that had no part in its lost writes', async (seed) => {
-  assert.equal(await snapshotWithOwnerDown(seed, 3), undefined);
+  assert.equal(await snapshotWithReplicaDown(seed, 3), undefined);
 });
 
 scenario('a young snapshot waits for a replica that had a part in its lost writes', async (seed) => {
-  assert.equal(await snapshotNeedsBothOwners(seed, 3), undefined);
+  assert.equal(await snapshotNeedsBothReplicas(seed, 3), undefined);
 });

@@ -1,4 +1,4 @@
-/** Directed schedules (schedules.ts) about owners that hold different rows, and deleted rows that must not return. */
+/** Directed schedules (schedules.ts) about replicas that hold different rows, and deleted rows that must not return. */
 
 import { assert, must } from '../../../src/util/assert.ts';
 import { priority } from '../../../src/cluster/frame.ts';
@@ -15,7 +15,7 @@ import { Stage } from './stage.ts';
 
 const KEYS = Array.from({ length: 20 }, (_, i) => `key${i}`);
 
-/** Until what is under way has come to all owners. */
+/** Until what is under way has come to all replicas. */
 const WRITTEN_MS = 1_000;
 /** Enough for a few messages, and too short for a ballot to count as old. */
 const MOMENT_MS = 40;
@@ -50,8 +50,8 @@ function loseHints(machine: Machine, target: MemberId): void {
 }
 
 /**
- * Rows are deleted while an owner is away, for longer than anybody waits, and nobody has kept the deletions for it. When it
- * is back, each quorum needs it.
+ * Rows are deleted while a replica is away, for longer than anybody waits, and nobody has kept the deletions for it.
+ * When it is back, each quorum needs it.
  */
 export async function deletedWhileAway(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
@@ -80,13 +80,13 @@ export async function deletedWhileAway(seed: number): Promise<string | undefined
 }
 
 /**
- * In a cluster with writes below quorum, a member that owns nothing of a slot is cut off, and keeps a write for the slot in a hint, which no owner has. Meanwhile another
- * row of the slot is deleted, and the deletion perhaps removed.
+ * In a cluster with writes below quorum, a member that owns nothing of a slot is cut off, and keeps a write for the
+ * slot in a hint, which no replica has. Meanwhile another row of the slot is deleted, and the deletion perhaps removed.
  */
 export async function writtenOutside(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 5, seed });
   const { loop, machines, network } = stage;
-  const isForeign = (key: string): boolean => !stage.ownersOf(key).includes(0);
+  const isForeign = (key: string): boolean => !stage.replicasOf(key).includes(0);
   const tag = must(
     KEYS.find((key) => isForeign(`{${key}}`)),
     'no machine owns everything',
@@ -108,7 +108,7 @@ export async function writtenOutside(seed: number): Promise<string | undefined> 
   return verdict(stage, lost ?? (await returned(stage, [`{${tag}}deleted`])));
 }
 
-/** Writes at level `one` stand at a single owner, and its hints are lost: repair must bring them to the others. */
+/** Writes at level `one` stand at a single replica, and its hints are lost: repair must bring them to the others. */
 export async function writtenAtOne(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines, network } = stage;
@@ -137,11 +137,11 @@ export async function writtenBehindRepair(seed: number): Promise<string | undefi
   const [key] = KEYS as [string];
   await stage.ask(0, 'SET', key, 'old');
   await stage.loop.advance(WRITTEN_MS);
-  const owners = stage.machines.map(clusterOf);
-  const { version, value } = must(owners[0]?.owner.held(rowOf(key)), 'an owner has it');
+  const replicas = stage.machines.map(clusterOf);
+  const { version, value } = must(replicas[0]?.replica.held(rowOf(key)), 'an owner has it');
   const ballot = { stamp: version.stamp + (WRITTEN_MS + 300) * STAMPS_PER_MS, actor: version.actor };
-  for (const { owner, keeper } of owners.slice(1)) {
-    owner.ask({ kind: 'accept', row: rowOf(key), ballot, value, next: ballot }, keeper.epoch, () => undefined);
+  for (const { replica, keeper } of replicas.slice(1)) {
+    replica.ask({ kind: 'accept', row: rowOf(key), ballot, value, next: ballot }, keeper.epoch, () => undefined);
   }
   const reply = await stage.ask(0, 'KV.WITH', 'available', 'SET', key, 'new');
   await stage.loop.advance(BACK_MS);
@@ -158,7 +158,7 @@ export async function lateWrite(seed: number): Promise<string | undefined> {
   await stage.ask(0, 'SET', key, 'v');
   await loop.advance(WRITTEN_MS);
   const sender = clusterOf(must(machines[0], 'a machine'));
-  const { version, value } = must(sender.owner.held(row), 'an owner has it');
+  const { version, value } = must(sender.replica.held(row), 'an owner has it');
   await stage.ask(0, 'DEL', key);
   await loop.advance(WRITTEN_MS);
   await purge(stage);
@@ -207,19 +207,19 @@ export async function killedAfterStop(seed: number): Promise<string | undefined>
 const BOTH = `redis.call('SET', KEYS[1], 'v') return redis.call('SET', KEYS[2], 'v')`;
 
 /**
- * The next ballot of a journal is older than the fence of a purge. A deletion under it would count as gone at once, at each owner that has it,
- * whether the others have it or not.
+ * The next ballot of a journal is older than the fence of a purge. A deletion under it would count as gone at once, at
+ * each replica that has it, whether the others have it or not.
  */
 export async function deletedInJournal(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
   const { loop } = stage;
-  const [home] = stage.ownersOf('');
+  const [home] = stage.replicasOf('');
   const tag = must(
-    KEYS.find((key) => stage.ownersOf(key)[0] !== home),
+    KEYS.find((key) => stage.replicasOf(key)[0] !== home),
     'slots have different first owners',
   );
   const [early, late] = [`{${tag}}early`, `{${tag}}late`];
-  const [writer] = stage.ownersOf(tag) as [number];
+  const [writer] = stage.replicasOf(tag) as [number];
   const first = stage.machines[writer] as Machine;
   await whole(stage);
   await stage.ask(writer, 'SET', late, 'v');
@@ -231,8 +231,8 @@ export async function deletedInJournal(seed: number): Promise<string | undefined
   const purged = repairOf(first).purge.look(true);
   await loop.advance(MOMENT_MS);
   await stage.ask(writer, 'DEL', late);
-  const { coordinator, owner } = clusterOf(first);
-  const { stamp } = must(owner.held(rowOf(late)), 'an owner has it').version;
+  const { coordinator, replica } = clusterOf(first);
+  const { stamp } = must(replica.held(rowOf(late)), 'an owner has it').version;
   assert(coordinator.leases?.leaseholderOf(0) !== undefined, 'the journal is open');
   await loop.settle(purged);
   const floor = repairOf(first).floorOf(slotOfRow(rowOf(late)));
@@ -242,18 +242,21 @@ export async function deletedInJournal(seed: number): Promise<string | undefined
   return verdict(stage, stamp > floor ? undefined : 'a row was deleted after the fence, under a version below it');
 }
 
-/** An owner has missed a deletion, and nobody knows: digests differ at each look, like those of a slot that is written all the time. */
+/**
+ * A replica has missed a deletion, and nobody knows: digests differ at each look, like those of a slot that is written
+ * all the time.
+ */
 export async function missedInBusySlot(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   const [key] = KEYS as [string];
-  const [first, second] = stage.ownersOf(key).map((index) => machines[index]) as [Machine, Machine];
+  const [first, second] = stage.replicasOf(key).map((index) => machines[index]) as [Machine, Machine];
   await stage.ask(0, 'SET', key, 'v');
   await whole(stage);
   for (const machine of machines) repairOf(machine).pause(true);
   const version = clusterOf(first).coordinator.newVersion();
   for (const machine of [first, second]) {
-    await loop.settle(clusterOf(machine).owner.recall.restore(rowOf(key), version, deletedRowState(version)));
+    await loop.settle(clusterOf(machine).replica.recall.restore(rowOf(key), version, deletedRowState(version)));
   }
   await purge(stage);
   first.end('killed');

@@ -20,7 +20,7 @@ import { History, type Outcome } from './history.ts';
 import { askOnce } from './ask-once.ts';
 import { engineOf } from './inside-repair.ts';
 import { differingRows, rowsBrought, rowsToCopy } from './equality.ts';
-import { heldBy, idOf, isSettled, memberOf, ownersOf, suspectSlotsOf, topologyOf } from './inside.ts';
+import { heldBy, idOf, isSettled, memberOf, replicasOf, suspectSlotsOf, topologyOf } from './inside.ts';
 import { Machine } from './machine.ts';
 import { calmNetwork } from './network-faults.ts';
 import { SimNetwork, type Host } from './network.ts';
@@ -65,7 +65,7 @@ export interface SceneResult {
   readonly violations: readonly string[];
   /** Keys whose history was too long a search; they count neither as right nor as wrong. */
   readonly undecided: number;
-  /** Rows that owners lacked, and got because they were compared. */
+  /** Rows that replicas lacked, and got because they were compared. */
   readonly repaired: number;
   readonly operations: number;
   /** Answered, of clients at level session. */
@@ -114,7 +114,7 @@ const HEALING_MS = 20_000;
 const SETTLING_MS = 30_000;
 /** A change that was never decided is given up within this, and an idle member asked what it keeps for others. */
 const GIVING_UP_MS = 11_000;
-/** All rows have come to all their owners within this. */
+/** All rows have come to all their replicas within this. */
 const EQUAL_MS = 60_000;
 /** A node that nobody lets in asks one member after the other, each for up to ten seconds. */
 const ENTERING_MS = 60_000;
@@ -415,8 +415,8 @@ class Scene {
   }
 
   /**
-   * Nothing moves any more; and once the nodes say that nobody lacks a row, all owners of a slot hold the same rows, and
-   * of the keys that clients used the same state.
+   * Nothing moves any more; and once the nodes say that nobody lacks a row, all replicas of a slot hold the same rows,
+   * and of the keys that clients used the same state.
    */
   private async converge(): Promise<void> {
     if (this.swarm.nodes === 1) return;
@@ -441,8 +441,10 @@ class Scene {
     }
     const byMember = new Map(nodes.map((node) => [memberOf(node), node]));
     for (const key of this.usedKeys) {
-      const owners = ownersOf(must(nodes[0], 'a node'), key).map((id) => must(byMember.get(id), 'owners are members'));
-      const held = await loop.settle(Promise.all(owners.map((owner) => heldBy(owner, key))));
+      const replicas = replicasOf(must(nodes[0], 'a node'), key).map((id) =>
+        must(byMember.get(id), 'owners are members'),
+      );
+      const held = await loop.settle(Promise.all(replicas.map((replica) => heldBy(replica, key))));
       if (new Set(held).size > 1) this.violation(`the owners of ${key} differ: ${held.join(' | ')}`);
     }
   }

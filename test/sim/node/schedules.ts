@@ -53,7 +53,7 @@ const NOTICED_MS = 1_500;
 
 const HEALED_MS = 4_000;
 
-/** Until the last owner has a write that two have acknowledged. */
+/** Until the last replica has a write that two have acknowledged. */
 const WRITTEN_MS = 100;
 
 /** Until a waiter that is told of a push has what was pushed. */
@@ -83,10 +83,10 @@ function verdict(stage: Stage, ...wrongs: (string | false | undefined)[]): strin
   return stage.violations[0] ?? wrongs.find((wrong) => typeof wrong === 'string');
 }
 
-/** One owner that reaches nobody acknowledges nothing. */
+/** One replica that reaches nobody acknowledges nothing. */
 async function lonelyWriter(seed: number): Promise<string | undefined> {
   const stage = await open(seed);
-  const [alone, other] = stage.ownersOf('k') as [number, number];
+  const [alone, other] = stage.replicasOf('k') as [number, number];
   stage.isolate(alone, 'both');
   await stage.loop.advance(NOTICED_MS);
   const reply = await stage.ask(alone, 'SET', 'k', 'v');
@@ -94,10 +94,10 @@ async function lonelyWriter(seed: number): Promise<string | undefined> {
   return verdict(stage, reply === '+OK' && `acknowledged by one of three owners; the others say ${seen ?? 'nothing'}`);
 }
 
-/** Both other owners have died: the last one acknowledges nothing, whatever hints it keeps for them. */
+/** Both other replicas have died: the last one acknowledges nothing, whatever hints it keeps for them. */
 async function desertedWriter(seed: number): Promise<string | undefined> {
   const stage = await coordinated(seed);
-  const [alone, ...others] = stage.ownersOf('n') as [number, number, number];
+  const [alone, ...others] = stage.replicasOf('n') as [number, number, number];
   // With a ballot that was promised before, one question would be enough.
   const before = await stage.ask(alone, 'INCR', 'n');
   for (const other of others) stage.machines[other]?.end('killed');
@@ -110,10 +110,10 @@ async function desertedWriter(seed: number): Promise<string | undefined> {
   );
 }
 
-/** An owner that is cut off does not answer from what it has. */
+/** A replica that is cut off does not answer from what it has. */
 async function cutOffReader(seed: number): Promise<string | undefined> {
   const stage = await open(seed);
-  const [writer, , reader] = stage.ownersOf('k') as [number, number, number];
+  const [writer, , reader] = stage.replicasOf('k') as [number, number, number];
   const before = await stage.ask(writer, 'SET', 'k', 'old');
   await stage.loop.advance(WRITTEN_MS);
   stage.isolate(reader, 'both');
@@ -124,19 +124,19 @@ async function cutOffReader(seed: number): Promise<string | undefined> {
   return verdict(stage, isStale && 'an owner that is cut off answers what was overwritten');
 }
 
-/** The owners have taken a change, and their answers are lost: the client must not be told that nothing happened. */
+/** The replicas have taken a change, and their answers are lost: the client must not be told that nothing happened. */
 async function lostAnswers(seed: number): Promise<string | undefined> {
   const stage = await open(seed);
   const { network, loop } = stage;
-  const owners = stage.ownersOf('n') as [number, number, number];
-  const [first, ...others] = owners.map((index) => machineName(index)) as [string, string, string];
+  const replicas = stage.replicasOf('n') as [number, number, number];
+  const [first, ...others] = replicas.map((index) => machineName(index)) as [string, string, string];
   // The second one goes with the ballot of the first: one question, whose answers do not come.
-  const before = await stage.ask(owners[0], 'INCR', 'n');
+  const before = await stage.ask(replicas[0], 'INCR', 'n');
   for (const other of others) network.cut(other, first);
-  const reply = (await stage.ask(owners[0], 'INCR', 'n')) ?? 'no answer';
+  const reply = (await stage.ask(replicas[0], 'INCR', 'n')) ?? 'no answer';
   network.mendAll();
   await loop.advance(HEALED_MS);
-  const after = await stage.ask(owners[1], 'GET', 'n');
+  const after = await stage.ask(replicas[1], 'GET', 'n');
   if (before !== ':1') return `INCR of nothing is ${before ?? 'no answer'}`;
   return verdict(
     stage,
@@ -147,13 +147,13 @@ async function lostAnswers(seed: number): Promise<string | undefined> {
 }
 
 /**
- * Of the owners that are asked to accept, one has promised a higher ballot, one is gone and the third one accepts, but its
- * connection breaks before the answer: it may stand there, so that it must not be made again.
+ * Of the replicas that are asked to accept, one has promised a higher ballot, one is gone and the third one accepts,
+ * but its connection breaks before the answer: it may stand there, so that it must not be made again.
  */
 async function lostAcceptance(seed: number): Promise<string | undefined> {
   const stage = await coordinated(seed);
   const { network, loop, machines } = stage;
-  const [first, rival, last] = stage.ownersOf('n') as [number, number, number];
+  const [first, rival, last] = stage.replicasOf('n') as [number, number, number];
   const [a, b, c] = [first, rival, last].map((index) => machineName(index)) as [string, string, string];
   const before = await stage.ask(first, 'INCR', 'n');
   // The rival hears nobody, so it coordinates; the first one hears it and promises.
@@ -186,21 +186,21 @@ async function lostAcceptance(seed: number): Promise<string | undefined> {
 }
 
 /**
- * An owner has promised the rival's ballot, but not seen its ACCEPT, and dies: in its next life it must not take a lower
- * ballot that was promised before, or what is acknowledged so is lost to the rival's value.
+ * A replica has promised the rival's ballot, but not seen its ACCEPT, and dies: in its next life it must not take a
+ * lower ballot that was promised before, or what is acknowledged so is lost to the rival's value.
  */
 async function forgottenPromise(seed: number): Promise<string | undefined> {
   const stage = await coordinated(seed);
   const { network, loop, machines } = stage;
-  const [first, rival, last] = stage.ownersOf('n') as [number, number, number];
+  const [first, rival, last] = stage.replicasOf('n') as [number, number, number];
   const [a, b, c] = [first, rival, last].map((index) => machineName(index)) as [string, string, string];
   const before = await stage.ask(first, 'INCR', 'n');
   network.cut(a, b);
   network.cut(b, a);
   await loop.advance(NOTICED_MS);
-  const { prepares } = stage.ownerCounts(last);
+  const { prepares } = stage.replicaCounts(last);
   const failing = stage.begin(rival, 'INCRBY', 'n', '100');
-  await stage.until(() => stage.ownerCounts(last).prepares > prepares, 'the last owner promises');
+  await stage.until(() => stage.replicaCounts(last).prepares > prepares, 'the last owner promises');
   network.cut(b, c);
   const failed = (await loop.settle(failing)) ?? 'no answer';
   machines[last]?.end('killed');
@@ -220,13 +220,13 @@ async function forgottenPromise(seed: number): Promise<string | undefined> {
 }
 
 /**
- * Two owners refuse a change for good and the third one is away: nothing has happened, and the one that comes back must
- * not be given the change as a hint.
+ * Two replicas refuse a change for good and the third one is away: nothing has happened, and the one that comes back
+ * must not be given the change as a hint.
  */
 async function lateHint(seed: number): Promise<string | undefined> {
   const stage = await coordinated(seed);
   const { network, loop, machines } = stage;
-  const [first, rival, last] = stage.ownersOf('n') as [number, number, number];
+  const [first, rival, last] = stage.replicasOf('n') as [number, number, number];
   const [a, b, c] = [first, rival, last].map((index) => machineName(index)) as [string, string, string];
   const before = await stage.ask(first, 'INCR', 'n');
   await loop.advance(WRITTEN_MS);
@@ -237,9 +237,9 @@ async function lateHint(seed: number): Promise<string | undefined> {
   const failed = (await stage.ask(rival, 'INCRBY', 'n', '100')) ?? 'no answer';
   network.mend(a, b);
   await loop.advance(NOTICED_MS);
-  const { conflicts } = stage.ownerCounts(rival);
+  const { conflicts } = stage.replicaCounts(rival);
   const failing = stage.begin(first, 'INCR', 'n');
-  await stage.until(() => stage.ownerCounts(rival).conflicts > conflicts, 'the rival refuses');
+  await stage.until(() => stage.replicaCounts(rival).conflicts > conflicts, 'the rival refuses');
   network.cut(a, b);
   const reply = (await loop.settle(failing)) ?? 'no answer';
   machines[rival]?.end('power cut');
@@ -253,8 +253,9 @@ async function lateHint(seed: number): Promise<string | undefined> {
 }
 
 /**
- * One of three owners is cut off while a fourth node joins and takes slots over from it. When it is back it coordinates by
- * the document that it knows: an owner that stayed must tell it so, not take its changes, which the new one misses.
+ * One of three replicas is cut off while a fourth node joins and takes slots over from it. When it is back it
+ * coordinates by the document that it knows: a replica that stayed must tell it so, not take its changes, which the new
+ * one misses.
  */
 async function staleCoordinator(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed, later: 1 });
@@ -270,7 +271,7 @@ async function staleCoordinator(seed: number): Promise<string | undefined> {
   await stage.until(() => stage.members(stays) === 4 && stage.members(leaves) === 4, 'it is a member');
   stage.isolate(leaves, 'both');
   await stage.settled([stays, other, joins], 4);
-  const key = keys.find((each) => !stage.ownersOf(each).includes(leaves));
+  const key = keys.find((each) => !stage.replicasOf(each).includes(leaves));
   if (key === undefined || before.some((reply) => reply !== ':1')) return 'no key has left its owner';
   // Mostly it hears of the new document before it asks anything; this request has been on its way.
   let promised = '';
@@ -280,7 +281,7 @@ async function staleCoordinator(seed: number): Promise<string | undefined> {
     ballot: leaving.coordinator.newVersion(),
     have: ZERO_VERSION,
   } as const;
-  staying.owner.ask(request, epoch, ({ kind }) => (promised = kind));
+  staying.replica.ask(request, epoch, ({ kind }) => (promised = kind));
   const changing = stage.begin(leaves, 'INCR', key);
   await loop.advance(LOST_AFTER_MS);
   network.mend(machineName(leaves), machineName(stays));
@@ -296,11 +297,11 @@ async function staleCoordinator(seed: number): Promise<string | undefined> {
   );
 }
 
-/** Two owners with slow disks lose power as soon as writes are acknowledged, and the third one stays away. */
+/** Two replicas with slow disks lose power as soon as writes are acknowledged, and the third one stays away. */
 async function slowDisks(seed: number): Promise<string | undefined> {
   const stage = await open(seed);
   const { loop, machines } = stage;
-  const keys = Array.from({ length: 60 }, (_, i) => `k${i}`).filter((key) => stage.ownersOf(key)[0] === 0);
+  const keys = Array.from({ length: 60 }, (_, i) => `k${i}`).filter((key) => stage.replicasOf(key)[0] === 0);
   for (const key of keys) await stage.ask(0, 'SET', key, 'old');
   await loop.advance(WRITTEN_MS);
   const slow = machines.slice(1);
@@ -342,7 +343,7 @@ async function clockSetBack(seed: number): Promise<string | undefined> {
 async function brokenForward(seed: number): Promise<string | undefined> {
   const stage = await coordinated(seed);
   const { network, loop, machines } = stage;
-  const [first, second, last] = stage.ownersOf('n') as [number, number, number];
+  const [first, second, last] = stage.replicasOf('n') as [number, number, number];
   const before = await stage.ask(last, 'INCR', 'n');
   network.cut(machineName(first), machineName(last));
   loop.post(LOST_AFTER_MS * 1000, () => {
@@ -361,13 +362,13 @@ async function brokenForward(seed: number): Promise<string | undefined> {
 async function lostForward(seed: number): Promise<string | undefined> {
   const stage = await coordinated(seed);
   const { network, loop } = stage;
-  const owners = stage.ownersOf('n') as [number, number, number];
-  const before = await stage.ask(owners[2], 'INCR', 'n');
-  network.cut(machineName(owners[0]), machineName(owners[2]));
-  const reply = (await stage.ask(owners[2], 'INCR', 'n')) ?? 'no answer';
+  const replicas = stage.replicasOf('n') as [number, number, number];
+  const before = await stage.ask(replicas[2], 'INCR', 'n');
+  network.cut(machineName(replicas[0]), machineName(replicas[2]));
+  const reply = (await stage.ask(replicas[2], 'INCR', 'n')) ?? 'no answer';
   network.mendAll();
   await loop.advance(HEALED_MS);
-  const after = await stage.ask(owners[1], 'GET', 'n');
+  const after = await stage.ask(replicas[1], 'GET', 'n');
   const isTwice = before === ':1' && after !== '$1' && after !== '$2';
   return verdict(stage, isTwice && `INCR was answered ${reply}, and the number is ${after ?? '?'}`);
 }
@@ -379,7 +380,7 @@ async function lostForward(seed: number): Promise<string | undefined> {
 async function changeOfBefore(seed: number): Promise<string | undefined> {
   const stage = await coordinated(seed);
   const { loop, machines } = stage;
-  const [first, second, last] = stage.ownersOf('k') as [number, number, number];
+  const [first, second, last] = stage.replicasOf('k') as [number, number, number];
   const before = await stage.ask(last, 'SET', 'k', 'old');
   await loop.advance(WRITTEN_MS);
   machines[first]?.pause();
@@ -398,13 +399,13 @@ async function changeOfBefore(seed: number): Promise<string | undefined> {
 }
 
 /**
- * The first owner has died and comes back while clients of the others count: nothing is wrong with any node then, and nobody
- * is told that the outcome of a change is unknown.
+ * The first replica has died and comes back while clients of the others count: nothing is wrong with any node then, and
+ * nobody is told that the outcome of a change is unknown.
  */
 async function busyReturn(seed: number): Promise<string | undefined> {
   const stage = await open(seed, 'everysec');
   const { loop, machines } = stage;
-  const [first, ...others] = stage.ownersOf('n') as [number, number, number];
+  const [first, ...others] = stage.replicasOf('n') as [number, number, number];
   const replies: string[] = [];
   machines[first]?.end('killed');
   await loop.advance(NOTICED_MS);
@@ -421,11 +422,13 @@ async function busyReturn(seed: number): Promise<string | undefined> {
   return verdict(stage, wrong[0] !== undefined && `${wrong.length} changes were answered ${wrong[0]}`);
 }
 
-/** The first owner was asked to tell of changes of a row, and dies: in its next life it tells of them all the same. */
+/**
+ * The first replica was asked to tell of changes of a row, and dies: in its next life it tells of them all the same.
+ */
 async function forgottenWaiter(seed: number): Promise<string | undefined> {
   const stage = await open(seed);
   const { loop, machines } = stage;
-  const [first, second, last] = stage.ownersOf('q') as [number, number, number];
+  const [first, second, last] = stage.replicasOf('q') as [number, number, number];
   const waiting = stage.begin(last, 'BLPOP', 'q', '9');
   await loop.advance(NOTICED_MS);
   machines[first]?.end('killed');
@@ -448,7 +451,7 @@ async function forgottenWaiter(seed: number): Promise<string | undefined> {
 async function lostPop(seed: number): Promise<string | undefined> {
   const stage = await coordinated(seed);
   const { network, loop } = stage;
-  const [first, second, last] = stage.ownersOf('q') as [number, number, number];
+  const [first, second, last] = stage.replicasOf('q') as [number, number, number];
   // Changes begin a while after the start.
   await stage.ask(first, 'DEL', 'q');
   const waiting = stage.begin(last, 'BLPOP', 'q', '6');
@@ -469,8 +472,8 @@ async function lostPop(seed: number): Promise<string | undefined> {
 }
 
 /**
- * Of the two owners that have taken writes one forgets them with its power, under `everysec`: with the third one it must
- * not say that they are not there.
+ * Of the two replicas that have taken writes one forgets them with its power, under `everysec`: with the third one it
+ * must not say that they are not there.
  */
 async function forgottenWrites(seed: number): Promise<string | undefined> {
   const stage = await open(seed, 'everysec');
@@ -499,10 +502,10 @@ async function forgottenWrites(seed: number): Promise<string | undefined> {
   );
 }
 
-/** An owner copies a large collection while it is changed: it must have each of these changes too. */
+/** A replica copies a large collection while it is changed: it must have each of these changes too. */
 async function changedWhileCopied(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 4_000 });
-  const [late, writer] = stage.ownersOf('hash') as [number, number, number];
+  const [late, writer] = stage.replicasOf('hash') as [number, number, number];
   stage.isolate(late, 'both');
   await stage.loop.advance(NOTICED_MS);
   for (let first = 0; first < COPIED_FIELDS; first += 500) {

@@ -60,7 +60,7 @@ scenario(
   async (seed) => {
     const stage = await open(5, seed);
     const names = Array.from({ length: 100 }, (_, i) => `cart:${i}`);
-    const [key, carried, deleted] = names.filter((each) => !stage.ownersOf(each).includes(0)) as [
+    const [key, carried, deleted] = names.filter((each) => !stage.replicasOf(each).includes(0)) as [
       string,
       string,
       string,

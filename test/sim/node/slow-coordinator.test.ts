@@ -11,7 +11,7 @@ for (const [what, bytes, retried] of [
 ] as const) {
   scenario(`when the coordinator is silent for two seconds, ${what}`, async (seed) => {
     const stage = await Stage.open({ nodes: 3, seed });
-    const [first, , origin] = stage.ownersOf('k') as [number, number, number];
+    const [first, , origin] = stage.replicasOf('k') as [number, number, number];
     assert.equal(await stage.ask(origin, 'CONFIG', 'SET', 'request-timeout', '5000'), '+OK');
     await stage.loop.advance(2_000);
     const coordinator = must(stage.machines[first], 'a machine');

@@ -1,4 +1,4 @@
-/** A node whose disk takes no writes does not become an owner, and does not keep the others busy. */
+/** A node whose disk takes no writes does not become a replica, and does not keep the others busy. */
 
 import assert from 'node:assert/strict';
 import { must } from '../../../src/util/assert.ts';

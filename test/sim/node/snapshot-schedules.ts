@@ -16,7 +16,7 @@ const RESTARTED_MS = 8_000;
 interface Scene {
   readonly stage: Stage;
   readonly random: Prng;
-  /** The owners of the key `k`. */
+  /** The replicas of the key `k`. */
   readonly victim: number;
   readonly witness: number;
   readonly third: number;
@@ -26,7 +26,7 @@ async function open(seed: number, nodes: number): Promise<Scene> {
   const random = new Prng(seed).split('snapshot');
   const appendfsync = random.pick(['always', 'everysec']);
   const stage = await Stage.open({ nodes, seed, appendfsync, isDirect: random.chance(0.7) });
-  const [victim, witness, third] = random.shuffle(stage.ownersOf('k')) as [number, number, number];
+  const [victim, witness, third] = random.shuffle(stage.replicasOf('k')) as [number, number, number];
   await insist(stage, victim, 'SET', 'k', 'old');
   await stage.loop.advance(NOTICED_MS);
   return { stage, random, victim, witness, third };
@@ -78,8 +78,11 @@ export async function youngSnapshot(seed: number, nodes = 3): Promise<string | u
   return stage.violations[0] ?? (after === '$new' ? undefined : `in the end the key reads as ${after}`);
 }
 
-/** The third owner has been down since before the snapshot. The victim recovers from the witness alone, and the two serve. */
-export async function snapshotWithOwnerDown(seed: number, nodes = 3): Promise<string | undefined> {
+/**
+ * The third replica has been down since before the snapshot. The victim recovers from the witness alone, and the two
+ * serve.
+ */
+export async function snapshotWithReplicaDown(seed: number, nodes = 3): Promise<string | undefined> {
   const { stage, victim, witness, third } = await open(seed, nodes);
   const machine = machineAt(stage, victim);
   const image = machine.disk.image();
@@ -98,10 +101,10 @@ export async function snapshotWithOwnerDown(seed: number, nodes = 3): Promise<st
 }
 
 /**
- * Since the snapshot the victim has also acknowledged a write with the third owner alone, before or after the one that the witness
- * saw. It must wait for the third owner.
+ * Since the snapshot the victim has also acknowledged a write with the third replica alone, before or after the one
+ * that the witness saw. It must wait for the third replica.
  */
-export async function snapshotNeedsBothOwners(seed: number, nodes = 3): Promise<string | undefined> {
+export async function snapshotNeedsBothReplicas(seed: number, nodes = 3): Promise<string | undefined> {
   const { stage, random, victim, witness, third } = await open(seed, nodes);
   const machine = machineAt(stage, victim);
   const image = machine.disk.image();

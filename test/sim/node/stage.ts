@@ -12,13 +12,13 @@ import {
   forwardsOf,
   heldBy,
   isSettled,
-  ownerCountsOf,
-  ownersOf,
+  replicaCountsOf,
+  replicasOf,
   memberOf,
   suspectSlotsOf,
   topologyOf,
   versionAt,
-  type OwnerCounts,
+  type ReplicaCounts,
 } from './inside.ts';
 import { Machine } from './machine.ts';
 import { SimNetwork, type Host } from './network.ts';
@@ -116,9 +116,9 @@ export class Stage {
     await this.until(isReady, 'all is settled', STEP_MS);
   }
 
-  /** What this machine's node has done as an owner so far. */
-  ownerCounts(index: number): OwnerCounts {
-    return ownerCountsOf(this.nodeOf(index));
+  /** What this machine's node has done as a replica so far. */
+  replicaCounts(index: number): ReplicaCounts {
+    return replicaCountsOf(this.nodeOf(index));
   }
 
   /** Members that this machine's node knows of, those that own nothing yet too. */
@@ -129,7 +129,7 @@ export class Stage {
   /** Slots that move by the document of this machine's node. */
   movingSlots(index: number): number {
     const slots = topologyOf(this.nodeOf(index))?.slots ?? [];
-    return slots.filter(({ owners }) => owners.incoming.length > 0).length;
+    return slots.filter(({ replicas }) => replicas.incoming.length > 0).length;
   }
 
   /** The reply of one command sent to the machine of this index. */
@@ -154,11 +154,11 @@ export class Stage {
     return this.loop.settle(askOnce(this.operator, question));
   }
 
-  /** Indices of the machines that own a key, the first owner first. */
-  ownersOf(key: string): number[] {
+  /** Indices of the machines that own a key, the first replica first. */
+  replicasOf(key: string): number[] {
     const up = this.machines.flatMap(({ node }, index) => (node === undefined ? [] : [index]));
     const byMember = new Map(up.map((index) => [memberOf(this.nodeOf(index)), index]));
-    return ownersOf(this.nodeOf(0), key).map((id) => must(byMember.get(id), 'an owner is a machine'));
+    return replicasOf(this.nodeOf(0), key).map((id) => must(byMember.get(id), 'an owner is a machine'));
   }
 
   /** What this machine's node holds of a key. */
@@ -173,7 +173,7 @@ export class Stage {
 
   /** Journals that are open at this machine's node. */
   openJournals(index: number): number {
-    return clusterOf(this.nodeOf(index))?.owner.journals.opened.length ?? 0;
+    return clusterOf(this.nodeOf(index))?.replica.journals.opened.length ?? 0;
   }
 
   /** The version that this machine's node has of a key, voting or not. */

@@ -83,7 +83,7 @@ scenario('the last write wins between strings in pieces, and the loser is in the
 scenario('a node without a copy reads a string in pieces from the only replica that is left', async (seed) => {
   const stage = await open(5, seed);
   await switchOn(stage);
-  const [left, ...lost] = stage.ownersOf('k');
+  const [left, ...lost] = stage.replicasOf('k');
   const other = must(
     [...stage.machines.keys()].find((index) => index !== left && !lost.includes(index)),
     'a node',

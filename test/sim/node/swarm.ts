@@ -50,7 +50,7 @@ export interface Swarm {
   readonly companies: readonly CompanyName[];
   /** Put behind the keys of companies, so that they are in one slot; empty: they are in several. */
   readonly tag: string;
-  /** One of all slots with the same owners is opened soon: for the few transactions of a run it would not be. */
+  /** One of all slots with the same replicas is opened soon: for the few transactions of a run it would not be. */
   readonly hasWideJournals: boolean;
   /** Bytes that elements of collections are longer by: with some, large collections stand in cells. */
   readonly padding: number;
@@ -167,7 +167,7 @@ export function drawSwarm(random: Prng, nodes: number): Swarm {
   // Uploads must survive slot moves, so these runs have more of them.
   const joins = drawn.joins || (nodes > 3 && large !== undefined && random.split('large joins').chance(0.4));
   const swarm = { ...drawn, ...large, joins };
-  // What has rotted at one owner, and was on the lost disk of another, may be gone.
+  // What has rotted at one replica, and was on the lost disk of another, may be gone.
   return { ...swarm, rots: nodes > 2 && !swarm.losesDisk && random.split('rot').chance(0.3) };
 }
 

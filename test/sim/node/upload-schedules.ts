@@ -16,7 +16,7 @@ export function largeValue(name: string): string {
 /** Five nodes that upload values above 2 kB. Returns the replicas of KEY, and a node that is none. */
 export async function stageForUploads(seed: number): Promise<{ stage: Stage; replicas: number[]; stranger: number }> {
   const stage = await Stage.open({ nodes: 5, seed, copyThreshold: 500, hasSmallPieces: true });
-  const replicas = stage.ownersOf(KEY);
+  const replicas = stage.replicasOf(KEY);
   const stranger = stage.machines.findIndex((_, index) => !replicas.includes(index));
   // The first long string switches the feature on.
   await stage.ask(stranger, 'SETRANGE', KEY, '5000', 'old');

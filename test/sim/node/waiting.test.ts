@@ -117,7 +117,7 @@ function open(nodes: number, seed: number, later = 0): Promise<Stage> {
 
 /** A key of which node 0 is no replica, and which node 1 coordinates. */
 function isRemote(stage: Stage): (key: string) => boolean {
-  return (key) => stage.ownersOf(key)[0] === 1 && !stage.ownersOf(key).includes(0);
+  return (key) => stage.replicasOf(key)[0] === 1 && !stage.replicasOf(key).includes(0);
 }
 
 for (const nodes of [3, 5]) {
@@ -206,7 +206,7 @@ scenario('a wake-up arrives from a transaction whose node dies after the commit'
   const stage = await open(5, seed);
   const [{ key, wake, replies }] = (await block(stage, 0, isRemote(stage))) as [Waiting];
   const dying = must(
-    [2, 3, 4].find((index) => !stage.ownersOf(key).includes(index)),
+    [2, 3, 4].find((index) => !stage.replicasOf(key).includes(index)),
     'another node is no replica either',
   );
   // The lock stays for a check, whose poll finds nothing. Then the node commits, and never writes the key.

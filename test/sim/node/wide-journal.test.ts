@@ -1,4 +1,4 @@
-/** Transactions over several slots, which change together in the journal of all slots with the same owners. */
+/** Transactions over several slots, which change together in the journal of all slots with the same replicas. */
 
 import assert from 'node:assert/strict';
 import { must } from '../../../src/util/assert.ts';

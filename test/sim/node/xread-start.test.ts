@@ -74,7 +74,7 @@ scenario(
 
 scenario('XREAD looks once more when its time is up, in case a notice is late', async (seed) => {
   const stage = await open(3, seed);
-  const [writer, , reader] = stage.ownersOf('s') as [number, number, number];
+  const [writer, , reader] = stage.replicasOf('s') as [number, number, number];
   await stage.ask(writer, ...adding('s', '1-1'));
   stage.network.cut(stage.machines[writer]?.name ?? '', stage.machines[reader]?.name ?? '');
   await stage.loop.advance(2_000);

@@ -38,7 +38,7 @@ export function plannedTopology(identities: readonly string[]): Topology {
   let topology = applyChanges(foundTopology('5c'.repeat(16), founder, 3), joins);
   for (let moves = planMoves(topology); moves.length > 0; moves = planMoves(topology)) {
     topology = applyChanges(topology, [{ kind: 'start-moves', moves }]);
-    const slots = topology.slots.flatMap(({ owners }, slot) => (owners.incoming.length > 0 ? [slot] : []));
+    const slots = topology.slots.flatMap(({ replicas }, slot) => (replicas.incoming.length > 0 ? [slot] : []));
     topology = applyChanges(topology, [{ kind: 'finish-moves', slots }]);
   }
   for (let step = planVoters(topology); step !== undefined; step = planVoters(topology)) {

@@ -140,7 +140,7 @@ function showPlacement(nodes: number): void {
   const next = applyChanges(grown, [{ kind: 'start-moves', moves }]);
   const [bytes, encoding] = timed(() => encodeTopology(next));
   const [, adopting] = timed(() => adoptTopology(grown, decodeTopology(bytes)));
-  const transfers = next.slots.filter(({ owners }) => owners.incoming.length > 0).length;
+  const transfers = next.slots.filter(({ replicas }) => replicas.incoming.length > 0).length;
   console.log(
     `placement for ${nodes} members, in CPU time\n  the first table ${forming}; ` +
       `one more member ${planning}, which moves ${transfers} slots\n  the document has ` +

@@ -4,7 +4,7 @@ import type { Node } from '../../../src/node/node.ts';
 import { encodeTopology } from '../../../src/cluster/topology-codec.ts';
 import { TOPOLOGY_KNOWN } from '../../../src/repl/topology/topology-keeper.ts';
 import { must } from '../../../src/util/assert.ts';
-import { clusterOf, ownersOf, valuesOf, votesOnAll } from '../node/inside.ts';
+import { clusterOf, replicasOf, valuesOf, votesOnAll } from '../node/inside.ts';
 import { Machine } from '../node/machine.ts';
 import type { ReplyText } from '../node/operation.ts';
 import { RespClient } from '../node/resp-client.ts';
@@ -72,7 +72,7 @@ export class WholeCluster extends LargeCluster {
   /** Returns the indices of the key's replicas, the coordinator first. */
   replicasOf(key: string): number[] {
     const node = must(this.machines.find((machine) => machine.node !== undefined)?.node, 'a node serves');
-    return ownersOf(node, key).map((id) => id - 1);
+    return replicasOf(node, key).map((id) => id - 1);
   }
 
   connect(index: number): Promise<Session> {

@@ -1,8 +1,8 @@
 /**
- * One seed: clients at five nodes append to lists that are spread over the owners, one by one and in transactions, while
- * messages are late and lost, nodes are out of reach and die, and clocks differ; then all heals and the history is
- * checked (history.ts). Commands, dispatchers, coordinators, forwarders and transactions are the product's; owners keep
- * their rows in a map (test/support/fake-cluster.ts).
+ * One seed: clients at five nodes append to lists that are spread over the replicas, one by one and in transactions,
+ * while messages are late and lost, nodes are out of reach and die, and clocks differ; then all heals and the history
+ * is checked (history.ts). Commands, dispatchers, coordinators, forwarders and transactions are the product's; replicas
+ * keep their rows in a map (test/support/fake-cluster.ts).
  */
 
 import { ErrorReply, type Reply, NullArray } from '../../../src/commands/reply.ts';
@@ -170,11 +170,11 @@ class Scene {
     for (const node of this.cluster.nodes) {
       if (this.dead.has(node.id)) continue;
       if (node.commands.transactions.protocol.pending > 0) left.push(`node ${node.id} still uses a transaction record`);
-      for (const [row, { value, version }] of node.owner.rows) {
+      for (const [row, { value, version }] of node.replica.rows) {
         if (!isLockedState(value)) continue;
-        // An owner may have missed the end of a lock: the others have a newer version then.
+        // A replica may have missed the end of a lock: the others have a newer version then.
         const newest = this.cluster.nodes.some(
-          (each) => (each.owner.rows.get(row)?.version.stamp ?? 0) > version.stamp,
+          (each) => (each.replica.rows.get(row)?.version.stamp ?? 0) > version.stamp,
         );
         if (!newest) left.push(`a lock stands at node ${node.id}`);
       }

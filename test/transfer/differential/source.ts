@@ -44,7 +44,7 @@ export class Source {
   private readonly program: string;
   private readonly servers = new Set<ServerProcess>();
   private readonly clients = new Map<At, RawClient>();
-  private readonly owners = new Map<string, Shard>();
+  private readonly replicas = new Map<string, Shard>();
   private move: { readonly tag: string; readonly to: Shard; readonly steps: SlotMove } | undefined = undefined;
 
   constructor(program: string, shape: Shape) {
@@ -64,7 +64,7 @@ export class Source {
     const master = await this.startServer();
     const followed = this.shape === 'single' ? master : await this.startServer(master);
     this.shards.push({ master, followed, replica: await this.startServer(followed) });
-    for (const tag of TAGS) this.owners.set(tag, this.first);
+    for (const tag of TAGS) this.replicas.set(tag, this.first);
     await this.untilReplicated();
   }
 
@@ -87,7 +87,7 @@ export class Source {
 
   /** Sends commands on keys with this tag, and follows ASK. */
   async send(tag: string, commands: readonly Words[]): Promise<void> {
-    const replies = await (await this.clientOf((this.owners.get(tag) as Shard).master)).pipeline(commands);
+    const replies = await (await this.clientOf((this.replicas.get(tag) as Shard).master)).pipeline(commands);
     const asked = commands.filter((_, i) => replies[i] instanceof RespError && replies[i].message.startsWith('ASK'));
     if (this.move?.tag !== tag || asked.length === 0) return;
     await askAll(
@@ -109,7 +109,7 @@ export class Source {
       return;
     }
     const tag = random.pick(TAGS);
-    const from = this.owners.get(tag) as Shard;
+    const from = this.replicas.get(tag) as Shard;
     const to = random.pick(this.shards.filter((shard) => shard !== from));
     if (random.next() < 0.3 && (await this.moveAtomically(tag, from, to))) return;
     this.move = { tag, to, steps: new SlotMove(slotOfTag(tag), from.master, to.master) };
@@ -129,7 +129,7 @@ export class Source {
   async failOver(random: SeededRandom): Promise<void> {
     await this.finishMove();
     await this.untilReplicated();
-    const shard = this.owners.get(random.pick(TAGS)) as Shard;
+    const shard = this.replicas.get(random.pick(TAGS)) as Shard;
     const { master, replica } = shard;
     const id = String(await ask(replica, 'CLUSTER', 'MYID'));
     assert.equal(await ask(replica, 'CLUSTER', 'FAILOVER', 'TAKEOVER'), 'OK');
@@ -208,7 +208,7 @@ export class Source {
   }
 
   private async moved(tag: string, to: Shard): Promise<void> {
-    this.owners.set(tag, to);
+    this.replicas.set(tag, to);
     const slot = slotOfTag(tag);
     for (const server of this.servers) {
       await until('all nodes know the new owner of the slot', async () => {
@@ -224,7 +224,7 @@ export class Source {
     await assignSlots(masters);
     await meet(nodes);
     for (const [i, master] of masters.entries()) await this.replicate(master, nodes[3 + i] as ServerProcess);
-    for (const tag of TAGS) this.owners.set(tag, this.shards[Math.floor((3 * slotOfTag(tag)) / SLOT_COUNT)] as Shard);
+    for (const tag of TAGS) this.replicas.set(tag, this.shards[Math.floor((3 * slotOfTag(tag)) / SLOT_COUNT)] as Shard);
     await this.untilReplicated();
   }
 

@@ -11,8 +11,8 @@
 
 import { copiesOf } from '../../../cluster/machines.ts';
 import type { Member, MemberId } from '../../../cluster/member.ts';
-import type { Owners } from '../../../cluster/owners.ts';
-import { runsOf } from '../../../cluster/slot-runs.ts';
+import type { Replicas } from '../../../cluster/replicas.ts';
+import { stretchesOf } from '../../../cluster/slot-stretches.ts';
 import type { Topology } from '../../../cluster/topology.ts';
 
 export interface SlotRange {
@@ -27,8 +27,8 @@ type Reach = (id: MemberId) => boolean;
 /** Ranges of slots with the same master, in order. */
 export function rangesOf(topology: Topology, isHealthy: Reach): SlotRange[] {
   const ranges: { from: number; to: number; master: MemberId }[] = [];
-  for (const { from, end, entry } of runsOf(topology.slots)) {
-    const { current } = entry.owners;
+  for (const { from, end, entry } of stretchesOf(topology.slots)) {
+    const { current } = entry.replicas;
     // If no replica is reachable, show the first one.
     const master = (current.find(isHealthy) ?? current[0]) as MemberId;
     const last = ranges.at(-1);
@@ -63,18 +63,18 @@ export function slotsShortOfReplicas(topology: Topology, isHealthy: Reach): numb
   return countSlots(topology, ({ current }) => current.filter((id) => isHealthy(id)).length < copies);
 }
 
-function countSlots({ slots }: Topology, isCounted: (owners: Owners) => boolean): number {
-  return runsOf(slots).reduce(
-    (count, { from, end, entry }) => (isCounted(entry.owners) ? count + end - from : count),
+function countSlots({ slots }: Topology, isCounted: (replicas: Replicas) => boolean): number {
+  return stretchesOf(slots).reduce(
+    (count, { from, end, entry }) => (isCounted(entry.replicas) ? count + end - from : count),
     0,
   );
 }
 
 /** Counts the slots of which each member is a replica. */
-export function slotsByOwner(topology: Topology): Map<MemberId, number> {
+export function slotsByReplica(topology: Topology): Map<MemberId, number> {
   const counts = new Map<MemberId, number>(topology.members.map((member) => [member.id, 0]));
-  for (const { from, end, entry } of runsOf(topology.slots)) {
-    for (const id of entry.owners.current) counts.set(id, (counts.get(id) ?? 0) + end - from);
+  for (const { from, end, entry } of stretchesOf(topology.slots)) {
+    for (const id of entry.replicas.current) counts.set(id, (counts.get(id) ?? 0) + end - from);
   }
   return counts;
 }

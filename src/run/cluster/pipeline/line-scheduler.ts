@@ -7,7 +7,7 @@
 
 import type { ClusterView } from '../../../cluster/cluster-view.ts';
 import type { Member, MemberId } from '../../../cluster/member.ts';
-import type { Owners } from '../../../cluster/owners.ts';
+import type { Replicas } from '../../../cluster/replicas.ts';
 import type { Reply } from '../../../commands/reply.ts';
 import { EngineError } from '../../../engine/engine-error.ts';
 import { type RowName, slotOfRow } from '../../../keyspace/rows/row-name.ts';
@@ -58,7 +58,7 @@ export class LineScheduler implements Lines, PlanView {
   private readonly writing = new InFlight<RowName, ClaimedBatch>();
   private readonly busy = new BusyRows();
   /** For this tick: the healthy replicas of each set, and a majority of them. */
-  private readonly replicas = new Map<Owners, readonly [ReplicaSet, ReplicaSet] | null>();
+  private readonly replicas = new Map<Replicas, readonly [ReplicaSet, ReplicaSet] | null>();
   private nowMs = 0;
   private mayWrite = false;
   private isUpgraded: boolean | undefined = undefined;
@@ -136,7 +136,7 @@ export class LineScheduler implements Lines, PlanView {
   }
 
   private schedule(line: Line): void {
-    if (this.ready.push(line) === 1) this.deps.server.env.timers.atTurnEnd(this.startReady);
+    if (this.ready.push(line) === 1) this.deps.server.env.timers.atTickEnd(this.startReady);
   }
 
   private readonly startReady = (): void => {
@@ -154,7 +154,7 @@ export class LineScheduler implements Lines, PlanView {
     while (started < length && counts.batches < most) this.start(ready[started++] as Line);
     for (const batch of this.filling) this.propose(batch);
     ready.splice(0, started);
-    if (ready.length > 0) server.env.timers.atTurnEnd(this.startReady);
+    if (ready.length > 0) server.env.timers.atTickEnd(this.startReady);
   };
 
   private start(line: Line): void {
@@ -229,13 +229,13 @@ export class LineScheduler implements Lines, PlanView {
 
   private replicasOf(row: RowName): readonly [ReplicaSet, ReplicaSet] | null {
     const { view, proposer } = this.deps;
-    const owners = view.owners(slotOfRow(row));
-    let sets = this.replicas.get(owners);
+    const replicas = view.replicas(slotOfRow(row));
+    let sets = this.replicas.get(replicas);
     if (sets === undefined) {
-      const all = proposer?.replicasOf(owners);
-      const majority = (owners.current.length >> 1) + 1;
+      const all = proposer?.replicasOf(replicas);
+      const majority = (replicas.current.length >> 1) + 1;
       sets = all === undefined ? null : [all, { tally: all.tally, asked: all.asked.slice(0, majority) }];
-      this.replicas.set(owners, sets);
+      this.replicas.set(replicas, sets);
     }
     return sets;
   }
@@ -268,7 +268,7 @@ export class LineScheduler implements Lines, PlanView {
     const { client, command } = call;
     if (command.runs !== undefined) return !this.scripts.mayAskWhole(call);
     // A transaction applies policies and seals linked keys only at its end, and does not record its reads in a session.
-    if (!runs.levels.storesAsWritten || server.keyspace.linking.isOn || client.cluster.hasToken) return false;
+    if (!runs.levels.storesAsWritten || server.keyspace.linkedKeys.isOn || client.cluster.hasToken) return false;
     // It may be forwarded to any member that is up.
     const knows = ({ id }: Member): boolean => !view.isHealthy(id) || view.supports(id, 'claims');
     this.isUpgraded ??= view.topology?.members.every(knows) === true;

@@ -14,7 +14,7 @@ import { sleep } from '../../../env/env.ts';
 import { DamagedError } from '../../../cluster/byte-cursor.ts';
 import { SLOT_COUNT } from '../../../cluster/slot.ts';
 import type { Coordinator } from '../../../repl/coordinator/coordinator.ts';
-import { raiseMarks } from '../../../repl/owner/flush-core.ts';
+import { raiseMarks } from '../../../repl/replica/flush-core.ts';
 import { markRowOf, type RowName } from '../../../keyspace/rows/row-name.ts';
 import type { RowLists } from '../../../repl/reads/row-lists.ts';
 import type { RowReader } from '../../../repl/reads/row-reader.ts';
@@ -33,7 +33,7 @@ import { Miss } from '../../../keyspace/rows/miss.ts';
 import { View } from '../../../keyspace/rows/view.ts';
 import { must } from '../../../util/assert.ts';
 import { INDEXED_DATABASE } from '../../../keyspace/indexes/local-indexes.ts';
-import { overTurns } from '../../../commands/sliced.ts';
+import { overTicks } from '../../../commands/sliced.ts';
 import { WholeRows } from './whole-rows.ts';
 import { coverageOf, flushCoverageOf, type CoversSlot } from '../layout/shard.ts';
 
@@ -139,7 +139,7 @@ export class ClusterKeyspace {
         const slices = command.runSliced?.(view, args, context);
         if (slices === undefined) return await must(command.run, 'the command has a handler')(view, args, context);
         const first = slices.next();
-        return first.done === true ? first.value : await overTurns(slices, first.value, timers);
+        return first.done === true ? first.value : await overTicks(slices, first.value, timers);
       } catch (thrown) {
         if (!(thrown instanceof Miss)) throw asFault(thrown, command.name, log);
         await thrown.load();

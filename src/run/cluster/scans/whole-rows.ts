@@ -7,7 +7,7 @@ import { GivenRows } from '../../../keyspace/state/given-rows.ts';
 import { QUORUM } from '../../../repl/coordinator/level.ts';
 import type { RowLists } from '../../../repl/reads/row-lists.ts';
 import type { RowReader } from '../../../repl/reads/row-reader.ts';
-import { type ListedRow, MAX_LISTED } from '../../../repl/owner/slot-list.ts';
+import { type ListedRow, MAX_LISTED } from '../../../repl/replica/slot-list.ts';
 import type { RowName } from '../../../keyspace/rows/row-name.ts';
 import { type Head, type RowType, rowType } from '../../../keyspace/rows/head.ts';
 import { Miss } from '../../../keyspace/rows/miss.ts';

@@ -9,11 +9,11 @@
  */
 
 import type { MemberId } from '../../../cluster/member.ts';
-import type { Owners } from '../../../cluster/owners.ts';
+import type { Replicas } from '../../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../../cluster/slot.ts';
 import type { Topology } from '../../../cluster/topology.ts';
 import { type Buckets, NOT_ASKED } from '../../../keyspace/indexes/local-search.ts';
-import { type SlotRange, slotRanges } from '../../../repl/owner/slot-list.ts';
+import { type SlotRange, slotRanges } from '../../../repl/replica/slot-list.ts';
 
 /**
  * The approximate number of buckets. An answer has a match count for each bucket, so more buckets make it longer. If
@@ -36,23 +36,23 @@ export interface Selection extends Buckets {
 
 export class BucketLayout {
   readonly epoch: number;
-  readonly groups: readonly Owners[];
+  readonly groups: readonly Replicas[];
   readonly bucketsPerGroup: number;
   readonly ofSlot = new Uint16Array(SLOT_COUNT);
   /** A cache of the results of `select`, with the most recently used one last. */
   private readonly selections = new Map<string, Selection>();
 
   constructor({ epoch, slots }: Topology) {
-    const groups: Owners[] = [];
+    const groups: Replicas[] = [];
     const byMembers = new Map<string, number>();
-    const byObject = new Map<Owners, number>();
-    const groupOfSlot = slots.slice(0, SLOT_COUNT).map(({ owners }) => {
-      let group = byObject.get(owners);
+    const byObject = new Map<Replicas, number>();
+    const groupOfSlot = slots.slice(0, SLOT_COUNT).map(({ replicas }) => {
+      let group = byObject.get(replicas);
       if (group !== undefined) return group;
-      const members = `${sortedText(owners.current)} ${sortedText(owners.incoming)}`;
-      group = byMembers.get(members) ?? groups.push(owners) - 1;
+      const members = `${sortedText(replicas.current)} ${sortedText(replicas.incoming)}`;
+      group = byMembers.get(members) ?? groups.push(replicas) - 1;
       byMembers.set(members, group);
-      byObject.set(owners, group);
+      byObject.set(replicas, group);
       return group;
     });
     const perGroup = Math.max(1, Math.floor(TARGET_BUCKETS / groups.length));

@@ -16,7 +16,7 @@ import { EMPTY } from '../../../util/bytes.ts';
 import type { Client } from '../../client.ts';
 import { type CatalogChange, decodeCatalog, encodeCatalog } from '../../search/catalog.ts';
 import type { SharedCatalog, StoredCatalog } from '../../search/catalog-store.ts';
-import type { ClusterRun } from '../cluster-run.ts';
+import type { ClusterRunner } from '../cluster-runner.ts';
 
 const ROW = rowNameOf(SYSTEM_DATABASE, CATALOG_KEY, 0, CATALOG_KEY.length);
 
@@ -32,9 +32,9 @@ const RETRY_MS = 10;
 type Verdict = boolean | { readonly thrown: unknown };
 
 export class CatalogRegister implements SharedCatalog {
-  private readonly run: ClusterRun;
+  private readonly run: ClusterRunner;
 
-  constructor(run: ClusterRun) {
+  constructor(run: ClusterRunner) {
     this.run = run;
   }
 

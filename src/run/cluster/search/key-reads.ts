@@ -26,7 +26,7 @@ import type { Client } from '../../client.ts';
 import { INDEXED_DATABASE } from '../../../keyspace/indexes/local-indexes.ts';
 import type { Inspect } from '../../search/query-run.ts';
 import { Pacer } from '../../../util/budget.ts';
-import { type Env, turnEnd } from '../../../env/env.ts';
+import { type Env, tickEnd } from '../../../env/env.ts';
 import { Computing } from '../../../keyspace/rows/offload.ts';
 
 /**
@@ -44,7 +44,7 @@ const MAX_LOADS = 64;
 export interface KeyReadsDeps {
   readonly env: Pick<Env, 'timers'>;
   readonly keyspace: Keyspace;
-  readonly view: Pick<ClusterView, 'self' | 'owners'>;
+  readonly view: Pick<ClusterView, 'self' | 'replicas'>;
   readonly reader: RowReader;
   /** Returns the deadline of a read that starts now. */
   deadlineMs(): number;
@@ -91,7 +91,7 @@ export class KeyReads {
     const { client, level } = this.options;
     const row = rowNameOf(keyspace.physicalDatabase(INDEXED_DATABASE), bytesOf(key), 0, key.length);
     const session = client.cluster.sessionAt(level);
-    let usesOwnCopy = tallyOf(view.owners(slotOfRow(row))).bitOf(view.self) !== 0;
+    let usesOwnCopy = tallyOf(view.replicas(slotOfRow(row))).bitOf(view.self) !== 0;
     for (let loads = 0; ; loads++) {
       const read = await reader.readLater(row, {
         level,
@@ -126,7 +126,7 @@ export class KeyReads {
 
   /** Lets other clients run. Many keys arrive in one tick, and all of them wait for the same pause. */
   private rest(): Promise<void> {
-    return (this.resting ??= turnEnd(this.deps.env.timers).then(() => {
+    return (this.resting ??= tickEnd(this.deps.env.timers).then(() => {
       this.resting = undefined;
       this.pacer.resume();
     }));

@@ -10,7 +10,7 @@ import type { MemberId } from '../../../cluster/member.ts';
 import { NOT_JOINED, QUERY_TIMED_OUT, UNSEARCHED } from '../../../commands/errors-cluster.ts';
 import { CommandError } from '../../../commands/errors.ts';
 import type { Sliced } from '../../../commands/sliced.ts';
-import { type Env, monotonicMs, sleep, turnEnd } from '../../../env/env.ts';
+import { type Env, monotonicMs, sleep, tickEnd } from '../../../env/env.ts';
 import type { StatisticsRequest } from '../../../keyspace/indexes/local-search.ts';
 import type { AskMember } from '../../../repl/reads/row-lists.ts';
 import { busMethod } from '../../../cluster/bus-method.ts';
@@ -132,7 +132,7 @@ export class ReplicaAsks {
     const { env, own } = this.deps;
     // Requests to other replicas are sent at the end of the tick. Start the local search only after that, so that all
     // replicas work at the same time.
-    if (asksOthers) await turnEnd(env.timers);
+    if (asksOthers) await tickEnd(env.timers);
     const deadlineMs = monotonicMs(env.clock) + ANSWER_TIMEOUT_MS;
     const answer = await own.answer(request, { epoch, deadlineMs }, this.query.search);
     return monotonicMs(env.clock) < deadlineMs ? answer : { kind: 'failed', error: QUERY_TIMED_OUT };

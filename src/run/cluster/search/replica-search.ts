@@ -11,14 +11,14 @@ import type { Answer, Arrival } from '../../../cluster/bus.ts';
 import type { ClusterView } from '../../../cluster/cluster-view.ts';
 import { MAX_CARRIED_BYTES } from '../../../cluster/frame.ts';
 import { CommandError } from '../../../commands/errors.ts';
-import { overTurns, type Sliced } from '../../../commands/sliced.ts';
+import { overTicks, type Sliced } from '../../../commands/sliced.ts';
 import { EngineError } from '../../../engine/engine-error.ts';
 import { DiskError, monotonicMs } from '../../../env/env.ts';
 import { NOT_ASKED, type StatisticsRequest } from '../../../keyspace/indexes/local-search.ts';
 import type { LockedRows } from '../../../keyspace/rows/locked-rows.ts';
 import { keyOfHead } from '../../../keyspace/rows/row-key.ts';
 import { slotOfRow } from '../../../keyspace/rows/row-name.ts';
-import type { Owner } from '../../../repl/owner/owner.ts';
+import type { Replica } from '../../../repl/replica/replica.ts';
 import type { ByteText } from '../../../search/byte-text.ts';
 import { coversKey, type IndexDefinition } from '../../../search/definition.ts';
 import { SearchError } from '../../../search/search-error.ts';
@@ -45,7 +45,7 @@ const TOO_LONG = 'ERR the keys and sort values up to the end of the page exceed 
 export interface ReplicaSearchOptions {
   readonly server: Server;
   readonly view: Pick<ClusterView, 'topology'>;
-  readonly owner: Owner;
+  readonly replica: Replica;
   readonly locked: LockedRows;
 }
 
@@ -85,7 +85,7 @@ export class ReplicaSearch {
     try {
       const slices = this.whileAwaited(this.run(request, search, occasion.epoch), occasion.deadlineMs);
       const first = slices.next();
-      return first.done === true ? first.value : await overTurns(slices, first.value, timers);
+      return first.done === true ? first.value : await overTicks(slices, first.value, timers);
     } catch (thrown) {
       if (thrown instanceof EngineError || thrown instanceof DiskError) return this.refusal();
       const fault = thrown instanceof SearchError ? thrown : asFault(thrown, 'a query of another node', log);
@@ -100,19 +100,19 @@ export class ReplicaSearch {
   private *run(request: ReplicaRequest, known: Search | undefined, epoch: number): Sliced<ReplicaAnswer> {
     const compile = (): { search: Search } => ({ search: compileInTime(request.definition, request.search) });
     const search = known ?? (yield* whenCompiled(compile)).search;
-    const { server, view, owner } = this.options;
+    const { server, view, replica } = this.options;
     const { id, nowMs, question } = request;
     const { topology } = view;
     // Bucket numbers are derived from the topology, so the sender and this node must have the same epoch.
     if (topology?.epoch !== epoch) return this.refusal();
     const buckets = layoutOf(topology).select(request.buckets);
     if (question.kind === 'list') {
-      const shown = owner.claims.whenReadable();
+      const shown = replica.claims.whenReadable();
       if (shown !== undefined) yield shown;
-      const written = owner.journals.whenEntriesWritten(buckets.slots);
+      const written = replica.journals.whenEntriesWritten(buckets.slots);
       if (written !== undefined && !(yield* awaited(written))) return this.refusal();
     }
-    if (view.topology !== topology || !owner.ownsAll(buckets.slots)) return this.refusal();
+    if (view.topology !== topology || !replica.ownsAll(buckets.slots)) return this.refusal();
     const { keyspace } = server;
     const query: StatisticsRequest = { id, search, buckets, nowMs };
     if (question.kind === 'figures') return { kind: 'figures', figures: keyspace.indexes.figures(id, buckets) };
@@ -121,7 +121,7 @@ export class ReplicaSearch {
     }
     const locked = this.lockedKeys(search.definition, buckets);
     const { list, sequence } = yield* listLocally(keyspace, query, { ...question, locked });
-    if (!owner.isDurable(sequence)) yield new Promise<void>((resolve) => owner.whenDurable(sequence, resolve));
+    if (!replica.isDurable(sequence)) yield new Promise<void>((resolve) => replica.whenDurable(sequence, resolve));
     return { kind: 'list', list };
   }
 

@@ -21,7 +21,7 @@
 
 import { ByteReader, ByteWriter, DamagedError } from '../../../cluster/byte-cursor.ts';
 import type { IndexFigures } from '../../../keyspace/indexes/local-search.ts';
-import { readSlots, writeSlots } from '../../../repl/owner/slot-list.ts';
+import { readSlots, writeSlots } from '../../../repl/replica/slot-list.ts';
 import type { ByteText } from '../../../search/byte-text.ts';
 import type { IndexDefinition } from '../../../search/definition.ts';
 import type { Ranked, SearchRequest, SortValue, Statistics } from '../../../search/search.ts';

@@ -33,7 +33,7 @@ import { decodeRowState, encodeRowState } from '../../../keyspace/state/row-stat
 import { rowType } from '../../../keyspace/rows/head.ts';
 import { SYSTEM_DATABASE } from '../../../keyspace/rows/row-key.ts';
 import { type FollowClaims, type FollowingMember, LEASE_MS } from '../../following.ts';
-import type { ClusterRun } from '../cluster-run.ts';
+import type { ClusterRunner } from '../cluster-runner.ts';
 
 const NAME = 'following';
 const KEY = utf8(NAME);
@@ -58,7 +58,7 @@ const PROMOTE = Uint8Array.of(2);
 const DONE = Uint8Array.of(1);
 
 export interface SharedFollowingOptions {
-  readonly run: Pick<ClusterRun, 'server' | 'coordinator' | 'reader' | 'deadlineMs'>;
+  readonly run: Pick<ClusterRunner, 'server' | 'coordinator' | 'reader' | 'deadlineMs'>;
   readonly view: ClusterView;
   readonly values: DurableValues;
   /** Sends a request to a member. `answered` gets undefined if there was no answer. */

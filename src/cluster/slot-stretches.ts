@@ -1,0 +1,67 @@
+/**
+ * The slots of a topology as stretches of neighbours with the same replicas. A small cluster has some hundred
+ * stretches. Many parts of a node look at each new document while clients wait, so they go through its stretches, and
+ * not through 16,384 slots.
+ */
+
+import type { Replicas } from './replicas.ts';
+
+export interface SlotEntry {
+  readonly replicas: Replicas;
+  /** Epoch in which `replicas` last changed. */
+  readonly since: number;
+}
+
+/** The slots from `from` up to `end`, which is not included. */
+export interface SlotStretch {
+  readonly from: number;
+  readonly end: number;
+  readonly entry: SlotEntry;
+}
+
+export interface ChangedStretch extends SlotStretch {
+  readonly before: SlotEntry;
+}
+
+const knownStretches = new WeakMap<readonly SlotEntry[], readonly SlotStretch[]>();
+
+/** The result is cached. Neighbouring stretches may have equal replicas, if these are different objects. */
+export function stretchesOf(slots: readonly SlotEntry[]): readonly SlotStretch[] {
+  const known = knownStretches.get(slots);
+  if (known !== undefined) return known;
+  const stretches: SlotStretch[] = [];
+  for (let from = 0; from < slots.length;) {
+    const entry = slots[from] as SlotEntry;
+    let end = from + 1;
+    while (end < slots.length && (slots[end] === entry || isSame(slots[end] as SlotEntry, entry))) end++;
+    stretches.push({ from, end, entry });
+    from = end;
+  }
+  knownStretches.set(slots, stretches);
+  return stretches;
+}
+
+/** Returns the stretches in which two documents of a cluster differ. Each has a single entry in both documents. */
+export function changedStretches(next: readonly SlotEntry[], previous: readonly SlotEntry[]): ChangedStretch[] {
+  const changed: ChangedStretch[] = [];
+  if (next === previous) return changed;
+  const [stretches, earlier] = [stretchesOf(next), stretchesOf(previous)];
+  for (let from = 0, i = 0, j = 0; from < next.length;) {
+    const stretch = stretches[i] as SlotStretch;
+    const old = earlier[j] as SlotStretch;
+    const end = Math.min(stretch.end, old.end);
+    if (!isSame(stretch.entry, old.entry)) changed.push({ from, end, entry: stretch.entry, before: old.entry });
+    if (stretch.end === end) i++;
+    if (old.end === end) j++;
+    from = end;
+  }
+  return changed;
+}
+
+export function isAnyMoving(slots: readonly SlotEntry[]): boolean {
+  return stretchesOf(slots).some(({ entry }) => entry.replicas.incoming.length > 0);
+}
+
+function isSame(a: SlotEntry, b: SlotEntry): boolean {
+  return a.replicas === b.replicas && a.since === b.since;
+}

@@ -1,0 +1,225 @@
+/**
+ * The claims that batches hold at this replica, and what waits for them (docs/design/batches.md). A claim is a lock in
+ * memory. The table does no I/O and has no timers.
+ *
+ * ```
+ * claim        keeps waiting
+ * shared       ACCEPTs, exclusive claims
+ * exclusive    those, and READs, PREPAREs and shared claims
+ * lingering    ACCEPTs, exclusive claims of other nodes
+ * ```
+ *
+ * Invariants:
+ * - Two held claims on a row never exclude each other.
+ * - A claim waits only for those of older batches, so batches cannot deadlock.
+ * - When claims end, ordinary requests go before the waiting claims. A row for which an ordinary write has waited is
+ *   *wanted*, and is not claimed again before an ACCEPT has passed. So batches starve nobody.
+ */
+
+import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { type RowName, slotOfRow, speaksForSlot } from '../../keyspace/rows/row-name.ts';
+import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
+import { assert } from '../../util/assert.ts';
+import type { ReplicaRequest } from '../register/replica-message.ts';
+import { type Chained, RowTable } from '../register/row-table.ts';
+
+export class Claim implements Chained<Claim> {
+  readonly set: ClaimSet;
+  readonly row: RowName;
+  /** Set if the claim is exclusive. It then stands for a promise of this ballot. */
+  readonly ballot: Version | undefined;
+  state: 'queued' | 'held' | 'lingering' | 'ended' = 'queued';
+  /** Whether a request waits for it. Only such claims end when the set's lifetime is over. */
+  isAwaited = false;
+  chain = 0;
+  behind: Claim | undefined = undefined;
+
+  constructor(set: ClaimSet, row: RowName, ballot: Version | undefined) {
+    this.set = set;
+    this.row = row;
+    this.ballot = ballot;
+  }
+}
+
+/** The claims of one batch. */
+export class ClaimSet {
+  readonly id: Version;
+  readonly lifetimeMs: number;
+  /** By the index of the request's item. */
+  readonly claims: (Claim | undefined)[] = [];
+  requests: (() => void)[] = [];
+  batches: (() => void)[] = [];
+
+  constructor(id: Version, lifetimeMs: number) {
+    this.id = id;
+    this.lifetimeMs = lifetimeMs;
+  }
+}
+
+export class ClaimTable {
+  private readonly rows = new RowTable<Claim>();
+  private sets: readonly ClaimSet[] = [];
+  /** The wanted rows and slots, each with the time for which it stays wanted at most. */
+  private readonly wanted = new Map<RowName | number, number>();
+  /** For each slot, the number of claims and of entries in `wanted`. */
+  private readonly bySlot = new Uint32Array(SLOT_COUNT);
+  private count = 0;
+
+  get isEmpty(): boolean {
+    return this.count === 0;
+  }
+
+  /** Whether requests in the slot need not consult this table. */
+  isQuiet(slot: number): boolean {
+    return this.count === 0 || this.bySlot[slot] === 0;
+  }
+
+  // --- batches -------------------------------------------------------------------------------------------------------
+
+  open(set: ClaimSet): void {
+    this.sets = [...this.sets, set];
+  }
+
+  isWanted(row: RowName): boolean {
+    return this.wanted.size > 0 && (this.wanted.has(row) || this.wanted.has(slotOfRow(row)));
+  }
+
+  /** Adds a queued claim. Returns undefined if it would have to wait for a younger batch. */
+  enqueue(set: ClaimSet, row: RowName, ballot: Version | undefined): Claim | undefined {
+    const claim = new Claim(set, row, ballot);
+    const slot = slotOfRow(row);
+    for (let other = this.isQuiet(slot) ? undefined : this.rows.get(row); other; other = other.behind)
+      if (excludes(other, claim) && compareVersions(other.set.id, set.id) >= 0) return undefined;
+    this.rows.insert(claim);
+    this.countIn(slot, 1);
+    return claim;
+  }
+
+  /** Returns an earlier claim for which a queued one must wait. The table links each claim to the earlier ones. */
+  ahead(claim: Claim): Claim | undefined {
+    for (let other = claim.behind; other; other = other.behind) if (excludes(other, claim)) return other;
+    return undefined;
+  }
+
+  grant(claim: Claim): void {
+    assert(claim.state === 'queued' && this.ahead(claim) === undefined, 'a claim must wait for those that exclude it');
+    claim.state = 'held';
+  }
+
+  /** The caller must then call `resume` or `close`. */
+  end(claim: Claim): void {
+    if (claim.state === 'ended') return;
+    claim.state = 'ended';
+    this.rows.delete(claim);
+    this.countIn(slotOfRow(claim.row), -1);
+  }
+
+  /** Lets everything that waits for the set try again. */
+  resume(set: ClaimSet): void {
+    const { requests, batches } = set;
+    if (requests.length + batches.length === 0) return;
+    set.requests = [];
+    set.batches = [];
+    for (const run of requests) run();
+    for (const run of batches) run();
+  }
+
+  close(set: ClaimSet): void {
+    for (const claim of set.claims) if (claim !== undefined) this.end(claim);
+    this.sets = this.sets.filter((each) => each !== set);
+    this.resume(set);
+  }
+
+  // --- other requests ------------------------------------------------------------------------------------------------
+
+  /** Returns the claim for which a read of the row must wait. */
+  hiding(row: RowName): Claim | undefined {
+    for (let claim = this.isQuiet(slotOfRow(row)) ? undefined : this.rows.get(row); claim; claim = claim.behind)
+      if (claim.row === row && hides(claim)) return claim;
+    return undefined;
+  }
+
+  /** Returns the claim for which the request must wait, or undefined if it may pass. */
+  admit({ kind, row, isAlone }: ReplicaRequest<Uint8Array>): Claim | undefined {
+    const slot = slotOfRow(row);
+    if (this.isQuiet(slot)) return undefined;
+    if (kind === 'read') return isAlone === true ? undefined : this.hiding(row);
+    const key = speaksForSlot(row) ? slot : row;
+    const claim = key === slot ? this.anyIn(slot) : kind === 'prepare' ? this.hiding(row) : this.anyOn(row);
+    if (claim !== undefined) this.want(key, claim.set.lifetimeMs);
+    else if (kind === 'accept' && this.wanted.delete(key)) this.countIn(slot, -1);
+    return claim;
+  }
+
+  anyIn(slot: number): Claim | undefined {
+    if (this.isQuiet(slot)) return undefined;
+    for (const { claims } of this.sets)
+      for (const claim of claims) if (claim && isGranted(claim) && slotOfRow(claim.row) === slot) return claim;
+    return undefined;
+  }
+
+  /** Calls `run` when the claim may have ended. */
+  wait(claim: Claim, run: () => void, among: 'requests' | 'batches' = 'requests'): void {
+    assert(claim.state !== 'ended', 'nothing may wait for a claim that has ended');
+    claim.isAwaited = true;
+    const waiting = claim.set[among];
+    if (waiting.at(-1) !== run) waiting.push(run);
+  }
+
+  /** Resolves when the rows that are claimed exclusively now may be read. Returns undefined if there are none. */
+  whenReadable(): Promise<void> | undefined {
+    const claims = this.sets.flatMap((set) => set.claims.filter((each): each is Claim => !!each && hides(each)));
+    if (claims.length === 0) return undefined;
+    for (const claim of claims) claim.isAwaited = true;
+    return new Promise((resolve) => {
+      const check = (): void => {
+        const claim = claims.find(hides);
+        if (claim === undefined) resolve();
+        else this.wait(claim, check);
+      };
+      check();
+    });
+  }
+
+  /** Forgets the wanted rows whose writers have not come back. */
+  age(elapsedMs: number): void {
+    for (const [key, leftMs] of this.wanted) {
+      if (leftMs > elapsedMs) this.wanted.set(key, leftMs - elapsedMs);
+      else if (this.wanted.delete(key)) this.countIn(slotOfKey(key), -1);
+    }
+  }
+
+  private anyOn(row: RowName): Claim | undefined {
+    for (let claim = this.rows.get(row); claim; claim = claim.behind)
+      if (claim.row === row && isGranted(claim)) return claim;
+    return undefined;
+  }
+
+  private want(key: RowName | number, forMs: number): void {
+    if (!this.wanted.has(key)) this.countIn(slotOfKey(key), 1);
+    this.wanted.set(key, forMs);
+  }
+
+  private countIn(slot: number, change: number): void {
+    this.bySlot[slot] = (this.bySlot[slot] as number) + change;
+    this.count += change;
+  }
+}
+
+function slotOfKey(key: RowName | number): number {
+  return typeof key === 'number' ? key : slotOfRow(key);
+}
+
+function isGranted({ state }: Claim): boolean {
+  return state === 'held' || state === 'lingering';
+}
+
+function hides({ state, ballot }: Claim): boolean {
+  return state === 'held' && ballot !== undefined;
+}
+
+function excludes(earlier: Claim, later: Claim): boolean {
+  if (earlier.row !== later.row) return false;
+  if (earlier.state === 'lingering') return later.ballot !== undefined && earlier.set.id.actor !== later.set.id.actor;
+  return earlier.ballot !== undefined || later.ballot !== undefined;
+}

@@ -1,0 +1,525 @@
+/**
+ * Fetches the large collections that this replica lacks from other replicas.
+ *
+ * A write to a large collection arrives as a delta (row-delta.ts), which can be applied only to one version, its base.
+ * The whole collection is never sent in one message. If this replica has missed only a few deltas, it fetches them
+ * (delta-log.ts) and applies them with the next one. Otherwise it copies the elements of some version in parts
+ * (copy-source.ts), and stores them as a new set of cells (a generation) that readers do not see. It logs the deltas
+ * that arrive meanwhile, so that it can advance the copy to the base of the next ACCEPT:
+ *
+ * ```
+ * ACCEPT(B₁, delta against m₀) ─▶ NEED, logged   this node has an older version, and starts to copy version m₁
+ * ACCEPT(B₂, delta against B₁) ─▶ NEED, logged
+ *                                 the copy is complete, and the logged deltas advance it from m₁ to B₂
+ * ACCEPT(B₃, delta against B₂) ─▶ one small batch applies the delta to the copy and makes the copy the row
+ * ```
+ *
+ * Storing a copy does not count as a Paxos vote. A version determines exactly one state, so the copy only reconstructs
+ * the state of B₃. The acceptor rule (acceptor.ts) then decides as if B₃ had been sent whole. Logged deltas that were
+ * never chosen do no harm, because the replica applies only the deltas that lead to the requested base.
+ *
+ * While this node lacks a row, it lets other replicas coordinate the row's slot (`isBehind`).
+ *
+ * Invariants: the number of copies is bounded, and an unused copy is dropped. The cells of a dropped copy are
+ * garbage-collected, because a record marks them as garbage until they become part of a row (cells-ahead.ts).
+ */
+
+import { assert } from '../../util/assert.ts';
+import { copyOf } from '../../util/bytes.ts';
+import { busMethod } from '../../cluster/bus-method.ts';
+import { DamagedError } from '../../cluster/byte-cursor.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { EngineError } from '../../engine/engine-error.ts';
+import type { Store } from '../../engine/store.ts';
+import { sleep, tickEnd, type Env, type Timer } from '../../env/env.ts';
+import type { CellMemory } from '../../keyspace/cells/cell-memory.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { putCellChanges } from '../../keyspace/cells/element-cells.ts';
+import { readCollectionHead } from '../../keyspace/cells/element-pack.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { type CopyPart, decodeOpened, decodePart, encodeCopyRequest, type OpenedCopy } from './copy-source.ts';
+import { DeltaLog, type KeptDelta, MAX_CHANGES } from './delta-log.ts';
+import type { BaseSource } from './replica-rows.ts';
+import type { Uploads } from './uploads.ts';
+import type { Held } from '../register/register-deps.ts';
+import { readDelta, wholeLength } from '../../keyspace/state/row-delta.ts';
+import { decodeRowState, encodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
+
+/** The most collections that are fetched at the same time. Further collections wait for their turn. */
+const MAX_FILLING = 4;
+
+/**
+ * The most collections that can be queued, in transfer or fetched but unused. Beyond this limit a request to copy a row
+ * is ignored, and the row is copied only if it is requested again later.
+ */
+const MAX_COPIES = 10_000;
+
+/** How many logged deltas are applied in one tick to bring a fetched copy of a collection up to date. */
+const CHANGES_PER_TICK = 500;
+
+/** A fetched or queued copy of a collection is dropped if no request has used it for this long. */
+const UNUSED_MS = 30_000;
+
+/** The pause between two parts while a collection is fetched from another replica. */
+const PART_PAUSE_MS = 2;
+
+const TIMEOUT_MS = 2_000;
+
+/**
+ * If a collection cannot be fetched now, callers are notified only after this delay, so that they do not retry in a
+ * tight loop.
+ */
+const COPY_RETRY_MS = 50;
+
+export interface CopiesOptions {
+  readonly env: Pick<Env, 'timers' | 'log'>;
+  readonly store: Store;
+  readonly memory: CellMemory;
+  /** Returns the size in bytes above which a collection is copied in parts instead of being sent whole. */
+  limit(): number;
+  /** Returns the row's other replicas, in the order in which to ask them. */
+  sources(row: RowName): readonly MemberId[];
+  /** Sends a request to a member. `answered` gets undefined on failure; its payload is valid only during the call. */
+  ask(
+    to: MemberId,
+    request: { method: number; payload: Uint8Array; epoch: number; timeoutMs: number },
+    answered: (payload: Uint8Array | undefined) => void,
+  ): void;
+  /**
+   * Reserves a generation: a number under which a copy's cells are stored before any head refers to them.
+   * `endCellsAhead` releases the generation (keyspace.ts).
+   */
+  cellsAhead(row: { readonly head: Uint8Array; readonly headLength: number }, version: Version): CellsAhead;
+  endCellsAhead(cells: CellsAhead): void;
+  /**
+   * Starts a no-op write of the row after the missing data has arrived. The ACCEPT of that write makes this replica
+   * install the fetched data as the row.
+   */
+  settle(row: RowName): void;
+  /**
+   * The large values that transactions have uploaded to this replica before their commit (uploads.ts). A delta can
+   * build on such a value, just as on a collection that was fetched from another replica.
+   */
+  readonly uploads?: Pick<Uploads, 'at' | 'isInSlot' | 'holdsUp'>;
+}
+
+/** A complete copy of one version of a large collection, which is stored locally but is not the row's value yet. */
+export interface CopiedRow {
+  readonly version: Version;
+  readonly generation: number;
+  /** The collection's state without its elements, encoded as a delta with no changes whose base is `version`. */
+  readonly state: Uint8Array;
+}
+
+/** The progress of fetching one row. */
+class RowCopy {
+  readonly row: RowName;
+  /** The fetch must deliver this version of the row or a newer one. */
+  readonly wanted: Version;
+  /**
+   * The version that this replica has. The other replica may send just the deltas since that version. `ZERO_VERSION`
+   * means that it must send all elements.
+   */
+  readonly have: Version;
+  /** Set once all elements have arrived. */
+  copied: CopiedRow | undefined = undefined;
+  cells: CellsAhead | undefined = undefined;
+  isBegun = false;
+  isFilled = false;
+  isUsed = true;
+  isOver = false;
+  /** Whether the row is damaged at every other replica. */
+  isLost = false;
+  /** The callbacks to run when the copy is complete or dropped. */
+  waiting: (() => void)[] = [];
+
+  constructor(row: RowName, wanted: Version, have: Version) {
+    this.row = row;
+    this.wanted = wanted;
+    this.have = have;
+  }
+}
+
+export class RowCopies {
+  readonly deltas = new DeltaLog();
+  private readonly options: CopiesOptions;
+  private readonly copies = new Map<RowName, RowCopy>();
+  /** For each slot, the number of its collections that are queued, being fetched, or fetched but not yet installed. */
+  private readonly inSlot = new Map<number, number>();
+  private filling = 0;
+  private sweep: Timer | undefined = undefined;
+  /** Counters since the process started. */
+  readonly counts = { rowsCopied: 0, elementsCopied: 0, changesCopied: 0 };
+
+  constructor(options: CopiesOptions) {
+    this.options = options;
+  }
+
+  /** The size in bytes above which a collection is copied in parts instead of being sent whole. */
+  get limit(): number {
+    return this.options.limit();
+  }
+
+  /** The number of large collections that this node knows it lacks. */
+  get lacking(): number {
+    let count = 0;
+    for (const copy of this.copies.values()) if (!copy.isFilled) count++;
+    return count;
+  }
+
+  /** Whether a collection with this state is copied in parts instead of being sent whole. */
+  isCopied(state: Uint8Array | undefined): boolean {
+    return isDelta(state) && wholeLength(state) > this.limit;
+  }
+
+  /** Whether this node is fetching a large collection of this slot, or has fetched one that it has not accepted yet. */
+  isBehind(slot: number): boolean {
+    return this.copies.size > 0 && this.inSlot.has(slot);
+  }
+
+  get uploads(): CopiesOptions['uploads'] {
+    return this.options.uploads;
+  }
+
+  /**
+   * Whether the slot may have cells of an unfinished copy or upload, to which no head refers yet. A range delete of the
+   * slot would destroy them.
+   */
+  isFilling(slot: number): boolean {
+    return this.isBehind(slot) || this.uploads?.isInSlot(slot) === true;
+  }
+
+  /** Returns the complete copy of the row that this node has fetched, at whatever version, if there is one. */
+  fetched(row: RowName): Held<Uint8Array> | undefined {
+    const copy = this.copies.get(row);
+    if (copy?.copied === undefined) return undefined;
+    copy.isUsed = true;
+    return { version: copy.copied.version, value: copy.copied.state };
+  }
+
+  /**
+   * Adds a delta that this replica has received to the delta log, if the collection is being fetched or is too large to
+   * be sent whole. A replica that is behind may need the delta to catch up.
+   */
+  note(row: RowName, version: Version, state: Uint8Array): void {
+    if (this.isCopied(state) || this.copies.has(row)) this.deltas.add(row, version, state);
+  }
+
+  /**
+   * Returns the record that stores this delta in the on-disk delta log; the caller writes it in the same batch as the
+   * row. Returns undefined if the delta need not be stored.
+   */
+  recordOf(row: RowName, version: Version, state: Uint8Array): { key: Uint8Array; value: Uint8Array } | undefined {
+    return this.isCopied(state) ? this.deltas.record(row, version, state) : undefined;
+  }
+
+  /**
+   * Returns the logged deltas that lead from the local version `held` to `version`. Returns undefined if a delta is
+   * missing, if there are too many, or if the row's elements are being copied instead.
+   */
+  changesTo(row: RowName, held: Version, version: Version): readonly KeptDelta[] | undefined {
+    const copy = this.copies.get(row);
+    // Skip the search of the delta log if the row is being fetched, or all its elements have been. Searching the log
+    // for every ACCEPT would take too long then.
+    if (copy !== undefined && (!copy.isFilled || copy.copied !== undefined)) return undefined;
+    return this.deltas.path(row, held, version, MAX_CHANGES);
+  }
+
+  /**
+   * Returns the fetched copy of the row at exactly this version, after applying logged deltas to the copy if necessary.
+   * Returns undefined if there is no complete copy, or if the logged deltas do not lead to the version. Throws
+   * `EngineError`.
+   */
+  at(row: RowName, version: Version): CopiedRow | undefined {
+    const copy = this.copies.get(row);
+    if (copy?.copied === undefined) return undefined;
+    copy.isUsed = true;
+    const path = this.deltas.path(row, copy.copied.version, version, MAX_CHANGES);
+    if (path === undefined) return undefined;
+    for (const delta of path) this.apply(copy, copy.copied, delta);
+    return copy.copied;
+  }
+
+  /**
+   * Finds a way to rebuild the version `base` of a collection, so that the delta from `base` to `version` can be
+   * applied. The way is a transaction's upload, a chain of logged deltas, or a copy fetched from another replica.
+   * Returns undefined if none is available. Throws `EngineError`.
+   *
+   * `held` is the local version. The caller passes undefined if the local row is not stored in cells, because logged
+   * deltas can be applied only to cells.
+   */
+  wayTo(row: RowName, held: Version | undefined, base: Version, version: Version): BaseSource | undefined {
+    const upload = this.uploads?.at(row, base);
+    if (upload !== undefined) return { generation: upload.generation };
+    const changes = held === undefined ? undefined : this.changesTo(row, held, base);
+    if (changes !== undefined) return { changes };
+    // The replica that sent the copy may already have applied the delta, so a copy at `version` will do too. Applying
+    // the delta a second time is harmless.
+    const copied = this.at(row, base) ?? this.at(row, version);
+    return copied === undefined ? undefined : { generation: copied.generation };
+  }
+
+  /** Starts to fetch what is missing between the local version `have` and the version `wanted`. */
+  missed(row: RowName, have: Version, wanted: Version): void {
+    const copy = this.copies.get(row);
+    if (copy !== undefined) {
+      copy.isUsed = true;
+      if (!copy.isFilled || this.leadsTo(copy, wanted)) return;
+      this.drop(copy);
+    }
+    this.begin(new RowCopy(row, wanted, have));
+  }
+
+  /** Starts to copy this version or a newer one. `done` is called once, whether or not the copy has succeeded. */
+  want(row: RowName, version: Version, done: () => void): RowCopy {
+    let copy = this.copies.get(row);
+    if (copy?.isFilled === true && (copy.copied === undefined || !this.leadsTo(copy, version))) {
+      this.drop(copy);
+      copy = undefined;
+    }
+    if (copy === undefined) this.begin((copy = new RowCopy(row, version, ZERO_VERSION)));
+    if (copy.isFilled || copy.isOver) this.options.env.timers.after(COPY_RETRY_MS, done);
+    else copy.waiting.push(done);
+    return copy;
+  }
+
+  /**
+   * Copies this version of the row or a newer one. Returns undefined if the copy has failed but may be tried again.
+   * Returns `lost` if no other replica has all elements any more.
+   */
+  async bring(row: RowName, version: Version): Promise<CopiedRow | 'lost' | undefined> {
+    const { copied, isLost } = await new Promise<RowCopy>((resolve) => {
+      const copy = this.want(row, version, () => resolve(copy));
+    });
+    if (isLost) return 'lost';
+    return copied !== undefined && compareVersions(copied.version, version) >= 0 ? copied : undefined;
+  }
+
+  /** Drops the row's copy, if any, because this replica has accepted a version of the row. */
+  taken(row: RowName): void {
+    const copy = this.copies.size === 0 ? undefined : this.copies.get(row);
+    if (copy !== undefined) this.drop(copy);
+  }
+
+  get hasAny(): boolean {
+    return this.copies.size > 0;
+  }
+
+  /**
+   * Drops the copies in slots that have moved away or are newly assigned, because slot-drop.ts deletes all cells of
+   * such slots.
+   */
+  leave(isLeft: (slot: number) => boolean): void {
+    for (const copy of this.copies.values()) if (isLeft(slotOfRow(copy.row))) this.drop(copy);
+  }
+
+  close(): void {
+    this.sweep?.cancel();
+    for (const copy of this.copies.values()) copy.isOver = true;
+    this.copies.clear();
+    this.inSlot.clear();
+  }
+
+  // --- copying -----------------------------------------------------------------------------------------------------
+
+  /**
+   * Whether the logged deltas can advance the fetched copy to this version. Also true if the copy is newer than this
+   * version, since later deltas will build on the copy.
+   */
+  private leadsTo({ row, copied, have }: RowCopy, version: Version): boolean {
+    if (copied !== undefined && compareVersions(copied.version, version) > 0) return true;
+    return this.deltas.path(row, copied?.version ?? have, version, MAX_CHANGES) !== undefined;
+  }
+
+  /**
+   * Applies most of the deltas that arrived while the collection was being fetched to the fetched copy, a batch in each
+   * tick. The next ACCEPT of the row then has only a few left to apply.
+   */
+  private async follow(copy: RowCopy): Promise<void> {
+    while (copy.copied !== undefined && !copy.isOver) {
+      const path = this.deltas.path(copy.row, copy.copied.version, this.deltas.newestBase(copy.row));
+      if (path === undefined || path.length < CHANGES_PER_TICK) return;
+      for (const delta of path.slice(0, CHANGES_PER_TICK)) this.apply(copy, copy.copied, delta);
+      await tickEnd(this.options.env.timers);
+    }
+  }
+
+  private apply(copy: RowCopy, copied: CopiedRow, { base, version, state: bytes }: KeptDelta): void {
+    assert(equalVersions(base, copied.version), 'a delta must be applied to exactly its base version');
+    const { store, memory } = this.options;
+    const cells = copy.cells as CellsAhead;
+    const state = decodeRowState(bytes);
+    const { end } = readCollectionHead(state.value);
+    const batch = store.newBatch();
+    const changes = readDelta(state.value, end);
+    putCellChanges(batch, cells, changes);
+    if (batch.count > 0) store.write(batch);
+    memory.committed(cells.head, cells.headLength, cells.generation, changes);
+    copy.copied = { version, generation: copied.generation, state: copiedState(bytes, version, cells.generation) };
+  }
+
+  private begin(copy: RowCopy): void {
+    if (this.copies.size >= MAX_COPIES) {
+      copy.isOver = true;
+      return;
+    }
+    this.copies.set(copy.row, copy);
+    const slot = slotOfRow(copy.row);
+    this.inSlot.set(slot, (this.inSlot.get(slot) ?? 0) + 1);
+    this.sweep ??= this.options.env.timers.every(UNUSED_MS, () => this.dropUnused());
+    this.fillNext();
+  }
+
+  private fillNext(): void {
+    if (this.filling >= MAX_FILLING) return;
+    for (const copy of this.copies.values()) {
+      if (copy.isBegun) continue;
+      copy.isBegun = true;
+      this.filling++;
+      void this.fill(copy).finally(() => {
+        this.filling--;
+        this.fillNext();
+      });
+      return;
+    }
+  }
+
+  private async fill(copy: RowCopy): Promise<void> {
+    const { env, settle } = this.options;
+    const sources = this.options.sources(copy.row);
+    let damaged = 0;
+    for (const from of sources) {
+      try {
+        if (await this.copyFrom(from, copy)) {
+          await this.follow(copy);
+          copy.isFilled = true;
+        }
+      } catch (error) {
+        if (!(error instanceof DamagedError) && !(error instanceof EngineError)) throw error;
+        env.log.error('failed to copy a large collection from another replica', { from, cause: error.message });
+        if (error instanceof DamagedError) damaged++;
+      }
+      if (copy.isOver) return;
+      if (copy.isFilled) break;
+      this.endCells(copy);
+    }
+    if (!copy.isFilled) {
+      copy.isLost = damaged > 0 && damaged === sources.length;
+      this.drop(copy);
+      return;
+    }
+    if (copy.copied !== undefined) this.counts.rowsCopied++;
+    this.notifyWaiters(copy);
+    settle(copy.row);
+  }
+
+  /** Fetches the missing deltas or elements from one replica. Returns false if the fetch has failed. */
+  private async copyFrom(from: MemberId, copy: RowCopy): Promise<boolean> {
+    const { row, wanted, have } = copy;
+    const answer = await this.ask(from, encodeCopyRequest({ kind: 'open', row, version: wanted, have }));
+    if (answer === undefined || copy.isOver) return false;
+    const opened = decodeOpened(answer);
+    if ('copy' in opened) return await this.copyElements(from, copy, opened);
+    for (const { version, state } of opened.changes) this.deltas.add(row, version, state);
+    this.counts.changesCopied += opened.changes.length;
+    return true;
+  }
+
+  private async copyElements(from: MemberId, copy: RowCopy, opened: OpenedCopy): Promise<boolean> {
+    const head = Buffer.from(copy.row, 'latin1');
+    const cells = this.options.cellsAhead({ head, headLength: head.length }, opened.version);
+    copy.cells = cells;
+    cells.begin();
+    let part: CopyPart = opened;
+    for (let next = 1; ; next++) {
+      for (const { tag, key, value } of part.elements) cells.add(tag, key, value);
+      cells.write();
+      this.counts.elementsCopied += part.elements.length;
+      if (part.isLast) break;
+      await this.pause();
+      if (copy.isOver) return false;
+      const bytes = await this.ask(from, encodeCopyRequest({ kind: 'next', copy: opened.copy, part: next }));
+      if (bytes === undefined || copy.isOver) return false;
+      part = decodePart(bytes);
+    }
+    const { version } = opened;
+    const { generation } = cells;
+    // A copy with fewer elements than its header says must be rejected. Otherwise this replica would store it as the
+    // true state of that version, and could pass it on to other replicas.
+    const { count } = readCollectionHead(decodeRowState(opened.state).value);
+    if (cells.count !== count)
+      throw new DamagedError('the source replica has lost elements of the collection to a damaged SSTable');
+    copy.copied = { version, generation, state: copiedState(opened.state, version, generation) };
+    return true;
+  }
+
+  /**
+   * Pauses between two parts of a copy. The pause leaves time for clients on both nodes, and lets a memtable flush or a
+   * compaction catch up.
+   */
+  private async pause(): Promise<void> {
+    const { env, store } = this.options;
+    const pauseMs = Math.max(PART_PAUSE_MS, store.writeDelayMs);
+    await sleep(env.timers, pauseMs);
+  }
+
+  /** Sends a COPY request. Returns a copy of the answer, or undefined if there is none. */
+  private ask(to: MemberId, payload: Uint8Array): Promise<Uint8Array | undefined> {
+    return new Promise((resolve) => {
+      const request = { method: busMethod.COPY, payload, epoch: 0, timeoutMs: TIMEOUT_MS };
+      this.options.ask(to, request, (answered) => resolve(answered === undefined ? undefined : copyOf(answered)));
+    });
+  }
+
+  // --- dropping copies ---------------------------------------------------------------------------------------------
+
+  private dropUnused(): void {
+    for (const copy of this.copies.values()) {
+      if ((copy.isFilled || !copy.isBegun) && !copy.isUsed) this.drop(copy);
+      copy.isUsed = false;
+    }
+    if (this.copies.size > 0) return;
+    this.sweep?.cancel();
+    this.sweep = undefined;
+  }
+
+  private drop(copy: RowCopy): void {
+    copy.isOver = true;
+    if (this.copies.get(copy.row) === copy) {
+      this.copies.delete(copy.row);
+      const slot = slotOfRow(copy.row);
+      const left = (this.inSlot.get(slot) ?? 0) - 1;
+      if (left > 0) this.inSlot.set(slot, left);
+      else this.inSlot.delete(slot);
+    }
+    this.endCells(copy);
+    this.notifyWaiters(copy);
+  }
+
+  private endCells(copy: RowCopy): void {
+    if (copy.cells !== undefined) this.options.endCellsAhead(copy.cells);
+    copy.cells = undefined;
+    copy.copied = undefined;
+  }
+
+  private notifyWaiters(copy: RowCopy): void {
+    const { waiting } = copy;
+    copy.waiting = [];
+    for (const done of waiting) {
+      if (copy.isFilled) done();
+      else this.options.env.timers.after(COPY_RETRY_MS, done);
+    }
+  }
+}
+
+/**
+ * Encodes the state of a fetched collection without its elements, as a delta with no changes whose base is `version`.
+ * The result refers to the local cells that are stored under `generation`.
+ */
+function copiedState(bytes: Uint8Array, version: Version, generation: number): Uint8Array {
+  const state = decodeRowState(bytes);
+  const size = state.cells?.size ?? 0;
+  const value = state.value.subarray(0, readCollectionHead(state.value).end);
+  return encodeRowState({ ...state, cells: { base: version, generation, sizeBefore: size, size }, value });
+}

@@ -1,0 +1,112 @@
+/**
+ * A *span* is the set of slots that one lease covers: a single slot, or all slots with the same replicas (a *wide*
+ * span). The lease's journal is stored in the span's lowest slot, which is called its *home* (`anchor` in forwarding/).
+ *
+ * Only the first `HOMES` slots can be the home of a wide span, so a starting node finds all wide journals by reading
+ * just those slots. A set of replicas that stores none of those slots has no wide span.
+ */
+
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { sameMembers } from '../../cluster/replicas.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
+import type { Topology } from '../../cluster/topology.ts';
+
+/** Only slots below this number can be the home slot of a wide lease. */
+export const HOMES = 64;
+
+export interface Span {
+  readonly home: number;
+  readonly isWide: boolean;
+  /** The slots in ascending order. */
+  readonly slots: readonly number[];
+  has(slot: number): boolean;
+}
+
+export function spanOfSlot(slot: number): Span {
+  return { home: slot, isWide: false, slots: [slot], has: (each) => each === slot };
+}
+
+function wideSpan(home: number, slots: readonly number[]): Span {
+  const members = new Uint8Array(SLOT_COUNT);
+  for (const slot of slots) members[slot] = 1;
+  return { home, isWide: true, slots, has: (slot) => members[slot] === 1 };
+}
+
+/**
+ * Groups the slots of the current topology into wide spans: sets of slots that have the same replicas, and that one
+ * wide lease can cover. A slot that is moving belongs to no wide span.
+ */
+export class WideSpans {
+  private readonly view: Pick<ClusterView, 'topology'>;
+  private topology: Topology | undefined = undefined;
+  private spans: readonly Span[] = [];
+
+  constructor(view: WideSpans['view']) {
+    this.view = view;
+  }
+
+  /**
+   * Returns the slots of the wide lease whose journal would be stored in the slot `home`, or undefined if there are
+   * none.
+   */
+  at(home: number): Span | undefined {
+    return this.all().find((span) => span.home === home);
+  }
+
+  /** Returns the slots of the wide lease that could cover all these slots, or undefined if no single lease could. */
+  of(slots: Iterable<number>): Span | undefined {
+    let found: Span | undefined;
+    for (const slot of slots) {
+      found ??= this.all().find((span) => span.has(slot));
+      if (found?.has(slot) !== true) return undefined;
+    }
+    return found;
+  }
+
+  /**
+   * Returns the wide span whose home slot is `home`, extended by `slots`, even if those slots are moving. Returns
+   * undefined if one of them has different current replicas than `home`.
+   */
+  including(home: number, slots: readonly number[]): Span | undefined {
+    const replicasOf = (slot: number): readonly MemberId[] => this.view.topology?.slots[slot]?.replicas.current ?? [];
+    if (!slots.every((slot) => sameMembers(replicasOf(slot), replicasOf(home)))) return undefined;
+    const all = new Set([home, ...slots, ...(this.at(home)?.slots ?? [])]);
+    return wideSpan(
+      home,
+      [...all].sort((a, b) => a - b),
+    );
+  }
+
+  /** Whether a lease on this span would still cover the same slots in the current topology. */
+  isInForce({ home, isWide, slots }: Span): boolean {
+    if (!isWide) return true;
+    const now = this.at(home)?.slots;
+    return now === slots || (now?.length === slots.length && now.every((slot, i) => slot === slots[i]));
+  }
+
+  private all(): readonly Span[] {
+    const { view } = this;
+    const { topology } = view;
+    if (topology !== this.topology) {
+      this.topology = topology;
+      this.spans = topology === undefined ? [] : spansOf(topology);
+    }
+    return this.spans;
+  }
+}
+
+function spansOf({ slots }: Topology): readonly Span[] {
+  const byReplicas = new Map<readonly MemberId[], string>();
+  const slotsBy = new Map<string, number[]>();
+  for (const [slot, { replicas }] of slots.entries()) {
+    const { current, incoming } = replicas;
+    if (incoming.length > 0) continue;
+    let name = byReplicas.get(current);
+    if (name === undefined) byReplicas.set(current, (name = current.toSorted((a, b) => a - b).join()));
+    const span = slotsBy.get(name);
+    if (span !== undefined) span.push(slot);
+    else if (slot < HOMES) slotsBy.set(name, [slot]);
+  }
+  return [...slotsBy.values()].map((span) => wideSpan(span[0] as number, span));
+}
