@@ -8,7 +8,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.member }} is unreachable from another node'
-          what_to_do: 'Run kvorum status to see whether it is only busy. If not, restart it. If its disk is lost: CLUSTER FORGET, then let a new node join.'
+          what_to_do: 'Run kvorum status to see whether it is only busy. If not, restart it. If its disk is lost, start a new node and run kvorum cluster replace.'
       - alert: KvorumSlotsNotServed
         expr: redis_cluster_slots_fail > 0
         for: 15s
@@ -89,7 +89,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'the last good backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old'
-          what_to_do: 'Check why kvorum backup --cluster fails, or no longer runs.'
+          what_to_do: 'Check why kvorum backup --server fails, or no longer runs.'
       - alert: KvorumNeverBackedUp
         # This does not fire while the cluster has no keys.
         expr: >
@@ -99,7 +99,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'there is no backup of {{ $labels.job }}'
-          what_to_do: 'Run kvorum backup --cluster once a day.'
+          what_to_do: 'Run kvorum backup --server once a day.'
       - alert: KvorumLinkBehind
         expr: kvorum_link_up == 0 or kvorum_link_lag_seconds > 60
         for: 5m

@@ -27,50 +27,54 @@ import { formatsByName } from '../rdb/format.ts';
 import { readVersion } from './version.ts';
 import { findSource } from '../transfer/source-files.ts';
 import {
-  filterFlags,
-  filterOf,
   LineMistake,
   parseLine,
   positiveInteger,
-  serverAt,
   serverFlags,
+  serverHelp,
+  serverNamed,
+} from '../tools/command-line.ts';
+import {
+  filterFlags,
+  filterOf,
+  serverAt,
+  sourceAndTarget,
   sourceFlags,
   sourceHelp,
   sourceValues,
-  tlsHelp,
 } from '../tools/transfer-line.ts';
 import { runCutover } from '../tools/cutover/run-cutover.ts';
 import { oneLine } from '../util/one-line.ts';
 
 const exitCode = { FINE: 0, PROBLEMS: 1, MISTAKE: 2 } as const;
 
-const importHelp = `kvorum import SOURCE [--dir DIR | --to HOST:PORT | --dry-run] [options]
+const importHelp = `kvorum import SOURCE [--dir DIR | --server HOST:PORT | --dry-run] [options]
     Imports the data of Redis (2.6 or later) or Valkey into Kvorum. SOURCE is dump.rdb, an append-only file, its
     directory (appendonlydir), or a directory that contains one of them. SOURCE is only read.
 
 --dir DIR           into the data directory of a stopped server; default: ./data
---to HOST:PORT      into a running server, or through any of its nodes into a cluster
---user NAME, --pass WORD     login for --to; the password may also be in the environment variable KVORUM_AUTH
+--to HOST:PORT      the same as --server
 --db N[,N...]       only these databases
 --match PATTERN     only keys that match, as in KEYS
 --replace           overwrites existing keys, which are otherwise kept
 --dry-run           reads everything and reports what it contains and what could not be imported
 
-${tlsHelp}
+${serverHelp}
 
 Every key that cannot be imported is listed.
 Exit codes: 0 everything was imported, 1 something was not, 2 wrong command line.`;
 
-const exportHelp = `kvorum export FILE [--dir DIR | --from HOST:PORT] [options]
-    Writes the data of Kvorum into the RDB file FILE, which Redis or Valkey can load as dump.rdb.
+const exportHelp = `kvorum export FILE [--dir DIR | --server HOST:PORT] [options]
+    Writes the data of Kvorum into the RDB file FILE, which Redis or Valkey can load as dump.rdb. A running server
+    is read key by key, so concurrent writes may or may not be included. BGSAVE and redis-cli --rdb make a snapshot.
 
 --dir DIR           reads the data of a stopped server, a checkpoint or a backup; default: ./data
---from HOST:PORT    reads a running server, or a whole cluster through any node, key by key. Concurrent writes may or
-                    may not be included; BGSAVE and redis-cli --rdb make a point-in-time snapshot
+--from HOST:PORT    the same as --server
 --for SERVER        redis7, redis8 or valkey (9); default: redis7, unless fields of hashes expire, which needs redis8
 --functions         only the functions
 --replace           overwrites FILE if it exists
---user, --pass, --tls, --cacert, --cert, --key, --sni     for the server, as in kvorum import
+
+${serverHelp}
 
 Exit codes: 0 everything was written, 1 something was not, 2 wrong command line.`;
 
@@ -84,7 +88,7 @@ const exportFlags = {
   replace: { type: 'boolean' },
 } as const;
 
-const compareHelp = `kvorum compare SOURCE TARGET [options]
+const compareHelp = `kvorum compare SOURCE [--server] TARGET [options]
     Compares two running servers, each HOST:PORT, of Kvorum, Redis or Valkey: numbers of keys, each key's type, content
     and expiry, and the functions. Any node of a cluster stands for the whole cluster. A key that differs is read again,
     since it may have been written during the comparison.
@@ -92,8 +96,8 @@ const compareHelp = `kvorum compare SOURCE TARGET [options]
 --db N[,N...], --match PATTERN     only these keys
 --sample N                         only N keys of each database
 
---user NAME, --pass WORD     for both servers; the password may also be in the environment variable KVORUM_AUTH
-${tlsHelp}
+${serverHelp}
+
 ${sourceHelp}
 
 Exit codes: 0 no difference, 1 differences were found, or not all keys could be compared, 2 wrong command line.`;
@@ -148,8 +152,9 @@ async function runImport(args: readonly string[], env: Env): Promise<number> {
   const [path, ...more] = positionals;
   if (path === undefined || more.length > 0)
     throw new LineMistake('specify one source: dump.rdb, appendonly.aof or appendonlydir');
-  const targets = [values.dir, values.to, values['dry-run']].filter((each) => each !== undefined);
-  if (targets.length > 1) throw new LineMistake('--dir, --to and --dry-run are mutually exclusive');
+  const to = serverNamed(values, '--to', values.to);
+  const targets = [values.dir, to, values['dry-run']].filter((each) => each !== undefined);
+  if (targets.length > 1) throw new LineMistake('--dir, --server (or --to) and --dry-run are mutually exclusive');
   const source = findSource(env.disk, resolve(path));
   const request: ImportRequest = {
     source,
@@ -167,8 +172,8 @@ async function runImport(args: readonly string[], env: Env): Promise<number> {
     for (const line of sink.lines()) console.log(line);
     return report(imported, 'could be written');
   }
-  if (values.to !== undefined) {
-    const address = serverAt(values.to, values, { disk: env.disk, password: process.env['KVORUM_AUTH'] });
+  if (to !== undefined) {
+    const address = serverAt(to, values, { disk: env.disk, password: process.env['KVORUM_AUTH'] });
     const server = await RemoteServer.connect(env.network, address);
     await server.allowReordering();
     try {
@@ -189,8 +194,9 @@ async function runExport(args: readonly string[], env: Env): Promise<number> {
   }
   const [file, ...more] = positionals;
   if (file === undefined || more.length > 0) throw new LineMistake('specify one file to write');
-  if (values.dir !== undefined && values.from !== undefined)
-    throw new LineMistake('--dir and --from are mutually exclusive');
+  const from = serverNamed(values, '--from', values.from);
+  if (values.dir !== undefined && from !== undefined)
+    throw new LineMistake('--dir and --server (or --from) are mutually exclusive');
   const format = values.for === undefined ? undefined : formatsByName[values.for];
   if (values.for !== undefined && format === undefined) {
     throw new LineMistake(`--for ${values.for}: use one of ${Object.keys(formatsByName).join(', ')}`);
@@ -216,17 +222,13 @@ async function runExport(args: readonly string[], env: Env): Promise<number> {
       say.advance(bytes - say.doneBytes);
     },
   };
-  const exported = await (values.from === undefined
+  const exported = await (from === undefined
     ? exportLocked(
         { env, openManifest: (directory) => LmdbManifest.open(env.disk, directory) },
         resolve(values.dir ?? 'data'),
         options,
       )
-    : exportServer(
-        env,
-        serverAt(values.from, values, { disk: env.disk, password: process.env['KVORUM_AUTH'] }),
-        options,
-      ));
+    : exportServer(env, serverAt(from, values, { disk: env.disk, password: process.env['KVORUM_AUTH'] }), options));
   endLine();
   console.log(`${exported.keys.toLocaleString('en')} keys, ${bytesText(exported.bytes)}, in ${path}`);
   return exported.notWhole === 0 ? exitCode.FINE : exitCode.PROBLEMS;
@@ -274,9 +276,7 @@ async function runCompare(args: readonly string[], env: Env): Promise<number> {
     console.log(compareHelp);
     return exitCode.FINE;
   }
-  const [from, to, ...more] = positionals;
-  if (from === undefined || to === undefined || more.length > 0)
-    throw new LineMistake('specify two servers: SOURCE TARGET');
+  const [from, to] = sourceAndTarget(values, positionals);
   const asked = { sample: positiveInteger('--sample', values.sample), filter: filterOf(values) ?? EVERYTHING };
   const context = { disk: env.disk, password: process.env['KVORUM_AUTH'] };
   const addresses = [serverAt(from, sourceValues(values), context), serverAt(to, values, context)];
@@ -323,7 +323,7 @@ async function intoLocked(parts: FolderParts, directory: string, request: Import
     lock = await lockDirectory(directory);
   } catch (error) {
     if (!(error instanceof DirectoryInUse)) throw error;
-    throw new Error(`${error.message}; to import into a running server, use --to HOST:PORT`, { cause: error });
+    throw new Error(`${error.message}; to import into a running server, use --server HOST:PORT`, { cause: error });
   }
   try {
     return await importIntoFolder(parts, directory, request);

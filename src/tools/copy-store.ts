@@ -54,7 +54,7 @@ export function isEmptyDirectory(disk: Disk, path: string): boolean {
 /** Rejects with an error for the operator; then nothing remains in `target`. */
 export async function copyStore(options: CopyOptions): Promise<Copied> {
   if (storedShards(options.parts.disk, options.source).length > 0) {
-    const remedy = 'start the server, and use kvorum backup --cluster or kvorum export --from';
+    const remedy = 'start the server, and use kvorum backup --server or kvorum export --server';
     throw new Error(`${options.source} holds the data of several shards: ${remedy}`);
   }
   const copy = new StoreCopy(options);

@@ -113,7 +113,7 @@ export async function warnOfPart(server: Pick<ServerClient, 'call'>, print: (lin
   const copies = numberIn(cluster, 'cluster_replicas');
   if (copies === 0 || nodes <= copies) return;
   print(`THIS BACKUP HAS ONLY PART OF THE DATA: the cluster has ${nodes} nodes, and each key is on ${copies} of them`);
-  print('kvorum backup --cluster HOST:PORT TARGET backs up all of it');
+  print('kvorum backup --server HOST:PORT TARGET backs up all of it');
 }
 
 async function refuseWithoutCheckpoints(server: ServerClient): Promise<void> {

@@ -3,13 +3,11 @@
 import { bytesText } from '../util/bytes.ts';
 import { messageOf, type TlsIdentity } from '../env/env.ts';
 import { resolve } from 'node:path';
-import { parseArgs } from 'node:util';
 import { SLOT_COUNT } from '../cluster/slot.ts';
 import { Config, ConfigError } from '../config/config.ts';
 import {
   cancelRestore,
   type ClusterToolParts,
-  type ClusterWords,
   hasClusterBackups,
   isBucket,
   restoreCluster,
@@ -21,38 +19,54 @@ import { copyStore, isEmptyDirectory, type Copied } from './copy-store.ts';
 import { backupRunning, HasShards } from './online-backup.ts';
 import { counted } from './tool.ts';
 import { exitCode } from './run-tool.ts';
-import { addressIn } from './address.ts';
-import { LineMistake, tlsFlags, tlsHelp, tlsOf, wantsTls } from './transfer-line.ts';
+import { type Address, isPort } from './address.ts';
+import {
+  addressOf,
+  LineMistake,
+  loginOf,
+  parseLine,
+  rateHelp,
+  rateOf,
+  serverFlags,
+  serverHelp,
+  serverNamed,
+  tlsFlags,
+  tlsOf,
+  wantsTls,
+} from './command-line.ts';
 
-const backupHelp = `kvorum backup [--host HOST] [--port N] [--pass WORD] [--tls ...] [--link] [kvorum.conf] TARGET
-    Copies a checkpoint (BGSAVE) of a running server into the new or empty directory TARGET. It contains every write
-    acknowledged before. Run it on the server's machine, as the server's user. kvorum.conf supplies the address,
-    password and certificates; the password may also be in the environment variable KVORUM_AUTH.
-kvorum backup --dir DIR [--link] TARGET
-    Copies the data of a stopped server.
-kvorum backup --cluster HOST:PORT [--user NAME] [--pass WORD] [--tls ...] [--keep N] [--rate MB] [--force] TARGET
+const backupHelp = `kvorum backup --server HOST:PORT [options] [--keep N] [--rate RATE] [--force] TARGET
     Backs up all nodes of a cluster at one point in time, from any machine that reaches their client ports. One address
     is enough; if you give several, separated by commas, the first that answers is used. TARGET is a directory or
     s3://BUCKET/FOLDER. It holds any number of backups, and files that it already has are not sent again.
 kvorum backup list TARGET
 kvorum backup verify [--backup NAME] TARGET
     Lists the cluster backups in TARGET, or reads them and verifies their checksums.
+kvorum backup [--host HOST] [--port N] [--pass WORD] [--tls ...] [--link] [kvorum.conf] TARGET
+    Copies a checkpoint (BGSAVE) of a running server into the new or empty directory TARGET. It contains every write
+    acknowledged before. Run it on the server's machine, as the server's user. kvorum.conf supplies the address,
+    password and certificates; the password may also be in the environment variable KVORUM_AUTH.
+kvorum backup --dir DIR [--link] TARGET
+    Copies the data of a stopped server.
 kvorum restore SOURCE --dir DIR [--backup NAME]
     Restores the backup SOURCE into the new or empty directory DIR, for one server. If SOURCE holds several cluster
     backups, it uses the newest, or the one named.
-kvorum restore SOURCE --cluster HOST:PORT [--backup NAME] [--part I/N] [--user NAME] [--pass WORD] [--tls ...]
+kvorum restore SOURCE --server HOST:PORT [--backup NAME] [--part I/N] [options]
     Loads a cluster backup into a running, empty cluster of any size. Each node gets only its own share. The cluster
     refuses clients until all is loaded. After an interruption, repeat the command to continue.
-kvorum restore --cluster HOST:PORT --cancel
+kvorum restore --server HOST:PORT --cancel
     Gives up an unfinished restore. The keys that were loaded remain.
 
 --keep   removes all but the newest N backups in TARGET, once the new one is complete
---rate   copies at most this many megabytes per second
+--rate   limits how fast the files are copied
 --force  makes a backup even if nodes are missing; it may lack the newest writes of some slots
 --part   loads only the I-th of N equal shares of the slots; run all N at once, on any machines, to restore faster
 --link   makes hard links on the same file system instead of copies: instant and free, but the tables are not verified
 
-${tlsHelp}
+${serverHelp}
+
+--cluster is the same as --server.
+${rateHelp}
 
 For s3://, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and, unless the bucket is at Amazon,
 AWS_ENDPOINT_URL. AWS_S3_ADDRESSING_STYLE may be auto, path or virtual.
@@ -65,7 +79,6 @@ const LOCK_FILE = 'kvorum.lock';
 
 const DEFAULT_HOST = '127.0.0.1';
 const DEFAULT_PORT = 6379;
-const MAX_PORT = 65_535;
 
 export interface BackupParts extends ClusterToolParts {
   /** For error messages. */
@@ -77,15 +90,13 @@ export interface BackupParts extends ClusterToolParts {
 const TLS_FLAGS = Object.keys(tlsFlags) as (keyof typeof tlsFlags)[];
 
 const flags = {
-  ...tlsFlags,
+  ...serverFlags,
   help: { type: 'boolean', short: 'h' },
   host: { type: 'string' },
   port: { type: 'string' },
-  pass: { type: 'string' },
   dir: { type: 'string' },
   link: { type: 'boolean' },
   cluster: { type: 'string' },
-  user: { type: 'string' },
   keep: { type: 'string' },
   rate: { type: 'string' },
   force: { type: 'boolean' },
@@ -100,10 +111,10 @@ export async function runBackup(argv: readonly string[], parts: BackupParts): Pr
     const line = parse(argv);
     if (line.name !== 'restore') refuse(line.values, ['part', 'cancel'], 'a backup');
     if (line.values.help === true) parts.print(backupHelp);
-    else if (line.name === 'restore' && line.values.cluster !== undefined) await restoreOnline(line, parts);
+    else if (line.name === 'restore' && line.servers.length > 0) await restoreOnline(line, parts);
     else if (line.name === 'restore') await restore(line, parts);
     else if (isShown(line.words)) return await show(line, parts);
-    else if (line.values.cluster !== undefined) await backupAll(line, parts);
+    else if (line.servers.length > 0) await backupAll(line, parts);
     else await backup(line, parts);
     return exitCode.FINE;
   } catch (error) {
@@ -121,13 +132,14 @@ type Line = ReturnType<typeof parse>;
 
 function parse(argv: readonly string[]) {
   const [name, ...args] = argv;
-  try {
-    const { values, positionals } = parseArgs({ args, options: flags, allowPositionals: true, strict: true });
-    return { name, values, words: positionals };
-  } catch (error) {
-    // Node continues with advice for words that begin with a dash.
-    throw new LineMistake(messageOf(error).replace(/\. To specify a positional argument.*/s, ''), { cause: error });
-  }
+  const { values, positionals } = parseLine(args, flags);
+  return { name, values, words: positionals, servers: serversOf(values) };
+}
+
+/** Returns the addresses of `--server` or `--cluster`, which may be several here. */
+function serversOf({ server, cluster }: { readonly server?: string; readonly cluster?: string }): Address[] {
+  const named = server?.split(',').flatMap((each) => serverNamed({ server: each }, '--cluster', cluster) ?? []);
+  return (named ?? cluster?.split(',') ?? []).map(addressOf);
 }
 
 /** Flags that say nothing to a command. */
@@ -148,7 +160,7 @@ async function show({ values, words }: Line, parts: BackupParts): Promise<number
   const [what, target] = words as [Shown, string];
   refuse(
     values,
-    ['cluster', 'host', 'port', 'pass', 'dir', 'link', 'user', 'keep', 'rate', 'force', ...TLS_FLAGS],
+    ['server', 'cluster', 'host', 'port', 'pass', 'dir', 'link', 'user', 'keep', 'rate', 'force', ...TLS_FLAGS],
     what,
   );
   if (what === 'list') refuse(values, ['backup'], what);
@@ -156,39 +168,21 @@ async function show({ values, words }: Line, parts: BackupParts): Promise<number
 }
 
 /** All nodes of a cluster. */
-async function backupAll({ values, words }: Line, parts: BackupParts): Promise<void> {
+async function backupAll({ values, words, servers }: Line, parts: BackupParts): Promise<void> {
   const [target, ...more] = words;
   if (target === undefined) throw new LineMistake('TARGET is missing: the location of the backups');
   if (more.length > 0) throw new LineMistake(`too many arguments: ${words.join(' ')}`);
   refuse(values, ['host', 'port', 'dir', 'link', 'backup'], 'a backup of a cluster');
-  const cluster = clusterOf(values, parts);
+  const cluster = { at: servers, login: loginOf(values, parts) };
   const keep = values.keep === undefined ? undefined : Number(values.keep);
   if (keep !== undefined && !(Number.isInteger(keep) && keep > 0))
     throw new LineMistake('--keep needs a number of at least 1');
-  const rate = Number(values.rate ?? 0) * 1_000_000;
-  if (!(rate > 0) && values.rate !== undefined) throw new LineMistake('--rate needs a number of megabytes per second');
+  const rate = rateOf(values) ?? 0;
   await runClusterBackup({ ...cluster, target, keep, rate, force: values.force === true }, parts);
 }
 
-function clusterOf(values: Line['values'], parts: BackupParts): ClusterWords {
-  const at = (values.cluster ?? '').split(',').map(addressIn);
-  if (at.some(({ host, port }) => host === '' || !isPort(port))) {
-    throw new LineMistake('--cluster needs the HOST:PORT of any node, or of several nodes separated by commas');
-  }
-  const login = {
-    user: values.user ?? '',
-    password: values.pass ?? parts.password ?? '',
-    tls: tlsOf(values, parts.disk),
-  };
-  return { at, login };
-}
-
-function isPort(port: number): boolean {
-  return Number.isInteger(port) && port > 0 && port <= MAX_PORT;
-}
-
 async function backup({ values, words }: Line, parts: BackupParts): Promise<void> {
-  refuse(values, ['user', 'keep', 'rate', 'force', 'backup'], 'a backup of one node: see --cluster');
+  refuse(values, ['user', 'keep', 'rate', 'force', 'backup'], 'a backup of one node: see --server');
   const target = words.at(-1);
   if (target === undefined) throw new LineMistake('TARGET is missing: the directory for the backup');
   if (words.length > 2) throw new LineMistake(`too many arguments: ${words.join(' ')}`);
@@ -227,9 +221,9 @@ async function backup({ values, words }: Line, parts: BackupParts): Promise<void
 async function restore({ values, words }: Line, parts: BackupParts): Promise<void> {
   const [source, ...more] = words;
   if (source === undefined || more.length > 0)
-    throw new LineMistake('usage: kvorum restore SOURCE --dir DIR, or --cluster HOST:PORT');
+    throw new LineMistake('usage: kvorum restore SOURCE --dir DIR, or --server HOST:PORT');
   if (values.dir === undefined)
-    throw new LineMistake('--dir is missing: the directory to restore into; for a running cluster, use --cluster');
+    throw new LineMistake('--dir is missing: the directory to restore into; for a running cluster, use --server');
   refuse(
     values,
     ['host', 'port', 'pass', 'link', 'user', 'keep', 'rate', 'force', 'part', 'cancel', ...TLS_FLAGS],
@@ -258,16 +252,15 @@ async function restore({ values, words }: Line, parts: BackupParts): Promise<voi
   }
 }
 
-async function restoreOnline({ values, words }: Line, parts: BackupParts): Promise<void> {
+async function restoreOnline({ values, words, servers }: Line, parts: BackupParts): Promise<void> {
   refuse(values, ['host', 'port', 'dir', 'link', 'keep', 'rate', 'force'], 'a restore into a cluster');
-  const cluster = clusterOf(values, parts);
+  const cluster = { at: servers, login: loginOf(values, parts) };
   if (values.cancel === true) {
     await cancelRestore(cluster, parts);
     return;
   }
   const [source, ...more] = words;
-  if (source === undefined || more.length > 0)
-    throw new LineMistake('usage: kvorum restore SOURCE --cluster HOST:PORT');
+  if (source === undefined || more.length > 0) throw new LineMistake('usage: kvorum restore SOURCE --server HOST:PORT');
   const [, number = 0, count = 0] = (/^(\d+)\/(\d+)$/.exec(values.part ?? '1/1') ?? []).map(Number);
   if (number < 1 || number > count || count > SLOT_COUNT) throw new LineMistake('--part needs a share such as 2/4');
   if (!isBucket(source) && !parts.disk.exists(resolve(source)))

@@ -12,7 +12,8 @@ const toolsHelp = `kvorum check DIR             verifies a data directory and re
 kvorum dump DIR [--records]  prints its contents
 kvorum repair DIR            repairs it so that a server can start; damaged files are moved to DIR/lost
 
-The server must not be running on DIR.`;
+The server must not be running on DIR.
+Exit codes: 0 all is in order, 1 problems were found, 2 wrong command line.`;
 
 /** Exit codes: everything is fine, problems were found, the command line is invalid. */
 export const exitCode = { FINE: 0, PROBLEMS: 1, MISTAKE: 2 } as const;

@@ -1,6 +1,6 @@
-/** The names of the tools on the command line. A file of its own, since every start reads it. */
+/** The names of the tools that work on a data directory. */
 
-export const toolNames = ['check', 'dump', 'repair'] as const;
+const toolNames = ['check', 'dump', 'repair'] as const;
 export type ToolName = (typeof toolNames)[number];
 
 export function isToolName(word: string | undefined): word is ToolName {

@@ -51,7 +51,7 @@ test('the tools reach every node at its TLS port', async (context) => {
   const { stdout: status } = await kvorum('status', first, ...TLS);
   assert.match(status, /2 nodes, 2 copies of each key/);
   for (const address of [first, second]) assert.match(status, new RegExp(`^${address} +ok `, 'm'));
-  assert.match(status, /kvorum backup --tls --cacert \S+ --cert \S+ --key \S+ --cluster /);
+  assert.match(status, /kvorum backup --tls --cacert \S+ --cert \S+ --key \S+ --server /);
   assert.match((await kvorum('status', first)).stderr, /if that is a TLS port, give --tls/);
 
   assert.match(await succeeds('backup', '--cluster', first, ...TLS, join(root, 'all')), new RegExp(second));

@@ -38,7 +38,7 @@ void test('a node that has only a part of the keys is not taken for the cluster'
   };
   assert.match(
     await told(5, 3),
-    /ONLY PART OF THE DATA: the cluster has 5 nodes, and each key is on 3 of them\n.*--cluster/,
+    /ONLY PART OF THE DATA: the cluster has 5 nodes, and each key is on 3 of them\n.*--server/,
   );
   assert.equal(await told(3, 3), '');
   const alone: string[] = [];

@@ -88,7 +88,7 @@ void test('a dead node is named, with the command that replaces it', () => {
   const facts = cluster([node('a:1'), node('b:1', {}, gone)], { cluster_slots_short_of_replicas: '16384' });
   const [first, ...more] = findingsOf(facts, NOW_MS);
   assert.equal(first?.what, 'b:1 is dead');
-  assert.match(first?.remedy ?? '', /kvorum cluster replace b:1 NEW --via a:1/);
+  assert.match(first?.remedy ?? '', /kvorum cluster replace b:1 NEW --server a:1/);
   assert.deepEqual(more, [
     {
       isProblem: true,
@@ -133,7 +133,7 @@ void test('a dead member whose address has a new node is to be forgotten, not st
   assert.deepEqual(finding, {
     isProblem: true,
     what: 'b:1 was restarted without its data and has a new id; the old id is still a member',
-    remedy: 'kvorum cluster remove old --via a:1 removes it',
+    remedy: 'kvorum cluster remove old --server a:1 removes it',
   });
   assert.deepEqual(more, []);
   const stranger = found(cluster([node('a:1'), node('b:1', {}, old)]));

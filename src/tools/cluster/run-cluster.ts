@@ -1,13 +1,21 @@
 /** The command line `kvorum cluster`. */
 
-import { parseArgs } from 'node:util';
 import { memoryBytes } from '../../config/option.ts';
 import { messageOf } from '../../env/env.ts';
 import { oneLine } from '../../util/one-line.ts';
-import { addressIn } from '../address.ts';
 import { exitCode } from '../run-tool.ts';
 import type { StatusParts } from '../status/run-status.ts';
-import { serverFlags, tlsHelp, tlsOf } from '../transfer-line.ts';
+import {
+  addressOf,
+  DEFAULT_SERVER,
+  loginOf,
+  parseLine,
+  rateHelp,
+  rateOf,
+  serverFlags,
+  serverHelp,
+  serverNamed,
+} from '../command-line.ts';
 import { type ClusterRequest, changeCluster } from './change-cluster.ts';
 
 const clusterHelp = `kvorum cluster add NEW... [--weight W] [--rack NAME]
@@ -18,33 +26,36 @@ kvorum cluster remove NODE...
     Drains the nodes, which may be dead, and removes them from the cluster.
 kvorum cluster replace NODE NEW [--weight W] [--rack NAME]
     Adds NEW with the weight of NODE and removes NODE, in one step.
-kvorum cluster set [NODE... --weight W --rack NAME] [--replicas N]
-    Changes weights, racks or the replication factor.
+kvorum cluster set [NODE... --weight W --rack NAME] [--replicas N] [--rate RATE]
+    Changes weights, racks, the replication factor or the rate.
 kvorum cluster wait
     Shows the progress of rebalancing until the cluster is balanced.
 
 NEW is host:port, and NODE is host:port or a node id. A command prints its plan, ends a pause of rebalancing if it has
 something to change, and shows the progress. The moves go on after Ctrl-C, and you can repeat the command to finish it.
 
---via HOST:PORT a member of the cluster (default: 127.0.0.1:6379)
 --dry-run       prints the plan and changes nothing
 --replicas N    changes the replication factor in the same step
---limit RATE    limits this and later rebalancing to so many bytes per second, such as 50mb; 0 removes the limit
+--rate RATE     limits this and later rebalancing
 --no-wait       exits once the moves are ordered; not for remove and replace
---user, --pass  as with AUTH; the password may also be in the environment variable KVORUM_AUTH
-${tlsHelp}
+
+${serverHelp}
+
+${rateHelp}
+--limit is like --rate, but a plain number means bytes. --via is the same as --server (default: ${DEFAULT_SERVER}).
 
 Exit codes: 0 done, 1 refused, failed or cancelled, 2 wrong command line.`;
 
 const flags = {
   help: { type: 'boolean', short: 'h' },
   ...serverFlags,
-  via: { type: 'string', default: '127.0.0.1:6379' },
+  via: { type: 'string' },
   'dry-run': { type: 'boolean', default: false },
   'no-wait': { type: 'boolean', default: false },
   replicas: { type: 'string' },
   weight: { type: 'string' },
   rack: { type: 'string' },
+  rate: { type: 'string' },
   limit: { type: 'string' },
 } as const;
 
@@ -68,36 +79,35 @@ export async function runCluster(argv: readonly string[], parts: StatusParts): P
 }
 
 /** Throws an error that says what is wrong with the command line. */
-function parse(argv: readonly string[], { password, disk }: StatusParts): ClusterRequest | 'help' {
-  const { values, positionals } = parseArgs({ args: [...argv], options: flags, allowPositionals: true, strict: true });
+function parse(argv: readonly string[], parts: StatusParts): ClusterRequest | 'help' {
+  const { values, positionals } = parseLine(argv, flags);
   if (values.help === true) return 'help';
   const [verb, ...names] = positionals;
   const nodes = nodesFor(verb, names);
-  const { via, replicas, weight, rack, limit } = values;
+  const { replicas, weight, rack } = values;
+  const via = serverNamed(values, '--via', values.via) ?? DEFAULT_SERVER;
+  const limit = limitOf(values);
   const hasPosition = weight !== undefined || rack !== undefined;
   if (hasPosition && nodes.adding.length + nodes.changing.length === 0) {
     throw new Error('--weight and --rack are for the nodes of add, replace and set');
   }
   if (verb === 'set' && (names.length > 0 ? !hasPosition : (replicas ?? limit) === undefined)) {
-    throw new Error('set needs nodes with --weight or --rack, or else --replicas or --limit');
+    throw new Error('set needs nodes with --weight or --rack, or else --replicas or --rate');
   }
   const removes = verb === 'remove' || verb === 'replace';
   if (removes && values['no-wait']) throw new Error(`${verb} must wait, because only a drained node can be removed`);
   if (verb === 'wait' && (replicas ?? limit) !== undefined) throw new Error('wait changes nothing: use set');
   if (new Set(names).size < names.length && verb !== 'replace') throw new Error('a node is named twice');
-  for (const address of [via, ...nodes.adding]) checkAddress(address);
-  const bytesPerSecond = limit === undefined ? undefined : memoryBytes(limit);
-  if (limit !== undefined && bytesPerSecond === undefined)
-    throw new Error('--limit takes bytes per second, such as 50mb');
+  for (const address of [via, ...nodes.adding]) addressOf(address);
   return {
     ...nodes,
     via,
-    login: { user: values.user ?? '', password: values.pass ?? password ?? '', tls: tlsOf(values, disk) },
+    login: loginOf(values, parts),
     removes,
     replicas,
     weight,
     rack,
-    limit: bytesPerSecond,
+    limit,
     onlyWaits: verb === 'wait',
     isDryRun: values['dry-run'],
     waits: !values['no-wait'],
@@ -118,16 +128,18 @@ function nodesFor(verb: string | undefined, names: string[]): Pick<ClusterReques
     case 'set':
       return { ...none, changing: names };
     case 'wait':
-      if (names.length > 0) throw new Error('wait takes no nodes: name a member with --via');
+      if (names.length > 0) throw new Error('wait takes no nodes: name a member with --server');
       return none;
     default:
       throw new Error('the first word must be add, drain, remove, replace, set or wait');
   }
 }
 
-function checkAddress(text: string): void {
-  const { host, port } = addressIn(text);
-  if (host === '' || !(Number.isInteger(port) && port > 0 && port < 2 ** 16)) {
-    throw new Error(`'${text}' is not an address: use host:port`);
-  }
+/** Returns the bytes per second of `--rate` or `--limit`. */
+function limitOf(values: { readonly rate?: string; readonly limit?: string }): number | undefined {
+  if (values.limit === undefined) return rateOf(values);
+  if (values.rate !== undefined) throw new Error('--rate and --limit both set the rate: give only one');
+  const bytes = memoryBytes(values.limit);
+  if (bytes === undefined) throw new Error('--limit takes bytes per second, such as 50mb');
+  return bytes;
 }

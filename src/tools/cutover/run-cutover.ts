@@ -7,26 +7,24 @@ import {
   LineMistake,
   parseLine,
   positiveInteger,
-  serverAt,
   serverFlags,
-  sourceFlags,
-  sourceHelp,
-  sourceValues,
-  tlsHelp,
+  serverHelp,
+  serverNamed,
   tlsOptionsText,
-} from '../transfer-line.ts';
+} from '../command-line.ts';
+import { serverAt, sourceAndTarget, sourceFlags, sourceHelp, sourceValues } from '../transfer-line.ts';
 import { cutOver, type CutoverDeps, reopen } from './cutover.ts';
 import { CLOSE_METHODS } from './write-gate.ts';
 
 const DEFAULT_TIMEOUT_SECONDS = 300;
 
-const cutoverHelp = `kvorum cutover SOURCE TARGET [options]
+const cutoverHelp = `kvorum cutover SOURCE [--server] TARGET [options]
     Completes a migration that began with REPLICAOF. SOURCE is the HOST:PORT of the Redis or Valkey that takes the writes, or of
     any node of a Redis Cluster. TARGET is the node of Kvorum that follows it. The command closes the source to writes,
     waits until the target has applied all of them, compares both, and promotes the target. The source then stays
     closed, however long it takes to give the applications the new address.
     If a step fails or you press Ctrl-C, the source is reopened and the target keeps following it.
-kvorum cutover --reopen SOURCE [options]
+kvorum cutover --reopen [--server] SOURCE [options]
     Lets the source take writes again. It does not have what was written to Kvorum in the meantime.
 
 --sample N            compares only N keys of each database, which shortens the time without writes
@@ -37,8 +35,8 @@ kvorum cutover --reopen SOURCE [options]
                       auto: the first of the two that the source allows (default)
                       none: you have stopped all writers yourself
 
---user NAME, --pass WORD     for both servers; the password may also be in the environment variable KVORUM_AUTH
-${tlsHelp}
+${serverHelp}
+
 ${sourceHelp}
 
 Exit codes: 0 done, 1 failed (the message says whether the source takes writes), 2 wrong command line.`;
@@ -68,17 +66,16 @@ export async function runCutover(args: readonly string[], deps: CutoverLineDeps)
     deps.printHelp(cutoverHelp);
     return;
   }
-  const [from, to, ...more] = positionals;
   const ofSource = sourceValues(values);
   if (values.reopen === true) {
-    if (from === undefined || to !== undefined) throw new LineMistake('specify one server: --reopen SOURCE');
+    const from = serverNamed(values, 'SOURCE', positionals[0]);
+    if (from === undefined || positionals.length > 1) throw new LineMistake('specify one server: --reopen SOURCE');
     const source = serverAt(from, ofSource, deps);
     const masters = await mastersOf(deps.env.network, source);
     await reopen(source, masters.length > 0 ? masters : [{ ...source, has: () => true }], deps);
     return;
   }
-  if (from === undefined || to === undefined || more.length > 0)
-    throw new LineMistake('specify two servers: SOURCE TARGET');
+  const [from, to] = sourceAndTarget(values, positionals);
   const closeWith = CLOSE_METHODS.find((method) => method === (values['close-with'] ?? 'auto'));
   if (closeWith === undefined) throw new LineMistake(`--close-with takes one of ${CLOSE_METHODS.join(', ')}`);
   const sample = positiveInteger('--sample', values.sample);

@@ -3,8 +3,7 @@
  * of the tool can reopen it.
  */
 
-import { slotOf } from '../../cluster/slot.ts';
-import { utf8 } from '../../util/bytes.ts';
+import keySlot from 'cluster-key-slot';
 import type { ClusterShard } from '../../transfer/follow/source-shards.ts';
 import type { BytesAnswer } from '../ask-server.ts';
 import { NodeError, type NodeConnection } from '../backup/node-connection.ts';
@@ -112,7 +111,7 @@ export class WriteGate {
   private async takesWrites(): Promise<boolean> {
     for (let i = 0; i < PROBE_KEYS; i++) {
       const key = `kvorum-cutover-probe:${i}`;
-      if (!this.shard.has(slotOf(utf8(key), 0, key.length))) continue;
+      if (!this.shard.has(keySlot(key))) continue;
       const reply = await this.ask('PERSIST', key);
       if (!(reply instanceof NodeError)) return true;
       if (reply.message.includes('NOREPLICAS')) return false;

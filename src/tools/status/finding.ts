@@ -30,5 +30,5 @@ export function clusterTool(
   operands: string | undefined,
   asked: { readonly address: string } | undefined,
 ): string {
-  return `kvorum cluster ${verb} ${operands}${asked === undefined ? '' : ` --via ${asked.address}`}`;
+  return `kvorum cluster ${verb} ${operands}${asked === undefined ? '' : ` --server ${asked.address}`}`;
 }

@@ -101,7 +101,7 @@ function ofBackups({ nodes }: ClusterFacts, nowMs: number): Finding[] {
     nodes.map(({ info }) => numberIn(info, 'last_backup_time')),
     0,
   );
-  const command = `kvorum backup --cluster ${nodes[0]?.member?.machine?.address ?? nodes[0]?.address} TARGET`;
+  const command = `kvorum backup --server ${nodes[0]?.member?.machine?.address ?? nodes[0]?.address} TARGET`;
   if (last === 0) {
     if (nodes.every(({ info }) => keysIn(info) === 0)) return [];
     return [notice('there is no backup yet', `${command} makes one; run it once a day`)];

@@ -3,30 +3,36 @@
 import { oneLine } from '../../util/one-line.ts';
 import type { Login } from '../ask-server.ts';
 import { RemoteError } from '../../transfer/remote-server.ts';
-import { parseArgs } from 'node:util';
 import { type Disk, sleep, messageOf } from '../../env/env.ts';
 import { exitCode } from '../run-tool.ts';
-import { type Address, addressIn } from '../address.ts';
-import { serverFlags, tlsHelp, tlsOf, tlsOptionsText } from '../transfer-line.ts';
+import type { Address } from '../address.ts';
+import {
+  addressOf,
+  DEFAULT_SERVER,
+  loginOf,
+  parseLine,
+  serverFlags,
+  serverHelp,
+  serverNamed,
+  tlsOptionsText,
+} from '../command-line.ts';
 import { askCluster, type AskParts, SilentNodeError } from './ask-cluster.ts';
 import type { Finding } from './finding.ts';
 import { findingsOf } from './findings.ts';
 import { type ClusterFacts } from './node-facts.ts';
 import { statusText } from './status-text.ts';
 
-const statusHelp = `kvorum status [host:port] [--user NAME] [--pass WORD] [--tls ...] [--json] [--watch [SECONDS]]
-    Discovers the cluster through one node (default: 127.0.0.1:6379) and asks every node for its state. Prints one line
+const statusHelp = `kvorum status [[--server] HOST:PORT] [--json] [--watch [SECONDS]] [options]
+    Discovers the cluster through one node (default: ${DEFAULT_SERVER}) and asks every node for its state. Prints one line
     per node, then each problem and what to do about it.
 
---user, --pass  as with AUTH; the password may also be in the environment variable KVORUM_AUTH
 --json          prints JSON instead: {"cluster": …, "nodes": […], "findings": […]}
 --watch         refreshes every 2 seconds, or every SECONDS, until Ctrl-C
-${tlsHelp}
+
+${serverHelp}
 
 Exit codes: 0 nothing is wrong, 1 there is a problem or no answer, 2 wrong command line.`;
 
-const DEFAULT_ADDRESS = '127.0.0.1:6379';
-const MAX_PORT = 65_535;
 const WATCH_SECONDS = 2;
 /** Clears a terminal and begins at its top. */
 const CLEAR = '\u001b[H\u001b[2J\u001b[3J';
@@ -116,21 +122,19 @@ const flags = {
 } as const;
 
 /** Throws an error that says what is wrong with the command line. */
-function parse(argv: readonly string[], { password, disk }: StatusParts): StatusLine {
-  const { values, positionals } = parseArgs({ args: [...argv], options: flags, allowPositionals: true, strict: true });
+function parse(argv: readonly string[], parts: StatusParts): StatusLine {
+  const { values, positionals } = parseLine(argv, flags);
   const words = [...positionals];
   const seconds = values.watch === true ? words.findIndex((word) => /^\d+(?:\.\d+)?$/.test(word)) : -1;
   const every = seconds < 0 ? WATCH_SECONDS : Number(words.splice(seconds, 1)[0]);
   if (every <= 0) throw new Error('--watch takes a number of seconds above 0');
-  const [address = DEFAULT_ADDRESS, ...more] = words;
+  const [address, ...more] = words;
   if (more.length > 0) throw new Error(`one address is enough: that node reports the others (${more.join(' ')})`);
-  const first = addressIn(address);
-  const isPort = Number.isInteger(first.port) && first.port > 0 && first.port <= MAX_PORT;
-  if (!isPort || first.host === '') throw new Error(`'${address}' is not an address: use host:port`);
+  const first = addressOf(serverNamed(values, 'HOST:PORT', address) ?? DEFAULT_SERVER);
   return {
     help: values.help === true,
     first,
-    login: { user: values.user ?? '', password: values.pass ?? password ?? '', tls: tlsOf(values, disk) },
+    login: loginOf(values, parts),
     tlsOptions: tlsOptionsText(values),
     json: values.json === true,
     everySeconds: values.watch === true ? every : undefined,
