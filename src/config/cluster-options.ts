@@ -154,7 +154,7 @@ export const clusterOptions = {
   'cluster-announce-bus-port': announced('cluster bus port to advertise; 0: cluster-port'),
   'cluster-shard-port': shardPort('port for Redis Cluster clients; auto: port + 5000; 0: they use port'),
   'cluster-shard-tls-port': shardPort(
-    'TLS port for Redis Cluster clients; auto: tls-port + 5000; 0: they use tls-port',
+    'TLS port for Redis Cluster clients; auto: tls-port + 5000, or + 6000 with shards; 0: they use tls-port',
   ),
   'cluster-announce-shard-port': announced(
     'shard port to advertise; 0: cluster-shard-port, or none if that is auto and cluster-announce-port is set',
@@ -211,7 +211,13 @@ export const clusterOptions = {
     }),
     ignoresBadValue: true,
   },
-  replicaof: words<''>({ initial: '', change: 'start', parse: parseMaster, format: (nobody) => nobody }),
+  replicaof: words<''>({
+    initial: '',
+    change: 'start',
+    summary: 'only "no one" is accepted: use join, or the command REPLICAOF for a migration',
+    parse: parseMaster,
+    format: (nobody) => nobody,
+  }),
   'cluster-copy-threshold': memory({
     initial: 1024 * 1024,
     change: 'live',

@@ -29,6 +29,6 @@ export function unknownDirective(name: string, known: readonly string[]): string
   if (/^(?:;|\/\/|--)/.test(name)) return `${unknown}: a comment begins with #`;
   const near = nearestName(name, known);
   return near === undefined
-    ? `${unknown}: neither Redis nor Valkey has it; delete the line, or see --help`
+    ? `${unknown}: neither Redis nor Valkey has it; delete the line, or see --help directives`
     : `${unknown}: did you mean '${near}'?`;
 }

@@ -4,12 +4,12 @@
  */
 
 import { resolve } from 'node:path';
-import { clusterOptionNames, clusterOptions } from './cluster-options.ts';
-import { evictionOptionNames, evictionOptions } from './eviction-options.ts';
+import { clusterOptions } from './cluster-options.ts';
+import { evictionOptions } from './eviction-options.ts';
 import { ALWAYS_LOGGED } from './redis-options.ts';
-import { searchOptionNames, searchOptions } from './search-options.ts';
-import { serviceOptionNames, serviceOptions } from './service-options.ts';
-import { tlsOptionNames, tlsOptions } from './tls-options.ts';
+import { searchOptions } from './search-options.ts';
+import { serviceOptions } from './service-options.ts';
+import { tlsOptions } from './tls-options.ts';
 import {
   bounded,
   choice,
@@ -375,8 +375,17 @@ export const options = {
     max: Number.MAX_SAFE_INTEGER,
     summary: 'maximum number of keys remembered for CLIENT TRACKING; 0: no limit',
   }),
-  'notify-keyspace-events': single<string>({ initial: '', parse: parseEvents, format: formatEvents }),
-  'acl-pubsub-default': choice({ initial: 'resetchannels', choices: ['allchannels', 'resetchannels'] }),
+  'notify-keyspace-events': single<string>({
+    initial: '',
+    summary: 'classes of keyspace events to publish, such as KEA; empty: none',
+    parse: parseEvents,
+    format: formatEvents,
+  }),
+  'acl-pubsub-default': choice({
+    initial: 'resetchannels',
+    choices: ['allchannels', 'resetchannels'],
+    summary: 'channels of a new user: allchannels, or resetchannels (none)',
+  }),
   'acl-keyspace-commands': choice({
     initial: 'patterns',
     choices: ['patterns', 'allkeys'],
@@ -447,67 +456,3 @@ export const options = {
 export type OptionName = keyof typeof options;
 export type OptionValue<Name extends OptionName> = (typeof options)[Name] extends Option<infer T> ? T : never;
 export type Values = { -readonly [Name in OptionName]: OptionValue<Name> };
-
-/** Options by group, in the order of `--help`. */
-export const optionGroups: Readonly<Record<string, readonly OptionName[]>> = {
-  'Clients:': [
-    'bind',
-    'port',
-    'requirepass',
-    'protected-mode',
-    'aclfile',
-    'acl-keyspace-commands',
-    'maxclients',
-    'timeout',
-    'max-queue-wait',
-    'tcp-backlog',
-    'tcp-keepalive',
-    'unixsocket',
-    'unixsocketperm',
-    'databases',
-    'proto-max-bulk-len',
-    'client-query-buffer-limit',
-    'client-output-buffer-limit',
-  ],
-  'Data:': [
-    'dir',
-    'appendfsync',
-    'appendonly',
-    'appenddirname',
-    'appendfilename',
-    'dbfilename',
-    'save-rdb',
-    'dump-format',
-    'stream-idmp-duration',
-    'stream-idmp-maxsize',
-    'save',
-    'checkpoint-dir',
-    'checkpoint-keep',
-    'memory-budget',
-    'memtable-size',
-    'block-cache-size',
-    'string-piece-size',
-    'string-max-whole-size',
-    'preserve-downgrade',
-    'index-backfill-rate',
-    'compaction-rate-limit',
-    'compression',
-  ],
-  'Cache use:': evictionOptionNames,
-  'Cluster:': clusterOptionNames,
-  'Search:': searchOptionNames,
-  'TLS:': tlsOptionNames,
-  'Monitoring:': [
-    ...serviceOptionNames,
-    'hz',
-    'slowlog-log-slower-than',
-    'slowlog-max-len',
-    'hotkeys-top-k',
-    'hotkeys-sampling-percentage',
-    'hotkeys-window-seconds',
-    'latency-monitor-threshold',
-    'latency-tracking',
-    'latency-tracking-info-percentiles',
-    'enable-debug-command',
-  ],
-};

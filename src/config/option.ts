@@ -17,7 +17,7 @@ export type ChangeTime = 'live' | 'start' | 'restart';
 export interface Option<T> {
   readonly initial: T;
   readonly change: ChangeTime;
-  /** One line for `--help`; empty: not listed there. */
+  /** One line for `--help` and docs/directives.md. */
   readonly summary: string;
   /**
    * The directive has no effect, or not the one it has in Redis: what happens instead. Logged when a file sets it; a

@@ -151,7 +151,7 @@ test('everything that is wrong is told at once, with its place and what would be
       'conf:4: unbalanced quotes',
       "conf:1: unknown directive 'prot': did you mean 'port'?",
       "conf:2: 'maxclients many': argument couldn't be parsed into an integer (initially: 10000)",
-      "conf:5: unknown directive 'xyzzy': neither Redis nor Valkey has it; delete the line, or see --help",
+      "conf:5: unknown directive 'xyzzy': neither Redis nor Valkey has it; delete the line, or see --help directives",
       "conf:7: 'requirepass': wrong number of arguments",
       "conf:9: 'sentinel monitor one 127.0.0.1 6379 2': this is a Redis Sentinel configuration; a Kvorum cluster needs no Sentinel",
       'conf:10: unknown directive \'port=6379\': separate name and value with a space, as in "port 6379"',
@@ -169,10 +169,10 @@ test('a name is only taken for another one when a letter or two are wrong', () =
   assert.deepEqual(['max-clients', 'requirepas', 'tls-cert', 'maxmem', 'log', 'master'].map(said), [
     "'max-clients': did you mean 'maxclients'?",
     "'requirepas': did you mean 'requirepass'?",
-    "'tls-cert': neither Redis nor Valkey has it; delete the line, or see --help",
-    "'maxmem': neither Redis nor Valkey has it; delete the line, or see --help",
-    "'log': neither Redis nor Valkey has it; delete the line, or see --help",
-    "'master': neither Redis nor Valkey has it; delete the line, or see --help",
+    "'tls-cert': neither Redis nor Valkey has it; delete the line, or see --help directives",
+    "'maxmem': neither Redis nor Valkey has it; delete the line, or see --help directives",
+    "'log': neither Redis nor Valkey has it; delete the line, or see --help directives",
+    "'master': neither Redis nor Valkey has it; delete the line, or see --help directives",
   ]);
 });
 
