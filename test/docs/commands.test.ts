@@ -1,4 +1,4 @@
-/** docs/commands.md has a section for every KV.* command, and its examples work on a real cluster. */
+/** The two command references have a section for every KV.* command, and their examples work on a real cluster. */
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -16,7 +16,7 @@ import { RawClient, type Word } from '../support/raw-client.ts';
 import { RespError, RespMap, RespSet, RespSimple, type RespValue } from '../support/resp-decoder.ts';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
-const page = readFileSync(`${root}docs/commands.md`, 'utf8');
+const page = ['commands', 'internal-commands'].map((name) => readFileSync(`${root}docs/${name}.md`, 'utf8')).join('\n');
 
 /** The text of each section, by its heading. */
 const sections = new Map(

@@ -1,4 +1,4 @@
-/** Runs the tables of concurrent commands in docs/linked-clusters.md on two centres. */
+/** Runs the tables of concurrent commands in docs/data-centres.md on two centres. */
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { decodeRowState } from '../../src/keyspace/state/row-state.ts';
 import { latin1 } from '../../src/util/bytes.ts';
 import { advance, exchange, settle, twoCentres } from '../commands/linked/centres.ts';
 
-const page = readFileSync(new URL('../../../docs/linked-clusters.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../../docs/data-centres.md', import.meta.url), 'utf8');
 const section = page.slice(page.indexOf('## Concurrent commands'), page.indexOf('### Discarded values'));
 const rows = section.split('\n').filter((line) => line.startsWith('|') && line.includes('`'));
 
