@@ -102,7 +102,7 @@ test(
     const old = await startKvorum({ port: await freePort(), flags, main: releasedMain(RELEASES.at(-1) as string) });
     const cluster = new ClusterProcess([old]);
     try {
-      await Promise.all([cluster.add(), cluster.add()]);
+      while (cluster.nodes.length < 3) await cluster.add();
       await cluster.settle(3);
       const clients = await Promise.all([old, cluster.node(1)].map(({ port }) => RawClient.connect({ port })));
       const [atOld, atNew] = clients.map(callOf) as [Call, Call];

@@ -1,29 +1,36 @@
-/** Several nodes of Kvorum as child processes that form one cluster, for tests and benches. */
+/** The harness for real processes: nodes of Kvorum that form one cluster, and can be added, killed and restarted. */
 
 import { RawClient, type RawClientOptions } from './raw-client.ts';
-import { freePort } from './free-port.ts';
-import { type ServerProcess, startKvorum } from './server-process.ts';
+import { type ServerProcess, type StartOptions, startKvorum } from './server-process.ts';
+import { until } from './until.ts';
 
 /** How long the nodes may take to become members and to hand over the slots. */
-const FORM_TIMEOUT_MS = 180_000;
+const SETTLE_TIMEOUT_MS = 300_000;
 
-export interface ClusterOptions {
+export interface NodeOptions extends StartOptions {
+  /** The host at which other nodes reach it, if clients use another. */
+  readonly announced?: string;
+}
+
+export interface ClusterOptions extends Pick<StartOptions, 'flags' | 'nodeFlags' | 'main' | 'environment'> {
   readonly nodes: number;
-  /** Words for every node. */
-  readonly flags?: readonly string[];
-  /** Words for node before the script, for those that it starts with. */
-  readonly nodeFlags?: readonly string[];
-  /** As in `startKvorum`. */
-  readonly main?: string | undefined;
+  /** Starts the only node without `cluster-enabled`. */
+  readonly isStandalone?: boolean;
+  /** The options of node `i`. They override the common ones, except that its flags are added. */
+  readonly each?: (i: number) => NodeOptions | Promise<NodeOptions>;
 }
 
 export class ClusterProcess {
+  /** The latest process of each node, which may have ended. */
   readonly nodes: ServerProcess[];
-  private readonly main: string | undefined;
+  private readonly options: Partial<ClusterOptions>;
+  /** What each node was first started with, apart from its role. */
+  private readonly starts: NodeOptions[] = [];
 
-  constructor(nodes: ServerProcess[], main?: string) {
+  /** Use `startCluster`, unless the nodes already run. */
+  constructor(nodes: ServerProcess[], options: Partial<ClusterOptions> = {}) {
     this.nodes = nodes;
-    this.main = main;
+    this.options = options;
   }
 
   node(i: number): ServerProcess {
@@ -32,45 +39,80 @@ export class ClusterProcess {
     return node;
   }
 
-  /** Starts one more node that joins by the first one. */
-  async add(flags: readonly string[] = [], nodeFlags: readonly string[] = []): Promise<ServerProcess> {
-    const join = `127.0.0.1:${this.node(0).port}`;
-    const words = ['--cluster-enabled', 'yes', '--join', join, ...flags];
-    const node = await startKvorum({ nodeFlags, flags: words, main: this.main });
-    this.nodes.push(node);
-    return node;
+  /** Starts one more node, which joins through the first one. */
+  add(flags: readonly string[] = []): Promise<ServerProcess> {
+    return this.startNext(flags, this.joining(0));
+  }
+
+  /** Starts one more node, which founds a cluster of its own and can then be added to this one. */
+  addAlone(flags: readonly string[] = []): Promise<ServerProcess> {
+    return this.startNext(flags, []);
+  }
+
+  /** Returns the flags with which a node joins through node `i`. */
+  joining(i: number): string[] {
+    const { host, port } = this.node(i);
+    return ['--join', `${this.starts[i]?.announced ?? host}:${port}`];
+  }
+
+  /** Stops a node if it still runs, and starts it again at its address and with its data. `changes` hold for this start only. */
+  async restart(i: number, changes: StartOptions = {}): Promise<ServerProcess> {
+    const old = this.node(i);
+    const place = { port: old.port, directory: old.directory, ownsDirectory: old.disown() };
+    await old.stop();
+    return (this.nodes[i] = await startKvorum(merged(this.starts[i] ?? {}, place, changes)));
   }
 
   /** Waits until every running node sees `size` members, all slots with their replicas and no slot on the move. */
-  async settle(size: number): Promise<void> {
-    const deadlineMs = performance.now() + FORM_TIMEOUT_MS;
+  async settle(size = this.nodes.length, timeoutMs = SETTLE_TIMEOUT_MS): Promise<void> {
     for (const node of this.nodes) {
-      while (node.running && !(await isSettled({ port: node.port }, size))) {
-        if (performance.now() > deadlineMs) throw new Error(`no cluster of ${size} after a while:\n${node.output}`);
-        await new Promise((resolve) => setTimeout(resolve, 50));
-      }
+      const what = (): string => `${node.address} is in a settled cluster of ${size}:\n${node.output}`;
+      if (node.running) await until(what, () => isSettled(node, size), timeoutMs);
     }
   }
 
+  /** Ends all nodes with SIGTERM, and removes the directories that were made for them. */
   async stop(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.stop()));
   }
+
+  /** Like `stop`, with SIGKILL. */
+  async destroy(): Promise<void> {
+    await Promise.all(this.nodes.map((node) => node.kill()));
+    await this.stop();
+  }
+
+  /** Requires: no other node is being added. */
+  private async startNext(flags: readonly string[], role: readonly string[]): Promise<ServerProcess> {
+    const { each, isStandalone = false } = this.options;
+    const i = this.nodes.length;
+    const mode = { flags: isStandalone ? [] : ['--cluster-enabled', 'yes'] };
+    const start = (this.starts[i] = merged(mode, this.options, (await each?.(i)) ?? {}, { flags }));
+    return (this.nodes[i] = await startKvorum(merged(start, { flags: role })));
+  }
+}
+
+function merged(...all: readonly NodeOptions[]): NodeOptions {
+  return all.reduce((a, b) => ({ ...a, ...b, flags: [...(a.flags ?? []), ...(b.flags ?? [])] }));
 }
 
 /** Starts the nodes and waits until they are one settled cluster. */
 export async function startCluster(options: ClusterOptions): Promise<ClusterProcess> {
-  const { flags = [], nodeFlags = [], main } = options;
-  const words = ['--cluster-enabled', 'yes', ...flags];
-  const first = await startKvorum({ port: await freePort(), nodeFlags, flags: words, main });
-  const cluster = new ClusterProcess([first], main);
+  const cluster = new ClusterProcess([], options);
   try {
-    while (cluster.nodes.length < options.nodes) await cluster.add(flags, nodeFlags);
-    await cluster.settle(options.nodes);
+    await cluster.addAlone();
+    while (cluster.nodes.length < options.nodes) await cluster.add();
+    if (options.nodes > 1) await cluster.settle();
   } catch (error) {
-    await cluster.stop();
+    await cluster.destroy();
     throw error;
   }
   return cluster;
+}
+
+/** Like `startCluster`, but a single node is a standalone server. */
+export function startNodes(options: ClusterOptions): Promise<ClusterProcess> {
+  return startCluster({ ...options, isStandalone: options.nodes === 1 });
 }
 
 /** Whether a node answers and sees `size` members, all slots with their replicas and no slot on the move. */

@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import { freePort } from './free-port.ts';
+import { childrenOf } from './process-tree.ts';
 import { type ServerProcess, type StartOptions, startKvorum } from './server-process.ts';
 
 /** Returns the first of `count` consecutive free ports, since each shard adds its index to the machine's ports. */
@@ -21,11 +22,10 @@ export async function startMachine(shards: number, options: StartOptions = {}): 
 
 /** Returns the process id of each running shard, by its index. */
 export function shardProcesses({ pid }: ServerProcess): Map<number, number> {
-  const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').match(/\d+/g) ?? [];
   return new Map(
-    children.map((child) => {
+    childrenOf(pid).map((child) => {
       const index = readFileSync(`/proc/${child}/cmdline`, 'latin1').split('\0').at(-2);
-      return [Number(index), Number(child)];
+      return [Number(index), child];
     }),
   );
 }

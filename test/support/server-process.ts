@@ -33,6 +33,8 @@ export interface StartOptions {
   readonly main?: string | undefined;
   /** Words for node before the script. */
   readonly nodeFlags?: readonly string[];
+  /** A command that runs the server's command, for example in a network namespace. */
+  readonly launcher?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
   /** Whether `stop` removes a directory that was given. */
   readonly ownsDirectory?: boolean;
@@ -46,8 +48,14 @@ process.once('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
 
+export interface Address {
+  readonly host: string;
+  readonly port: number;
+}
+
 /** A running server. */
-export class ServerProcess {
+export class ServerProcess implements Address {
+  readonly host: string;
   readonly port: number;
   readonly directory: string;
   readonly exited: Promise<Exit>;
@@ -58,8 +66,9 @@ export class ServerProcess {
   private text = '';
   private gone = false;
 
-  constructor(child: ChildProcess, port: number, directory: string, ownsDirectory: boolean) {
+  constructor(child: ChildProcess, { host, port }: Address, directory: string, ownsDirectory: boolean) {
     this.child = child;
+    this.host = host;
     this.port = port;
     this.directory = directory;
     this.ownsDirectory = ownsDirectory;
@@ -85,6 +94,11 @@ export class ServerProcess {
 
   get pid(): number {
     return this.child.pid ?? -1;
+  }
+
+  /** As the tools take it. */
+  get address(): string {
+    return `${this.host}:${this.port}`;
   }
 
   get running(): boolean {
@@ -116,9 +130,11 @@ export class ServerProcess {
     return exit;
   }
 
-  /** The directory stays when this server stops. */
-  disown(): void {
+  /** The directory stays when this server stops. Returns true if it would have been removed. */
+  disown(): boolean {
+    const owned = this.ownsDirectory;
     this.ownsDirectory = false;
+    return owned;
   }
 
   removeDirectory(): void {
@@ -131,13 +147,20 @@ export async function startServer(command: string, words: readonly string[], opt
   const port = options.port ?? (await freePort());
   const directory = options.directory ?? mkdtempSync(join(tmpdir(), 'kvorum-test-'));
   const started = performance.now();
-  const child = spawn(command, [...words, '--port', String(port), '--dir', directory, ...(options.flags ?? [])], {
+  const { host = '127.0.0.1', launcher = [] } = options;
+  const [program = command, ...rest] = [...launcher, command, ...words];
+  const child = spawn(program, [...rest, '--port', String(port), '--dir', directory, ...(options.flags ?? [])], {
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...process.env, ...options.environment },
   });
-  const server = new ServerProcess(child, port, directory, options.ownsDirectory ?? options.directory === undefined);
+  const server = new ServerProcess(
+    child,
+    { host, port },
+    directory,
+    options.ownsDirectory ?? options.directory === undefined,
+  );
   if (options.killAfterMs !== undefined) setTimeout(() => child.kill('SIGKILL'), options.killAfterMs).unref();
-  while (!(await answersPing(options.host ?? '127.0.0.1', port))) {
+  while (!(await answersPing(host, port))) {
     if (!server.running) throw new Error(`${command} ended at its start:\n${server.output}`);
     if (performance.now() - started > START_TIMEOUT_MS) {
       await server.kill();
