@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
-import { countsIn } from './run-steps.ts';
-import { ROOT } from './steps.ts';
-import { stepsOf } from './suites.ts';
+import { countsIn, runSteps } from './run-steps.ts';
+import { ROOT, type Step } from './steps.ts';
+import { stepsOf } from './selection.ts';
 
 /** Programs that another program or a test starts, or that judge speed instead of correctness. */
 const STARTED_ELSEWHERE =
@@ -31,4 +31,16 @@ void test('the counts of a step follow its report and its exit code', () => {
   assert.deepEqual(countsIn('ℹ pass 0\nℹ fail 2\nℹ cancelled 1\n', false), { passed: 0, failed: 3, skipped: 0 });
   assert.deepEqual(countsIn('100 seeds', true), { passed: 1, failed: 0, skipped: 0 });
   assert.deepEqual(countsIn('', false), { passed: 0, failed: 1, skipped: 0 });
+});
+
+void test('a step that is running at the deadline is stopped, and neither it nor a later one counts', async () => {
+  const endless: Step = { name: 'endless', lane: 'alone', command: ['sh', '-c', 'sleep 1000; true'] };
+  const later: Step = { name: 'later', lane: 'alone', command: ['true'] };
+  const endedBy = async (steps: readonly Step[], deadlineMs: number): Promise<string[]> => {
+    const names: string[] = [];
+    await runSteps(steps, { deadlineMs, logOf: () => '/dev/null', ended: ({ name }) => names.push(name) });
+    return names;
+  };
+  assert.deepEqual(await endedBy([endless, later], performance.now() + 100), []);
+  assert.deepEqual(await endedBy([later], Infinity), ['later']);
 });

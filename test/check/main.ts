@@ -4,42 +4,53 @@ import { readFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import { commandLine, refuse } from '../support/command-line.ts';
 import { describeMissing, PROGRAMS_ARE_REQUIRED } from '../support/programs.ts';
+import { saveDurations } from './durations.ts';
 import { CheckRecord } from './record.ts';
 import { type Outcome, runSteps } from './run-steps.ts';
-import type { Step } from './steps.ts';
-import { shortTests, stepsOf, SUITES } from './suites.ts';
+import { quickTests, shortTests, stepsOf } from './selection.ts';
+import { type Step, testFiles } from './steps.ts';
+import { describeSuites } from './suites.ts';
 
-const HELP = `npm run check -- quick|full|SUITE|TEXT ... [--resume] [--list]
-npm test -- [TEXT ...]
+const HELP = `npm test              the tour of all features, and the fast test files
+npm test -- TEXT ...  the test files whose paths contain a text, without their long tests
+npm run check -- quick|short|full|SUITE|TEXT ... [options]
 
-  quick           the suite lint, and npm test
-  full            all suites
-${Object.entries(SUITES)
-  .map(([name, { about }]) => `  ${name.padEnd(16)}${about}`)
-  .join('\n')}
-  TEXT            the steps of full whose names contain it; for npm test, the test files
+  quick             the suite lint, and npm test
+  short             all test files, without their long tests
+  full              all suites:
 
-  --resume        leaves out the steps that have passed since the sources last changed
-  --list          prints the steps instead of running them
-  --short         runs test files without their long tests, as npm test does
+${describeSuites((suite) => suite.steps().length > 0)}
 
+  TEXT              the steps of full whose names contain it
+
+  --resume          leaves out the steps that have passed since the sources last changed
+  --seconds N       stops after this time, and lists the steps that it left out
+  --list            prints the steps instead of running them
+  --short           chooses and runs test files as npm test does
+  --save-durations  writes the times of the steps that passed to test/check/durations.json
+
+To run a suite with other sizes or seeds, see npm run suite -- --help.
 The output of each step is kept in .check/logs. The exit code is 1 if a step has failed.`;
 
 /** So many lines of a failed step's output are printed. */
 const SHOWN_LINES = 150;
 
 const flag = { type: 'boolean', default: false } as const;
-const { values, positionals } = commandLine(HELP, {
-  options: { resume: flag, list: flag, short: flag },
-  allowPositionals: true,
-});
+const { values, positionals } = commandLine(
+  HELP,
+  {
+    options: { resume: flag, list: flag, short: flag, seconds: { type: 'string' }, 'save-durations': flag },
+    allowPositionals: true,
+  },
+  ['seconds'],
+);
 
 function chosenSteps(): Step[] {
-  if (!values.short && positionals.length === 0) refuse('name quick, full or a suite');
-  const stepsFor = (name: string): Step[] => (values.short ? shortTests([name]) : stepsOf(name));
+  if (!values.short && positionals.length === 0) refuse('name quick, short, full or a suite');
+  const stepsFor = (name: string): Step[] => (values.short ? shortTests(name) : stepsOf(name));
   const unknown = positionals.find((name) => stepsFor(name).length === 0);
-  if (unknown !== undefined) refuse(`no test or suite matches ${unknown}`);
-  const steps = positionals.length === 0 ? shortTests([]) : positionals.flatMap(stepsFor);
+  if (unknown !== undefined) refuse(`no step matches ${unknown}`);
+  const steps = positionals.length === 0 ? quickTests() : positionals.flatMap(stepsFor);
   return [...new Map(steps.map((step) => [step.name, step])).values()];
 }
 
@@ -71,10 +82,17 @@ async function check(steps: readonly Step[]): Promise<boolean> {
     if (failed > 0) console.log(readFileSync(record.logOf(step), 'utf8').split('\n').slice(-SHOWN_LINES).join('\n'));
   };
   const left = steps.filter((step) => !outcomes.has(step));
-  await runSteps(left, { logOf: (step) => record.logOf(step), ended });
+  const deadlineMs = 1000 * Number(values.seconds ?? Infinity);
+  await runSteps(left, { deadlineMs, logOf: (step) => record.logOf(step), ended });
+  if (values['save-durations']) saveDurations(stepsOf('full'), (step) => record.outcomeOf(step)?.seconds);
+  const leftOut = steps.filter((step) => !outcomes.has(step)).map(({ name }) => name);
 
   const total = (name: keyof Outcome): number => [...outcomes.values()].reduce((sum, each) => sum + each[name], 0);
-  console.log(`\n${left.length} steps took ${Math.round((performance.now() - startMs) / 1000)} s`);
+  console.log(`\n${left.length - leftOut.length} steps took ${Math.round((performance.now() - startMs) / 1000)} s`);
+  if (leftOut.length > 0)
+    console.log(`${leftOut.length} steps were left out for lack of time:\n  ${leftOut.join('\n  ')}`);
+  if (positionals.length === 0)
+    console.log(`${testFiles().length - steps.length} slower test files are left to npm run check`);
   if (missing !== undefined) console.log(`Tests that need these missing programs were skipped: ${missing}`);
   for (const [step, { failed }] of outcomes)
     if (failed > 0) console.log(`FAIL ${step.name}: see ${relative('.', record.logOf(step))}`);

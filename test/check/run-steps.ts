@@ -2,16 +2,22 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, openSync, readFileSync } from 'node:fs';
+import { appendFileSync, closeSync, openSync, readFileSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
+import { killTree } from '../support/process-tree.ts';
 import { describeMissing } from '../support/programs.ts';
+import { usualSeconds } from './durations.ts';
 import { ROOT, type Step } from './steps.ts';
 
 /** Steps that run at a time, with real clocks and with simulated ones. More would overrun a machine with two cores. */
 const AT_ONCE = 2;
 
 /** A step that takes longer than this counts as hanging. Simulations may wait long for the processor. */
-const TIMEOUT_MS = { alone: 20 * 60_000, real: 20 * 60_000, simulated: 80 * 60_000 } as const;
+const timeoutMsOf = ({ lane }: Step): number => (lane === 'simulated' ? 80 : 20) * 60_000;
+
+/** A step that the deadline stops after this long has failed, so that the deadline does not hide a hanging test. */
+const overdueMsOf = (step: Step): number =>
+  step.lane === 'simulated' ? Infinity : 60_000 + 5_000 * usualSeconds(step);
 
 export interface Outcome {
   readonly passed: number;
@@ -21,6 +27,8 @@ export interface Outcome {
 }
 
 export interface StepRunner {
+  /** At this `performance.now()`, running steps are stopped. `ended` is not called for them, nor for later ones. */
+  readonly deadlineMs: number;
   logOf(step: Step): string;
   ended(step: Step, outcome: Outcome): void;
 }
@@ -29,15 +37,21 @@ export async function runSteps(steps: readonly Step[], runner: StepRunner): Prom
   const drain = async (lane: Step['lane'], workers: number): Promise<void> => {
     const waiting = steps.filter((step) => step.lane === lane);
     const work = async (): Promise<void> => {
-      for (let step = waiting.shift(); step !== undefined; step = waiting.shift())
-        runner.ended(step, await runStep(step, runner.logOf(step)));
+      for (let step = waiting.shift(); step !== undefined; step = waiting.shift()) {
+        const outcome = await runStep(step, runner.logOf(step), runner.deadlineMs - performance.now());
+        if (outcome !== undefined) runner.ended(step, outcome);
+      }
     };
     await Promise.all(Array.from({ length: workers }, work));
   };
   await Promise.all([drain('real', AT_ONCE).then(() => drain('alone', 1)), drain('simulated', AT_ONCE)]);
+  await drain('idle', 1);
 }
 
-async function runStep({ command, env, lane, needs = [] }: Step, logPath: string): Promise<Outcome> {
+/** Returns undefined if the step does not fit into the time that is left. */
+async function runStep(step: Step, logPath: string, leftMs: number): Promise<Outcome | undefined> {
+  const { command, env, lane, needs = [] } = step;
+  if (leftMs <= 0) return undefined;
   if (describeMissing(needs) !== undefined) return { passed: 0, failed: 0, skipped: 1, seconds: 0 };
   const startMs = performance.now();
   const log = openSync(logPath, 'w');
@@ -46,11 +60,19 @@ async function runStep({ command, env, lane, needs = [] }: Step, logPath: string
     cwd: ROOT,
     env: { ...process.env, ...env },
     stdio: ['ignore', log, log],
-    timeout: TIMEOUT_MS[lane],
   });
   closeSync(log);
   if (lane === 'simulated' && child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_LOW);
+  let isStopped = false;
+  const stop = (): void => {
+    isStopped = true;
+    appendFileSync(logPath, '\nThe step ran out of time, and was killed.\n');
+    if (child.pid !== undefined) killTree(child.pid);
+  };
+  const timer = setTimeout(stop, Math.min(leftMs, timeoutMsOf(step)));
   const [status] = (await once(child, 'exit')) as [number | null];
+  clearTimeout(timer);
+  if (isStopped && leftMs < Math.min(timeoutMsOf(step), overdueMsOf(step))) return undefined;
   return { ...countsIn(readFileSync(logPath, 'utf8'), status === 0), seconds: (performance.now() - startMs) / 1000 };
 }
 

@@ -9,8 +9,9 @@ export const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 /**
  * How a step shares the machine. `alone` runs beside no other step with a real clock, and `real` beside one other.
  * `simulated` has no real deadlines, so it uses the remaining time at the lowest priority.
+ * `idle` measures waits, so it runs last, with nothing beside it.
  */
-export type Lane = 'alone' | 'real' | 'simulated';
+export type Lane = 'alone' | 'real' | 'simulated' | 'idle';
 
 export interface Step {
   /** Unique. It names the step in the report, its log, and the record from which a run resumes. */
@@ -40,7 +41,7 @@ export function testFiles(): string[] {
 
 export function testStep(file: string, env: Readonly<Record<string, string>> = {}): Step {
   if (!existsSync(`${ROOT}dist/${file}.js`)) throw new Error(`${file}.ts is not compiled: run npm run build`);
-  const isSimulated = file.startsWith('test/sim/');
+  const isSimulated = /^test\/(?:sim|model)\//.test(file);
   const flags = isSimulated ? [...SIMULATION_FLAGS, '--import', './dist/test/sim/node/scenario-slots.js'] : [];
   return {
     name: file,

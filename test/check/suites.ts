@@ -1,143 +1,275 @@
-/** The suites of `npm run check`. `full` is all of them, so a suite that is added here is never forgotten. */
+/** The suites of `npm run check` and `npm run suite`. `full` is all of them, so a suite that is added here is never forgotten. */
 
 import { LONG_TESTS } from '../support/long-tests.ts';
 import type { Program } from '../support/programs.ts';
-import { programStep, type Step, testFiles, testStep } from './steps.ts';
+import { type Lane, programStep, type Step, testFiles, testStep } from './steps.ts';
 
 export interface Suite {
   readonly about: string;
+  /** What `npm run suite` starts, if the suite is one program that takes arguments. */
+  readonly command?: Step['command'];
   steps(): Step[];
 }
 
-const LONG = { [LONG_TESTS]: '1' };
+interface ProgramSuite {
+  readonly about: string;
+  readonly path: string;
+  readonly lane: Lane;
+  /** The arguments of each run in `full`. There is none if a test file already does the same. */
+  readonly runs: readonly string[];
+  readonly needs?: readonly Program[];
+}
 
-const simulated = (line: string): Step => programStep('simulated', line);
-const alone = (line: string, ...needs: readonly Program[]): Step => programStep('alone', line, ...needs);
-const npm = (script: string): Step => ({ name: `npm run ${script}`, lane: 'real', command: ['npm', 'run', script] });
+function program({ about, path, lane, runs, needs = [] }: ProgramSuite): Suite {
+  return {
+    about,
+    command: programStep(lane, path).command,
+    steps: () => runs.map((words) => programStep(lane, `${path} ${words}`.trimEnd(), ...needs)),
+  };
+}
 
-/** Splits seeds from 1 on into steps, so that both cores are used and an interrupted run loses little. */
-function seeds(line: string, steps: number, each: number): Step[] {
-  return Array.from({ length: steps }, (_, i) => simulated(`${line} --seed ${1 + i * each} --seeds ${each}`));
+/** Splits seeds from 1 on into runs, so that both cores are used and an interrupted check loses little. */
+function seeds(words: string, runs: number, each: number): string[] {
+  return Array.from({ length: runs }, (_, i) => `${words} --seed ${1 + i * each} --seeds ${each}`);
 }
 
 function onThreeNodes(file: string, variable: string): Step {
   return { ...testStep(file, { [variable]: '3' }), name: `${file} on three nodes` };
 }
 
+const npm = (script: string): Step => ({ name: `npm run ${script}`, lane: 'real', command: ['npm', 'run', script] });
+
 export const SUITES: Readonly<Record<string, Suite>> = {
   lint: { about: 'types, the linter and the format', steps: () => [npm('typecheck'), npm('lint')] },
   tests: {
     about: 'all test files, with their long tests, scenarios and mutants',
     steps: () => [
-      ...testFiles().map((file) => testStep(file, LONG)),
+      ...testFiles().map((file) => testStep(file, { [LONG_TESTS]: '1' })),
       onThreeNodes('test/search/aggregate.test', 'KVORUM_AGGREGATE_NODES'),
       onThreeNodes('test/search/commands.test', 'KVORUM_SEARCH_NODES'),
       onThreeNodes('test/keyspace/cells/used-collections.test', 'KVORUM_TEST_NODES'),
+      onThreeNodes('test/clients/node-redis-search.test', 'KVORUM_SEARCH_NODES'),
     ],
   },
-  combined: {
-    about: '500 simulated runs in which features and faults meet',
-    steps: () => seeds('test/sim/main --combined --slots 64 --keep', 20, 25),
-  },
-  simulations: {
-    about: 'more seeds of every other simulation',
-    steps: () => [
-      simulated('test/sim/main --seeds 100'),
-      simulated('test/sim/main --transactions --seeds 100'),
-      simulated('test/sim/main --nodes 5 --slots 256 --seeds 20'),
-      simulated('test/sim/main --nodes 4 --slots 256 --purges --seeds 10'),
-      simulated('test/sim/main --nodes 3 --slots 256 --one-copy --seeds 20'),
-      simulated('test/sim/cluster/main --seeds 100 --moves on'),
-      simulated('test/sim/node/query-main --seeds 10'),
-      simulated('test/sim/node/sibling-main --seeds 5'),
-      simulated('test/sim/node/outcome-main --seeds 5'),
-      simulated('test/sim/scale/main'),
+  sim: program({
+    about: 'the engine, transactions and whole nodes under simulated faults',
+    path: 'test/sim/main',
+    lane: 'simulated',
+    runs: [
+      '--seeds 100',
+      '--transactions --seeds 100',
+      '--nodes 5 --slots 256 --seeds 20',
+      '--nodes 4 --slots 256 --purges --seeds 10',
+      '--nodes 3 --slots 256 --one-copy --seeds 20',
     ],
-  },
-  fuzz: {
-    about: 'random requests, commands and Lua programs, beside redis-server',
-    steps: () => [
-      simulated('test/fuzz/main'),
-      programStep('real', 'redis-compat-tests/random-commands --commands 4000 --seed 1', 'redis-server 7.0'),
-      programStep('real', 'redis-compat-tests/random-strings --seed 1', 'redis-server 7.0'),
-      programStep('real', 'redis-compat-tests/random-lua --programs 5000 --seed 1', 'redis-server 7.0'),
-    ],
-  },
-  large: {
-    about: 'very large requests and values',
-    steps: () => [
-      alone('test/sweep/main --nodes 1 --size 130000'),
-      alone('test/run/large-values-main --nodes 3 --megabytes 40'),
-    ],
-  },
-  budget: {
+  }),
+  combined: program({
+    about: 'simulated runs in which features and faults meet',
+    path: 'test/sim/main --combined',
+    lane: 'simulated',
+    runs: seeds('--slots 64 --keep', 20, 25),
+  }),
+  'sim:cluster': program({
+    about: 'registers, moves and hints as state machines',
+    path: 'test/sim/cluster/main',
+    lane: 'simulated',
+    runs: ['--seeds 100 --moves on'],
+  }),
+  'sim:queries': program({
+    about: 'queries while simulated nodes fail and slots move',
+    path: 'test/sim/node/query-main',
+    lane: 'simulated',
+    runs: ['--seeds 10'],
+  }),
+  'sim:siblings': program({
+    about: 'siblings on both sides of a simulated partition',
+    path: 'test/sim/node/sibling-main',
+    lane: 'simulated',
+    runs: ['--seeds 5'],
+  }),
+  'sim:outcomes': program({
+    about: 'forwarded writes whose simulated coordinator fails',
+    path: 'test/sim/node/outcome-main',
+    lane: 'simulated',
+    runs: ['--seeds 5'],
+  }),
+  'sim:links': program({
+    about: 'simulated linked centres',
+    path: 'test/sim/link/main',
+    lane: 'simulated',
+    runs: [],
+  }),
+  'sim:scale': program({
+    about: 'the traffic of up to 100 simulated nodes and 1,000 members',
+    path: 'test/sim/scale/main',
+    lane: 'simulated',
+    runs: [''],
+  }),
+  compat: program({
+    about: 'the table of replies that are compared with redis-server',
+    path: 'redis-compat-tests/table',
+    lane: 'real',
+    runs: [],
+  }),
+  fuzz: program({
+    about: 'random bytes, JSON paths and queries',
+    path: 'test/fuzz/main',
+    lane: 'simulated',
+    runs: [''],
+  }),
+  'random-commands': program({
+    about: 'random commands, beside redis-server',
+    path: 'redis-compat-tests/random-commands',
+    lane: 'real',
+    runs: ['--commands 4000 --seed 1'],
+    needs: ['redis-server 7.0'],
+  }),
+  'random-strings': program({
+    about: 'random changes of large strings, beside redis-server',
+    path: 'redis-compat-tests/random-strings',
+    lane: 'real',
+    runs: ['--seed 1'],
+    needs: ['redis-server 7.0'],
+  }),
+  'random-lua': program({
+    about: 'random Lua programs, beside redis-server',
+    path: 'redis-compat-tests/random-lua',
+    lane: 'real',
+    runs: ['--programs 5000 --seed 1'],
+    needs: ['redis-server 7.0'],
+  }),
+  sweep: program({
+    about: 'every command with very many arguments or elements',
+    path: 'test/sweep/main',
+    lane: 'alone',
+    runs: ['--nodes 1 --size 130000'],
+  }),
+  'large-values': program({
+    about: 'very large values in a cluster',
+    path: 'test/run/large-values-main',
+    lane: 'alone',
+    runs: ['--nodes 3 --megabytes 40'],
+  }),
+  budget: program({
     about: 'expensive JSON paths, queries and aggregations at a heap of 256 MiB',
-    steps: () => [alone('test/budget/main --seed 1 --seeds 60')],
-  },
-  crash: {
-    about: 'a server that is killed, and files that are damaged',
-    steps: () => [
-      programStep('real', 'test/crash/main --kills 10'),
-      programStep('real', 'test/crash/damage-main --trials 10'),
-    ],
-  },
-  nemesis: {
-    about: 'real clusters whose nodes are killed, paused, absent and replaced',
-    steps: () => [
-      alone('test/nemesis/main --seconds 20 --faults kill,stop,cut'),
-      alone('test/nemesis/absence --seconds 15 --rate 500 --keys 5000'),
-      alone('test/nemesis/replace --times 1 --keys 5000 --rate 300'),
-      alone('test/nemesis/rebalance --keys 10000 --rest 1 --untimed'),
-      alone('test/nemesis/queues --seconds 10 --libraries bullmq'),
-    ],
-  },
-  backups: {
-    about: 'backups and restores of real clusters',
-    steps: () => [
-      alone('test/nemesis/restore'),
-      alone('test/nemesis/restore-pairings'),
-      alone('test/nemesis/disaster --nodes 3 --into 3 --keys 5000'),
-    ],
-  },
-  shards: { about: 'machines with shards', steps: () => [alone('test/shards/suite')] },
-  migration: {
-    about: 'moving from redis-server, and following it',
-    steps: () => [
-      alone('test/transfer/move-main --keys 20000 --rate 500', 'redis-server'),
-      alone('test/transfer/differential/main --seed 1 --phases 3 --commands 500', 'redis-server'),
-    ],
-  },
-  upgrade: { about: 'rolling upgrades from each release', steps: () => [alone('test/released/main --rounds 1')] },
-  centres: {
+    path: 'test/budget/main',
+    lane: 'idle',
+    runs: ['--seed 1 --seeds 60'],
+  }),
+  crash: program({
+    about: 'a server that is killed',
+    path: 'test/crash/main',
+    lane: 'real',
+    runs: ['--kills 10'],
+  }),
+  damage: program({
+    about: 'a server whose files are damaged',
+    path: 'test/crash/damage-main',
+    lane: 'real',
+    runs: ['--trials 10'],
+  }),
+  nemesis: program({
+    about: 'a real cluster whose nodes are killed, paused and cut off',
+    path: 'test/nemesis/main',
+    lane: 'alone',
+    runs: ['--seconds 20 --faults kill,stop,cut'],
+  }),
+  absence: program({
+    about: 'a node that was down catches up',
+    path: 'test/nemesis/absence',
+    lane: 'alone',
+    runs: ['--seconds 15 --rate 500 --keys 5000'],
+  }),
+  replace: program({
+    about: 'a new node replaces a lost one',
+    path: 'test/nemesis/replace',
+    lane: 'alone',
+    runs: ['--times 1 --keys 5000 --rate 300'],
+  }),
+  rebalance: program({
+    about: 'nodes and the replication factor change under load',
+    path: 'test/nemesis/rebalance',
+    lane: 'alone',
+    runs: ['--keys 10000 --rest 1 --untimed'],
+  }),
+  queues: program({
+    about: 'job queues while nodes are killed',
+    path: 'test/nemesis/queues',
+    lane: 'alone',
+    runs: ['--seconds 10 --libraries bullmq'],
+  }),
+  disaster: program({
+    about: 'a cluster is lost under load, and restored',
+    path: 'test/nemesis/disaster',
+    lane: 'alone',
+    runs: ['--nodes 3 --into 3 --keys 5000'],
+  }),
+  move: program({
+    about: 'an application moves from redis-server to a cluster',
+    path: 'test/transfer/move-main',
+    lane: 'alone',
+    runs: ['--keys 20000 --rate 500'],
+    needs: ['redis-server'],
+  }),
+  follow: program({
+    about: 'Kvorum follows redis-server under random commands and faults',
+    path: 'test/transfer/differential/main',
+    lane: 'real',
+    runs: ['--seed 1 --phases 3 --commands 500'],
+    needs: ['redis-server'],
+  }),
+  upgrade: program({
+    about: 'rolling upgrades from each release',
+    path: 'test/released/main',
+    lane: 'alone',
+    runs: ['--rounds 1'],
+  }),
+  centres: program({
     about: 'data centres in network namespaces',
-    steps: () => [alone('test/centres/main --seconds 10', 'network namespaces')],
+    path: 'test/centres/main',
+    lane: 'alone',
+    runs: ['--seconds 10'],
+    needs: ['network namespaces'],
+  }),
+  console: program({
+    about: 'the web console in a browser',
+    path: 'test/console/browser-main',
+    lane: 'alone',
+    runs: [''],
+    needs: ['chromium'],
+  }),
+  restore: {
+    about: 'restores between standalone servers, shards and clusters',
+    steps: () => [programStep('alone', 'test/nemesis/restore'), programStep('real', 'test/nemesis/restore-pairings')],
   },
-  console: { about: 'the web console in a browser', steps: () => [alone('test/console/browser-main', 'chromium')] },
+  shards: { about: 'machines with shards', steps: () => [programStep('alone', 'test/shards/suite')] },
   'search-clients': {
-    about: 'libraries that need JSON and search; it installs them',
-    steps: () => [{ ...npm('search-clients'), lane: 'alone' }],
+    about: 'libraries that need JSON and search, on three nodes; it installs them',
+    steps: () => [
+      {
+        name: 'test/search-clients/libraries',
+        lane: 'real',
+        command: [
+          'sh',
+          '-c',
+          'npm ci --prefix test/search-clients && node --test test/search-clients/libraries.test.js',
+        ],
+        env: { KVORUM_SEARCH_NODES: '3' },
+      },
+    ],
   },
   packages: {
     about: 'the npm and Debian packages, the image and the Helm chart',
     steps: () => [
-      alone('test/packages/npm-package'),
-      alone('test/packages/debian', 'network namespaces', 'debhelper', 'systemd'),
-      alone('test/packages/containers', 'network namespaces', 'helm', 'docker-compose'),
+      programStep('alone', 'test/packages/npm-package'),
+      programStep('alone', 'test/packages/debian', 'network namespaces', 'debhelper', 'systemd'),
+      programStep('alone', 'test/packages/containers', 'network namespaces', 'helm', 'docker-compose'),
     ],
   },
 };
 
-/** What `npm test` runs: the test files whose path contains one of `parts`, without their long tests. */
-export function shortTests(parts: readonly string[]): Step[] {
-  const files = testFiles().filter((file) => parts.length === 0 || parts.some((part) => `${file}.ts`.includes(part)));
-  return files.map((file) => testStep(file));
-}
-
-/** Returns the steps of `quick`, `full` or a suite. Any other name chooses the steps whose names contain it. */
-export function stepsOf(name: string): Step[] {
-  if (name === 'quick') return [...stepsOf('lint'), ...shortTests([])];
-  const suite = SUITES[name];
-  if (suite !== undefined) return suite.steps();
-  const all = Object.values(SUITES).flatMap((each) => each.steps());
-  return name === 'full' ? all : all.filter((step) => step.name.includes(name));
+/** Returns a line of help for each chosen suite. */
+export function describeSuites(isChosen: (suite: Suite) => boolean): string {
+  const chosen = Object.entries(SUITES).filter(([, suite]) => isChosen(suite));
+  return chosen.map(([name, { about }]) => `  ${name.padEnd(18)}${about}`).join('\n');
 }

@@ -1,0 +1,41 @@
+/** Which steps the words of a command line choose. */
+
+import { inRunningOrder, usualSeconds } from './durations.ts';
+import { type Step, testFiles, testStep } from './steps.ts';
+import { SUITES } from './suites.ts';
+
+/** `npm test` runs these files although they are slow. They start first, and the fast files run beside them. */
+const ALWAYS_QUICK = [
+  'test/tour/tour.test',
+  'test/house-rules.test',
+  'test/docs/commands.test',
+  'test/engine/engine.test',
+  'test/cluster/bus.test',
+  'test/sim/sim.test',
+  'test/sim/node/one-member.test',
+  'test/sim/node/older-copy.test',
+  'test/sim/node/query-scenarios.test',
+];
+
+/** What `npm test` runs. A file of simulated nodes is slow even if it has no duration yet. */
+export function quickTests(): Step[] {
+  const isFast = (step: Step): boolean =>
+    usualSeconds(step) === 0 && step.lane !== 'simulated' && !ALWAYS_QUICK.includes(step.name);
+  return [...ALWAYS_QUICK.map((file) => testStep(file)), ...shortTests('').filter(isFast)];
+}
+
+/** The test files whose path contains `text`, without their long tests. */
+export function shortTests(text: string): Step[] {
+  const files = testFiles().filter((file) => `${file}.ts`.includes(text));
+  return inRunningOrder(files.map((file) => testStep(file)));
+}
+
+/** Returns the steps of `quick`, `short`, `full` or a suite. Any other name chooses the steps whose names contain it. */
+export function stepsOf(name: string): Step[] {
+  if (name === 'quick') return [...stepsOf('lint'), ...quickTests()];
+  if (name === 'short') return shortTests('');
+  const suite = SUITES[name];
+  if (suite !== undefined) return inRunningOrder(suite.steps());
+  const all = inRunningOrder(Object.values(SUITES).flatMap((each) => each.steps()));
+  return name === 'full' ? all : all.filter((step) => step.name.includes(name));
+}

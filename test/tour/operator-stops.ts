@@ -1,0 +1,125 @@
+/** The features that an operator uses. They work on the data that the application's stops have left. */
+
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { ConsoleClient } from '../console/console-client.ts';
+import { startMachine } from '../support/machine-process.ts';
+import { startRedis } from '../support/redis-process.ts';
+import { succeeds } from '../support/run-tool.ts';
+import { scratch } from '../support/scratch.ts';
+import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { eventually } from '../support/until.ts';
+import { CLIENT_TLS, type Stops, type Tour } from './tour.ts';
+
+const SAMPLE = `
+  MGET greeting to cart:1 => [hello! 300 plums]
+  LLEN large:list => 2000
+  STRLEN large:string => 300003
+  JSON.GET doc => {"n":[1,7]}
+  FCALL read 1 lua:a => 5
+  FT.SEARCH items run NOCONTENT => [1 item:1]`;
+
+async function beside(starting: Promise<ServerProcess>, visit: (other: ServerProcess) => Promise<void>): Promise<void> {
+  const other = await starting;
+  await visit(other).finally(() => other.stop());
+}
+
+/** Requires: redis-server is installed, and the tour's servers are still empty. */
+export function migrateFromRedis(tour: Tour): Promise<void> {
+  return beside(startRedis({ flags: ['--bind', '127.0.0.1', '--repl-diskless-sync-delay', '0'] }), async (redis) => {
+    const source = await tour.connect(redis);
+    const follower = tour.cluster.node(0);
+    await tour.play('INCR migrated => 1', source);
+    await tour.play(`REPLICAOF ${redis.host} ${redis.port} => OK`, await tour.connect(follower));
+    await tour.soon('INFO replication => …master_link_status:up…', await tour.connect(follower));
+    await tour.play('INCR migrated => 2', source);
+    await succeeds('cutover', redis.address, follower.address);
+    await tour.play('INCR migrated => 3');
+  });
+}
+
+export const OPERATOR_STOPS: Stops = {
+  async 'status, metrics and the console'({ cluster, ports }) {
+    const { address } = cluster.node(0);
+    assert.ok((await eventually(() => succeeds('status', address))).includes(address));
+    assert.match(await (await fetch(`http://127.0.0.1:${ports.metrics}/metrics`)).text(), /^kvorum_\w+ [1-9]/m);
+    const page = await new ConsoleClient(`https://127.0.0.1:${ports.console}`, CLIENT_TLS).logIn('default', '');
+    assert.equal((await page.send('GET', '/')).status, 200);
+    assert.equal(await page.call(['STRLEN', 'greeting']), 6);
+  },
+
+  async diagnosis(tour) {
+    const inCluster = (reply: string): string => (tour.isCluster ? reply : '-ERR …');
+    await tour.play(`
+      CLUSTER KEYSLOT greeting => 12714
+      KV.HOTKEYS => […]
+      KV.LEDGER RESET => OK
+      KV.MEMBERS => ${inCluster('[[…alive…] […alive…] […alive…]]')}
+      KV.RING => ${inCluster('[[member 1 slots [0 16383] …]')}
+      KV.EXPLAIN GET greeting => ${inCluster('[…slot 12714 …hello!…]')}
+      KV.REPAIR START 12714 => ${inCluster('OK')}
+      KV.REBALANCE STATUS => ${inCluster('[state idle …slots-left 0 …]')}`);
+  },
+
+  async 'backup and restore'(tour) {
+    const { address, port } = tour.cluster.node(0);
+    const [backup, directory] = [scratch(), scratch()];
+    await succeeds('backup', ...(tour.isCluster ? ['--cluster', address] : ['--port', String(port)]), backup);
+    await succeeds('restore', backup, '--dir', directory);
+    await succeeds('check', directory);
+    // A standalone server's backup comes back on a machine with shards, and a cluster's on a standalone server.
+    await beside(tour.isCluster ? startKvorum({ directory }) : startMachine(2, { directory }), async (restored) => {
+      await tour.soon(SAMPLE, await tour.connect(restored));
+    });
+  },
+
+  async 'export and import'(tour) {
+    const { address } = tour.cluster.node(0);
+    const file = join(scratch(), 'dump.rdb');
+    await succeeds('export', file, '--from', address, '--for', 'redis8');
+    await tour.play('DEL large:list large:string => 2');
+    await succeeds('import', file, '--to', address, '--match', 'large:*', '--replace');
+    await tour.soon(SAMPLE);
+  },
+
+  async 'a crash and a restart'(tour) {
+    const { cluster, isCluster } = tour;
+    const last = cluster.nodes.length - 1;
+    await tour.play('SET latest before => OK');
+    await cluster.node(last).kill();
+    if (isCluster) await tour.play('SET latest meanwhile => OK');
+    const client = await tour.connect(await cluster.restart(last));
+    await tour.soon(`KV.WITH one GET latest => ${isCluster ? 'meanwhile' : 'before'}${SAMPLE}`, client);
+  },
+
+  async 'linked centres'(tour) {
+    await beside(startKvorum({ flags: ['--data-centre', 'west', '--link-secret', 'shared'] }), async (server) => {
+      const west = await tour.connect(server);
+      await tour.play('KV.POLICY SET cart: CONFLICT SIBLINGS => OK', west);
+      await tour.play('KV.POLICY SET likes: CONFLICT CRDT => OK\nINCRBY likes:1 20 => 20', west);
+      await tour.play(`
+        KV.POLICY SET likes: CONFLICT CRDT => OK
+        INCRBY likes:1 22 => 22
+        KV.LINK ADD west ${server.address} => OK`);
+      await tour.soon('GET likes:1 => 42');
+      await tour.soon('GET likes:1 => 42', west);
+    });
+    await tour.play('KV.LINK FORGET west => OK');
+  },
+
+  async eviction(tour) {
+    await tour.play('KV.POLICY SET cache: EVICTABLE => OK\nMSET cache:1 a cache:2 b => OK');
+    await tour.configure('eviction yes maxmemory-policy allkeys-lru maxmemory 1');
+    await tour.soon('EXISTS cache:1 cache:2 => 0').finally(() => tour.configure('eviction no maxmemory 0'));
+    await tour.play(SAMPLE);
+  },
+
+  async 'adding a node'(tour) {
+    const { cluster } = tour;
+    if (!tour.isCluster) await cluster.restart(0, { flags: ['--cluster-enabled', 'yes'] });
+    const added = await cluster.addAlone(['--cluster-enabled', 'yes']);
+    await succeeds('cluster', 'add', added.address, '--via', cluster.node(0).address);
+    await cluster.settle();
+    await tour.soon(SAMPLE, await tour.connect(added));
+  },
+};
