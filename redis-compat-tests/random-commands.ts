@@ -2,7 +2,7 @@
  * Random commands against redis-server and Kvorum with every reply compared: what nobody thought of writing a case for.
  * Drawn from a seed; a difference prints the commands since the last flush that touched its keys.
  *
- *     node dist/redis-compat-tests/random-commands.js [--seed N] [--commands 200000] [--self] [--nodes 3]
+ *     npm run suite -- random-commands [--seed N] [--commands 200000] [--self] [--nodes 3]
  */
 
 import { fileURLToPath } from 'node:url';
@@ -298,7 +298,7 @@ function describe(
   ].join('\n');
 }
 
-const HELP = `node dist/redis-compat-tests/random-commands.js [options]
+const HELP = `npm run suite -- random-commands [options]
   --seed N         draws the same commands again
   --commands N     default 200000
   --self           against a second redis-server

@@ -2,7 +2,7 @@
  * Random Lua programs on redis-server and Kvorum, with every reply compared. Each is drawn from the seed and its number, so
  * that it can be run alone; one that differs is shortened before it is shown.
  *
- *     node dist/redis-compat-tests/random-lua.js [--seed N] [--programs 100000] [--from 0] [--differences 10] [--self]
+ *     npm run suite -- random-lua [--seed N] [--programs 100000] [--from 0] [--differences 10] [--self]
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -217,7 +217,7 @@ export async function compareLua(options: LuaComparison): Promise<string[]> {
   return differences;
 }
 
-const HELP = `node dist/redis-compat-tests/random-lua.js [options]
+const HELP = `npm run suite -- random-lua [options]
   --seed N         draws the same programs again
   --programs N     default 100000
   --from N         number of the first program, default 0

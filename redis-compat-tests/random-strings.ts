@@ -2,7 +2,7 @@
  * Random commands on strings that Kvorum stores in pieces, with every reply compared to that of redis-server. The
  * commands run alone, in MULTI and in scripts, and favour offsets next to the boundaries of pieces.
  *
- *     node dist/redis-compat-tests/random-strings.js [--seed N] [--commands 20000] [--nodes 3] [--piece 16]
+ *     npm run suite -- random-strings [--seed N] [--commands 20000] [--nodes 3] [--piece 16]
  */
 
 import { fileURLToPath } from 'node:url';
@@ -191,7 +191,7 @@ async function firstDifference(
   return undefined;
 }
 
-const HELP = `node dist/redis-compat-tests/random-strings.js [options]
+const HELP = `npm run suite -- random-strings [options]
   --seed N         draws the same commands again
   --commands N     default 20000
   --nodes N        against a cluster of N nodes (default 1)

@@ -40,7 +40,7 @@ interface TableRow {
   notServed: number;
 }
 
-const HELP = `npm run compat -- [options]
+const HELP = `npm run suite -- compat [options]
   --self           compares two redis-servers: a check of the cases
   --differences    tells every difference as it is found, on standard error
   --file NAME      one file of cases

@@ -1,7 +1,7 @@
 /**
  * Makes a fresh clone ready: installs what package-lock.json names unless it is there, then builds.
  *
- *   node scripts/setup.js             before `npm start`, `npm test`, `npm run check` and `npm run bench`
+ *   node scripts/setup.js             before `npm start`, `npm test`, `npm run check`, `npm run suite` and `npm run bench`
  *   node scripts/setup.js --prepare   npm's `prepare`: after an install, and before `npm pack`
  */
 

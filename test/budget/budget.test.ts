@@ -1,4 +1,4 @@
-/** The short part of `npm run budget`. It checks replies and their order, and measures no time. */
+/** The short part of `npm run suite -- budget`. It checks replies and their order, and measures no time. */
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';

@@ -1,4 +1,4 @@
-/** `npm run budget`: expensive requests neither end a server with a small heap nor keep its other clients waiting. */
+/** `npm run suite -- budget`: expensive requests neither end a server with a small heap nor keep its other clients waiting. */
 
 import { INTERNAL_ERROR } from '../../src/run/handler-faults.ts';
 import { Prng } from '../sim/prng.ts';
@@ -8,7 +8,7 @@ import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { type Command, caseOf, KINDS } from './cases.ts';
 import { errorIn, measure, send } from './measure.ts';
 
-const HELP = `npm run budget -- [options]
+const HELP = `npm run suite -- budget [options]
 
 Sends seeded, legal but expensive requests to a real server. Exits with 1 if the server ends, if it reports a bug, or if
 another client waits for too much of its event loop's processor time. Each line begins with the seed of its case.

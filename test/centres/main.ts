@@ -1,4 +1,4 @@
-/** `npm run centres -- [options]`: real nodes in several data centres. Exits with 1 if anything is violated. */
+/** `npm run suite -- centres [options]`: real nodes in several data centres. Exits with 1 if anything is violated. */
 
 import { spawnSync } from 'node:child_process';
 import { messageOf } from '../../src/env/env.ts';
@@ -10,7 +10,7 @@ import { runLostCentre } from './lost-centre.ts';
 import { runSiblings } from './siblings.ts';
 import { World } from './world.ts';
 
-const HELP = `npm run centres -- [SHAPE ...] [options]
+const HELP = `npm run suite -- centres [SHAPE ...] [options]
   siblings        one cluster over three centres: siblings are written on all sides of partitions
   lost-centre     one cluster over two centres: one is destroyed, and declared lost
   linked          three linked clusters: carts, counters and siblings are written while links are cut

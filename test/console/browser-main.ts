@@ -1,5 +1,5 @@
 /**
- * `npm run console`: the web console in Chromium, at desktop and phone width, by mouse and by keyboard. The cluster has
+ * `npm run suite -- console`: the web console in Chromium, at desktop and phone width, by mouse and by keyboard. The cluster has
  * three nodes, of which one is dead. `-- 'phone, keyboard'` runs the tests whose names match a pattern.
  */
 
@@ -8,11 +8,15 @@ import { after, before, test } from 'node:test';
 import type { Browser, Locator } from 'playwright-core';
 import { PAGE_BYTES } from '../../src/console/api.ts';
 import { ClusterProcess } from '../support/cluster-process.ts';
+import { commandLine } from '../support/command-line.ts';
 import { freePort } from '../support/free-port.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
 import { startKvorum } from '../support/server-process.ts';
 import { startChromium } from './chromium.ts';
 import { type Habits, Visitor } from './visitor.ts';
+
+const HELP = 'npm run suite -- console [PATTERN]   runs the scenes whose titles match the regular expression';
+const { positionals } = commandLine(HELP, { allowPositionals: true });
 
 /** Quotes, markup, line breaks, a backslash, UTF-8 and binary bytes: as bytes, as shown in a list, and as typed. */
 const NASTY = {
@@ -352,7 +356,7 @@ for (const device of ['desktop', 'phone'] as const) {
   for (const hand of ['mouse', 'keyboard'] as const) {
     for (const [name, scene] of Object.entries(SCENES)) {
       const title = `${device}, ${hand}: ${name}`;
-      if (new RegExp(process.argv[2] ?? '').test(title)) test(title, () => play({ device, hand }, scene));
+      if (new RegExp(positionals[0] ?? '').test(title)) test(title, () => play({ device, hand }, scene));
     }
   }
 }

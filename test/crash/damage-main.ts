@@ -1,9 +1,9 @@
-/** The damage test at full length: `node dist/test/crash/damage-main.js [options]`. */
+/** The damage test at full length: `npm run suite -- damage [options]`. */
 
 import { commandLine } from '../support/command-line.ts';
 import { damageTest, isBad } from './damage.ts';
 
-const HELP = `node dist/test/crash/damage-main.js [options]
+const HELP = `npm run suite -- damage [options]
   --trials N       default 60
   --seed N         repeats the choices (not the timing)
   --writes N       of each trial (default 30000)

@@ -1,4 +1,4 @@
-/** A short, fixed portion of the damage test; `node dist/test/crash/damage-main.js` is the whole. */
+/** A short, fixed portion of the damage test; `npm run suite -- damage` is the whole. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

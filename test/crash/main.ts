@@ -1,10 +1,10 @@
-/** The crash test at full length: `npm run crash -- [options] [-- words for the server]`. */
+/** The crash test at full length: `npm run suite -- crash [options] [-- words for the server]`. */
 
 import { commandLine } from '../support/command-line.ts';
 import { startRedis } from '../support/redis-process.ts';
 import { crashTest, type CrashOptions } from './kill.ts';
 
-const HELP = `npm run crash -- [options] [-- words for the server]
+const HELP = `npm run suite -- crash [options] [-- words for the server]
   --kills N        default 50
   --seed N         repeats the choices (not the timing)
   --appendfsync P  always, everysec or no (default always)

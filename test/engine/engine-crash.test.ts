@@ -1,5 +1,5 @@
 /**
- * A fixed portion of the engine's simulation (test/sim/engine-model.ts). More of it: `npm run sim:engine -- --seeds N`,
+ * A fixed portion of the engine's simulation (test/sim/engine-model.ts). More of it: `npm run suite -- sim --seeds N`,
  * or KVORUM_SIM_SEEDS=N here.
  */
 

@@ -1,4 +1,4 @@
-/** `npm run fuzz -- [options]`: the tests that draw bytes and streams at random, with many more runs than in `npm test`. */
+/** `npm run suite -- fuzz [options]`: the tests that draw bytes and streams at random, with many more runs than in `npm test`. */
 
 import { spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 
 import { commandLine } from '../support/command-line.ts';
 
-const HELP = `npm run fuzz -- [options]
+const HELP = `npm run suite -- fuzz [options]
   --runs N         of each test (default 20000); fast-check prints the seed of a failure
 `;
 

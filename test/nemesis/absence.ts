@@ -1,5 +1,5 @@
 /**
- * `npm run absence -- [options]`: a node is down for a while of writes and comes back; how long until it holds everything
+ * `npm run suite -- absence [options]`: a node is down for a while of writes and comes back; how long until it holds everything
  * by the hints that the others kept, without anybody's help. Its own copies are read at level `one`, which repairs nothing.
  */
 
@@ -8,7 +8,7 @@ import { RawClient } from '../support/raw-client.ts';
 import { RespSimple } from '../support/resp-decoder.ts';
 import { World } from './world.ts';
 
-const HELP = `npm run absence -- [options]
+const HELP = `npm run suite -- absence [options]
   --seconds N      how long the node is down (default 600)
   --rate N         writes a second meanwhile (default 2000)
   --keys N         keys that are written (default 100000)

@@ -1,5 +1,5 @@
 /**
- * `npm run disaster -- [options]`: a cluster is backed up under load, again and again, then all its data is lost; a cluster
+ * `npm run suite -- disaster [options]`: a cluster is backed up under load, again and again, then all its data is lost; a cluster
  * of another size is restored from the last backup, and must be what the first one was at one moment:
  *
  * ```
@@ -23,7 +23,7 @@ import { RespError } from '../support/resp-decoder.ts';
 import { freePort } from '../support/free-port.ts';
 import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-process.ts';
 
-const HELP = `npm run disaster -- [options]
+const HELP = `npm run suite -- disaster [options]
   --nodes N        nodes of the cluster that is lost (default 5)
   --into N         nodes of the one that is restored (default 3)
   --keys N         keys that do not change (default 20000)

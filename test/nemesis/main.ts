@@ -1,5 +1,5 @@
 /**
- * `npm run nemesis -- [options]`: real nodes under load while they are killed, stopped and cut off from one another;
+ * `npm run suite -- nemesis [options]`: real nodes under load while they are killed, stopped and cut off from one another;
  * the histories that the clients recorded must be linearizable. Prints the seed, what it did, how long service took to
  * come back after each fault, and what was violated; exit code 1 when anything was.
  */
@@ -9,7 +9,7 @@ import { Clients, percentile, type Timed } from './clients.ts';
 import { canCut, World } from './world.ts';
 import { commandLine } from '../support/command-line.ts';
 
-const HELP = `npm run nemesis -- [options]
+const HELP = `npm run suite -- nemesis [options]
   --nodes N        nodes (default 3)
   --seconds N      time under faults (default 30)
   --faults LIST    of kill,stop,cut (default kill,stop; cut needs root for network namespaces)

@@ -1,5 +1,5 @@
 /**
- * `npm run queues -- [options]`: BullMQ, Bull and Sidekiq on three real nodes, one of which is killed every few seconds. No job that was
+ * `npm run suite -- queues [options]`: BullMQ, Bull and Sidekiq on three real nodes, one of which is killed every few seconds. No job that was
  * acknowledged may be lost, and none done twice unless the library itself took it from a worker. Exit code 1 when any was.
  */
 
@@ -8,7 +8,7 @@ import { commandLine } from '../support/command-line.ts';
 import { libraries, type Library, type QueueLoad, startLoad } from './queue-load.ts';
 import { World } from './world.ts';
 
-const HELP = `npm run queues -- [options]
+const HELP = `npm run suite -- queues [options]
   --libraries LIST  of bullmq,bull,sidekiq (default all; sidekiq needs Debian's ruby-sidekiq)
   --seconds N       time under kills, for each library (default 30)
   --every N         seconds between two kills (default 5)

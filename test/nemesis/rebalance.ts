@@ -1,5 +1,5 @@
 /**
- * `npm run rebalance -- [options]`: real nodes under load go from 3 to 6 to 4 nodes, and from replication factor 3 to 5
+ * `npm run suite -- rebalance [options]`: real nodes under load go from 3 to 6 to 4 nodes, and from replication factor 3 to 5
  * to 3, with a pause, a cancel and a killed node on the way. Exit code 1 if any of these does not hold:
  *
  * - The clients' histories are linearizable, and every stored key keeps its value.
@@ -24,7 +24,7 @@ import { KVORUM_MAIN } from '../support/server-process.ts';
 import { Clients, percentile, type Timed } from './clients.ts';
 import { World } from './world.ts';
 
-const HELP = `npm run rebalance -- [options]
+const HELP = `npm run suite -- rebalance [options]
   --keys N         stored keys (default 20000)
   --bytes N        of each value (default 1000)
   --limit RATE     bytes per second that may move (default 1mb)

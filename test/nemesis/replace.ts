@@ -1,5 +1,5 @@
 /**
- * `npm run replace -- [options]`: a node and its data are lost, again and again, under a steady load of writes; each time
+ * `npm run suite -- replace [options]`: a node and its data are lost, again and again, under a steady load of writes; each time
  * a new node takes its place. Then, when the nodes say that no row is left to copy, every replica must hold the last
  * acknowledged value of every key: each node is read at level `one`, which answers from its own copy and repairs nothing.
  */
@@ -10,7 +10,7 @@ import { RawClient } from '../support/raw-client.ts';
 import { RespSimple } from '../support/resp-decoder.ts';
 import { World } from './world.ts';
 
-const HELP = `npm run replace -- [options]
+const HELP = `npm run suite -- replace [options]
   --times N        nodes replaced, one after the other (default 5)
   --keys N         keys (default 100000)
   --rate N         writes a second meanwhile (default 1000)

@@ -1,5 +1,5 @@
 /**
- * Part of `npm run restore`: whatever a server stores besides plain keys survives every pairing of a backup and a restore,
+ * Part of `npm run check -- restore`: whatever a server stores besides plain keys survives every pairing of a backup and a restore,
  * between a standalone server, a machine with shards and a cluster.
  */
 

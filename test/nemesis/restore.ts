@@ -1,5 +1,5 @@
 /**
- * `npm run restore`: a backup of three nodes with every kind of data is restored into a running cluster of four, with
+ * `npm run check -- restore`: a backup of three nodes with every kind of data is restored into a running cluster of four, with
  * another replication factor. The tests build on each other. All nodes and tools are real processes.
  */
 

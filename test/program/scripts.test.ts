@@ -21,14 +21,14 @@ function run(script: string, words: readonly string[]): Promise<Ended> {
 }
 
 const SCRIPTS = [
-  ['test/sim/main.js', 'npm run sim'],
-  ['test/sim/cluster/main.js', 'npm run sim:cluster'],
-  ['test/nemesis/main.js', 'npm run nemesis'],
-  ['test/nemesis/absence.js', 'npm run absence'],
-  ['test/crash/main.js', 'npm run crash'],
-  ['test/fuzz/main.js', 'npm run fuzz'],
+  ['test/sim/main.js', 'npm run suite -- sim'],
+  ['test/sim/cluster/main.js', 'npm run suite -- sim:cluster'],
+  ['test/nemesis/main.js', 'npm run suite -- nemesis'],
+  ['test/nemesis/absence.js', 'npm run suite -- absence'],
+  ['test/crash/main.js', 'npm run suite -- crash'],
+  ['test/fuzz/main.js', 'npm run suite -- fuzz'],
   ['test/bench/main.js', 'npm run bench'],
-  ['redis-compat-tests/table.js', 'npm run compat'],
+  ['redis-compat-tests/table.js', 'npm run suite -- compat'],
 ] as const;
 
 for (const [script, name] of SCRIPTS) {

@@ -1,11 +1,11 @@
-/** `npm run upgrade`: clusters of released versions go to this one and back, again and again, under load. */
+/** `npm run suite -- upgrade`: clusters of released versions go to this one and back, again and again, under load. */
 
 import { commandLine } from '../support/command-line.ts';
 import { KVORUM_MAIN } from '../support/server-process.ts';
 import { releasedMain, RELEASES } from './release.ts';
 import { upgrade } from './upgrade.ts';
 
-const help = `npm run upgrade -- [--release NAME] [--rounds N] [--slowest-ms MS]
+const help = `npm run suite -- upgrade [--release NAME] [--rounds N] [--slowest-ms MS]
 
 Starts a cluster of a released version, and restarts it node by node with this version and then with the released one
 again, while clients count. Exit code 1: an acknowledged increment was lost, or one took too long.

@@ -1,4 +1,4 @@
-/** A cluster of every release is upgraded node by node under load. `npm run upgrade` does it for longer, and back again. */
+/** A cluster of every release is upgraded node by node under load. `npm run suite -- upgrade` does it for longer, and back again. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

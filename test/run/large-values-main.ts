@@ -1,5 +1,5 @@
 /**
- * Checks values above the size of a bus message on real nodes: `node dist/test/run/large-values-main.js [--nodes 5]
+ * Checks values above the size of a bus message on real nodes: `npm run suite -- large-values [--nodes 5]
  * [--megabytes 100]`. All commands go to a node that is no replica of the first key, if there is one. Exits with 1 at the
  * first wrong reply.
  */
@@ -20,7 +20,7 @@ import { RawClient, type Word } from '../support/raw-client.ts';
 import { RespError, RespSimple } from '../support/resp-decoder.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 
-const HELP = `node dist/test/run/large-values-main.js [options]
+const HELP = `npm run suite -- large-values [options]
   --nodes N        size of the cluster (default 5)
   --megabytes N    size of the values (default 100)
   --flags WORDS    further flags for the nodes

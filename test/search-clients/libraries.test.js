@@ -1,4 +1,4 @@
-/** Libraries that need JSON.* and FT.*, unmodified, on one node and on three. Run them with `npm run search-clients`. */
+/** Libraries that need JSON.* and FT.*, unmodified, on one node and on three. Run them with `npm run check -- search-clients`. */
 
 import { after, before, describe, test } from 'node:test';
 import { startCluster } from '../../dist/test/support/cluster-process.js';

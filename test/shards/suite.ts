@@ -1,4 +1,4 @@
-/** `npm run shards`: machines with shards as real processes, through the changes and faults of their life. */
+/** `npm run check -- shards`: machines with shards as real processes, through the changes and faults of their life. */
 
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * The engine's simulation (`npm run sim -- --seeds N --seed S`): runs seeds S, S + 1, … and stops at a failure, unless
+ * The engine's simulation (`npm run suite -- sim --seeds N --seed S`): runs seeds S, S + 1, … and stops at a failure, unless
  * told to `--keep` on; `--seconds T` ends it after that time.
  */
 
@@ -31,7 +31,7 @@ export async function runEngineSeeds(options: EngineRunOptions): Promise<boolean
     } catch (error) {
       failures++;
       console.error(error instanceof Error ? error.message : error);
-      console.error(`replay: npm run sim -- --seeds 1 --seed ${seed}`);
+      console.error(`replay: npm run suite -- sim --seeds 1 --seed ${seed}`);
       if (!keep) break;
     }
   }

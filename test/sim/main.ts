@@ -1,5 +1,5 @@
 /**
- * `npm run sim -- [--nodes N] …`: with `--nodes` whole nodes of the product (node/main.ts), else the engine alone
+ * `npm run suite -- sim [--nodes N] …`: with `--nodes` whole nodes of the product (node/main.ts), else the engine alone
  * (engine-main.ts); with `--transactions` transactions alone (transaction/main.ts). All take `--seed S --seeds N --seconds T --keep`; `--trace` prints every event of nodes.
  * `--mutant M` breaks the product in one place (node/mutants.ts) and looks for a seed that notices; `--mutant all`: each.
  */
@@ -10,7 +10,7 @@ import { mutantOf, mutants } from './node/mutants.ts';
 import { transactionMutants } from './transaction/mutants.ts';
 import { combinedMutants, INGREDIENTS } from './node/combined-mutants.ts';
 
-const HELP = `npm run sim -- [options]
+const HELP = `npm run suite -- sim [options]
   --nodes N        whole nodes of the product; without it the engine alone
   --slots N        a power of two: so many slots instead of 16384, which saves most of a seed's time
   --purges         whole nodes, long absences, late hints and deleted rows that are removed

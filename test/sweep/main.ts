@@ -1,10 +1,10 @@
-/** `npm run sweep`: every variadic command with very many arguments, and every collection command on very many elements. */
+/** `npm run suite -- sweep`: every variadic command with very many arguments, and every collection command on very many elements. */
 
 import { commandLine } from '../support/command-line.ts';
 import { CASES } from './cases.ts';
 import { Sweep } from './sweep.ts';
 
-const HELP = `npm run sweep -- [options]
+const HELP = `npm run suite -- sweep [options]
 
 Sends every case of test/sweep/cases.ts to real servers. Exits with 1 if a case gets no reply or an unexpected error, or
 if a server ends. Errors that name a limit or a timeout are shown as refused.

@@ -1,4 +1,4 @@
-/** The short part of `npm run sweep`. */
+/** The short part of `npm run suite -- sweep`. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,5 +1,5 @@
 /**
- * `npm run move -- [options]`: an application that writes all the time moves from redis-server to a cluster. During the
+ * `npm run suite -- move [options]`: an application that writes all the time moves from redis-server to a cluster. During the
  * first copy both sides are killed, then the link is cut, then the application gets the new address. Afterwards nothing
  * that was acknowledged may be missing, and both servers must have had the same data at the change.
  */
@@ -15,7 +15,7 @@ import { runProgram, startRedis } from '../support/redis-process.ts';
 import { RespError } from '../support/resp-decoder.ts';
 import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-process.ts';
 
-const HELP = `npm run move -- [options]
+const HELP = `npm run suite -- move [options]
   --keys N      keys that are there before (default 200000)
   --rate N      writes a second meanwhile (default 2000)
   --nodes N     nodes of the cluster (default 3)

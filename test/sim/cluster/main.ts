@@ -11,7 +11,7 @@ import { mutants, rareMutants } from './mutants.ts';
 import { productRules, type Rules } from './rules.ts';
 import { runScene } from './scene.ts';
 
-const HELP = `npm run sim:cluster -- [options]
+const HELP = `npm run suite -- sim:cluster [options]
   --seed S         the first seed (default 1)
   --seeds N        how many (default 100)
   --moves on|off   whether slots move; without it the seed decides

@@ -1,10 +1,10 @@
-/** Runs scene.ts for many seeds: `npm run sim:links`. */
+/** Runs scene.ts for many seeds: `npm run suite -- sim:links`. */
 
 import { commandLine } from '../../support/command-line.ts';
 import { applyMutant, useSlots } from '../node/mutant-run.ts';
 import { linkMutants } from './mutants.ts';
 
-const HELP = `npm run sim:links -- [--seed S] [--seeds N] [--slots N] [--mutant NAME] [--trace]
+const HELP = `npm run suite -- sim:links [--seed S] [--seeds N] [--slots N] [--mutant NAME] [--trace]
 
 Simulates two or three linked centres. It stops at the first seed that fails, and then exits with 1.
 Mutants: ${Object.keys(linkMutants).join(', ')}`;

@@ -31,7 +31,7 @@ export function hasLinkedCentres(seed: number): boolean {
   return new Prng(seed).split('shape').chance(0.2);
 }
 
-/** A run of linked centres lasts a simulated minute and more, so these have less load than those of `npm run sim:links`. */
+/** A run of linked centres lasts a simulated minute and more, so these have less load than those of `npm run suite -- sim:links`. */
 export function drawLinkedCentres(seed: number): Setting {
   const random = new Prng(seed).split('combined centres');
   return {

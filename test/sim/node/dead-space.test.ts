@@ -10,7 +10,7 @@ const { intervalMs, quiet } = defaultReclaimOptions;
 const ELEMENT_BYTES = 16_000;
 const LISTS = ['a', 'b', 'c', 'd'];
 
-// Three nodes take several seconds, so only `npm run sim:scenarios` runs them.
+// Three nodes take several seconds, so only `KVORUM_SCENARIO_SEEDS=1-20 npm run check -- test/sim/node/` runs them.
 for (const nodes of process.env['KVORUM_SCENARIO_SEEDS'] === undefined ? [1] : [1, 3]) {
   scenario(`space comes back after expiry and after FLUSHDB, with ${nodes} in all`, async (seed) => {
     const stage = await Stage.open({ nodes, seed, appendfsync: 'everysec' });

@@ -1,5 +1,5 @@
 /**
- * `npm run sim -- --nodes 5 --seed S --seeds N [--seconds T] [--keep] [--trace]`: whole nodes of the product under
+ * `npm run suite -- sim --nodes 5 --seed S --seeds N [--seconds T] [--keep] [--trace]`: whole nodes of the product under
  * virtual time. Prints, for each violation, the seed, all that was drawn from it and what happened last.
  */
 
@@ -142,7 +142,7 @@ function printFailure(result: SceneResult, words: string): void {
 
 function printViolations(violations: readonly string[], words: string): void {
   for (const violation of violations) console.log(`VIOLATION ${violation}`);
-  console.log(`replay: npm run sim -- ${words} --trace`);
+  console.log(`replay: npm run suite -- sim ${words} --trace`);
 }
 
 function printSummary(

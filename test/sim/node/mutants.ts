@@ -25,7 +25,7 @@ export interface Mutant extends Patch {
   readonly schedule?: ScheduleName;
   /** The number of slots, if its schedule needs fewer than the product has. */
   readonly slots?: number;
-  /** The first seed from 1 on that catches it; found anew with `npm run sim -- --mutant all --seeds 200`. */
+  /** The first seed from 1 on that catches it; found anew with `npm run suite -- sim --mutant all --seeds 200`. */
   readonly seed: number;
 }
 

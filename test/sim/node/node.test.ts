@@ -1,4 +1,4 @@
-/** The fixed portion of the simulation of whole nodes. More of it: `npm run sim -- --nodes 5 --seeds 1000`. */
+/** The fixed portion of the simulation of whole nodes. More of it: `npm run suite -- sim --nodes 5 --seeds 1000`. */
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

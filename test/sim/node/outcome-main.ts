@@ -1,4 +1,4 @@
-/** Runs outcome-scene.ts for many seeds: `npm run sim:outcomes -- --seed S --seeds N [--mutant NAME]`. Exits with 1 if one fails. */
+/** Runs outcome-scene.ts for many seeds: `npm run suite -- sim:outcomes --seed S --seeds N [--mutant NAME]`. Exits with 1 if one fails. */
 
 import { parseArgs } from 'node:util';
 import { applyMutant, useSlots } from './mutant-run.ts';

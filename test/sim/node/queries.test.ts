@@ -1,4 +1,4 @@
-/** A fixed part of `npm run sim:queries`. Each run has a process of its own, because it patches the product. */
+/** A fixed part of `npm run suite -- sim:queries`. Each run has a process of its own, because it patches the product. */
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';

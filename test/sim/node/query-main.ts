@@ -5,7 +5,7 @@ import { commandLine, refuse } from '../../support/command-line.ts';
 import { applyMutant, useSlots } from './mutant-run.ts';
 import { queryMutants } from './query-mutants.ts';
 
-const HELP = `npm run sim:queries -- [options]
+const HELP = `npm run suite -- sim:queries [options]
   --seed S     the first seed (default 1)
   --seeds N    how many (default 100)
   --keep       goes on after a seed that failed
@@ -52,7 +52,7 @@ for (let seed = first; seed < first + Number(values.seeds) && (values.keep || to
   if (violations.length === 0) continue;
   total.failed++;
   console.log(`seed ${seed} fails on ${swarm.nodes} nodes:\n  ${violations.join('\n  ')}`);
-  console.log(`replay: npm run sim:queries -- --seed ${seed} --seeds 1 --trace`);
+  console.log(`replay: npm run suite -- sim:queries --seed ${seed} --seeds 1 --trace`);
 }
 console.log(
   `${total.failed} of ${total.seeds} seeds failed; ${total.queries} queries were judged, ` +

@@ -1,6 +1,6 @@
 /**
  * Declares a directed scenario as a test. A scenario must pass on every seed, so no test names a seed of its own.
- * `npm test` and `npm run check` run seed 1, and `npm run sim:scenarios` seeds 1 to 20. KVORUM_SCENARIO_SEEDS names another seed ("7") or
+ * `npm test` and `npm run check` run seed 1, and `KVORUM_SCENARIO_SEEDS=1-20 npm run check -- test/sim/node/` seeds 1 to 20. KVORUM_SCENARIO_SEEDS names another seed ("7") or
  * range ("21-40"). scenario-slots.ts says how many slots the nodes have.
  */
 

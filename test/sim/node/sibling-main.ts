@@ -1,4 +1,4 @@
-/** Runs sibling-scene.ts: `npm run sim:siblings -- --seed S --seeds N [--mutant NAME]`. Stops at the first seed that fails. */
+/** Runs sibling-scene.ts: `npm run suite -- sim:siblings --seed S --seeds N [--mutant NAME]`. Stops at the first seed that fails. */
 
 import { parseArgs } from 'node:util';
 import { applyMutant, useSlots } from './mutant-run.ts';

@@ -1,4 +1,4 @@
-/** Writes of siblings without a majority: directed scenarios, and a fixed part of `npm run sim:siblings`. */
+/** Writes of siblings without a majority: directed scenarios, and a fixed part of `npm run suite -- sim:siblings`. */
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';

@@ -1,4 +1,4 @@
-/** The only replica of a key runs commands on its store. `npm run sim -- --one-copy` does the same under faults. */
+/** The only replica of a key runs commands on its store. `npm run suite -- sim --one-copy` does the same under faults. */
 
 import assert from 'node:assert/strict';
 import { KEYS, machineOf, TRANSFER } from './centres.ts';

@@ -11,7 +11,7 @@ import { MemberCluster } from './member-cluster.ts';
 import { totalOf, trafficText } from './traffic.ts';
 import { WholeCluster } from './whole-cluster.ts';
 
-const HELP = `npm run sim:scale -- [options]
+const HELP = `npm run suite -- sim:scale [options]
   --whole N,N,...      sizes of the clusters of whole nodes (default 10,100)
   --members N,N,...    sizes of the clusters that have only the bus, gossip and the topology (default 10,100,1000)
   --placement N,N,...  sizes for which placement and the topology document are timed (default 10,100,1000)

@@ -1,4 +1,4 @@
-/** A short part of `npm run sim:scale`, and scenarios in a cluster whose members are not all neighbours. */
+/** A short part of `npm run suite -- sim:scale`, and scenarios in a cluster whose members are not all neighbours. */
 
 import assert from 'node:assert/strict';
 import { MAX_PATTERNS } from '../../../src/run/pubsub/pubsub-followers.ts';

@@ -1,4 +1,4 @@
-/** Seeds of transactions: `npm run sim -- --transactions --seed S --seeds N [--mutant M]`. */
+/** Seeds of transactions: `npm run suite -- sim --transactions --seed S --seeds N [--mutant M]`. */
 
 import { runScene } from './scene.ts';
 

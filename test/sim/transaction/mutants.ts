@@ -1,6 +1,6 @@
 /**
  * Wrong transactions, as patches of compiled files (../node/mutant-loader.ts): the simulation must catch each.
- * `npm run sim -- --transactions --mutant NAME --seeds 500`. A reader that does not look again when a lane has gone on is
+ * `npm run suite -- sim --transactions --mutant NAME --seeds 500`. A reader that does not look again when a lane has gone on is
  * wrong too, but only when that happens between its two reads; so is one that asks again for a lock that it may still be taking
  * away, and one that does not decide what only reads: test/repl/transactions/transaction.test.ts brings all of them about.
  * Likewise, transaction-batcher.test.ts beside it flushes keys that were locked in advance, which these scenes never do.

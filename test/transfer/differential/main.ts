@@ -1,11 +1,11 @@
-/** `npm run follow`: the differential test of REPLICAOF (run.ts). */
+/** `npm run suite -- follow`: the differential test of REPLICAOF (run.ts). */
 
 import { messageOf } from '../../../src/env/env.ts';
 import { commandLine, refuse } from '../../support/command-line.ts';
 import { runDifferential } from './run.ts';
 import { SHAPES } from './source.ts';
 
-const HELP = `npm run follow -- [options]
+const HELP = `npm run suite -- follow [options]
 Random commands go to a real source. Kvorum and a real replica follow it under faults, and must hold the same data.
   --program PATH   redis-server 7 or newer, or valkey-server (default: redis-server)
   --shape NAME     single, replica or cluster (default: all three)
