@@ -6,6 +6,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { freePort } from '../support/free-port.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespError, RespSimple, type RespValue } from '../support/resp-decoder.ts';
 import { KVORUM_MAIN, type ServerProcess, startKvorum, type StartOptions } from '../support/server-process.ts';
@@ -294,9 +295,10 @@ test('wrong command lines are told apart from failures', async () => {
     assert.match(err, /see kvorum backup --help/);
   }
   assert.match(await runs(['restore', '--help']), /kvorum restore SOURCE --dir DIR/);
-  const nobody = await run(['backup', '--port', '1', 'target']);
+  const unused = await freePort();
+  const nobody = await run(['backup', '--port', String(unused), 'target']);
   assert.equal(nobody.code, 1);
-  assert.match(nobody.err, /no server answers at 127\.0\.0\.1:1/);
+  assert.match(nobody.err, new RegExp(`no server answers at 127.0.0.1:${unused}`));
   assert.equal((await run(['restore', 'nowhere', '--dir', 'target'])).code, 1);
   assert.equal(existsSync(join(root, 'target')), false);
 });

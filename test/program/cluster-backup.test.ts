@@ -5,6 +5,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { freePort } from '../support/free-port.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { type Finished, runProgram } from '../support/redis-process.ts';
 import { RespError, RespSimple } from '../support/resp-decoder.ts';
@@ -51,7 +52,7 @@ test('backups share what has not changed, are listed, verified, restored by name
   const client = await RawClient.connect({ port: server.port });
   await client.call('AUTH', PASSWORD);
   const place = join(root, 'place');
-  const backup = ['backup', '--cluster', `127.0.0.1:1,127.0.0.1:${server.port}`, place];
+  const backup = ['backup', '--cluster', `127.0.0.1:${await freePort()},127.0.0.1:${server.port}`, place];
   const refused = await run(...backup);
   assert.equal(refused.code, 1);
   assert.match(refused.stderr, /NOAUTH/);
@@ -167,11 +168,12 @@ test('wrong command lines are told apart from failures', async () => {
     assert.match(stderr, /see kvorum backup --help/);
   }
   writeFileSync(join(root, 'a file'), '');
-  const used = await run('backup', '--cluster', '127.0.0.1:1', root);
+  const unused = `127.0.0.1:${await freePort()}`;
+  const used = await run('backup', '--cluster', unused, root);
   assert.equal(used.code, 1);
   assert.match(used.stderr, /contains other files/);
-  const nobody = await run('backup', '--cluster', '127.0.0.1:1', join(root, 'new'));
+  const nobody = await run('backup', '--cluster', unused, join(root, 'new'));
   assert.equal(nobody.code, 1);
-  assert.match(nobody.stderr, /no server answers at 127\.0\.0\.1:1/);
+  assert.match(nobody.stderr, new RegExp(`no server answers at ${unused}`));
   assert.match((await run('backup', 'verify', join(root, 'a file'))).stderr, /there are no cluster backups in/);
 });
