@@ -124,6 +124,8 @@ export const busMethod = {
   EVALUATE: 178,
   /** Asks the coordinator of some keys to publish the keyspace events of a batch. */
   BATCH_EVENTS: 179,
+  /** Runs the commands of a batch at the only replica of their keys, which passes the rest on to the next. */
+  CHAIN: 180,
 } as const;
 
 /** The method of a successful answer. */

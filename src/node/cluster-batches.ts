@@ -42,6 +42,7 @@ export function serveBatches(calls: MemberCalls, { deps: { replica } }: BatchPro
   calls.serve(busMethod.CLAIM, ({ message }, answer) => replica.serve(message.payload, message.epoch, answer));
   calls.serve(busMethod.COMMIT, ({ message }, answer) => replica.commit(decodeCommit(message.payload), answer));
   calls.serve(busMethod.EVALUATE, ({ message }, answer) => void run.evaluate(message.payload).then(answer));
+  calls.serve(busMethod.CHAIN, ({ message }, answer) => run.chain?.serve(message.payload, answer));
   calls.serve(busMethod.BATCH_EVENTS, ({ message }, answer) => {
     run.handler.publish(readEvents(new ByteReader(message.payload)));
     answer(EMPTY);

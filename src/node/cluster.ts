@@ -14,7 +14,6 @@ import { ClusterWaits } from '../run/blocking/cluster-waits.ts';
 import type { ClusterDeps } from '../run/cluster/cluster-deps.ts';
 import { ClusterFacade } from '../run/cluster/layout/cluster-facade.ts';
 import { ClusterRunner } from '../run/cluster/cluster-runner.ts';
-import { SoleReplica } from '../run/cluster/sole-replica.ts';
 import { SharedFollowing } from '../run/cluster/system/shared-following.ts';
 import type { Dispatcher } from '../run/dispatch.ts';
 import type { ForwardServer } from '../run/cluster/forward-server.ts';
@@ -457,8 +456,6 @@ export class NodeCluster {
     const { server } = this.options;
     server.blocked.shared = new ClusterWaits({ server, rows, watch: news.watch });
     coordinator.watched = news.interest.watched;
-    const { keeper: view, replica } = this;
-    rows.sole = new SoleReplica({ server, view, levels: rows.levels, replica, coordinator, interest: news.interest });
     this.leases = this.newLeases();
     serveBatches(calls, this.batches, rows);
     connectPubSub({ server, keeper: this.keeper, bus: this.bus, calls });
@@ -554,6 +551,7 @@ export class NodeCluster {
       levelRunner,
       pending: this.rows.pendingRunner,
       batches: this.batches,
+      local: { replica: this.replica, interest: this.news.interest },
       transfers,
       streams,
       lists: new RowLists({

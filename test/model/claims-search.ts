@@ -1,17 +1,13 @@
 /** Visits every state of the model of claims, and judges the runs that end. */
 
 import { firstState, normalised, type Operation, type Setup, type State, stepsOf } from './claims-model.ts';
+import { hasOrder } from './order.ts';
 
 export interface Searched {
   readonly states: number;
   /** The number of final states in which no operation at `quorum` has failed. */
   readonly successes: number;
   readonly violation?: string;
-}
-
-/** An operation with the value that it has returned, or null if it may take effect at any time or never. */
-interface Answered extends Operation {
-  readonly result: string | null;
 }
 
 export function search(setup: Setup): Searched {
@@ -44,15 +40,6 @@ function violationIn({ actors }: Setup, state: State): string | undefined {
     return [all.filter(({ result }) => result !== null), ...failed.map((each) => [each])];
   });
   return hasOrder(lines, ['', '']) ? lostWrite(actors, state) : 'no order explains the replies';
-}
-
-/** Whether the lines can be merged into one sequence in which each operation returns the latest value. */
-function hasOrder(lines: readonly (readonly Answered[])[], values: readonly string[]): boolean {
-  if (lines.every(({ length }) => length === 0)) return true;
-  return lines.some(([next, ...rest], i) => {
-    if (next === undefined || (next.result !== null && next.result !== values[next.key])) return false;
-    return hasOrder(lines.with(i, rest), values.with(next.key, next.writes ?? (values[next.key] as string)));
-  });
 }
 
 /** A later proposer adopts the highest version. So a version above an acknowledged write must be built on that write. */

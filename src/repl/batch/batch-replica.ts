@@ -2,8 +2,10 @@
 
 import type { Answer } from '../../cluster/bus.ts';
 import type { Timer } from '../../env/env.ts';
-import { equalVersions } from '../../keyspace/versions/version.ts';
+import { equalVersions, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { EMPTY } from '../../util/bytes.ts';
+import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
+import { ClaimSet } from '../replica/claim-table.ts';
 import { type ClaimAnswer, type ClaimRequest, type CommitRequest, decodeClaim, encodeGrants } from './batch-message.ts';
 import { ServedBatch, type ServedBatchDeps } from './served-batch.ts';
 
@@ -39,6 +41,14 @@ export class BatchReplica {
     const batch = this.served.find(({ set }) => equalVersions(set.id, request.id));
     if (batch === undefined) answer(EMPTY);
     else batch.commit(request, answer);
+  }
+
+  /** Opens a set that the caller closes. It counts as the oldest, so every batch may wait for it, and it waits for none. */
+  openOwn(): ClaimSet {
+    const set = new ClaimSet(ZERO_VERSION, PHASE_TIMEOUT_MS);
+    this.deps.replica.claims.open(set);
+    this.timer ??= this.deps.timers.after(SWEEP_MS, this.sweep);
+    return set;
   }
 
   close(): void {

@@ -10,7 +10,7 @@
  * ```
  *
  * Invariants:
- * - Two held claims on a row never exclude each other.
+ * - The held claims of two batches never exclude each other.
  * - A claim waits only for those of older batches, so batches cannot deadlock.
  * - When claims end, ordinary requests go before the waiting claims. A row for which an ordinary write has waited is
  *   *wanted*, and is not claimed again before an ACCEPT has passed. So batches starve nobody.
@@ -104,6 +104,23 @@ export class ClaimTable {
   grant(claim: Claim): void {
     assert(claim.state === 'queued' && this.ahead(claim) === undefined, 'a claim must wait for those that exclude it');
     claim.state = 'held';
+  }
+
+  /** Whether `set` could have a claim on the row at once, without overtaking anybody. */
+  isFree(row: RowName, isExclusive: boolean, set: ClaimSet | undefined): boolean {
+    if (this.isQuiet(slotOfRow(row))) return true;
+    for (let other = this.rows.get(row); other; other = other.behind)
+      if (other.row === row && other.set !== set && (isExclusive || other.ballot !== undefined)) return false;
+    return !this.isWanted(row);
+  }
+
+  /** Adds a held claim for a batch that chooses the version of a write only when it stores it. Requires: `isFree`. */
+  seize(set: ClaimSet, row: RowName, isExclusive: boolean): void {
+    const claim = new Claim(set, row, isExclusive ? set.id : undefined);
+    claim.state = 'held';
+    set.claims.push(claim);
+    this.rows.insert(claim);
+    this.countIn(slotOfRow(row), 1);
   }
 
   /** The caller must then call `resume` or `close`. */

@@ -502,11 +502,11 @@ export class Replica {
     return this.load(row).catch((error: unknown) => void this.unableFor(error));
   }
 
-  /** Whether this node may vote on the slot, and nothing but the row itself could make a request wait or fail. */
+  /** Whether this node may vote on the slot, and nothing but a row or its claims could make a request wait or fail. */
   servesAtOnce(slot: number): boolean {
     if (!this.takesWritesWithin(MAX_WRITE_DELAY_MS) || this.copies?.hasAny === true || !this.owns(slot)) return false;
     try {
-      return this.journals.learn(slot) && this.journals.isFree(slot) && this.claims.isQuiet(slot);
+      return this.journals.learn(slot) && this.journals.isFree(slot);
     } catch (error) {
       this.unableFor(error);
       return false;

@@ -71,7 +71,8 @@ import { ClientCommand } from './client-command.ts';
 import { ForwardServer } from './forward-server.ts';
 import type { Server } from '../server-state.ts';
 import { SeveralRows } from './several-rows.ts';
-import type { SoleReplica } from './sole-replica.ts';
+import { ChainNode, type ChainNodeDeps } from './pipeline/chain-node.ts';
+import { SoleReplica } from './sole-replica.ts';
 import type { SharedRows } from './shared-rows.ts';
 import { asksEveryNode, followLayouts, movedText } from './layout/shard.ts';
 import { SystemChanges } from './system/system-change.ts';
@@ -116,8 +117,8 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
    * transactions since the node started.
    */
   readonly writes = { underWay: 0, transactions: 0 };
-  /** Set when the node is wired up. */
-  sole: SoleReplica | undefined = undefined;
+  readonly sole: SoleReplica | undefined;
+  readonly chain: ChainNode | undefined;
   /** Serves commands that other nodes forward. */
   readonly forwardServer: ForwardServer;
   private readonly planned = new Planned();
@@ -134,6 +135,8 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     levelRunner: LevelRunner;
     pending?: PendingRunner;
     batches?: BatchProposer;
+    /** Without it, no command runs directly on this node's store. */
+    local?: Pick<ChainNodeDeps, 'replica' | 'interest'>;
     transfers: TransferDeps;
     streams: RemoteStreams;
     changePolicies: ChangePolicies;
@@ -207,11 +210,16 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     server.rows = this;
     if (server.cluster !== undefined) followLayouts(server.cluster);
     this.several = new SeveralRows({ runs: this, host: this.host, keyspace: this.keyspace });
+    const { local, batches: proposer } = options;
+    const sole = (this.sole = local && new SoleReplica({ ...local, server, view, levels: this.levels, coordinator }));
+    this.chain =
+      local && sole && proposer && new ChainNode({ ...local, server, table: this.host.table, sole, proposer });
     this.lines = new LineScheduler({
       runs: this,
       server,
       view,
-      proposer: options.batches,
+      proposer,
+      chain: this.chain,
       transact: (client, calls) => this.host.orError(this.several.changeTogether(client, calls)),
     });
     this.forwardServer = new ForwardServer({

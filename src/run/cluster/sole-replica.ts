@@ -8,6 +8,7 @@
  *
  * The dispatcher asks `admits`, runs the handler, asks `mayCommit`, commits, and calls `committed`. Whatever needs more
  * than the key's stored value, such as a lock or a subscriber, is declined before the commit and takes its usual route.
+ * A chained batch (pipeline/chain-part.ts) runs its commands under the same conditions.
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -16,9 +17,10 @@ import type { Topology } from '../../cluster/topology.ts';
 import type { Args } from '../../commands/args.ts';
 import { headFlag } from '../../keyspace/rows/head.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
-import { databaseOfHead } from '../../keyspace/rows/row-key.ts';
+import { databaseOfHead, slotOfHead } from '../../keyspace/rows/row-key.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { View } from '../../keyspace/rows/view.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { RowInterest } from '../../repl/feeds/row-interest.ts';
 import type { Replica } from '../../repl/replica/replica.ts';
@@ -29,15 +31,25 @@ import type { ClusterLevels } from './cluster-levels.ts';
 import { plan, Planned, planOf } from './cluster-plan.ts';
 
 /** Longer arguments and values take their usual route, which keeps them within what can be moved to another node. */
-const MAX_BYTES = 64 * 1024;
+export const MAX_SOLE_BYTES = 64 * 1024;
 
 export interface SoleReplicaOptions {
   readonly server: Pick<Server, 'keyspace' | 'notify' | 'following'>;
   readonly view: Pick<ClusterView, 'topology' | 'self'>;
-  readonly levels: Pick<ClusterLevels, 'isPlainFor'>;
-  readonly replica: Pick<Replica, 'servesAtOnce' | 'noteOwnWrite'>;
+  readonly levels: Pick<ClusterLevels, 'isPlainFor' | 'storesAsWritten'>;
+  readonly replica: Pick<Replica, 'servesAtOnce' | 'noteOwnWrite' | 'claims'>;
   readonly coordinator: Pick<Coordinator, 'isReady' | 'isWriting' | 'leases' | 'newestStamp' | 'actor'>;
   readonly interest: Pick<RowInterest, 'isWanted'>;
+}
+
+/** Whether the command's handler ends within one tick, and runs no other commands. */
+export function isPlainCommand({ run, runs, blocks }: AnyCommand): boolean {
+  return run !== undefined && runs === undefined && blocks === undefined;
+}
+
+/** Whether the stored value is all that a command on the row needs. */
+export function isPlainRow({ before, expired }: Row): boolean {
+  return before.lock === undefined && (before.flags & headFlag.SIBLINGS) === 0 && !expired;
 }
 
 export class SoleReplica {
@@ -47,57 +59,79 @@ export class SoleReplica {
   private seen: Topology | undefined = undefined;
   private readonly isSole = new Uint8Array(SLOT_COUNT);
   private hasAny = false;
-  /** The slot of the command that was admitted last, and its key if it writes. */
-  private slot = 0;
+  /** The key of the last command that was allowed to write. */
   private written: RowName = '';
 
   constructor(options: SoleReplicaOptions) {
     this.options = options;
   }
 
+  /** Whether this node is the only replica of some keys, and no setting needs the usual route. */
+  get isOn(): boolean {
+    const { server, view, levels, coordinator } = this.options;
+    if (view.topology !== this.seen) this.follow(view.topology);
+    if (!this.hasAny || server.following.isOn || server.keyspace.linkedKeys.isOn) return false;
+    return !server.notify.isActive && coordinator.isReady && levels.storesAsWritten;
+  }
+
+  /** Whether commands on unclaimed keys of the slot may run on the local store. Requires: `isOn`. */
+  serves(slot: number): boolean {
+    const { replica, coordinator } = this.options;
+    return this.isSole[slot] === 1 && coordinator.leases?.keeps(slot) !== true && replica.servesAtOnce(slot);
+  }
+
   /** Whether the handler may run on the local store. */
   admits(client: Client, command: AnyCommand, args: Args): boolean {
-    const { server, view, levels, replica, coordinator } = this.options;
-    if (view.topology !== this.seen) this.follow(view.topology);
+    const { levels, replica } = this.options;
     // Earlier commands of the connection must take effect first.
-    if (!this.hasAny || client.cluster.count > 0 || client.tracking !== undefined) return false;
-    if (command.run === undefined || command.runs !== undefined || command.blocks !== undefined) return false;
+    if (client.cluster.count > 0 || !this.isOn || client.tracking !== undefined || !isPlainCommand(command))
+      return false;
     const { planned } = this;
     planOf(command, args, planned);
     if (planned.kind !== plan.ROW) return false;
     const { bytes, starts, ends, count } = args;
-    const slot = (this.slot = slotOf(bytes, starts[planned.keyAt] as number, ends[planned.keyAt] as number));
-    if (this.isSole[slot] === 0 || (ends[count - 1] as number) - (starts[0] as number) > MAX_BYTES) return false;
-    if (server.following.isOn || server.keyspace.linkedKeys.isOn || !levels.isPlainFor(client)) return false;
-    return coordinator.isReady && coordinator.leases?.keeps(slot) !== true && replica.servesAtOnce(slot);
+    if ((ends[count - 1] as number) - (starts[0] as number) > MAX_SOLE_BYTES) return false;
+    const slot = slotOf(bytes, starts[planned.keyAt] as number, ends[planned.keyAt] as number);
+    return this.serves(slot) && replica.claims.isQuiet(slot) && levels.isPlainFor(client);
   }
 
   /** Whether the reply and the changes of the handler that has just run in `view` are those of the usual route. */
   mayCommit(view: View): boolean {
-    const { server, coordinator, interest } = this.options;
-    if (view.rowCount !== 1 || server.notify.isActive) return false;
     const row = view.rows[0] as Row;
-    const { before } = row;
-    if (before.lock !== undefined || (before.flags & headFlag.SIBLINGS) !== 0 || row.expired) return false;
+    if (view.rowCount !== 1 || !isPlainRow(row)) return false;
     if (!row.dirty) return true;
+    this.written = latin1(row.head, 0, row.headLength);
+    // The dispatcher would not wake blocked clients.
+    return this.mayWrite(row, this.written) && !this.options.interest.isWanted(this.written);
+  }
+
+  /** Whether the changes that a handler has staged for the row may be committed. */
+  mayWrite(row: Row, name: RowName): boolean {
+    const { server, coordinator } = this.options;
+    const { before, head } = row;
     // The head of a large collection has a size that only the usual route keeps up to date.
-    if ((before.flags & headFlag.CELLS) !== 0 || (row.value?.length ?? 0) > MAX_BYTES) return false;
+    if ((before.flags & headFlag.CELLS) !== 0 || (row.value?.length ?? 0) > MAX_SOLE_BYTES) return false;
     // Versions that were copied or restored to this node may be ahead of its clock.
     const { newestStamp } = coordinator;
     if (before.stamp > newestStamp || before.modifiedStamp > newestStamp) return false;
-    if (server.keyspace.isFlushed(databaseOfHead(row.head), this.slot, newestStamp + 1, 0)) return false;
-    // A proposal that is under way would be outbid again and again, and blocked clients would not be woken.
-    this.written = latin1(row.head, 0, row.headLength);
-    return !coordinator.isWriting(this.written) && !interest.isWanted(this.written);
+    if (server.keyspace.isFlushed(databaseOfHead(head), slotOfHead(head), newestStamp + 1, 0)) return false;
+    // A proposal that is under way would be outbid again and again.
+    return !coordinator.isWriting(name);
+  }
+
+  /** Records a commit in the slot's promises. Returns the row's modification version after the command. */
+  noteCommit({ head, before, isSeen }: Row, hasWritten: boolean): Version {
+    const { server, replica, coordinator } = this.options;
+    const version = hasWritten ? { stamp: server.keyspace.committedStamp, actor: coordinator.actor } : undefined;
+    if (version !== undefined) replica.noteOwnWrite(slotOfHead(head), version);
+    return (isSeen ? version : undefined) ?? { stamp: before.modifiedStamp, actor: before.modifiedActor };
   }
 
   /** Records the command for the slot's promises, for the client's session token, and for WAIT. */
   committed(client: Client, view: View, hasWritten: boolean): void {
-    const { server, replica, coordinator } = this.options;
-    const { head, headLength, before, isSeen } = view.rows[0] as Row;
-    const version = hasWritten ? { stamp: server.keyspace.committedStamp, actor: coordinator.actor } : undefined;
-    if (version !== undefined) replica.noteOwnWrite(this.slot, version);
-    const modified = (isSeen ? version : undefined) ?? { stamp: before.modifiedStamp, actor: before.modifiedActor };
+    const row = view.rows[0] as Row;
+    const { head, headLength } = row;
+    const modified = this.noteCommit(row, hasWritten);
     if (hasWritten) client.cluster.noteWrite(this.written, modified, false);
     else if (client.cluster.hasToken) client.cluster.noteRead(latin1(head, 0, headLength), modified, false);
     else client.cluster.noteSeen(modified);

@@ -62,7 +62,12 @@ const FIELDS: Readonly<Record<string, Described>> = {
     help: 'writes that this node made on the one-round fast path',
   },
   batches: { name: 'batches_total', type: 'counter', help: 'batches of pipelined commands that this node started' },
-  batched_commands: { name: 'batched_commands_total', type: 'counter', help: 'commands that those batches answered' },
+  chained_batches: {
+    name: 'chained_batches_total',
+    type: 'counter',
+    help: 'batches that sent one request to each shard',
+  },
+  batched_commands: { name: 'batched_commands_total', type: 'counter', help: 'commands that batches answered' },
   collisions: {
     name: 'collisions_total',
     type: 'counter',

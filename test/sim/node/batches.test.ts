@@ -3,7 +3,9 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/util/assert.ts';
 import { Prng } from '../prng.ts';
+import { ColdCache } from './cold-cache.ts';
 import type { ReplyText } from './operation.ts';
+import { threeShards } from './pipeline-chains.ts';
 import { sendPipeline } from './pipeline-schedules.ts';
 import { distantNodes, msOf, repliesTo, ROUND_TRIP_MS } from './round-trips.ts';
 import { longScenario, scenario } from './scenario.ts';
@@ -50,6 +52,23 @@ function keepBusy(stage: Stage, index: number, next: () => readonly string[][]):
   };
 }
 
+const ANY_FORMS = `SET # 1|SET # ${LONG}|APPEND # x|INCR #|GET #|GETDEL #|DEL #|DEL # #|MSET # 2 # 3|MGET # # #|EXISTS # #|RENAME # #|RPUSH # ${LONG}|RPUSH # a|LPOP #|LRANGE # 0 1|SADD # ${LONG}|SINTERCARD 2 # #|PEXPIREAT # 1|SET # 1 BAD`;
+
+/** Draws commands from `forms`, which are separated by `|`. Each `#` becomes one of a few keys. */
+function randomCommands(seed: number, forms: string): string[][] {
+  const random = new Prng(seed);
+  return Array.from({ length: 300 }, () =>
+    random
+      .pick(forms.split('|'))
+      .replaceAll('#', () => `k${random.between(0, 7)}`)
+      .split(' '),
+  );
+}
+
+async function countOf(stage: Stage, field: string): Promise<number> {
+  return Number(new RegExp(`\\n${field}:(\\d+)`).exec((await stage.ask(0, 'INFO', 'everything')) ?? '')?.[1]);
+}
+
 function errorsIn(replies: readonly ReplyText[]): ReplyText[] {
   return replies.filter((reply) => reply.startsWith('-'));
 }
@@ -78,14 +97,7 @@ for (const nodes of [3, 5]) {
 
   scenario(`batched commands answer as they do alone, and fail independently, on ${nodes} nodes`, async (seed) => {
     const stage = await Stage.open({ nodes, seed, appendfsync: 'everysec' });
-    const random = new Prng(seed);
-    const forms = `SET # 1|SET # ${LONG}|APPEND # x|INCR #|GET #|GETDEL #|DEL #|DEL # #|MSET # 2 # 3|MGET # # #|EXISTS # #|RENAME # #|RPUSH # ${LONG}|RPUSH # a|LPOP #|LRANGE # 0 1|SADD # ${LONG}|SINTERCARD 2 # #|PEXPIREAT # 1|SET # 1 BAD`;
-    const commands = Array.from({ length: 300 }, () =>
-      random
-        .pick(forms.split('|'))
-        .replaceAll('#', () => `k${random.between(0, 7)}`)
-        .split(' '),
-    );
+    const commands = randomCommands(seed, ANY_FORMS);
     const alone: (ReplyText | undefined)[] = [];
     for (const command of commands) alone.push(await stage.askAll(0, [['SELECT', '1'], command]));
     assert.deepEqual(await repliesTo(stage, 0, commands), alone);
@@ -155,6 +167,72 @@ for (const nodes of [3, 5]) {
     },
   );
 }
+
+for (const nodes of [2, 3]) {
+  scenario(`a batch crosses once to each other node, if ${nodes} nodes have one copy of each key`, async (seed) => {
+    const stage = await distantNodes(nodes, seed, 1);
+    const commands = MIXED.filter(([name]) => name !== 'EVAL');
+    // The first pipeline loads what the nodes need from their disks.
+    await msOf(stage, commands);
+    const before = await countOf(stage, 'chained_batches');
+    assert.equal(Math.floor((await msOf(stage, commands)) / ROUND_TRIP_MS), nodes - 1);
+    assert.equal(await countOf(stage, 'chained_batches'), before + 1);
+  });
+
+  scenario(`chained commands answer as they do alone, on ${nodes} nodes`, async (seed) => {
+    const stage = await Stage.open({ nodes, seed, replicas: 1, appendfsync: 'everysec' });
+    const growing = `RPUSH l# ${'v'.repeat(400)}|LPOP l#|LLEN l#|EXISTS l# h#|HINCRBY h# f 1|HGETALL h#|DEL h#|INCR n#|MGET n# n# l#|SADD s# #|SREM s# #|SUNION s# s#`;
+    const commands = [...randomCommands(seed, growing), ...randomCommands(seed, ANY_FORMS)];
+    for (let at = 0; at < commands.length; at += 20) {
+      const some = commands.slice(at, at + 20);
+      const alone: (ReplyText | undefined)[] = [];
+      for (const command of some) alone.push(await stage.askAll(0, [command]));
+      assert.deepEqual((await repliesTo(stage, 0, [['SELECT', '1'], ...some])).slice(1), alone);
+    }
+    assert.ok((await countOf(stage, 'chained_batches')) >= 20);
+  });
+
+  longScenario(`chains in opposite directions lose nothing and starve nobody, on ${nodes} nodes`, async (seed) => {
+    const stage = await distantNodes(nodes, seed, 1);
+    const stops = stage.machines.map((_, i) => keepBusy(stage, i, () => tenfold('INCR n#', 'GET read#')));
+    for (let i = 0; i < 10; i++) assert.equal(await stage.ask(0, 'INCR', `read${i}`), ':1');
+    await stage.loop.advance(1_000);
+    const replies: ReplyText[] = [];
+    for (const stop of stops) replies.push(...(await stop()));
+    assert.deepEqual(errorsIn(replies), []);
+    assert.deepEqual(new Set(await repliesTo(stage, 0, tenfold('GET n#'))), new Set([`$${replies.length / 20}`]));
+  });
+}
+
+scenario('a chain wakes blocked clients, and a flush waits for it', async (seed) => {
+  const { stage, ask, lag, send } = await threeShards(seed);
+  const popped = send(2, 'BLPOP {a}jobs 0', 'BLPOP {b}jobs 0');
+  await stage.loop.advance(1_100);
+  assert.equal(await send(0, 'RPUSH {b}jobs x', 'RPUSH {a}jobs y')(), ':1 :1');
+  const pushedUs = stage.loop.nowUs;
+  assert.match(await popped(), /\$y.*\$x/);
+  assert.ok(stage.loop.nowUs - pushedUs < 50_000);
+  lag(2, 1);
+  const replies = send(0, 'APPEND b x', 'APPEND a x', 'APPEND c x');
+  await stage.loop.advance(10);
+  assert.equal(await ask(0, 'FLUSHALL'), '+OK');
+  assert.equal(await replies(), ':2 :2 :2');
+  assert.equal(await ask(0, 'EXISTS a b c'), ':0');
+});
+
+scenario('a prepared write waits for a key that has left memory', async (seed) => {
+  const { stage, lag, send } = await threeShards(seed);
+  lag(2, 1);
+  const replies = send(0, 'INCR b', 'INCR a', 'MGET a b c', 'INCR a', 'INCR c');
+  const { loop, machines } = stage;
+  await loop.advance(10);
+  for (const { node } of machines) {
+    const cache = new ColdCache({ loop, life: loop.life(), random: new Prng(seed), misses: () => true });
+    cache.cover(must(node, 'a running node').server.keyspace.store);
+  }
+  assert.equal(await replies(), ':1 :1 [$1 $1 $0] :2 :1');
+  assert.equal(await countOf(stage, 'batches'), 1);
+});
 
 scenario('a batch wakes a client that is blocked at another node', async (seed) => {
   const stage = await distantNodes(5, seed);

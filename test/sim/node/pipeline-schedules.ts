@@ -28,7 +28,7 @@ const EXPIRED_MS = 750;
 
 /** Clients pipeline writes and reads while messages between the nodes are delayed and cut off. */
 export async function busyPipelines(seed: number, nodes = 3, given: Partial<Swarm> = {}): Promise<string | undefined> {
-  const stage = await Stage.open({ nodes, seed });
+  const stage = await Stage.open({ nodes, seed, replicas: given.replicas ?? 3 });
   const { loop, network, machines, violations } = stage;
   const random = new Prng(seed).split('pipelines');
   const faults = { cuts: true, cutMs: 50, lags: true, resets: true, troubleMs: 100, thinkMs: 1 };

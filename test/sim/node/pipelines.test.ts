@@ -19,14 +19,16 @@ function sixteen(wordsOf: (i: number) => string[]): string[][] {
   return Array.from({ length: 16 }, (_, i) => wordsOf(i));
 }
 
-for (const [nodes, tag] of [
-  [3, ''],
-  [3, '{one}'],
-  [5, ''],
+for (const [nodes, replicas, tag] of [
+  [3, 3, ''],
+  [3, 3, '{one}'],
+  [5, 3, ''],
+  [2, 1, ''],
+  [3, 1, ''],
 ] as const) {
-  void test(`pipelines keep their order under faults: ${nodes} nodes, tag '${tag}', seeds 1 to ${SEEDS}`, async () => {
+  void test(`pipelines keep their order under faults: ${nodes} nodes, ${replicas} replicas, tag '${tag}', seeds 1 to ${SEEDS}`, async () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
-      assert.equal(await busyPipelines(seed, nodes, { tag }), undefined, `seed ${seed}`);
+      assert.equal(await busyPipelines(seed, nodes, { tag, replicas }), undefined, `seed ${seed}`);
     }
   });
 }

@@ -7,8 +7,8 @@ import { Stage } from './stage.ts';
 
 export const ROUND_TRIP_MS = 20;
 
-export async function distantNodes(nodes: number, seed: number): Promise<Stage> {
-  const stage = (await Stage.open({ nodes, seed, appendfsync: 'everysec' })).withFastDisks();
+export async function distantNodes(nodes: number, seed: number, replicas = 3): Promise<Stage> {
+  const stage = (await Stage.open({ nodes, seed, replicas, appendfsync: 'everysec' })).withFastDisks();
   const { machines, network } = stage;
   for (const from of machines) for (const to of machines) network.lag(from.name, to.name, ROUND_TRIP_MS * 500);
   await stage.loop.advance(3_000);

@@ -25,6 +25,7 @@ import {
   untoldEntry,
 } from './journal-schedules.ts';
 import { lostHints } from './lost-hints.ts';
+import { chainSchedules } from './pipeline-chains.ts';
 import { pipelineSchedules } from './pipeline-schedules.ts';
 import { readerWithSlowDisk } from './read-schedules.ts';
 import {
@@ -602,6 +603,7 @@ export const schedules = {
   ...bulkSchedules,
   ...recoverySchedules,
   ...pipelineSchedules,
+  ...chainSchedules,
 } as const satisfies Readonly<Record<string, Schedule>>;
 
 export type ScheduleName = keyof typeof schedules;

@@ -3,7 +3,10 @@
  * has had no effect and no later write may have had one, since it would otherwise take effect out of order.
  */
 
+import { failureText, readFailureText } from '../../../commands/errors-cluster.ts';
+import { ErrorReply } from '../../../commands/reply.ts';
 import type { Fate } from '../../../repl/batch/batch-row.ts';
+import type { AnyCommand } from '../../client.ts';
 
 export interface RanCommand {
   readonly rows: readonly { readonly fate: Fate }[];
@@ -34,4 +37,15 @@ export function verdictsOf(commands: readonly RanCommand[]): Verdict[] {
     else verdicts.push(hasChanged && rows[0]?.fate !== 'void' ? 'uncertain' : 'no-quorum');
   }
   return verdicts;
+}
+
+/** Returns the error for a command that has failed, and counts it. */
+export function failureReply(
+  { access }: AnyCommand,
+  verdict: Verdict,
+  counts: { uncertain: number; noQuorum: number },
+): ErrorReply {
+  const failure = verdict === 'uncertain' ? verdict : 'no-quorum';
+  counts[failure === 'uncertain' ? failure : 'noQuorum']++;
+  return new ErrorReply(access === 'read' ? readFailureText(failure) : failureText(failure));
 }

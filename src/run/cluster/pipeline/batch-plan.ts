@@ -11,6 +11,9 @@ const MAX_ARGUMENT_BYTES = 1 << 20;
 /** The most scripts in one transaction. A typical script of a job queue blocks the event loop for about 0.2 ms. */
 const MAX_SCRIPTS = 25;
 
+/** A batch starts no further command after this much processor time. */
+export const MAX_WORK_US = 20_000;
+
 export interface PlanView {
   leaseholderOf(row: RowName): MemberId | undefined;
   mayClaim(row: RowName, writes: boolean): boolean;

@@ -9,8 +9,6 @@
 import { busMethod } from '../../../cluster/bus-method.ts';
 import { DamagedError } from '../../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../../cluster/member.ts';
-import { failureText, readFailureText } from '../../../commands/errors-cluster.ts';
-import { ErrorReply } from '../../../commands/reply.ts';
 import type { RowName } from '../../../keyspace/rows/row-name.ts';
 import { isPast, modifiedOf } from '../../../keyspace/state/given-rows.ts';
 import { isDelta } from '../../../keyspace/state/row-state.ts';
@@ -27,16 +25,14 @@ import type { RunDeps } from '../client-command.ts';
 import { replyBytes } from '../codecs/reply-codec.ts';
 import { findOwnOutcome } from '../own-outcome.ts';
 import { isChangeEvent, publishEvents } from './batch-events.ts';
-import { fixedCount, type Verdict, verdictsOf } from './batch-outcome.ts';
+import { failureReply, fixedCount, type Verdict, verdictsOf } from './batch-outcome.ts';
+import { MAX_WORK_US } from './batch-plan.ts';
 import { CommandRun, type CommandRunner, type Obstacle } from './command-runner.ts';
 import type { Line, Queued } from './pipeline-order.ts';
 import { RemoteCommands } from './remote-commands.ts';
 
 /** A command runs alone after this many batches have failed for its keys. */
 const MAX_FAILURES = 3;
-
-/** A batch starts no further command after this much processor time. */
-const MAX_WORK_US = 20_000;
 
 /** A command that still needs the disk after the batch has waited this long for it runs alone. */
 const MAX_LOAD_MS = 80;
@@ -335,8 +331,7 @@ export class ClaimedBatch implements BatchTask {
     const { client, command } = step.queued.call;
     const isRead = command.access === 'read';
     if (verdict !== 'reply') {
-      runs.coordinator.counts[verdict === 'uncertain' ? 'uncertain' : 'noQuorum']++;
-      step.reply = new ErrorReply(isRead ? readFailureText(verdict) : failureText(verdict));
+      step.reply = failureReply(command, verdict, runs.coordinator.counts);
       return;
     }
     for (const { row, state } of step.rows) {

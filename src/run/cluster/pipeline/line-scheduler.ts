@@ -19,6 +19,8 @@ import { TOLD } from '../../observe/observer.ts';
 import type { Server } from '../../server-state.ts';
 import type { RunDeps } from '../client-command.ts';
 import { type BatchPlan, planBatch, type PlanView } from './batch-plan.ts';
+import type { ChainNode } from './chain-node.ts';
+import { ChainedBatch, type ChainedBatchDeps } from './chained-batch.ts';
 import { ClaimedBatch, type ClaimedBatchDeps } from './claimed-batch.ts';
 import { CommandRunner } from './command-runner.ts';
 import { type Line, type Lines, type OrderedCommand, PipelineOrder, Queued } from './pipeline-order.ts';
@@ -30,7 +32,7 @@ import type { Order } from '../client-cluster.ts';
 /** A batch takes no further line once it has this many commands or keys. */
 const FULL_BATCH = 128;
 
-/** The most batches that start in one tick, so that other nodes are answered in between. */
+/** The most full batches that start in one tick, so that other nodes are answered in between. */
 const BATCHES_PER_TICK = 4;
 
 export interface LineSchedulerDeps {
@@ -39,6 +41,7 @@ export interface LineSchedulerDeps {
   readonly view: ClusterView;
   /** Without it, no batch has claims. */
   readonly proposer: BatchProposer | undefined;
+  readonly chain: ChainNode | undefined;
   /** Runs commands as one transaction. Resolves to their replies, to one error for all, or to null if nothing ran. */
   transact(client: Client, calls: readonly OrderedCommand[]): Promise<Reply>;
 }
@@ -46,9 +49,10 @@ export interface LineSchedulerDeps {
 export class LineScheduler implements Lines, PlanView {
   readonly runner: CommandRunner;
   /** Counters for INFO. */
-  readonly counts = { batches: 0, batchedCommands: 0 };
+  readonly counts = { batches: 0, batchedCommands: 0, chainedBatches: 0 };
   private readonly deps: LineSchedulerDeps;
   private readonly batchDeps: ClaimedBatchDeps | undefined;
+  private readonly chainDeps: ChainedBatchDeps | undefined;
   private readonly scripts: WholeScripts;
   private readonly pipelines = new WeakMap<Client, PipelineOrder>();
   private readonly ready: Line[] = [];
@@ -59,22 +63,26 @@ export class LineScheduler implements Lines, PlanView {
   private readonly busy = new BusyRows();
   /** For this tick: the healthy replicas of each set, and a majority of them. */
   private readonly replicas = new Map<Replicas, readonly [ReplicaSet, ReplicaSet] | null>();
+  /** The commands that may still start in this tick. A batch with claims and a transaction count as full. */
+  private room = 0;
   private nowMs = 0;
   private mayWrite = false;
   private isUpgraded: boolean | undefined = undefined;
 
   constructor(deps: LineSchedulerDeps) {
-    const { runs, server, proposer } = deps;
+    const { runs, server, view, proposer, chain } = deps;
     this.deps = deps;
     this.runner = new CommandRunner(runs);
     this.scripts = new WholeScripts((sha) => server.scripts.find(sha)?.body);
+    const advance = (line: Line, count: number): void => this.advance(line, count);
+    this.chainDeps = chain && { runs, server, view, node: chain, advance };
     this.batchDeps = proposer && {
       runs,
       server,
       proposer,
       runner: this.runner,
       avoid: (row, batchMs) => this.busy.note(row, batchMs, runs.coordinator.nowMs()),
-      advance: (line, count) => this.advance(line, count),
+      advance,
       released: (batch) => this.released(batch),
     };
   }
@@ -141,17 +149,17 @@ export class LineScheduler implements Lines, PlanView {
 
   private readonly startReady = (): void => {
     const { runs, server, proposer } = this.deps;
-    const { ready, counts } = this;
+    const { ready } = this;
     if (proposer?.isClosed === true) return;
     this.nowMs = runs.coordinator.nowMs();
     this.mayWrite = server.config.get('cluster-direct-changes') && runs.coordinator.mayBegin(this.nowMs);
     this.isUpgraded = undefined;
     this.replicas.clear();
-    const most = counts.batches + BATCHES_PER_TICK;
+    this.room = BATCHES_PER_TICK * FULL_BATCH;
     // A command that ends at once makes its line ready again, but that is for the next tick.
     const { length } = ready;
     let started = 0;
-    while (started < length && counts.batches < most) this.start(ready[started++] as Line);
+    while (started < length && this.room > 0) this.start(ready[started++] as Line);
     for (const batch of this.filling) this.propose(batch);
     ready.splice(0, started);
     if (ready.length > 0) server.env.timers.atTickEnd(this.startReady);
@@ -185,6 +193,7 @@ export class LineScheduler implements Lines, PlanView {
       running.followers.push(line);
       return true;
     }
+    if (kind !== 'leased-reads' && this.startChain(line, count)) return true;
     const isThorough = line.isCautious;
     const mayHold = isThorough && kind !== 'leased-reads' && this.mayWrite;
     const style: BatchStyle = mayHold ? 'hold' : kind === 'writes' ? 'direct' : 'look';
@@ -203,6 +212,21 @@ export class LineScheduler implements Lines, PlanView {
     return true;
   }
 
+  /** Returns false if the commands need claims at other nodes. */
+  private startChain(line: Line, count: number): boolean {
+    const { chainDeps } = this;
+    if (chainDeps?.node.isOn !== true) return false;
+    if (line.chains.isPaused) {
+      line.chains.note(false);
+      return false;
+    }
+    if (!new ChainedBatch(chainDeps, line, count).start()) return false;
+    this.counts.batches++;
+    this.counts.chainedBatches++;
+    this.room -= Math.min(count, FULL_BATCH);
+    return true;
+  }
+
   private writerOf({ waiting }: Line, count: number): ClaimedBatch | undefined {
     for (let i = 0; i < count && this.writing.size > 0; i++) {
       for (const row of (waiting[i] as Queued).rows) {
@@ -216,6 +240,7 @@ export class LineScheduler implements Lines, PlanView {
   private propose(batch: ClaimedBatch): void {
     this.filling = this.filling.filter((each) => each !== batch);
     this.counts.batches++;
+    this.room -= FULL_BATCH;
     for (const { row, ballot } of batch.rows) if (ballot !== undefined) this.writing.set(row, batch);
     this.deps.proposer?.propose(batch);
   }
@@ -246,6 +271,7 @@ export class LineScheduler implements Lines, PlanView {
     const batch = line.waiting.slice(0, count);
     const calls = batch.map(({ call }) => call);
     this.counts.batches++;
+    this.room -= FULL_BATCH;
     const ran = await this.deps.transact((calls[0] as OrderedCommand).client, calls);
     if (ran === null) for (const each of batch) each.mayTransact = false;
     this.advance(line, ran === null ? 0 : count);

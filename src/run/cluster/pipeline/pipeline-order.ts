@@ -64,8 +64,24 @@ export class Queued {
 const MIN_LENGTH = 4;
 const MAX_LENGTH = 256;
 
-/** After an optimistic batch has failed, up to this many batches of the line claim their keys first. */
-const MAX_CAUTION = 32;
+/** After a cheap style has failed, up to this many batches of the line do without it. */
+const MAX_PAUSE = 32;
+
+/** Pauses a style for a number of batches, which doubles while the style keeps failing. */
+class Backoff {
+  private length = 0;
+  private left = 0;
+
+  get isPaused(): boolean {
+    return this.left > 0;
+  }
+
+  note(hasFailed: boolean): void {
+    if (hasFailed) this.left = this.length = Math.min(MAX_PAUSE, 2 * this.length + 1);
+    else if (this.isPaused) this.left--;
+    else this.length >>= 1;
+  }
+}
 
 export class Line {
   readonly pipeline: PipelineOrder;
@@ -76,24 +92,23 @@ export class Line {
   /** Whether it has waited for another batch of this node since it last ran. */
   hasYielded = false;
   maxLength = MAX_LENGTH;
-  private caution = 0;
-  private cautiousBatches = 0;
+  readonly chains = new Backoff();
+  /** For the styles `direct` and `look`. */
+  private readonly optimism = new Backoff();
 
   constructor(pipeline: PipelineOrder) {
     this.pipeline = pipeline;
   }
 
   get isCautious(): boolean {
-    return this.cautiousBatches > 0;
+    return this.optimism.isPaused;
   }
 
   /** Records that a batch has answered `done` of `count` commands. */
   noteBatch(done: number, count: number, hasFailed: boolean): void {
     const length = done === count ? 2 * this.maxLength : Math.max(2 * done, this.maxLength >> 1);
     if (done === count || this.isCautious) this.maxLength = Math.max(MIN_LENGTH, Math.min(MAX_LENGTH, length));
-    if (hasFailed) this.cautiousBatches = this.caution = Math.min(MAX_CAUTION, 2 * this.caution + 1);
-    else if (this.isCautious) this.cautiousBatches--;
-    else this.caution >>= 1;
+    this.optimism.note(hasFailed);
   }
 }
 
