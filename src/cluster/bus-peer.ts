@@ -267,8 +267,10 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
    * far behind and the other replicas can do without it. Hints and anti-entropy later bring it up to date.
    */
   private takes(method: number, bytes: number): boolean {
-    if (method !== busMethod.REPLICA && method !== busMethod.CLAIM) return true;
-    if (this.backlog.isFull && this.host.canSpare(this)) return false;
+    const mayDrop = method === busMethod.REPLICA || method === busMethod.CLAIM;
+    // A COMMIT carries a batch's values, but must arrive to release its claims.
+    if (!mayDrop && method !== busMethod.COMMIT) return true;
+    if (mayDrop && this.backlog.isFull && this.host.canSpare(this)) return false;
     this.backlog.sent(MESSAGE_HEADER_BYTES + bytes);
     return true;
   }

@@ -14,6 +14,7 @@ export const PORT = 17_001;
 export interface TownNodeOptions {
   readonly secret?: string;
   readonly clusterId?: string;
+  readonly hasSpareReplica?: boolean;
   /** Where it is, if not at the address of its name. */
   readonly host?: string;
   /** What it announces; empty for a release that announces nothing. */
@@ -58,6 +59,7 @@ export class TownNode {
       onDuplicate: (duplicate) => this.duplicates.push(duplicate),
       clusterId: () => this.clusterId,
       epoch: () => 7,
+      hasSpareReplica: () => options.hasSpareReplica === true,
       beforeFlush: () => this.beforeFlush(),
     });
     for (const method of [busMethod.REPLICA, busMethod.JOIN]) {

@@ -346,6 +346,20 @@ void test('a peer with too many unanswered requests says busy', async () => {
   assert.deepEqual(methods, [METHOD_BUSY, METHOD_BUSY, METHOD_BUSY]);
 });
 
+void test('a peer that is behind with COMMITs gets no further CLAIM, but every COMMIT', async () => {
+  const town = new Town(24);
+  const [a, b] = await town.pair({ hasSpareReplica: true });
+  town.introduce(a, await town.start('c'));
+  await town.pass(500);
+  b.machine.stop();
+  a.ask('b', 'x'.repeat(64 * 1024), { method: busMethod.COMMIT });
+  await town.pass(800);
+  a.ask('b', 'claim', { method: busMethod.CLAIM });
+  a.ask('b', 'commit', { method: busMethod.COMMIT });
+  await town.pass(10);
+  assert.deepEqual(a.outcomes, ['claim unsent']);
+});
+
 void test('a slow peer: what waits is bounded, the rest is refused, urgent things overtake, and all arrives in the end', async () => {
   const town = new Town(23);
   const [a, b] = await town.pair();
