@@ -21,6 +21,12 @@ export type Order = 'all' | 'slot';
 /** How many of the connection's most recent writes WAIT checks at the replicas. */
 const WRITES_KEPT = 16;
 
+/** A key that a transaction has written. The version of the write is unknown until WAIT looks it up. */
+export interface CommittedWrite {
+  readonly row: RowName;
+  version: Version | undefined;
+}
+
 export class ClientCluster {
   /** The consistency level set by KV.LEVEL. If undefined, the key's policy or the server's default applies. */
   level: Level | undefined = undefined;
@@ -47,6 +53,8 @@ export class ClientCluster {
   private highestWeak: Version = ZERO_VERSION;
   /** Recent writes, oldest first. The list is trimmed when it reaches twice `WRITES_KEPT`. */
   private writes: { readonly row: RowName; readonly version: Version }[] = [];
+  /** Likewise, for transactions. */
+  private commits: CommittedWrite[] = [];
 
   /**
    * The number of writes since WAITAOF last found all writes fsynced on a majority. It is Infinity after a write that
@@ -75,6 +83,7 @@ export class ClientCluster {
     this.highestWeak = ZERO_VERSION;
     if (this.writes.length > 0 && !this.isSynced) this.noteUnlistedWrite();
     this.writes = [];
+    this.commits = [];
   }
 
   /** The session token. It is created on first use. */
@@ -135,6 +144,19 @@ export class ClientCluster {
     this.countWrites(1);
     if (isWeak) this.hasWeakWrites = true;
     if (this.writes.push({ row, version }) === 2 * WRITES_KEPT) this.writes = this.writes.slice(WRITES_KEPT);
+  }
+
+  /**
+   * Records a key that a transaction has written. `locked` may be the version under which the key was locked. That is
+   * enough for the session, because any state that replaces the locked one is newer, but not for WAIT.
+   */
+  noteCommit(row: RowName, locked: Version): void {
+    this.noteRead(row, locked, false);
+    if (this.commits.push({ row, version: undefined }) === 2 * WRITES_KEPT) this.commits = this.lastCommits();
+  }
+
+  lastCommits(): CommittedWrite[] {
+    return this.commits.slice(-WRITES_KEPT);
   }
 
   /** Records a write whose keys and versions are not known here, such as a transaction. */

@@ -5,7 +5,6 @@
  * the longest prefix of the key, and the option `default-level`.
  */
 
-import { minOf } from '../../util/arrays.ts';
 import { must } from '../../util/assert.ts';
 import { latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -22,15 +21,11 @@ import {
 } from '../../repl/coordinator/level.ts';
 import type { LevelRunner } from '../../repl/eventual/level-runner.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import { bitCount, tallyOf } from '../../repl/register/quorum.ts';
 import { keyOfHead } from '../../keyspace/rows/row-key.ts';
 import type { Client } from '../client.ts';
 import { NOT_JOINED, tooManyReplicas } from '../../commands/errors-cluster.ts';
 import { ErrorReply, OK, type Reply } from '../../commands/reply.ts';
 import type { RowHandler } from './row-handler.ts';
-
-/** The longest that WAIT blocks, even with a timeout of zero. */
-const MAX_WAIT_MS = 24 * 3_600_000;
 
 const NO_POLICIES: readonly Policy[] = [];
 
@@ -168,31 +163,6 @@ export class ClusterLevels {
       const reason = thrown instanceof Error ? thrown.message : 'unknown';
       return new ErrorReply(`ERR the policies were not changed: ${reason}`);
     }
-  }
-
-  /**
-   * Implements WAIT. Returns the number of replicas, minus one, that have the client's last writes. Resolves when that
-   * number reaches `wanted`, when all replicas have the writes, or on timeout.
-   */
-  async wait(client: Client, wanted: number, timeoutMs: number): Promise<number> {
-    const limitMs = timeoutMs === 0 ? MAX_WAIT_MS : Math.min(timeoutMs, MAX_WAIT_MS);
-    const deadlineMs = this.runs.nowMs() + limitMs;
-    const counts = await Promise.all(
-      [...client.cluster.lastWrites()].map(
-        ([row, version]) =>
-          new Promise<number>((resolve) => {
-            this.runs.holders(row, version, deadlineMs, (mask, isLast) => {
-              const count = Math.max(0, bitCount(mask) - 1);
-              const isOver = count >= wanted || isLast || tallyOf(this.view.replicas(slotOfRow(row))).isAll(mask);
-              if (isOver) resolve(count);
-              return isOver;
-            });
-          }),
-      ),
-    );
-    if (counts.length > 0) return minOf(counts);
-    // The client has written nothing, so all replicas are up to date.
-    return this.view.topology === undefined ? 0 : this.view.replicas(0).current.length - 1;
   }
 
   private replicasOf(row: RowName): number {

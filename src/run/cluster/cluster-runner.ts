@@ -83,6 +83,7 @@ import { route, type RouteView, type Write } from './route.ts';
 import { NodeRouteView } from './route-view.ts';
 import { NO_MARKS } from './transaction-runner.ts';
 import type { RemoteStreams } from './remote-streams.ts';
+import { waitForCopies } from './written-copies.ts';
 import type { TransferDeps } from './value-transfers.ts';
 import { RowAffinity } from '../../repl/transactions/row-affinity.ts';
 import type { Topology } from '../../cluster/topology.ts';
@@ -407,6 +408,11 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     return reply !== OK || (await this.server.eviction.untilPoliciesApply())
       ? reply
       : new ErrorReply(POLICIES_NOT_SPREAD);
+  }
+
+  wait({ cluster }: Client, wanted: number, timeoutMs: number): Promise<number> {
+    const { view, server, levelRunner: runs, transactions } = this;
+    return waitForCopies({ view, timers: server.env.timers, runs, transactions }, cluster, { wanted, timeoutMs });
   }
 
   keepsSiblings(name: Uint8Array): boolean {

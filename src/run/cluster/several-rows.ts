@@ -309,7 +309,6 @@ export class SeveralRows {
     const deadlineMs = this.runs.deadlineMs();
     const { reply, written } = await this.runner.run({ client, rows, calls, deadlineMs, isOptional });
     client.cluster.noteUnlistedWrite();
-    for (const [row, version] of written) client.cluster.noteWrite(row, version, false);
     if (reply instanceof ErrorReply && reply.message === UNCERTAIN) {
       return calls.map((call) => (this.runs.onlyReads(call) ? new ErrorReply(UNREAD) : reply));
     }

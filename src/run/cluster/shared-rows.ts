@@ -13,6 +13,8 @@ export interface SharedRows {
   /** Whether commands run through the replication protocols (`isReplicated` in cluster/topology.ts). */
   readonly isShared: boolean;
   readonly levels: ClusterLevels;
+  /** Implements WAIT. */
+  wait(client: Client, wanted: number, timeoutMs: number): Promise<number>;
   readonly levelRunner: LevelRunner;
   /** The record of the writes that were discarded because a newer write won (last write wins). */
   readonly ledger: Ledger;

@@ -129,10 +129,7 @@ export class TransactionRunner {
         routed !== undefined && (request.isOptional === true || !needsParts(routed))
           ? routed
           : await this.runInParts(request);
-      // Record the writes in the client's session token, so that its later reads see them. The token gets the version
-      // under which each key was locked, rather than the version of the write. That is enough, because any state that
-      // replaces the locked one is newer.
-      for (const [row, version] of done.written) client.cluster.noteRead(row, version, false);
+      for (const [row, version] of done.written) client.cluster.noteCommit(row, version);
       return done;
     } finally {
       if (isWrite) writes.underWay--;
