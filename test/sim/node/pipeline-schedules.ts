@@ -21,10 +21,10 @@ const RECONNECTED_MS = 200;
 const NOTICED_MS = 450;
 
 /** The delay of a slow link. A batch waits that long for a replica that it needs. */
-const SLOW_MS = 15;
+export const SLOW_MS = 15;
 
 /** Longer than the lifetime of a claim, and shorter than the time for which a proposer waits for answers. */
-const EXPIRED_MS = 750;
+export const EXPIRED_MS = 750;
 
 /** Clients pipeline writes and reads while messages between the nodes are delayed and cut off. */
 export async function busyPipelines(seed: number, nodes = 3, given: Partial<Swarm> = {}): Promise<string | undefined> {
@@ -150,7 +150,7 @@ async function collidingBatch(seed: number): Promise<string | undefined> {
  * Five nodes, of which `origin` has a slow link to the two `far` ones. They are a majority for the key `data`, and no
  * replicas of the key `flag`.
  */
-async function farAndNear(seed: number) {
+export async function farAndNear(seed: number) {
   const stage = await Stage.open({ nodes: 5, seed, appendfsync: 'everysec' });
   const data = 'data';
   const replicas = stage.withFastDisks().replicasOf(data);

@@ -2,8 +2,8 @@
  * The commands of a batch with claims: runs them on the states that the proposer has read, and answers them.
  *
  * A batch holds the fronts of one or more lines, each as a *share*. A share is cut before its first command that cannot
- * run. The commands behind the cut have had no effect, and stay in their line. Other shares are affected only if that
- * command was left to another node: then the whole batch runs again.
+ * run. The commands behind the cut have had no effect, and stay in their line. A command that was left to another
+ * node is found out late, and also cuts the shares that depend on what has run behind it.
  */
 
 import { busMethod } from '../../../cluster/bus-method.ts';
@@ -19,7 +19,7 @@ import { BatchRow, type ReplicaSet } from '../../../repl/batch/batch-row.ts';
 import { withRun } from '../../../repl/forwarding/own-runs.ts';
 import { pushAll } from '../../../util/arrays.ts';
 import type { ClientContext } from '../../client.ts';
-import type { Note } from '../../pubsub/notify-events.ts';
+import { NO_NOTES, type Note } from '../../pubsub/notify-events.ts';
 import type { Server } from '../../server-state.ts';
 import type { RunDeps } from '../client-command.ts';
 import { replyBytes } from '../codecs/reply-codec.ts';
@@ -132,13 +132,24 @@ export class ClaimedBatch implements BatchTask {
     for (let loading = this.runShares(); loading !== undefined; loading = this.runShares())
       if (!(await loading)) return;
     const evaluations = Array.from(this.remote, ([holder, commands]) => this.evaluate(holder, commands));
-    // If another node stops at a command, later ones have already run here, so a cut comes too late.
-    const isComplete = evaluations.length === 0 || !(await Promise.all(evaluations)).includes(false);
-    for (const share of this.shares) {
-      if (!isComplete) share.ran = [];
-      share.ran.forEach((step) => this.use(step));
-    }
+    const stopped = evaluations.length === 0 ? [] : (await Promise.all(evaluations)).flat();
+    if (stopped.length > 0) this.cutLate(new Set(stopped));
+    for (const share of this.shares) share.ran.forEach((step) => this.use(step));
     ran(this.lingers);
+  }
+
+  /** A row that a command behind a cut has changed cannot be stored, so no command on that row stands. */
+  private cutLate(stopped: ReadonlySet<Step>): void {
+    const spoiled = new Set<BatchRow>();
+    const falls = (step: Step): boolean => stopped.has(step) || step.rows.some((row) => spoiled.has(row));
+    for (let known = -1; known < spoiled.size;) {
+      known = spoiled.size;
+      for (const { ran } of this.shares) {
+        const cut = ran.findIndex(falls);
+        for (const { rows, hasChanged, notes } of cut < 0 ? [] : ran.splice(cut))
+          if (hasChanged || notes.some(isChangeEvent)) for (const row of rows) spoiled.add(row);
+      }
+    }
   }
 
   private use({ rows, notes }: Step): void {
@@ -223,23 +234,23 @@ export class ClaimedBatch implements BatchTask {
     return undefined;
   }
 
-  private evaluate(holder: MemberId, commands: RemoteCommands<Step>): Promise<boolean> {
-    const stop = (steps: readonly Step[], obstacle: Obstacle): false => {
-      for (const step of steps) this.stop(this.shares.find(({ ran }) => ran.includes(step)) as Share, step, obstacle);
-      return false;
-    };
-    const take = (answer: Uint8Array): boolean => {
+  /** Resolves to the steps that have not run. */
+  private evaluate(holder: MemberId, commands: RemoteCommands<Step>): Promise<Step[]> {
+    const all = (obstacle: Obstacle): Map<Step, Obstacle> => new Map(commands.runs.map((step) => [step, obstacle]));
+    const take = (answer: Uint8Array): Map<Step, Obstacle> => {
       try {
-        const stopped = commands.take(answer);
-        return stopped === undefined || stop([stopped.run], stopped.obstacle);
+        return commands.take(answer);
       } catch (thrown) {
         if (!(thrown instanceof DamagedError)) throw thrown;
-        return stop(commands.runs, 'alone');
+        return all('alone');
       }
     };
     return new Promise((resolve) => {
       this.deps.proposer.ask(holder, busMethod.EVALUATE, commands.encode(), (answer) => {
-        resolve(typeof answer === 'string' ? stop(commands.runs, 'moved') : take(answer));
+        const stopped = typeof answer === 'string' ? all('moved') : take(answer);
+        for (const [step, obstacle] of stopped)
+          this.stop(this.shares.find(({ ran }) => ran.includes(step)) as Share, step, obstacle);
+        resolve([...stopped.keys()]);
       });
     });
   }
@@ -248,7 +259,7 @@ export class ClaimedBatch implements BatchTask {
     share.isCut = true;
     if (obstacle === 'alone') step.queued.mayClaim = false;
     else if (obstacle === 'moved') this.fail(share, step);
-    else {
+    else if (obstacle === 'expired') {
       const wallMs = this.deps.server.env.clock.wallMs();
       step.queued.writes = true;
       for (const { queued, rows } of share.steps) queued.writes ||= rows.some(({ before }) => isPast(before, wallMs));
@@ -266,21 +277,24 @@ export class ClaimedBatch implements BatchTask {
     const { deps, shares } = this;
     const isClear = ({ ran }: Share): boolean => ran.every(({ rows }) => rows.every(isOrdered));
     deps.released(this);
-    if (this.hasNotes) this.publish((rows) => rows.every(isOrdered), this.lingers ? release : undefined);
     const doubtful = shares.filter((share) => !isClear(share));
+    if (this.hasNotes) this.publish((share) => !doubtful.includes(share), this.lingers ? release : undefined);
     for (const share of shares) if (!doubtful.includes(share)) this.answer(share, share.ran.length);
     if (doubtful.length > 0) void this.resolve(doubtful);
   }
 
-  private publish(isChosen: (rows: readonly BatchRow[]) => boolean, done: (() => void) | undefined): void {
+  /**
+   * Publishes what is due, once. The event of a change is due when the change is chosen. Any other message is due only
+   * when its command `stands`, since that may otherwise run again.
+   */
+  private publish(stands: (share: Share, index: number) => boolean, done: (() => void) | undefined): void {
     const notes: Note[] = [];
-    for (const { ran } of this.shares) {
-      let isIntact = true;
-      for (const step of ran) {
-        isIntact &&= step.rows.every(isOrdered);
-        // Behind a fault, a command that has changed nothing may run again, and would then publish twice.
-        if (step.notes.length > 0 && isChosen(step.rows))
-          pushAll(notes, isIntact || step.hasChanged ? step.notes : step.notes.filter(isChangeEvent));
+    for (const share of this.shares) {
+      for (const [i, step] of share.ran.entries()) {
+        if (step.notes.length === 0 || !step.rows.every(isChosen)) continue;
+        const isAll = stands(share, i);
+        pushAll(notes, isAll ? step.notes : step.notes.filter(isChangeEvent));
+        step.notes = isAll ? NO_NOTES : step.notes.filter((note) => !isChangeEvent(note));
       }
     }
     if (notes.length > 0) publishEvents(this.deps.runs, this.deps.proposer, notes, () => done?.());
@@ -309,9 +323,9 @@ export class ClaimedBatch implements BatchTask {
     const fixed = new Set(shares.flatMap(({ ran }) => ran.slice(0, fixedCount(ran)).flatMap(({ rows }) => rows)));
     const reads = [...fixed].filter((row) => row.fate === 'void' && row.written === undefined && row.hasQuorum);
     await Promise.all(reads.map(checkRead));
-    this.publish((rows) => rows[0]?.fate === 'applied', undefined);
-    for (const share of shares) {
-      const verdicts = verdictsOf(share.ran);
+    const judged = new Map(shares.map((share) => [share, verdictsOf(share.ran)]));
+    this.publish((share, i) => (judged.get(share)?.[i] ?? 'no-quorum') !== 'no-quorum', undefined);
+    for (const [share, verdicts] of judged) {
       for (const step of share.ran.slice(verdicts.length)) this.fail(share, step);
       this.answer(share, verdicts.length, verdicts);
     }
@@ -350,6 +364,10 @@ function mayRunElsewhere({ rows, call }: Queued): boolean {
 
 function isValid(row: BatchRow): boolean {
   return row.isValid;
+}
+
+function isChosen({ fate }: BatchRow): boolean {
+  return fate === 'ordered' || fate === 'applied';
 }
 
 function isOrdered(row: BatchRow): boolean {

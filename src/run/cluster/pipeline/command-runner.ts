@@ -49,9 +49,10 @@ export class CommandRun<R extends RunRow = RunRow> {
 
 /**
  * Why a command has not run. `alone`: it cannot be part of a batch. `expired`: it is a read that must delete a key which
- * is not claimed for that. `moved`: this node lacks that version of a large collection.
+ * is not claimed for that. `moved`: this node lacks that version of a large collection. `full`: the batch has used up
+ * its time or its bytes.
  */
-export type Obstacle = 'alone' | 'expired' | 'moved';
+export type Obstacle = 'alone' | 'expired' | 'moved' | 'full';
 
 export class CommandRunner {
   private readonly deps: Pick<RunDeps, 'handler' | 'reader' | 'levels'>;

@@ -6,7 +6,7 @@
  * EVALUATE   u32 rows, each: name | u8 has a ballot | [version] | version to run on
  *            u32 commands, each: u32 index of its row | u8 RESP3 | command, as in forward-codec.ts
  * answer     for each command: u8 0 | u8 has changed | u8 hits | u8 misses | u32 µs | events | reply
- *                          or, as the end: u8 1 alone, 2 expired, 3 moved
+ *                          or: u8 1 alone, 2 expired, 3 moved, 4 full
  *            for each row: u32 length | new state, or nothing if it is unchanged
  * ```
  */
@@ -28,7 +28,7 @@ import { readEvents, writeEvents } from './batch-events.ts';
 import { CommandRun, type CommandRunner, type Obstacle, type RunRow } from './command-runner.ts';
 import { putVersion, takeVersion } from '../../../keyspace/versions/version-codec.ts';
 
-const OBSTACLES = [undefined, 'alone', 'expired', 'moved'] as const;
+const OBSTACLES = [undefined, 'alone', 'expired', 'moved', 'full'] as const;
 
 /** The time after which the replica starts no further command. */
 const MAX_EVALUATE_MS = 50;
@@ -59,12 +59,16 @@ export class RemoteCommands<R extends RemoteRun> {
     return out.written();
   }
 
-  /** Fills in the results. Returns the command that could not run, if any. Throws `DamagedError`. */
-  take(answer: Uint8Array): { readonly run: R; readonly obstacle: Obstacle } | undefined {
+  /** Fills in the results. Returns the commands that could not run. Throws `DamagedError`. */
+  take(answer: Uint8Array): Map<R, Obstacle> {
+    const stopped = new Map<R, Obstacle>();
     const from = new ByteReader(copyOf(answer));
     for (const run of this.runs) {
       const obstacle = OBSTACLES[from.u8()];
-      if (obstacle !== undefined) return { run, obstacle };
+      if (obstacle !== undefined) {
+        stopped.set(run, obstacle);
+        continue;
+      }
       run.hasChanged = from.u8() === 1;
       run.keyspaceHits = from.u8();
       run.keyspaceMisses = from.u8();
@@ -78,7 +82,7 @@ export class RemoteCommands<R extends RemoteRun> {
     }
     from.finish();
     for (const run of this.runs) run.modified = modifiedOf(run.rows[0]?.state);
-    return undefined;
+    return stopped;
   }
 }
 
@@ -130,25 +134,37 @@ async function runAll(
   const out = new ByteWriter();
   const standIn = standInFor(server, { isResp3: false, database: 0 });
   const untilMs = coordinator.nowMs() + MAX_EVALUATE_MS;
-  const stop = (obstacle: Obstacle): Uint8Array => out.u8(OBSTACLES.indexOf(obstacle)).written();
   let grownBytes = 0;
-  for (const [run, protocol] of runs) {
-    const row = run.rows[0] as EvaluatedRow;
-    if (row.before === undefined) return stop('moved');
-    standIn.protocol = protocol;
-    standIn.database = run.call.database;
-    grownBytes -= row.state?.length ?? 0;
+  let isFull = false;
+  // The command that reaches a limit runs alone next time, so that the same batch is not tried again and again.
+  const overflow = (): Obstacle => {
+    isFull = true;
+    return 'alone';
+  };
+  const runOne = async (run: CommandRun, row: EvaluatedRow): Promise<Obstacle | undefined> => {
+    const { state } = row;
+    if (row.before === undefined) return 'moved';
+    if (isFull) return 'full';
     for (;;) {
       const startMs = coordinator.nowMs();
-      const obstacle = startMs > untilMs ? 'alone' : runner.run(run, standIn.context);
+      const obstacle = startMs > untilMs ? overflow() : runner.run(run, standIn.context);
       run.workUs += Math.round((coordinator.nowMs() - startMs) * 1_000);
       if (obstacle === undefined) break;
-      if (typeof obstacle === 'string') return stop(obstacle);
-      if (!(await obstacle)) return stop('alone');
+      if (typeof obstacle === 'string') return obstacle;
+      if (!(await obstacle)) return 'alone';
     }
-    grownBytes += row.state?.length ?? 0;
-    if (out.length + grownBytes + replyBytes(run.reply) > MAX_BATCH_BYTES) return stop('alone');
-    out.u8(0).u8(Number(run.hasChanged)).u8(run.keyspaceHits).u8(run.keyspaceMisses).u32(run.workUs);
+    grownBytes += (row.state?.length ?? 0) - (state?.length ?? 0);
+    if (out.length + grownBytes + replyBytes(run.reply) <= MAX_BATCH_BYTES) return undefined;
+    row.state = state;
+    return overflow();
+  };
+  for (const [run, protocol] of runs) {
+    standIn.protocol = protocol;
+    standIn.database = run.call.database;
+    const obstacle = await runOne(run, run.rows[0] as EvaluatedRow);
+    out.u8(OBSTACLES.indexOf(obstacle));
+    if (obstacle !== undefined) continue;
+    out.u8(Number(run.hasChanged)).u8(run.keyspaceHits).u8(run.keyspaceMisses).u32(run.workUs);
     const events = run.notes.filter((note) => 'event' in note);
     writeReplyValue(writeEvents(out, events), run.reply);
   }
