@@ -5,11 +5,13 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { until } from '../centres/world.ts';
-import { call, kvorum, machineFor, OK, scratch, SHARD_PORTS, untilSettled } from '../shards/support.ts';
+import { call, machineFor, OK, SHARD_PORTS, untilSettled } from '../shards/support.ts';
 import { freePort } from '../support/free-port.ts';
 import { RawClient } from '../support/raw-client.ts';
+import { kvorum } from '../support/run-tool.ts';
+import { scratch } from '../support/scratch.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
 
 const PASSWORD = ['--requirepass', 'word'];
 const FOUNDER = ['--cluster-enabled', 'yes', ...PASSWORD];

@@ -5,7 +5,7 @@ import { execFileSync } from 'node:child_process';
 import { linkSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { scratch } from '../shards/support.ts';
+import { scratch } from '../support/scratch.ts';
 
 const POSTINST = readFileSync(new URL('../../../packaging/debian/postinst', import.meta.url), 'utf8');
 

@@ -2,11 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { until } from '../centres/world.ts';
-import { ClusterProcess } from '../support/cluster-process.ts';
+import { startNodes } from '../support/cluster-process.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespError, RespSimple, type RespValue } from '../support/resp-decoder.ts';
-import { startKvorum } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
 
 function errorOf(reply: RespValue | undefined): string {
   return reply instanceof RespError ? reply.message : `no error: ${JSON.stringify(reply)}`;
@@ -14,14 +13,18 @@ function errorOf(reply: RespValue | undefined): string {
 
 for (const nodes of [1, 2]) {
   test(`permissions on ${nodes === 1 ? 'one node' : 'two nodes'}`, async (context) => {
-    const flags = ['--cluster-enabled', nodes > 1 ? 'yes' : 'no', '--request-timeout', '60000'];
-    const cluster = new ClusterProcess([
-      await startKvorum({
-        flags: [...flags, '--rename-command', 'config', 'settings', '--rename-command', 'getdel', ''],
-      }),
-    ]);
+    const flags = [
+      '--request-timeout',
+      '60000',
+      '--rename-command',
+      'config',
+      'settings',
+      '--rename-command',
+      'getdel',
+      '',
+    ];
+    const cluster = await startNodes({ nodes, each: (i) => (i === 0 ? { flags } : {}) });
     context.after(() => cluster.stop());
-    if (nodes > 1) await cluster.add().then(() => cluster.settle(nodes));
     const connect = async (node = 0): Promise<RawClient> => {
       const client = await RawClient.connect({ port: cluster.node(node).port });
       context.after(() => client.close());

@@ -8,12 +8,14 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { withoutSecrets } from '../../src/program/process-title.ts';
-import { until } from '../centres/world.ts';
-import { kvorum, machineFor, scratch } from '../shards/support.ts';
+import { machineFor } from '../shards/support.ts';
 import { freePort } from '../support/free-port.ts';
 import { shardProcesses } from '../support/machine-process.ts';
 import { RawClient } from '../support/raw-client.ts';
+import { kvorum } from '../support/run-tool.ts';
+import { scratch } from '../support/scratch.ts';
 import { KVORUM_MAIN } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
 
 const procFile = (pid: number | undefined, name: string): string => readFileSync(`/proc/${pid}/${name}`, 'utf8');
 

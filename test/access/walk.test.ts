@@ -6,7 +6,7 @@ import { allowedName } from '../../src/console/command-rules.ts';
 import { isFailure } from '../../src/console/console-session.ts';
 import type { Value } from '../../src/console/api.ts';
 import { ConsoleClient } from '../console/console-client.ts';
-import { ClusterProcess } from '../support/cluster-process.ts';
+import { startNodes } from '../support/cluster-process.ts';
 import { freePort } from '../support/free-port.ts';
 import { encodeCommand, RawClient } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
@@ -135,11 +135,9 @@ class Walk {
 
 async function start(context: TestContext, nodes: number): Promise<{ admin: RawClient; walk: Walk }> {
   const consolePort = await freePort();
-  const flags = ['--console-port', String(consolePort), '--cluster-enabled', nodes > 1 ? 'yes' : 'no'];
-  const cluster = new ClusterProcess([await startKvorum({ flags })]);
+  const flags = ['--console-port', String(consolePort)];
+  const cluster = await startNodes({ nodes, each: (i) => (i === 0 ? { flags } : {}) });
   context.after(() => cluster.stop());
-  while (cluster.nodes.length < nodes) await cluster.add();
-  if (nodes > 1) await cluster.settle(nodes);
   const { port } = cluster.node(0);
   const [admin, user] = await Promise.all([RawClient.connect({ port }), RawClient.connect({ port })]);
   context.after(() => Promise.all([admin.close(), user.close()]));

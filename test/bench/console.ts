@@ -3,11 +3,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Browser, Page } from 'playwright-core';
 import { startChromium } from '../console/chromium.ts';
-import { ClusterProcess } from '../support/cluster-process.ts';
+import { ClusterProcess, startCluster } from '../support/cluster-process.ts';
 import { commandLine } from '../support/command-line.ts';
 import { freePort } from '../support/free-port.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { startKvorum } from '../support/server-process.ts';
 import { cpuUs } from './process-cpu.ts';
 import { fixed, machine, markdownTable, median } from './statistics.ts';
 
@@ -44,11 +43,9 @@ export async function run(words: readonly string[]): Promise<void> {
   console.log(`${await machine()}; ${values.nodes} nodes, ${values.keys} keys\n`);
   const browser = await startChromium();
   const port = await freePort();
-  const flags = ['--cluster-enabled', 'yes', '--console-port', `${port}`];
-  const cluster = new ClusterProcess([await startKvorum({ flags })]);
+  const flags = ['--console-port', `${port}`];
+  const cluster = await startCluster({ nodes: Number(values.nodes), each: (i) => (i === 0 ? { flags } : {}) });
   try {
-    while (cluster.nodes.length < Number(values.nodes)) await cluster.add();
-    await cluster.settle(cluster.nodes.length);
     const redis = await RawClient.connect({ port: cluster.node(0).port });
     await load(redis, Number(values.keys));
     await sleep(1000 * Number(values.settle));

@@ -7,12 +7,12 @@ import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { startCluster } from '../support/cluster-process.ts';
+import { startNodes } from '../support/cluster-process.ts';
 import { commandLine, refuse } from '../support/command-line.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
 import { startRedis } from '../support/redis-process.ts';
 import { RespError, type RespValue } from '../support/resp-decoder.ts';
-import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { type ServerProcess } from '../support/server-process.ts';
 import { zipfianKeys } from './fixed-rate-load.ts';
 import { cpuUs } from './process-cpu.ts';
 import { fixed, machine, markdownTable } from './statistics.ts';
@@ -208,7 +208,7 @@ function cellsOf({ keys, hitRate, stored, slowestMs, cpuUs: us }: Measured, redi
 
 async function startCache(nodes: number, nodeFlags: readonly string[]): Promise<Cache> {
   const options = { flags: ['--eviction', 'yes'], nodeFlags: [...PROBE_FLAGS, ...nodeFlags] };
-  return Cache.of(nodes === 1 ? [await startKvorum(options)] : (await startCluster({ ...options, nodes })).nodes);
+  return Cache.of((await startNodes({ ...options, nodes })).nodes);
 }
 
 /** Returns the most processor time that one turn of any node's event loop has taken since the last call. */

@@ -1,12 +1,12 @@
 /** Two linked centres, joined by a proxy that delays their bytes: one group of rows for each target. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { startCluster } from '../support/cluster-process.ts';
+import { startNodes } from '../support/cluster-process.ts';
 import { commandLine, refuse } from '../support/command-line.ts';
 import { freePort } from '../support/free-port.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
-import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { type ServerProcess } from '../support/server-process.ts';
 import { SlowLinks } from '../support/slow-link.ts';
 import { type Outcome, sendAtFixedRate, uniformKeys } from './fixed-rate-load.ts';
 import { cpuUs } from './process-cpu.ts';
@@ -112,8 +112,7 @@ export async function run(words: readonly string[]): Promise<void> {
 // --- the centres -------------------------------------------------------------------------------------------------------
 
 async function startCentre(count: number, flags: readonly string[], main?: string): Promise<Centre> {
-  const nodes =
-    count === 1 ? [await startKvorum({ flags, main })] : (await startCluster({ nodes: count, flags, main })).nodes;
+  const nodes = (await startNodes({ nodes: count, flags, main })).nodes;
   return { nodes, clients: await Promise.all(nodes.map(({ port }) => RawClient.connect({ port }))) };
 }
 

@@ -6,11 +6,11 @@
 
 import { connect } from 'node:net';
 
+import { startNodes } from '../support/cluster-process.ts';
 import { commandLine } from '../support/command-line.ts';
-import { startCluster } from '../support/cluster-process.ts';
 import { encodeCommand, RawClient, type Word } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
-import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { type ServerProcess } from '../support/server-process.ts';
 import { cpuUs } from './process-cpu.ts';
 import { fixed, machine, markdownTable, median } from './statistics.ts';
 import type { TicksSeen } from './tick-probe.ts';
@@ -334,7 +334,7 @@ export async function run(words: readonly string[]): Promise<void> {
   console.log(`${await machine()}; ${elements} elements, ${nodes} node(s)\n`);
   const chosen = (values.only ?? (nodes > 1 ? 'hash' : '')).split(',').filter((part) => part !== '');
   const nodeFlags = PROBE_FLAGS;
-  const servers = nodes > 1 ? (await startCluster({ nodes, nodeFlags })).nodes : [await startKvorum({ nodeFlags })];
+  const servers = (await startNodes({ nodes, nodeFlags })).nodes;
   try {
     const client = await RawClient.connect({ port: (servers[0] as ServerProcess).port });
     const bench = new Bench(servers, client, elements);

@@ -6,11 +6,11 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { ClusterProcess } from '../support/cluster-process.ts';
+import { ClusterProcess, startCluster } from '../support/cluster-process.ts';
 import { commandLine } from '../support/command-line.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespError, type RespValue } from '../support/resp-decoder.ts';
-import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { type ServerProcess } from '../support/server-process.ts';
 import { cpuUs, takePeakResidentBytes } from './process-cpu.ts';
 import { fixed, machine, markdownTable, quantile, whole } from './statistics.ts';
 
@@ -226,7 +226,7 @@ export async function run(words: readonly string[]): Promise<void> {
   console.log(
     `${await machine()}\n${whole(data.values)} values of ${data.valueBytes} bytes in ${whole(data.keys)} keys\n`,
   );
-  const cluster = new ClusterProcess([await startKvorum({ flags: ['--cluster-enabled', 'yes', ...flags] })]);
+  const cluster = await startCluster({ nodes: 1, each: (i) => (i === 0 ? { flags } : {}) });
   const rows: string[][] = [];
   try {
     const first = cluster.node(0);

@@ -30,7 +30,7 @@ import { isSettled, startCluster, type ClusterProcess } from '../support/cluster
 import { commandLine } from '../support/command-line.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
-import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { type ServerProcess } from '../support/server-process.ts';
 import { cpuUs } from './process-cpu.ts';
 import { fixed, machine, quantile } from './statistics.ts';
 
@@ -178,12 +178,7 @@ async function restart(
   index: number,
   meanwhile: (directory: string) => Promise<void>,
 ): Promise<void> {
-  const { port, directory } = cluster.node(index);
-  cluster.node(index).disown();
-  await cluster.node(index).stop();
-  await meanwhile(directory);
-  const flags = ['--cluster-enabled', 'yes', '--join', `127.0.0.1:${cluster.node(0).port}`];
-  cluster.nodes[index] = await startKvorum({ port, directory, flags, ownsDirectory: true });
+  await cluster.restart(index, { flags: cluster.joining(0) }, () => meanwhile(cluster.node(index).directory));
 }
 
 /** One replica loses keys without a trace, as by a fault of its disk or of the program. */

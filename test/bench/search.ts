@@ -3,7 +3,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
 import { Prng } from '../sim/prng.ts';
-import { startCluster } from '../support/cluster-process.ts';
+import { startNodes } from '../support/cluster-process.ts';
 import { commandLine, refuse } from '../support/command-line.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { hasKvrocks, KVROCKS_HELP, startKvrocks } from './kvrocks.ts';
@@ -239,12 +239,7 @@ export async function run(words: readonly string[]): Promise<void> {
   if (documents < 10_000) refuse('--documents must be at least 10000');
   const nodeFlags = values['node-flags']?.split(' ') ?? [];
   const peers = new Map<string, () => Promise<SearchPeer>>();
-  peers.set('Kvorum', async () =>
-    SearchPeer.over(
-      nodes === 1 ? [await startKvorum({ nodeFlags })] : (await startCluster({ nodes, nodeFlags })).nodes,
-      true,
-    ),
-  );
+  peers.set('Kvorum', async () => SearchPeer.over((await startNodes({ nodes, nodeFlags })).nodes, true));
   if (nodes === 1 && !values['no-kvrocks'] && hasKvrocks()) {
     peers.set('Kvrocks', async () => SearchPeer.over([await startKvrocks()], false));
   }

@@ -2,9 +2,9 @@
 
 import { INTERNAL_ERROR } from '../../src/run/handler-faults.ts';
 import { Prng } from '../sim/prng.ts';
-import { startCluster } from '../support/cluster-process.ts';
+import { startNodes } from '../support/cluster-process.ts';
 import { commandLine } from '../support/command-line.ts';
-import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { type ServerProcess } from '../support/server-process.ts';
 import { type Command, caseOf, KINDS } from './cases.ts';
 import { errorIn, measure, send } from './measure.ts';
 
@@ -52,7 +52,7 @@ if (kinds.length === 0 || !['multi', 'script', undefined].includes(values.within
 async function start(): Promise<readonly ServerProcess[]> {
   const options = { nodeFlags: [`--max-old-space-size=${values.heap}`] };
   const count = Number(values.nodes);
-  return count === 1 ? [await startKvorum(options)] : (await startCluster({ nodes: count, ...options })).nodes;
+  return (await startNodes({ nodes: count, ...options })).nodes;
 }
 
 async function stop(servers: readonly ServerProcess[]): Promise<void> {

@@ -67,7 +67,7 @@ export class CartHistory {
   async visit(random: Prng): Promise<void> {
     const node = random.below(this.world.places.length);
     // A write to a node that is known to be down would only add to the unknown outcomes, which weaken the check.
-    if (this.world.place(node).process?.running !== true) return;
+    if (!this.world.process(node).running) return;
     const cart = random.pick(this.carts);
     const dice = random.next();
     if (dice < 0.35) await this.increment(node, random.pick(this.counters), 1 + random.below(9));

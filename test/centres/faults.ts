@@ -51,9 +51,9 @@ async function inflictFault(world: World, random: Prng, round: number): Promise<
     if (ways !== 'outgoing') world.links.cut(other, centre);
   }
   await sleep(random.between(500, 2_500));
-  await world.kill(victim);
+  await world.process(victim).kill();
   await sleep(random.between(0, 1_000));
-  await world.start(victim);
+  await world.restart(victim);
   await sleep(random.between(1_000, 3_000));
   world.links.heal();
 }

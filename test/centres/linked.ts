@@ -1,10 +1,11 @@
 /** Three linked clusters, whose clients change carts, counters and siblings on all sides while the links are cut. */
 
 import { SiblingHistory } from '../support/sibling-history.ts';
+import { until } from '../support/until.ts';
 import { CartHistory } from './cart-history.ts';
 import { type Run, underFaults } from './faults.ts';
 import { areEqual, judgeSiblings } from './siblings.ts';
-import { centreName, PORT, until, type World } from './world.ts';
+import { centreName, PORT, type World } from './world.ts';
 
 const SIBLING_KEYS = Array.from({ length: 50 }, (_, i) => `siblings:${i}`);
 const CONVERGED_WITHIN_MS = 120_000;
@@ -16,7 +17,7 @@ export async function runLinked(world: World, run: Run): Promise<string[]> {
   const flags = ['--link-secret', 'secret'];
   for (const nodes of centres) {
     const first = nodes[0] as number;
-    await (nodes.length === 1 ? world.start(first, flags) : world.startCluster(nodes, flags));
+    await world.start(nodes, flags);
     await world.call(first, 'KV.POLICY', 'SET', 'shop:', 'CONFLICT', 'crdt');
     await world.call(first, 'KV.POLICY', 'SET', 'siblings:', 'CONFLICT', 'siblings');
   }

@@ -3,8 +3,9 @@
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { versionsOf } from '../support/sibling-history.ts';
+import { until } from '../support/until.ts';
 import type { Run } from './faults.ts';
-import { centreName, until, type World } from './world.ts';
+import { centreName, type World } from './world.ts';
 
 const KEYS = Array.from({ length: 200 }, (_, i) => `key:${i}`);
 const SERVING_WITHIN_MS = 60_000;
@@ -15,7 +16,7 @@ export async function runLostCentre(world: World, run: Run): Promise<string[]> {
   const replicas = run.replicas ?? 2 * size;
   const [survivors, lost] = [await world.addCentre(size), await world.addCentre(size)];
   const nodes = [...survivors, ...lost];
-  await world.startCluster(nodes, ['--replicas', String(replicas)]);
+  await world.start(nodes, ['--replicas', String(replicas)]);
   await world.call(0, 'KV.POLICY', 'SET', 'cart:', 'CONFLICT', 'siblings', 'LEVEL', 'one');
   await world.call(0, 'KV.WITH', 'all', 'KV.SET', 'cart:1', '', 'before');
   await Promise.all(KEYS.map((key, i) => world.call(i % nodes.length, 'SET', key, key)));
@@ -27,7 +28,7 @@ export async function runLostCentre(world: World, run: Run): Promise<string[]> {
   await sleep(LOAD_MS);
   world.links.cut(0, 1);
   world.links.cut(1, 0);
-  await Promise.all(lost.map((node) => world.kill(node)));
+  await Promise.all(lost.map((node) => world.process(node).kill()));
   const counters = await Promise.all(load);
   await world.call(0, 'KV.SET', 'cart:1', '', 'after');
   if (counters.includes(0)) wrong.push(`transactions failed before the loss; acknowledged: ${counters.join(' ')}`);
@@ -96,14 +97,12 @@ async function servesAll(world: World, nodes: readonly number[]): Promise<boolea
 
 /** A lost node must exit if it comes back with its data, and must be able to join with an empty directory. */
 async function checkReturn(world: World, survivors: readonly number[], node: number): Promise<string[]> {
-  const place = world.place(node);
-  await world.start(node);
+  const returned = await world.restart(node);
   world.links.heal();
-  await until('the lost node has exited', () => Promise.resolve(place.process?.running === false), 60_000);
-  const wrong =
-    place.process?.output.includes('KV.FORGETCENTRE') === true ? [] : ['the lost node does not say why it exits'];
-  rmSync(place.directory, { recursive: true });
-  await world.start(node);
+  await until('the lost node has exited', () => !returned.running, 60_000);
+  const wrong = returned.output.includes('KV.FORGETCENTRE') ? [] : ['the lost node does not say why it exits'];
+  rmSync(returned.directory, { recursive: true });
+  await world.restart(node);
   const isMember = async (): Promise<boolean> =>
     (await world.field(node, 'cluster_known_nodes', 'CLUSTER', 'INFO')) === String(survivors.length + 1);
   await until('the emptied node has joined', isMember, 60_000);

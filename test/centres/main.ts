@@ -77,8 +77,8 @@ for (const [name, runShape] of Object.entries(SHAPES)) {
   await world.stop();
   if (wrong.length > 0) {
     failed++;
-    for (const { announced, process: node } of world.places)
-      console.log(`--- the end of the log of ${announced}\n${node?.output.split('\n').slice(-12).join('\n') ?? ''}`);
+    for (const { host, output } of world.processes)
+      console.log(`--- the end of the log of ${host}\n${output.split('\n').slice(-12).join('\n')}`);
   }
   console.log(wrong.length === 0 ? '  passed' : `  FAILED\n    ${wrong.slice(0, 20).join('\n    ')}`);
 }

@@ -1,8 +1,9 @@
 /** One cluster over three centres, whose clients write siblings on all sides of partitions. */
 
 import { SiblingHistory, versionsOf } from '../support/sibling-history.ts';
+import { until } from '../support/until.ts';
 import { type Run, underFaults } from './faults.ts';
-import { until, type World } from './world.ts';
+import { type World } from './world.ts';
 
 const KEYS = Array.from({ length: 100 }, (_, i) => `cart:${i}`);
 
@@ -10,7 +11,7 @@ export async function runSiblings(world: World, run: Run): Promise<string[]> {
   const nodes: number[] = [];
   // By default the first centre has two nodes, so that some nodes are no replica of some keys.
   for (const size of [2, 1, 1]) nodes.push(...(await world.addCentre(run.nodes ?? size)));
-  await world.startCluster(nodes, ['--replicas', String(run.replicas ?? 3)]);
+  await world.start(nodes, ['--replicas', String(run.replicas ?? 3)]);
   await world.call(0, 'KV.POLICY', 'SET', 'cart:', 'CONFLICT', 'siblings');
   for (const node of nodes)
     await until('the policy has spread', async () => (await world.call(node, 'KV.POLICY', 'GET', 'cart:')) !== null);

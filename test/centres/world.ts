@@ -10,33 +10,23 @@
 
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { BUS_PORT_OFFSET } from '../../src/config/cluster-options.ts';
-import { messageOf } from '../../src/env/env.ts';
 import { must } from '../../src/util/assert.ts';
-import { isSettled } from '../support/cluster-process.ts';
+import { type NodeOptions, startNodes, type ClusterProcess } from '../support/cluster-process.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
 import { RespError, RespSimple } from '../support/resp-decoder.ts';
-import { KVORUM_MAIN, type ServerProcess, startServer } from '../support/server-process.ts';
+import { type ServerProcess } from '../support/server-process.ts';
 import { SlowLinks } from '../support/slow-link.ts';
 
 export const PORT = 7000;
 
-const SETTLE_TIMEOUT_MS = 300_000;
 const ANSWER_TIMEOUT_MS = 30_000;
-const POLL_MS = 250;
 
 export interface Place {
   readonly centre: number;
   /** The address that the node announces, and the one for clients. */
   readonly announced: string;
   readonly host: string;
-  readonly directory: string;
-  flags: readonly string[];
-  process: ServerProcess | undefined;
   readonly idle: RawClient[];
 }
 
@@ -49,7 +39,8 @@ export class World {
   readonly links: SlowLinks;
   /** For each centre, an idle process that keeps its namespace alive. It exits when its standard input closes. */
   private readonly holders: ChildProcess[] = [];
-  private readonly directory = mkdtempSync(join(tmpdir(), 'kvorum-centres-'));
+  /** Each cluster or standalone server, with the places of its nodes. */
+  private readonly started: { readonly cluster: ClusterProcess; readonly nodes: readonly number[] }[] = [];
 
   constructor(roundTripMs: number) {
     this.links = new SlowLinks(roundTripMs);
@@ -74,8 +65,7 @@ export class World {
       const [announced, host] = [`10.77.${centre}.${n}`, `10.78.${centre}.${n}`];
       outside.push(`address add ${announced}/32 dev lo`);
       inside.push(`address add ${announced}/32 dev lo`, `address add ${host}/24 dev eth0`);
-      const directory = join(this.directory, host);
-      this.places.push({ centre, announced, host, directory, flags: [], process: undefined, idle: [] });
+      this.places.push({ centre, announced, host, idle: [] });
     }
     inside.push(`route add 10.77.0.0/16 via ${gateway} src 10.78.${centre}.1`);
     execFileSync('ip', ['-batch', '-'], { input: outside.join('\n') });
@@ -91,39 +81,36 @@ export class World {
     return must(this.places[node], 'there is such a node');
   }
 
-  /** Starts these nodes as one cluster, and waits until it has settled. */
-  async startCluster(nodes: readonly number[], flags: readonly string[]): Promise<void> {
-    const seed = `${this.place(nodes[0] as number).announced}:${PORT}`;
-    for (const node of nodes) {
-      const cluster = ['--cluster-enabled', 'yes', '--cluster-secret', 'secret'];
-      const joins = node === nodes[0] ? [] : ['--join', seed];
-      await this.start(node, [...cluster, ...joins, '--data-centre', centreName(this.place(node).centre), ...flags]);
-    }
-    await this.settle(nodes);
-    console.log(`  ${nodes.length} nodes have formed a cluster`);
+  /** Starts these nodes as one settled cluster, or a single one as a standalone server. */
+  async start(nodes: readonly number[], flags: readonly string[]): Promise<void> {
+    const each = (i: number): NodeOptions => {
+      const { announced, host, centre } = this.place(nodes[i] as number);
+      const ofMember = nodes.length > 1 ? ['--cluster-secret', 'secret', '--data-centre', centreName(centre)] : [];
+      const launcher = ['nsenter', ...this.entering(centre)];
+      return {
+        announced,
+        host,
+        port: PORT,
+        launcher,
+        flags: ['--bind', announced, host, '--protected-mode', 'no', ...ofMember],
+      };
+    };
+    this.started.push({ cluster: await startNodes({ nodes: nodes.length, flags, each }), nodes });
   }
 
-  /** Starts a node, by default with the flags that it had before. */
-  async start(node: number, flags = this.place(node).flags): Promise<void> {
-    const place = this.place(node);
-    const { announced, host, directory, centre } = place;
-    place.flags = flags;
-    place.process = await startServer('nsenter', [...this.entering(centre), process.execPath, KVORUM_MAIN], {
-      host,
-      port: PORT,
-      directory,
-      flags: ['--bind', announced, host, '--protected-mode', 'no', ...flags],
-    });
+  get processes(): ServerProcess[] {
+    return this.started.flatMap(({ cluster }) => cluster.nodes);
   }
 
-  async kill(node: number): Promise<void> {
-    await this.place(node).process?.kill();
+  process(node: number): ServerProcess {
+    const { cluster, i } = this.memberAt(node);
+    return cluster.node(i);
   }
 
-  settle(nodes: readonly number[]): Promise<void> {
-    const isAt = (node: number): Promise<boolean> =>
-      isSettled({ host: this.place(node).host, port: PORT }, nodes.length);
-    return until('the cluster has settled', async () => (await Promise.all(nodes.map(isAt))).every(Boolean));
+  /** A node that has lost its data joins again, unless it was the first. */
+  restart(node: number): Promise<ServerProcess> {
+    const { cluster, i } = this.memberAt(node);
+    return cluster.restart(i, { flags: i === 0 ? [] : cluster.joining(0) });
   }
 
   /** Resolves to the reply, with an error reply as an `Error`, or to undefined if none comes. */
@@ -156,30 +143,23 @@ export class World {
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.places.map((_, node) => this.kill(node)));
+    await Promise.all(this.started.map(({ cluster }) => cluster.destroy()));
     this.links.close();
     for (const holder of this.holders) holder.kill();
-    rmSync(this.directory, { recursive: true, force: true });
     // The kernel removes a namespace's devices a little later, and the next world uses the same names.
     for (const centre of this.holders.keys()) spawnSync('ip', ['link', 'delete', `centre${centre}`]);
     execFileSync('ip', ['address', 'flush', 'dev', 'lo', 'scope', 'global']);
   }
 
+  private memberAt(node: number): { cluster: ClusterProcess; i: number } {
+    const { cluster, nodes } = must(
+      this.started.find((each) => each.nodes.includes(node)),
+      'the node was started',
+    );
+    return { cluster, i: nodes.indexOf(node) };
+  }
+
   private entering(centre: number): string[] {
     return [`--net=/proc/${this.holders[centre]?.pid}/ns/net`];
-  }
-}
-
-/** Polls until the condition holds. An error counts as false. Throws after the timeout. */
-export async function until(what: string, isSo: () => Promise<boolean>, timeoutMs = SETTLE_TIMEOUT_MS): Promise<void> {
-  const deadlineMs = performance.now() + timeoutMs;
-  for (;;) {
-    const outcome = await isSo().catch(messageOf);
-    if (outcome === true) return;
-    if (performance.now() > deadlineMs)
-      throw new Error(
-        `after ${timeoutMs / 1000} s it is not true that ${what}${outcome === false ? '' : `: ${outcome}`}`,
-      );
-    await sleep(POLL_MS);
   }
 }

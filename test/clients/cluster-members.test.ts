@@ -9,9 +9,7 @@ import { RawClient } from '../support/raw-client.ts';
 import { RespError, RespSimple } from '../support/resp-decoder.ts';
 import { freePort } from '../support/free-port.ts';
 import { startKvorum } from '../support/server-process.ts';
-
-/** How long a machine may be too busy for a quorum. */
-const PATIENCE_MS = 20_000;
+import { eventually } from '../support/until.ts';
 
 let cluster: ClusterProcess;
 
@@ -37,20 +35,6 @@ async function textAt(node: number, ...words: readonly string[]): Promise<string
 function textOf(answer: unknown): string {
   if (answer instanceof RespError) return answer.message;
   return answer instanceof RespSimple ? answer.text : String(answer);
-}
-
-/** Runs `check` until it does not throw: on a machine that is busy a quorum may be late, and somebody out of reach. */
-async function eventually(check: () => Promise<void>): Promise<void> {
-  const untilMs = performance.now() + PATIENCE_MS;
-  for (;;) {
-    try {
-      await check();
-      return;
-    } catch (error) {
-      if (performance.now() > untilMs) throw error;
-      await new Promise((resolve) => setTimeout(resolve, 200));
-    }
-  }
 }
 
 /** Where clients of Redis Cluster are sent. */

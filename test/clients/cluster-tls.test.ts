@@ -7,11 +7,10 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { Cluster } from 'ioredis';
 import { SHARD_PORT_OFFSET } from '../../src/config/cluster-options.ts';
-import { ClusterProcess } from '../support/cluster-process.ts';
+import { startCluster } from '../support/cluster-process.ts';
 import { needs } from '../support/programs.ts';
 import { runProgram } from '../support/redis-process.ts';
 import { freePort } from '../support/free-port.ts';
-import { startKvorum } from '../support/server-process.ts';
 import { trusted } from '../support/tls-identity.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kvorum-cluster-tls-'));
@@ -41,14 +40,14 @@ void test(
   async () => {
     const tlsPorts = [await freePort(), await freePort()];
     const files = ['--tls-cert-file', cert, '--tls-key-file', key, '--tls-ca-cert-file', ca];
-    const flags = (i: number): string[] => ['--cluster-enabled', 'yes', '--tls-port', String(tlsPorts[i]), ...files];
-    const cluster = new ClusterProcess([await startKvorum({ flags: flags(0) })]);
+    const flags = (i: number): string[] => ['--tls-port', String(tlsPorts[i]), ...files];
+    const cluster = await startCluster({ nodes: 1, each: (i) => ({ flags: flags(i) }) });
     try {
       const [first] = tlsPorts as [number, number];
       // Alone: the port that the client knows already.
       assert.deepEqual(portsIn(await ask(first, TLS)), new Set([first]));
       assert.deepEqual(portsIn(await ask(cluster.node(0).port, [])), new Set([cluster.node(0).port]));
-      await cluster.add(flags(1));
+      await cluster.add();
       await cluster.settle(2);
       const shards = (ports: readonly number[]): Set<number> => new Set(ports.map((port) => port + SHARD_PORT_OFFSET));
       assert.deepEqual(portsIn(await ask(first, TLS)), shards(tlsPorts));

@@ -9,8 +9,6 @@ import { after, before, test } from 'node:test';
 import { Redis } from 'ioredis';
 
 import { ClusterProcess, startCluster } from '../support/cluster-process.ts';
-import { freePort } from '../support/free-port.ts';
-import { startKvorum } from '../support/server-process.ts';
 
 let cluster: ClusterProcess;
 const clients: Redis[] = [];
@@ -160,8 +158,8 @@ void test('the death of a node loses neither who waits nor an element', async ()
 });
 
 void test('who waits or keeps a cache at a node that is alone goes on when it becomes one of several', async () => {
-  const flags = ['--cluster-enabled', 'yes', '--appendfsync', 'no', '--replicas', '1'];
-  const pair = new ClusterProcess([await startKvorum({ port: await freePort(), flags })]);
+  const flags = ['--appendfsync', 'no', '--replicas', '1'];
+  const pair = await startCluster({ nodes: 1, flags });
   const open = (i: number): Redis => {
     const client = new Redis(pair.node(i).port);
     clients.push(client);
@@ -182,7 +180,7 @@ void test('who waits or keeps a cache at a node that is alone goes on when it be
     while (!(await info.info('clients')).includes('blocked_clients:1\r\n')) {
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
-    await pair.add(['--appendfsync', 'no', '--replicas', '1']);
+    await pair.add();
     await pair.settle(2);
     await open(1).rpush('early', 'x');
     assert.deepEqual(await waiting, ['early', 'x']);

@@ -3,8 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { createClient } from 'redis';
-import { startCluster } from '../support/cluster-process.ts';
-import { startKvorum } from '../support/server-process.ts';
+import { startNodes } from '../support/cluster-process.ts';
 
 const NODES = Number(process.env['KVORUM_SEARCH_NODES'] ?? 1);
 const flags = ['--appendfsync', 'no'];
@@ -13,8 +12,8 @@ let ports: number[] = [];
 let stop: () => Promise<unknown>;
 
 before(async () => {
-  const running = NODES === 1 ? await startKvorum({ flags }) : await startCluster({ nodes: NODES, flags });
-  ports = 'nodes' in running ? running.nodes.map(({ port }) => port) : [running.port];
+  const running = await startNodes({ nodes: NODES, flags });
+  ports = running.nodes.map(({ port }) => port);
   stop = () => running.stop();
 });
 

@@ -7,6 +7,7 @@
 import Bull from 'bull';
 import { FlowProducer, type Job, Queue, QueueEvents, Worker, type WorkerOptions } from 'bullmq';
 import { Redis } from 'ioredis';
+import { until } from '../support/until.ts';
 
 export interface QueueProgramOptions {
   /** Jobs of each kind. */
@@ -18,15 +19,6 @@ export interface QueueProgramOptions {
 }
 
 export type Transcript = Readonly<Record<string, unknown>>;
-
-const PATIENCE_MS = 120_000;
-
-async function until(what: string, isSo: () => Promise<boolean>): Promise<void> {
-  for (const endMs = Date.now() + PATIENCE_MS; !(await isSo());) {
-    if (Date.now() > endMs) throw new Error(`not after ${PATIENCE_MS} ms: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
-}
 
 const byName = (jobs: readonly { readonly name: string }[]): string[] => jobs.map(({ name }) => name);
 

@@ -6,16 +6,7 @@ import { isSettled } from '../support/cluster-process.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { freePort } from '../support/free-port.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
-
-const PATIENCE_MS = 120_000;
-
-async function until(what: string, holds: () => Promise<boolean> | boolean): Promise<void> {
-  const untilMs = performance.now() + PATIENCE_MS;
-  while (!(await holds())) {
-    assert.ok(performance.now() < untilMs, what);
-    await new Promise((resolve) => setTimeout(resolve, 100));
-  }
-}
+import { until } from '../support/until.ts';
 
 test('nobody joins a node whose databases are exchanged, and all nodes of a cluster show the same ones', async () => {
   const nodes: ServerProcess[] = [];

@@ -7,11 +7,10 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { Browser, Locator } from 'playwright-core';
 import { PAGE_BYTES } from '../../src/console/api.ts';
-import { ClusterProcess } from '../support/cluster-process.ts';
+import { ClusterProcess, startCluster } from '../support/cluster-process.ts';
 import { commandLine } from '../support/command-line.ts';
 import { freePort } from '../support/free-port.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
-import { startKvorum } from '../support/server-process.ts';
 import { startChromium } from './chromium.ts';
 import { type Habits, Visitor } from './visitor.ts';
 
@@ -43,11 +42,8 @@ async function read(...words: readonly Word[]): Promise<unknown> {
 before(async () => {
   const port = await freePort();
   origin = `http://127.0.0.1:${port}`;
-  const flags = ['--cluster-enabled', 'yes', '--console-port', `${port}`];
-  cluster = new ClusterProcess([await startKvorum({ flags })]);
-  await cluster.add();
-  await cluster.add();
-  await cluster.settle(3);
+  const flags = ['--console-port', `${port}`];
+  cluster = await startCluster({ nodes: 3, each: (i) => (i === 0 ? { flags } : {}) });
   redis = await RawClient.connect({ port: cluster.node(0).port, bulk: 'buffer' });
   await redis.pipeline([
     ['KV.POLICY', 'SET', 'cart:', 'CONFLICT', 'SIBLINGS'],

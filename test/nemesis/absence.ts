@@ -3,10 +3,10 @@
  * by the hints that the others kept, without anybody's help. Its own copies are read at level `one`, which repairs nothing.
  */
 
+import { startCluster } from '../support/cluster-process.ts';
 import { commandLine } from '../support/command-line.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespSimple } from '../support/resp-decoder.ts';
-import { World } from './world.ts';
 
 const HELP = `npm run suite -- absence [options]
   --seconds N      how long the node is down (default 600)
@@ -83,9 +83,9 @@ async function missing(client: RawClient, written: Written): Promise<number> {
 async function main(): Promise<number> {
   const keys = Number(values.keys);
   const nodes = Number(values.nodes);
-  const world = await World.start({ nodes, flags: ['--appendfsync', values.appendfsync], cuts: false });
+  const cluster = await startCluster({ nodes, flags: ['--appendfsync', values.appendfsync] });
   try {
-    const writers = await Promise.all([0, 1].map((i) => RawClient.connect(world.address(i))));
+    const writers = await Promise.all([0, 1].map((i) => RawClient.connect(cluster.node(i))));
     const written = new Written(keys);
     for (let from = 0; from < keys; from += CHUNK) {
       const count = Math.min(CHUNK, keys - from);
@@ -95,7 +95,7 @@ async function main(): Promise<number> {
       );
     }
     const down = nodes - 1;
-    await world.kill(down);
+    await cluster.node(down).kill();
     console.log(`${keys} keys; node ${down} is down for ${values.seconds} s of ${values.rate} writes a second`);
     let value = 1;
     let due = 0;
@@ -119,9 +119,9 @@ async function main(): Promise<number> {
     }
     const tookS = (performance.now() - startMs) / 1000;
     console.log(`${value - 1} writes in ${tookS.toFixed(1)} s, ${written.failed} of them not acknowledged`);
-    await world.restart(down);
+    await cluster.restart(down);
     const backMs = performance.now();
-    const reader = await RawClient.connect(world.address(down));
+    const reader = await RawClient.connect(cluster.node(down));
     await reader.call('KV.LEVEL', 'one');
     for (;;) {
       const left = await missing(reader, written);
@@ -132,7 +132,7 @@ async function main(): Promise<number> {
       await sleep(500);
     }
   } finally {
-    await world.stop();
+    await cluster.destroy();
   }
 }
 

@@ -8,7 +8,7 @@ import { Redis } from 'ioredis';
 import { History } from '../sim/cluster/history.ts';
 import { INCREMENT, type ClientOutcome, type Operation } from '../sim/cluster/operation.ts';
 import type { SeededRandom } from '../crash/seeded-random.ts';
-import type { Address } from './world.ts';
+import { type Address } from '../support/server-process.ts';
 
 /** Errors of requests that certainly were not carried out. */
 const NOTHING_HAPPENED = /^(NOQUORUM|CLUSTERDOWN|LOADING|MISCONF|BUSY|OVERLOADED)/;

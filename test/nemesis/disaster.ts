@@ -16,12 +16,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SeededRandom } from '../crash/seeded-random.ts';
-import { isSettled } from '../support/cluster-process.ts';
+import { type ClusterProcess, startCluster } from '../support/cluster-process.ts';
 import { commandLine } from '../support/command-line.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
-import { freePort } from '../support/free-port.ts';
-import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { KVORUM_MAIN } from '../support/server-process.ts';
 
 const HELP = `npm run suite -- disaster [options]
   --nodes N        nodes of the cluster that is lost (default 5)
@@ -38,7 +37,6 @@ const HELP = `npm run suite -- disaster [options]
 
 const BALANCE = 1_000;
 const CHUNK = 1_000;
-const FORM_TIMEOUT_MS = 300_000;
 
 /** Time between two backups, for changes. */
 const BETWEEN_MS = 1_000;
@@ -73,41 +71,8 @@ function valueOf(key: number): string {
   return `${key}${'.'.repeat(key % 200)}`;
 }
 
-class Cluster {
-  readonly nodes: ServerProcess[] = [];
-  private readonly directory: string;
-
-  constructor(directory: string) {
-    this.directory = directory;
-  }
-
-  async start(size: number): Promise<void> {
-    for (let i = 0; i < size; i++) {
-      const role = i === 0 ? [] : ['--join', `127.0.0.1:${this.port(0)}`];
-      const directory = join(this.directory, String(i));
-      const flags = ['--cluster-enabled', 'yes', ...role];
-      this.nodes.push(await startKvorum({ port: await freePort(), directory, flags }));
-    }
-    // A node that is alone is short of copies, and serves all the same.
-    if (size === 1) return;
-    const deadlineMs = performance.now() + FORM_TIMEOUT_MS;
-    for (const { port } of this.nodes) {
-      while (!(await isSettled({ port }, size))) {
-        if (performance.now() > deadlineMs) throw new Error(`no cluster of ${size}:\n${this.nodes[0]?.output}`);
-        await sleep(100);
-      }
-    }
-  }
-
-  port(i: number): number {
-    return this.nodes[i % this.nodes.length]?.port ?? 0;
-  }
-
-  /** All nodes are killed, and their data is gone. */
-  async lose(): Promise<void> {
-    await Promise.all(this.nodes.map((node) => node.kill()));
-    rmSync(this.directory, { recursive: true, force: true });
-  }
+function portOf(cluster: ClusterProcess, i: number): number {
+  return cluster.node(i % cluster.nodes.length).port;
 }
 
 /** What clients do until they are told to stop. */
@@ -120,9 +85,9 @@ class Load {
   private isOn = true;
   private readonly running: Promise<void>[];
 
-  constructor(cluster: Cluster, random: SeededRandom) {
-    const clients = Array.from({ length: Number(values.clients) }, (_, i) => this.transfer(cluster.port(i), random));
-    this.running = [...clients, this.writePairs([cluster.port(1), cluster.port(2)])];
+  constructor(cluster: ClusterProcess, random: SeededRandom) {
+    const clients = Array.from({ length: Number(values.clients) }, (_, i) => this.transfer(portOf(cluster, i), random));
+    this.running = [...clients, this.writePairs([portOf(cluster, 1), portOf(cluster, 2)])];
     for (const each of this.running) each.catch(() => undefined);
   }
 
@@ -223,12 +188,11 @@ async function main(): Promise<number> {
   const root = mkdtempSync(join(tmpdir(), 'kvorum-disaster-'));
   const place = values.place ?? join(root, 'backups');
   console.log(`seed ${seed}; ${values.nodes} nodes, ${keys} keys, ${accounts} accounts; backups in ${place}`);
-  const lost = new Cluster(join(root, 'lost'));
-  const restored = new Cluster(join(root, 'restored'));
+  const lost = await startCluster({ nodes: Number(values.nodes) });
+  let restored: ClusterProcess | undefined;
   try {
-    await lost.start(Number(values.nodes));
-    await fill(lost.port(0));
-    const backup = (i: number): readonly string[] => ['backup', '--cluster', `127.0.0.1:${lost.port(i)}`, place];
+    await fill(portOf(lost, 0));
+    const backup = (i: number): readonly string[] => ['backup', '--cluster', `127.0.0.1:${portOf(lost, i)}`, place];
     const load = new Load(lost, new SeededRandom(seed));
     await sleep(BETWEEN_MS);
     if (values.interrupt) {
@@ -242,17 +206,20 @@ async function main(): Promise<number> {
       await sleep(BETWEEN_MS);
     }
     await load.stop();
-    await lost.lose();
+    await lost.destroy();
     const viaDirectory = values['via-directory'];
     if (viaDirectory) process.stdout.write(await kvorum(['restore', place, '--dir', join(root, 'restored', '0')]));
-    await restored.start(Number(values.into));
+    restored = await startCluster({
+      nodes: Number(values.into),
+      each: (i) => ({ directory: join(root, 'restored', String(i)) }),
+    });
     if (!viaDirectory)
-      process.stdout.write(await kvorum(['restore', place, '--cluster', `127.0.0.1:${restored.port(0)}`]));
-    const problems = await problemsAt(restored.port(1));
+      process.stdout.write(await kvorum(['restore', place, '--cluster', `127.0.0.1:${portOf(restored, 0)}`]));
+    const problems = await problemsAt(portOf(restored, 1));
     console.log(`${load.transfers} transfers, ${load.pairs} pairs, ${load.unsure} without a certain answer`);
     console.log(`a transfer took ${(load.tookMs / (load.transfers + load.unsure)).toFixed(0)} ms on average`);
     // What has just been restored changes no more.
-    const again = ['backup', '--cluster', `127.0.0.1:${restored.port(0)}`, place];
+    const again = ['backup', '--cluster', `127.0.0.1:${portOf(restored, 0)}`, place];
     await kvorum(again);
     const [, all = '', sent = ''] = /: ([\d.]+ \w+), ([\d.]+ \w+) sent/.exec(await kvorum(again)) ?? [];
     console.log(`a second backup of unchanged data sends ${sent} of ${all}`);
@@ -260,12 +227,12 @@ async function main(): Promise<number> {
     console.log(problems.length === 0 ? 'restored as it was at one moment' : problems.join('\n'));
     return problems.length === 0 ? 0 : 1;
   } catch (error) {
-    for (const node of [...lost.nodes, ...restored.nodes]) {
+    for (const node of [...lost.nodes, ...(restored?.nodes ?? [])]) {
       if (!node.running) console.error(`the node at port ${node.port} has ended:\n${node.output}`);
     }
     throw error;
   } finally {
-    await Promise.all([lost.lose(), restored.lose()]);
+    await Promise.all([lost.destroy(), restored?.destroy()]);
     rmSync(root, { recursive: true, force: true });
   }
 }

@@ -5,8 +5,9 @@
  */
 
 import { SeededRandom } from '../crash/seeded-random.ts';
+import { type ClusterProcess, startCluster } from '../support/cluster-process.ts';
 import { Clients, percentile, type Timed } from './clients.ts';
-import { canCut, World } from './world.ts';
+import { Bridge, canCut } from './bridge.ts';
 import { commandLine } from '../support/command-line.ts';
 
 const HELP = `npm run suite -- nemesis [options]
@@ -59,31 +60,37 @@ async function sleep(ms: number): Promise<void> {
 }
 
 /** One fault from its beginning to its end. */
-async function inflict(world: World, fault: Fault, random: SeededRandom): Promise<string> {
-  const nodes = world.places.length;
+async function inflict(
+  cluster: ClusterProcess,
+  bridge: Bridge | undefined,
+  fault: Fault,
+  random: SeededRandom,
+): Promise<string> {
+  const nodes = cluster.nodes.length;
   const node = random.below(nodes);
   const lastsMs = 1_500 + random.below(4_000);
   if (fault === 'kill') {
-    await world.kill(node);
+    await cluster.node(node).kill();
     await sleep(lastsMs);
-    await world.restart(node);
+    await cluster.restart(node);
     return `${node} killed`;
   }
   if (fault === 'stop') {
-    world.pause(node);
+    cluster.node(node).signal('SIGSTOP');
     await sleep(lastsMs);
-    world.resume(node);
+    cluster.node(node).signal('SIGCONT');
     return `${node} stopped`;
   }
-  const others = world.places.map((_, i) => i).filter((i) => i !== node);
+  const others = cluster.nodes.map((_, i) => i).filter((i) => i !== node);
   const kind = random.pick(['both ways', 'outwards', 'inwards']);
   const cuts = others.flatMap((other) => [
     ...(kind === 'inwards' ? [] : [[node, other] as const]),
     ...(kind === 'outwards' ? [] : [[other, node] as const]),
   ]);
-  for (const [from, to] of cuts) world.cut(from, to);
+  if (bridge === undefined) throw new Error('nodes on loopback cannot be cut off');
+  for (const [from, to] of cuts) bridge.cut(from, to);
   await sleep(lastsMs);
-  for (const [from, to] of cuts) world.mend(from, to);
+  for (const [from, to] of cuts) bridge.mend(from, to);
   return `${node} cut off ${kind}`;
 }
 
@@ -110,14 +117,16 @@ async function main(): Promise<number> {
   }
   console.log(`seed ${seed}; ${values.nodes} nodes; faults ${faults.join(', ')}; appendfsync ${values.appendfsync}`);
   let clients: Clients | undefined;
-  const world = await World.start({
+  const bridge = cuts ? new Bridge() : undefined;
+  process.once('exit', () => bridge?.remove());
+  const cluster = await startCluster({
     nodes: Number(values.nodes),
-    flags: ['--appendfsync', values.appendfsync],
-    cuts,
+    flags: ['--appendfsync', values.appendfsync, '--cluster-secret', 'nemesis'],
+    each: (i) => bridge?.place(i) ?? {},
   });
   try {
     clients = new Clients({
-      addresses: world.places.map((place) => place.address),
+      addresses: cluster.nodes,
       clientsPerNode: Number(values.clients),
       rows: Number(values.rows),
       pauseMs: Number(values.pause),
@@ -130,17 +139,17 @@ async function main(): Promise<number> {
     const endMs = clients.nowMs + Number(values.seconds) * 1000;
     while (clients.nowMs < endMs && faults.length > 0) {
       const fromMs = clients.nowMs;
-      const text = await inflict(world, random.pick(faults), random);
+      const text = await inflict(cluster, bridge, random.pick(faults), random);
       done.push({ fault: text, node: Number.parseInt(text, 10), fromMs, untilMs: clients.nowMs });
       await sleep(QUIET_MS);
     }
     await clients.stop();
-    await world.settle();
+    await cluster.settleAll();
     await clients.readAll();
     return report(clients, done, slowMs);
   } finally {
     clients?.close();
-    await world.stop();
+    await cluster.destroy();
   }
 }
 

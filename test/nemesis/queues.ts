@@ -4,9 +4,9 @@
  */
 
 import { SeededRandom } from '../crash/seeded-random.ts';
+import { type ClusterProcess, startCluster } from '../support/cluster-process.ts';
 import { commandLine } from '../support/command-line.ts';
 import { libraries, type Library, type QueueLoad, startLoad } from './queue-load.ts';
-import { World } from './world.ts';
 
 const HELP = `npm run suite -- queues [options]
   --libraries LIST  of bullmq,bull,sidekiq (default all; sidekiq needs Debian's ruby-sidekiq)
@@ -45,15 +45,15 @@ function isLibrary(word: string): word is Library {
   return (libraries as readonly string[]).includes(word);
 }
 
-async function killAgainAndAgain(world: World, random: SeededRandom, untilMs: number): Promise<number> {
+async function killAgainAndAgain(cluster: ClusterProcess, random: SeededRandom, untilMs: number): Promise<number> {
   let kills = 0;
   while (performance.now() < untilMs) {
     await sleep(1_000 * Number(values.every) - DOWN_MS);
     const node = random.below(NODES);
-    await world.kill(node);
+    await cluster.node(node).kill();
     kills++;
     await sleep(DOWN_MS);
-    await world.restart(node, (node + 1) % NODES);
+    await cluster.restart(node, { flags: cluster.joining((node + 1) % NODES) });
   }
   return kills;
 }
@@ -72,10 +72,10 @@ async function produce(load: QueueLoad, from: number, untilMs: number): Promise<
   return added;
 }
 
-async function tryOut(library: Library, world: World, random: SeededRandom): Promise<boolean> {
-  const load = await startLoad(library, [world.address(0).port, world.address(1).port]);
+async function tryOut(library: Library, cluster: ClusterProcess, random: SeededRandom): Promise<boolean> {
+  const load = await startLoad(library, [cluster.node(0).port, cluster.node(1).port]);
   const untilMs = performance.now() + 1_000 * Number(values.seconds);
-  const killing = killAgainAndAgain(world, random, untilMs);
+  const killing = killAgainAndAgain(cluster, random, untilMs);
   const producers = Array.from({ length: Number(values.producers) }, (_, i) =>
     produce(load, 1_000_000 * (i + 1), untilMs),
   );
@@ -107,14 +107,14 @@ async function tryOut(library: Library, world: World, random: SeededRandom): Pro
 
 const seed = Number(values.seed);
 console.log(`seed ${seed}`);
-const world = await World.start({ nodes: NODES, flags: ['--appendfsync', 'everysec'], cuts: false });
+const cluster = await startCluster({ nodes: NODES, flags: ['--appendfsync', 'everysec'] });
 let isRight = true;
 try {
   const random = new SeededRandom(seed);
   for (const library of values.libraries.split(',').filter(isLibrary)) {
-    if (!(await tryOut(library, world, random))) isRight = false;
+    if (!(await tryOut(library, cluster, random))) isRight = false;
   }
 } finally {
-  await world.stop();
+  await cluster.destroy();
 }
 process.exit(isRight ? 0 : 1);

@@ -17,12 +17,12 @@ import { memoryBytes } from '../../src/config/option.ts';
 import type { Answer } from '../../src/tools/ask-server.ts';
 import { type RebalanceStatus, statusIn } from '../../src/tools/cluster/rebalance-text.ts';
 import { SeededRandom } from '../crash/seeded-random.ts';
+import { type ClusterProcess, startCluster } from '../support/cluster-process.ts';
 import { commandLine, refuse } from '../support/command-line.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
 import { KVORUM_MAIN } from '../support/server-process.ts';
 import { Clients, percentile, type Timed } from './clients.ts';
-import { World } from './world.ts';
 
 const HELP = `npm run suite -- rebalance [options]
   --keys N         stored keys (default 20000)
@@ -83,56 +83,56 @@ function valueOf(key: number): string {
 
 class Run {
   readonly wrong: string[] = [];
-  private readonly world: World;
+  private readonly cluster: ClusterProcess;
   private readonly clients: Clients;
   private readonly operator: RawClient;
   private outage: Span = { fromMs: 0, untilMs: 0 };
   private stepsLeft = Number(values.steps);
   private lastRest: Span | undefined = undefined;
 
-  constructor(world: World, clients: Clients, operator: RawClient) {
-    this.world = world;
+  constructor(cluster: ClusterProcess, clients: Clients, operator: RawClient) {
+    this.cluster = cluster;
     this.clients = clients;
     this.operator = operator;
   }
 
   async all(): Promise<void> {
     await this.step('3 → 6 nodes, with a pause', async () => {
-      await this.cluster('add', ...this.addresses(3, 4, 5), '--limit', values.limit, '--no-wait');
+      await this.runTool('add', ...this.addresses(3, 4, 5), '--limit', values.limit, '--no-wait');
       await this.until((status) => shareDone(status) >= 0.15);
       await this.pause();
       await this.timeTheRest();
     });
     await this.step('replication factor 5, cancelled', async () => {
-      await this.cluster('set', '--replicas', '5', '--no-wait');
+      await this.runTool('set', '--replicas', '5', '--no-wait');
       await this.until((status) => shareDone(status) >= 0.25);
       await this.steer('CANCEL');
-      await this.cluster('wait');
+      await this.runTool('wait');
       await this.expectShape(6, 3);
     });
     await this.step('replication factor 3 → 5, with a killed node', async () => {
-      await this.cluster('set', '--replicas', '5', '--no-wait');
+      await this.runTool('set', '--replicas', '5', '--no-wait');
       await this.until((status) => shareDone(status) >= 0.3);
       await this.kill();
-      await this.cluster('wait');
+      await this.runTool('wait');
       await this.expectShape(6, 5);
     });
     await this.step('replication factor 5 → 3', async () => {
-      await this.cluster('set', '--replicas', '3');
+      await this.runTool('set', '--replicas', '3');
       await this.expectShape(6, 3);
     });
     await this.step('6 → 4 nodes', async () => {
-      await this.cluster('drain', ...this.addresses(3, 5), '--no-wait');
+      await this.runTool('drain', ...this.addresses(3, 5), '--no-wait');
       await this.timeTheRest();
-      await this.cluster('remove', ...this.addresses(3, 5));
-      await Promise.all([this.world.kill(3), this.world.kill(5)]);
+      await this.runTool('remove', ...this.addresses(3, 5));
+      await Promise.all([this.cluster.node(3).kill(), this.cluster.node(5).kill()]);
       await this.expectShape(4, 3);
     });
   }
 
   async grow(): Promise<void> {
     await this.step('3 → 4 nodes, without a limit', async () => {
-      await this.cluster('add', ...this.addresses(3), '--no-wait');
+      await this.runTool('add', ...this.addresses(3), '--no-wait');
       const counts: number[] = [];
       while ((await this.until(() => true)).state !== 'idle') {
         const count = await this.clusterInfo('cluster_slots_moving');
@@ -192,9 +192,9 @@ class Run {
 
   private async kill(): Promise<void> {
     const { fromMs, untilMs } = await this.spanOf(async () => {
-      await this.world.kill(KILLED);
+      await this.cluster.node(KILLED).kill();
       await sleep(DOWN_MS);
-      await this.world.restart(KILLED);
+      await this.cluster.restart(KILLED);
     });
     this.outage = { fromMs, untilMs: untilMs + RECOVERY_MS };
   }
@@ -224,7 +224,7 @@ class Run {
       0 < slotsHalf && slotsHalf < slotsFirst,
       `cluster_slots_moving fell from ${slotsFirst} to ${slotsHalf} by then`,
     );
-    await this.cluster('wait');
+    await this.runTool('wait');
   }
 
   private async expectShape(nodes: number, replicas: number): Promise<void> {
@@ -254,7 +254,7 @@ class Run {
   }
 
   /** Runs `kvorum cluster`, and rejects unless it succeeds. */
-  private async cluster(...words: string[]): Promise<void> {
+  private async runTool(...words: string[]): Promise<void> {
     const argv = [KVORUM_MAIN, 'cluster', ...words, '--via', ...this.addresses(OPERATED)];
     const running = promisify(execFile)(process.execPath, argv, { timeout: STEP_TIMEOUT_MS });
     // An operator runs the tool on another machine. Here its start would take a core from the nodes.
@@ -263,7 +263,7 @@ class Run {
   }
 
   private addresses(...nodes: number[]): string[] {
-    return nodes.map((i) => `${this.world.address(i).host}:${this.world.address(i).port}`);
+    return nodes.map((i) => this.cluster.node(i).address);
   }
 
   private checkTiming(isRight: boolean, what: string): void {
@@ -306,21 +306,21 @@ async function countWrongKeys(client: RawClient): Promise<number> {
 
 async function main(): Promise<number> {
   console.log(`seed ${values.seed}; ${keys} keys of ${values.bytes} bytes; limit ${values.limit} a second`);
-  const world = await World.start({ nodes: 3, flags: [], cuts: false });
+  const cluster = await startCluster({ nodes: 3 });
   // Without this, the nodes would outlive a run that is ended from outside.
-  process.once('SIGTERM', () => void world.stop().then(() => process.exit(1)));
+  process.once('SIGTERM', () => void cluster.destroy().then(() => process.exit(1)));
   const clients = new Clients({
-    addresses: world.places.map(({ address }) => address),
+    addresses: [...cluster.nodes],
     clientsPerNode: Number(values.clients),
     rows: 200,
     pauseMs: Number(values.pause),
     random: new SeededRandom(Number(values.seed)),
   });
   try {
-    for (let i = 0; i < (values.grow ? 1 : 3); i++) await world.addAlone();
-    const operator = await RawClient.connect(world.address(OPERATED));
+    for (let i = 0; i < (values.grow ? 1 : 3); i++) await cluster.addAlone();
+    const operator = await RawClient.connect(cluster.node(OPERATED));
     await fill(operator);
-    const run = new Run(world, clients, operator);
+    const run = new Run(cluster, clients, operator);
     clients.start();
     await (values.grow ? run.grow() : run.all());
     await clients.stop();
@@ -342,7 +342,7 @@ async function main(): Promise<number> {
   } finally {
     const stopped = clients.stop();
     clients.close();
-    await Promise.all([stopped, world.stop()]);
+    await Promise.all([stopped, cluster.destroy()]);
   }
 }
 

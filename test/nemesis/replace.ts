@@ -4,11 +4,14 @@
  * acknowledged value of every key: each node is read at level `one`, which answers from its own copy and repairs nothing.
  */
 
+import { rmSync } from 'node:fs';
 import { SeededRandom } from '../crash/seeded-random.ts';
+import { type ClusterProcess, startCluster } from '../support/cluster-process.ts';
 import { commandLine } from '../support/command-line.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespSimple } from '../support/resp-decoder.ts';
-import { World } from './world.ts';
+import { eventually } from '../support/until.ts';
+import { ask } from '../transfer/replication-support.ts';
 
 const HELP = `npm run suite -- replace [options]
   --times N        nodes replaced, one after the other (default 5)
@@ -64,7 +67,7 @@ function keyOf(i: number): string {
  */
 class Load {
   readonly written = { acknowledged: 0, unanswered: 0 };
-  private readonly world: World;
+  private readonly cluster: ClusterProcess;
   private readonly random: SeededRandom;
   private readonly acknowledged: number[] = Array.from({ length: keys }, () => 0);
   private readonly unanswered: Set<number>[] = Array.from({ length: keys }, () => new Set());
@@ -72,14 +75,14 @@ class Load {
   private running: Promise<void> | undefined = undefined;
   private isOn = false;
 
-  constructor(world: World, random: SeededRandom) {
-    this.world = world;
+  constructor(cluster: ClusterProcess, random: SeededRandom) {
+    this.cluster = cluster;
     this.random = random;
   }
 
   /** Every key once. */
   async fill(): Promise<void> {
-    const client = await RawClient.connect(this.world.address(0));
+    const client = await RawClient.connect(this.cluster.node(0));
     for (let from = 0; from < keys; from += CHUNK) {
       let left = Array.from({ length: Math.min(CHUNK, keys - from) }, (_, i) => from + i);
       // A busy machine may take longer than a write waits.
@@ -115,8 +118,8 @@ class Load {
   }
 
   private async run(without: number): Promise<void> {
-    const nodes = this.world.places.map((_, i) => i).filter((i) => i !== without);
-    const client = await RawClient.connect(this.world.address(this.random.pick(nodes)));
+    const nodes = this.cluster.nodes.map((_, i) => i).filter((i) => i !== without);
+    const client = await RawClient.connect(this.cluster.node(this.random.pick(nodes)));
     const startMs = performance.now();
     let done = 0;
     while (this.isOn) {
@@ -150,18 +153,18 @@ class Load {
 }
 
 /** What a node says of its cluster and of itself. */
-async function fieldsOf(world: World, node: number): Promise<ReadonlyMap<string, string>> {
-  const client = await RawClient.connect(world.address(node));
+async function fieldsOf(cluster: ClusterProcess, node: number): Promise<ReadonlyMap<string, string>> {
+  const client = await RawClient.connect(cluster.node(node));
   const text = `${String(await client.call('INFO', 'everything'))}\r\n${String(await client.call('CLUSTER', 'INFO'))}`;
   await client.close();
   return new Map(text.split('\r\n').map((line) => line.split(':', 2) as [string, string]));
 }
 
 /** Waits until all nodes say that nothing is left to copy. */
-async function complete(world: World): Promise<void> {
+async function complete(cluster: ClusterProcess): Promise<void> {
   const startMs = performance.now();
   for (;;) {
-    const left = await Promise.all(world.places.map(async (_, i) => (await fieldsOf(world, i)).get('rows_to_copy')));
+    const left = await Promise.all(cluster.nodes.map(async (_, i) => (await fieldsOf(cluster, i)).get('rows_to_copy')));
     const tookMs = performance.now() - startMs;
     if (left.every((rows) => rows === '0')) return;
     if (tookMs > GIVE_UP_MS) throw new Error(`rows to copy after ${(tookMs / 1000).toFixed(0)} s: ${left.join(', ')}`);
@@ -170,8 +173,8 @@ async function complete(world: World): Promise<void> {
 }
 
 /** The value of every key at this node's own copy. */
-async function copyOf(world: World, node: number): Promise<unknown[]> {
-  const client = await RawClient.connect(world.address(node));
+async function copyOf(cluster: ClusterProcess, node: number): Promise<unknown[]> {
+  const client = await RawClient.connect(cluster.node(node));
   const copy: unknown[] = [];
   for (let from = 0; from < keys; from += CHUNK) {
     const asked = Array.from({ length: Math.min(CHUNK, keys - from) }, (_, i) => from + i);
@@ -182,8 +185,8 @@ async function copyOf(world: World, node: number): Promise<unknown[]> {
 }
 
 /** For each node, the keys of which its copy is missing, old, or another than that of the first node. */
-async function wrongCopies(world: World, load: Load): Promise<number[]> {
-  const copies = await Promise.all(world.places.map((_, i) => copyOf(world, i)));
+async function wrongCopies(cluster: ClusterProcess, load: Load): Promise<number[]> {
+  const copies = await Promise.all(cluster.nodes.map((_, i) => copyOf(cluster, i)));
   const late = copies[0]?.filter((value, key) => load.cameLate(key, value)).length ?? 0;
   if (late > 0) console.log(`  ${late} writes without an answer took effect after a later one was acknowledged`);
   return copies.map((copy, node) => {
@@ -197,30 +200,47 @@ async function wrongCopies(world: World, load: Load): Promise<number[]> {
   });
 }
 
+/** Kills a node, deletes its data, has the others forget it, and starts a new one in its place. Returns the ms that forgetting took. */
+async function replace(cluster: ClusterProcess, i: number): Promise<number> {
+  const other = i === 0 ? 1 : 0;
+  const lost = cluster.node(i);
+  const id = String(await ask(lost, 'CLUSTER', 'MYID'));
+  await lost.kill();
+  rmSync(lost.directory, { recursive: true });
+  const startMs = performance.now();
+  await eventually(async () => {
+    const reply = String(await ask(cluster.node(other), 'CLUSTER', 'FORGET', id));
+    if (!/^OK$|^ERR Unknown node/.test(reply)) throw new Error(`the lost node is not forgotten: ${reply}`);
+  }, GIVE_UP_MS);
+  const tookMs = performance.now() - startMs;
+  await cluster.restart(i, { flags: cluster.joining(other) });
+  return tookMs;
+}
+
 async function main(): Promise<number> {
   const seed = Number(values.seed);
   const random = new SeededRandom(seed);
   const nodes = Number(values.nodes);
   console.log(`seed ${seed}; ${nodes} nodes, ${keys} keys, ${values.rate} writes a second`);
-  const world = await World.start({ nodes, flags: ['--appendfsync', values.appendfsync], cuts: false });
+  const cluster = await startCluster({ nodes, flags: ['--appendfsync', values.appendfsync] });
   let failures = 0;
   try {
-    const load = new Load(world, random);
+    const load = new Load(cluster, random);
     await load.fill();
     for (let time = 1; time <= Number(values.times); time++) {
       const node = random.below(nodes);
       const startMs = performance.now();
       load.start(node);
-      const forgetMs = await world.replace(node);
-      await world.settle(GIVE_UP_MS);
+      const forgetMs = await replace(cluster, node);
+      await cluster.settleAll(GIVE_UP_MS);
       const movedMs = performance.now() - startMs;
-      await complete(world);
+      await complete(cluster);
       const completeMs = performance.now() - startMs;
       await load.stop();
       // What was written last is on its way.
-      await complete(world);
-      const wrong = await wrongCopies(world, load);
-      const brought = (await Promise.all(world.places.map((_, i) => fieldsOf(world, i)))).map((fields) =>
+      await complete(cluster);
+      const wrong = await wrongCopies(cluster, load);
+      const brought = (await Promise.all(cluster.nodes.map((_, i) => fieldsOf(cluster, i)))).map((fields) =>
         fields.get('rows_brought'),
       );
       if (wrong.some((count) => count > 0)) failures++;
@@ -235,12 +255,12 @@ async function main(): Promise<number> {
     console.log(`${acknowledged} writes acknowledged, ${unanswered} not; ${failures} replacements left something out`);
     return failures === 0 ? 0 : 1;
   } catch (error) {
-    for (const [i, place] of world.places.entries()) {
-      console.error(`node ${i}, ${place.process?.running === true ? 'running' : 'ended'}:\n${place.process?.output}`);
+    for (const [i, node] of cluster.nodes.entries()) {
+      console.error(`node ${i}, ${node.running ? 'running' : 'ended'}:\n${node.output}`);
     }
     throw error;
   } finally {
-    await world.stop();
+    await cluster.destroy();
   }
 }
 

@@ -11,9 +11,9 @@ import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isSettled, startCluster } from '../support/cluster-process.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
-import { runProgram } from '../support/redis-process.ts';
 import { RespError } from '../support/resp-decoder.ts';
-import { KVORUM_MAIN, startKvorum } from '../support/server-process.ts';
+import { succeeds } from '../support/run-tool.ts';
+import { startKvorum } from '../support/server-process.ts';
 
 const PATIENT = ['--request-timeout', '30000'];
 
@@ -62,11 +62,6 @@ async function startThree(): Promise<Running> {
   return { port: cluster.node(0).port, stop: () => cluster.stop() };
 }
 
-async function kvorum(...words: string[]): Promise<void> {
-  const { code, stdout, stderr } = await runProgram(process.execPath, [KVORUM_MAIN, ...words], { timeoutMs: 240_000 });
-  assert.equal(code, 0, stdout + stderr);
-}
-
 async function repliesTo(port: number, commands: readonly Word[][]): Promise<unknown[]> {
   const client = await RawClient.connect({ port });
   const replies: unknown[] = [];
@@ -89,12 +84,12 @@ async function contentsOf(port: number): Promise<unknown[]> {
 
 async function intoDirectory(place: string, start: (directory: string) => Promise<Running>): Promise<Running> {
   const directory = mkdtempSync(join(root, 'restored-'));
-  await kvorum('restore', place, '--dir', directory);
+  await succeeds('restore', place, '--dir', directory);
   return start(directory);
 }
 
 async function intoRunning(place: string, target: Running): Promise<Running> {
-  await kvorum('restore', place, '--cluster', `127.0.0.1:${target.port}`);
+  await succeeds('restore', place, '--cluster', `127.0.0.1:${target.port}`);
   return target;
 }
 
@@ -120,7 +115,7 @@ for (const [from, start] of Object.entries(SOURCES)) {
       await repliesTo(source.port, WRITES);
       expected = await contentsOf(source.port);
       assert.deepEqual(expected[5], [1, 'bike:1']);
-      await kvorum('backup', '--cluster', `127.0.0.1:${source.port}`, place);
+      await succeeds('backup', '--cluster', `127.0.0.1:${source.port}`, place);
     } finally {
       await source.stop();
     }

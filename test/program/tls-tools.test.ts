@@ -7,11 +7,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { createServer } from 'node:tls';
-import { ClusterProcess } from '../support/cluster-process.ts';
+import { startCluster } from '../support/cluster-process.ts';
 import { freePort } from '../support/free-port.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { type Finished, runProgram } from '../support/redis-process.ts';
-import { KVORUM_MAIN, startKvorum } from '../support/server-process.ts';
+import { succeeds, kvorum } from '../support/run-tool.ts';
+import { startKvorum } from '../support/server-process.ts';
 import { trusted } from '../support/tls-identity.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'kvorum-tls-tools-'));
@@ -25,24 +25,12 @@ function fileWith(name: string, text: string): string {
 const [cert, key, ca] = [fileWith('cert', trusted.cert), fileWith('key', trusted.key), fileWith('ca', trusted.ca)];
 const TLS = ['--tls', '--cacert', ca, '--cert', cert, '--key', key];
 
-function kvorum(...words: readonly string[]): Promise<Finished> {
-  return runProgram(process.execPath, [KVORUM_MAIN, ...words], { timeoutMs: 120_000 });
-}
-
-async function succeeds(...words: readonly string[]): Promise<string> {
-  const { code, stdout, stderr } = await kvorum(...words);
-  assert.equal(code, 0, stdout + stderr);
-  return stdout;
-}
-
 test('the tools reach every node at its TLS port', async (context) => {
   const ports = [await freePort(), await freePort()];
   const files = ['--tls-cert-file', cert, '--tls-key-file', key, '--tls-ca-cert-file', ca];
-  const flags = (i: number): string[] => ['--cluster-enabled', 'yes', '--tls-port', String(ports[i]), ...files];
-  const cluster = new ClusterProcess([await startKvorum({ flags: flags(0) })]);
+  const flags = (i: number): string[] => ['--tls-port', String(ports[i]), ...files];
+  const cluster = await startCluster({ nodes: 2, each: (i) => ({ flags: flags(i) }) });
   context.after(() => cluster.stop());
-  await cluster.add(flags(1));
-  await cluster.settle(2);
   const client = await RawClient.connect({ port: cluster.node(0).port });
   await client.call('SET', 'k', 'v');
   await client.close();

@@ -5,8 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ClusterProcess } from '../support/cluster-process.ts';
-import { freePort } from '../support/free-port.ts';
+import { startCluster } from '../support/cluster-process.ts';
 import { needs } from '../support/programs.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { startKvorum } from '../support/server-process.ts';
@@ -98,12 +97,10 @@ test(
   'in a mixed cluster a new command takes effect, or is refused with an error that is not UNCERTAIN',
   needs('tar'),
   async () => {
-    const flags = ['--cluster-enabled', 'yes'];
-    const old = await startKvorum({ port: await freePort(), flags, main: releasedMain(RELEASES.at(-1) as string) });
-    const cluster = new ClusterProcess([old]);
+    const main = releasedMain(RELEASES.at(-1) as string);
+    const cluster = await startCluster({ nodes: 3, each: (i) => (i === 0 ? { main } : {}) });
+    const old = cluster.node(0);
     try {
-      while (cluster.nodes.length < 3) await cluster.add();
-      await cluster.settle(3);
       const clients = await Promise.all([old, cluster.node(1)].map(({ port }) => RawClient.connect({ port })));
       const [atOld, atNew] = clients.map(callOf) as [Call, Call];
       let refused = 0;

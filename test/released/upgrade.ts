@@ -3,14 +3,11 @@
  * may be lost, and none may be counted twice. Half of the clients count two keys of different slots in one transaction.
  */
 
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { isSettled } from '../support/cluster-process.ts';
+import { isSettled, startCluster } from '../support/cluster-process.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { freePort } from '../support/free-port.ts';
 import { RespError } from '../support/resp-decoder.ts';
-import { type ServerProcess, startServer } from '../support/server-process.ts';
+import { type ServerProcess } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
 
 const NODES = 3;
 const CLIENTS = 8;
@@ -105,39 +102,27 @@ async function hasAllRows(port: number): Promise<boolean> {
   return info.includes('\r\nrows_to_copy:0\r\n') && (await isSettled({ port }, NODES));
 }
 
-async function calm(node: ServerProcess): Promise<void> {
-  const untilMs = performance.now() + CALM_TIMEOUT_MS;
-  while (!(await hasAllRows(node.port))) {
-    if (performance.now() > untilMs) throw new Error(`the node never had all its rows:\n${node.output}`);
-    await sleep(RETRY_MS);
-  }
+function calm(node: ServerProcess): Promise<void> {
+  return until(
+    () => `the node has all its rows:\n${node.output}`,
+    () => hasAllRows(node.port),
+    CALM_TIMEOUT_MS,
+  );
 }
 
 /** `mains`: the main modules that run one after the other, each on all nodes before the next; the first founds the cluster. */
 export async function upgrade(mains: readonly string[]): Promise<Outcome> {
-  const root = mkdtempSync(join(tmpdir(), 'kvorum-upgrade-'));
-  const ports = [await freePort(), await freePort(), await freePort()];
-  const nodes: ServerProcess[] = [];
-  const start = async (main: string, i: number, flags: readonly string[]): Promise<void> => {
-    const options = { port: ports[i] as number, directory: join(root, String(i)), flags };
-    nodes[i] = await startServer(process.execPath, [main], options);
-  };
   const [first, ...others] = mains;
+  const cluster = await startCluster({ nodes: NODES, main: first });
+  const ports = cluster.nodes.map(({ port }) => port);
   const counters = Array.from({ length: CLIENTS }, (_, i) => new Counter(i, ports));
   let isOver = false;
   try {
-    for (let i = 0; i < NODES; i++) {
-      await start(first as string, i, i === 0 ? ['--cluster-enabled', 'yes'] : ['--join', `127.0.0.1:${ports[0]}`]);
-    }
-    for (const node of nodes) await calm(node);
+    for (const node of cluster.nodes) await calm(node);
     const counting = Promise.all(counters.map((counter) => counter.run(() => isOver)));
     try {
       for (const main of others) {
-        for (let i = 0; i < NODES; i++) {
-          await (nodes[i] as ServerProcess).stop();
-          await start(main, i, []);
-          await calm(nodes[i] as ServerProcess);
-        }
+        for (let i = 0; i < NODES; i++) await calm(await cluster.restart(i, { main }));
       }
     } finally {
       isOver = true;
@@ -153,7 +138,6 @@ export async function upgrade(mains: readonly string[]): Promise<Outcome> {
       problems: problems.filter((problem) => problem !== undefined),
     };
   } finally {
-    await Promise.all(nodes.map((node) => node.stop()));
-    rmSync(root, { recursive: true, force: true });
+    await cluster.stop();
   }
 }

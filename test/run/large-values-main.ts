@@ -18,7 +18,7 @@ import { startCluster } from '../support/cluster-process.ts';
 import { commandLine } from '../support/command-line.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
 import { RespError, RespSimple } from '../support/resp-decoder.ts';
-import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { type ServerProcess } from '../support/server-process.ts';
 
 const HELP = `npm run suite -- large-values [options]
   --nodes N        size of the cluster (default 5)
@@ -142,12 +142,7 @@ try {
   await down.kill();
   value.reverse();
   await check(client, [['SET', 'a', value]], 'OK');
-  const again = await startKvorum({
-    port: down.port,
-    directory: down.directory,
-    flags: ['--cluster-enabled', 'yes', ...flags],
-  });
-  cluster.nodes.push(again);
+  const again = await cluster.restart(cluster.nodes.indexOf(down));
   const late = await connectTo(again);
   const deadlineMs = performance.now() + REPAIR_TIMEOUT_MS;
   while (shown(await late.call('KV.WITH', 'one', 'GETRANGE', 'a', 0, 15)) !== shown(value.subarray(0, 16))) {

@@ -3,11 +3,10 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ClusterProcess, startCluster } from '../support/cluster-process.ts';
+import { ClusterProcess, startNodes } from '../support/cluster-process.ts';
 import { parseScript, runBlockOn } from '../support/command-script.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
-import { startKvorum } from '../support/server-process.ts';
 
 const nodes = Number(process.env['KVORUM_AGGREGATE_NODES'] ?? 1);
 
@@ -17,7 +16,7 @@ let client: RawClient;
 let writer: RawClient;
 
 before(async () => {
-  cluster = nodes === 1 ? new ClusterProcess([await startKvorum()]) : await startCluster({ nodes });
+  cluster = await startNodes({ nodes });
   client = await RawClient.connect({ port: cluster.node(0).port });
   writer = await RawClient.connect({ port: cluster.node(nodes - 1).port });
 });

@@ -2,11 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { ClusterProcess, startCluster } from '../support/cluster-process.ts';
+import { ClusterProcess, startNodes } from '../support/cluster-process.ts';
 import { parseScript, runBlockOn } from '../support/command-script.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
-import { startKvorum } from '../support/server-process.ts';
 
 const nodes = Number(process.env['KVORUM_SEARCH_NODES'] ?? 1);
 
@@ -14,7 +13,7 @@ let cluster: ClusterProcess;
 let client: RawClient;
 
 before(async () => {
-  cluster = nodes === 1 ? new ClusterProcess([await startKvorum()]) : await startCluster({ nodes });
+  cluster = await startNodes({ nodes });
   client = await RawClient.connect({ port: cluster.node(0).port });
 });
 

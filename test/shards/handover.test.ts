@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { until } from '../centres/world.ts';
 import { freePort } from '../support/free-port.ts';
 import { shardProcesses } from '../support/machine-process.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespSimple } from '../support/resp-decoder.ts';
+import { until } from '../support/until.ts';
 import { call, machineFor } from './support.ts';
 
 test('clients are served or disconnected when their shard is killed', { timeout: 180_000 }, async (context) => {

@@ -4,21 +4,12 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { until } from '../centres/world.ts';
 import { freePort } from '../support/free-port.ts';
 import { shardProcesses } from '../support/machine-process.ts';
 import { RawClient } from '../support/raw-client.ts';
-import {
-  call,
-  checkKeys,
-  machineFor,
-  OK,
-  scratch,
-  SHARD_PORTS,
-  storedKeys,
-  untilSettled,
-  writeKeys,
-} from './support.ts';
+import { scratch } from '../support/scratch.ts';
+import { until } from '../support/until.ts';
+import { call, checkKeys, machineFor, OK, SHARD_PORTS, storedKeys, untilSettled, writeKeys } from './support.ts';
 
 const KEYS = 200;
 

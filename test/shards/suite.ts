@@ -8,22 +8,14 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Cluster, Redis } from 'ioredis';
 import { releasedMain } from '../released/release.ts';
-import { until } from '../centres/world.ts';
 import { freePort } from '../support/free-port.ts';
 import { freePorts, shardProcesses } from '../support/machine-process.ts';
+import { kvorum, succeeds } from '../support/run-tool.ts';
+import { scratch } from '../support/scratch.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { trusted } from '../support/tls-identity.ts';
-import {
-  call,
-  checkKeys,
-  kvorum,
-  machineFor,
-  scratch,
-  storedKeys,
-  succeeds,
-  untilSettled,
-  writeKeys,
-} from './support.ts';
+import { until } from '../support/until.ts';
+import { call, checkKeys, machineFor, storedKeys, untilSettled, writeKeys } from './support.ts';
 
 const KEYS = 1_000;
 

@@ -1,30 +1,18 @@
 /** What the tests of machines with shards share. */
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { until } from '../centres/world.ts';
 import { isSettled } from '../support/cluster-process.ts';
 import { startMachine } from '../support/machine-process.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
-import { type Finished, runProgram } from '../support/redis-process.ts';
 import { RespSimple, type RespValue } from '../support/resp-decoder.ts';
-import { KVORUM_MAIN, type ServerProcess, type StartOptions } from '../support/server-process.ts';
-
-const PATIENCE_MS = 120_000;
+import { type ServerProcess, type StartOptions } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
 
 /** The shard port of shard 0 is this much above the client port. */
 export const SHARD_PORTS = 5_000;
 
 export const OK = new RespSimple('OK');
-
-export function scratch(): string {
-  const directory = mkdtempSync(join(tmpdir(), 'kvorum-shards-'));
-  process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
-  return directory;
-}
 
 /** Starts a machine that is stopped at the end of the test. */
 export async function machineFor(
@@ -45,16 +33,6 @@ export async function call(port: number, ...words: readonly Word[]): Promise<Res
   } finally {
     await client.close();
   }
-}
-
-export function kvorum(...words: readonly string[]): Promise<Finished> {
-  return runProgram(process.execPath, [KVORUM_MAIN, ...words], { timeoutMs: PATIENCE_MS });
-}
-
-export async function succeeds(...words: readonly string[]): Promise<string> {
-  const { code, stdout, stderr } = await kvorum(...words);
-  assert.equal(code, 0, stdout + stderr);
-  return stdout;
 }
 
 export function untilSettled({ port }: ServerProcess, members: number): Promise<void> {

@@ -55,20 +55,31 @@ export class ClusterProcess {
     return ['--join', `${this.starts[i]?.announced ?? host}:${port}`];
   }
 
-  /** Stops a node if it still runs, and starts it again at its address and with its data. `changes` hold for this start only. */
-  async restart(i: number, changes: StartOptions = {}): Promise<ServerProcess> {
+  /**
+   * Stops a node if it still runs, awaits `meanwhile`, and starts the node again at its address and with its data.
+   * `changes` hold for this start only.
+   */
+  async restart(i: number, changes: StartOptions = {}, meanwhile?: () => Promise<void>): Promise<ServerProcess> {
     const old = this.node(i);
     const place = { port: old.port, directory: old.directory, ownsDirectory: old.disown() };
     await old.stop();
+    await meanwhile?.();
     return (this.nodes[i] = await startKvorum(merged(this.starts[i] ?? {}, place, changes)));
   }
 
   /** Waits until every running node sees `size` members, all slots with their replicas and no slot on the move. */
-  async settle(size = this.nodes.length, timeoutMs = SETTLE_TIMEOUT_MS): Promise<void> {
-    for (const node of this.nodes) {
+  async settle(size: number, timeoutMs = SETTLE_TIMEOUT_MS): Promise<void> {
+    for (const node of this.nodes.filter(({ running }) => running)) {
       const what = (): string => `${node.address} is in a settled cluster of ${size}:\n${node.output}`;
-      if (node.running) await until(what, () => isSettled(node, size), timeoutMs);
+      await until(what, () => isSettled(node, size), timeoutMs);
     }
+  }
+
+  /** Like `settle`, and fails if a node has ended. */
+  async settleAll(timeoutMs?: number): Promise<void> {
+    const ended = this.nodes.find((node) => !node.running);
+    if (ended !== undefined) throw new Error(`${ended.address} has ended:\n${ended.output}`);
+    await this.settle(this.nodes.length, timeoutMs);
   }
 
   /** Ends all nodes with SIGTERM, and removes the directories that were made for them. */
@@ -102,7 +113,7 @@ export async function startCluster(options: ClusterOptions): Promise<ClusterProc
   try {
     await cluster.addAlone();
     while (cluster.nodes.length < options.nodes) await cluster.add();
-    if (options.nodes > 1) await cluster.settle();
+    if (options.nodes > 1) await cluster.settleAll();
   } catch (error) {
     await cluster.destroy();
     throw error;

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { type Finished, runProgram } from './redis-process.ts';
 import { KVORUM_MAIN } from './server-process.ts';
 
-const TIMEOUT_MS = 120_000;
+const TIMEOUT_MS = 240_000;
 
 export function kvorum(...words: readonly string[]): Promise<Finished> {
   return runProgram(process.execPath, [KVORUM_MAIN, ...words], { timeoutMs: TIMEOUT_MS });

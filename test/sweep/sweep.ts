@@ -7,9 +7,9 @@ import type { AnyCommand } from '../../src/run/client.ts';
 import { Dispatcher } from '../../src/run/dispatch.ts';
 import { INTERNAL_ERROR } from '../../src/run/handler-faults.ts';
 import { allCommands } from '../../src/server/all-commands.ts';
-import { startCluster } from '../support/cluster-process.ts';
+import { startNodes } from '../support/cluster-process.ts';
 import { CommandRunner } from '../support/command-runner.ts';
-import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { type ServerProcess } from '../support/server-process.ts';
 import { FIXTURES, WORDS } from './cases.ts';
 
 export interface SweepOptions {
@@ -117,7 +117,7 @@ export class Sweep {
   private async start(): Promise<void> {
     const { nodes, nodeFlags = [], flags = [] } = this.options;
     const options = { nodeFlags, flags: ['--enable-debug-command', 'yes', ...flags] };
-    this.nodes = nodes === 1 ? [await startKvorum(options)] : (await startCluster({ nodes, ...options })).nodes;
+    this.nodes = (await startNodes({ nodes, ...options })).nodes;
   }
 
   /** Rejects unless every node answers. */

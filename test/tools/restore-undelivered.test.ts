@@ -8,9 +8,9 @@ import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startCluster } from '../support/cluster-process.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { runProgram } from '../support/redis-process.ts';
 import { RespError } from '../support/resp-decoder.ts';
-import { KVORUM_MAIN, startKvorum } from '../support/server-process.ts';
+import { succeeds } from '../support/run-tool.ts';
+import { startKvorum } from '../support/server-process.ts';
 
 const PATIENT = ['--request-timeout', '30000'];
 const POLICY = ['prefix', 'cart:', 'conflict', 'siblings'];
@@ -18,12 +18,6 @@ const POLICY = ['prefix', 'cart:', 'conflict', 'siblings'];
 const root = mkdtempSync(join(tmpdir(), 'kvorum-undelivered-'));
 const [ofCluster, ofNode] = [join(root, 'cluster'), join(root, 'node')];
 after(() => rmSync(root, { recursive: true, force: true }));
-
-async function kvorum(...words: string[]): Promise<string> {
-  const { code, stdout, stderr } = await runProgram(process.execPath, [KVORUM_MAIN, ...words], { timeoutMs: 240_000 });
-  assert.equal(code, 0, stdout + stderr);
-  return stdout;
-}
 
 async function must(client: RawClient, ...words: string[]): Promise<unknown> {
   const reply = await client.call(...words);
@@ -54,8 +48,8 @@ before(async () => {
     await must(client, 'KV.WITH', 'one', 'KV.DEL', 'cart:deleted', deleted.context);
     assert.match(String(await client.call('INFO')), /pending_sibling_keys:4\r/);
     await client.close();
-    await kvorum('backup', '--cluster', `127.0.0.1:${port}`, '--force', ofCluster);
-    await kvorum('backup', '--port', String(port), ofNode);
+    await succeeds('backup', '--cluster', `127.0.0.1:${port}`, '--force', ofCluster);
+    await succeeds('backup', '--port', String(port), ofNode);
   } finally {
     await cluster.stop();
   }
@@ -84,7 +78,7 @@ for (const [what, place] of [
 ] as const) {
   test(`the backup of ${what} is restored into a directory`, async () => {
     const directory = `${place}-restored`;
-    await kvorum('restore', place, '--dir', directory);
+    await succeeds('restore', place, '--dir', directory);
     const node = await startKvorum({ directory });
     await expectRestored(node.port).finally(() => node.stop());
   });
@@ -93,7 +87,7 @@ for (const [what, place] of [
 test('the backup of a cluster is restored into a running cluster', async () => {
   const node = await startKvorum({ flags: ['--cluster-enabled', 'yes', ...PATIENT] });
   try {
-    await kvorum('restore', ofCluster, '--cluster', `127.0.0.1:${node.port}`);
+    await succeeds('restore', ofCluster, '--cluster', `127.0.0.1:${node.port}`);
     await expectRestored(node.port);
   } finally {
     await node.stop();

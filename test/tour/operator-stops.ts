@@ -119,7 +119,7 @@ export const OPERATOR_STOPS: Stops = {
     if (!tour.isCluster) await cluster.restart(0, { flags: ['--cluster-enabled', 'yes'] });
     const added = await cluster.addAlone(['--cluster-enabled', 'yes']);
     await succeeds('cluster', 'add', added.address, '--via', cluster.node(0).address);
-    await cluster.settle();
+    await cluster.settleAll();
     await tour.soon(SAMPLE, await tour.connect(added));
   },
 };

@@ -6,14 +6,10 @@ import { test } from 'node:test';
 import { SHARD_PORT_OFFSET } from '../../src/config/cluster-options.ts';
 import { startCluster } from '../support/cluster-process.ts';
 import { needs } from '../support/programs.ts';
-import { type Finished, runProgram } from '../support/redis-process.ts';
-import { KVORUM_MAIN, startKvorum } from '../support/server-process.ts';
+import { kvorum } from '../support/run-tool.ts';
+import { startKvorum } from '../support/server-process.ts';
 import { ask, askAll, assignSlots, type At, meet, owned, SlotMove, startClusterNode } from './replication-support.ts';
 import { long } from '../support/long-tests.ts';
-
-function kvorum(...words: readonly string[]): Promise<Finished> {
-  return runProgram(process.execPath, [KVORUM_MAIN, ...words]);
-}
 
 /** The exit code and everything that was printed, except progress. */
 async function compare(source: At, target: At, ...flags: readonly string[]): Promise<string> {

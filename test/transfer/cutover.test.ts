@@ -9,6 +9,7 @@ import { startMachine } from '../support/machine-process.ts';
 import { needs } from '../support/programs.ts';
 import { runProgram } from '../support/redis-process.ts';
 import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
 import {
   ask,
   askAll,
@@ -20,7 +21,6 @@ import {
   owned,
   startClusterNode,
   startSource,
-  until,
 } from './replication-support.ts';
 
 /** The exit code and everything that was printed, except progress. */

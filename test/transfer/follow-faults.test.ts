@@ -8,6 +8,7 @@ import { needs } from '../support/programs.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
 import { runDifferential } from './differential/run.ts';
 import {
   ask,
@@ -17,7 +18,6 @@ import {
   owned,
   restart,
   startSource,
-  until,
   untilCaughtUp,
   untilField,
 } from './replication-support.ts';

@@ -12,6 +12,7 @@ import { RawClient, type Word } from '../support/raw-client.ts';
 import { runProgram, startRedis } from '../support/redis-process.ts';
 import { RespError, RespSimple, type RespValue } from '../support/resp-decoder.ts';
 import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'kvorum-follow-'));
 const servers: ServerProcess[] = [];
@@ -19,8 +20,6 @@ after(async () => {
   await Promise.all(servers.map((server) => server.kill()));
   rmSync(root, { recursive: true, force: true });
 });
-
-const PATIENCE_MS = 60_000;
 
 async function start(started: Promise<ServerProcess>): Promise<ServerProcess> {
   const server = await started;
@@ -36,14 +35,6 @@ async function ask(server: ServerProcess, ...words: readonly Word[]): Promise<Re
     return reply instanceof RespSimple ? reply.text : reply;
   } finally {
     await client.close();
-  }
-}
-
-async function until(what: string, holds: () => Promise<boolean>): Promise<void> {
-  const endMs = Date.now() + PATIENCE_MS;
-  while (!(await holds())) {
-    assert.ok(Date.now() < endMs, `not within ${PATIENCE_MS} ms: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 50));
   }
 }
 

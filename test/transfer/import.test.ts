@@ -16,8 +16,9 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
 import { needs } from '../support/programs.ts';
-import { type Finished, runProgram, startRedis } from '../support/redis-process.ts';
+import { runProgram, startRedis } from '../support/redis-process.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
+import { kvorum, succeeds } from '../support/run-tool.ts';
 import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-process.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'kvorum-import-'));
@@ -34,16 +35,6 @@ async function start(started: Promise<ServerProcess>): Promise<ServerProcess> {
   const server = await started;
   servers.push(server);
   return server;
-}
-
-function kvorum(...args: string[]): Promise<Finished> {
-  return runProgram(process.execPath, [KVORUM_MAIN, ...args]);
-}
-
-async function succeeds(...args: string[]): Promise<string> {
-  const { code, stdout, stderr } = await kvorum(...args);
-  assert.equal(code, 0, `kvorum ${args.join(' ')}: ${stdout}${stderr}`);
-  return stdout;
 }
 
 async function send(server: ServerProcess, ...commands: readonly (readonly Word[])[]): Promise<void> {

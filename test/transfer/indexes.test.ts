@@ -22,9 +22,10 @@ import {
   rdbFile,
   searchData,
 } from '../support/redis-modules.ts';
-import { type Finished, runProgram } from '../support/redis-process.ts';
-import { KVORUM_MAIN, startKvorum } from '../support/server-process.ts';
-import { ask, askAll, type At, follow, infoOf, owned, until } from './replication-support.ts';
+import { kvorum } from '../support/run-tool.ts';
+import { startKvorum } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
+import { ask, askAll, type At, follow, infoOf, owned } from './replication-support.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'kvorum-indexes-'));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -38,10 +39,6 @@ const DICTIONARY = bytes(
 );
 const SNAPSHOT = rdbFile(15, searchData(27, BIKES, plainIndex('areas', AREA_SHAPE)), BIKE_KEY, DICTIONARY);
 const FOUND = [1, 'bike:1'];
-
-function kvorum(...words: string[]): Promise<Finished> {
-  return runProgram(process.execPath, [KVORUM_MAIN, ...words], { timeoutMs: 120_000 });
-}
 
 function commands(...lines: readonly (string | Word[])[]): Buffer {
   return bytes(...lines.map((line) => encodeCommand(typeof line === 'string' ? line.split(' ') : line)));

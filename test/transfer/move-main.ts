@@ -13,7 +13,7 @@ import { commandLine } from '../support/command-line.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { runProgram, startRedis } from '../support/redis-process.ts';
 import { RespError } from '../support/resp-decoder.ts';
-import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { KVORUM_MAIN, type ServerProcess } from '../support/server-process.ts';
 
 const HELP = `npm run suite -- move [options]
   --keys N      keys that are there before (default 200000)
@@ -141,18 +141,14 @@ try {
   await until('the first copy begins', syncs, 10);
   await follower.kill();
   // It does not answer PING before it has the data.
-  const restart = startKvorum({
-    port: follower.port,
-    directory: follower.directory,
-    flags: ['--cluster-enabled', 'yes'],
-  });
+  const restart = cluster.restart(0);
   console.log('the node that follows was killed during the first copy, and is back');
   await until('the copy begins anew', syncs, 10);
   const { port } = redis;
   await redis.kill();
   redis = await startRedis({ port, directory: root, flags: durable });
   console.log('redis-server was killed during the copy, and is back');
-  cluster.nodes[0] = follower = await restart;
+  follower = await restart;
   const isLevel = async (): Promise<boolean> =>
     (await fieldOf(follower, 'master_link_status')) === 'up' && Number(await fieldOf(follower, 'lag_bytes')) < 100_000;
   await until('the cluster follows', isLevel);

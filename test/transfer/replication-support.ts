@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 import { SLOT_COUNT } from '../../src/cluster/slot.ts';
 import { freePort } from '../support/free-port.ts';
 import { RawClient, type Word } from '../support/raw-client.ts';
 import { RespError, RespSimple, type RespValue } from '../support/resp-decoder.ts';
 import { type ServerProcess, type StartOptions, startKvorum, startServer } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
 
 const TIMEOUT_MS = 60_000;
 
@@ -31,15 +31,6 @@ export async function askAll({ port }: At, commands: readonly (readonly Word[])[
 
 export async function ask(server: At, ...words: readonly Word[]): Promise<RespValue> {
   return (await askAll(server, [words]))[0] as RespValue;
-}
-
-/** Polls until the condition holds. Throws on timeout. */
-export async function until(what: string, holds: () => Promise<boolean>): Promise<void> {
-  const endMs = Date.now() + TIMEOUT_MS;
-  while (!(await holds())) {
-    assert.ok(Date.now() < endMs, `not within ${TIMEOUT_MS} ms: ${what}`);
-    await sleep(25);
-  }
 }
 
 export async function infoOf(server: At, section = 'replication'): Promise<Partial<Record<string, string>>> {

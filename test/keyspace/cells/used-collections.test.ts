@@ -7,10 +7,9 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { type Commands, PATTERNS } from '../../bench/aged-patterns.ts';
 import { median } from '../../bench/statistics.ts';
-import { startCluster } from '../../support/cluster-process.ts';
+import { type ClusterProcess, startNodes } from '../../support/cluster-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { RespError } from '../../support/resp-decoder.ts';
-import { type ServerProcess, startKvorum } from '../../support/server-process.ts';
 
 const NODES = Number(process.env['KVORUM_TEST_NODES'] ?? 1);
 const CHANGES = 600;
@@ -19,14 +18,12 @@ const STEPS = 5;
 /** A step may pass the few tombstones that are too far apart to be worth a sparse range. */
 const MOST_PASSED = 30;
 
-let started: { stop(): Promise<unknown> };
+let started: ClusterProcess;
 let clients: RawClient[] = [];
 
 before(async () => {
-  const servers = NODES > 1 ? await startCluster({ nodes: NODES }) : await startKvorum();
-  started = servers;
-  const nodes: readonly ServerProcess[] = 'nodes' in servers ? servers.nodes : [servers];
-  clients = await Promise.all(nodes.map(({ port }) => RawClient.connect({ port })));
+  started = await startNodes({ nodes: NODES });
+  clients = await Promise.all(started.nodes.map(({ port }) => RawClient.connect({ port })));
 });
 
 after(async () => {

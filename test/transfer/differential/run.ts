@@ -9,9 +9,9 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { SeededRandom } from '../../crash/seeded-random.ts';
-import { ClusterProcess, startCluster } from '../../support/cluster-process.ts';
-import { startKvorum } from '../../support/server-process.ts';
-import { ask, type At, until, untilCaughtUp } from '../replication-support.ts';
+import { ClusterProcess, startNodes } from '../../support/cluster-process.ts';
+import { until } from '../../support/until.ts';
+import { ask, type At, untilCaughtUp } from '../replication-support.ts';
 import { type Contents, contentsOf, differencesOf, type ReadOptions } from './contents.ts';
 import { type Shape, Source, TAGS } from './source.ts';
 import { DATABASES, SHORT_EXPIRY_MS, Workload } from './workload.ts';
@@ -56,7 +56,7 @@ export async function runDifferential(options: RunOptions): Promise<void> {
   process.setMaxListeners(0);
   const source = new Source(options.program, options.shape);
   const { nodes } = options;
-  const kvorum = nodes === 1 ? new ClusterProcess([await startKvorum()]) : await startCluster({ nodes });
+  const kvorum = await startNodes({ nodes });
   try {
     await source.start();
     await new Run(options, source, kvorum).run();
@@ -140,13 +140,8 @@ class Run {
   }
 
   private async restart(i: number, crashes: boolean, meanwhile: () => Promise<void>): Promise<void> {
-    const { kvorum } = this;
-    const node = kvorum.node(i);
-    node.disown();
-    await (crashes ? node.kill() : node.stop());
-    await meanwhile();
-    const flags = kvorum.nodes.length > 1 ? ['--cluster-enabled', 'yes'] : [];
-    kvorum.nodes[i] = await startKvorum({ port: node.port, directory: node.directory, ownsDirectory: true, flags });
+    if (crashes) await this.kvorum.node(i).kill();
+    await this.kvorum.restart(i, {}, meanwhile);
   }
 
   private async write(count: number): Promise<void> {

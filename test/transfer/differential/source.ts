@@ -7,6 +7,7 @@ import type { SeededRandom } from '../../crash/seeded-random.ts';
 import { RawClient } from '../../support/raw-client.ts';
 import { RespError } from '../../support/resp-decoder.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { until } from '../../support/until.ts';
 import {
   ask,
   askAll,
@@ -17,7 +18,6 @@ import {
   SlotMove,
   startClusterNode,
   startSource,
-  until,
 } from '../replication-support.ts';
 import type { Words } from './workload.ts';
 
