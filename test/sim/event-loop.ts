@@ -78,7 +78,7 @@ export class Halted extends Error {
 export class EventLoop {
   readonly #heap = new EventHeap();
   readonly #maxEvents: number;
-  #turnEnd: (() => void)[] = [];
+  readonly #tickEnd: (() => void)[] = [];
   readonly #external: Promise<unknown>[] = [];
   #nowUs = 0;
   #order = 0;
@@ -126,7 +126,7 @@ export class EventLoop {
   }
 
   postTickEnd(run: () => void): void {
-    this.#turnEnd.push(run);
+    this.#tickEnd.push(run);
   }
 
   /** Time that passes inside an event, as when a synchronous call blocks. */
@@ -161,48 +161,57 @@ export class EventLoop {
       state.settled = true;
     };
     promise.then(mark, mark);
-    await microtasksDone();
-    this.#throwIfHalted();
-    while (!state.settled) {
-      const ran = await this.#turn(Number.POSITIVE_INFINITY, true);
-      if (!ran) throw new Error('the simulation waits for something that never comes');
-    }
+    await this.#drive(Number.POSITIVE_INFINITY, true, () => state.settled);
+    if (!state.settled) throw new Error('the simulation waits for something that never comes');
     return promise;
   }
 
   /** Runs everything that is due within `ms` of virtual time. */
   async advance(ms: number): Promise<void> {
     const untilUs = this.#nowUs + ms * 1000;
-    await microtasksDone();
-    this.#throwIfHalted();
-    while (await this.#turn(untilUs, true));
+    await this.#drive(untilUs, true);
     this.#nowUs = Math.max(this.#nowUs, untilUs);
   }
 
   /** Runs until only repeating timers are left. */
   async runUntilIdle(): Promise<void> {
-    await microtasksDone();
-    this.#throwIfHalted();
-    while (await this.#turn(Number.POSITIVE_INFINITY, false));
+    await this.#drive(Number.POSITIVE_INFINITY, false);
   }
 
   #throwIfHalted(): void {
     if (this.#halted) throw new Halted('the simulated machine has stopped');
   }
 
-  /** One turn: what is ready, then the turn's end. False: nothing was left to run. */
-  async #turn(untilUs: number, withBackground: boolean): Promise<boolean> {
-    while (this.#external.length > 0) {
-      await Promise.allSettled(this.#external.splice(0));
-      await microtasksDone();
+  /**
+   * Runs ticks until `isDone`, or until nothing is left to run. This is one async function because Node's test runner
+   * tracks every promise, which makes further ones for each event expensive.
+   */
+  async #drive(untilUs: number, withBackground: boolean, isDone = (): boolean => false): Promise<void> {
+    await microtasksDone();
+    this.#throwIfHalted();
+    while (!isDone()) {
+      while (this.#external.length > 0) {
+        await Promise.allSettled(this.#external.splice(0));
+        await microtasksDone();
+      }
+      if (this.#tickEnd.length === 0) {
+        this.#dropCancelled();
+        const next = this.#heap.first;
+        if (next === undefined || next.atUs > untilUs) return;
+        if (!withBackground && this.#foreground === 0) return;
+        this.#nowUs = Math.max(this.#nowUs, next.atUs);
+      }
+      for (const callback of this.#tick()) {
+        if (++this.#events > this.#maxEvents) throw new Error(`the simulation does not end: ${this.#maxEvents} events`);
+        callback();
+        await microtasksDone();
+        this.#throwIfHalted();
+      }
     }
-    if (this.#turnEnd.length === 0) {
-      this.#dropCancelled();
-      const next = this.#heap.first;
-      if (next === undefined || next.atUs > untilUs) return false;
-      if (!withBackground && this.#foreground === 0) return false;
-      this.#nowUs = Math.max(this.#nowUs, next.atUs);
-    }
+  }
+
+  /** The callbacks of one tick: the events that are ready, and then those of `atTickEnd`. */
+  *#tick(): Generator<() => void> {
     const readyUs = this.#nowUs;
     for (;;) {
       this.#dropCancelled();
@@ -211,19 +220,9 @@ export class EventLoop {
       this.#heap.pop();
       event.cancelled = true;
       if (!event.background) this.#foreground--;
-      await this.#run(event.run);
+      yield event.run;
     }
-    const ends = this.#turnEnd;
-    this.#turnEnd = [];
-    for (const end of ends) await this.#run(end);
-    return true;
-  }
-
-  async #run(callback: () => void): Promise<void> {
-    if (++this.#events > this.#maxEvents) throw new Error(`the simulation does not end: ${this.#maxEvents} events`);
-    callback();
-    await microtasksDone();
-    this.#throwIfHalted();
+    yield* this.#tickEnd.splice(0);
   }
 
   #dropCancelled(): void {
