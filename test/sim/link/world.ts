@@ -3,14 +3,12 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/util/assert.ts';
 import type { DiskImage } from '../disk.ts';
-import { EventLoop, type Life } from '../event-loop.ts';
+import type { Life } from '../event-loop.ts';
 import { formationOf } from '../node/formation.ts';
-import { isSettled } from '../node/inside.ts';
-import { Machine, type MachineWorld } from '../node/machine.ts';
-import { type Host, SimNetwork } from '../node/network.ts';
-import { RespClient } from '../node/resp-client.ts';
+import type { Machine } from '../node/machine.ts';
+import type { RespClient } from '../node/resp-client.ts';
 import { argumentsOf, CLIENT_PORT, machineName } from '../node/setting.ts';
-import { Prng } from '../prng.ts';
+import { SimCluster, areReady } from '../node/sim-cluster.ts';
 import { Proxy } from './proxy.ts';
 import { sleep } from '../../../src/env/env.ts';
 import { CERTAIN_REFUSALS, UNKNOWN } from '../node/client.ts';
@@ -43,35 +41,14 @@ export interface CentreOptions {
 /** The fields of a link in KV.LINK LIST. */
 export type LinkFields = ReadonlyMap<string, unknown>;
 
-export class World implements MachineWorld {
-  readonly loop = new EventLoop();
-  readonly network: SimNetwork;
-  readonly random: Prng;
-  readonly violations: string[] = [];
-  readonly events: string[] = [];
+export class World extends SimCluster {
   /** By `from>to`. */
   readonly proxies = new Map<string, Proxy>();
-  readonly life: Life = this.loop.life();
-  private readonly operator: Host;
-  private readonly machines: Machine[] = [];
+  readonly life: Life = this.operator.life;
   private nextIndex = NODES;
 
-  constructor(seed: number) {
-    this.random = new Prng(seed);
-    this.network = new SimNetwork({ loop: this.loop, random: this.random.split('network') });
-    this.operator = this.network.addHost('operator', false);
-  }
-
-  get nowMs(): number {
-    return this.loop.nowUs / 1000;
-  }
-
-  note(event: string): void {
-    this.events.push(`${this.nowMs.toFixed(0).padStart(7)} ${event}`);
-  }
-
-  violation(what: string): void {
-    this.violations.push(what);
+  override note(event: string): void {
+    super.note(`${this.nowMs.toFixed(0).padStart(7)} ${event}`);
   }
 
   /** Starts a centre with the policies `crdt:` and `sibling:`. Requires: a cluster is the first centre. */
@@ -100,18 +77,14 @@ export class World implements MachineWorld {
     const setting = { index, nodes, replicas: nodes, appendfsync, requestTimeoutMs: 2_000, copyThreshold: 1 << 20 };
     const directives = { 'link-secret': 'simulated', 'link-compare-interval': '0', ...options.directives };
     const args = argumentsOf({ ...setting, directives, seeds: [machineName((index + 1) % NODES)] });
-    const machine = new Machine(this, { name: machineName(index), args, skewMs, drift: 0, image });
+    const machine = this.addMachine({ name: machineName(index), args, skewMs, image });
     machine.missChance = options.missChance ?? 0;
-    this.machines.push(machine);
     machine.start();
     return machine;
   }
 
   private untilServing({ name, machines }: Centre): Promise<void> {
-    return this.until(`${name} serves`, () => {
-      const nodes = machines.map(({ node }) => node);
-      return nodes.length > 1 ? isSettled(nodes, nodes.length) : nodes[0] !== undefined;
-    });
+    return this.until(`${name} serves`, () => areReady(machines));
   }
 
   async setPolicies(centre: Centre): Promise<void> {
@@ -127,10 +100,10 @@ export class World implements MachineWorld {
   /** Links one direction, through a proxy of its own. */
   linkByProxy(from: Centre, to: Centre): Promise<void> {
     const port = FIRST_PROXY_PORT + this.proxies.size;
-    const network = this.network.of(this.operator, this.life);
+    const network = this.network.of(this.operator.host, this.life);
     const targets = to.machines.map(({ name }) => name);
     this.proxies.set(`${from.name}>${to.name}`, new Proxy({ network, timers: this.life, port, targets }));
-    return this.insist(from, 'KV.LINK', 'ADD', to.name, `${this.operator.name}:${port}`);
+    return this.insist(from, 'KV.LINK', 'ADD', to.name, `${this.operator.host.name}:${port}`);
   }
 
   /** Calls `affect` for each path from a node of one centre to a node of another. */
@@ -161,15 +134,11 @@ export class World implements MachineWorld {
         resolve(reply);
       };
       const timer = this.life.after(ANSWER_MS, end);
-      const client: RespClient = new RespClient(
-        this.network.of(this.operator, this.life),
-        { host: machine.name, port: CLIENT_PORT },
-        {
-          onOpen: () => client.send(commands),
-          onReply: (_text, reply) => (++replies === commands.length ? end(reply) : undefined),
-          onBroken: end,
-        },
-      );
+      const client: RespClient = this.connectTo(machine.name, {
+        onOpen: () => client.send(commands),
+        onReply: (_text, reply) => (++replies === commands.length ? end(reply) : undefined),
+        onBroken: end,
+      });
     });
   }
 
@@ -227,9 +196,8 @@ export class World implements MachineWorld {
   }
 
   async until(what: string, isSo: () => boolean | Promise<boolean>): Promise<void> {
-    for (const untilMs = this.nowMs + WAITING_MS; !(await isSo()); await this.loop.advance(STEP_MS)) {
-      if (this.nowMs > untilMs) assert.fail(`it never comes to this: ${what}\n${await this.describe()}`);
-    }
+    if (await this.reaches(isSo, { withinMs: WAITING_MS, stepMs: STEP_MS })) return;
+    assert.fail(`it never comes to this: ${what}\n${await this.describe()}`);
   }
 
   private async describe(): Promise<string> {

@@ -26,7 +26,7 @@ export class Backups {
     const index = FIRST_INDEX + this.count++;
     const setting = { nodes: 1, replicas: 1, appendfsync: 'everysec', requestTimeoutMs: 0, copyThreshold: 0 };
     const args = argumentsOf({ ...setting, index, seeds: [] });
-    const machine = new Machine(this.world, { name: machineName(index), args, skewMs: 0, drift: 0 });
+    const machine = new Machine(this.world, { name: machineName(index), args });
     await machine.runTool(async (env) => {
       const { disk } = env;
       const parts: ClusterToolParts = {

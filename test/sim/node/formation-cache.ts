@@ -36,6 +36,7 @@ const SIMULATION = [
   'node/network',
   'node/network-faults',
   'node/setting',
+  'node/sim-cluster',
   'node/stream',
 ];
 

@@ -6,13 +6,9 @@
 import { must } from '../../../src/util/assert.ts';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import type { DiskImage } from '../disk.ts';
-import { EventLoop } from '../event-loop.ts';
-import { Prng } from '../prng.ts';
 import { keepFormation, keptFormation } from './formation-cache.ts';
-import { isSettled } from './inside.ts';
-import { Machine } from './machine.ts';
-import { SimNetwork } from './network.ts';
 import { argumentsOf, machineName, type Setting } from './setting.ts';
+import { SimCluster, areReady } from './sim-cluster.ts';
 
 type Shape = Pick<Setting, 'nodes' | 'replicas' | 'centres'>;
 
@@ -51,19 +47,8 @@ async function keptOrFormed(name: string, setting: Shape): Promise<Formation> {
 }
 
 async function form({ nodes, replicas, centres }: Shape): Promise<Formation> {
-  const loop = new EventLoop();
-  const random = new Prng(SEED);
-  const network = new SimNetwork({ loop, random: random.split('network') });
-  const world = {
-    loop,
-    network,
-    random,
-    note: () => {},
-    violation: (what: string) => {
-      throw new Error(`a cluster does not form: ${what}`);
-    },
-  };
-  const machines: Machine[] = [];
+  const cluster = new SimCluster(SEED);
+  const { machines, violations } = cluster;
   for (let index = 0; index < nodes; index++) {
     const seeds = index === 0 ? [] : [machineName(0)];
     const args = argumentsOf({
@@ -76,25 +61,18 @@ async function form({ nodes, replicas, centres }: Shape): Promise<Formation> {
       seeds,
       centres,
     });
-    const machine = new Machine(world, { name: machineName(index), args, skewMs: 0, drift: 0 });
+    const machine = cluster.addMachine({ name: machineName(index), args });
     machine.disk.faults = { ...machine.disk.faults, slowness: 0.1 };
     machine.diskFaults = machine.disk.faults;
-    machines.push(machine);
     machine.start();
   }
-  const isFormed = (): boolean =>
-    isSettled(
-      machines.map(({ node }) => node),
-      nodes,
-    );
-  while (!isFormed()) {
-    if (loop.nowUs > FORMING_MS * 1000) throw new Error(`a cluster of ${nodes} does not form`);
-    await loop.advance(STEP_MS);
-  }
+  const isFormed = await cluster.reaches(() => areReady(machines), { withinMs: FORMING_MS, stepMs: STEP_MS });
+  if (!isFormed || violations.length > 0)
+    throw new Error(`a cluster of ${nodes} does not form: ${violations.join('; ')}`);
   const images = machines.map((machine) => {
     must(machine.node, 'it serves');
     machine.end('killed');
     return machine.disk.image();
   });
-  return { images, ms: Math.ceil(loop.nowUs / 1000) + CLOCK_CEILING_MS };
+  return { images, ms: Math.ceil(cluster.nowMs) + CLOCK_CEILING_MS };
 }

@@ -36,8 +36,8 @@ export interface MachineOptions {
   readonly name: string;
   /** Words of the command line. */
   readonly args: readonly string[];
-  readonly skewMs: number;
-  readonly drift: number;
+  readonly skewMs?: number;
+  readonly drift?: number;
   /** What its disk holds at first; nothing when left out. */
   readonly image?: DiskImage | undefined;
 }
@@ -80,7 +80,7 @@ export class Machine {
     this.options = options;
     this.name = options.name;
     this.random = world.random.split(options.name);
-    this.clock = new MachineClock(world.loop, { offsetMs: options.skewMs, drift: options.drift });
+    this.clock = new MachineClock(world.loop, { offsetMs: options.skewMs ?? 0, drift: options.drift ?? 0 });
     this.host = world.network.addHost(options.name, true);
     this.disk = new SimDisk({ loop: world.loop, random: this.random.split('disk'), image: options.image });
     this.life = world.loop.life();
@@ -208,7 +208,7 @@ export class Machine {
 
   /** `kvorum repair`, which an operator runs if a node does not start, after making room. Requires: the process is down. */
   async repair(): Promise<string> {
-    const { loop, note } = this.world;
+    const { loop } = this.world;
     const life = loop.life();
     const { faults } = this.disk;
     this.disk.faults = noFaults();
@@ -220,7 +220,7 @@ export class Machine {
     const left = await repair(parts, '/data', { nowMs: this.clock.wallMs() });
     life.kill();
     this.disk.faults = faults;
-    note(`${this.name} is repaired: ${lines.join('; ')}`);
+    this.world.note(`${this.name} is repaired: ${lines.join('; ')}`);
     assert(left === 0, 'a repair leaves nothing broken');
     return lines.join('\n');
   }

@@ -10,7 +10,6 @@ import type { Node } from '../../../src/node/node.ts';
 import { taggedWord } from './key-tag.ts';
 import { setImmediate as realTurn } from 'node:timers/promises';
 import { must } from '../../../src/util/assert.ts';
-import { EventLoop, type Life } from '../event-loop.ts';
 import { Prng } from '../prng.ts';
 import { keyName, readingOf, SimClient } from './client.ts';
 import { thresholds } from '../../../src/repl/lease/lease-demand.ts';
@@ -21,9 +20,7 @@ import { askOnce } from './ask-once.ts';
 import { engineOf } from './inside-repair.ts';
 import { differingRows, rowsBrought, rowsToCopy } from './equality.ts';
 import { heldBy, idOf, isSettled, memberOf, replicasOf, suspectSlotsOf, topologyOf } from './inside.ts';
-import { Machine } from './machine.ts';
 import { calmNetwork } from './network-faults.ts';
-import { SimNetwork, type Host } from './network.ts';
 import type { Operation, ReplyText } from './operation.ts';
 import { AccountsCompany } from './accounts-company.ts';
 import type { Company } from './company.ts';
@@ -34,6 +31,7 @@ import { QueuesCompany } from './queues-company.ts';
 import { ScriptsCompany } from './scripts-company.ts';
 import { SessionClient } from './session-client.ts';
 import { argumentsOf, machineName } from './setting.ts';
+import { SimCluster } from './sim-cluster.ts';
 import { StreamsCompany } from './streams-company.ts';
 import { drawSwarm, type CompanyName, type Swarm } from './swarm.ts';
 import { Talker } from './talker.ts';
@@ -147,13 +145,9 @@ export async function runScene(options: SceneOptions): Promise<SceneResult> {
   }
 }
 
-class Scene {
+class Scene extends SimCluster {
   private readonly options: SceneOptions;
   private readonly swarm: Swarm;
-  private readonly loop = new EventLoop();
-  private readonly network: SimNetwork;
-  private readonly random: Prng;
-  private readonly machines: Machine[] = [];
   private readonly clients: SimClient[] = [];
   private readonly sessions: SessionClient[] = [];
   private readonly companies: Company[] = [];
@@ -161,26 +155,22 @@ class Scene {
   private readonly checker: SimClient;
   /** Asks what companies want to know before and after. */
   private readonly auditor: Talker;
-  private readonly operator: { network: SimNetwork; host: Host; life: Life };
   private readonly history = new History();
   private readonly trouble: Trouble;
   private readonly episodes: Episodes;
   private readonly purging: Purging;
-  private readonly violations = new Set<string>();
-  private readonly notes: string[] = [];
   private digest = FNV_START;
   private undecided = 0;
   private repaired = 0;
   private isOpen = false;
 
   constructor(options: SceneOptions, swarm: Swarm, formation: Formation | undefined) {
+    const root = new Prng(options.seed);
+    super(options.seed, { random: root.split('scene') });
     this.options = options;
     this.swarm = swarm;
-    const root = new Prng(options.seed);
-    this.random = root.split('scene');
-    this.network = new SimNetwork({ loop: this.loop, random: root.split('network') });
     this.loop.wallOffsetMs += formation?.ms ?? 0;
-    for (let index = 0; index < swarm.nodes; index++) this.machines.push(this.newMachine(index, formation));
+    for (let index = 0; index < swarm.nodes; index++) this.drawMachine(index, formation);
     const targets = this.machines.map(({ name }) => name);
     const world = {
       loop: this.loop,
@@ -212,7 +202,6 @@ class Scene {
       this.hintWriters.push(new HintWriter(world, { name, random: root.split(name), level }));
     }
     this.auditor = new Talker(world, { name: 'auditor', random: root.split('auditor') });
-    this.operator = { network: this.network, host: this.network.addHost('operator', false), life: this.loop.life() };
     this.checker = new SimClient(world, { name: 'c99', random: root.split('checker') });
     this.trouble = new Trouble(world, root.split('trouble'));
     this.episodes = new Episodes(
@@ -227,7 +216,7 @@ class Scene {
     try {
       this.note(`swarm ${JSON.stringify(this.swarm)}`);
       await this.form();
-      if (this.violations.size === 0) {
+      if (this.violations.length === 0) {
         await this.live();
         await this.heal();
         await this.readFinally();
@@ -253,34 +242,24 @@ class Scene {
     this.violation(`thrown: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
   }
 
-  private newMachine(index: number, formation: Formation | undefined): Machine {
+  private drawMachine(index: number, formation: Formation | undefined): void {
     const { swarm, random } = this;
     const names = Array.from({ length: swarm.nodes }, (_, each) => machineName(each));
     const name = machineName(index);
-    const machine = new Machine(
-      {
-        loop: this.loop,
-        network: this.network,
-        random,
-        note: (event) => this.note(event),
-        violation: (what) => this.violation(what),
-      },
-      {
-        name,
-        args: argumentsOf({
-          ...swarm,
-          hasSmallPieces: swarm.companies.includes('pieces'),
-          directives: swarm.companies.includes('cache') ? CACHE_DIRECTIVES : {},
-          index,
-          seeds: names.filter((each) => each !== name),
-        }),
-        skewMs: Math.round((random.next() * 2 - 1) * swarm.skewMs),
-        drift: (random.next() * 2 - 1) * swarm.drift,
-        image: formation?.images[index],
-      },
-    );
+    const machine = this.addMachine({
+      name,
+      args: argumentsOf({
+        ...swarm,
+        hasSmallPieces: swarm.companies.includes('pieces'),
+        directives: swarm.companies.includes('cache') ? CACHE_DIRECTIVES : {},
+        index,
+        seeds: names.filter((each) => each !== name),
+      }),
+      skewMs: Math.round((random.next() * 2 - 1) * swarm.skewMs),
+      drift: (random.next() * 2 - 1) * swarm.drift,
+      image: formation?.images[index],
+    });
     machine.missChance = swarm.missChance;
-    return machine;
   }
 
   /** All machines come up while nothing goes wrong. */
@@ -479,19 +458,19 @@ class Scene {
     if (!ready()) this.violation(failure);
   }
 
-  private note(event: string): void {
+  override note(event: string): void {
     const line = `${(this.loop.nowUs / 1000).toFixed(3).padStart(10)} ${event}`;
     this.options.onNote?.(line);
-    this.notes.push(line);
-    if (this.notes.length > 4 * SHOWN_NOTES) this.notes.splice(0, 2 * SHOWN_NOTES);
+    this.events.push(line);
+    if (this.events.length > 4 * SHOWN_NOTES) this.events.splice(0, 2 * SHOWN_NOTES);
     let { digest } = this;
     for (let i = 0; i < line.length; i++) digest = Math.imul(digest ^ line.charCodeAt(i), FNV_PRIME);
     this.digest = digest;
   }
 
-  private violation(what: string): void {
-    if (this.violations.has(what)) return;
-    this.violations.add(what);
+  override violation(what: string): void {
+    if (this.violations.includes(what)) return;
+    super.violation(what);
     this.note(`VIOLATION ${what}`);
   }
 
@@ -521,7 +500,7 @@ class Scene {
       misses: this.machines.reduce((total, { misses }) => total + misses, 0),
       events: this.loop.eventCount,
       virtualMs: Math.round(this.loop.nowUs / 1000),
-      notes: this.notes.slice(-SHOWN_NOTES),
+      notes: this.events.slice(-SHOWN_NOTES),
     };
   }
 }

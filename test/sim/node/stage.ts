@@ -3,8 +3,6 @@
 import { pushAll } from '../../../src/util/arrays.ts';
 import { must } from '../../../src/util/assert.ts';
 import type { Node } from '../../../src/node/node.ts';
-import { EventLoop, type Life } from '../event-loop.ts';
-import { Prng } from '../prng.ts';
 import { askOnce } from './ask-once.ts';
 import { formationOf } from './formation.ts';
 import {
@@ -20,11 +18,10 @@ import {
   versionAt,
   type ReplicaCounts,
 } from './inside.ts';
-import { Machine } from './machine.ts';
-import { SimNetwork, type Host } from './network.ts';
 import type { ReplyText } from './operation.ts';
-import { RespClient, type RespEvents } from './resp-client.ts';
-import { argumentsOf, CLIENT_PORT, machineName } from './setting.ts';
+import type { RespClient, RespEvents } from './resp-client.ts';
+import { argumentsOf, machineName } from './setting.ts';
+import { SimCluster, areReady } from './sim-cluster.ts';
 
 const WAITING_MS = 20_000;
 const STEP_MS = 10;
@@ -32,20 +29,7 @@ const ANSWER_MS = 10_000;
 /** Less than any answer takes. */
 const SHORT_MS = 0.05;
 
-export class Stage {
-  readonly loop = new EventLoop();
-  readonly network: SimNetwork;
-  readonly machines: Machine[] = [];
-  readonly violations: string[] = [];
-  /** What the machines have done and logged. */
-  readonly events: string[] = [];
-  private readonly operator: { readonly network: SimNetwork; readonly host: Host; readonly life: Life };
-
-  private constructor(seed: number) {
-    this.network = new SimNetwork({ loop: this.loop, random: new Prng(seed).split('network') });
-    this.operator = { network: this.network, host: this.network.addHost('operator', false), life: this.loop.life() };
-  }
-
+export class Stage extends SimCluster {
   /** `later`: machines with empty disks that are not started: nodes that join when they are. */
   static async open(options: {
     nodes: number;
@@ -66,28 +50,17 @@ export class Stage {
     const stage = new Stage(seed);
     const formation = nodes === 1 ? undefined : await formationOf({ nodes, replicas, centres });
     stage.loop.wallOffsetMs += formation?.ms ?? 0;
-    const world = {
-      loop: stage.loop,
-      network: stage.network,
-      random: new Prng(seed),
-      note: (event: string) => stage.events.push(event),
-      violation: (what: string) => stage.violations.push(what),
-    };
     const { appendfsync = 'always', copyThreshold = 1024 * 1024, isDirect = true, hasSmallPieces = false } = options;
     const setting = { nodes, replicas, appendfsync, requestTimeoutMs, copyThreshold, isDirect, hasSmallPieces };
     for (let index = 0; index < nodes + later; index++) {
       const args = argumentsOf({ ...setting, centres, index, seeds: [machineName((index + 1) % nodes)] });
       pushAll(args, options.flags ?? []);
       const name = machineName(index);
-      stage.machines.push(new Machine(world, { name, args, skewMs: 0, drift: 0, image: formation?.images[index] }));
+      stage.addMachine({ name, args, image: formation?.images[index] });
     }
     const first = stage.machines.slice(0, nodes);
     for (const machine of first) machine.start();
-    const isReady = (): boolean => {
-      const serving = first.map(({ node }) => node);
-      return nodes === 1 ? serving[0] !== undefined : isSettled(serving, nodes);
-    };
-    await stage.until(isReady, 'the cluster starts', STEP_MS);
+    await stage.until(() => areReady(first), 'the cluster starts', STEP_MS);
     return stage;
   }
 
@@ -99,11 +72,8 @@ export class Stage {
 
   /** Lets time pass until it is so. Throws when it does not come to that. */
   async until(isSo: () => boolean, what: string, stepMs = SHORT_MS): Promise<void> {
-    const untilUs = this.loop.nowUs + WAITING_MS * 1000;
-    while (!isSo()) {
-      if (this.loop.nowUs > untilUs) throw new Error(`it never comes to this: ${what}`);
-      await this.loop.advance(stepMs);
-    }
+    if (!(await this.reaches(isSo, { withinMs: WAITING_MS, stepMs })))
+      throw new Error(`it never comes to this: ${what}`);
   }
 
   /** Nothing moves any more among these machines, which know of so many members that own something. */
@@ -139,8 +109,7 @@ export class Stage {
 
   /** A connection to the machine of this index that stays. */
   connect(index: number, events: RespEvents): RespClient {
-    const { network, host, life } = this.operator;
-    return new RespClient(network.of(host, life), { host: machineName(index), port: CLIENT_PORT }, events);
+    return this.connectTo(machineName(index), events);
   }
 
   /** As `ask`, without waiting: for commands that block. */

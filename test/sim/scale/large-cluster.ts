@@ -8,9 +8,8 @@ import type { Membership } from '../../../src/cluster/membership.ts';
 import { applyChanges, foundTopology, planMoves, planVoters, type Topology } from '../../../src/cluster/topology.ts';
 import type { TopologyKeeper } from '../../../src/repl/topology/topology-keeper.ts';
 import { EventLoop } from '../event-loop.ts';
-import { SimNetwork } from '../node/network.ts';
 import { CLIENT_PORT } from '../node/setting.ts';
-import { Prng } from '../prng.ts';
+import { SimCluster } from '../node/sim-cluster.ts';
 
 export const BUS_PORT = CLIENT_PORT + 10_000;
 
@@ -47,15 +46,11 @@ export function plannedTopology(identities: readonly string[]): Topology {
   return topology;
 }
 
-export abstract class LargeCluster {
-  readonly loop = new EventLoop(Number.POSITIVE_INFINITY);
-  readonly random: Prng;
-  readonly network: SimNetwork;
+export abstract class LargeCluster extends SimCluster {
   readonly identities: string[] = [];
 
   constructor(seed: number) {
-    this.random = new Prng(seed);
-    this.network = new SimNetwork({ loop: this.loop, random: this.random.split('network') });
+    super(seed, { loop: new EventLoop(Number.POSITIVE_INFINITY) });
   }
 
   /** Returns undefined while the node is down. */
@@ -77,10 +72,8 @@ export abstract class LargeCluster {
   /** Lets time pass until `isSo`, and returns how many milliseconds that took. Throws if it never comes to that. */
   async until(isSo: () => boolean, what: string): Promise<number> {
     const startUs = this.loop.nowUs;
-    while (!isSo()) {
-      if (this.loop.nowUs - startUs > WAITING_MS * 1_000) throw new Error(`it never comes to this: ${what}`);
-      await this.loop.advance(STEP_MS);
-    }
+    if (!(await this.reaches(isSo, { withinMs: WAITING_MS, stepMs: STEP_MS })))
+      throw new Error(`it never comes to this: ${what}`);
     return (this.loop.nowUs - startUs) / 1_000;
   }
 

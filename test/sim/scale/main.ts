@@ -112,7 +112,7 @@ async function showWhole(nodes: number): Promise<void> {
   }
   console.log(`  under that load, per node: ${cluster.connections.toFixed(1)} connections`);
   await showFailure(cluster);
-  for (const error of cluster.errors) miss(error);
+  for (const error of cluster.violations) miss(error);
 }
 
 async function showMembers(nodes: number): Promise<void> {

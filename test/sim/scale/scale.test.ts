@@ -60,7 +60,7 @@ scenario('background work, writes and the purge involve few members', async (see
   purge.marginMs = 100;
   await loop.settle(purge.look(true));
   await cluster.until(() => machines.every((machine) => deletedRows(machine) === 0), 'the tombstones are gone');
-  assert.deepEqual(cluster.errors, []);
+  assert.deepEqual(cluster.violations, []);
 });
 
 scenario('a message goes only to nodes with a subscriber, from the moment at which that is confirmed', async (seed) => {
@@ -121,7 +121,7 @@ scenario('a message goes only to nodes with a subscriber, from the moment at whi
   await loop.settle(again.ask('SSUBSCRIBE', 'restarted'));
   await loop.settle(publisher.ask('SPUBLISH', 'restarted', 'after the restart'));
   await cluster.until(() => again.replies.at(-1)?.includes('after the restart') === true, 'the message arrives');
-  assert.deepEqual(cluster.errors, []);
+  assert.deepEqual(cluster.violations, []);
 });
 
 scenario('a node that has missed a change of the users learns of it from its neighbours', async (seed) => {

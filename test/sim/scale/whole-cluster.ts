@@ -5,10 +5,8 @@ import { encodeTopology } from '../../../src/cluster/topology-codec.ts';
 import { TOPOLOGY_KNOWN } from '../../../src/repl/topology/topology-keeper.ts';
 import { must } from '../../../src/util/assert.ts';
 import { clusterOf, replicasOf, valuesOf, votesOnAll } from '../node/inside.ts';
-import { Machine } from '../node/machine.ts';
 import type { ReplyText } from '../node/operation.ts';
-import { RespClient } from '../node/resp-client.ts';
-import { argumentsOf, CLIENT_PORT } from '../node/setting.ts';
+import { argumentsOf } from '../node/setting.ts';
 import { hostOf, LargeCluster, type Mesh, plannedTopology } from './large-cluster.ts';
 
 /** A client's connection. `replies` has everything that has arrived on it, pushed messages too. */
@@ -19,27 +17,17 @@ export interface Session {
 }
 
 export class WholeCluster extends LargeCluster {
-  readonly machines: Machine[] = [];
-  /** What the nodes have logged as errors, and their unexpected exits. */
-  readonly errors: string[] = [];
-  private readonly clients = this.network.of(this.network.addHost('clients', false), this.loop.life());
-
   /** `flags` are further words for every node's command line. */
   static async open(options: { nodes: number; seed: number; flags?: readonly string[] }): Promise<WholeCluster> {
     const { nodes, seed, flags = [] } = options;
     const cluster = new WholeCluster(seed);
-    const { errors, identities, loop, machines, network, random } = cluster;
-    const note = (event: string): void => {
-      if (event.includes(' error: ')) errors.push(event);
-    };
-    const world = { loop, network, random, note, violation: (what: string) => void errors.push(what) };
+    const { identities, loop, machines } = cluster;
     const setting = { nodes, replicas: 3, appendfsync: 'everysec', requestTimeoutMs: 2_000, copyThreshold: 1 << 20 };
     for (let index = 0; index < nodes; index++) {
       const name = hostOf(index);
       const args = [...argumentsOf({ ...setting, index, seeds: [] }), '--bind', name, ...flags];
-      const machine = new Machine(world, { name, args, skewMs: 0, drift: 0 });
+      const machine = cluster.addMachine({ name, args });
       machine.diskFaults = { ...machine.diskFaults, slowness: 0.1 };
-      machines.push(machine);
     }
     // Each node first founds a cluster of its own, which gives it an identity. Then its topology is replaced.
     await cluster.startAll();
@@ -54,6 +42,11 @@ export class WholeCluster extends LargeCluster {
     await cluster.untilAllAreUp();
     await cluster.until(() => machines.every((_, index) => votesOnAll(cluster.nodeOf(index))), 'all nodes vote');
     return cluster;
+  }
+
+  /** So many nodes log too much to keep, and none of it may be an error. */
+  override note(event: string): void {
+    if (event.includes(' error: ')) this.violation(event);
   }
 
   meshOf(index: number): Mesh | undefined {
@@ -83,18 +76,14 @@ export class WholeCluster extends LargeCluster {
         client.send([words]);
         return new Promise((answered) => waiting.push(answered));
       };
-      const client = new RespClient(
-        this.clients,
-        { host: hostOf(index), port: CLIENT_PORT },
-        {
-          onOpen: () => resolve({ replies, ask }),
-          onReply: (reply) => {
-            replies.push(reply);
-            waiting.shift()?.(reply);
-          },
-          onBroken: () => {},
+      const client = this.connectTo(hostOf(index), {
+        onOpen: () => resolve({ replies, ask }),
+        onReply: (reply) => {
+          replies.push(reply);
+          waiting.shift()?.(reply);
         },
-      );
+        onBroken: () => {},
+      });
     });
   }
 
