@@ -56,10 +56,12 @@ export class SimCluster implements MachineWorld {
 
   /** Lets time pass in steps until the condition holds. Returns false if it does not within the time. */
   async reaches(isSo: () => boolean | Promise<boolean>, wait: { withinMs: number; stepMs: number }): Promise<boolean> {
-    for (const untilMs = this.nowMs + wait.withinMs; !(await isSo()); await this.loop.advance(wait.stepMs)) {
+    for (const untilMs = this.nowMs + wait.withinMs; ; await this.loop.advance(wait.stepMs)) {
+      const answer = isSo();
+      // Awaiting a plain value would let the nodes run between the look and the step.
+      if (typeof answer === 'boolean' ? answer : await answer) return true;
       if (this.nowMs > untilMs) return false;
     }
-    return true;
   }
 }
 
