@@ -29,8 +29,7 @@ export function inRunningOrder(steps: readonly Step[]): Step[] {
 
 /** Steps without a measurement keep their duration, and steps that are not among `all` are dropped. */
 export function saveDurations(all: readonly Step[], measured: (step: Step) => number | undefined): void {
-  const entries = all
-    .map((step) => [step.name, Math.round(measured(step) ?? usualSeconds(step))] as const)
+  const entries = [...new Map(all.map((step) => [step.name, Math.round(measured(step) ?? usualSeconds(step))]))]
     .filter(([, seconds]) => seconds >= MIN_LISTED_SECONDS)
     .sort(([a], [b]) => (a < b ? -1 : 1));
   writeFileSync(FILE, `${JSON.stringify(Object.fromEntries(entries), undefined, 2)}\n`);

@@ -84,7 +84,8 @@ async function check(steps: readonly Step[]): Promise<boolean> {
   const left = steps.filter((step) => !outcomes.has(step));
   const deadlineMs = 1000 * Number(values.seconds ?? Infinity);
   await runSteps(left, { deadlineMs, logOf: (step) => record.logOf(step), ended });
-  if (values['save-durations']) saveDurations(stepsOf('full'), (step) => record.outcomeOf(step)?.seconds);
+  if (values['save-durations'])
+    saveDurations([...stepsOf('short'), ...stepsOf('full')], (step) => record.outcomeOf(step)?.seconds);
   const leftOut = steps.filter((step) => !outcomes.has(step)).map(({ name }) => name);
 
   const total = (name: keyof Outcome): number => [...outcomes.values()].reduce((sum, each) => sum + each[name], 0);

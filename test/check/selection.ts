@@ -14,7 +14,6 @@ const ALWAYS_QUICK = [
   'test/sim/sim.test',
   'test/sim/node/one-member.test',
   'test/sim/node/older-copy.test',
-  'test/sim/node/query-scenarios.test',
 ];
 
 /** What `npm test` runs. A file of simulated nodes is slow even if it has no duration yet. */

@@ -28,10 +28,8 @@ function program({ about, path, lane, runs, needs = [] }: ProgramSuite): Suite {
   };
 }
 
-/** Splits seeds from 1 on into runs, so that both cores are used and an interrupted check loses little. */
-function seeds(words: string, runs: number, each: number): string[] {
-  return Array.from({ length: runs }, (_, i) => `${words} --seed ${1 + i * each} --seeds ${each}`);
-}
+/** combined.test.ts has seeds 1 to 10. There are few runs, because each process spends many seconds on optimising the code. */
+const COMBINED_RUNS = Array.from({ length: 7 }, (_, i) => `--slots 64 --keep --seed ${11 + 70 * i} --seeds 70`);
 
 function onThreeNodes(file: string, variable: string): Step {
   return { ...testStep(file, { [variable]: '3' }), name: `${file} on three nodes` };
@@ -44,7 +42,10 @@ export const SUITES: Readonly<Record<string, Suite>> = {
   tests: {
     about: 'all test files, with their long tests, scenarios and mutants',
     steps: () => [
-      ...testFiles().map((file) => testStep(file, { [LONG_TESTS]: '1' })),
+      // The suite `upgrade` makes the same upgrades as that file, and then goes back.
+      ...testFiles()
+        .filter((file) => file !== 'test/released/upgrade.test')
+        .map((file) => testStep(file, { [LONG_TESTS]: '1' })),
       onThreeNodes('test/search/aggregate.test', 'KVORUM_AGGREGATE_NODES'),
       onThreeNodes('test/search/commands.test', 'KVORUM_SEARCH_NODES'),
       onThreeNodes('test/keyspace/cells/used-collections.test', 'KVORUM_TEST_NODES'),
@@ -67,7 +68,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     about: 'simulated runs in which features and faults meet',
     path: 'test/sim/main --combined',
     lane: 'simulated',
-    runs: seeds('--slots 64 --keep', 20, 25),
+    runs: COMBINED_RUNS,
   }),
   'sim:cluster': program({
     about: 'registers, moves and hints as state machines',

@@ -1,7 +1,7 @@
 /** `npm run suite -- fuzz [options]`: the tests that draw bytes and streams at random, with many more runs than in `npm test`. */
 
 import { spawnSync } from 'node:child_process';
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -17,7 +17,8 @@ const tests = join(dirname(fileURLToPath(import.meta.url)), '..');
 const files = ['fuzz', 'resp', 'json', 'search'].flatMap((folder) =>
   readdirSync(join(tests, folder))
     .filter((name) => name.endsWith('.test.js'))
-    .map((name) => join(tests, folder, name)),
+    .map((name) => join(tests, folder, name))
+    .filter((file) => /fuzz-options|KVORUM_FUZZ_RUNS/.test(readFileSync(file, 'utf8'))),
 );
 const { status } = spawnSync(process.execPath, ['--test', ...files], {
   stdio: 'inherit',

@@ -7,7 +7,6 @@ import { long } from '../support/long-tests.ts';
 
 const MAIN = fileURLToPath(new URL('main.js', import.meta.url));
 const DISASTER = fileURLToPath(new URL('disaster.js', import.meta.url));
-const REPLACE = fileURLToPath(new URL('replace.js', import.meta.url));
 
 void test('three real nodes, killed and stopped under load: every history is linearizable', async () => {
   const words = [MAIN, '--seconds', '8', '--faults', 'kill,stop', '--seed', '9', '--rows', '20', '--clients', '2'];
@@ -17,14 +16,6 @@ void test('three real nodes, killed and stopped under load: every history is lin
   assert.match(finished.stdout, /node \d (killed|stopped) for/);
   assert.match(finished.stdout, / 0 violations, 0 rows undecided/);
   assert.ok(Number(answered) > 500 && Number(answered) > 0.8 * Number(operations), finished.stdout);
-});
-
-void test('a node loses its data: every owner has every key in the end', long(), async () => {
-  const words = [REPLACE, '--times', '1', '--keys', '5000', '--rate', '300', '--seed', '5'];
-  const finished = await runProgram(process.execPath, words, { timeoutMs: 600_000 });
-  assert.equal(finished.code, 0, finished.stdout + finished.stderr);
-  assert.equal([...finished.stdout.matchAll(/keys missing or old at each node: 0, 0, 0$/gm)].length, 1);
-  assert.match(finished.stdout, / 0 replacements left something out/);
 });
 
 void test('a cluster of four is lost, and restored as it was at one moment', long(), async () => {

@@ -32,5 +32,6 @@ for (const release of values.release === undefined ? RELEASES : [values.release]
   const rounds = Array.from({ length: Number(values.rounds) }, () => [KVORUM_MAIN, old]);
   const outcome = await upgrade([old, ...rounds.flat()]);
   console.log(`${release}: ${JSON.stringify(outcome)}`);
-  if (outcome.problems.length > 0 || outcome.slowestMs > Number(values['slowest-ms'])) process.exitCode = 1;
+  if (outcome.problems.length > 0 || outcome.done <= 100 || outcome.slowestMs > Number(values['slowest-ms']))
+    process.exitCode = 1;
 }
