@@ -81,9 +81,13 @@ async function runLinked(seed: number, trace: boolean): Promise<{ wrong: readonl
   return result;
 }
 
-/** No disk may lose anything, since no other replica has it. A node joins in every other run, so that slots move. */
+/**
+ * No disk may lose anything, since no other replica has it. A node joins in every other run, so that slots move. Two runs
+ * of three have pipelines, which run as chains.
+ */
 function oneCopy(seed: number, nodes: number): Partial<Swarm> {
-  return { replicas: 1, losesDisk: false, rots: false, joins: nodes > 2 && seed % 2 === 0 };
+  const swarm = { replicas: 1, losesDisk: false, rots: false, joins: nodes > 2 && seed % 2 === 0 };
+  return seed % 3 === 0 ? swarm : { ...swarm, companies: ['pipelines'], missChance: seed % 5 === 0 ? 0.05 : 0 };
 }
 
 function sceneOf(
