@@ -21,7 +21,7 @@
  */
 
 import { assert } from '../../../util/assert.ts';
-import { bytesOf, copyOf, latin1, textOf, utf8 } from '../../../util/bytes.ts';
+import { bytesOf, copyOf, latin1, pooledCopy, textOf, utf8 } from '../../../util/bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../../cluster/byte-cursor.ts';
 import { BulksReply } from '../../../commands/collections/bulks-reply.ts';
 import {
@@ -173,7 +173,7 @@ export function readReplyValue(from: ByteReader, depth = 0): Reply {
     case tag.SAFE:
       return from.f64();
     case tag.BYTES:
-      return copyOf(from.block());
+      return pooledCopy(from.block());
     case tag.TEXT:
       return textOf(from.block());
     case tag.ERROR:

@@ -34,6 +34,13 @@ export function planBatch({ waiting, maxLength }: Pick<Line, 'waiting' | 'maxLen
   return count > 1 ? { kind: 'transaction', count } : planClaims(waiting, maxLength, view);
 }
 
+/** Returns how many commands a chain could take. Their replicas find out whether the keys are leased or busy. */
+export function chainLength({ waiting, maxLength }: Pick<Line, 'waiting' | 'maxLength'>): number {
+  const size = new Size();
+  const length = waiting.findIndex((each, i) => i === maxLength || !each.mayClaim || !size.takes(each));
+  return length < 0 ? waiting.length : length;
+}
+
 function planClaims(waiting: readonly Queued[], maxLength: number, view: PlanView): BatchPlan {
   const size = new Size();
   let kind: BatchPlan['kind'] = 'reads';

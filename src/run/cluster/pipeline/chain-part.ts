@@ -7,7 +7,7 @@
  *
  * Invariants:
  * - A prepared command is never declined, because later commands may have taken effect at other nodes.
- * - Both runs of a command see the same key at the same time of day.
+ * - All runs of a command see the same key at the same time of day.
  */
 
 import { NO_QUORUM } from '../../../commands/errors-cluster.ts';
@@ -35,11 +35,14 @@ import { replyBytes } from '../codecs/reply-codec.ts';
 import type { RowCommand } from '../row-handler.ts';
 import { isPlainRow, type SoleReplica } from '../sole-replica.ts';
 import { MAX_WORK_US } from './batch-plan.ts';
-import type { ChainItem } from './chain-message.ts';
+import { ChainItem } from './chain-message.ts';
 
 /** The most nodes in a chain, and the most bytes of replies from each. Together they must fit into a frame. */
 export const MAX_PARTS = 32;
 const MAX_PART_BYTES = 1 << 20;
+
+/** A chain has failed if it is cut before this many commands. Its line then uses claims for a while. */
+export const MIN_PROGRESS = 32;
 
 /** How often a part waits for the disk when it commits. After that, a command that needs the disk fails. */
 const MAX_LOADS = 4_096;
@@ -62,9 +65,10 @@ export class ChainPart {
   private readonly items: readonly ChainItem[];
   private readonly context: ClientContext;
   private readonly wallMs: number;
-  /** The rows in the draft, and the items that have used them. Those items must run again. */
-  private readonly drafted = new Map<RowName, Row>();
+  /** The prepared writes, and the items behind them on the same keys. They must run again. */
   private readonly prepared: ChainItem[] = [];
+  /** For each of their keys, its row in the draft, or its write as long as nothing has followed that. */
+  private readonly written = new Map<RowName, Row | ChainItem>();
   private repeated = 0;
   private loads = 0;
   private bytes = 0;
@@ -84,7 +88,9 @@ export class ChainPart {
     const untilUs = nowUs + MAX_WORK_US;
     draft.begin(0, this.wallMs);
     const stopped = this.items.find((item) => {
-      if (item.position >= cut || nowUs > untilUs || !this.take(item, set)) return true;
+      // A pause of this process must not make the chain fail.
+      const isOverdue = nowUs > untilUs && item.position >= MIN_PROGRESS;
+      if (item.position >= cut || isOverdue || !this.take(item, set)) return true;
       const startUs = nowUs;
       nowUs = clock.monotonicUs();
       item.workUs = Math.round(nowUs - startUs);
@@ -98,19 +104,32 @@ export class ChainPart {
     const { sole, replica } = this.deps;
     const { row, call, writes } = item;
     if (!sole.serves(slotOfRow(row)) || !replica.claims.isFree(row, writes, set)) return false;
-    const drafted = this.drafted.size === 0 ? undefined : this.drafted.get(row);
-    if (drafted !== undefined && !staysSmall(drafted)) return false;
-    const isDraft = set !== undefined && (writes || drafted !== undefined);
+    const earlier = set && this.written.get(row);
+    const isFinal = set === undefined || (!writes && earlier === undefined);
     try {
-      if (!(call === undefined ? this.takeState(item, drafted) : this.takeCommand(item, call, isDraft))) return false;
+      const drafted = earlier instanceof ChainItem ? this.draft(earlier) : earlier;
+      if (drafted !== undefined && !staysSmall(drafted)) return false;
+      const view = drafted === undefined ? this.deps.view : this.deps.draft;
+      if (!(call === undefined ? this.takeState(item, drafted) : this.takeCommand(item, view, isFinal))) return false;
     } catch (thrown) {
       // A miss may keep a cursor open until it is loaded. Any error shows again when the command runs in another way.
       if (thrown instanceof Miss) thrown.load().catch(() => undefined);
       return false;
     }
-    if (isDraft) this.prepared.push(item);
-    if (set !== undefined && drafted === undefined) replica.claims.seize(set, row, writes);
+    if (!isFinal) this.prepared.push(item);
+    if (set === undefined || earlier !== undefined) return true;
+    if (writes) this.written.set(row, item);
+    replica.claims.seize(set, row, writes);
     return true;
+  }
+
+  /** Runs a prepared write in the draft, so that further commands can build on it. */
+  private draft({ row: name, call, keyAt }: ChainItem): Row {
+    const { draft } = this.deps;
+    const row = this.lookUp(draft, call as RowCommand, keyAt);
+    this.reply(draft, call as RowCommand);
+    this.written.set(name, row);
+    return row;
   }
 
   private takeState(item: ChainItem, drafted: Row | undefined): boolean {
@@ -119,9 +138,9 @@ export class ChainPart {
     return this.fits(drafted?.value ?? item.reply);
   }
 
-  private takeCommand(item: ChainItem, call: RowCommand, isDraft: boolean): boolean {
+  private takeCommand(item: ChainItem, view: View, isFinal: boolean): boolean {
     const { deps } = this;
-    const view = isDraft ? deps.draft : deps.view;
+    const call = item.call as RowCommand;
     const row = this.lookUp(view, call, item.keyAt);
     const { rowCount } = view;
     if (!isPlainRow(row) || row.isInPieces || call.command.isLong?.(view, call.args) === true) return false;
@@ -129,8 +148,7 @@ export class ChainPart {
     if (view.rowCount !== rowCount || row.isInPieces || !this.fits(reply)) return false;
     // After a lost answer, only a new modification version shows that a write may have been made.
     if (row.dirty && !(row.isSeen && deps.sole.mayWrite(row, item.row))) return false;
-    if (isDraft) this.drafted.set(item.row, row);
-    else this.conclude(item, row, reply);
+    if (isFinal) this.conclude(item, row, reply);
     return true;
   }
 

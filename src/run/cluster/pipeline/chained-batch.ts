@@ -21,7 +21,7 @@ import { isPlainCommand, MAX_SOLE_BYTES } from '../sole-replica.ts';
 import { failureReply, verdictsOf } from './batch-outcome.ts';
 import { ChainItem, cutOf, encodeParts, type Part, takeResults } from './chain-message.ts';
 import type { ChainNode } from './chain-node.ts';
-import { MAX_PARTS } from './chain-part.ts';
+import { MAX_PARTS, MIN_PROGRESS } from './chain-part.ts';
 import type { Line, OrderedCommand, Queued } from './pipeline-order.ts';
 
 /** A chain through this many other nodes takes no more round trips than claims do. */
@@ -29,9 +29,6 @@ const SHORT_CHAIN = 2;
 
 /** A longer one must stay on this machine, and have this many keys for each message, since lines do not share chains. */
 const MIN_KEYS_PER_NODE = 4;
-
-/** A chain has failed if it is cut before this many commands. Its line then uses claims for a while. */
-const MIN_PROGRESS = 32;
 
 export interface ChainedBatchDeps {
   readonly runs: RunDeps;
@@ -57,7 +54,6 @@ export class ChainedBatch {
   private keys = 0;
   private tracking: Tracking | undefined = undefined;
 
-  /** Requires: the first `count` commands of the line may be a batch with claims. */
   constructor(deps: ChainedBatchDeps, line: Line, count: number) {
     this.deps = deps;
     this.line = line;
@@ -70,6 +66,8 @@ export class ChainedBatch {
   start(): boolean {
     const { deps, client, commands, others } = this;
     if (client.tracking !== undefined || !commands.every((each) => this.add(each)) || !this.isShortEnough())
+      return false;
+    if (!others.every(({ member }) => deps.view.isHealthy(member) && deps.view.supports(member, 'claims')))
       return false;
     const writer = others.find(({ items }) => items.some(({ writes }) => writes));
     const tracking = writer && deps.runs.forwarder.outcomes?.track(writer.member, '', 'row', 0);
@@ -87,12 +85,12 @@ export class ChainedBatch {
   }
 
   private add({ call, rows }: Queued): boolean {
-    const { command, args } = call;
+    const { command, args, database } = call;
     const position = this.items.length;
     if (!isPlainCommand(command) || args.byteLength > MAX_SOLE_BYTES) return false;
     planOf(command, args, planned);
     if (planned.kind === plan.ROW) {
-      const item = new ChainItem(position, rows[0] as RowName, call, planned.keyAt);
+      const item = new ChainItem(position, rows[0] as RowName, { command, args, database }, planned.keyAt);
       this.items.push([item]);
       return this.place(item);
     }
@@ -103,13 +101,13 @@ export class ChainedBatch {
 
   private place(item: ChainItem): boolean {
     const { view } = this.deps;
-    const { current } = view.replicas(slotOfRow(item.row));
+    const { current, incoming } = view.replicas(slotOfRow(item.row));
     const member = current[0] as MemberId;
     this.keys++;
     if (member === view.self) this.own.push(item);
     else if (this.others.find((part) => part.member === member)?.items.push(item) === undefined)
       this.others.push({ member, items: [item] });
-    return current.length === 1;
+    return current.length === 1 && incoming.length === 0;
   }
 
   private isShortEnough(): boolean {

@@ -18,7 +18,7 @@ import type { Client } from '../../client.ts';
 import { TOLD } from '../../observe/observer.ts';
 import type { Server } from '../../server-state.ts';
 import type { RunDeps } from '../client-command.ts';
-import { type BatchPlan, planBatch, type PlanView } from './batch-plan.ts';
+import { type BatchPlan, chainLength, planBatch, type PlanView } from './batch-plan.ts';
 import type { ChainNode } from './chain-node.ts';
 import { ChainedBatch, type ChainedBatchDeps } from './chained-batch.ts';
 import { ClaimedBatch, type ClaimedBatchDeps } from './claimed-batch.ts';
@@ -168,7 +168,9 @@ export class LineScheduler implements Lines, PlanView {
   private start(line: Line): void {
     const { call } = line.waiting[0] as Queued;
     const mayBeSingle = line.hasYielded || this.prefersBatch(call);
-    const plan = line.waiting.length > 1 || mayBeSingle ? planBatch(line, this) : undefined;
+    const mayBeBatch = line.waiting.length > 1 || mayBeSingle;
+    if (mayBeBatch && this.startChain(line)) return;
+    const plan = mayBeBatch ? planBatch(line, this) : undefined;
     if (plan?.kind === 'transaction') void this.transact(line, plan.count);
     else if (
       plan === undefined ||
@@ -182,6 +184,22 @@ export class LineScheduler implements Lines, PlanView {
     }
   }
 
+  /** Returns false if the front of the line must run in another way. */
+  private startChain(line: Line): boolean {
+    const { chainDeps } = this;
+    const { chains } = line;
+    if (chainDeps?.node.isOn !== true || !this.mayWrite || line.waiting[0]?.mayClaim !== true) return false;
+    const count = chains.isPaused ? 0 : chainLength(line);
+    if (count === 0 || !new ChainedBatch(chainDeps, line, count).start()) {
+      chains.note(!chains.isPaused);
+      return false;
+    }
+    this.counts.batches++;
+    this.counts.chainedBatches++;
+    this.room -= Math.min(count, FULL_BATCH);
+    return true;
+  }
+
   // --- batches with claims -------------------------------------------------------------------------------------------
 
   /** Returns false if the clock issues no ballots. */
@@ -193,7 +211,6 @@ export class LineScheduler implements Lines, PlanView {
       running.followers.push(line);
       return true;
     }
-    if (kind !== 'leased-reads' && this.startChain(line, count)) return true;
     const isThorough = line.isCautious;
     const mayHold = isThorough && kind !== 'leased-reads' && this.mayWrite;
     const style: BatchStyle = mayHold ? 'hold' : kind === 'writes' ? 'direct' : 'look';
@@ -209,21 +226,6 @@ export class LineScheduler implements Lines, PlanView {
     }
     if (open === undefined) this.filling.push(batch);
     if (Math.max(batch.commands, batch.rows.length) >= FULL_BATCH) this.propose(batch);
-    return true;
-  }
-
-  /** Returns false if the commands need claims at other nodes. */
-  private startChain(line: Line, count: number): boolean {
-    const { chainDeps } = this;
-    if (chainDeps?.node.isOn !== true) return false;
-    if (line.chains.isPaused) {
-      line.chains.note(false);
-      return false;
-    }
-    if (!new ChainedBatch(chainDeps, line, count).start()) return false;
-    this.counts.batches++;
-    this.counts.chainedBatches++;
-    this.room -= Math.min(count, FULL_BATCH);
     return true;
   }
 
