@@ -221,7 +221,10 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       view,
       proposer,
       chain: this.chain,
-      transact: (client, calls) => this.host.orError(this.several.changeTogether(client, calls)),
+      transact: (client, calls, isOneWrite) =>
+        this.host.orError(
+          isOneWrite ? this.several.writeTogether(client, calls) : this.several.changeTogether(client, calls),
+        ),
     });
     this.forwardServer = new ForwardServer({
       handler: this.handler,

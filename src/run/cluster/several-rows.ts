@@ -318,6 +318,18 @@ export class SeveralRows {
     return isRefused ? null : reply;
   }
 
+  /** Like `changeTogether`, for writes of one key. As in MULTI, they become one write of that key, and need no lock. */
+  async writeTogether(client: Client, calls: readonly OrderedCommand[]): Promise<Reply> {
+    const { runs: deps } = this;
+    if (deps.handler.large.isLargeRequest(calls)) return null;
+    const row = calls[0]?.row as RowName;
+    const plan = { rows: new Map([unmarked(row)]), calls, places: [] };
+    const reply = await new Promise<Reply>((ended) => {
+      new ExecRun({ deps, client, plan, row, onlyReads: false, deadlineMs: deps.deadlineMs(), ended }).start();
+    });
+    return reply instanceof ErrorReply && reply.message !== UNCERTAIN ? null : reply;
+  }
+
   /**
    * Runs the commands that use keys in one atomic part of a MULTI queue (exec-plan.ts). Returns their replies, a null
    * array if a watched key has changed, or an error.

@@ -234,6 +234,22 @@ scenario('a prepared write waits for a key that has left memory', async (seed) =
   assert.equal(await countOf(stage, 'batches'), 1);
 });
 
+scenario(
+  'writes of a key that other nodes keep writing share their round trips, and fail independently',
+  async (seed) => {
+    const stage = await distantNodes(3, seed);
+    const stops = [1, 1, 2, 2].map((i) => keepBusy(stage, i, () => [['INCR', 'hot']]));
+    await stage.loop.advance(500);
+    const startUs = stage.loop.nowUs;
+    const replies = await repliesTo(stage, 0, tenfold('INCR hot', 'INCR hot', 'LPUSH hot x', 'INCR hot'));
+    assert.ok(stage.loop.nowUs - startUs < 10 * ROUND_TRIP_MS * 1_000);
+    assert.equal(errorsIn(replies).length, 10);
+    for (const stop of stops) replies.push(...(await stop()));
+    assert.equal(await stage.ask(0, 'GET', 'hot'), `$${replies.length - 10}`);
+    assert.equal(new Set(replies).size, replies.length - 9);
+  },
+);
+
 scenario('a batch wakes a client that is blocked at another node', async (seed) => {
   const stage = await distantNodes(5, seed);
   const [writer, waiter] = [0, 1, 2, 3, 4].filter((i) => !stage.replicasOf('jobs').includes(i)) as [number, number];

@@ -17,12 +17,16 @@ export const MAX_WORK_US = 20_000;
 export interface PlanView {
   leaseholderOf(row: RowName): MemberId | undefined;
   mayClaim(row: RowName, writes: boolean): boolean;
+  isBusy(row: RowName): boolean;
   mayTransact(queued: Queued): boolean;
 }
 
 export interface BatchPlan {
-  /** `reads` and `leased-reads` write nothing. Claims cannot be had under a lease, so the latter must do without. */
-  readonly kind: 'alone' | 'reads' | 'leased-reads' | 'writes' | 'transaction';
+  /**
+   * `reads` and `leased-reads` write nothing. Claims cannot be had under a lease, so the latter must do without.
+   * `one-write` has writes of one busy key, which travel to its coordinator together.
+   */
+  readonly kind: 'alone' | 'reads' | 'leased-reads' | 'writes' | 'transaction' | 'one-write';
   /** The number of commands. */
   readonly count: number;
 }
@@ -31,7 +35,25 @@ const ALONE: BatchPlan = { kind: 'alone', count: 1 };
 
 export function planBatch({ waiting, maxLength }: Pick<Line, 'waiting' | 'maxLength'>, view: PlanView): BatchPlan {
   const count = transactionLength(waiting, view);
-  return count > 1 ? { kind: 'transaction', count } : planClaims(waiting, maxLength, view);
+  if (count > 1) return { kind: 'transaction', count };
+  const writes = oneWriteLength(waiting, view);
+  return writes > 1 ? { kind: 'one-write', count: writes } : planClaims(waiting, maxLength, view);
+}
+
+function oneWriteLength(waiting: readonly Queued[], view: PlanView): number {
+  const { row } = (waiting[0] as Queued).call;
+  if (row === undefined || !view.isBusy(row)) return 0;
+  const size = new Size();
+  const fits = (each: Queued): boolean =>
+    each.call.row === row && isShortWrite(each) && each.mayTransact && size.takes(each) && view.mayTransact(each);
+  const length = waiting.findIndex((each) => !fits(each));
+  return length < 0 ? waiting.length : length;
+}
+
+/** Whether it is a write such as INCR, HSET or LPUSH. Many of these together neither take long nor have a long reply. */
+function isShortWrite({ call: { command, args } }: Queued): boolean {
+  if (command.isPlainWithTwo === true) return args.count === 3;
+  return command.flags.includes('fast') && command.flags.includes('denyoom');
 }
 
 /** Returns how many commands a chain could take. Their replicas find out whether the keys are leased or busy. */

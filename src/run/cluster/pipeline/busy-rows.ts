@@ -1,6 +1,6 @@
 /**
- * The rows that this node keeps out of its batches for a while, because a replica has found them busy. Their commands run
- * alone, so the writes of all nodes meet at the row's coordinator, which combines them.
+ * The rows that this node keeps out of its batches for a while, because a replica has found them busy. Their commands take
+ * their usual route, so the writes of all nodes meet at the row's coordinator, which combines them.
  */
 
 import type { RowName } from '../../../keyspace/rows/row-name.ts';

@@ -43,7 +43,7 @@ export interface LineSchedulerDeps {
   readonly proposer: BatchProposer | undefined;
   readonly chain: ChainNode | undefined;
   /** Runs commands as one transaction. Resolves to their replies, to one error for all, or to null if nothing ran. */
-  transact(client: Client, calls: readonly OrderedCommand[]): Promise<Reply>;
+  transact(client: Client, calls: readonly OrderedCommand[], isOneWrite: boolean): Promise<Reply>;
 }
 
 export class LineScheduler implements Lines, PlanView {
@@ -171,7 +171,7 @@ export class LineScheduler implements Lines, PlanView {
     const mayBeBatch = line.waiting.length > 1 || mayBeSingle;
     if (mayBeBatch && this.startChain(line)) return;
     const plan = mayBeBatch ? planBatch(line, this) : undefined;
-    if (plan?.kind === 'transaction') void this.transact(line, plan.count);
+    if (plan?.kind === 'transaction' || plan?.kind === 'one-write') void this.transact(line, plan);
     else if (
       plan === undefined ||
       plan.kind === 'alone' ||
@@ -269,12 +269,12 @@ export class LineScheduler implements Lines, PlanView {
 
   // --- transactions --------------------------------------------------------------------------------------------------
 
-  private async transact(line: Line, count: number): Promise<void> {
+  private async transact(line: Line, { kind, count }: BatchPlan): Promise<void> {
     const batch = line.waiting.slice(0, count);
     const calls = batch.map(({ call }) => call);
     this.counts.batches++;
-    this.room -= FULL_BATCH;
-    const ran = await this.deps.transact((calls[0] as OrderedCommand).client, calls);
+    this.room -= kind === 'one-write' ? count : FULL_BATCH;
+    const ran = await this.deps.transact((calls[0] as OrderedCommand).client, calls, kind === 'one-write');
     if (ran === null) for (const each of batch) each.mayTransact = false;
     this.advance(line, ran === null ? 0 : count);
     if (ran !== null)
@@ -288,7 +288,11 @@ export class LineScheduler implements Lines, PlanView {
   }
 
   mayClaim(row: RowName, writes: boolean): boolean {
-    return (!writes || this.mayWrite) && !this.busy.has(row, this.nowMs) && this.replicasOf(row) !== null;
+    return (!writes || this.mayWrite) && !this.isBusy(row) && this.replicasOf(row) !== null;
+  }
+
+  isBusy(row: RowName): boolean {
+    return this.busy.has(row, this.nowMs);
   }
 
   mayTransact({ call, rows }: Queued): boolean {
