@@ -6,9 +6,9 @@
 
 import { commandLine, refuse } from '../support/command-line.ts';
 import { applyMutant, hunt, useSlots } from './node/mutant-run.ts';
-import { mutantOf, mutants } from './node/mutants.ts';
+import { MUTANT_SLOTS, mutantOf, mutants } from './node/mutants.ts';
 import { transactionMutants } from './transaction/mutants.ts';
-import { combinedMutants, INGREDIENTS } from './node/combined-mutants.ts';
+import { combinedMutants, FAVOURED, INGREDIENTS } from './node/combined-mutants.ts';
 
 const HELP = `npm run suite -- sim [options]
   --nodes N        whole nodes of the product; without it the engine alone
@@ -23,6 +23,7 @@ const HELP = `npm run suite -- sim [options]
   --keep           goes on after a seed that failed
   --trace          prints every event (whole nodes)
   --mutant M       breaks the product in one place and looks for a seed that notices; all: each place in turn
+  --intact         makes the runs of --mutant without breaking the product, so no seed may notice anything
 `;
 
 const { values } = commandLine(
@@ -41,6 +42,7 @@ const { values } = commandLine(
       seconds: { type: 'string', default: 'Infinity' },
       keep: { type: 'boolean', default: false },
       trace: { type: 'boolean', default: false },
+      intact: { type: 'boolean', default: false },
       mutant: { type: 'string' },
     },
   },
@@ -51,7 +53,7 @@ const common = { seed: Number(values.seed), seconds: Number(values.seconds), kee
 
 async function run(): Promise<boolean> {
   const { mutant, trace, combined } = values;
-  const slots = values.slots ?? (mutant === undefined ? undefined : mutantOf(mutant)?.slots);
+  const slots = values.slots ?? (mutant === undefined || values.transactions ? undefined : MUTANT_SLOTS);
   if (slots !== undefined) useSlots(Number(slots));
   const seeds = Number(values.seeds ?? 100);
   if (values.transactions) {
@@ -63,14 +65,8 @@ async function run(): Promise<boolean> {
   if (mutant !== undefined) {
     breakProduct(mutant, combined ? { ...mutants, ...combinedMutants } : mutants);
     const { huntSeeds } = await import('./node/main.ts');
-    return huntSeeds({
-      ...common,
-      seeds,
-      mutant: mutantOf(mutant),
-      trace,
-      combined,
-      needs: combined ? INGREDIENTS[mutant] : undefined,
-    });
+    const runs = combined ? { needs: INGREDIENTS[mutant], favoured: FAVOURED[mutant] } : { mutant: mutantOf(mutant) };
+    return huntSeeds({ ...common, seeds, trace, ...runs });
   }
   if ((values.nodes !== undefined || combined) && !values.engine) {
     const { runNodeSeeds } = await import('./node/main.ts');
@@ -91,7 +87,7 @@ async function run(): Promise<boolean> {
 
 function breakProduct(mutant: string, among: Parameters<typeof applyMutant>[1]): void {
   if (among[mutant] === undefined) refuse(`no mutant ${mutant}; there are ${Object.keys(among).join(', ')}`);
-  applyMutant(mutant, among);
+  if (!values.intact) applyMutant(mutant, among);
 }
 
 async function huntAll(seeds: number): Promise<boolean> {

@@ -5,6 +5,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { SIMULATION_FLAGS } from '../../check/steps.ts';
 import type { Machine } from '../node/machine.ts';
 import { patched } from '../node/mutant-loader.ts';
 import { longScenario, scenario } from '../node/scenario.ts';
@@ -253,10 +254,10 @@ void test('every mutant fits the compiled product', () => {
   }
 });
 
-for (const [name, { seed }] of Object.entries(linkMutants)) {
+for (const name of Object.keys(linkMutants)) {
   void test(`the wrong product ${name} is caught`, long(), () => {
     const main = fileURLToPath(new URL('main.js', import.meta.url));
-    const words = [main, '--mutant', name, '--seed', String(seed), '--seeds', '40'];
+    const words = [...SIMULATION_FLAGS, main, '--mutant', name, '--seeds', '100'];
     assert.match(spawnSync(process.execPath, words, { encoding: 'utf8' }).stdout, /^seed \d+ fails:/m);
   });
 }

@@ -2,7 +2,7 @@
 
 import { commandLine } from '../../support/command-line.ts';
 import { applyMutant, useSlots } from '../node/mutant-run.ts';
-import { linkMutants } from './mutants.ts';
+import { HUNT_SETTING, linkMutants } from './mutants.ts';
 
 const HELP = `npm run suite -- sim:links [--seed S] [--seeds N] [--slots N] [--mutant NAME] [--trace]
 
@@ -27,10 +27,12 @@ if (values.mutant !== undefined) applyMutant(values.mutant, linkMutants);
 // The product is loaded only after it has been patched.
 const { runScene, settingOf } = await import('./scene.ts');
 
+const favoured = values.mutant === undefined ? {} : { ...HUNT_SETTING, ...linkMutants[values.mutant]?.setting };
 const first = Number(values.seed);
 for (let seed = first; seed < first + Number(values.seeds); seed++) {
-  console.log(`seed ${seed}: ${JSON.stringify(settingOf(seed))}`);
-  const { wrong, acknowledged, events } = await runScene(seed);
+  const setting = { ...settingOf(seed), ...favoured };
+  console.log(`seed ${seed}: ${JSON.stringify(setting)}`);
+  const { wrong, acknowledged, events } = await runScene(seed, setting);
   if (values.trace) console.log(events.join('\n'));
   if (wrong.length > 0) {
     console.log(`seed ${seed} fails:\n  ${wrong.join('\n  ')}`);

@@ -1,13 +1,17 @@
 /** Broken versions of linked centres, which the simulation must catch. ../node/mutant-loader.ts applies them. */
 
 import type { Patch } from '../node/mutant-loader.ts';
+import type { Setting } from './scene.ts';
 
 export interface LinkMutant extends Patch {
   /** What is broken, and what it costs. */
   readonly why: string;
-  /** A seed that catches it, which keeps the search short. */
-  readonly seed: number;
+  /** Overrides what a seed has drawn, to favour the mutant. */
+  readonly setting?: Partial<Setting>;
 }
+
+/** No mutant needs a cluster or a large set, which take most of a run's time. */
+export const HUNT_SETTING: Partial<Setting> = { hasCluster: false, hasLargeSet: false };
 
 export const linkMutants: Readonly<Record<string, LinkMutant>> = {
   noRuns: {
@@ -15,27 +19,25 @@ export const linkMutants: Readonly<Record<string, LinkMutant>> = {
     file: 'commands/linked/entries.js',
     find: 'if (a.run !== b.run)',
     replace: 'if (false)',
-    seed: 1,
   },
   noRefusal: {
     why: 'a state from below the floor is merged, and brings back an entry whose cut has been removed',
     file: 'keyspace/rows/centre.js',
     find: ' && agreed >= floor',
     replace: '',
-    seed: 1,
+    setting: { hasProxies: true, losesCentre: false, compareSeconds: 3 },
   },
   gracePeriod: {
     why: 'the floor follows the clock instead of the proof, so cuts are removed while a centre still lacks them',
     file: 'link/floor-core.js',
     find: 'return withProgress(record, { agreed, floor });',
     replace: 'return withProgress(record, { agreed: promised, floor: Math.max(floor, promised - 4000 * 2048) });',
-    seed: 1,
   },
   noComparison: {
     why: 'a new generation compares nothing, so a new centre stays empty',
     file: 'link/comparison.js',
     find: 'nextSlot: 0',
     replace: 'nextSlot: SLOT_COUNT',
-    seed: 1,
+    setting: { centres: 3, losesCentre: true },
   },
 };

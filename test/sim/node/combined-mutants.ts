@@ -1,7 +1,7 @@
 /** Faults where features meet, which only the combined runs look for. mutant-loader.ts applies them. */
 
 import type { Patch } from './mutant-loader.ts';
-import type { CompanyName, EpisodeName } from './swarm.ts';
+import type { CompanyName, EpisodeName, Swarm } from './swarm.ts';
 
 /** What a seed must have drawn to catch a mutant. The search leaves out all other seeds, which keeps it short. */
 export type Ingredient = 'linked centres' | CompanyName | EpisodeName;
@@ -59,4 +59,15 @@ export const INGREDIENTS: Readonly<Record<string, Ingredient>> = {
   staysStuckAfterPowerLoss: 'outage',
   finishesRecoveryAtStop: 'powerCut',
   missesYoungSnapshot: 'snapshot',
+};
+
+/** Only `everysec` makes a node recover. A power cut may then lose writes below quorum, so no client makes any. */
+const RECOVERING = { appendfsync: 'everysec', losesWrites: false, sessions: 0, hintWriters: 0, purges: false } as const;
+
+const repeated = (name: EpisodeName): EpisodeName[] => Array.from({ length: 8 }, () => name);
+
+/** These mutants need a rare coincidence. Their search repeats the episode, and leaves out the workloads that cannot notice. */
+export const FAVOURED: Readonly<Record<string, Partial<Swarm>>> = {
+  staysStuckAfterPowerLoss: { ...RECOVERING, episodes: repeated('outage'), companies: ['tallies'], thinkMs: 15 },
+  finishesRecoveryAtStop: { ...RECOVERING, episodes: repeated('powerCut'), companies: [], keys: ['counter', 'log'] },
 };

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { hunt } from './mutant-run.ts';
 import { long } from '../../support/long-tests.ts';
-import { combinedMutants, INGREDIENTS } from './combined-mutants.ts';
+import { combinedMutants, FAVOURED, INGREDIENTS } from './combined-mutants.ts';
 import { patched } from './mutant-loader.ts';
 import { SIMULATION_FLAGS } from '../../check/steps.ts';
 
@@ -33,6 +33,10 @@ for (const name of Object.keys(INGREDIENTS)) {
   void test(`the combined runs catch the wrong product ${name}`, long(name === 'expiresRefill'), async () => {
     const { caught, output } = await hunt(name, { seed: 1, seeds: 500, words: COMBINED });
     assert.ok(caught, output);
+    if (FAVOURED[name] === undefined) return;
+    // No other run has this mix of faults, so the failure might not be the mutant's.
+    const seed = Number(/^caught by seed (\d+)/m.exec(output)?.[1]);
+    assert.match((await hunt(name, { seed, seeds: 1, words: [...COMBINED, '--intact'] })).output, /^not caught/m);
   });
 }
 

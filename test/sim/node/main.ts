@@ -13,7 +13,6 @@ import { drawPurges } from './purge-swarm.ts';
 import { runScene, type SceneOptions, type SceneResult } from './scene.ts';
 import { schedules } from './schedules.ts';
 import type { Swarm } from './swarm.ts';
-import { must } from '../../../src/util/assert.ts';
 
 export interface NodeRunOptions {
   /** If left out, each seed draws three or five. */
@@ -100,23 +99,26 @@ function sceneOf(
   return options.purges ? { seed, nodes, swarm: drawPurges(seed, nodes) } : { seed, nodes };
 }
 
-/** Runs seeds against a broken product until one notices. True: one did. */
-export async function huntSeeds(options: {
+interface Hunt {
   readonly seed: number;
   readonly seeds: number;
   readonly seconds: number;
-  readonly mutant: Mutant | undefined;
+  /** Its schedule or swarm is run. Without it, the runs are those of combination.ts. */
+  readonly mutant?: Mutant | undefined;
   readonly trace: boolean;
-  /** Looks with the runs of combination.ts instead of the mutant's own schedule or swarm. */
-  readonly combined: boolean;
   readonly needs?: Ingredient | undefined;
-}): Promise<boolean> {
-  const { seed: first, seeds, seconds, mutant, trace, combined, needs } = options;
+  /** Overrides what a combined run has drawn. */
+  readonly favoured?: Partial<Swarm> | undefined;
+}
+
+/** Runs seeds against a broken product until one notices. True: one did. */
+export async function huntSeeds(options: Hunt): Promise<boolean> {
+  const { seed: first, seeds, seconds, needs } = options;
   const startMs = performance.now();
   let seed = first;
   for (; seed < first + seeds && performance.now() - startMs < seconds * 1000; seed++) {
     if (needs !== undefined && !hasDrawn(seed, needs)) continue;
-    const wrong = await firstViolation(seed, combined ? undefined : must(mutant, 'the mutant exists'), trace);
+    const wrong = await firstViolation(seed, options);
     await setImmediate();
     if (wrong === undefined) continue;
     console.log(`caught by seed ${seed}: ${wrong.split('\n')[0]}`);
@@ -127,12 +129,12 @@ export async function huntSeeds(options: {
 }
 
 /** Runs the mutant's directed schedule or its swarm. Without a mutant, it runs the seed's combination. */
-async function firstViolation(seed: number, mutant: Mutant | undefined, trace: boolean): Promise<string | undefined> {
+async function firstViolation(seed: number, { mutant, trace, favoured }: Hunt): Promise<string | undefined> {
   if (mutant?.schedule !== undefined) return await schedules[mutant.schedule](seed);
   if (mutant === undefined && hasLinkedCentres(seed)) return (await runLinked(seed, trace)).wrong[0];
   const scene =
     mutant === undefined
-      ? sceneOf(seed, { nodes: undefined, purges: false, combined: true })
+      ? { seed, nodes: nodesOfCombination(seed), swarm: { ...drawCombination(seed), ...favoured } }
       : { seed, nodes: mutant.nodes, swarm: mutant.swarm };
   const onNote = trace ? { onNote: (line: string) => console.log(line) } : {};
   return (await runScene({ ...scene, ...onNote })).violations[0];

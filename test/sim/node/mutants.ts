@@ -23,11 +23,12 @@ export interface Mutant extends Patch {
   readonly swarm: Partial<Swarm>;
   /** A directed schedule that catches it, instead of runs with faults drawn from seeds. */
   readonly schedule?: ScheduleName;
-  /** The number of slots, if its schedule needs fewer than the product has. */
-  readonly slots?: number;
   /** The first seed from 1 on that catches it; found anew with `npm run suite -- sim --mutant all --seeds 200`. */
   readonly seed: number;
 }
+
+/** As in directed scenarios. All slots would take several times as long. */
+export const MUTANT_SLOTS = 256;
 
 const crashing = { appendfsync: 'always', powerCuts: true, kills: true, fullDisks: false, joins: false } as const;
 const cutting = { cuts: true, cutMs: 200, troubleMs: 30, joins: false } as const;
@@ -125,7 +126,7 @@ export const mutants = {
     replace: 'if (sequence === null)',
     nodes: 3,
     swarm: { ...cutting, ...busy, isDirect: false },
-    seed: 7,
+    seed: 3,
   },
   takesUnknownForUnsent: {
     why: 'a request whose connection broke counts as never sent, so that it is made again',
@@ -186,7 +187,7 @@ export const mutants = {
     nodes: 3,
     swarm: {},
     schedule: 'readerWithSlowDisk',
-    seed: 11,
+    seed: 16,
   },
   hintsWhatIsNotChosen: {
     why: 'a write that an owner missed becomes a hint before it is known to be chosen',
@@ -297,7 +298,6 @@ export const mutants = {
     nodes: 3,
     swarm: {},
     schedule: 'lostHints',
-    slots: 256,
     seed: 1,
   },
   goesOnWithoutManifest: {
@@ -515,7 +515,7 @@ export const mutants = {
     replace: 'const blocker = undefined;',
     nodes: 3,
     swarm: journaled,
-    seed: 22,
+    seed: 4,
   },
   writesPartOfEntry: {
     why: 'an owner writes only some of the rows that were changed together',
@@ -533,7 +533,7 @@ export const mutants = {
     replace: 'run.learner === learner',
     nodes: 3,
     swarm: journaled,
-    seed: 6,
+    seed: 4,
   },
   answersBeforeChosen: {
     why: 'the writer of a journal answers though nobody else has what was changed',
@@ -563,7 +563,7 @@ export const mutants = {
     also: { file: 'repl/lease/leaseholder.js', find: 'assert(!isLockedState(before),', replace: 'assert(true,' },
     nodes: 3,
     swarm: { ...together, companies: ['tallies'], thinkMs: 10, runMs: 2_400 },
-    seed: 16,
+    seed: 27,
   },
   opensOnOldRows: {
     why: 'a journal begins on the rows of its writer, whatever the other owners have',

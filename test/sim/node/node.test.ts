@@ -151,8 +151,8 @@ void test('every wrong product is still a change of the product', () => {
   }
 });
 
-/** The seed that is written down may have changed its meaning a little since. */
-const SEEDS_AFTER_FIRST = 10;
+/** The seed that is written down changes its meaning with the code. A search ends at the first seed that notices. */
+const SEEDS_AFTER_FIRST = 150;
 const MUTANTS_IN_TEST: readonly MutantName[] = ['answersClientsBeforeDurable', 'readsOwnCopy'];
 for (const name of Object.keys(mutants) as MutantName[]) {
   void test(`the wrong product ${name} is caught`, long(MUTANTS_IN_TEST.includes(name)), async () => {

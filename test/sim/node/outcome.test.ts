@@ -5,6 +5,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { SIMULATION_FLAGS } from '../../check/steps.ts';
 import { patched } from './mutant-loader.ts';
 import { outcomeMutants } from './outcome-mutants.ts';
 import { long } from '../../support/long-tests.ts';
@@ -12,7 +13,9 @@ import { long } from '../../support/long-tests.ts';
 const MAIN = fileURLToPath(new URL('outcome-main.js', import.meta.url));
 
 function run(words: readonly string[]): { readonly status: number | null; readonly output: string } {
-  const { status, stdout, stderr } = spawnSync(process.execPath, [MAIN, ...words], { encoding: 'utf8' });
+  const { status, stdout, stderr } = spawnSync(process.execPath, [...SIMULATION_FLAGS, MAIN, ...words], {
+    encoding: 'utf8',
+  });
   return { status, output: stdout + stderr };
 }
 
@@ -31,7 +34,7 @@ void test('every wrong way to find an outcome is still a change of the product',
 
 for (const [i, [name, { seed }]] of Object.entries(outcomeMutants).entries()) {
   void test(`the wrong product ${name} is caught`, long(i === 0), () => {
-    const { output } = run(['--mutant', name, '--seed', String(seed), '--seeds', '2']);
+    const { output } = run(['--mutant', name, '--seed', String(seed), '--seeds', '40']);
     assert.match(output, /^seed \d+ fails/m);
     assert.match(output, /increment/);
   });

@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutants.ts';
 
-const directed = { nodes: 3, swarm: {}, seed: 1, slots: 256 } as const;
+const directed = { nodes: 3, swarm: {}, seed: 1 } as const;
 
 export const pipelineMutants = {
   ignoresPipelineOrder: {

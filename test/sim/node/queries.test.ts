@@ -5,6 +5,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { SIMULATION_FLAGS } from '../../check/steps.ts';
 import { patched, type Patch } from './mutant-loader.ts';
 import { queryMutants } from './query-mutants.ts';
 import { long } from '../../support/long-tests.ts';
@@ -12,7 +13,9 @@ import { long } from '../../support/long-tests.ts';
 const MAIN = fileURLToPath(new URL('query-main.js', import.meta.url));
 
 function run(words: readonly string[]): { readonly status: number | null; readonly output: string } {
-  const { status, stdout, stderr } = spawnSync(process.execPath, [MAIN, ...words], { encoding: 'utf8' });
+  const { status, stdout, stderr } = spawnSync(process.execPath, [...SIMULATION_FLAGS, MAIN, ...words], {
+    encoding: 'utf8',
+  });
   return { status, output: stdout + stderr };
 }
 

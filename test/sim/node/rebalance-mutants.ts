@@ -51,7 +51,6 @@ export const rebalanceMutants = {
     nodes: 3,
     swarm: {},
     schedule: 'writtenBehindSnapshot',
-    slots: 256,
     seed: 1,
   },
   missesWritesDuringFill: {
@@ -62,7 +61,6 @@ export const rebalanceMutants = {
     nodes: 3,
     swarm: {},
     schedule: 'writtenBehindSnapshot',
-    slots: 256,
     seed: 1,
   },
 } as const satisfies Readonly<Record<string, Mutant>>;

@@ -1,7 +1,7 @@
 /**
  * Declares a directed scenario as a test. A scenario must pass on every seed, so no test names a seed of its own.
- * `npm test` and `npm run check` run seed 1, and `KVORUM_SCENARIO_SEEDS=1-20 npm run check -- test/sim/node/` seeds 1 to 20. KVORUM_SCENARIO_SEEDS names another seed ("7") or
- * range ("21-40"). scenario-slots.ts says how many slots the nodes have.
+ * It runs on seed 1, unless KVORUM_SCENARIO_SEEDS names another seed ("7") or a range ("1-20"). scenario-slots.ts says how
+ * many slots the nodes have.
  */
 
 import assert from 'node:assert/strict';

@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { must } from '../../../src/util/assert.ts';
+import { SIMULATION_FLAGS } from '../../check/steps.ts';
 import { type Versions, versionsOf } from '../../support/sibling-history.ts';
 import { deletedRows, purge } from './inside-repair.ts';
 import type { Machine } from './machine.ts';
@@ -151,9 +152,13 @@ void test('every wrong way to merge siblings is still a change of the product', 
 const main = fileURLToPath(new URL('sibling-main.js', import.meta.url));
 for (const [name, { seed }] of Object.entries(siblingMutants)) {
   void test(`the wrong product ${name} is caught`, long(), () => {
-    const { stdout } = spawnSync(process.execPath, [main, '--mutant', name, '--seed', String(seed)], {
-      encoding: 'utf8',
-    });
+    const { stdout } = spawnSync(
+      process.execPath,
+      [...SIMULATION_FLAGS, main, '--mutant', name, '--seed', String(seed)],
+      {
+        encoding: 'utf8',
+      },
+    );
     assert.match(stdout, /^seed \d+ fails:\n {2}cart:/m);
   });
 }
