@@ -17,6 +17,7 @@ import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../.
 import { Miss } from '../../keyspace/rows/miss.ts';
 import type { CoordinatorOptions, CoordinatorReplica } from './coordinator-deps.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
+import { MAX_INLINE_BYTES, rowType } from '../../keyspace/rows/head.ts';
 import type { MissedWrites } from './missed-writes.ts';
 import { type ReplicaAsks, UNSENT } from './replica-asks.ts';
 import { type RowTask, runTasks, type Whole } from './row-tasks.ts';
@@ -72,6 +73,17 @@ export class ChangeRunner {
   wholeOf(row: RowName): Whole {
     this.row = row;
     return this.whole;
+  }
+
+  /**
+   * Replaces a whole large collection by a reference to this node's copy, if that has reached the same version while the
+   * PREPARE was waiting, as it does behind a claim. Each write would otherwise pack all elements again.
+   */
+  ownCopyOf(row: RowName, state: Uint8Array | undefined, version: Version): Uint8Array | undefined {
+    if (state === undefined || state.length <= MAX_INLINE_BYTES || state[1] === rowType.STRING || isDelta(state))
+      return state;
+    const held = this.options.replica.held(row);
+    return held !== undefined && isDelta(held.value) && equalVersions(held.version, version) ? held.value : state;
   }
 
   /** Runs the writes on the row's state `value`. The caller proposes the resulting state to the replicas. */

@@ -204,7 +204,8 @@ export class Coordinator {
         needsNewStamp: (row, ballot, value) => edges?.needsNewStamp(row, ballot, value) === true,
         remoteRttMs: () => view.remoteRttMs(),
         transferMs: (value) => transferMs(value?.length ?? 0),
-        run: (row, changes, value, ballot) => this.runner.run(row, changes, value, ballot),
+        run: (row, changes, value, ballot, version) =>
+          this.runner.run(row, changes, this.runner.ownCopyOf(row, value, version), ballot),
       },
       ballots: this.ballots,
       ...(options.limits === undefined ? {} : { limits: options.limits }),

@@ -66,6 +66,7 @@ import {
   maxVersion,
   ZERO_VERSION,
   type Version,
+  memberWithActor,
 } from '../../keyspace/versions/version.ts';
 import type { RoomLimits } from './waiting-room.ts';
 import { ClaimTable } from './claim-table.ts';
@@ -218,6 +219,7 @@ export class Replica {
       deferred: this.deferred,
       counts: this.counts,
       votesOn: (slot, epoch) => this.votesOn(slot, epoch),
+      isOwn: ({ actor }) => memberWithActor(view.topology, actor) === view.self,
       give: (sequence, reply, answer, group) => this.give(sequence, reply, answer, group),
     });
     const whenDurable = (sequence: number, run: () => void): void => this.whenDurable(sequence, run);

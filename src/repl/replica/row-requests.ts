@@ -6,7 +6,7 @@
 import { lookup, type Lookup } from '../../engine/store.ts';
 import { isJournalRow, isMarkRow, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
-import { equalVersions } from '../../keyspace/versions/version.ts';
+import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { ReplicaAnswer, ReplicaRequest, PrepareRequest, ReadRequest } from '../register/replica-message.ts';
 import { AcceptRequests, type AcceptRequestsOptions } from './accept-requests.ts';
 import type { DurableGroup } from './durable-answers.ts';
@@ -19,6 +19,7 @@ const REFUSED = { kind: 'unable', reason: 'refused' } as const;
 export interface RowRequestsOptions extends AcceptRequestsOptions {
   readonly proposals: OwnProposals;
   readonly counts: AcceptRequestsOptions['counts'] & { prepares: number; reads: number };
+  isOwn(ballot: Version): boolean;
 }
 
 export class RowRequests {
@@ -72,7 +73,8 @@ export class RowRequests {
   private prepare(request: PrepareRequest, epoch: number, answer: Answered, group?: DurableGroup): void {
     const { store, rows, acceptor, journals, copies, deferred, counts, give } = this.options;
     const same = equalVersions(rows.held, request.have);
-    if (!same && !rows.readToSend(copies?.limit ?? Infinity)) {
+    // This node's proposer reads the elements of a large collection from the store, so they need not be packed.
+    if (!same && !rows.readToSend(this.options.isOwn(request.ballot) ? 0 : (copies?.limit ?? Infinity))) {
       if (group === undefined) deferred.fetch(request, epoch, answer);
       return;
     }

@@ -93,3 +93,17 @@ scenario('a command that another node cannot run delays only those that depend o
   await stage.loop.advance(20 * ROUND_TRIP_MS);
   assert.deepEqual(answers.map(String), ['$2,:0,:2,:1', '$2,:2,:1', '$2,:3,:2']);
 });
+
+scenario('a write that has waited for a claim does not rewrite its large collection', async (seed) => {
+  const stage = await distantNodes(5, seed);
+  const tag = keyWith(stage, (replicas) => !replicas.includes(0));
+  const [coordinator = 0] = stage.replicasOf(tag);
+  const { keyspace } = must(stage.machines[coordinator]?.node, 'a running node').server;
+  const generation = (): number => keyspace.newView().row(Buffer.from(tag)).before.generation;
+  await stage.ask(coordinator, 'RPUSH', tag, 'v'.repeat(5_000));
+  const before = generation();
+  sendPipeline(stage, 0, commandsOf('RPUSH # a, RPUSH # b', tag));
+  await stage.loop.advance(ROUND_TRIP_MS);
+  assert.equal(await stage.ask(coordinator, 'RPUSH', tag, 'c'), ':4');
+  assert.equal(generation(), before);
+});
