@@ -10,7 +10,7 @@ import { EngineError } from '../../engine/engine-error.ts';
 import type { Env } from '../../env/env.ts';
 import { isSendable } from '../../keyspace/state/row-delta.ts';
 import { baseOf, isDelta } from '../../keyspace/state/row-state.ts';
-import { isJournalRow, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
+import { isInSystem, isJournalRow, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest, ReplicaAnswer } from '../register/replica-message.ts';
 import type { RegisterCore } from '../register/register-core.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
@@ -27,6 +27,9 @@ import { type RowTask, runTasks, type Whole } from './row-tasks.ts';
  * collection.
  */
 const COPIER_POLL_MS = 10;
+
+/** About the most bytes of whole collections that the writes of one proposal pack. */
+const MAX_PACKED_BYTES = 64 * 1024;
 
 type Request = AcceptRequest<Uint8Array>;
 type Ran = ReturnType<typeof runTasks> | 'later' | 'moved' | 'elsewhere';
@@ -80,8 +83,7 @@ export class ChangeRunner {
    * PREPARE was waiting, as it does behind a claim. Each write would otherwise pack all elements again.
    */
   ownCopyOf(row: RowName, state: Uint8Array | undefined, version: Version): Uint8Array | undefined {
-    if (state === undefined || state.length <= MAX_INLINE_BYTES || state[1] === rowType.STRING || isDelta(state))
-      return state;
+    if (!isWholeCollection(row, state)) return state;
     const held = this.options.replica.held(row);
     return held !== undefined && isDelta(held.value) && equalVersions(held.version, version) ? held.value : state;
   }
@@ -181,6 +183,19 @@ export class ChangeRunner {
       }
     });
   }
+}
+
+/**
+ * Each write of a whole large collection packs all its elements again. So only a few run on it. The others follow as
+ * deltas, once the first proposal has brought this node's copy up to date.
+ */
+export function maxBatchOn(row: RowName, state: Uint8Array | undefined): number {
+  return isWholeCollection(row, state) ? Math.ceil(MAX_PACKED_BYTES / (state?.length ?? 1)) : Infinity;
+}
+
+function isWholeCollection(row: RowName, state: Uint8Array | undefined): boolean {
+  const isLarge = state !== undefined && state.length > MAX_INLINE_BYTES;
+  return isLarge && state[1] !== rowType.STRING && !isDelta(state) && !isInSystem(row);
 }
 
 function canBePassedOn(task: RowTask): boolean {

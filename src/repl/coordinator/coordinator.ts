@@ -30,7 +30,7 @@ import { RowBallots } from './row-ballots.ts';
 import { type LookElsewhere, RowReads } from './row-reads.ts';
 import { RegisterCore } from '../register/register-core.ts';
 import { MAX_CHANGES, PHASE_TIMEOUT_MS, transferMs } from '../register/register-limits.ts';
-import { ChangeRunner } from './change-runner.ts';
+import { ChangeRunner, maxBatchOn } from './change-runner.ts';
 import type { ChangeOutcome, Held, RegisterEffect } from '../register/register-deps.ts';
 import { RowCatchUp } from './row-catch-up.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
@@ -204,6 +204,7 @@ export class Coordinator {
         needsNewStamp: (row, ballot, value) => edges?.needsNewStamp(row, ballot, value) === true,
         remoteRttMs: () => view.remoteRttMs(),
         transferMs: (value) => transferMs(value?.length ?? 0),
+        maxBatchOn,
         run: (row, changes, value, ballot, version) =>
           this.runner.run(row, changes, this.runner.ownCopyOf(row, value, version), ballot),
       },

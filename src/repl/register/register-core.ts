@@ -458,7 +458,10 @@ export class RegisterCore<V, C, R> {
     }
     const { doubt } = work;
     const again = doubt?.isOut === true ? doubt.changes : NONE;
-    const room = this.limits.maxBatch - again.length;
+    const room = Math.min(
+      this.limits.maxBatch - again.length,
+      this.deps.maxBatchOn?.(work.row, held.value) ?? Infinity,
+    );
     if (work.waiting.length <= room) {
       work.batch = work.waiting;
       work.waiting = [];

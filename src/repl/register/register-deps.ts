@@ -53,6 +53,8 @@ export interface RegisterDeps<V, C, R> {
   needsNewStamp?(row: RowName, ballot: Version, value: V | undefined): boolean;
   /** Returns the extra time that a phase is allowed for sending this state to the replicas. The default is 0. */
   transferMs?(value: V | undefined): number;
+  /** Returns how many queued writes may run on this state in one proposal, which is at least one. */
+  maxBatchOn?(row: RowName, value: V | undefined): number;
   /** Returns the round trip to the farthest data centre. The default is 0. */
   remoteRttMs?(): number;
   /**

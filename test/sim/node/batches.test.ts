@@ -250,6 +250,29 @@ scenario(
   },
 );
 
+scenario('a key that was busy is not written past its coordinator for a while', async (seed) => {
+  const stage = await distantNodes(3, seed);
+  const key = must(
+    ['a', 'b', 'c', 'd', 'e', 'f'].find((each) => stage.replicasOf(each)[0] !== 0),
+    'a key of another node',
+  );
+  const [coordinator = 0] = stage.replicasOf(key);
+  await stage.ask(coordinator, 'RPUSH', key, LONG);
+  const stops = [1, 1, 1, 2].map((length) =>
+    keepBusy(stage, length === 1 ? coordinator : 0, () => Array.from({ length }, () => ['RPUSH', key, 'x'])),
+  );
+  await stage.loop.advance(500);
+  const before = await countOf(stage, 'direct_changes');
+  for (const stop of stops) assert.deepEqual(errorsIn(await stop()), []);
+  await stage.loop.advance(1_500);
+  // Without contention, the second of these batches would be direct.
+  for (let i = 0; i < 2; i++) await msOf(stage, tenfold(`RPUSH ${key} x`));
+  assert.equal(await countOf(stage, 'direct_changes'), before);
+  await stage.loop.advance(10_000);
+  await msOf(stage, tenfold(`RPUSH ${key} x`));
+  assert.equal(await countOf(stage, 'direct_changes'), before + 1);
+});
+
 scenario('a batch wakes a client that is blocked at another node', async (seed) => {
   const stage = await distantNodes(5, seed);
   const [writer, waiter] = [0, 1, 2, 3, 4].filter((i) => !stage.replicasOf('jobs').includes(i)) as [number, number];

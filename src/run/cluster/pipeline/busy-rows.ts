@@ -12,6 +12,9 @@ const MIN_PAUSE_MS = 20;
 /** The pause doubles up to this while the row stays busy. */
 const MAX_PAUSE_MS = 1_000;
 
+/** For this long after its pause, a row is expected to be busy again. */
+const SUSPECT_MS = 10_000;
+
 const MAX_ROWS = 10_000;
 
 export class BusyRows {
@@ -20,6 +23,12 @@ export class BusyRows {
 
   has(row: RowName, nowMs: number): boolean {
     return nowMs < this.lastUntilMs && nowMs < (this.pauses.get(row)?.untilMs ?? nowMs);
+  }
+
+  /** Whether one of these commands has a row that was busy not long ago. */
+  suspects(commands: readonly { readonly rows: readonly RowName[] }[], nowMs: number): boolean {
+    const thenMs = nowMs - SUSPECT_MS;
+    return thenMs < this.lastUntilMs && commands.some(({ rows }) => rows.some((row) => this.has(row, thenMs)));
   }
 
   note(row: RowName, batchMs: number, nowMs: number): void {

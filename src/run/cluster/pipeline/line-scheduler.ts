@@ -211,7 +211,8 @@ export class LineScheduler implements Lines, PlanView {
       running.followers.push(line);
       return true;
     }
-    const isThorough = line.isCautious;
+    // A direct batch could pass a busy coordinator by, which would then have to fetch the whole value.
+    const isThorough = line.isCautious || (kind === 'writes' && this.busy.suspects(line.waiting, this.nowMs));
     const mayHold = isThorough && kind !== 'leased-reads' && this.mayWrite;
     const style: BatchStyle = mayHold ? 'hold' : kind === 'writes' ? 'direct' : 'look';
     const choice = style === 'look' && !isThorough ? 1 : 0;
