@@ -77,6 +77,8 @@ export class ScriptedCoordinator {
   refuseRun: 'later' | 'moved' | undefined = undefined;
   /** Who may be told outcomes as a learner. */
   learner = 0;
+  /** A value on which only one change may run in a proposal. */
+  costly = -1;
   readonly told: Version[] = [];
   replicas: Replicas;
   row = ROW;
@@ -94,6 +96,7 @@ export class ScriptedCoordinator {
         held: () => own?.held,
         learnersOf: () => (this.learner === 0 ? [] : [this.learner]),
         looks: (change) => change === 0,
+        maxBatchOn: (_row, value = 0) => (value === this.costly ? 1 : Infinity),
         run: (_row, changes, value) => {
           if (this.refuseRun !== undefined) return this.refuseRun;
           let state = value ?? 0;

@@ -72,7 +72,7 @@ export type Grant = (typeof PLAIN_GRANTS)[number] | OtherVersion;
 export interface ClaimAnswer {
   /** Whether the replica has read all rows at one moment. */
   readonly isAtOnce: boolean;
-  /** The exclusive items for whose rows another node holds an unused promise. */
+  /** The exclusive items for whose rows another node holds an unused promise, or which must not pass their coordinator by. */
   readonly reserved: readonly number[];
   readonly newestStamp: number;
   readonly grants: readonly Grant[];

@@ -13,6 +13,7 @@
 import { lookup } from '../../engine/store.ts';
 import type { Timer, Timers } from '../../env/env.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import type { Hlc } from '../../keyspace/versions/hlc.ts';
 import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
@@ -32,6 +33,12 @@ import type { Replica } from '../replica/replica.ts';
 
 /** A replica waits for the disk and for other batches for this part of a lifetime, and then refuses the rest. */
 const PATIENCE = 1 / 6;
+
+/**
+ * A replica that misses a write of a collection may have to fetch all of it. So a larger one always counts as reserved,
+ * and is busy as soon as batches compete for it.
+ */
+const COSTLY_BYTES = 32 * 1024;
 
 export interface ServedBatchDeps {
   readonly timers: Pick<Timers, 'after'>;
@@ -153,7 +160,13 @@ export class ServedBatch implements DurableGroup {
     const slot = slotOfRow(item.row);
     if (!replica.isThere(slot) || !replica.votesOn(slot, this.epoch)) return 'refused';
     if (!replica.journals.learn(slot)) return this.load(i, replica.journals.load(slot));
-    return this.request.style === 'look' ? this.look(item, i) : this.hold(item, i, slot);
+    if (this.request.style === 'look') return this.look(item, i);
+    const grant = this.hold(item, i, slot);
+    return grant === 'refused' && this.writesCostly(item) ? 'busy' : grant;
+  }
+
+  private writesCostly({ row, ballot }: ClaimItem): boolean {
+    return ballot !== undefined && isCostly(this.deps.replica.held(row)?.value);
   }
 
   private look(item: ClaimItem, i: number): Grant | undefined {
@@ -181,12 +194,14 @@ export class ServedBatch implements DurableGroup {
     const ahead = claims.ahead(claim);
     if (ahead !== undefined) {
       if (this.request.style === 'direct') return 'refused';
+      if (ahead.set.id.actor !== set.id.actor && this.writesCostly(item)) return 'busy';
       claims.wait(ahead, this.advance, 'batches');
       return undefined;
     }
     const grant = this.read(item, i);
     if (grant === undefined || grant === 'refused' || grant === 'busy') return grant;
     if (ballot !== undefined && !this.promise(row, ballot, i)) return 'refused';
+    if (ballot !== undefined && grant !== 'same' && isCostly(grant.state)) this.reserved.push(i);
     claims.grant(claim);
     return grant;
   }
@@ -330,6 +345,10 @@ export class ServedBatch implements DurableGroup {
     this.ended();
     this.deps.replica.claims.close(this.set);
   }
+}
+
+function isCostly(state: Uint8Array | undefined): boolean {
+  return isDelta(state) && wholeLength(state) > COSTLY_BYTES;
 }
 
 /** Whether the replica has the state on which the proposer has run. As on the fast path, a write may replace an older one. */

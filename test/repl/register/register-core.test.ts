@@ -47,6 +47,17 @@ void test('changes that wait go into one ACCEPT, each with its own reply', () =>
   assert.equal(replicas[1].held.value, 6);
 });
 
+void test('on a costly value one change goes ahead, and the others share the next ACCEPT', () => {
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
+  a.costly = 0;
+  a.submitTogether(1, 2, 3);
+  a.settle(replicas);
+  const [first, second, third] = a.outcomes.map((outcome) => outcome.kind === 'done' && outcome.version.stamp);
+  assert.ok(first !== second && second === third);
+  assert.equal(replicas[1].held.value, 6);
+});
+
 void test('changes that are held go into one ACCEPT even where nothing is under way', () => {
   const replicas = threeReplicas();
   const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);

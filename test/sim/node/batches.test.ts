@@ -273,6 +273,24 @@ scenario('a key that was busy is not written past its coordinator for a while', 
   assert.equal(await countOf(stage, 'direct_changes'), before + 1);
 });
 
+scenario('no replica has to fetch a long list for which the batches of all nodes compete', async (seed) => {
+  const stage = (await Stage.open({ nodes: 3, seed, appendfsync: 'everysec' })).withFastDisks();
+  const { machines, network, loop } = stage;
+  const random = new Prng(seed);
+  for (const from of machines) for (const to of machines) network.lag(from.name, to.name, random.between(0, 3_000));
+  await stage.ask(0, 'RPUSH', 'list', LONG.repeat(20));
+  await loop.advance(3_000);
+  // A collection that is stored whole gets a new generation.
+  const generations = (): unknown[] =>
+    machines.map(({ node }) => node?.server.keyspace.newView().row(Buffer.from('list')).before.generation);
+  const before = generations();
+  await msOf(stage, tenfold('RPUSH list x'));
+  const stops = [0, 1, 2, 0, 1, 2].map((i) => keepBusy(stage, i, () => tenfold('RPUSH list x')));
+  await loop.advance(150);
+  for (const stop of stops) assert.deepEqual(errorsIn(await stop()), []);
+  assert.deepEqual(generations(), before);
+});
+
 scenario('a batch wakes a client that is blocked at another node', async (seed) => {
   const stage = await distantNodes(5, seed);
   const [writer, waiter] = [0, 1, 2, 3, 4].filter((i) => !stage.replicasOf('jobs').includes(i)) as [number, number];
