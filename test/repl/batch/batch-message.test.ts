@@ -89,5 +89,5 @@ void test('invalid keys, styles and items are refused', () => {
   assert.throws(() => decodeClaim(encodeClaim(request).with(0, 3)), /unknown style/);
   const answer = { isAtOnce: true, reserved: [], newestStamp: 1, grants: ['same'] } as const;
   assert.throws(() => decodeGrants(encodeGrants({ ...answer, reserved: [1] }), 1), /unknown item/);
-  assert.throws(() => decodeGrants(encodeGrants(answer).with(-1, 6), 1), /unknown kind/);
+  assert.throws(() => decodeGrants(encodeGrants(answer).fill(6, -1), 1), /unknown kind/);
 });
