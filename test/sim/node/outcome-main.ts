@@ -1,10 +1,14 @@
 /** Runs outcome-scene.ts for many seeds: `npm run suite -- sim:outcomes --seed S --seeds N [--mutant NAME]`. Exits with 1 if one fails. */
 
-import { parseArgs } from 'node:util';
+import { commandLine } from '../../support/command-line.ts';
 import { applyMutant, useSlots } from './mutant-run.ts';
 import { outcomeMutants } from './outcome-mutants.ts';
 
-const { values } = parseArgs({
+const HELP = `npm run suite -- sim:outcomes [--seed S] [--seeds N] [--mutant NAME]
+
+Mutants: ${Object.keys(outcomeMutants).join(', ')}`;
+
+const { values } = commandLine(HELP, {
   options: {
     seed: { type: 'string', default: '1' },
     seeds: { type: 'string', default: '100' },

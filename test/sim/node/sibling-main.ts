@@ -1,10 +1,14 @@
 /** Runs sibling-scene.ts: `npm run suite -- sim:siblings --seed S --seeds N [--mutant NAME]`. Stops at the first seed that fails. */
 
-import { parseArgs } from 'node:util';
+import { commandLine } from '../../support/command-line.ts';
 import { applyMutant, useSlots } from './mutant-run.ts';
 import { siblingMutants } from './sibling-mutants.ts';
 
-const { values } = parseArgs({
+const HELP = `npm run suite -- sim:siblings [--seed S] [--seeds N] [--mutant NAME]
+
+Mutants: ${Object.keys(siblingMutants).join(', ')}`;
+
+const { values } = commandLine(HELP, {
   options: {
     seed: { type: 'string', default: '1' },
     seeds: { type: 'string', default: '100' },
