@@ -13,6 +13,7 @@ import { CommandRunner } from './support/command-runner.ts';
 const DOCUMENTS = ['search', 'json'];
 const DATA = ['repl', 'keyspace', 'engine', 'cluster', ...DOCUMENTS];
 const SERVING = ['rdb', 'run', 'commands', 'config', ...DATA];
+const FEATURE = ['modules', 'kernel', 'server', ...SERVING];
 
 /** Folder → the folders under src/ that it may import from, besides itself, `util/` and `env/env.ts`. */
 const arrows: Readonly<Record<string, readonly string[]>> = {
@@ -32,12 +33,14 @@ const arrows: Readonly<Record<string, readonly string[]>> = {
   run: ['rdb', 'commands', 'config', 'lua', ...DATA],
   server: SERVING,
   resp: ['run', 'commands'],
-  transfer: SERVING,
-  link: ['transfer', ...SERVING],
+  kernel: ['server', ...SERVING],
+  modules: FEATURE,
+  transfer: FEATURE,
+  link: ['transfer', ...FEATURE],
   tools: ['transfer', 'rdb', 'config', ...DATA],
-  console: ['tools', 'server', ...SERVING],
-  node: ['link', 'console', 'tools', 'env', 'resp', 'server', 'transfer', ...SERVING],
-  program: ['node', 'tools', 'env', 'resp', 'server', 'transfer', ...SERVING],
+  console: ['tools', 'env', ...FEATURE],
+  node: ['link', 'console', 'tools', 'env', 'resp', 'transfer', ...FEATURE],
+  program: ['node', 'tools', 'env', 'resp', 'transfer', ...FEATURE],
   '': ['program', 'env'],
 };
 
@@ -172,7 +175,7 @@ void test('imports follow the arrows between folders', () => {
   });
   none(
     problems,
-    'nothing imports upward (program → node → resp, server → run → commands → repl → keyspace → engine, cluster)',
+    'nothing imports upward (program → node → modules → kernel → resp, server → run → commands → repl → keyspace → engine, cluster)',
   );
 });
 

@@ -42,6 +42,7 @@ import { type CapabilitySet, type Feature, OWN_CAPABILITIES } from './capabiliti
 import { FrameWriter, messageType, type Message } from './frame.ts';
 import { INSTANCE_BYTES, newInstance, type HelloPeer, type HelloSelf, type Refusal } from './hello.ts';
 import type { NodeName } from './swim-message.ts';
+import { Emitter } from '../util/emitter.ts';
 
 /** The length of the operating system's accept queue. */
 const BACKLOG = 511;
@@ -121,7 +122,7 @@ type SharedByPeers = { -readonly [Name in keyof PeerHost]: PeerHost[Name] };
 
 export class Bus {
   /** Called with the topology epoch of each notice. */
-  onEpoch: ((from: NodeName, epoch: number) => void) | undefined = undefined;
+  readonly onEpoch = new Emitter<[from: NodeName, epoch: number]>();
   private readonly options: BusOptions;
   private readonly counters = new BusCounters();
   private readonly writer = new FrameWriter();
@@ -600,7 +601,7 @@ export class Bus {
         peer.clusterId = told === '' ? undefined : told;
         peer.updateForeign(this.clusterId);
       } else if (this.mayTell(peer, method)) {
-        this.onEpoch?.(peer.name, message.epoch);
+        this.onEpoch.emit(peer.name, message.epoch);
         this.noticeHandlers[method]?.(arrivalOf(peer, message));
       }
       return;

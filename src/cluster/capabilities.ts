@@ -11,7 +11,7 @@ import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from './bus-method.ts';
 
 /** The releases, oldest first. `next` is the one being built. */
 const RELEASES = ['967697f', 'f7e18b6', '9acbb08', 'next'] as const;
-type Release = (typeof RELEASES)[number];
+export type Release = (typeof RELEASES)[number];
 
 /** Each capability, with the first release that has it. The names are sent to peers, so they never change. */
 const FIRST_RELEASE = {
@@ -25,7 +25,7 @@ const FIRST_RELEASE = {
    * Serves the requests of a series in order, which 9acbb08 needs for its pipelines: repl/register/replica-codec.ts.
    */
   series: '9acbb08',
-  /** Records links and answers OUTCOME: repl/forwarding/outcomes.ts. */
+  /** Records edges and answers OUTCOME: repl/forwarding/outcomes.ts. */
   'write-outcomes': '9acbb08',
   /** Answers CLIENT_LIST: repl/replica/client-lists.ts. */
   'client-lists': '9acbb08',

@@ -7,3 +7,17 @@ export interface DurableValues {
    */
   setValue(name: string, value: Uint8Array): Promise<void>;
 }
+
+/** For a server without a data directory. */
+export class PassingValues implements DurableValues {
+  private readonly values = new Map<string, Uint8Array>();
+
+  getValue(name: string): Uint8Array | undefined {
+    return this.values.get(name);
+  }
+
+  setValue(name: string, value: Uint8Array): Promise<void> {
+    this.values.set(name, value);
+    return Promise.resolve();
+  }
+}

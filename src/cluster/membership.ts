@@ -16,12 +16,11 @@
 
 import { monotonicMs, type Env, type Timer } from '../env/env.ts';
 import type { Arrival, Bus } from './bus.ts';
-import { busMethod } from './bus-method.ts';
 import { DamagedError } from './byte-cursor.ts';
 import type { DurableValues } from './durable-values.ts';
 import { priority } from './frame.ts';
 import { type MemberPorts, portsOf, portWords } from './member-ports.ts';
-import { decodeSwim, encodeSwim } from './swim-codec.ts';
+import { decodeSwim, encodeSwim, SWIM } from './swim-codec.ts';
 import type { SwimConfig } from './swim-config.ts';
 import { SwimCore } from './swim-core.ts';
 import type { Known, News, NodeName, SwimEffect } from './swim-message.ts';
@@ -232,7 +231,7 @@ export class Membership {
       else {
         const payload = encodeSwim({ from: this.identity, address: this.address, message: effect.message });
         const { epoch } = this.about();
-        const outgoing = { method: busMethod.SWIM, priority: priority.CONTROL, deadlineMs: Infinity, epoch, payload };
+        const outgoing = { method: SWIM.number, priority: priority.CONTROL, deadlineMs: Infinity, epoch, payload };
         this.bus.noticeAt(effect.to, outgoing);
       }
     }

@@ -20,6 +20,8 @@ import { unreachable } from '../util/assert.ts';
 import { ByteReader, ByteWriter, DamagedError } from './byte-cursor.ts';
 import { MAX_KNOWN } from './swim-config.ts';
 import type { MemberStatus, News, NodeName, SwimMessage } from './swim-message.ts';
+import { priority } from './frame.ts';
+import { notice } from './rpc.ts';
 
 const VERSION = 1;
 
@@ -102,3 +104,13 @@ function readNews(reader: ByteReader): News[] {
   }
   return all;
 }
+
+export const SWIM = notice({
+  name: 'SWIM',
+  number: 2,
+  since: '967697f',
+  route: 'member → member',
+  purpose: 'gossip and failure detection',
+  priority: priority.CONTROL,
+  request: { encode: encodeSwim, decode: decodeSwim },
+});

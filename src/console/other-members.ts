@@ -1,19 +1,15 @@
 /**
  * The bus method CONSOLE, with which the console shows the state of other members. The member runs the commands as the
  * logged-in user, whether or not it has a console of its own.
- *
- * The request is a `MemberRequest` in JSON. The answer is the JSON of a value for each command, or of one `Failure`.
  */
 
-import { textOf, utf8 } from '../util/bytes.ts';
-import type { MemberId } from '../cluster/member.ts';
 import { messageOf } from '../env/env.ts';
 import type { Batch, Failure, Value } from './api.ts';
 import { type ConsoleSession, type ConsoleNode, isFailure, withSession } from './console-session.ts';
 import { httpStatus, Refusal } from './refusal.ts';
-
-/** Resolves to undefined if the member is unreachable or too slow, or runs a release without the method. */
-export type AskMember = (member: MemberId, payload: Uint8Array) => Promise<Uint8Array | undefined>;
+import { method } from '../cluster/rpc.ts';
+import { wire } from '../cluster/wire.ts';
+import type { Server } from '../run/server-state.ts';
 
 interface MemberRequest {
   readonly user: string;
@@ -23,24 +19,39 @@ interface MemberRequest {
   readonly batch: Batch;
 }
 
+/** The page waits for the timeout if a member hangs but is not yet considered down. */
+export const CONSOLE = method({
+  name: 'CONSOLE',
+  number: 112,
+  since: '9acbb08',
+  route: 'node of the web console → member',
+  purpose: 'run the commands of the logged-in user, such as INFO',
+  timeoutMs: 2_000,
+  request: wire.json<MemberRequest>(),
+  answer: wire.json<readonly Value[] | Failure>(),
+});
+
 /** Runs a batch on the member that it names. Throws `Refusal`. */
-export async function runAtMember(ask: AskMember, { client }: ConsoleSession, batch: Batch): Promise<readonly Value[]> {
+export async function runAtMember(
+  { peers, cluster }: Server,
+  { client }: ConsoleSession,
+  batch: Batch,
+): Promise<readonly Value[]> {
   const { peer, local } = client.connection;
   const request: MemberRequest = { user: client.user, peer, local, batch };
-  const answer = await ask(batch.member ?? 0, utf8(JSON.stringify(request)));
-  if (answer === undefined) {
+  const { member = 0 } = batch;
+  const values = cluster?.isHealthy(member) === true ? await peers?.ask(member, CONSOLE, request) : undefined;
+  if (values === undefined) {
     throw new Refusal(httpStatus.UNAVAILABLE, 'ERR the node does not answer, or runs a release without the console');
   }
-  const values = JSON.parse(textOf(answer)) as readonly Value[] | Failure;
   if (isFailure(values)) throw new Refusal(httpStatus.UNAVAILABLE, values.error);
   return values;
 }
 
 /** Returns the answer to another member's request. Never rejects. */
-export async function answerMember(node: ConsoleNode, payload: Uint8Array): Promise<Uint8Array> {
+export async function answerMember(node: ConsoleNode, request: MemberRequest): Promise<readonly Value[] | Failure> {
   try {
-    const request = JSON.parse(textOf(payload)) as MemberRequest;
-    const values = await withSession(node, request, (session) => {
+    return await withSession(node, request, (session) => {
       const { users } = node.server;
       const user = users.find(request.user);
       // Until a node has read its cluster's users, those of its own configuration may have more rights.
@@ -48,8 +59,7 @@ export async function answerMember(node: ConsoleNode, payload: Uint8Array): Prom
       users.become(session.client, user);
       return session.run(request.batch);
     });
-    return utf8(JSON.stringify(values));
   } catch (error) {
-    return utf8(JSON.stringify({ error: messageOf(error) } satisfies Failure));
+    return { error: messageOf(error) };
   }
 }

@@ -7,7 +7,7 @@ import { passwordHash } from '../run/acl/password-hash.ts';
 import type { Batch, Failure, Login, Status, User, Value } from './api.ts';
 import { type ConsoleSession, type ConsoleNode, withSession } from './console-session.ts';
 import { Logins } from './logins.ts';
-import { type AskMember, runAtMember } from './other-members.ts';
+import { runAtMember } from './other-members.ts';
 import { httpStatus, Refusal } from './refusal.ts';
 import { batchIn, checkHost, checkOrigin, credentialsIn } from './request-checks.ts';
 import { collectStatus } from './status.ts';
@@ -48,7 +48,6 @@ export const PAGE_FILES: ReadonlyMap<string, string> = new Map([
 ]);
 
 export interface WebConsoleOptions extends ConsoleNode {
-  readonly askMember: AskMember;
   /** The text of each of `PAGE_FILES`. It is empty if the page was not built. */
   readonly files: ReadonlyMap<string, string>;
 }
@@ -140,7 +139,7 @@ export class WebConsole {
 
   private run(session: ConsoleSession, batch: Batch): Promise<readonly Value[]> {
     const isHere = batch.member === undefined || batch.member === this.options.server.cluster?.self;
-    return isHere ? session.run(batch) : runAtMember(this.options.askMember, session, batch);
+    return isHere ? session.run(batch) : runAtMember(this.options.server, session, batch);
   }
 
   private status(session: ConsoleSession): Promise<Status> {

@@ -133,8 +133,8 @@ export class Engine implements Store {
     this.#sparse = new SparseRanges(sparse);
     this.#sparseOfCaller = new SparseRanges({ ...sparse, isTombstone: env.hooks?.isTombstone });
     this.#wal = this.log = wal;
-    wal.onDurable = () => this.#announce();
-    wal.onLate = () => this.#weigh();
+    wal.onDurable.listen(() => this.#announce());
+    wal.onLate.listen(() => this.#weigh());
     this.lastSequence = wal.durableSequence;
     const onChange = (): void => this.#weigh();
     this.#space = new DiskSpace({
@@ -148,7 +148,7 @@ export class Engine implements Store {
       },
     });
     const onFull = (error: unknown): void => this.#space.noteFull(error);
-    wal.onFull = onFull;
+    wal.onFull.listen(onFull);
     this.#tree = new Tree({
       ...options,
       disk: env.disk,

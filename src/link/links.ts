@@ -1,13 +1,12 @@
 /** Assembles the links of one node, runs their periodic work, and carries out KV.LINK. */
 
-import { ByteReader } from '../cluster/byte-cursor.ts';
 import { CommandError } from '../commands/errors.ts';
 import { formatHostPort, type HostPort } from '../config/cluster-options.ts';
 import { EngineError } from '../engine/engine-error.ts';
 import { syncStore } from '../engine/store.ts';
 import { DiskError, messageOf, monotonicMs, sleep, type Timer, type TlsIdentity } from '../env/env.ts';
 import { readUnsentKey } from '../keyspace/linked/link-index.ts';
-import type { CentreId } from '../keyspace/rows/centre.ts';
+import { type CentreId, CENTRE_LOADER } from '../keyspace/rows/centre.ts';
 import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
 import { slotOfHead } from '../keyspace/rows/row-key.ts';
 import { slotOfRow } from '../keyspace/rows/row-name.ts';
@@ -15,7 +14,7 @@ import type { Hlc } from '../keyspace/versions/hlc.ts';
 import type { CentreStatus, LinkControl } from '../run/link-control.ts';
 import type { Server } from '../run/server-state.ts';
 import { latin1 } from '../util/bytes.ts';
-import { type Beat, type CentreRecord, decodeRecord, NO_BEAT, type Peer, withPeer } from './centre-record.ts';
+import { type Beat, type CentreRecord, NO_BEAT, type Peer, withPeer } from './centre-record.ts';
 import { Channel } from './channel.ts';
 import { nextGeneration } from './floor-core.ts';
 import { Greetings } from './greetings.ts';
@@ -23,24 +22,19 @@ import { lastBeat, withBeat } from './history.ts';
 import type { LinkDeps } from './link-deps.ts';
 import { statusOf } from './link-status.ts';
 import { Refusal } from './messages.ts';
-import {
-  encodeReport,
-  encodeShares,
-  encodeStatusRequest,
-  type LinkShare,
-  nodeRequest,
-  readShares,
-} from './node-requests.ts';
+import { type LinkShare, LINK_STATUS, LINK_ROUND } from './node-requests.ts';
 import { PeerLink } from './peer-link.ts';
 import { Receiver } from './receiver.ts';
 import { RECORD_ROW, type RecordChange, RecordStore } from './record-store.ts';
 import { forget } from './roster.ts';
 import { WatermarkPoll } from './watermark-poll.ts';
 import type { Site } from './site.ts';
-import { answerHere, encodeDifferences, readQuestion } from './trees.ts';
+import { answerHere, LINK_COMPARE } from './trees.ts';
 import { UnsentRows } from './unsent-rows.ts';
 import { WriteRules } from './write-rules.ts';
 import { SLOT_COUNT } from '../cluster/slot.ts';
+import type { Peers } from '../cluster/peers.ts';
+import { Failed } from '../cluster/rpc.ts';
 
 const TICK_MS = 100;
 
@@ -112,11 +106,9 @@ export class Links implements LinkControl {
       stateOf: (peer) => this.peers.get(peer)?.connection.state ?? 'starting',
       hasCompared: (peer, generation) => this.peers.get(peer)?.comparison.hasCompared(generation) === true,
     });
-    keyspace.centre.load = async () => {
-      await records.load();
-    };
-    records.onChange = (record) => this.follow(record);
-    unsent.onMarked = (peer, head, since) => this.peers.get(peer)?.sender.marked(latin1(head), since);
+    server.hooks.provide(CENTRE_LOADER, () => records.load());
+    records.onChange.listen((record) => this.follow(record));
+    unsent.onMarked.listen((peer, head, since) => this.peers.get(peer)?.sender.marked(latin1(head), since));
   }
 
   /** Call it once it is known whether this node is in a cluster. */
@@ -196,15 +188,17 @@ export class Links implements LinkControl {
     return this.statusFrom(this.shares());
   }
 
-  /** Answers the bus method LINK. Resolves to undefined if this node cannot answer now. */
-  async answer(request: ByteReader): Promise<Uint8Array | undefined> {
-    const kind = request.u8();
-    if (kind === nodeRequest.COMPARE) return encodeDifferences(await answerHere(this.deps, readQuestion(request)));
-    const value = request.block();
-    this.deps.records.adopt(value);
-    if (kind === nodeRequest.STATUS) return encodeShares(this.shares());
-    const report = await this.poll.report(decodeRecord(value), request.u64(), request.u64());
-    return report && encodeReport(report);
+  serve(peers: Peers): void {
+    const { deps } = this;
+    peers.serve(LINK_COMPARE, (items) => answerHere(deps, items));
+    peers.serve(LINK_STATUS, (record) => {
+      deps.records.adopt(record);
+      return this.shares();
+    });
+    peers.serve(LINK_ROUND, async ({ record, epoch, fence }) => {
+      deps.records.adopt(record);
+      return (await this.poll.report(record, epoch, fence)) ?? new Failed('this node cannot take part now');
+    });
   }
 
   private async dialAny(name: string, addresses: readonly HostPort[]): Promise<Channel> {
@@ -247,10 +241,10 @@ export class Links implements LinkControl {
    */
   private async sharesOfAll(): Promise<{ shares: LinkShare[]; isComplete: boolean }> {
     const { site, records } = this.deps;
-    const request = encodeStatusRequest(await records.load());
+    const record = await records.load();
     const others = site.nodes().filter(({ id }) => id !== site.self);
-    const answers = await Promise.all(others.map(({ id }) => site.ask(id, request, STATUS_TIMEOUT_MS)));
-    const shares = [...this.shares(), ...answers.flatMap((each) => (each ? readShares(new ByteReader(each)) : []))];
+    const answers = await Promise.all(others.map(({ id }) => site.ask(id, LINK_STATUS, record, STATUS_TIMEOUT_MS)));
+    const shares = [...this.shares(), ...answers.flatMap((each) => each ?? [])];
     const silent = new Set(others.flatMap(({ id }, i) => (answers[i] === undefined ? [id] : [])));
     let isComplete = true;
     for (let slot = 0; silent.size > 0 && slot < SLOT_COUNT; slot++)
@@ -278,7 +272,7 @@ export class Links implements LinkControl {
     if (this.isStopped) return;
     if (!this.isCounting) {
       this.isCounting = true;
-      deps.state.onUnsent = deps.unsent.listener;
+      deps.state.onUnsent.listen(deps.unsent.listener);
       deps.unsent.countStored().catch((error: unknown) => this.noteFailure(error));
     }
     for (const [id, link] of peers) {

@@ -10,12 +10,12 @@
  * ```
  */
 
-import { type ByteReader, ByteWriter } from '../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter } from '../cluster/byte-cursor.ts';
 import { LINK_FIGURES, type LinkFigures, type LinkState } from '../run/link-control.ts';
-import { type CentreRecord, encodeRecord, readList, writeList } from './centre-record.ts';
+import { type CentreRecord, encodeRecord, readList, writeList, decodeRecord } from './centre-record.ts';
 import type { NodeReport } from './floor-core.ts';
-
-export const nodeRequest = { ROUND: 1, STATUS: 2, COMPARE: 3 } as const;
+import { method } from '../cluster/rpc.ts';
+import { wire } from '../cluster/wire.ts';
 
 /** One node's part of a link. `error` is empty if there is none. */
 export interface LinkShare {
@@ -23,14 +23,6 @@ export interface LinkShare {
   readonly state: LinkState;
   readonly error: string;
   readonly figures: LinkFigures;
-}
-
-export function encodeRoundRequest(record: CentreRecord, epoch: number, fence: number): Uint8Array {
-  return new ByteWriter().u8(nodeRequest.ROUND).block(encodeRecord(record)).u64(epoch).u64(fence).finish();
-}
-
-export function encodeStatusRequest(record: CentreRecord): Uint8Array {
-  return new ByteWriter().u8(nodeRequest.STATUS).block(encodeRecord(record)).finish();
 }
 
 export function encodeReport({ stamp, oldestLock, oldestUnsent, compared }: NodeReport): Uint8Array {
@@ -64,3 +56,32 @@ export function readShares(reader: ByteReader): LinkShare[] {
     figures: Object.fromEntries(LINK_FIGURES.map((name) => [name, reader.u64()])) as LinkFigures,
   }));
 }
+
+const wireRecord = wire.field<CentreRecord>(
+  (writer, record) => writer.block(encodeRecord(record)),
+  (reader) => decodeRecord(reader.block()),
+);
+
+export const LINK_ROUND = method({
+  name: 'LINK_ROUND',
+  number: 92,
+  tag: 1,
+  since: '9acbb08',
+  needs: 'linked',
+  route: 'any → all',
+  purpose: 'prove the watermark of linked keys',
+  request: wire.struct({ record: wireRecord, epoch: wire.u64, fence: wire.u64 }),
+  answer: { encode: encodeReport, decode: (bytes) => readReport(new ByteReader(bytes)) },
+});
+
+export const LINK_STATUS = method({
+  name: 'LINK_STATUS',
+  number: 92,
+  tag: 2,
+  since: '9acbb08',
+  needs: 'linked',
+  route: 'any → all',
+  purpose: 'report on the links',
+  request: wireRecord,
+  answer: { encode: encodeShares, decode: (bytes): readonly LinkShare[] => readShares(new ByteReader(bytes)) },
+});

@@ -19,6 +19,7 @@ import { must } from '../util/assert.ts';
 import { copyOf, equalBytes, utf8 } from '../util/bytes.ts';
 import { type CentreRecord, continues, decodeRecord, encodeRecord, factsOf, newRecord } from './centre-record.ts';
 import type { Site, ValueChange } from './site.ts';
+import { Emitter } from '../util/emitter.ts';
 
 const KEY = utf8('centre');
 export const RECORD_ROW = rowNameOf(SYSTEM_DATABASE, KEY, 0, KEY.length);
@@ -30,7 +31,7 @@ export class RecordStore {
   /** Undefined until the record has been read, and while the centre has none. */
   known: CentreRecord | undefined = undefined;
   /** Called when `known` has changed. */
-  onChange: (record: CentreRecord) => void = () => undefined;
+  readonly onChange = new Emitter<[record: CentreRecord]>();
   private readonly server: Server;
   private readonly site: Site;
   private loading: Promise<CentreRecord> | undefined = undefined;
@@ -84,7 +85,7 @@ export class RecordStore {
   /** Takes a value that was read after the copy was `earlier`. Only a restore can have made it older than that. */
   private adoptStored(value: Uint8Array | undefined, earlier: CentreRecord | undefined): CentreRecord {
     if (value !== undefined && earlier !== undefined && !continues(decodeRecord(value), earlier)) this.forget();
-    return this.adopt(value);
+    return this.adopt(value && decodeRecord(value));
   }
 
   /** Drops this node's copy, so that the record is read again. */
@@ -119,12 +120,11 @@ export class RecordStore {
   }
 
   /** Takes a value of the record that is known to be chosen, unless the copy is newer. Returns the copy. */
-  adopt(value: Uint8Array | undefined): CentreRecord {
-    const record = value === undefined ? undefined : decodeRecord(value);
+  adopt(record: CentreRecord | undefined): CentreRecord {
     if (record !== undefined && record.serial > (this.known?.serial ?? -1)) {
       this.known = record;
       this.server.keyspace.centre.known = factsOf(record);
-      this.onChange(record);
+      this.onChange.emit(record);
     }
     return must(this.known, 'the centre has a record');
   }

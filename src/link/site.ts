@@ -3,6 +3,7 @@
 import type { MemberId } from '../cluster/member.ts';
 import type { RowName } from '../keyspace/rows/row-name.ts';
 import type { RowLock } from '../keyspace/state/row-lock.ts';
+import type { Method } from '../cluster/rpc.ts';
 
 export interface SiteNode {
   readonly id: MemberId;
@@ -40,7 +41,7 @@ export interface Site {
   /** Starts to finish or abort the transaction that holds a lock. */
   endLock(row: RowName, lock: RowLock): void;
   /** Asks another node (node-requests.ts). Resolves to undefined if it does not answer. */
-  ask(node: MemberId, request: Uint8Array, timeoutMs: number): Promise<Uint8Array | undefined>;
+  ask<Q, A>(node: MemberId, method: Method<Q, A>, request: Q, timeoutMs: number): Promise<A | undefined>;
   /** Reads a string of the system database at quorum. Rejects with a `CommandError`. Requires: `isShared`. */
   readShared(row: RowName): Promise<Uint8Array | undefined>;
   /**

@@ -24,7 +24,8 @@ import { bytesOf } from '../util/bytes.ts';
 import { readList, writeList } from './centre-record.ts';
 import type { LinkDeps } from './link-deps.ts';
 import { readRowName } from './messages.ts';
-import { nodeRequest } from './node-requests.ts';
+import { method } from '../cluster/rpc.ts';
+import { wire } from '../cluster/wire.ts';
 
 /** A slot may have millions of rows, all of which are scanned before the answer. */
 export const TREE_TIMEOUT_MS = 120_000;
@@ -134,11 +135,22 @@ export async function answerHere(deps: TreeDeps, items: readonly TreeItem[]): Pr
   return differences;
 }
 
+export const LINK_COMPARE = method<readonly TreeItem[], number[]>({
+  name: 'LINK_COMPARE',
+  number: 92,
+  tag: 3,
+  since: '9acbb08',
+  needs: 'linked',
+  route: 'any → replica',
+  purpose: 'compare linked keys with another centre',
+  request: wire.field<readonly TreeItem[]>(writeQuestion, readQuestion),
+  answer: { encode: encodeDifferences, decode: (bytes, items) => readDifferences(new ByteReader(bytes), items.length) },
+});
+
 async function answerThere({ site }: TreeDeps, node: MemberId, items: readonly TreeItem[]): Promise<number[]> {
-  const request = writeQuestion(new ByteWriter().u8(nodeRequest.COMPARE), items).finish();
-  const answer = await site.ask(node, request, TREE_TIMEOUT_MS);
+  const answer = await site.ask(node, LINK_COMPARE, items, TREE_TIMEOUT_MS);
   if (answer === undefined) throw new Error(UNAVAILABLE);
-  return readDifferences(new ByteReader(answer), items.length);
+  return answer;
 }
 
 async function digestOf({ server, state }: TreeDeps, row: RowName): Promise<number> {

@@ -14,6 +14,7 @@ import type { CentreId } from '../keyspace/rows/centre.ts';
 import { firstKeys } from '../keyspace/rows/first-keys.ts';
 import { slotOfHead } from '../keyspace/rows/row-key.ts';
 import type { LinkedRows } from '../run/linked/linked-rows.ts';
+import { Emitter } from '../util/emitter.ts';
 
 /** How many entries are counted in one tick, and how many are read in search of the oldest. */
 const COUNTED_PER_TICK = 2_000;
@@ -30,7 +31,7 @@ class Tally {
 
 export class UnsentRows {
   /** Called for each new mark. */
-  onMarked: (peer: CentreId, head: Uint8Array, since: number) => void = () => undefined;
+  readonly onMarked = new Emitter<[peer: CentreId, head: Uint8Array, since: number]>();
   /** False while the counts lack the entries of earlier runs. */
   isCounted = false;
   private readonly store: Store;
@@ -51,7 +52,7 @@ export class UnsentRows {
     if (newSince === 0) return;
     tally.first = Math.min(tally.first, newSince);
     tally.markedSince = Math.min(tally.markedSince, newSince);
-    this.onMarked(peer, head, newSince);
+    this.onMarked.emit(peer, head, newSince);
   };
 
   /** Counts the entries of earlier runs. Requires: `listener` is installed in this tick. Rejects with an `EngineError`. */

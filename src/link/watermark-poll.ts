@@ -4,7 +4,6 @@
  * the record is judged against the record that it finds.
  */
 
-import { ByteReader } from '../cluster/byte-cursor.ts';
 import { formatHostPort } from '../config/cluster-options.ts';
 import { syncStore } from '../engine/store.ts';
 import type { CentreId } from '../keyspace/rows/centre.ts';
@@ -14,7 +13,7 @@ import { type CentreRecord, continues } from './centre-record.ts';
 import { afterGreetings, afterRound, fenceFor, nextGeneration, type NodeReport } from './floor-core.ts';
 import { lastBeat, withBeat } from './history.ts';
 import type { LinkDeps } from './link-deps.ts';
-import { encodeRoundRequest, readReport } from './node-requests.ts';
+import { LINK_ROUND } from './node-requests.ts';
 import type { SiteNode } from './site.ts';
 
 /** How far the fence stays behind the clock. A write that takes longer than this is refused, and starts again. */
@@ -95,8 +94,7 @@ export class WatermarkPoll {
   private async ask(node: SiteNode, base: CentreRecord, epoch: number, fence: number): Promise<NodeReport | undefined> {
     const { site } = this.deps;
     if (node.id === site.self) return await this.report(base, epoch, fence);
-    const answer = await site.ask(node.id, encodeRoundRequest(base, epoch, fence), REPORT_TIMEOUT_MS);
-    return answer && readReport(new ByteReader(answer));
+    return await site.ask(node.id, LINK_ROUND, { record: base, epoch, fence }, REPORT_TIMEOUT_MS);
   }
 
   private holders(

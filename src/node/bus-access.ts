@@ -14,9 +14,10 @@ import { type Refusal, refusal } from '../cluster/hello.ts';
 import { byMachine } from '../cluster/machines.ts';
 import type { Timer } from '../env/env.ts';
 import { DEFAULT_USER } from '../run/acl/acl-users.ts';
-import type { BusExposure, Server } from '../run/server-state.ts';
-import { secretOf } from './cluster-config.ts';
-import { isBusTls } from './tls.ts';
+import type { Server } from '../run/server-state.ts';
+import { secretOf } from '../kernel/cluster-config.ts';
+import { isBusTls } from '../kernel/tls.ts';
+import type { BusExposure } from '../run/node-services.ts';
 
 /** How often the exposure is checked, since passwords and users change while the node runs. */
 const CHECK_MS = 1_000;

@@ -39,7 +39,7 @@ export function connectMesh({ identity, bus, membership, keeper }: MeshParts): v
     else membership.missed(name);
   });
   // Heartbeats and gossip carry their sender's epoch, so a new topology spreads from neighbour to neighbour.
-  bus.onEpoch = (from, epoch) => keeper.heard(from, epoch);
+  bus.onEpoch.listen((from, epoch) => keeper.heard(from, epoch));
 }
 
 function haveNames(members: readonly Member[], names: readonly NodeName[]): boolean {

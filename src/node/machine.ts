@@ -1,7 +1,7 @@
 /** Reads facts about the machine and the process from Node.js. */
 
 import { spawn } from 'node:child_process';
-import { arch, constants, networkInterfaces, release, setPriority, totalmem, type } from 'node:os';
+import { arch, constants, release, setPriority, totalmem, type } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import type { Machine, MachineShard } from '../run/machine.ts';
 import { readBootId, readFileLimit, readThreadCpu } from '../env/boot.ts';
@@ -96,12 +96,4 @@ function runTool(args: readonly string[], signal: AbortSignal): Promise<void> {
       // The tool works at normal priority too.
     }
   });
-}
-
-/** Returns the first external address of this machine, preferring IPv4, or undefined if there is none. */
-export function ownAddress(): string | undefined {
-  const addresses = Object.values(networkInterfaces())
-    .flatMap((found) => found ?? [])
-    .filter(({ address, internal }) => !internal && !address.startsWith('fe80:'));
-  return (addresses.find(({ family }) => family === 'IPv4') ?? addresses[0])?.address;
 }

@@ -2,11 +2,8 @@
 
 import type { MemoryPlan } from '../config/memory-budget.ts';
 import { defaultSparseLimits } from '../engine/cursor/sparse-ranges.ts';
-import type { Engine } from '../engine/engine.ts';
 import type { EngineOptions } from '../engine/options.ts';
-import type { Timer } from '../env/env.ts';
 import type { Server } from '../run/server-state.ts';
-import { GOVERNOR_INTERVAL_MS, MemoryGovernor } from './memory-governor.ts';
 
 export function engineMemory(plan: MemoryPlan): Partial<EngineOptions> {
   return {
@@ -25,17 +22,4 @@ export function applyMemoryPlan({ config, keyspace, machine, memoryPlan: plan }:
   config.showDerived('memory-budget', shards * plan.budgetBytes);
   config.showDerived('memtable-size', shards * plan.memtableBytes);
   config.showDerived('block-cache-size', shards * plan.blockCacheBytes);
-}
-
-/** Keeps the resident memory within the budget until the timer is cancelled. A simulated node has none to measure. */
-export function governMemory({ env, machine, memoryPlan: plan }: Server, engine: Engine): Timer | undefined {
-  if (machine.memory().residentBytes === 0) return undefined;
-  const governor = new MemoryGovernor({
-    machine,
-    clock: env.clock,
-    budgetBytes: plan.budgetBytes,
-    cacheBytes: plan.blockCacheBytes + plan.indexCacheBytes,
-    scaleCaches: (part) => engine.scaleCaches(part),
-  });
-  return env.timers.every(GOVERNOR_INTERVAL_MS, () => governor.check());
 }

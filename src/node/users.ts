@@ -23,7 +23,7 @@ export async function takeOverUsers(server: Server, isOwn: boolean): Promise<voi
       users: names,
     });
   }
-  server.users.onFirstRead = () => tellDifferences(server, configured, isOwn);
+  server.users.onFirstRead.listen(() => tellDifferences(server, configured, isOwn));
 }
 
 function tellDifferences(

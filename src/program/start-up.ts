@@ -5,7 +5,7 @@ import type { Config } from '../config/config.ts';
 import { OptionError } from '../config/option.ts';
 import type { Log } from '../env/env.ts';
 import { whyNoKoffi } from '../env/linux.ts';
-import { localHostOf } from '../node/cluster-config.ts';
+import { localHostOf } from '../kernel/cluster-config.ts';
 import type { Node } from '../node/node.ts';
 
 /** Files that a node needs for itself: tables, log, other nodes. */

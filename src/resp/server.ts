@@ -36,6 +36,8 @@ import { Session, type AnySession, type SessionHost } from './session.ts';
 const MAX_REFUSED = 64;
 
 export interface ServerOptions<Client> {
+  /** Where the traffic is counted. */
+  readonly stats?: ClientTraffic;
   readonly env: Pick<Env, 'network' | 'clock' | 'timers' | 'log'>;
   readonly port: CommandPort<Client>;
   readonly release: Release;
@@ -44,7 +46,7 @@ export interface ServerOptions<Client> {
 }
 
 export class RespServer<Client> implements SessionHost {
-  readonly stats = new ClientTraffic();
+  readonly stats: ClientTraffic;
   readonly pool: BufferPool;
   readonly admission: Admission;
   readonly limits: SessionLimits;
@@ -73,6 +75,7 @@ export class RespServer<Client> implements SessionHost {
     this.pool = new BufferPool(Math.min(POOL_MAX_BYTES, this.limits.memoryBytes / 3));
     const { clock, timers } = this.env;
     this.admission = new Admission({ clock, timers, peers: options.peers ?? NO_PEERS, onQueueServed: this.onTickEnd });
+    this.stats = options.stats ?? new ClientTraffic();
     this.stats.admission = this.admission;
     const sweep = this.env.timers.every(SWEEP_INTERVAL_MS, () => this.sweep());
     this.stops.push(

@@ -23,10 +23,10 @@ import { PausedView, ScriptInTheWay } from '../keyspace/rows/paused-view.ts';
 import type { Keyspace } from '../keyspace/rows/keyspace.ts';
 import { Args } from '../commands/args.ts';
 import { INDEXED_DATABASE } from '../keyspace/indexes/local-indexes.ts';
-import { isNothing } from './blocking/blocked-clients.ts';
+import { isNothing, BLOCKED_HOST } from './blocking/blocked-clients.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand } from './client.ts';
 import type { ClusterDeps } from './cluster/cluster-deps.ts';
-import type { ClusterRunner } from './cluster/cluster-runner.ts';
+import { type ClusterRunner, CLUSTER_RUNNER } from './cluster/cluster-runner.ts';
 import type { SoleReplica } from './cluster/sole-replica.ts';
 import { errorReplyOf } from './error-reply.ts';
 import { asFault, checkArguments, checkReply, guarded } from './handler-faults.ts';
@@ -43,6 +43,8 @@ import type { Server } from './server-state.ts';
 import { WritePace } from './write-pace.ts';
 import { CommandTable } from '../commands/table.ts';
 import { enqueue, forgetTransaction, queuedKeys, refuseQueued, transactionCommands } from './transaction.ts';
+import type { Hooked } from '../util/hooks.ts';
+import { LOCAL_RUNNER } from './local-runner.ts';
 
 /** Limit for a handler that starts over after each miss: each round loads at least one more block. */
 const MAX_ROUNDS = 100_000;
@@ -76,7 +78,7 @@ export class Dispatcher {
   private sequence = 0;
   /** The client whose command ran last. */
   private running: Client | undefined = undefined;
-  private cluster: ClusterRunner | undefined = undefined;
+  private readonly clusterHook: Hooked<ClusterRunner>;
   /**
    * When the previous command ended, which is taken as the start of this one to save a clock reading; 0: there is
    * none.
@@ -90,6 +92,7 @@ export class Dispatcher {
     [];
 
   constructor(server: Server, rows: readonly AnyCommand[]) {
+    this.clusterHook = server.hooks.use(CLUSTER_RUNNER);
     this.server = server;
     this.keyspace = server.keyspace;
     this.store = server.keyspace.store;
@@ -100,14 +103,15 @@ export class Dispatcher {
       this.runQueued(view, queued, context);
     this.table = new CommandTable([...rows, ...transactionCommands(server, runQueued)]);
     this.refusals = new Refusals(server, this.table);
-    server.search.deleteKeys = (client, keys) => {
-      const standIn = standInFor(server, { isResp3: false, database: INDEXED_DATABASE });
-      standIn.isSource = client.isSource;
-      return this.runLater(standIn, this.table.get('del') as AnyCommand, Args.ofList(['del', ...keys]));
-    };
-    server.linkedRows.runAlone = (client, words) =>
-      this.runLater(client, this.table.resolve(words) as AnyCommand, words);
-    server.blocked.attach({
+    server.hooks.provide(LOCAL_RUNNER, {
+      run: (client, words) => this.runLater(client, this.table.resolve(words) as AnyCommand, words),
+      deleteIndexed: (client, keys) => {
+        const standIn = standInFor(server, { isResp3: false, database: INDEXED_DATABASE });
+        standIn.isSource = client.isSource;
+        return this.runLater(standIn, this.table.get('del') as AnyCommand, Args.ofList(['del', ...keys]));
+      },
+    });
+    server.hooks.provide(BLOCKED_HOST, {
       errorReplyOf: (thrown) => errorReplyOf(thrown, this.server.env.log),
       whenDurable: (sequence) => whenDurable(this.store, sequence),
       committed: (view, by) => {
@@ -117,18 +121,20 @@ export class Dispatcher {
     });
   }
 
-  /** Makes commands on rows go through the result of `make` while rows are shared with other nodes. */
-  share(make: (host: ClusterDeps) => ClusterRunner): ClusterRunner {
+  private get cluster(): ClusterRunner | undefined {
+    return this.clusterHook.provider;
+  }
+
+  /** What a `ClusterRunner` needs from the dispatcher. */
+  clusterDeps(): ClusterDeps {
     const { server, table } = this;
-    const cluster = make({
+    return {
       server,
       table,
       admit: (client, args, run) => this.admitInner(client, args, run),
       runLocally: (queued, context) => this.runQueued(this.view, queued, context),
       orError: (promised) => this.orError(promised),
-    });
-    this.cluster = cluster;
-    return cluster;
+    };
   }
 
   /**

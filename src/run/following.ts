@@ -8,6 +8,7 @@
 
 import { isWrite } from '../commands/command.ts';
 import type { AnyCommand, Client } from './client.ts';
+import { hook, type Hooked, type Hooks } from '../util/hooks.ts';
 
 export const READ_ONLY = "READONLY You can't write against a read only replica.";
 
@@ -57,18 +58,25 @@ export interface FollowClaims {
   release(): Promise<void>;
 }
 
+/** In a cluster, the members agree on which of them follows the source. */
+export const FOLLOW_CLAIMS = hook<FollowClaims>('follow claims', 'cluster');
+
 export class Following {
   /** The data follows a source, through any node. */
   isOn = false;
   /** In a cluster, the member that follows; it may be this node. */
   member: FollowingMember | undefined = undefined;
-  /** Set if a cluster is configured. */
-  claims: FollowClaims | undefined = undefined;
+  private readonly claimsHook: Hooked<FollowClaims>;
   private isHere = false;
   private readonly onBegin: () => void;
 
-  constructor(onBegin: () => void) {
+  constructor(hooks: Hooks, onBegin: () => void) {
+    this.claimsHook = hooks.use(FOLLOW_CLAIMS);
     this.onBegin = onBegin;
+  }
+
+  get claims(): FollowClaims | undefined {
+    return this.claimsHook.provider;
   }
 
   setHere(isHere: boolean): void {

@@ -10,7 +10,6 @@ import { NO_AUTH, onlySubscribing, wrongArity } from '../commands/errors.ts';
 import { ErrorReply } from '../commands/reply.ts';
 import { isRefusedWhenFull, OOM } from './eviction/oom.ts';
 import { definesIndex, READ_ONLY } from './following.ts';
-import { RESTORING } from './restore/node-restore.ts';
 import type { Server } from './server-state.ts';
 import type { CommandTable } from '../commands/table.ts';
 
@@ -23,11 +22,6 @@ const QUOTED_ARGUMENTS_LENGTH = 128;
  */
 function isRefusedToSubscriber(client: Client, command: AnyCommand): boolean {
   return client.subscriptions !== undefined && client.protocol === 2 && command.isForSubscribers !== true;
-}
-
-/** During a restore, tools and operators still need to see the cluster. */
-function worksWithoutKeys(command: AnyCommand): boolean {
-  return command.flags.includes('loading') || command.doc.group === 'cluster';
 }
 
 /** Users do not come from a source, so a replica may change them. */
@@ -57,8 +51,8 @@ export class Refusals {
     if (client.queue !== undefined && command.flags.includes('no_multi')) {
       return new ErrorReply('ERR Command not allowed inside a transaction');
     }
-    const incomplete = this.ofIncompleteData(client, command, args);
-    if (incomplete !== undefined) return incomplete;
+    const gated = this.server.modules?.refusal(client, command, args);
+    if (gated !== undefined) return gated;
     if (isRefusedToSubscriber(client, command)) return new ErrorReply(onlySubscribing(this.fullName(command, args)));
     return this.ofState(client, command, args);
   }
@@ -83,14 +77,6 @@ export class Refusals {
     // ACL LOG shows the client with the command that it was refused.
     client.lastCommand = command;
     return deny(this.server, client, { name: this.fullName(command, args), command, args }, 'request');
-  }
-
-  /** While a backup is restored, or the source of REPLICAOF is copied, the node has only a part of its keys. */
-  private ofIncompleteData(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined {
-    const { restore, transfer } = this.server;
-    if (restore?.isOn === true && !worksWithoutKeys(command)) return new ErrorReply(RESTORING);
-    // The node's own clients, which make the copy, have no id.
-    return client.id === 0 ? undefined : transfer?.refusal(args);
   }
 
   private ofState(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined {

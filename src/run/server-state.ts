@@ -2,22 +2,18 @@
 
 import { latin1 } from '../util/bytes.ts';
 import { Config } from '../config/config.ts';
-import type { Clock, Env } from '../env/env.ts';
-import type { RepairControl } from '../repl/repair/repair-control.ts';
+import type { Env } from '../env/env.ts';
 import type { Keyspace } from '../keyspace/rows/keyspace.ts';
 import { keyOfHead } from '../keyspace/rows/row-key.ts';
-import type { DurableValues } from '../cluster/durable-values.ts';
+import { type DurableValues, PassingValues } from '../cluster/durable-values.ts';
 import { Backups } from './backups.ts';
 import { BlockedClients } from './blocking/blocked-clients.ts';
 import { BusyScript } from './scripts/busy-script.ts';
 import type { AnyCommand, Client } from './client.ts';
 import { ClientTraffic } from './client-connection.ts';
-import type { ClusterFacade } from './cluster/layout/cluster-facade.ts';
-import type { SharedRows } from './cluster/shared-rows.ts';
 import { AclLog } from './acl/acl-log.ts';
 import { mayTrack } from './acl/key-access.ts';
 import { AclUsers } from './acl/acl-users.ts';
-import type { SyncedCopies } from './cluster/synced-copies.ts';
 import { CountCache } from './count-cache.ts';
 import { Eviction } from './eviction/eviction.ts';
 import { UseTracker } from './eviction/use-tracker.ts';
@@ -26,7 +22,6 @@ import { FunctionLibraries } from './scripts/function-libraries.ts';
 import { CommandStats, ErrorStats } from './observe/command-stats.ts';
 import { HotKeys } from './observe/hot-keys.ts';
 import { LatencyMonitor } from './observe/latency-monitor.ts';
-import type { LinkControl } from './link-control.ts';
 import { type Machine, NO_MACHINE } from './machine.ts';
 import { MonitorFeed } from './observe/monitor-feed.ts';
 import { NotifyFeed } from './pubsub/notify-feed.ts';
@@ -36,7 +31,6 @@ import { Pause } from './pause.ts';
 import { PubSubFeed } from './pubsub/pubsub-feed.ts';
 import { RateMeter } from './observe/rate-meter.ts';
 import { RenamedCommands } from './renamed-commands.ts';
-import type { NodeRestore } from './restore/node-restore.ts';
 import { Saves } from './saves.ts';
 import { ScanTokens } from '../commands/keys/scan-tokens.ts';
 import { ScriptCache } from './scripts/script-cache.ts';
@@ -45,10 +39,11 @@ import { Searches } from './search/searches.ts';
 import type { ScriptTrace } from './scripts/script-trace.ts';
 import { ServerObserver } from './observe/server-observer.ts';
 import { Slowlog } from './observe/slowlog-ring.ts';
-import type { TransferControl } from './transfer-control.ts';
 import { TrackingFeed } from './pubsub/tracking-feed.ts';
 import { LinkedRows } from './linked/linked-rows.ts';
 import { LocalPolicies } from './linked/local-policies.ts';
+import { NodeServices } from './node-services.ts';
+import { WallClockUs } from './wall-clock.ts';
 
 /** The version of Redis that replies are compatible with. */
 export const REDIS_VERSION = '7.0.15';
@@ -61,18 +56,7 @@ export interface CommandSettings {
   maxBulkBytes: number;
 }
 
-export interface ShutdownRequest {
-  /** Does not wait for clients. */
-  readonly now: boolean;
-}
-
-/** Called by SHUTDOWN. Settles if the shutdown failed or was aborted, never if it succeeded. */
-export type Shutdown = (request: ShutdownRequest) => Promise<void>;
-
-/** Who can bypass the login of clients by joining the cluster (node/bus-access.ts). */
-export type BusExposure = 'none' | 'local-processes' | 'client-certificates';
-
-export class Server {
+export class Server extends NodeServices {
   readonly env: Env;
   readonly keyspace: Keyspace;
   readonly config: Config;
@@ -91,11 +75,11 @@ export class Server {
   readonly keyUses: UseTracker;
   readonly eviction: Eviction;
   readonly monitors: MonitorFeed = new MonitorFeed(this);
-  readonly pubsub = new PubSubFeed();
+  readonly pubsub = new PubSubFeed(this.hooks);
   /** Keyspace notifications. */
   readonly notify: NotifyFeed;
   /** Client-side caches. */
-  readonly tracking = new TrackingFeed(this.clients, (client, key) => mayTrack(this.config, client, key));
+  readonly tracking = new TrackingFeed(this.hooks, this.clients, (client, key) => mayTrack(this.config, client, key));
   /** Clients whose commands wait for rows. */
   readonly blocked: BlockedClients;
   /** The long-running script that blocks others, and its end. */
@@ -114,30 +98,14 @@ export class Server {
   /** 40 hex digits, new with each start. */
   readonly runId: string;
   /** 40 hex digits: the name of this node for CLUSTER MYID. */
-  nodeId: string;
+  readonly nodeId: string;
   readonly startedMs: number;
   readonly wallClockUs: WallClockUs;
   /** Version of Kvorum, as in package.json. */
   readonly version: string;
-  /** This node's part in a cluster, if it is configured for one. */
-  cluster: ClusterFacade | undefined = undefined;
-  /** Set by the node if a cluster is configured. */
-  busExposure: () => BusExposure = () => 'none';
-  /** Moves data between this node and servers of Redis; set by the node. */
-  transfer: TransferControl | undefined = undefined;
-  /** The links to other centres; set by the node. */
-  links: LinkControl | undefined = undefined;
   /** When following begins, blocked clients are released: they would take the source's elements. */
-  readonly following = new Following(() => this.blocked.unblockAll());
+  readonly following = new Following(this.hooks, () => this.blocked.unblockAll());
   readonly countCache: CountCache = new CountCache(this);
-  /** For WAITAOF; set if a cluster is configured. */
-  syncedCopies: SyncedCopies | undefined = undefined;
-  /** Runs commands on rows in a cluster, if there is one. */
-  rows: SharedRows | undefined = undefined;
-  /** Set if a cluster is configured. */
-  repair: RepairControl | undefined = undefined;
-  /** Set if a cluster is configured. */
-  restore: NodeRestore | undefined = undefined;
   /** All rows of the command table, in its order; set once the table is complete. */
   commands: readonly AnyCommand[] = [];
   /** Commands that clients call by another name, or not at all. Undefined if there are none. */
@@ -156,10 +124,9 @@ export class Server {
   readonly localPolicies: LocalPolicies;
   readonly saves: Saves;
   readonly backups: Backups;
-  front = new ClientTraffic();
+  readonly front = new ClientTraffic();
   /** Port that clients are served on; 0 while there is none. */
   port = 0;
-  shutdown: Shutdown = async () => {};
   /** True between SHUTDOWN and the end. */
   isClosing = false;
   private lastClientId = 0;
@@ -175,6 +142,7 @@ export class Server {
     /** Default: they are forgotten when the process ends. */
     values?: DurableValues;
   }) {
+    super(options.keyspace.hooks);
     const { env } = options;
     this.env = env;
     this.keyspace = options.keyspace;
@@ -214,23 +182,23 @@ export class Server {
       values,
       sharedWrites: () => (this.rows?.isShared === true ? this.rows.writes : undefined),
     });
-    this.scanTokens = new ScanTokens(env.random.next());
+    this.scanTokens = new ScanTokens(env.random.next(), undefined, () => this.peers);
     this.settings = { databases: this.config.get('databases'), maxBulkBytes: this.config.get('proto-max-bulk-len') };
     this.observer = new ServerObserver(this);
     this.blocked = new BlockedClients(this);
     const traced = (trace: ScriptTrace): void => this.observer.traced(trace);
     this.notify = new NotifyFeed({ pubsub: this.pubsub, traced });
-    this.keyspace.onExpired = (head) => {
+    this.keyspace.onExpired.listen((head) => {
       this.notify.expiredRow(this.keyspace, head);
       this.vanished(head);
-    };
-    this.keyspace.onExpiredFields = (head, isGone) => {
+    });
+    this.keyspace.onExpiredFields.listen((head, isGone) => {
       this.notify.expiredFields(this.keyspace, head, isGone);
       if (this.tracking.isActive) this.tracking.changed(keyOfHead(head), undefined);
-    };
-    this.keyspace.features.onStored = (feature) => {
+    });
+    this.keyspace.features.onStored.listen((feature) => {
       env.log.info('switched on a feature; earlier releases can no longer open this data', { feature });
-    };
+    });
     this.followConfig();
   }
 
@@ -273,6 +241,13 @@ export class Server {
   notePeakMemory(usedBytes: number): number {
     this.peakMemoryBytes = Math.max(this.peakMemoryBytes, usedBytes);
     return this.peakMemoryBytes;
+  }
+
+  sampleRates(): void {
+    const nowUs = this.env.clock.monotonicUs();
+    this.opsRate.sample(this.commandsRun, nowUs);
+    this.inputRate.sample(this.front.bytesIn, nowUs);
+    this.outputRate.sample(this.front.bytesOut, nowUs);
   }
 
   nextClientId(): number {
@@ -321,41 +296,5 @@ export class Server {
     config.follow('tracking-table-max-keys', (keys) => this.tracking.limit(keys));
     config.follow('notify-keyspace-events', (letters) => this.notify.setEvents(letters));
     config.follow('appendfsync', (policy) => this.keyspace.store.setFsyncPolicy(policy));
-  }
-}
-
-/** For a server without a data directory. */
-class PassingValues implements DurableValues {
-  private readonly values = new Map<string, Uint8Array>();
-
-  getValue(name: string): Uint8Array | undefined {
-    return this.values.get(name);
-  }
-
-  setValue(name: string, value: Uint8Array): Promise<void> {
-    this.values.set(name, value);
-    return Promise.resolve();
-  }
-}
-
-/** The wall clock is followed at once if it jumps by more than this; otherwise the finer clock is used. */
-const WALL_CLOCK_SLACK_US = 2_000;
-
-/** Microseconds since 1970, from the wall clock's milliseconds and the monotonic clock's microseconds. */
-class WallClockUs {
-  private readonly clock: Clock;
-  private offsetUs: number;
-
-  constructor(clock: Clock) {
-    this.clock = clock;
-    this.offsetUs = clock.wallMs() * 1000 - clock.monotonicUs();
-  }
-
-  now(): number {
-    const monotonicUs = this.clock.monotonicUs();
-    const wallUs = this.clock.wallMs() * 1000;
-    const drift = monotonicUs + this.offsetUs - wallUs;
-    if (drift < -WALL_CLOCK_SLACK_US || drift > WALL_CLOCK_SLACK_US) this.offsetUs = wallUs - monotonicUs;
-    return monotonicUs + this.offsetUs;
   }
 }

@@ -24,7 +24,6 @@ import { jsonCommands } from '../commands/json/json.ts';
 import { keyCommands } from '../commands/keys/key.ts';
 import { latencyCommands } from './latency.ts';
 import { levelCommands } from './level-commands.ts';
-import { linkCommands } from './link-commands.ts';
 import { listCommands } from '../commands/collections/list.ts';
 import { memoryCommands } from './memory.ts';
 import { monitorCommands } from './monitor.ts';
@@ -47,7 +46,7 @@ import { suggestionCommands } from '../commands/sorted-sets/suggestions.ts';
 import { linkRowCommands } from '../commands/linked/link-commands.ts';
 import { refusingLinkedKeys } from '../commands/linked/refusals.ts';
 
-export function allCommands(server: Server): readonly AnyCommand[] {
+export function allCommands(server: Server, ofModules: readonly ServerCommand[] = []): readonly AnyCommand[] {
   const { shard } = server.machine;
   const about = (rows: readonly ServerCommand[]): readonly AnyCommand[] =>
     commandsOf(server, shard === undefined ? rows : acrossShards(rows, shard));
@@ -84,13 +83,13 @@ export function allCommands(server: Server): readonly AnyCommand[] {
     ...about(restoreCommands),
     ...about(levelCommands),
     ...about(repairCommands),
-    ...about(linkCommands),
     ...about(siblingCommands),
     ...about(monitorCommands),
     ...about(commandCommands),
     ...about([...clusterCommands, centreCommand, rebalanceCommand]),
     ...about(aclCommands),
     ...about(debugCommands),
+    ...about(ofModules),
   ];
   return rows.map((row) => refusingLinkedKeys(row));
 }

@@ -27,7 +27,6 @@ import {
 import { type Reply, VerbatimReply } from '../commands/reply.ts';
 import { plainRow } from './server-row.ts';
 import type { Server } from '../run/server-state.ts';
-import { linkFields } from './link-info.ts';
 import { moduleFields } from './modules.ts';
 
 interface Section {
@@ -75,19 +74,27 @@ const SECTIONS: ReadonlyMap<string, Section> = new Map<string, Section>([
   ['keyspace', { title: 'Keyspace', isDefault: true, fields: keyspaceFor }],
   ['kvorum', { title: 'Kvorum', isDefault: true, fields: kvorumFields }],
   ['coordination', { title: 'Coordination', isDefault: true, fields: coordinationFields }],
-  ['links', { title: 'Links', isDefault: true, fields: linkFields }],
   ['engine', { title: 'Engine', isDefault: true, fields: engineFields }],
 ]);
 
+/** The built-in sections, and then one for each module that has fields. */
+function sectionsOf(server: Server): ReadonlyMap<string, Section> {
+  const ofModules = (server.modules?.sections ?? []).map(({ name, fields }): [string, Section] => [
+    name,
+    { title: name.charAt(0).toUpperCase() + name.slice(1), isDefault: true, fields },
+  ]);
+  return new Map([...SECTIONS, ...ofModules]);
+}
+
 /** Names of the requested sections. */
-function wanted(args: Args): ReadonlySet<string> {
+function wanted(args: Args, sections = SECTIONS): ReadonlySet<string> {
   const words = Array.from({ length: args.count - 1 }, (_, i) => args.text(i + 1).toLowerCase());
   const names = new Set<string>();
   for (const word of words.length === 0 ? ['default'] : words) {
     if (word === 'all' || word === 'everything' || word === 'default') names.add('sentinel');
-    if (word === 'all' || word === 'everything') for (const name of SECTIONS.keys()) names.add(name);
+    if (word === 'all' || word === 'everything') for (const name of sections.keys()) names.add(name);
     else if (word === 'default') {
-      for (const [name, section] of SECTIONS) if (section.isDefault) names.add(name);
+      for (const [name, section] of sections) if (section.isDefault) names.add(name);
     } else names.add(word);
   }
   return names;
@@ -100,8 +107,9 @@ export function asksForShard(args: Args): boolean {
 
 /** The reply of INFO to these arguments. */
 export function infoOf(server: Server, args: Args, client?: Client): string {
-  const names = wanted(args);
-  const texts = [...SECTIONS]
+  const sections = sectionsOf(server);
+  const names = wanted(args, sections);
+  const texts = [...sections]
     .filter(([name]) => names.has(name))
     .map(([, section]) => infoText(section.title, section.fields(server, names.has('shard') ? undefined : client)));
   const { shard } = server.machine;

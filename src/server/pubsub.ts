@@ -14,6 +14,7 @@ import { PushReply, Replies, type Reply } from '../commands/reply.ts';
 import { container, plainRow, type PlainRow, wrongSubcommand } from './server-row.ts';
 import type { Server } from '../run/server-state.ts';
 import { usage } from '../commands/syntax-words.ts';
+import type { Peers } from '../cluster/peers.ts';
 
 function textBytes(name: string): Uint8Array {
   return Buffer.from(name, 'latin1');
@@ -59,8 +60,8 @@ function publishTo(kind: TopicKind): NonNullable<ServerCommand['run']> {
 }
 
 /** How subscribers of other nodes are found. Clients at a shard port ask every node themselves, and add up; a script cannot wait for others. */
-function othersFor(client: Client, { pubsub }: Server): typeof pubsub.askOthers {
-  return asksEveryNode(client) || isStandIn(client) ? undefined : pubsub.askOthers;
+function othersFor(client: Client, { peers }: Server): Peers | undefined {
+  return asksEveryNode(client) || isStandIn(client) ? undefined : peers;
 }
 
 function listTopics(kind: TopicKind): NonNullable<ServerCommand['run']> {
@@ -68,20 +69,18 @@ function listTopics(kind: TopicKind): NonNullable<ServerCommand['run']> {
     if (args.count > 3) throw wrongSubcommand(args);
     const pattern = args.count === 3 ? args.at(2) : undefined;
     const { topics } = server.pubsub;
-    const askOthers = othersFor(client, server);
-    return askOthers === undefined ? topics.names(kind, pattern) : surveyNames(topics, askOthers, kind, pattern);
+    const peers = othersFor(client, server);
+    return peers === undefined ? topics.names(kind, pattern) : surveyNames(peers, kind, pattern);
   };
 }
 
 function countSubscribers(kind: TopicKind): NonNullable<ServerCommand['run']> {
   return (_view: View, args: Args, { client, server }: ServerContext): Reply | Promise<Reply> => {
     const { topics } = server.pubsub;
-    const askOthers = othersFor(client, server);
+    const peers = othersFor(client, server);
     const names = args.copy().words().slice(2);
-    if (askOthers !== undefined) {
-      return surveyCounts(topics, askOthers, kind, names).then((counts) =>
-        names.flatMap((name, i) => [name, counts[i] as number]),
-      );
+    if (peers !== undefined) {
+      return surveyCounts(peers, kind, names).then((counts) => names.flatMap((name, i) => [name, counts[i] as number]));
     }
     return names.flatMap((name) => [name, topics.subscribersOf(kind, name)?.size ?? 0]);
   };
@@ -89,9 +88,9 @@ function countSubscribers(kind: TopicKind): NonNullable<ServerCommand['run']> {
 
 function countPatterns(_view: View, _args: Args, { client, server }: ServerContext): Reply | Promise<Reply> {
   const { topics } = server.pubsub;
-  const askOthers = othersFor(client, server);
-  if (askOthers === undefined) return topics.count(PATTERN);
-  return surveyNames(topics, askOthers, PATTERN).then((names) => names.length);
+  const peers = othersFor(client, server);
+  if (peers === undefined) return topics.count(PATTERN);
+  return surveyNames(peers, PATTERN).then((names) => names.length);
 }
 
 /** They are in the slot of their name, like keys. */

@@ -13,6 +13,8 @@ import { CommandRunner } from '../support/command-runner.ts';
 import type { RawClient } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
 import { resetting, TYPES, UNLISTED } from './fixtures.ts';
+import { ModuleSet } from '../../src/kernel/module-set.ts';
+import { MODULES } from '../../src/node/modules.ts';
 
 export type Call = readonly string[];
 
@@ -26,7 +28,7 @@ export interface TableEntry {
 
 export function commandTable(): TableEntry[] {
   const { server } = new CommandRunner();
-  server.setCommands(new Dispatcher(server, allCommands(server)).table.rows);
+  server.setCommands(new Dispatcher(server, allCommands(server, new ModuleSet(MODULES).commands())).table.rows);
   return [...server.users.names]
     .filter(([, { subcommands }]) => subcommands === undefined)
     .map(([name, command]) => ({

@@ -8,6 +8,7 @@ import { busMethod, METHOD_ANSWERED, METHOD_BUSY, METHOD_FAILED } from '../../sr
 import { DamagedError } from '../../src/cluster/byte-cursor.ts';
 import { messageType, priority, type Message, type PayloadWriter } from '../../src/cluster/frame.ts';
 import { Town } from './bus-town.ts';
+import { LIST } from '../../src/repl/replica/slot-list.ts';
 
 function outgoing(payload: Uint8Array, rest: Partial<Outgoing> = {}): Outgoing {
   return { method: busMethod.REPLICA, priority: priority.CLIENT, deadlineMs: 1_000, epoch: 3, payload, ...rest };
@@ -141,7 +142,7 @@ void test('damaged batches and answers are noticed, and everybody still ends onc
 void test('what may travel together', () => {
   const small = utf8('x');
   assert.ok(isBatched(outgoing(small)) && isBatched(outgoing(small, { method: busMethod.FORWARD })));
-  assert.ok(!isBatched(outgoing(small, { method: busMethod.LIST })));
+  assert.ok(!isBatched(outgoing(small, { method: LIST.number })));
   assert.ok(!isBatched(outgoing(small, { priority: priority.REPAIR })));
   assert.ok(!isBatched(outgoing(new Uint8Array(BATCH_BYTES))));
   const batch = new Batch(outgoing(small));

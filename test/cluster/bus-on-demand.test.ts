@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CLIENT_LINGER_MS, LINGER_MS } from '../../src/cluster/bus-idle.ts';
-import { busMethod } from '../../src/cluster/bus-method.ts';
 import { OWN_DIGEST } from '../../src/cluster/capabilities.ts';
 import { priority } from '../../src/cluster/frame.ts';
 import { Town, type TownNode } from './bus-town.ts';
+import { SWIM } from '../../src/cluster/swim-codec.ts';
 
 const ALIVE = { isGone: false, digest: OWN_DIGEST };
 
@@ -49,7 +49,7 @@ void test('no message is lost or reordered while the connection is being closed'
   for (let i = 0; i < 400; i++) {
     const [from, to] = town.network.random.chance(0.5) ? [a, 'b'] : [b, 'a'];
     if (i % 2 === 0) from.ask(to, `${i}`, { priority: priority.REPAIR });
-    else from.bus.notice(to, from.outgoing(`${i}`, { method: busMethod.SWIM, priority: priority.REPAIR }));
+    else from.bus.notice(to, from.outgoing(`${i}`, { method: SWIM.number, priority: priority.REPAIR }));
     await town.pass(LINGER_MS + town.network.random.next() * 300);
   }
   const came = [a, b].map((node) => node.came.map((line) => Number(line.split(' ').at(-1))));

@@ -8,6 +8,7 @@ import type { DuplicateNode } from '../../src/cluster/bus-meeting.ts';
 import { priority, type Priority } from '../../src/cluster/frame.ts';
 import { silent } from '../support/silent-log.ts';
 import { FakeNetwork, type FakeMachine } from './fake-network.ts';
+import { SWIM } from '../../src/cluster/swim-codec.ts';
 
 export const PORT = 17_001;
 
@@ -72,7 +73,7 @@ export class TownNode {
         else this.held.push(answer);
       });
     }
-    this.bus.onNotice(busMethod.SWIM, ({ from, address, message }) => {
+    this.bus.onNotice(SWIM.number, ({ from, address, message }) => {
       this.came.push(`${message.method} ${from} ${address} ${latin1(message.payload)}`);
     });
     this.bus.onHealth((peer, healthy) => this.health.push(`${peer} ${healthy ? 'up' : 'down'}`));

@@ -8,6 +8,7 @@ import { MAX_QUEUED_BYTES, MAX_UNANSWERED } from '../../src/cluster/bus-core.ts'
 import { busMethod, METHOD_BUSY, METHOD_FAILED } from '../../src/cluster/bus-method.ts';
 import { priority } from '../../src/cluster/frame.ts';
 import { PORT, Town, type TownNode } from './bus-town.ts';
+import { SWIM } from '../../src/cluster/swim-codec.ts';
 
 function connections(node: TownNode): number {
   return must(node.bus.metrics()['peers_connected'], 'a metric');
@@ -20,7 +21,7 @@ void test('two nodes that know each other: one connection, requests and notices 
   a.ask('b', 'one');
   a.ask('b', 'two');
   b.ask('a', 'three');
-  a.bus.notice('b', a.outgoing('news', { method: busMethod.SWIM }));
+  a.bus.notice('b', a.outgoing('news', { method: SWIM.number }));
   await town.pass(10);
   assert.deepEqual(b.came, ['2 a a:17001 news', '16 a one', '16 a two']);
   assert.deepEqual(a.came, ['16 b three']);
@@ -85,7 +86,7 @@ void test('an address whose node is not known: asked, found, and talked to over 
   const a = await town.start('a');
   const b = await town.start('b');
   b.askAt(`a:${PORT}`, 'hello', { method: busMethod.JOIN });
-  b.bus.noticeAt(`a:${PORT}`, b.outgoing('news', { method: busMethod.SWIM }));
+  b.bus.noticeAt(`a:${PORT}`, b.outgoing('news', { method: SWIM.number }));
   b.askAt(`c:${PORT}`, 'nobody there');
   b.askAt(`b:${PORT}`, 'myself');
   b.askAt('no address', 'nowhere');
@@ -146,7 +147,7 @@ void test('another cluster: nothing passes but JOIN, until both belong to the sa
   assert.ok(!a.bus.isHealthy('b') && !b.bus.isHealthy('a'));
   a.ask('b', 'refused');
   a.ask('b', 'join us', { method: busMethod.JOIN });
-  a.bus.notice('b', a.outgoing('news', { method: busMethod.SWIM }));
+  a.bus.notice('b', a.outgoing('news', { method: SWIM.number }));
   await town.pass(20);
   assert.deepEqual(b.came, ['4 a join us']);
   assert.deepEqual(a.outcomes, ['refused unsent', 'join us answered: join us ok']);
@@ -399,7 +400,7 @@ void test('what the turn’s last work answers leaves in the same frame', async 
   a.ask('b', 'one');
   a.ask('b', 'two');
   await town.pass(0.5);
-  b.bus.notice('a', b.outgoing('news', { method: busMethod.SWIM }));
+  b.bus.notice('a', b.outgoing('news', { method: SWIM.number }));
   const before = must(b.bus.metrics()['frames_out'], 'frames');
   await town.pass(2);
   assert.deepEqual(a.outcomes, ['one answered: flushed', 'two answered: flushed']);

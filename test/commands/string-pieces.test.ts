@@ -33,7 +33,7 @@ function isPiece(key: Uint8Array): boolean {
 /** A server whose key `k` is a MiB of the letter a, which has three ones. */
 async function withString(): Promise<Runner> {
   const runner = new TicksRunner({ store: new CountingStore() });
-  runner.keyspace.pieceLoader.timers = runner.server.env.timers;
+  Object.assign(runner.keyspace.pieceLoader, { timers: runner.server.env.timers });
   await runner.run(0, 'SET', 'k', Buffer.alloc(MIB, 'a'));
   return runner;
 }

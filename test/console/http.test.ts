@@ -16,7 +16,7 @@ import { silentLog } from '../../src/env/env.ts';
 import { parseUser } from '../../src/run/acl/acl-users.ts';
 import { Dispatcher } from '../../src/run/dispatch.ts';
 import { allCommands } from '../../src/server/all-commands.ts';
-import { textOf, utf8 } from '../../src/util/bytes.ts';
+import { utf8 } from '../../src/util/bytes.ts';
 import { CommandRunner } from '../support/command-runner.ts';
 import { freePort } from '../support/free-port.ts';
 import { RawClient } from '../support/raw-client.ts';
@@ -171,7 +171,7 @@ test('a member runs the commands of another member’s console with the rights o
   server.users.follow(utf8('ann on +type ~*'), 1);
   const ask = async (user: string, peer = '127.0.0.1:1'): Promise<string> => {
     const request = { user, peer, local: '', batch: { commands: [['TYPE', 'key'], ['INFO']] } };
-    return textOf(await answerMember({ server, dispatcher }, utf8(JSON.stringify(request))));
+    return JSON.stringify(await answerMember({ server, dispatcher }, request));
   };
   assert.match(await ask('ann'), /^\["none",{"error":"NOPERM/);
   assert.match(await ask('unknown'), /^{"error":"NOAUTH/);

@@ -10,6 +10,7 @@ import { overview } from '../../src/program/help.ts';
 import { subcommands } from '../../src/program/subcommands.ts';
 import { rateHelp, serverHelp } from '../../src/tools/command-line.ts';
 import { KVORUM_MAIN } from '../support/server-process.ts';
+import { messagesPage } from './messages-page.ts';
 
 export const ROOT = new URL('../../../', import.meta.url);
 export const REGENERATE = 'npx tsc && node dist/test/docs/write-references.js';
@@ -88,4 +89,5 @@ ${sections.join('\n\n')}
 export const references: Readonly<Record<string, () => string>> = {
   'docs/command-line.md': commandLinePage,
   'docs/directives.md': directivesPage,
+  'docs/design/messages.md': messagesPage,
 };

@@ -118,7 +118,7 @@ test('a group whose place takes new space when it is written is saved with that 
   const timers = { every: () => ({ cancel() {} }), after: () => ({ cancel() {} }), atTickEnd: () => {} };
   const wal = newWal(disk, 'no', timers);
   let fullCount = 0;
-  wal.onFull = () => fullCount++;
+  wal.onFull.listen(() => fullCount++);
   const walFile = append(wal, 1);
   wal.secure(walFile, MEMTABLE_BYTES);
   wal.keepSpare();

@@ -4,7 +4,7 @@ import { CLUSTER_ID_RANDOM_BYTES, hasShardPorts, newClusterId } from '../../src/
 import { aboutOf } from '../../src/cluster/membership.ts';
 import { portWords, portsOf } from '../../src/cluster/member-ports.ts';
 import { Config } from '../../src/config/config.ts';
-import { shardPortsOf, advertisedPorts } from '../../src/node/cluster-config.ts';
+import { shardPortsOf, advertisedPorts } from '../../src/kernel/cluster-config.ts';
 import { MemoryDisk } from '../support/memory-disk.ts';
 
 const NEW = newClusterId(new Uint8Array(CLUSTER_ID_RANDOM_BYTES));

@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Arrival } from '../../src/cluster/bus.ts';
 import type { Connection, Network, Timers } from '../../src/env/env.ts';
-import { ShardReach, type ShardReachOptions } from '../../src/node/shard-reach.ts';
+import { ShardReach, type ShardReachOptions } from '../../src/modules/shard-reach/shard-reach.ts';
 import type { DurableValues } from '../../src/cluster/durable-values.ts';
 import type { Topology } from '../../src/cluster/topology.ts';
 import { silent } from '../support/silent-log.ts';
 
-const REACHED = Uint8Array.of(1);
-const NOT_REACHED = Uint8Array.of(0);
+const REACHED = true;
+const NOT_REACHED = false;
 
 /** Timers whose only interval ends when `tick` is called. */
 class Ticks {
@@ -34,12 +33,12 @@ class Values implements DurableValues {
 }
 
 /** A node that tells shard port 11379 because nobody has configured it, and what the other members answer. */
-function nodeWith(ticks: Ticks, values: Values, answers: () => readonly Uint8Array[]): ShardReach {
+function nodeWith(ticks: Ticks, values: Values, answers: () => readonly boolean[]): ShardReach {
   const options = {
     env: { timers: ticks.timers, log: silent, network: undefined as unknown as Network },
     values,
     keeper: { topology: undefined },
-    calls: { askNeighbours: async () => [...answers()] },
+    askNeighbours: async () => [...answers()],
     ports: (mayGuess) => ({ plain: 6379, tls: 0, shard: mayGuess(11379) ? 11379 : 0, shardTls: 0 }),
   } satisfies ShardReachOptions;
   const reach = new ShardReach(options);
@@ -50,7 +49,7 @@ function nodeWith(ticks: Ticks, values: Values, answers: () => readonly Uint8Arr
 void test('a shard port that no member reaches is not told, until one reaches it', async () => {
   const ticks = new Ticks();
   const values = new Values();
-  let answers: readonly Uint8Array[] = [];
+  let answers: readonly boolean[] = [];
   const reach = nodeWith(ticks, values, () => answers);
   const after = async (seconds: number): Promise<number> => {
     for (let i = 0; i < seconds; i++) {
@@ -74,7 +73,7 @@ void test('a shard port that no member reaches is not told, until one reaches it
   reach.close();
 });
 
-void test('a member tries the port at the host of the one that asks, and no other', () => {
+void test('a member tries the port at the host of the one that asks, and no other', async () => {
   const tried: string[] = [];
   const network = {
     connect({ host, port, onOpen, onFail }: Parameters<Network['connect']>[0]) {
@@ -88,17 +87,11 @@ void test('a member tries the port at the host of the one that asks, and no othe
     env: { timers: new Ticks().timers, log: silent, network },
     values: new Values(),
     keeper: { topology },
-    calls: { askNeighbours: async () => [] },
+    askNeighbours: async () => [],
     ports: () => ({ plain: 0, tls: 0, shard: 0, shardTls: 0 }),
   });
-  const ask = (from: string, payload: Uint8Array): unknown => {
-    let told: unknown;
-    reach.serve({ from, message: { payload } } as unknown as Arrival, (answer) => (told = answer));
-    return told;
-  };
-  assert.deepEqual(ask('a', Uint8Array.of(0x2c, 0x73)), REACHED);
-  assert.deepEqual(ask('a', Uint8Array.of(0x2c, 0x74)), NOT_REACHED);
-  assert.deepEqual(ask('stranger', Uint8Array.of(0x2c, 0x73)), NOT_REACHED);
+  assert.deepEqual(await reach.connects('a', 11379), REACHED);
+  assert.deepEqual(await reach.connects('a', 11380), NOT_REACHED);
+  assert.deepEqual(await reach.connects('stranger', 11379), NOT_REACHED);
   assert.deepEqual(tried, ['10.0.0.1:11379', '10.0.0.1:11380']);
-  assert.throws(() => ask('a', Uint8Array.of(1)));
 });

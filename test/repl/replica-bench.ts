@@ -23,6 +23,7 @@ import { decodeRowState, encodeRowState, type RowState } from '../../src/keyspac
 import { rowType } from '../../src/keyspace/rows/head.ts';
 import { ZERO_VERSION, type Version } from '../../src/keyspace/versions/version.ts';
 import { silent } from '../support/silent-log.ts';
+import { Hooks } from '../../src/util/hooks.ts';
 
 /** Wall clock of the bench in ms. */
 export const BENCH_MS = 1_000_000;
@@ -108,8 +109,15 @@ export function benchClock(wallMs: () => number = () => BENCH_MS): Hlc {
   return new Hlc({ wallMs, ceiling: 0, persist: () => undefined });
 }
 
-export function benchReplica(store: Store, view: BenchView, state = new KeyspaceState(), hlc = benchClock()): Replica {
+export function benchReplica(
+  store: Store,
+  view: BenchView,
+  state = new KeyspaceState(),
+  hlc = benchClock(),
+  hooks = new Hooks(),
+): Replica {
   return new Replica({
+    hooks,
     env: { timers: realTimers, log: silent },
     store,
     state,

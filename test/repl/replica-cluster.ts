@@ -23,6 +23,7 @@ import type { Prng } from '../sim/prng.ts';
 import { MemoryStore } from '../support/memory-store.ts';
 import { BENCH_MS, BenchView, memberOf } from './replica-bench.ts';
 import { silent } from '../support/silent-log.ts';
+import { Peers } from '../../src/cluster/peers.ts';
 
 /** Turns of the real loop after each virtual event, for promises that wait for one another. */
 const SETTLE_TURNS = 20;
@@ -91,6 +92,7 @@ export class TestNode {
   readonly endpoint: ReplicaEndpoint;
   readonly coordinator: Coordinator;
   readonly hints: Hints;
+  readonly peers: Peers;
   readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'log'>;
   up = true;
   private readonly cluster: TestCluster;
@@ -118,10 +120,22 @@ export class TestNode {
     const { store, state, hlc } = this;
     this.replica = new Replica({ env, store, state, hlc, promisedBefore: ZERO_VERSION, view });
     this.endpoint = new ReplicaEndpoint({ env, replica: this.replica, store, state, view, heard: () => undefined });
-    this.endpoint.serve({
-      onBatch: () => undefined,
-      onRequest: (method, handler) => this.handlers.set(method, handler),
+    this.peers = new Peers({
+      env,
+      identity: memberOf(id).identity,
+      cluster: {
+        view,
+        heard: () => undefined,
+        bus: {
+          request: this.request.bind(this),
+          onRequest: (method, handler) => this.handlers.set(method, handler),
+          notice: () => undefined,
+          onNotice: () => undefined,
+          capabilitiesOf: () => undefined,
+        },
+      },
     });
+    this.endpoint.serve(this.peers, { onBatch: () => undefined });
     const bus = {
       request: this.request.bind(this),
       ask: this.ask.bind(this),
@@ -228,25 +242,6 @@ export class TestNode {
       writer.writePayload(payload, 0);
       const message = messageOf(0, 0, payload);
       this.send(from, () => (isLast ? bundle.ended({ kind: 'answered', message }) : bundle.parts(message)));
-    });
-  }
-
-  /** As a move asks members, this node included. */
-  askMember(
-    to: MemberId,
-    request: { method: number; payload: Uint8Array; epoch: number; timeoutMs: number },
-    answered: (payload: Uint8Array | undefined) => void,
-  ): void {
-    const { method, payload, epoch } = request;
-    if (to === this.id) {
-      void this.endpoint
-        .answerSelf(method, payload, epoch)
-        .then((told) => answered('failed' in told ? undefined : told));
-      return;
-    }
-    const deadlineMs = this.cluster.kernel.nowMs + request.timeoutMs;
-    this.request(memberOf(to).identity, { method, priority: 2, deadlineMs, epoch, payload }, (outcome) => {
-      answered(outcome.kind === 'answered' && outcome.message.method === 0 ? outcome.message.payload : undefined);
     });
   }
 

@@ -543,7 +543,7 @@ void test('without pieces, an offset beyond what nodes send one another is refus
     obstacle: () => 'a member runs an earlier release',
     add: () => Promise.resolve(),
   };
-  for (const id of [1, 2, 3]) cluster.node(id).server.keyspace.features.agreement = agreement;
+  for (const id of [1, 2, 3]) Object.assign(cluster.node(id).agreement, agreement);
   const far = String(32 * 1024 * 1024);
   const farBit = String(8 * 32 * 1024 * 1024);
   assert.equal(await cluster.run(1, 'SET', 'key', 'before'), OK);

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { busMethod } from '../../src/cluster/bus-method.ts';
 import { slotOf } from '../../src/cluster/slot.ts';
 import { AfterPending } from '../../src/run/pending-reply.ts';
 import { type Reply } from '../../src/commands/reply.ts';
@@ -9,6 +8,7 @@ import { Client } from '../../src/run/client.ts';
 import { NO_CONNECTION } from '../../src/run/no-connection.ts';
 import { show } from '../support/command-runner.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
+import { SCRIPT_FETCH } from '../../src/run/scripts/script-exchange.ts';
 
 void test('a script returns tables within tables from any node', async () => {
   const cluster = new FakeCluster({ nodes: 4, replicas: 3 });
@@ -88,7 +88,7 @@ void test('a script may compute the names of any number of keys, and that takes 
 
 void test('EVALSHA finds at every node what any has run or loaded', async () => {
   const cluster = new FakeCluster({ nodes: 4, replicas: 3 });
-  const asked = (): number => cluster.methods.filter((method) => method === busMethod.SCRIPTS).length;
+  const asked = (): number => cluster.methods.filter((method) => method === SCRIPT_FETCH.number).length / 3;
   const sha = (script: string): string => createHash('sha1').update(script).digest('hex');
   const first = "return redis.call('incr', KEYS[1])";
   assert.match(String(show(await cluster.run(2, 'EVALSHA', sha(first), '1', 'a'))), /^-NOSCRIPT/);

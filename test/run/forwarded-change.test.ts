@@ -45,7 +45,7 @@ void test('replies of a change that waits for its owners are in memory of their 
   const { client: standIn, server } = new CommandRunner();
   const clock = { wallMs: () => BENCH_MS, monotonicUs: () => 0 };
   const handler = new RowHandler({
-    following: new Following(() => {}),
+    following: new Following(keyspace.hooks, () => {}),
     keyspace,
     env: { ...server.env, clock },
     notify: server.notify,

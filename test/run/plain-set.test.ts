@@ -22,7 +22,7 @@ void test('the state of a SET is the same by both ways', () => {
   const { client, server } = new CommandRunner();
   const clock = { wallMs: () => BENCH_MS, monotonicUs: () => 0 };
   const handler = new RowHandler({
-    following: new Following(() => {}),
+    following: new Following(keyspace.hooks, () => {}),
     keyspace,
     env: { ...server.env, clock },
     notify: server.notify,

@@ -15,7 +15,7 @@ import { AfterPending, PendingReply } from '../../src/run/pending-reply.ts';
 import type { Reply } from '../../src/commands/reply.ts';
 import { Server } from '../../src/run/server-state.ts';
 import { busMethod } from '../../src/cluster/bus-method.ts';
-import type { Asker } from '../../src/cluster/bus-batch.ts';
+import type { Asker, Ended } from '../../src/cluster/bus-batch.ts';
 import type { BusOutcome, Outgoing } from '../../src/cluster/bus-core.ts';
 import { MAX_FRAME_BYTES, messageType, type Message } from '../../src/cluster/frame.ts';
 import type { ClusterView } from '../../src/cluster/cluster-view.ts';
@@ -40,7 +40,6 @@ import type { ReplicaAnswer, ReplicaRequest } from '../../src/repl/register/repl
 import { PromiseTable } from '../../src/repl/register/promise-table.ts';
 import type { Held } from '../../src/repl/register/register-deps.ts';
 import { decodeRowState } from '../../src/keyspace/state/row-state.ts';
-import { type AskRequest, RowLists } from '../../src/repl/reads/row-lists.ts';
 import {
   ANY_DATABASE,
   decodeCountRequest,
@@ -48,12 +47,20 @@ import {
   encodeCounts,
   encodeList,
   type SlotRange,
+  COUNT,
+  LIST,
 } from '../../src/repl/replica/slot-list.ts';
 import { decodeMarks, EVERY_DATABASE } from '../../src/keyspace/state/slot-marks.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../src/keyspace/versions/version.ts';
 import { EventLoop } from '../sim/event-loop.ts';
 import { Prng } from '../sim/prng.ts';
 import { MemoryStore } from './memory-store.ts';
+import type { RequestHandler } from '../../src/cluster/bus.ts';
+import { Peers } from '../../src/cluster/peers.ts';
+import { type FeatureAgreement, FEATURE_AGREEMENT } from '../../src/keyspace/rows/features.ts';
+import { CLUSTER_PEERS } from '../../src/run/node-services.ts';
+import { SCRIPT_FETCH } from '../../src/run/scripts/script-exchange.ts';
+import { Hooks } from '../../src/util/hooks.ts';
 
 /** One way, in ms, when nothing else is asked for. */
 const DELAY_MS = 0.5;
@@ -113,7 +120,7 @@ function listed(replica: FakeReplica, method: number, payload: Uint8Array): Uint
   const inSlots = (name: RowName, slots: readonly SlotRange[]): boolean =>
     slots.some(({ from, end }) => slotOfRow(name) >= from && slotOfRow(name) < end);
   const typeOf = (name: RowName): number => replica.held(name).value?.[1] ?? 0;
-  if (method === busMethod.COUNT) {
+  if (method === COUNT.number) {
     const { slots, database, bySlot } = decodeCountRequest(payload);
     const live = new Map<number, number>();
     for (const name of names) {
@@ -147,6 +154,9 @@ export class FakeNode {
   readonly forwarder: Forwarder;
   readonly commands: ClusterRunner;
   readonly view: FakeView;
+  readonly agreement: FeatureAgreement;
+  /** The handlers of all methods but REPLICA and FORWARD. */
+  readonly handlers = new Map<number, RequestHandler>();
   /** Its clients, made by `client`. */
   private readonly clients: Client[] = [];
   private readonly cluster: FakeCluster;
@@ -188,9 +198,20 @@ export class FakeNode {
     };
     const bus = { request: this.request.bind(this), ask: this.ask.bind(this), sendTogether: () => false };
     const keepHint: KeepHint = (target, row, version, state) => cluster.hints.push({ target, row, version, state }) > 0;
-    this.coordinator = new Coordinator({ env, view, bus, replica: asked, hlc, actor: id * 65_536 + 1, keepHint });
+    const hooks = new Hooks();
+    this.coordinator = new Coordinator({
+      env,
+      hooks,
+      view,
+      bus,
+      replica: asked,
+      hlc,
+      actor: id * 65_536 + 1,
+      keepHint,
+    });
     this.forwarder = new Forwarder({
       env,
+      hooks,
       view,
       bus,
       replica: {
@@ -199,61 +220,69 @@ export class FakeNode {
       },
       mayCoordinate: (slot) => this.coordinator.mayCoordinate(slot),
     });
-    const keyspace = new Keyspace({ store: new MemoryStore(), state: new KeyspaceState(), hlc, actor: id });
+    const keyspace = new Keyspace({ store: new MemoryStore(), state: new KeyspaceState(), hlc, actor: id, hooks });
     // The fake replicas store whole states, so they stand for a release without values in parts.
-    keyspace.features.agreement = {
+    this.agreement = {
       has: (feature) => feature !== 'string-pieces',
       obstacle: () => 'a member runs an earlier release',
       add: () => Promise.resolve(),
     };
+    hooks.provide(FEATURE_AGREEMENT, this.agreement);
     this.server = new Server({ env, keyspace });
     this.dispatcher = new Dispatcher(this.server, allCommands(this.server));
     this.server.setCommands(this.dispatcher.table.rows);
-    let run: ClusterRunner | undefined;
-    this.dispatcher.share((host) => {
-      const { coordinator, forwarder } = this;
-      const lists = new RowLists({
+    const { coordinator, forwarder } = this;
+    const peers = this.newPeers(env);
+    hooks.provide(CLUSTER_PEERS, peers);
+    this.commands = new ClusterRunner({
+      host: this.dispatcher.clusterDeps(),
+      peers,
+      view,
+      coordinator,
+      forwarder,
+      levelRunner: new LevelRunner({
+        env,
         view,
         coordinator,
-        ask: (to, request, answered) => cluster.askMember(to, request, answered),
-        timers: env.timers,
-      });
-      run = new ClusterRunner({
-        host,
+        hlc,
+        actor: id * 65_536 + 1,
+        ledger: new Ledger(),
+        keepHint,
+        whenKept: (run) => run(),
+        centreOf: (member) => cluster.centres[member] ?? '',
+      }),
+      transfers: {
+        env,
         view,
-        coordinator,
-        forwarder,
-        lists,
-        levelRunner: new LevelRunner({
-          env,
-          view,
-          coordinator,
-          hlc,
-          actor: id * 65_536 + 1,
-          ledger: new Ledger(),
-          keepHint,
-          whenKept: (run) => run(),
-          centreOf: (member) => cluster.centres[member] ?? '',
-        }),
-        transfers: {
-          env,
-          view,
-          nowMs: () => coordinator.nowMs(),
-          limit: () => Infinity,
-          ask: (_to, _payload, _epoch, answered) => answered(false),
-          fetch: () => Promise.resolve(false),
-          fetched: () => undefined,
-        },
-        streams: new RemoteStreams({ timers: env.timers, self: () => id, firstNumber: 0, ask: () => {} }),
-        changePolicies: async (change) => {
-          cluster.policies = change(cluster.policies);
-        },
-        requestTimeoutMs: () => cluster.requestTimeoutMs,
-      });
-      return run;
+        nowMs: () => coordinator.nowMs(),
+        limit: () => Infinity,
+        peers,
+        fetch: () => Promise.resolve(false),
+        fetched: () => undefined,
+      },
+      streams: new RemoteStreams({ timers: env.timers, self: () => id, firstNumber: 0, peers }),
+      changePolicies: async (change) => {
+        cluster.policies = change(cluster.policies);
+      },
+      requestTimeoutMs: () => cluster.requestTimeoutMs,
     });
-    this.commands = run as unknown as ClusterRunner;
-    this.server.scripts.exchange.askOthers = (payload) => cluster.askScripts(id, payload);
+  }
+
+  private newPeers(env: Env): Peers {
+    const bus = {
+      request: (to: string, outgoing: Outgoing, ended: Ended) => this.cluster.askMember(this.id, to, outgoing, ended),
+      onRequest: (method: number, handler: RequestHandler) => void this.handlers.set(method, handler),
+      notice: () => undefined,
+      onNotice: () => undefined,
+      capabilitiesOf: () => undefined,
+    };
+    // No member has this identity, so that the node's requests to itself take the same way as the others.
+    const peers = new Peers({ env, identity: '', cluster: { bus, view: this.view, heard: () => undefined } });
+    this.server.scripts.exchange.serve(peers);
+    for (const method of [LIST, COUNT]) {
+      peers.serveBytes(method, ({ message }, answer) => answer(listed(this.replica, method.number, message.payload)));
+    }
+    return peers;
   }
 
   /** Client number `i` of this node. */
@@ -393,26 +422,24 @@ export class FakeCluster {
     return this.loop.settle(this.node(id).reply(words));
   }
 
-  askMember(to: MemberId, request: AskRequest, answered: (payload: Uint8Array | undefined) => void): void {
-    const isGone = this.unreachable.has(to) || this.silent.has(to) || request.method === busMethod.CLIENT_LIST;
-    const waitMs = isGone ? 10 : 2 * this.delayMs;
-    this.loop.post(waitMs * 1000, () => {
-      const payload = isGone
-        ? undefined
-        : Uint8Array.from(listed(this.node(to).replica, request.method, request.payload));
-      answered(payload);
-      payload?.fill(0xee);
-    });
-  }
-
-  /** What the other nodes in reach answer to a question about scripts. */
-  askScripts(from: MemberId, payload: Uint8Array): Promise<Uint8Array[]> {
-    const others = this.nodes.filter(({ id }) => id !== from && !this.unreachable.has(id) && !this.silent.has(id));
-    this.methods.push(busMethod.SCRIPTS);
-    return new Promise((resolve) => {
-      this.loop.post(2 * this.delayMs * 1000, () => {
-        resolve(others.map(({ server }) => Uint8Array.from(server.scripts.exchange.answer(payload))));
-      });
+  /** Carries a request outside the data path, which the weather does not affect. */
+  askMember(from: MemberId, name: string, outgoing: Outgoing, ended: Ended): void {
+    const to = this.topology.members.find(({ identity }) => identity === name)?.id ?? Number(name);
+    const handler = this.node(to).handlers.get(outgoing.method);
+    if (outgoing.method === SCRIPT_FETCH.number) this.methods.push(outgoing.method);
+    if (handler === undefined || this.unreachable.has(to) || this.silent.has(to)) {
+      this.loop.post(10_000, () => ended({ kind: 'unknown' }));
+      return;
+    }
+    this.loop.post(2 * this.delayMs * 1000, () => {
+      handler(
+        { from: String(from), address: '', isLate: false, message: messageOf(outgoing) },
+        (answer, method = 0) => {
+          const payload = Uint8Array.from(answer);
+          ended({ kind: 'answered', message: messageOf({ ...outgoing, method, payload }) });
+          payload.fill(0xee);
+        },
+      );
     });
   }
 

@@ -24,6 +24,7 @@ import type { Arena } from './arena.ts';
 import { groupFlag } from './arena.ts';
 import { EngineError } from '../engine-error.ts';
 import type { FsyncPolicy } from '../store.ts';
+import { Emitter } from '../../util/emitter.ts';
 
 /** Zeros written ahead of the groups, at most; for small memtables less. */
 const EXTENSION_BYTES = 1 << 20;
@@ -91,13 +92,13 @@ export type WalOptions = {
 export class Wal {
   durableSequence: number;
   /** Called whenever `durableSequence` has grown. */
-  onDurable: () => void = () => {};
+  readonly onDurable = new Emitter();
   /** `everysec`: the running sync takes too long. */
   isLate = false;
   /** Called whenever `isLate` has changed. */
-  onLate: () => void = () => {};
+  readonly onLate = new Emitter();
   /** A group was written with the last of the space. */
-  onFull: (error: DiskError) => void = () => {};
+  readonly onFull = new Emitter<[error: DiskError]>();
   /** Set once the disk has failed for good. */
   failure: EngineError | undefined = undefined;
   /** Counters for metrics. */
@@ -252,7 +253,7 @@ export class Wal {
       // If its first write failed, the commit has already ended.
       if (this.failure === undefined) this.#commit = commit;
     } else if (this.#writeQueue()) {
-      this.onDurable();
+      this.onDurable.emit();
     }
   }
 
@@ -390,7 +391,7 @@ export class Wal {
       walFile.file.truncate(Math.min(walFile.secured, Math.ceil(from / PAGE_BYTES) * PAGE_BYTES));
       walFile.file.writeSync(bytes, from);
       walFile.secured = end;
-      this.onFull(error);
+      this.onFull.emit(error);
     }
   }
 
@@ -435,7 +436,7 @@ export class Wal {
       await this.#syncWritten();
       if (this.failure !== undefined) break;
       this.durableSequence = lastSequence;
-      this.onDurable();
+      this.onDurable.emit();
       this.#closeGroup(0);
     }
     this.#commit = undefined;
@@ -490,7 +491,7 @@ export class Wal {
     } else {
       this.#options.log.warn('the slow WAL fsync has completed: writes resume', { ms });
     }
-    this.onLate();
+    this.onLate.emit();
   }
 
   /** Nothing is written or acknowledged from here on. */

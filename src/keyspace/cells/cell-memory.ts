@@ -14,6 +14,7 @@ import { ListBlocks } from './list-blocks.ts';
 import type { LoadedPieces } from './loaded-pieces.ts';
 import { RangeSizes } from './range-sizes.ts';
 import { readStamp } from '../rows/row-key.ts';
+import { type Timers, tickEnd } from '../../env/env.ts';
 
 /** The maximum number of collections that have caches. */
 const MAX_NOTES = 4096;
@@ -91,7 +92,11 @@ export class CellMemory {
   /** Bytes added since the total was last computed. */
   private unseen = 0;
   /** Yields to the event loop between slices of long work. */
-  rest: () => Promise<void> = () => Promise.resolve();
+  readonly rest: () => Promise<void>;
+
+  constructor(timers?: Timers) {
+    this.rest = () => (timers === undefined ? Promise.resolve() : tickEnd(timers));
+  }
 
   /** Returns undefined if the collection has no caches. */
   find(head: Uint8Array, headLength: number, generation: number): CellNote | undefined {

@@ -11,7 +11,7 @@
  */
 
 import { bytesText } from '../../util/bytes.ts';
-import { type Env, tickEnd } from '../../env/env.ts';
+import { tickEnd, type Timers } from '../../env/env.ts';
 import { budget, OutOfMemory } from '../../util/budget.ts';
 import { Miss } from '../rows/miss.ts';
 import type { CellNote } from './cell-memory.ts';
@@ -28,10 +28,14 @@ const SLICE_PIECES = 256;
 
 export class PieceLoader {
   /** Without timers, as in tests of one layer, loading does not yield and copies stay. */
-  timers: Env['timers'] | undefined = undefined;
+  private readonly timers: Timers | undefined;
   /** The notes of all strings that have copies. */
   private readonly notes = new Map<LoadedPieces, CellNote>();
   private readonly readInTick = new Set<LoadedPieces>();
+
+  constructor(timers?: Timers) {
+    this.timers = timers;
+  }
 
   /** Returns the copies of a string, if they include the pieces [first, past). */
   loaded(cells: CellElements, first: number, past: number): LoadedPieces | undefined {

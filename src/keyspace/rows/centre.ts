@@ -5,6 +5,7 @@
  */
 
 import { Miss } from './miss.ts';
+import { hook, type Hooked, type Hooks } from '../../util/hooks.ts';
 
 /** The identity of a centre: a random u32, never 0. */
 export type CentreId = number;
@@ -19,17 +20,24 @@ export interface CentreFacts {
   readonly garbageFloor: number;
 }
 
+/** Reads the centre's row, or creates it, and sets `Centre.known`. */
+export const CENTRE_LOADER = hook<() => Promise<unknown>>('centre loader', 'node');
+
 export class Centre {
   /** Undefined until this node has read the centre's row. */
   known: CentreFacts | undefined = undefined;
-  /**
-   * Reads the centre's row, or creates it, and sets `known`. The node replaces this default, which suits a keyspace
-   * that has no links.
-   */
-  load = (): Promise<void> => {
-    this.known = { id: 1, peers: [], floor: 0, garbageFloor: 0 };
-    return Promise.resolve();
-  };
+  private readonly loader: Hooked<() => Promise<unknown>>;
+
+  constructor(hooks: Hooks) {
+    this.loader = hooks.use(CENTRE_LOADER);
+  }
+
+  /** A keyspace outside a node has no links, and is a centre of its own. */
+  async load(): Promise<void> {
+    const { provider } = this.loader;
+    if (provider === undefined) this.known = { id: 1, peers: [], floor: 0, garbageFloor: 0 };
+    else await provider();
+  }
 
   /** Throws `Miss` until the centre's row has been read. Requires: the feature `linked` is on. */
   current(): CentreFacts {

@@ -16,6 +16,8 @@ import type { DurableValues } from '../../cluster/durable-values.ts';
 import { FEATURES_VALUE } from '../../engine/manifest/manifest.ts';
 import { messageOf } from '../../env/env.ts';
 import { Miss } from './miss.ts';
+import { hook, type Hooked, Hooks } from '../../util/hooks.ts';
+import { Emitter } from '../../util/emitter.ts';
 
 /** How the members of a cluster agree on a feature. */
 export interface FeatureAgreement {
@@ -31,13 +33,15 @@ export function encodeFeatures(names: Iterable<string>): Uint8Array {
   return utf8([...new Set(names)].toSorted().join(' '));
 }
 
+/** In a cluster, the members switch a feature on together. */
+export const FEATURE_AGREEMENT = hook<FeatureAgreement>('feature agreement', 'cluster');
+
 export class Features {
-  /** Undefined on a standalone node. */
-  agreement: FeatureAgreement | undefined = undefined;
+  private readonly agreementHook: Hooked<FeatureAgreement>;
   /** The value of `preserve-downgrade`: this node switches no feature on, but still follows its cluster. */
   isHeld = false;
   /** Called when a feature has been stored. */
-  onStored: (feature: Feature) => void = () => undefined;
+  readonly onStored = new Emitter<[feature: Feature]>();
   private readonly values: DurableValues | undefined;
   private readonly stored = new Set<Feature>();
   private readonly attempts = new Map<Feature, Promise<void>>();
@@ -50,13 +54,18 @@ export class Features {
    * Throws if the manifest lists a feature of a later release. Without `values` nothing outlives the process, so every
    * feature is on.
    */
-  constructor(values?: DurableValues) {
+  constructor(values?: DurableValues, hooks = new Hooks()) {
+    this.agreementHook = hooks.use(FEATURE_AGREEMENT);
     this.values = values;
     const bytes = values === undefined ? encodeFeatures(FEATURES) : values.getValue(FEATURES_VALUE);
     for (const name of bytes === undefined ? [] : textOf(bytes).split(' ')) {
       if (!isFeature(name)) throw new Error(`the data uses the feature ${name}, which needs a later release of Kvorum`);
       this.stored.add(name);
     }
+  }
+
+  get agreement(): FeatureAgreement | undefined {
+    return this.agreementHook.provider;
   }
 
   /** The features that this node's data may use. */
@@ -137,6 +146,6 @@ export class Features {
     if (this.stored.has(feature)) return;
     await this.values?.setValue(FEATURES_VALUE, encodeFeatures([...this.stored, feature]));
     this.stored.add(feature);
-    this.onStored(feature);
+    this.onStored.emit(feature);
   }
 }

@@ -47,6 +47,7 @@ import {
   slotOfMarkKey,
 } from '../state/slot-marks.ts';
 import type { UnsentListener } from '../linked/link-index.ts';
+import { Emitter } from '../../util/emitter.ts';
 
 export const FLUSH_KEY: Uint8Array = localKey('flush');
 export const DATABASES_KEY: Uint8Array = localKey('databases');
@@ -89,7 +90,7 @@ export class KeyspaceState {
   readonly databases = Uint8Array.from({ length: 256 }, (_, i) => i);
   readonly firstDue: FirstDue = { rows: 0, fields: 0, garbage: 0 };
   /** Is called after each write that changes an unsent mark of a linked row. */
-  onUnsent: UnsentListener | undefined = undefined;
+  readonly onUnsent = new Emitter<Parameters<UnsentListener>>();
   /** Undefined while the node has no secondary index. */
   indexes: IndexHook | undefined = undefined;
   private readonly listeners: RowListener[] = [];

@@ -6,7 +6,6 @@
  * head with a deadline has its entry in the expiry index.
  */
 
-import { assert } from '../../util/assert.ts';
 import type { Batch, Store } from '../../engine/store.ts';
 import { CellGarbage } from '../cells/cell-garbage.ts';
 import { CellMemory } from '../cells/cell-memory.ts';
@@ -16,7 +15,7 @@ import { CellElements } from '../cells/element-cells.ts';
 import { collectionHeadLength, packCollection, writeCollectionHead } from '../cells/element-pack.ts';
 import type { Elements } from '../cells/elements.ts';
 import { PieceLoader } from '../cells/piece-loader.ts';
-import { DEFAULT_PIECE_SIZES } from '../cells/string-pieces.ts';
+import { DEFAULT_PIECE_SIZES, type PieceSizes } from '../cells/string-pieces.ts';
 import { INDEXED_DATABASE, LocalIndexes } from '../indexes/local-indexes.ts';
 import { Centre } from './centre.ts';
 import { ExpectedRows, type Ranges } from './expected-rows.ts';
@@ -34,23 +33,30 @@ import { RowWriter } from './row-writer.ts';
 import { View } from './view.ts';
 import type { Row } from './row.ts';
 import { LinkedKeys } from '../linked/linked-keys.ts';
+import type { Timers } from '../../env/env.ts';
+import { hook, Hooks } from '../../util/hooks.ts';
+import { Emitter } from '../../util/emitter.ts';
 
 /** Physical databases are one byte; number 255 is for Kvorum's own rows. */
 export const DATABASE_LIMIT = 255;
 
+export const LINKED_ROW_SEALER = hook<(view: View, row: Row) => void>('linked row sealer', 'node');
+
 export class Keyspace {
   readonly store: Store;
   readonly features: Features;
-  readonly centre = new Centre();
-  readonly linkedKeys = new LinkedKeys(this.centre);
+  readonly centre: Centre;
+  /** The hooks of the node to which this keyspace belongs. */
+  readonly hooks: Hooks;
+  readonly linkedKeys: LinkedKeys;
   /**
    * Turns what a view has staged in a linked row into entries. It depends on the rules of Redis's types, so the server
    * sets it (commands/linked/local-changes.ts). Throws `Miss`, and an error for the client if the change is refused.
    */
-  sealLinked: (view: View, row: Row) => void = () => assert(false, 'only a server can change a linked key');
+  readonly sealLinked: (view: View, row: Row) => void;
   /** Strings that are in pieces already keep their piece size. */
-  pieceSizes = DEFAULT_PIECE_SIZES;
-  readonly pieceLoader = new PieceLoader();
+  pieceSizes: PieceSizes;
+  readonly pieceLoader: PieceLoader;
   readonly state: KeyspaceState;
   private readonly hlc: Hlc;
   private readonly actor: number;
@@ -68,23 +74,41 @@ export class Keyspace {
   /** Fields past their deadline that were removed since the start. */
   expiredFields = 0;
   /** Called with the physical key of each row that the sweeper has expired. */
-  onExpired: ((head: Uint8Array) => void) | undefined = undefined;
+  readonly onExpired = new Emitter<[head: Uint8Array]>();
   /** Called for each hash from which expired fields were removed. `isGone` is true if no field is left. */
-  onExpiredFields: ((head: Uint8Array, isGone: boolean) => void) | undefined = undefined;
+  readonly onExpiredFields = new Emitter<[head: Uint8Array, isGone: boolean]>();
   /** Changes since the start: rdb_changes_since_last_save in INFO. */
   changes = 0;
   /** The stamp of the rows that the last commit has written. */
   committedStamp = 0;
   /** Caches for collections in cells. */
-  readonly cells = new CellMemory();
+  readonly cells: CellMemory;
   /** The rows that a long change holds (long-change.ts), by the latin1 text of their head keys. */
   readonly held = new Map<string, LongRun>();
   /** Set while a script waits for its next slice. */
   paused: PausedView | undefined = undefined;
 
-  constructor(options: { store: Store; state: KeyspaceState; hlc: Hlc; actor: number; features?: Features }) {
+  constructor(options: {
+    store: Store;
+    state: KeyspaceState;
+    hlc: Hlc;
+    actor: number;
+    features?: Features;
+    hooks?: Hooks;
+    timers?: Timers;
+    pieceSizes?: PieceSizes;
+  }) {
+    const { hooks = new Hooks(), timers } = options;
+    const sealer = hooks.later(LINKED_ROW_SEALER);
+    this.hooks = hooks;
+    this.sealLinked = (view, row) => sealer()(view, row);
+    this.centre = new Centre(hooks);
+    this.linkedKeys = new LinkedKeys(this.centre);
+    this.cells = new CellMemory(timers);
+    this.pieceLoader = new PieceLoader(timers);
+    this.pieceSizes = options.pieceSizes ?? DEFAULT_PIECE_SIZES;
     this.store = options.store;
-    this.features = options.features ?? new Features();
+    this.features = options.features ?? new Features(undefined, hooks);
     this.expected = new ExpectedRows(options.store);
     this.state = options.state;
     this.hlc = options.hlc;
@@ -230,7 +254,7 @@ export class Keyspace {
     writer.write();
     this.state.wrote(key, 0, key.length, before, after);
     this.expiredRows++;
-    this.onExpired?.(key);
+    this.onExpired.emit(key);
   }
 
   /** Deletes some cells that no head refers to. Returns true if there may be more. Throws `EngineError`. */

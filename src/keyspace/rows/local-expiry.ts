@@ -11,6 +11,7 @@ import { type Head, rowType } from './head.ts';
 import { Miss } from './miss.ts';
 import { databaseOfHead, keyOfHead } from './row-key.ts';
 import type { View } from './view.ts';
+import type { Emitter } from '../../util/emitter.ts';
 
 /** Rows expired per tick, which takes about a millisecond. */
 export const SWEPT_ROWS = 200;
@@ -27,7 +28,7 @@ interface ExpiringKeyspace {
   /** By head key: rows that a long change holds. */
   readonly held: ReadonlyMap<string, unknown>;
   expiredFields: number;
-  readonly onExpiredFields: ((head: Uint8Array, isGone: boolean) => void) | undefined;
+  readonly onExpiredFields: Emitter<[head: Uint8Array, isGone: boolean]>;
   newView(): View;
   logicalDatabase(physical: number): number;
   commit(view: View): number;
@@ -91,7 +92,7 @@ export class LocalExpiry {
     view.removeIfEmpty(row);
     keyspace.commit(view);
     keyspace.expiredFields += removed;
-    if (removed > 0) keyspace.onExpiredFields?.(key, !row.live);
+    if (removed > 0) keyspace.onExpiredFields.emit(key, !row.live);
     return dueMs !== 0 && dueMs <= nowMs;
   }
 }

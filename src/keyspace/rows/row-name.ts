@@ -1,6 +1,7 @@
 /** Row names, and the names of the system rows that each slot has. */
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /** Name of a row: its physical head key as a latin1 string. Its first two characters are the slot. */
 export type RowName = string;
@@ -55,3 +56,5 @@ export function isInSystem(row: RowName): boolean {
 export function isSystemRow(row: RowName): boolean {
   return row.charCodeAt(2) === 0xff && !isMarkRow(row);
 }
+
+export const wireRowName = wire.checked(wire.name, 'row name', isRowName);

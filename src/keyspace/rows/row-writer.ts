@@ -39,6 +39,7 @@ import {
 import { elementKey, writeStamp } from './row-key.ts';
 import type { RowSizes } from './row-sizes.ts';
 import { indexLinkedRow, type MarkChange, type UnsentListener } from '../linked/link-index.ts';
+import type { Emitter } from '../../util/emitter.ts';
 
 /** Flags of a head that describe its value. */
 const VALUE_FLAGS = headFlag.SIBLINGS | headFlag.APART | headFlag.CELLS;
@@ -84,7 +85,7 @@ export interface WriterState {
   readonly counts: { readonly sizes: RowSizes | undefined };
   /** Undefined while the node has no secondary index. */
   readonly indexes: IndexHook | undefined;
-  readonly onUnsent: UnsentListener | undefined;
+  readonly onUnsent: Emitter<Parameters<UnsentListener>>;
 }
 
 export class RowWriter implements WrittenRow {
@@ -234,7 +235,7 @@ export class RowWriter implements WrittenRow {
 
   private reportMarks(): void {
     for (const { peer, head, oldSince, newSince } of this.markChanges.splice(0))
-      this.state.onUnsent?.(peer, head, oldSince, newSince);
+      this.state.onUnsent.emit(peer, head, oldSince, newSince);
   }
 
   private forgetValue(): void {

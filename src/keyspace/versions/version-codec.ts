@@ -2,6 +2,7 @@
 
 import type { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { Version } from './version.ts';
+import { wire } from '../../cluster/wire.ts';
 
 export function putVersion(writer: ByteWriter, { stamp, actor }: Version): ByteWriter {
   return writer.u64(stamp).u32(actor);
@@ -23,3 +24,5 @@ export function putVersions(writer: ByteWriter, versions: readonly Version[]): B
 export function takeVersions(reader: ByteReader): Version[] {
   return Array.from({ length: reader.u16() }, () => takeVersion(reader));
 }
+
+export const wireVersion = wire.field(putVersion, takeVersion);

@@ -15,7 +15,7 @@ import { AUTO_PORT } from '../../config/cluster-options.ts';
 import { Config, ConfigError } from '../../config/config.ts';
 import { planMemory } from '../../config/memory-budget.ts';
 import type { MachineShard } from '../../run/machine.ts';
-import { busPortOf, localHostOf, shardPortsOf } from '../../node/cluster-config.ts';
+import { busPortOf, localHostOf, shardPortsOf } from '../../kernel/cluster-config.ts';
 import { shardDirectory } from '../../tools/stored-shards.ts';
 
 /** The directives that give an amount for the whole machine. */

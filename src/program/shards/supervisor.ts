@@ -8,7 +8,7 @@ import type { Config } from '../../config/config.ts';
 import { type Env, messageOf, sleep } from '../../env/env.ts';
 import { type DirectoryLock, lockDirectory } from '../../env/lock.ts';
 import { makeWayForSocket } from '../../env/socket-file.ts';
-import { secretsForShards, type ShardSecrets } from '../../node/cluster-config.ts';
+import { secretsForShards, type ShardSecrets } from '../../kernel/cluster-config.ts';
 import { FIXED_OPTIONS } from './shard-config.ts';
 import type { ShardReply } from '../../run/machine.ts';
 import { type Metric, mergeMetrics } from '../../server/metrics/exposition.ts';

@@ -21,6 +21,9 @@ import { isInSystem, isRowName, type RowName } from '../../keyspace/rows/row-nam
 import type { Version } from '../../keyspace/versions/version.ts';
 import { pooledCopy } from '../../util/bytes.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
+import { busMethod } from '../../cluster/bus-method.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /**
  * `look` reads rows without claiming them. `hold` reads and claims them until the COMMIT. `direct` is `hold` and COMMIT in
@@ -182,3 +185,25 @@ function takeState(from: ByteReader, payload: Uint8Array): Uint8Array {
   const start = from.take(length);
   return pooledCopy(payload, start, start + length);
 }
+
+export const CLAIM = method({
+  name: 'CLAIM',
+  number: busMethod.CLAIM,
+  since: 'next',
+  needs: 'claims',
+  route: "client's node → replica",
+  purpose: 'read and claim the keys of a batch; in a direct batch, write them too',
+  request: wire.rest,
+  answer: wire.rest,
+});
+
+export const COMMIT = method({
+  name: 'COMMIT',
+  number: busMethod.COMMIT,
+  since: 'next',
+  needs: 'claims',
+  route: "client's node → replica",
+  purpose: 'accept the writes of a batch, and release its claims',
+  request: wire.rest,
+  answer: wire.rest,
+});

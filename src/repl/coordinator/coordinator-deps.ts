@@ -17,6 +17,7 @@ import type { ReplicaAnswer, ReplicaRequest } from '../register/replica-message.
 import type { Held, RegisterLimits } from '../register/register-deps.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { ClaimTable } from '../replica/claim-table.ts';
+import type { Hooks } from '../../util/hooks.ts';
 
 /** The part of `ClusterView` that the coordinator uses. */
 export interface CoordinatorView {
@@ -111,6 +112,14 @@ export interface RowLeases {
 }
 
 export interface CoordinatorOptions {
+  readonly hooks?: Hooks;
+  /**
+   * Whether another replica could act as the slot's coordinator in place of this node. This node needs one when it has
+   * not yet copied the elements of a large collection in the slot.
+   */
+  readonly hasStandIn?: (slot: number) => boolean;
+  /** Wraps a write so that clients blocked on its row are notified (feeds/row-interest.ts). */
+  readonly watched?: (row: RowName, task: RowTask) => RowTask;
   readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'log'>;
   readonly view: CoordinatorView;
   readonly bus: CoordinatorBus;

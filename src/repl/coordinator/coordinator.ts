@@ -46,6 +46,8 @@ import {
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import { FastPath } from './fast-path.ts';
+import { hook, type Hooked, Hooks } from '../../util/hooks.ts';
+import { Emitter } from '../../util/emitter.ts';
 
 export type { ReadFailure, ReadOutcome, RowChange, RowTask, Whole } from './row-tasks.ts';
 
@@ -84,6 +86,17 @@ interface Early {
   overdue(): void;
 }
 
+/** Writes to leased slots go through their lease. */
+export const ROW_LEASES = hook<RowLeases>('row leases', 'cluster');
+
+/** What the coordinator needs from the layer of transactions. */
+export interface RowLocks {
+  endLock(row: RowName, lock: RowLock): void;
+  readonly lookElsewhere: LookElsewhere;
+}
+
+export const ROW_LOCKS = hook<RowLocks>('row locks', 'cluster');
+
 export class Coordinator {
   private readonly env: CoordinatorOptions['env'];
   private readonly view: CoordinatorView;
@@ -105,20 +118,10 @@ export class Coordinator {
   private readonly fastPath: FastPath;
   private readonly runner: ChangeRunner;
   private readonly reads: RowReads;
-  /**
-   * Whether another replica could act as the slot's coordinator in place of this node. This node needs one when it has
-   * not yet copied the elements of a large collection in the slot.
-   */
-  hasStandIn: (slot: number) => boolean = () => false;
-  /** This node's lease handling. It is undefined until the node's parts are wired together at startup. */
-  leases: RowLeases | undefined = undefined;
-  /**
-   * Called whenever a write may have ended. A node that acquires a lease sets this callback while it waits for its
-   * writes in flight to finish.
-   */
-  onChangeEnded: (() => void) | undefined = undefined;
-  /** Resolves a transaction's lock on a row in the background. Set by run/cluster/cluster-transactions.ts. */
-  endLock: ((row: RowName, lock: RowLock) => void) | undefined = undefined;
+  private readonly leasesHook: Hooked<RowLeases>;
+  /** Emitted whenever a write may have ended. */
+  readonly onChangeEnded = new Emitter();
+  private readonly locks: Hooked<RowLocks>;
   private readonly missed: MissedWrites;
   private early: Early[] = [];
   private readyBefore = false;
@@ -134,10 +137,7 @@ export class Coordinator {
   private timer: Timer | undefined = undefined;
   private timerAtMs = Number.POSITIVE_INFINITY;
   private isClosed = false;
-  /** Supplies the repair metrics for INFO. Set when the node is wired up. */
-  repairMetrics: (() => Readonly<Record<string, number>>) | undefined = undefined;
-  /** Wraps a write so that clients blocked on its row are notified (feeds/row-interest.ts). */
-  watched: ((row: RowName, task: RowTask) => RowTask) | undefined = undefined;
+  private readonly watched: CoordinatorOptions['watched'];
   /** Counters for INFO. */
   readonly counts = {
     changes: 0,
@@ -152,7 +152,10 @@ export class Coordinator {
   };
 
   constructor(options: CoordinatorOptions) {
-    const { env, view, replica, hlc, edges } = options;
+    const { env, view, replica, hlc, edges, hooks = new Hooks() } = options;
+    this.leasesHook = hooks.use(ROW_LEASES);
+    this.locks = hooks.use(ROW_LOCKS);
+    this.watched = options.watched;
     this.env = env;
     this.view = view;
     this.asks = new ReplicaAsks(options, (from, asked, answer) => this.answeredChange(from, asked, answer));
@@ -220,7 +223,7 @@ export class Coordinator {
       missed: this.missed,
       edges,
       core: () => this.register,
-      hasStandIn: (slot) => this.hasStandIn(slot),
+      hasStandIn: options.hasStandIn ?? (() => false),
       loaded: (row) => this.carryOut(this.register.step({ kind: 'loaded', row }, this.nowMs())),
       ask: (attempt, to, request) => this.askForChange({ attempt, request }, [to]),
       answered: (attempt, to, request, answer) => this.answeredChange(to, { attempt, request }, answer),
@@ -242,7 +245,7 @@ export class Coordinator {
       answered: (from, asked, answer) => this.answeredChange(from, asked, answer),
       tellCore: (attempt, from, answer) => this.tellCore(attempt, from, answer),
       wholeOf: (row) => this.runner.wholeOf(row),
-      onChangeEnded: () => this.onChangeEnded?.(),
+      onChangeEnded: () => this.onChangeEnded.emit(),
       nowMs: () => this.nowMs(),
     });
     this.lastPulseMs = this.nowMs();
@@ -260,7 +263,12 @@ export class Coordinator {
       // is being delivered, and that delivery may itself be waiting for this read (row-catch-up.ts).
       change: (row, task, deadlineMs) => this.coordinate(row, task, deadlineMs),
       waits: () => this.wakeInTime(),
+      lookElsewhere: (...read) => this.locks.provider?.lookElsewhere(...read) === true,
     });
+  }
+
+  get leases(): RowLeases | undefined {
+    return this.leasesHook.provider;
   }
 
   /** Returns the node's monotonic time, to which all deadlines here refer. */
@@ -460,12 +468,9 @@ export class Coordinator {
     this.reads.start(row, elements, deadlineMs, done);
   }
 
-  /**
-   * Sets the function that forwards a read's no-op write to the row's coordinator. It comes from run/cluster/, the
-   * layer that can forward requests.
-   */
-  set lookElsewhere(look: LookElsewhere) {
-    this.reads.lookElsewhere = look;
+  /** Resolves a transaction's lock on a row in the background. */
+  endLock(row: RowName, lock: RowLock): void {
+    this.locks.provider?.endLock(row, lock);
   }
 
   /**
@@ -530,7 +535,7 @@ export class Coordinator {
           break;
       }
     }
-    this.onChangeEnded?.();
+    this.onChangeEnded.emit();
     this.wakeInTime();
   }
 

@@ -25,6 +25,7 @@ type Reader = Pick<Read, 'elements' | 'done'>;
 export type LookElsewhere = (row: RowName, elements: ElementsSent, deadlineMs: number, done: ReadDone) => boolean;
 
 export interface RowReadsOptions extends Pick<ReadGroupsOptions, 'view' | 'bus' | 'replica'> {
+  readonly lookElsewhere: LookElsewhere;
   readonly env: Pick<Env, 'clock' | 'random'>;
   readonly asks: Pick<ReplicaAsks, 'ask' | 'answerOf'>;
   /** Counters for INFO. */
@@ -39,11 +40,6 @@ export interface RowReadsOptions extends Pick<ReadGroupsOptions, 'view' | 'bus' 
 }
 
 export class RowReads {
-  /**
-   * Forwards a read's no-op write to the row's coordinator. It is set by run/cluster/, the layer that can forward
-   * requests.
-   */
-  lookElsewhere: LookElsewhere | undefined = undefined;
   readonly ranking: ReplicaRanking;
   private readonly options: RowReadsOptions;
   private readonly groups: ReadGroups;
@@ -175,12 +171,12 @@ export class RowReads {
       this.start(row, elements, deadlineMs, done);
       return true;
     };
-    const isElsewhere = this.lookElsewhere?.(row, elements, deadlineMs, (outcome) => {
+    const isElsewhere = this.options.lookElsewhere(row, elements, deadlineMs, (outcome) => {
       if (outcome.kind === 'done') done(readOutcome(outcome.version, outcome.state, elements));
       else if (outcome.kind === 'overloaded' || !again()) done(outcome);
     });
     const passOn = (): void => this.settle(row, { elements, done }, deadlineMs);
-    if (isElsewhere !== true) this.options.change(row, new NoOpWrite(done, again, passOn), deadlineMs);
+    if (!isElsewhere) this.options.change(row, new NoOpWrite(done, again, passOn), deadlineMs);
   }
 
   private readerOf(id: number): Reader {

@@ -18,7 +18,6 @@
  * ```
  */
 
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { STATE_HEADER_BYTES } from '../../keyspace/state/row-state.ts';
@@ -27,10 +26,13 @@ import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest } from '../register/replica-message.ts';
 import { tallyOf } from '../register/quorum.ts';
 import { compareVersions, memberWithActor, type Version } from '../../keyspace/versions/version.ts';
-import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
+import { wireVersion } from '../../keyspace/versions/version-codec.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { type Ledger, MAX_LEDGER_BYTES } from './ledger.ts';
 import type { Answered } from '../coordinator/replica-asks.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /**
  * The most eventual writes that this node remembers having made while it could not reach a majority. The oldest are
@@ -53,8 +55,24 @@ interface Loss {
   readonly isWeak: boolean | undefined;
 }
 
+export const LOST_WRITE = method({
+  name: 'LOST_WRITE',
+  number: 46,
+  since: '9acbb08',
+  needs: 'lost-writes',
+  route: "holder of a hint → the winning write's node",
+  purpose: 'report a write that lost during a partition',
+  request: wire.struct({
+    winner: wireVersion,
+    row: wire.name,
+    isWeak: wire.flag,
+    state: wire.checked(wire.rest, 'row state', ({ length }) => length >= STATE_HEADER_BYTES),
+  }),
+  answer: wire.flag,
+});
+
 export interface ConflictsDeps {
-  readonly view: Pick<ClusterView, 'self' | 'topology' | 'replicas' | 'isHealthy' | 'nameOf'>;
+  readonly view: Pick<ClusterView, 'supports' | 'self' | 'topology' | 'replicas' | 'isHealthy' | 'nameOf'>;
   readonly actor: number;
   readonly ledger: Ledger;
   wallMs(): number;
@@ -63,11 +81,7 @@ export interface ConflictsDeps {
    * replica has no such row or does not answer.
    */
   stateAt(member: MemberId, row: RowName): Promise<Uint8Array | undefined>;
-  /**
-   * Reports a lost write to the member that made the winning write (LOST_WRITE). Resolves to undefined if there is no
-   * answer, or if the member runs an earlier release that does not know the request.
-   */
-  ask(member: MemberId, payload: Uint8Array): Promise<Uint8Array | undefined>;
+  readonly peers: Pick<Peers, 'ask'>;
   send(to: MemberId, hint: Hint, answered: Answered): void;
 }
 
@@ -120,19 +134,6 @@ export class Conflicts {
     else void this.checkOverwritten(to, hint, sinceMs).then(send);
   }
 
-  /**
-   * Answers a LOST_WRITE request, which reports a write that lost to one of this node's writes. Throws a `DamagedError`
-   * if the request is malformed.
-   */
-  answer(payload: Uint8Array): Uint8Array {
-    const reader = new ByteReader(payload);
-    const winner = takeVersion(reader);
-    const row = reader.name();
-    const isWeak = reader.u8() === 1;
-    if (reader.left < STATE_HEADER_BYTES) throw new DamagedError('LOST_WRITE request has no row state');
-    return Uint8Array.of(Number(this.listIfIsolated({ row, winner, isWeak, state: reader.raw(reader.left) })));
-  }
-
   private partitionOf({ stamp, actor }: Version): number | undefined {
     return actor === this.deps.actor ? this.isolated.get(stamp) : undefined;
   }
@@ -151,7 +152,7 @@ export class Conflicts {
    * value was last modified, because a no-op write raises a row's version without changing its value.
    */
   private async checkRefused(to: MemberId, { row, value: state }: Hint, isWeak: boolean): Promise<void> {
-    const { view, ledger, stateAt, ask } = this.deps;
+    const { view, ledger, stateAt, peers } = this.deps;
     if (state === undefined || ledger.has(row, modifiedOf(state))) return;
     const winner = modifiedOf(await stateAt(to, row));
     if (compareVersions(winner, modifiedOf(state)) <= 0) return;
@@ -159,14 +160,14 @@ export class Conflicts {
     const member = memberWithActor(view.topology, winner.actor);
     let isListed = false;
     if (member === view.self) isListed = winner.actor !== modifiedOf(state).actor && this.listIfIsolated(loss);
-    else if (member !== undefined) {
-      const writer = putVersion(new ByteWriter(), winner).name(row).u8(Number(isWeak));
-      isListed = (await ask(member, writer.raw(state.subarray(0, MAX_LEDGER_BYTES)).finish()))?.[0] === 1;
+    else if (member !== undefined && view.supports(member, 'lost-writes')) {
+      const report = { ...loss, state: state.subarray(0, MAX_LEDGER_BYTES) };
+      isListed = (await peers.ask(member, LOST_WRITE, report)) === true;
     }
     if (!isListed && isWeak) this.list(loss);
   }
 
-  private listIfIsolated(loss: Loss): boolean {
+  listIfIsolated(loss: Loss): boolean {
     const isIsolated = this.partitionOf(loss.winner) !== undefined;
     if (isIsolated) this.list(loss);
     return isIsolated;

@@ -14,14 +14,16 @@
  */
 
 import { type Bytes, latin1 } from '../../util/bytes.ts';
-import { busMethod } from '../../cluster/bus-method.ts';
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { Timers } from '../../env/env.ts';
 import { isMarkRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { type Head, isAbsentType, rowType, shownType } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { method, notice } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /**
  * The size limit of a notice that lists the rows written in one tick. If the list would be longer, the notice says
@@ -29,13 +31,44 @@ import type { Version } from '../../keyspace/versions/version.ts';
  */
 const MAX_NOTICE_BYTES = 256 * 1024;
 
+export interface Subscription {
+  readonly feed: number;
+  readonly sent: number;
+}
+
+export interface WrittenRows {
+  readonly feed: number;
+  readonly number: number;
+  /** The flag and the rows, which are encoded once for all followers. */
+  readonly written: Uint8Array;
+}
+
+export const FOLLOW = method({
+  name: 'FOLLOW',
+  number: 28,
+  since: '967697f',
+  route: "tracking client's node → all",
+  purpose: 'subscribe to all writes',
+  request: wire.u32,
+  answer: wire.struct<Subscription>({ feed: wire.u64, sent: wire.u64 }),
+});
+
+export const ROWS_WRITTEN = notice({
+  name: 'ROWS_WRITTEN',
+  number: 29,
+  since: '967697f',
+  route: 'replica → subscriber',
+  purpose: 'invalidate client-side caches',
+  request: wire.struct<WrittenRows>({ feed: wire.u64, number: wire.u64, written: wire.rest }),
+});
+
 export interface ChangeFeedDeps {
   readonly timers: Pick<Timers, 'atTickEnd'>;
   /** Reads the monotonic clock. */
   nowMs(): number;
   /** Returns an id for a new subscription. No id is ever returned twice. */
   newFeed(): number;
-  tell(name: string, method: number, payload: Uint8Array): void;
+  readonly peers: Pick<Peers, 'tell'>;
   /** Reports a written row directly to this node, without the bus. `row` is undefined for FLUSHALL or FLUSHDB. */
   tellSelf(row: RowName | undefined, version: Version): void;
 }
@@ -66,14 +99,9 @@ export class ChangeFeed implements RowListener {
     this.isListening = follows || this.followers.size > 0;
   }
 
-  /**
-   * Starts or renews another node's subscription to this replica's writes (the request FOLLOW), and returns the answer.
-   * Throws `DamagedError` if the request is malformed.
-   */
-  onFollow(from: string, request: Uint8Array): Uint8Array {
-    const reader = new ByteReader(request);
-    const untilMs = this.deps.nowMs() + reader.u32();
-    reader.finish();
+  /** Starts or renews another node's subscription to this replica's writes (the request FOLLOW). */
+  onFollow(from: string, durationMs: number): Subscription {
+    const untilMs = this.deps.nowMs() + durationMs;
     let follower = this.followers.get(from);
     if (follower === undefined) {
       follower = { feed: this.deps.newFeed(), sent: 0, untilMs };
@@ -81,7 +109,7 @@ export class ChangeFeed implements RowListener {
       this.isListening = true;
     }
     follower.untilMs = untilMs;
-    return new ByteWriter().u64(follower.feed).u64(follower.sent).finish();
+    return { feed: follower.feed, sent: follower.sent };
   }
 
   /** Reports a written row to the subscribed nodes, unless the write has changed nothing that readers can see. */
@@ -111,13 +139,12 @@ export class ChangeFeed implements RowListener {
     const nowMs = deps.nowMs();
     for (const [name, follower] of followers) {
       if (follower.untilMs < nowMs) followers.delete(name);
-      else {
-        const notice = new ByteWriter()
-          .u64(follower.feed)
-          .u64(follower.sent++)
-          .raw(written.written());
-        deps.tell(name, busMethod.ROWS_WRITTEN, notice.finish());
-      }
+      else
+        deps.peers.tell(name, ROWS_WRITTEN, {
+          feed: follower.feed,
+          number: follower.sent++,
+          written: written.written(),
+        });
     }
     this.isListening = this.followsSelf || followers.size > 0;
   }

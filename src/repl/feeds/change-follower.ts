@@ -20,11 +20,12 @@
  */
 
 import { latin1 } from '../../util/bytes.ts';
-import { busMethod } from '../../cluster/bus-method.ts';
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteReader } from '../../cluster/byte-cursor.ts';
 import { sleep, type Timer, type Timers } from '../../env/env.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { type WrittenRows, FOLLOW, type Subscription } from './change-feed.ts';
 
 /** How often this node renews its subscriptions to the other members' writes. */
 const ASK_MS = 1_000;
@@ -53,9 +54,6 @@ const INVALIDATE_INTERVAL_MS = 30_000;
  */
 const GATHER_MS = 20;
 
-/** The length of a member's answer to a subscription request (FOLLOW). */
-const ANSWER_BYTES = 16;
-
 /** The size limit of the map `own`, which remembers the versions recently written to this node's own copies of rows. */
 const MAX_OWN = 100_000;
 
@@ -65,8 +63,7 @@ export interface ChangeFollowerDeps {
   nowMs(): number;
   /** Returns the bus names of the other members. */
   members(): readonly string[];
-  /** Sends a request to a member. `answered` receives undefined if there is no answer in time. */
-  ask(name: string, method: number, payload: Uint8Array, answered: (answer: Uint8Array | undefined) => void): void;
+  readonly peers: Pick<Peers, 'call'>;
   /** Starts or stops the reporting of writes to this node's own copies of rows. */
   followSelf(follows: boolean): void;
   changed(row: RowName): void;
@@ -133,18 +130,15 @@ export class ChangeFollower {
   /**
    * Handles a member's notice of the rows that it has written (ROWS_WRITTEN). Throws `DamagedError` if it is malformed.
    */
-  onWritten(from: string, payload: Uint8Array): void {
+  onWritten(from: string, { feed, number, written }: WrittenRows): void {
     if (this.timer === undefined) return;
-    const reader = new ByteReader(payload);
-    const feed = reader.u64();
-    const number = reader.u64();
     const source = this.sources.get(from);
     if (source === undefined || source.feed !== feed || source.next !== number) {
       const trustedUntilMs = source?.trustedUntilMs ?? this.deps.nowMs() + TRUST_MS;
       this.sources.set(from, { feed, next: number + 1, sent: 0, trustedUntilMs });
       this.invalidateAll();
     } else source.next = number + 1;
-    this.read(reader, (row, version) => {
+    this.read(new ByteReader(written), (row, version) => {
       const known = this.own.get(row) ?? this.ownBefore.get(row);
       if (known === undefined || compareVersions(known, version) < 0) this.deps.changed(row);
     });
@@ -188,13 +182,12 @@ export class ChangeFollower {
       this.invalidateAll();
     }
     if (sources.size < members.size && nowMs - this.invalidatedAtMs >= INVALIDATE_INTERVAL_MS) this.invalidateAll();
-    const request = new ByteWriter().u32(SUBSCRIPTION_MS).finish();
     await Promise.all(
       [...members].map(
         (name) =>
           new Promise<void>((resolve) => {
-            deps.ask(name, busMethod.FOLLOW, request, (answer) => {
-              if (answer?.length === ANSWER_BYTES && this.timer !== undefined) this.answered(name, answer, nowMs);
+            deps.peers.call(name, FOLLOW, SUBSCRIPTION_MS, {}, (answer) => {
+              if (answer !== undefined && this.timer !== undefined) this.answered(name, answer, nowMs);
               resolve();
             });
           }),
@@ -202,10 +195,7 @@ export class ChangeFollower {
     );
   }
 
-  private answered(name: string, answer: Uint8Array, askedAtMs: number): void {
-    const reader = new ByteReader(answer);
-    const feed = reader.u64();
-    const sent = reader.u64();
+  private answered(name: string, { feed, sent }: Subscription, askedAtMs: number): void {
     const trustedUntilMs = askedAtMs + TRUST_MS;
     const source = this.sources.get(name);
     if (source === undefined || source.feed !== feed) {

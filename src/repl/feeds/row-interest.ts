@@ -20,20 +20,21 @@
  */
 
 import { type Bytes, latin1 } from '../../util/bytes.ts';
-import { busMethod } from '../../cluster/bus-method.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
 import { type Head, isRowType, rowType, type RowType, shownType } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
-import { isRowName, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { type RowName, slotOfRow, wireRowName } from '../../keyspace/rows/row-name.ts';
 import type { RunReceipt } from '../lineage/edge-recorder.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import { decodeRowState } from '../../keyspace/state/row-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { looksAsBefore } from './change-feed.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { notice, method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /**
  * The most rows for which this replica keeps subscriptions on behalf of blocked clients. Nodes that wait for further
@@ -77,15 +78,50 @@ export interface Checked {
   readonly rows: readonly RowName[];
 }
 
-const INCOMPLETE = Uint8Array.of(0);
+const INCOMPLETE: Checked = { isComplete: false, rows: [] };
+
+/** The bytes that a name takes besides its characters. */
+const LENGTH_BYTES = 4;
+
+export const WANT_ROWS = notice({
+  name: 'WANT_ROWS',
+  number: 23,
+  since: '967697f',
+  route: "blocked client's node → replicas",
+  purpose: 'subscribe to changes of keys',
+  request: wire.struct({ durationMs: wire.u32, rows: wire.repeated(wireRowName) }),
+});
+
+export const ROW_CHANGED = notice({
+  name: 'ROW_CHANGED',
+  number: 24,
+  since: '967697f',
+  route: 'coordinator → subscriber',
+  purpose: 'wake blocked clients',
+  request: wire.struct({
+    type: wire.checked<number, RowType>(wire.u8, 'row type', isRowType),
+    row: wire.last<RowName>({ encode: (row) => Buffer.from(row, 'latin1'), decode: (bytes) => latin1(bytes) }),
+  }),
+});
+
+/** The timeout is long, because after it the sender polls many rows, which adds to the load of a slow replica. */
+export const CHECK_ROWS = method({
+  name: 'CHECK_ROWS',
+  number: 67,
+  since: '9acbb08',
+  route: "blocked client's node → replicas",
+  purpose: 'ask which subscribed keys were written',
+  timeoutMs: 2_000,
+  request: wire.u32,
+  answer: wire.struct<Checked>({ isComplete: wire.flag, rows: wire.repeated(wire.name) }),
+});
 
 export interface RowInterestDeps {
   readonly self: MemberId;
   replicas(slot: number): Replicas;
-  nameOf(id: MemberId): string;
   /** Reads the monotonic clock. */
   nowMs(): number;
-  tell(name: string, method: number, payload: Uint8Array): void;
+  readonly peers: Pick<Peers, 'tell'>;
   /** Called when a row to which this node subscribes has changed. `type` is its new type. */
   heard(row: RowName, type: RowType): void;
 }
@@ -118,9 +154,9 @@ export class RowInterest implements RowListener {
   want(rows: Iterable<RowName>, durationMs: number): Map<MemberId, number> {
     const { deps } = this;
     const counts = new Map<MemberId, number>();
-    const byReplica = new Map<MemberId, ByteWriter>();
-    const send = (replica: MemberId, notice: ByteWriter): void =>
-      deps.tell(deps.nameOf(replica), busMethod.WANT_ROWS, notice.finish());
+    const byReplica = new Map<MemberId, { rows: RowName[]; bytes: number }>();
+    const send = (replica: MemberId, wanted: RowName[]): void =>
+      deps.peers.tell(replica, WANT_ROWS, { durationMs, rows: wanted });
     for (const row of rows) {
       for (const replica of distinctReplicas(deps.replicas(slotOfRow(row)))) {
         counts.set(replica, (counts.get(replica) ?? 0) + 1);
@@ -128,54 +164,38 @@ export class RowInterest implements RowListener {
           this.note(undefined, row, durationMs);
           continue;
         }
-        let notice = byReplica.get(replica);
-        if (notice === undefined) byReplica.set(replica, (notice = new ByteWriter().u32(durationMs)));
-        notice.name(row);
-        if (notice.length < NOTICE_BYTES) continue;
-        send(replica, notice);
+        let unsent = byReplica.get(replica);
+        if (unsent === undefined) byReplica.set(replica, (unsent = { rows: [], bytes: 0 }));
+        unsent.rows.push(row);
+        unsent.bytes += LENGTH_BYTES + row.length;
+        if (unsent.bytes < NOTICE_BYTES) continue;
+        send(replica, unsent.rows);
         byReplica.delete(replica);
       }
     }
-    for (const [replica, notice] of byReplica) send(replica, notice);
+    for (const [replica, unsent] of byReplica) send(replica, unsent.rows);
     return counts;
   }
 
-  /** Handles another node's subscription to rows (WANT_ROWS). Throws `DamagedError` if the message is malformed. */
-  onWant(from: string, payload: Uint8Array): void {
-    const reader = new ByteReader(payload);
-    const durationMs = reader.u32();
-    while (reader.left > 0) {
-      const row = reader.name();
-      if (!isRowName(row)) throw new DamagedError('invalid row name in WANT_ROWS');
-      this.note(from, row, durationMs);
-    }
-  }
-
-  /** Handles the notice that a subscribed row has changed (ROW_CHANGED). Throws `DamagedError` if it is malformed. */
-  onChanged(payload: Uint8Array): void {
-    const reader = new ByteReader(payload);
-    const type = reader.u8();
-    if (!isRowType(type)) throw new DamagedError('unknown row type in ROW_CHANGED');
-    this.deps.heard(latin1(reader.raw(reader.left)), type);
+  /** Handles another node's subscription to rows (WANT_ROWS). */
+  onWant(from: string, { rows, durationMs }: { readonly rows: readonly RowName[]; readonly durationMs: number }): void {
+    for (const row of rows) this.note(from, row, durationMs);
   }
 
   /**
    * Answers a subscriber that asks which of its rows have changed since it last asked (CHECK_ROWS). Subscribed rows in
    * `locked` are listed too, because the transaction that holds the lock may have committed, and its node may have died
-   * before writing them. Throws `DamagedError` if the request is malformed.
+   * before writing them. `sent` is the number of subscriptions that it has sent since its previous check.
    */
-  onCheck(from: Listener, request: Uint8Array, locked: Iterable<RowName>): Uint8Array {
-    const reader = new ByteReader(request);
-    const sent = reader.u32();
-    reader.finish();
+  onCheck(from: Listener, sent: number, locked: Iterable<RowName>): Checked {
     const nowMs = this.deps.nowMs();
     const unreported = this.unreported.get(from);
     this.unreported.set(from, { sinceMs: nowMs, received: 0, rows: new Set() });
     if (unreported?.received !== sent || nowMs - unreported.sinceMs > MAX_SILENCE_MS) return INCOMPLETE;
     for (const row of locked) if (this.wanted.get(row)?.has(from) === true) unreported.rows.add(row);
-    const answer = new ByteWriter().u8(1);
-    for (const row of unreported.rows) if (answer.name(row).length > NOTICE_BYTES) return INCOMPLETE;
-    return answer.finish();
+    const rows = [...unreported.rows];
+    const bytes = rows.reduce((sum, row) => sum + LENGTH_BYTES + row.length, 0);
+    return bytes > NOTICE_BYTES ? INCOMPLETE : { isComplete: true, rows };
   }
 
   wrote(key: Bytes, start: number, end: number, before: Head | undefined, after: Head): void {
@@ -246,7 +266,7 @@ export class RowInterest implements RowListener {
     for (const [listener, untilMs] of this.wanted.get(row) ?? []) {
       if (untilMs <= nowMs) continue;
       if (listener === undefined) deps.heard(row, type);
-      else deps.tell(listener, busMethod.ROW_CHANGED, encodeChange(row, type));
+      else deps.peers.tell(listener, ROW_CHANGED, { row, type });
     }
   }
 
@@ -263,35 +283,6 @@ export class RowInterest implements RowListener {
       if (nowMs - sinceMs > MAX_SILENCE_MS) this.unreported.delete(listener);
     }
   }
-}
-
-/**
- * Encodes the request CHECK_ROWS, which asks a replica for the subscribed rows that have changed. `sentRows` is the
- * number of subscriptions sent to that replica since the previous check.
- */
-export function encodeCheck(sentRows: number): Uint8Array {
-  return new ByteWriter().u32(sentRows).finish();
-}
-
-/** Decodes an answer to CHECK_ROWS. Returns undefined if it is malformed. */
-export function decodeChecked(answer: Uint8Array): Checked | undefined {
-  try {
-    const reader = new ByteReader(answer);
-    const isComplete = reader.u8() === 1;
-    const rows: RowName[] = [];
-    while (reader.left > 0) rows.push(reader.name());
-    return { isComplete, rows };
-  } catch (error) {
-    if (error instanceof DamagedError) return undefined;
-    throw error;
-  }
-}
-
-function encodeChange(row: RowName, type: RowType): Uint8Array {
-  const payload = new Uint8Array(1 + row.length);
-  payload[0] = type;
-  payload.set(Buffer.from(row, 'latin1'), 1);
-  return payload;
 }
 
 /** Wraps a write of one row. If the write changes the row, the nodes whose blocked clients wait for it are notified. */

@@ -25,7 +25,8 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { Timer, Timers } from '../../env/env.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { tallyOf } from '../register/quorum.ts';
-import { type Checked, decodeChecked, encodeCheck } from './row-interest.ts';
+import { type Checked, CHECK_ROWS } from './row-interest.ts';
+import type { Peers } from '../../cluster/peers.ts';
 
 const CHECK_MS = 500;
 
@@ -54,11 +55,7 @@ export interface RowWatchDeps {
   nowMs(): number;
   /** Subscribes to the rows at their replicas. Returns, for each replica, the number of rows subscribed to there. */
   want(rows: Iterable<RowName>, durationMs: number): ReadonlyMap<MemberId, number>;
-  /**
-   * Asks a replica, which may be this node, which subscribed rows have changed (CHECK_ROWS). `answered` receives
-   * undefined on a failure or timeout.
-   */
-  check(member: MemberId, request: Uint8Array, answered: (answer: Uint8Array | undefined) => void): void;
+  readonly peers: Pick<Peers, 'call'>;
   /** Whether a client is waiting for the row. */
   isAwaited(row: RowName): boolean;
   /** Makes the clients that are blocked on the row look at it again, because it may have changed without a notice. */
@@ -190,11 +187,11 @@ export class RowWatch {
     }
     if (replica.isChecking) return;
     replica.isChecking = true;
-    const request = encodeCheck(replica.sent);
+    const { sent } = replica;
     replica.sent = 0;
-    this.deps.check(replica.id, request, (answer) => {
+    this.deps.peers.call(replica.id, CHECK_ROWS, sent, {}, (answer) => {
       replica.isChecking = false;
-      if (this.replicas.get(replica.id) === replica) this.answered(replica, answer && decodeChecked(answer));
+      if (this.replicas.get(replica.id) === replica) this.answered(replica, answer);
     });
   }
 

@@ -41,6 +41,9 @@ import { decodePostponed, encodeTracked } from './tracked-request.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
+import { hook, type Hooked, type Hooks } from '../../util/hooks.ts';
 
 /** The first byte of an answer that declines a request. The answering node has not started the request. */
 export const NOT_NOW = 0;
@@ -185,14 +188,29 @@ class Underway implements Outgoing {
   }
 }
 
+/** Its payloads are specified in run/cluster/codecs/, and are written and read in place. */
+export const FORWARD = method({
+  name: 'FORWARD',
+  number: busMethod.FORWARD,
+  since: '967697f',
+  route: "client's node → coordinator or leaseholder",
+  purpose: 'run a command, a transaction or a step of one',
+  request: wire.rest,
+  answer: wire.rest,
+});
+
+type ForwarderLeases = Pick<RowLeases, 'leaseholderOf' | 'declined'> & LeasedTransactions;
+
+/** Writes to leased slots are forwarded to the leaseholder. */
+export const LEASEHOLDERS = hook<ForwarderLeases>('leaseholders', 'cluster');
+
 export class Forwarder implements Asker<Underway> {
   private readonly env: Pick<Env, 'clock' | 'timers'>;
   private readonly view: CoordinatorView;
   private readonly bus: CoordinatorBus;
   private readonly replica: ForwarderReplica;
   private readonly mayCoordinate: (slot: number) => boolean;
-  /** What the forwarder knows about leases. It is set after construction, when the node wires its parts together. */
-  leases: (Pick<RowLeases, 'leaseholderOf' | 'declined'> & LeasedTransactions) | undefined = undefined;
+  private readonly leasesHook: Hooked<ForwarderLeases>;
   /** Until this time, this node does not ask coordinators for early replies (learner-reply.ts). */
   private noLearnerUntilMs = 0;
   private readonly underway: Underway[] = [];
@@ -212,13 +230,19 @@ export class Forwarder implements Asker<Underway> {
     replica: ForwarderReplica;
     mayCoordinate(slot: number): boolean;
     outcomes?: Outcomes;
+    hooks: Hooks;
   }) {
+    this.leasesHook = options.hooks.use(LEASEHOLDERS);
     this.outcomes = options.outcomes;
     this.env = options.env;
     this.view = options.view;
     this.bus = options.bus;
     this.replica = options.replica;
     this.mayCoordinate = (slot) => options.mayCoordinate(slot);
+  }
+
+  get leases(): ForwarderLeases | undefined {
+    return this.leasesHook.provider;
   }
 
   get pending(): number {

@@ -18,9 +18,8 @@
  * ```
  */
 
-import { must } from '../../util/assert.ts';
-import { EMPTY } from '../../util/bytes.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { EMPTY, copyOf } from '../../util/bytes.ts';
+import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { EngineError } from '../../engine/engine-error.ts';
@@ -36,8 +35,52 @@ import { EdgeRecorder } from '../lineage/edge-recorder.ts';
 import { listOfRuns, type OwnRun } from './own-runs.ts';
 import { type Fence, type Outcome, OutcomeFinder } from './outcome-finder.ts';
 import { NO_ANCHOR, type TrackedRequest } from './tracked-request.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { method, notice } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
+import { type Hooks, hook } from '../../util/hooks.ts';
 
-const requestKind = { QUERY: 1, ANNOUNCE: 2 } as const;
+const wireLock = wire.field<RowLock>(
+  (writer, lock) => {
+    const bytes = new Uint8Array(LOCK_BYTES);
+    writeLock(bytes, 0, lock);
+    writer.raw(bytes);
+  },
+  (reader) => readLock(reader.raw(LOCK_BYTES), 0),
+);
+
+export const OUTCOME = method({
+  name: 'OUTCOME',
+  number: 45,
+  tag: 1,
+  since: '9acbb08',
+  route: "client's node → all",
+  purpose: 'find out whether a forwarded write took effect',
+  request: wire.field<EdgeQuery>(writeQuery, readQuery),
+  answer: wire.rest,
+});
+
+export const ANNOUNCE = method({
+  name: 'ANNOUNCE',
+  number: 45,
+  tag: 2,
+  since: '9acbb08',
+  needs: 'write-outcomes',
+  route: "transaction's node → client's node",
+  purpose: 'ask whether a forwarded transaction may commit',
+  request: wire.struct({ id: wire.u64, lock: wireLock, answer: wire.rest }),
+  answer: wire.flag,
+});
+
+export const EDGES = notice({
+  name: 'EDGES',
+  number: 45,
+  since: '9acbb08',
+  needs: 'write-outcomes',
+  route: 'proposer → replicas',
+  purpose: 'record which forwarded writes a version includes',
+  request: wire.rest,
+});
 
 /**
  * How long a coordinator may take to propose a request before the request expires. This window doubles each time the
@@ -92,15 +135,15 @@ export interface OutcomesDeps {
   readonly env: Pick<Env, 'clock' | 'timers'>;
   readonly view: ClusterView;
   readonly hlc: Hlc;
-  /** Sends a request to a member. Resolves to a copy of the answer, or to undefined if the member does not answer. */
-  ask(to: MemberId, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array | undefined>;
-  tell(to: MemberId, payload: Uint8Array): void;
+  readonly hooks: Hooks;
+  readonly peers: Pick<Peers, 'ask' | 'tell'>;
 }
+
+export const OUTCOME_REGISTERS = hook<OutcomeRegisters>('outcome registers', 'cluster');
 
 export class Outcomes {
   readonly edges: EdgeRecorder;
-  /** Set by `ClusterTransactions`, which is in a higher layer. */
-  registers: OutcomeRegisters | undefined = undefined;
+  private readonly registers: () => OutcomeRegisters;
   private readonly deps: OutcomesDeps;
   private readonly finder: OutcomeFinder;
   private readonly spans: WideSpans;
@@ -120,18 +163,18 @@ export class Outcomes {
   constructor(deps: OutcomesDeps) {
     const { env, view, hlc } = deps;
     this.deps = deps;
+    this.registers = deps.hooks.later(OUTCOME_REGISTERS);
     this.spans = new WideSpans(view);
     const nowMs = (): number => this.nowMs();
     const send = (to: MemberId, edges: Uint8Array): void => {
-      if (this.isAble(to)) deps.tell(to, edges);
+      if (this.isAble(to)) deps.peers.tell(to, EDGES, edges);
     };
     this.edges = new EdgeRecorder({ view, hlc, nowMs, send });
     this.finder = new OutcomeFinder({
       self: () => view.self,
       nowMs,
       sleep: (ms) => sleep(env.timers, Math.ceil(ms)),
-      look: (row, deadlineMs) =>
-        must(this.registers, 'the transaction layer is connected').writeNothing(row, deadlineMs),
+      look: (row, deadlineMs) => this.registers().writeNothing(row, deadlineMs),
       ask: (query) => this.askAll(query),
     });
   }
@@ -201,10 +244,7 @@ export class Outcomes {
         match: (_modified, receipts) => receipts.find((receipt) => receipt.id === id)?.answer,
       });
     } else {
-      const decision = await must(this.registers, 'the transaction layer is connected').decisionOf(
-        announced.lock,
-        deadlineMs,
-      );
+      const decision = await this.registers().decisionOf(announced.lock, deadlineMs);
       if (decision === 'committed') outcome = { result: announced.answer };
       else outcome = decision === 'aborted' ? 'not-applied' : 'unknown';
     }
@@ -238,10 +278,11 @@ export class Outcomes {
   }
 
   private async askAll(query: EdgeQuery): Promise<{ readonly edges: readonly Edge[]; readonly isComplete: boolean }> {
-    const { view, ask } = this.deps;
-    const payload = writeQuery(new ByteWriter().u8(requestKind.QUERY), query).finish();
+    const { view, peers } = this.deps;
     const others = (view.topology?.members ?? []).filter(({ id }) => id !== view.self && view.isHealthy(id));
-    const answers = await Promise.all(others.map(({ id }) => ask(id, payload, QUERY_TIMEOUT_MS)));
+    const answers = await Promise.all(
+      others.map(({ id }) => peers.ask(id, OUTCOME, query, { timeoutMs: QUERY_TIMEOUT_MS })),
+    );
     try {
       const edges = [this.edgesFor(query), ...answers].flatMap((answer) => decodeEdges(answer ?? EMPTY));
       return { edges, isComplete: !answers.includes(undefined) };
@@ -265,32 +306,22 @@ export class Outcomes {
    * false if that node refuses or does not respond.
    */
   async announce({ origin, id }: TrackedRequest, lock: RowLock, answer: Uint8Array): Promise<boolean> {
-    const lockBytes = new Uint8Array(LOCK_BYTES);
-    writeLock(lockBytes, 0, lock);
-    const writer = new ByteWriter().u8(requestKind.ANNOUNCE).u64(id).raw(lockBytes);
-    if (answer.length <= MAX_RECEIPT_BYTES) writer.raw(answer);
+    const request = { id, lock, answer: answer.length <= MAX_RECEIPT_BYTES ? answer : EMPTY };
     const timeoutMs = ANNOUNCE_TIMEOUT_MS + this.deps.view.remoteRttMs();
-    return (await this.deps.ask(origin, writer.finish(), timeoutMs))?.[0] === 1;
+    return (await this.deps.peers.ask(origin, ANNOUNCE, request, { timeoutMs })) === true;
   }
 
   // --- for the bus -------------------------------------------------------------------------------------------------
 
-  /** Answers an OUTCOME request from another node. Throws `DamagedError`. */
-  answer(payload: Uint8Array): Uint8Array {
-    const reader = new ByteReader(payload);
-    const kind = reader.u8();
-    if (kind === requestKind.QUERY) return this.edgesFor(readQuery(reader));
-    if (kind !== requestKind.ANNOUNCE) throw new DamagedError('OUTCOME request from peer has an unknown type');
-    const tracking = this.awaited.get(reader.u64());
-    if (tracking === undefined) return Uint8Array.of(0);
-    const lock = readLock(reader.raw(LOCK_BYTES), 0);
-    tracking.announced = { lock, answer: Uint8Array.from(reader.raw(reader.left)) };
-    return Uint8Array.of(1);
-  }
-
-  /** Stores records of recent writes (edges, see lineage/edge.ts) that another node has sent. */
-  hear(edges: Uint8Array): void {
-    this.edges.log.append(edges, this.nowMs());
+  serve(peers: Peers): void {
+    peers.serve(OUTCOME, (query) => this.edgesFor(query));
+    peers.serve(ANNOUNCE, ({ id, lock, answer }) => {
+      const tracking = this.awaited.get(id);
+      if (tracking === undefined) return false;
+      tracking.announced = { lock, answer: copyOf(answer) };
+      return true;
+    });
+    peers.hear(EDGES, (edges) => this.edges.log.append(edges, this.nowMs()));
   }
 
   // --- parts -------------------------------------------------------------------------------------------------------

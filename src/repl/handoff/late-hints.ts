@@ -18,19 +18,18 @@
  * version.
  */
 
-import { busMethod } from '../../cluster/bus-method.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Env } from '../../env/env.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { LateHint } from './hints.ts';
 import type { Ledger } from '../eventual/ledger.ts';
-import type { AskMember } from '../reads/row-lists.ts';
 import { decodeRowState } from '../../keyspace/state/row-state.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { ceilingVersion, compareVersions, type Version } from '../../keyspace/versions/version.ts';
-import { decodeFloors, encodePurgeRequest } from '../purge/purge.ts';
+import { WATERMARKS } from '../purge/purge.ts';
 import type { WeakWrites } from '../purge/weak-writes.ts';
+import type { Peers } from '../../cluster/peers.ts';
 
 const TIMEOUT_MS = 2_000;
 
@@ -39,7 +38,7 @@ export interface LateHintsOptions {
   readonly env: Pick<Env, 'clock' | 'log'>;
   readonly weakWrites: Pick<WeakWrites, 'announce' | 'passed'>;
   readonly ledger: Ledger;
-  readonly ask: AskMember;
+  readonly peers: Pick<Peers, 'call'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'replicas' | 'isHealthy'>;
   /** Returns the slot's purge watermark at this node: the timestamp at or below which tombstones count as absent. */
   floorOf(slot: number): number;
@@ -96,14 +95,13 @@ export class LateHints {
 
   /** Asks another replica for the slot's purge watermark. If `target` is this node, the answer is 0. */
   private askFloor(target: MemberId, slot: number, judge: (floor: number | undefined) => void): void {
-    const { ask, view } = this.options;
+    const { peers, view } = this.options;
     if (target === view.self) {
       judge(0);
       return;
     }
-    const payload = encodePurgeRequest({ step: 'floors', floor: 0, slots: [{ from: slot, end: slot + 1 }] });
-    const request = { method: busMethod.PURGE, payload, epoch: view.topology?.epoch ?? 0, timeoutMs: TIMEOUT_MS };
-    ask(target, request, (answer) => judge(answer?.length === 8 ? decodeFloors(answer)[0] : undefined));
+    const slots = [{ from: slot, end: slot + 1 }];
+    peers.call(target, WATERMARKS, slots, { timeoutMs: TIMEOUT_MS }, (floors) => judge(floors?.[0]));
   }
 
   private write(hint: LateHint, passed: number, done: (isDone: boolean) => void): void {

@@ -15,7 +15,9 @@ import type { Replica } from '../replica/replica.ts';
 import type { Span } from '../replica/span.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import { LEASE_LIMITS, ROUND_TRIPS } from './lease-limits.ts';
-import { encodeMessage, type LeaseMessage } from './lease-message.ts';
+import { type LeaseMessage, LEASE, LEASE_NEWS } from './lease-message.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import type { Hooks } from '../../util/hooks.ts';
 
 export interface LeaseDeps {
   readonly env: Pick<Env, 'clock' | 'timers'>;
@@ -29,13 +31,8 @@ export interface LeaseDeps {
   know(slot: number): Promise<void>;
   /** Whether this node is the slot's coordinator. */
   coordinates(slot: number): boolean;
-  /**
-   * Sends a request. `answered` receives undefined after a timeout or a failure. The bytes of an answer are valid only
-   * during the callback.
-   */
-  ask(to: MemberId, payload: Uint8Array, answered: (answer: Uint8Array | undefined) => void, timeoutMs: number): void;
-  /** Sends a message that has no answer. */
-  tell(to: MemberId, payload: Uint8Array): void;
+  readonly hooks: Hooks;
+  readonly peers: Pick<Peers, 'ask' | 'tell'>;
   /** Reports to anti-entropy that the member may lack rows of these slots. */
   suspect(member: MemberId, slots: readonly number[]): void;
   /** Wraps a write so that clients that are blocked on the row are notified of the write (feeds/row-interest.ts). */
@@ -70,13 +67,10 @@ export function otherReplicas({ view }: LeaseDeps, replicas: Replicas): readonly
 
 /** Resolves with the replica's answer, or with undefined if there is none. */
 export function askReplica(deps: LeaseDeps, to: MemberId, message: LeaseMessage): Promise<Uint8Array | undefined> {
-  return new Promise((resolve) => {
-    const timeoutMs = LEASE_LIMITS.requestTimeoutMs + ROUND_TRIPS.request * deps.view.remoteRttMs();
-    deps.ask(to, encodeMessage(message), (answer) => resolve(answer?.slice()), timeoutMs);
-  });
+  const timeoutMs = LEASE_LIMITS.requestTimeoutMs + ROUND_TRIPS.request * deps.view.remoteRttMs();
+  return deps.peers.ask(to, LEASE, message, { timeoutMs });
 }
 
 export function notifyReplicas(deps: LeaseDeps, replicas: Replicas, message: LeaseMessage): void {
-  const payload = encodeMessage(message);
-  for (const member of otherReplicas(deps, replicas)) deps.tell(member, payload);
+  for (const member of otherReplicas(deps, replicas)) deps.peers.tell(member, LEASE_NEWS, message);
 }

@@ -21,6 +21,8 @@ import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
+import { method, notice } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 export const kind = { SAME: 1, CHOSEN: 2, WANTED: 3, HOLD: 4, RELEASE: 5, HOLD_SLOT: 6, OFFER: 7, AWAITED: 8 } as const;
 
@@ -42,3 +44,24 @@ export function decodeMessage(payload: Uint8Array): LeaseMessage {
   if (message.slot >= SLOT_COUNT) throw new DamagedError('lease message with an invalid slot number');
   return message;
 }
+
+export const LEASE = method({
+  name: 'LEASE',
+  number: 37,
+  since: 'f7e18b6',
+  needs: 'leases',
+  route: 'leaseholder → replicas',
+  purpose: 'acquire or transfer a lease',
+  request: { encode: encodeMessage, decode: decodeMessage },
+  answer: wire.rest,
+});
+
+export const LEASE_NEWS = notice({
+  name: 'LEASE_NEWS',
+  number: 37,
+  since: 'f7e18b6',
+  needs: 'leases',
+  route: 'leaseholder ↔ replicas',
+  purpose: 'report chosen entries; offer or end a lease',
+  request: { encode: encodeMessage, decode: decodeMessage },
+});

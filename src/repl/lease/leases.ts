@@ -21,10 +21,11 @@ import type { JournalOutcome } from './journal-round.ts';
 import { LeaseDemand } from './lease-demand.ts';
 import { type LeaseDeps, writeJournal } from './lease-deps.ts';
 import { LEASE_LIMITS, ROUND_TRIPS } from './lease-limits.ts';
-import { decodeMessage, encodeMessage, kind } from './lease-message.ts';
+import { kind, LEASE_NEWS, type LeaseMessage } from './lease-message.ts';
 import { LeaseRevoker } from './lease-revoker.ts';
 import { Lease, type LeaseTable, type LeaseTerms } from './lease.ts';
 import { answerComparison, computeHashes, hasHashes } from './same-rows.ts';
+import { JOURNAL_WATCHER } from '../replica/replica-journals.ts';
 
 /** A node with this many leases does not try to acquire another. */
 const MAX_LEASES = 256;
@@ -42,6 +43,8 @@ export class Leases implements RowLeases {
   private readonly reviewTimer: Timer;
   private readonly unsubscribe: () => void;
   private isClosed = false;
+  /** Some lease waits for the writes in flight to end. */
+  private awaitsChangeEnd = false;
   /** The node is shutting down, and starts no more leases. */
   private isFinishing = false;
   /** During a shutdown, the callback to run once this node's replica has no open journal left. */
@@ -71,16 +74,18 @@ export class Leases implements RowLeases {
       isOwn: (home) => this.leases.has(home),
       change: (home, change) => writeJournal(deps, home, change),
     });
-    replica.journals.onCloseWanted = (home, id) => this.requestClose(home, id);
-    replica.journals.onEntryAwaited = (home) => this.requestNotice(home);
-    replica.journals.onUpdated = (home) => this.onJournalUpdated(home);
-    // When a wide lease ends, schedule anti-entropy repair of its slots with every other replica. Hints are not enough:
-    // a replica that has missed a journal entry gets no hints for the rows that the entry wrote, at most one for the
-    // journal itself.
-    replica.journals.onWideClosed = (home, slots) => {
-      for (const member of view.replicas(home).current) if (member !== view.self) deps.suspect(member, slots);
-    };
-    coordinator.leases = this;
+    deps.hooks.provide(JOURNAL_WATCHER, {
+      onCloseWanted: (home, id) => this.requestClose(home, id),
+      onEntryAwaited: (home) => this.requestNotice(home),
+      onUpdated: (home) => this.onJournalUpdated(home),
+      // When a wide lease ends, schedule anti-entropy repair of its slots with every other replica. Hints are not
+      // enough: a replica that has missed a journal entry gets no hints for the rows that the entry wrote, at most one
+      // for the journal itself.
+      onWideClosed: (home, slots) => {
+        for (const member of view.replicas(home).current) if (member !== view.self) deps.suspect(member, slots);
+      },
+    });
+    coordinator.onChangeEnded.listen(() => this.changeEnded());
     this.unsubscribe = view.onTopology((next, previous) => {
       this.closeWhere(({ replicas, span }) => view.replicas(span.home) !== replicas || !this.spans.isInForce(span));
       if (previous !== undefined && next.lost.length > previous.lost.length) this.revokeAll();
@@ -246,7 +251,7 @@ export class Leases implements RowLeases {
     this.demand.noteTransfer(span, nowMs);
     const isHealthyReplica = (member: MemberId): boolean => replicas.current.includes(member) && view.isHealthy(member);
     if (view.topology?.members.every((member) => isHealthyReplica(member.id)) === true) {
-      this.deps.tell(origin, encodeMessage({ kind: kind.OFFER, slot: span.home, version: id }));
+      this.deps.peers.tell(origin, LEASE_NEWS, { kind: kind.OFFER, slot: span.home, version: id });
     }
   }
 
@@ -314,19 +319,19 @@ export class Leases implements RowLeases {
   }
 
   private drain(lease: Lease): void {
-    const { coordinator, env } = this.deps;
-    if (!coordinator.isAtWork(lease.span.has)) {
-      lease.step({ kind: 'drained' });
-      return;
-    }
-    // Check again when a write ends. Many writes can end in one tick, and `isAtWork` walks over all remaining writes,
-    // so the check runs only once, at the end of the tick.
-    coordinator.onChangeEnded = () => {
-      coordinator.onChangeEnded = undefined;
-      env.timers.atTickEnd(() => {
-        for (const each of this.leases.values()) if (each.core.awaitsDrain) this.drain(each);
-      });
-    };
+    if (this.deps.coordinator.isAtWork(lease.span.has)) this.awaitsChangeEnd = true;
+    else lease.step({ kind: 'drained' });
+  }
+
+  /**
+   * Many writes can end in one tick, and `isAtWork` walks over all remaining ones, so it is asked once for them all.
+   */
+  private changeEnded(): void {
+    if (!this.awaitsChangeEnd) return;
+    this.awaitsChangeEnd = false;
+    this.deps.env.timers.atTickEnd(() => {
+      for (const each of this.leases.values()) if (each.core.awaitsDrain) this.drain(each);
+    });
   }
 
   // --- requests of this node's replica -----------------------------------------------------------------------------
@@ -360,7 +365,7 @@ export class Leases implements RowLeases {
       this.revoker.revoke(home);
       return;
     }
-    this.deps.tell(leaseholder, encodeMessage({ kind: kind.WANTED, slot: home, version: id }));
+    this.deps.peers.tell(leaseholder, LEASE_NEWS, { kind: kind.WANTED, slot: home, version: id });
     env.timers.after(LEASE_LIMITS.revokeAfterMs + ROUND_TRIPS.revoke * view.remoteRttMs(), () => {
       if (!this.isClosed && replica.journals.has(home, id)) this.revoker.revoke(home);
     });
@@ -371,7 +376,7 @@ export class Leases implements RowLeases {
     if (this.leases.has(home) || !this.demand.noteWaitingRead({ home, isWide: false }, this.nowMs())) return;
     const leaseholder = this.leaseholderOf(home);
     if (leaseholder === undefined) return;
-    this.deps.tell(leaseholder, encodeMessage({ kind: kind.AWAITED, slot: home, version: ZERO_VERSION }));
+    this.deps.peers.tell(leaseholder, LEASE_NEWS, { kind: kind.AWAITED, slot: home, version: ZERO_VERSION });
   }
 
   private onJournalUpdated(home: number): void {
@@ -385,17 +390,15 @@ export class Leases implements RowLeases {
 
   // --- messages of other nodes -------------------------------------------------------------------------------------
 
-  /** Answers a request. Throws `DamagedError` if it is malformed. */
-  answer(payload: Uint8Array, answer: (bytes: Uint8Array) => void): void {
-    const message = decodeMessage(payload);
+  /** Answers a request. */
+  answer(message: LeaseMessage, answer: (bytes: Uint8Array) => void): void {
     if (message.kind === kind.HOLD) void this.hold(this.spans.at(message.slot), answer);
     else if (message.kind === kind.HOLD_SLOT) void this.hold(spanOfSlot(message.slot), answer);
     else void answerComparison(this.deps, message, answer);
   }
 
-  /** Handles a message that needs no answer. Throws `DamagedError` if it is malformed. */
-  hear(payload: Uint8Array): void {
-    const message = decodeMessage(payload);
+  /** Handles a message that needs no answer. */
+  hear(message: LeaseMessage): void {
     const { slot, version } = message;
     const lease = this.leases.get(slot);
     switch (message.kind) {

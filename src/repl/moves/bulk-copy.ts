@@ -17,7 +17,6 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { busMethod } from '../../cluster/bus-method.ts';
 import { ByteReader, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -26,16 +25,17 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { type Env, monotonicMs, sleep } from '../../env/env.ts';
 import {
   type BulkRequest,
-  encodeBulkRequest,
   readDigests,
   readOpenedSnapshot,
   readSendReport,
   type SendRequest,
   type SlotDigest,
+  BULK_COPY,
 } from './bulk-message.ts';
 import { BULK_IDLE_MS, PART_TIMEOUT_MS } from './bulk-part.ts';
 import type { MovePace } from './move-pace.ts';
-import type { BulkJob, SlotMoveDeps } from './slot-move.ts';
+import type { BulkJob } from './slot-move.ts';
+import type { Peers } from '../../cluster/peers.ts';
 
 /** The most copies in which one node is the source or the target at a time. It bounds the node's memory and load. */
 const COPIES_PER_NODE = 3;
@@ -62,7 +62,7 @@ export interface BulkCopyOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly view: Pick<ClusterView, 'topology' | 'isHealthy' | 'supports'>;
   readonly pace: Pick<MovePace, 'reserve' | 'refund'>;
-  readonly ask: SlotMoveDeps['ask'];
+  readonly peers: Pick<Peers, 'ask'>;
   /** Called with the bytes that a new replica of the slot has stored. */
   copied(slot: number, bytes: number): void;
 }
@@ -200,26 +200,23 @@ export class BulkCopy {
   }
 
   /** Resolves to undefined if there is no valid answer. */
-  private ask<T>(
+  private async ask<T>(
     to: MemberId,
     request: BulkRequest,
     { epoch }: BulkJob,
     read: (answer: ByteReader) => T,
   ): Promise<T | undefined> {
-    const { env, view, ask } = this.options;
-    if (!view.supports(to, 'bulk-copy')) return Promise.resolve(undefined);
+    const { env, view, peers } = this.options;
+    if (!view.supports(to, 'bulk-copy')) return undefined;
     const timeoutMs = request.kind === 'send' ? SEND_TIMEOUT_MS : DIGEST_TIMEOUT_MS;
-    return new Promise((resolve) => {
-      ask(to, { method: busMethod.BULK_COPY, payload: encodeBulkRequest(request), epoch, timeoutMs }, (answer) => {
-        try {
-          resolve(answer && read(new ByteReader(answer)));
-        } catch (error) {
-          if (!(error instanceof DamagedError)) throw error;
-          env.log.error('malformed BULK_COPY answer from peer', { from: to, cause: error.message });
-          resolve(undefined);
-        }
-      });
-    });
+    const answer = await peers.ask(to, BULK_COPY, request, { epoch, timeoutMs });
+    try {
+      return answer && read(new ByteReader(answer));
+    } catch (error) {
+      if (!(error instanceof DamagedError)) throw error;
+      env.log.error('malformed BULK_COPY answer from peer', { from: to, cause: error.message });
+      return undefined;
+    }
   }
 }
 

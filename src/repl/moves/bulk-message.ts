@@ -17,6 +17,9 @@
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { readSlots, slotRanges, writeSlots } from '../replica/slot-list.ts';
+import { priority } from '../../cluster/frame.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 const requestKind = { digests: 1, open: 2, send: 3, close: 4 } as const;
 const digestKind = { INELIGIBLE: 0, UNBUILT: 1, KNOWN: 2 } as const;
@@ -130,3 +133,15 @@ export function readSendReport(reader: ByteReader): SendReport {
   while (reader.left > 0) sent.set(reader.u16(), reader.u32());
   return { nextSlot, sent };
 }
+
+export const BULK_COPY = method({
+  name: 'BULK_COPY',
+  number: 128,
+  since: '9acbb08',
+  needs: 'bulk-copy',
+  route: 'rebalancer → replica',
+  purpose: 'compare digests, take a snapshot of moving slots, and send it',
+  priority: priority.REPAIR,
+  request: { encode: encodeBulkRequest, decode: decodeBulkRequest },
+  answer: wire.rest,
+});

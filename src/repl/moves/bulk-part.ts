@@ -16,6 +16,9 @@
  */
 
 import { ByteWriter } from '../../cluster/byte-cursor.ts';
+import { priority } from '../../cluster/frame.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 export const entryKind = { ROW: 1, ELEMENT: 2, COLLECTION_END: 3, SNAPSHOT_END: 4 } as const;
 
@@ -47,3 +50,15 @@ export class PartBuffers {
     if (part.length <= BUFFER_BYTES) this.spare.push(part);
   }
 }
+
+export const BULK_PART = method({
+  name: 'BULK_PART',
+  number: 129,
+  since: '9acbb08',
+  needs: 'bulk-copy',
+  route: 'replica → new replica',
+  purpose: "store a sorted part of that snapshot's rows",
+  priority: priority.REPAIR,
+  request: wire.rest,
+  answer: wire.nothing,
+});

@@ -10,7 +10,6 @@
  */
 
 import { EMPTY } from '../../util/bytes.ts';
-import { busMethod } from '../../cluster/bus-method.ts';
 import type { ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -31,9 +30,9 @@ import {
   type SendRequest,
   type SlotDigest,
 } from './bulk-message.ts';
-import { BULK_IDLE_MS, PART_BYTES, PART_TIMEOUT_MS, PartBuffers } from './bulk-part.ts';
-import type { SlotMoveDeps } from './slot-move.ts';
+import { BULK_IDLE_MS, PART_BYTES, PART_TIMEOUT_MS, PartBuffers, BULK_PART } from './bulk-part.ts';
 import { SnapshotReader } from './snapshot-reader.ts';
+import type { Peers } from '../../cluster/peers.ts';
 
 /** A request sends parts, or builds missing Merkle trees, for at most this long, so that it does not time out. */
 const WORK_MS = 500;
@@ -55,7 +54,7 @@ export interface BulkSourceOptions {
   know(slot: number): Promise<void>;
   /** Returns a number that no process of this node has used. Throws `EngineError`. */
   newId(): number;
-  readonly ask: SlotMoveDeps['ask'];
+  readonly peers: Pick<Peers, 'ask'>;
 }
 
 interface OpenSnapshot {
@@ -228,13 +227,11 @@ export class BulkSource implements RowListener {
     part: ByteWriter,
     to: { target: MemberId; epoch: number },
   ): Promise<boolean> {
-    const { view, ask } = this.options;
+    const { view, peers } = this.options;
     const { target, epoch } = to;
     if (!view.supports(target, 'bulk-copy')) return false;
-    const request = { method: busMethod.BULK_PART, payload: part.written(), epoch, timeoutMs: PART_TIMEOUT_MS };
-    const isStored = await new Promise<boolean>((resolve) =>
-      ask(target, request, (answer) => resolve(answer !== undefined)),
-    );
+    const answer = await peers.ask(target, BULK_PART, part.written(), { epoch, timeoutMs: PART_TIMEOUT_MS });
+    const isStored = answer !== undefined;
     // After a failure, the bus may still have the part in its queue.
     if (isStored) open.buffers.giveBack(part);
     return isStored;

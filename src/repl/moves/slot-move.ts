@@ -29,7 +29,6 @@
  * - A batch may be cancelled at any moment, because the next attempt starts from scratch.
  */
 
-import { busMethod } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
@@ -44,10 +43,11 @@ import {
   type MoveLimits,
 } from './move-core.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import { encodeMoveRequest, YES } from '../replica/move-message.ts';
+import { YES, MOVE } from '../replica/move-message.ts';
 import type { MovePace } from './move-pace.ts';
-import { ANY_DATABASE, listOf, encodeListRequest, slotRanges, type SlotRange } from '../replica/slot-list.ts';
+import { ANY_DATABASE, slotRanges, type SlotRange, LIST } from '../replica/slot-list.ts';
 import { maxVersion, readVersion, VERSION_BYTES, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import type { Peers } from '../../cluster/peers.ts';
 
 /** The most slots that are moved together. A batch of empty slots moves in about a tenth of a second. */
 const MAX_BATCH_SLOTS = 1_024;
@@ -86,15 +86,7 @@ export interface BulkJob extends SlotBatch {
 export interface SlotMoveDeps {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly pace: Pick<MovePace, 'list' | 'copy'>;
-  /**
-   * Sends a request to a member, which may be this node. `answered` gets undefined after a failure or a timeout. Its
-   * payload is valid only during the call.
-   */
-  ask(
-    to: MemberId,
-    request: { method: number; payload: Uint8Array; epoch: number; timeoutMs: number },
-    answered: (payload: Uint8Array | undefined) => void,
-  ): void;
+  readonly peers: Pick<Peers, 'call'>;
   /** Asks a replica about its Merkle trees. Resolves to undefined if it does not answer. */
   askTrees(replica: MemberId, request: TreeRequest): Promise<Uint8Array | undefined>;
   /** Copies whole slots to the new replicas, and resolves to the slots that are left. Without it, all slots are listed. */
@@ -211,21 +203,18 @@ export class SlotMove {
   }
 
   private ask({ id, to, request }: Extract<MoveEffect, { kind: 'ask' }>): void {
-    const isFence = request.kind === 'fence';
-    const payload = isFence
-      ? encodeMoveRequest({ kind: 'fence', slots: this.ranges })
-      : encodeListRequest({
-          slots: this.listed,
-          database: ANY_DATABASE,
-          deleted: true,
-          limit: request.limit,
-          after: request.after,
-        });
-    const method = isFence ? busMethod.MOVE : busMethod.LIST;
-    const timeoutMs = this.deps.limits?.timeoutMs ?? MOVE_ASK_TIMEOUT_MS;
-    this.deps.ask(to, { method, payload, epoch: this.batch.epoch, timeoutMs }, (answered) =>
-      this.step({ kind: 'answer', id, answer: this.answerOf(to, isFence, answered) }),
-    );
+    const { peers, limits } = this.deps;
+    const options = { epoch: this.batch.epoch, timeoutMs: limits?.timeoutMs ?? MOVE_ASK_TIMEOUT_MS };
+    const answered = (answer: MoveAnswer): void => this.step({ kind: 'answer', id, answer });
+    if (request.kind === 'fence') {
+      peers.call(to, MOVE, { kind: 'fence', slots: this.ranges }, options, (fence) =>
+        answered(this.fenceOf(to, fence)),
+      );
+      return;
+    }
+    const { limit, after } = request;
+    const page = { slots: this.listed, database: ANY_DATABASE, deleted: true, limit, after };
+    peers.call(to, LIST, page, options, (list) => answered(list === undefined ? FAILED : { kind: 'rows', ...list }));
   }
 
   private noteLongList(replica: MemberId): void {
@@ -246,16 +235,11 @@ export class SlotMove {
     this.listed = slotRanges(slots.filter((slot, i) => unequal.has(slot) || i === 0 || i === slots.length - 1));
   }
 
-  private answerOf(from: MemberId, isFence: boolean, payload: Uint8Array | undefined): MoveAnswer {
-    if (payload === undefined) return FAILED;
-    if (isFence) {
-      if (payload[0] !== YES || payload.length !== 1 + VERSION_BYTES) return FAILED;
-      this.highest = maxVersion(this.highest, readVersion(payload, 1));
-      this.fenced.add(from);
-      return { kind: 'fenced' };
-    }
-    const list = listOf(payload, from, this.deps.env.log);
-    return list === undefined ? FAILED : { kind: 'rows', ...list };
+  private fenceOf(from: MemberId, payload: Uint8Array | undefined): MoveAnswer {
+    if (payload?.[0] !== YES || payload.length !== 1 + VERSION_BYTES) return FAILED;
+    this.highest = maxVersion(this.highest, readVersion(payload, 1));
+    this.fenced.add(from);
+    return { kind: 'fenced' };
   }
 
   /**
@@ -265,14 +249,14 @@ export class SlotMove {
    */
   private raise(): void {
     const { epoch, replicas } = this.batch;
-    const payload = encodeMoveRequest({ kind: 'raise', version: this.highest, slots: this.ranges });
+    const request = { kind: 'raise', version: this.highest, slots: this.ranges } as const;
     const timeoutMs = this.deps.limits?.timeoutMs ?? MOVE_ASK_TIMEOUT_MS;
     const asked = replicas.incoming.filter((to) => !this.raised.has(to));
     // `open` counts the outstanding answers. It is set before the loop, because the callback for an unreachable member
     // runs immediately.
     let open = asked.length;
     for (const to of asked) {
-      this.deps.ask(to, { method: busMethod.MOVE, payload, epoch, timeoutMs }, (answered) => {
+      this.deps.peers.call(to, MOVE, request, { epoch, timeoutMs }, (answered) => {
         if (this.over) return;
         open--;
         if (answered?.[0] === YES) this.raised.add(to);

@@ -8,18 +8,19 @@
  * ```
  */
 
-import { busMethod } from '../../cluster/bus-method.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { tickEnd } from '../../env/env.ts';
 import type { Replica } from '../replica/replica.ts';
-import { ANY_DATABASE, readSlots, slotRanges, writeSlots } from '../replica/slot-list.ts';
+import { ANY_DATABASE, slotRanges, wireSlots, type SlotRange } from '../replica/slot-list.ts';
 import { listRows, type WalkDeps } from '../replica/slot-walk.ts';
 import { heldAfterLoad, movedBytes } from './chosen-copies.ts';
-import type { SlotMoveDeps } from './slot-move.ts';
+import { priority } from '../../cluster/frame.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /** A replica samples the first `SAMPLE_ROWS` keys of `SAMPLE_SLOTS` slots, but stops after reading `SAMPLE_BYTES`. */
 const SAMPLE_SLOTS = 64;
@@ -28,10 +29,23 @@ const SAMPLE_BYTES = 16 * 1024 * 1024;
 
 const TIMEOUT_MS = 2_000;
 
+export const SLOT_SIZES = method({
+  name: 'SLOT_SIZES',
+  number: 105,
+  since: '9acbb08',
+  needs: 'steering',
+  route: "rebalancer or client's node → replicas",
+  purpose: 'estimate the bytes in each slot',
+  priority: priority.REPAIR,
+  timeoutMs: TIMEOUT_MS,
+  request: wireSlots,
+  answer: wire.struct({ meanKeyBytes: wire.u64, counts: wire.repeated(wire.u32) }),
+});
+
 export interface SlotSizesOptions extends WalkDeps {
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy' | 'supports'>;
   readonly replica: Pick<Replica, 'held' | 'load'>;
-  readonly ask: SlotMoveDeps['ask'];
+  readonly peers: Pick<Peers, 'ask'>;
 }
 
 export class SlotSizes {
@@ -57,18 +71,12 @@ export class SlotSizes {
     return bytes.map((size) => (Number.isNaN(size) ? mean : size));
   }
 
-  /** Answers SLOT_SIZES. Throws `DamagedError` at once if the request is malformed, and never rejects. */
-  answer(payload: Uint8Array): Promise<Uint8Array> {
-    const reader = new ByteReader(payload);
+  /** Answers SLOT_SIZES. Never rejects. */
+  async answer(ranges: readonly SlotRange[]): Promise<{ meanKeyBytes: number; counts: number[] }> {
     const slots: number[] = [];
-    for (const { from, end } of readSlots(reader)) for (let slot = from; slot < end; slot++) slots.push(slot);
-    reader.finish();
+    for (const { from, end } of ranges) for (let slot = from; slot < end; slot++) slots.push(slot);
     const counts = slots.map((slot) => this.options.state.counts.ofSlot(slot));
-    return this.meanKeyBytes(slots, counts).then((mean) => {
-      const writer = new ByteWriter().u64(mean);
-      for (const count of counts) writer.u32(count);
-      return writer.finish();
-    });
+    return { meanKeyBytes: await this.meanKeyBytes(slots, counts), counts };
   }
 
   private slotsByReplica(): Map<MemberId, number[]> {
@@ -82,15 +90,10 @@ export class SlotSizes {
   }
 
   /** Resolves to an empty list if the member gives no valid answer. */
-  private sizesAt(member: MemberId, slots: readonly number[]): Promise<number[]> {
-    const { view, ask } = this.options;
-    if (slots.length === 0) return Promise.resolve([]);
-    const writer = new ByteWriter();
-    writeSlots(writer, slotRanges(slots));
-    const payload = writer.finish();
-    if (member === view.self) return this.answer(payload).then((answer) => sizesIn(answer, slots));
-    const request = { method: busMethod.SLOT_SIZES, payload, epoch: view.topology?.epoch ?? 0, timeoutMs: TIMEOUT_MS };
-    return new Promise((resolve) => ask(member, request, (answer) => resolve(answer ? sizesIn(answer, slots) : [])));
+  private async sizesAt(member: MemberId, slots: readonly number[]): Promise<number[]> {
+    if (slots.length === 0) return [];
+    const sizes = await this.options.peers.ask(member, SLOT_SIZES, slotRanges(slots));
+    return sizes?.counts.length === slots.length ? sizes.counts.map((count) => count * sizes.meanKeyBytes) : [];
   }
 
   /** Samples slots at even distances in the sequence of all keys, so that a slot with more keys is more likely. */
@@ -124,16 +127,5 @@ export class SlotSizes {
       sample.bytes += movedBytes(name, state);
       sample.read += state.length;
     }
-  }
-}
-
-function sizesIn(answer: Uint8Array, slots: readonly number[]): number[] {
-  try {
-    const reader = new ByteReader(answer);
-    const mean = reader.u64();
-    return slots.map(() => mean * reader.u32());
-  } catch (error) {
-    if (error instanceof DamagedError) return [];
-    throw error;
   }
 }

@@ -49,21 +49,22 @@
  */
 
 import { maxOf, pushAll } from '../../util/arrays.ts';
-import { readU64 } from '../../cluster/big-endian.ts';
-import { busMethod } from '../../cluster/bus-method.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { isCurrent, type Topology } from '../../cluster/topology.ts';
 import { monotonicMs, sleep, type Env } from '../../env/env.ts';
-import type { AskMember } from '../reads/row-lists.ts';
 import { readSlots, slotRanges, type SlotRange, writeSlots } from '../replica/slot-list.ts';
 import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import { Convergence, type ConvergenceOptions } from './convergence.ts';
 import type { HashTrees } from '../replica/hash-trees.ts';
-import { encodeTreeRequest, type TreeRequest } from '../repair/tree-answers.ts';
+import { type TreeRequest, TREE } from '../repair/tree-answers.ts';
 import type { WeakWrites } from './weak-writes.ts';
+import { priority } from '../../cluster/frame.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /**
  * How far the purge watermark, the timestamp up to which tombstones are removed, stays behind the clock. Replicas
@@ -99,8 +100,8 @@ const TIMEOUT_MS = 5_000;
  */
 const FLOOR_TIMEOUT_MS = 60_000;
 
-export type PurgeStep = 'fence' | 'floor' | 'purge' | 'floors';
-const STEPS = ['fence', 'floor', 'purge', 'floors'] as const;
+export type PurgeStep = 'fence' | 'floor' | 'purge';
+const STEPS = ['fence', 'floor', 'purge'] as const;
 
 /** A member's answer when it is asked to carry out one step of a tombstone purge. */
 export const stepAnswer = { NOT_NOW: 0, DONE: 1, HAS_HINTS: 2 } as const;
@@ -136,23 +137,48 @@ export function decodePurgeRequest(payload: Uint8Array): PurgeRequest {
   return { step, floor, slots };
 }
 
+export const PURGE = method({
+  name: 'PURGE',
+  number: 36,
+  since: 'f7e18b6',
+  route: 'replica → replicas or all members',
+  purpose: 'agree that tombstones may be removed',
+  priority: priority.REPAIR,
+  request: { encode: encodePurgeRequest, decode: decodePurgeRequest },
+  answer: wire.u8,
+});
+
+export const WATERMARKS = method({
+  name: 'WATERMARKS',
+  number: 36,
+  tag: 4,
+  since: 'f7e18b6',
+  route: 'any → replica',
+  purpose: 'fetch the purge watermark of each slot',
+  priority: priority.REPAIR,
+  request: wire.field<readonly SlotRange[]>(
+    (writer, slots) => writeSlots(writer.u64(0), slots),
+    (reader) => {
+      reader.u64();
+      return readSlots(reader);
+    },
+  ),
+  answer: wire.repeated(wire.u64),
+});
+
 export interface PurgeOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy'>;
   readonly trees: HashTrees;
   /** Returns the number of live rows in the slot. */
   rowsIn(slot: number): number;
-  readonly ask: AskMember;
-  /** Answers a TREE request from this node's own Merkle trees. Resolves to undefined if this node cannot answer now. */
-  askSelf(request: TreeRequest): Promise<Uint8Array | undefined>;
+  readonly peers: Pick<Peers, 'ask'>;
   readonly versionAt: ConvergenceOptions['versionAt'];
   /** Returns the latest topology epoch that the member is known to have stored durably, or 0. */
   epochOf(member: MemberId): number;
   readonly weakWrites: Pick<WeakWrites, 'mayPass'>;
   /** Returns the slot's purge watermark at this node: the timestamp at or below which tombstones count as absent. */
   floorOf(slot: number): number;
-  /** Carries out one step of the purge at this node, without going through the bus. */
-  stepHere(request: PurgeRequest): Promise<StepAnswer>;
 }
 
 interface Group {
@@ -290,14 +316,12 @@ export class Purge {
    */
   private async alignFloors(round: Round, { replicas, slots }: Group): Promise<number[]> {
     const { epoch } = round;
-    const payload = encodePurgeRequest({ step: 'floors', floor: 0, slots: slotRanges(slots) });
-    const request = { method: busMethod.PURGE, payload, epoch, timeoutMs: TIMEOUT_MS };
-    const { floorOf, view } = this.options;
+    const { floorOf, peers, view } = this.options;
     const reported = await Promise.all(
       replicas.map(async (id) => {
         if (id === view.self) return slots.map(floorOf);
-        const answer = await this.send(id, request);
-        if (answer?.length === 8 * slots.length) return decodeFloors(answer);
+        const answer = await peers.ask(id, WATERMARKS, slotRanges(slots), { epoch, timeoutMs: TIMEOUT_MS });
+        if (answer?.length === slots.length) return answer;
         this.blockers.set(id, SILENT);
         return undefined;
       }),
@@ -349,30 +373,18 @@ export class Purge {
   ): Promise<number | undefined> {
     const slots = slotRanges(groups.flatMap((group) => group.slots).sort((a, b) => a - b));
     const request = { step, floor: round.floor, slots };
-    if (member === this.options.view.self) return await this.options.stepHere(request);
-    const payload = encodePurgeRequest(request);
     const timeoutMs = step === 'floor' ? FLOOR_TIMEOUT_MS : TIMEOUT_MS;
-    return (await this.send(member, { method: busMethod.PURGE, payload, epoch: round.epoch, timeoutMs }))?.[0];
+    return await this.options.peers.ask(member, PURGE, request, { epoch: round.epoch, timeoutMs });
   }
 
   /** Returns the group's slots in which all replicas have the same row versions up to the purge watermark `floor`. */
   private converged({ floor, epoch }: Round, { replicas, slots }: Group): Promise<number[]> {
-    const { env, view, askSelf, versionAt } = this.options;
+    const { env, view, peers, versionAt } = this.options;
     const askTrees = async (replica: MemberId, request: TreeRequest): Promise<Uint8Array | undefined> => {
       if (this.isClosed || view.topology?.epoch !== epoch) return undefined;
-      if (replica === view.self) return await askSelf(request);
-      const payload = encodeTreeRequest(request);
-      return await this.send(replica, { method: busMethod.TREE, payload, epoch, timeoutMs: TIMEOUT_MS });
+      return await peers.ask(replica, TREE, request, { epoch, timeoutMs: TIMEOUT_MS });
     };
     return new Convergence({ env, self: view.self, floor, askTrees, versionAt }).among(replicas, slots);
-  }
-
-  /** Sends a request. Resolves to a copy of the answer, or to undefined if there is none. */
-  private send(
-    to: MemberId,
-    request: { method: number; payload: Uint8Array; epoch: number; timeoutMs: number },
-  ): Promise<Uint8Array | undefined> {
-    return new Promise((resolve) => this.options.ask(to, request, (answered) => resolve(answered?.slice())));
   }
 }
 
@@ -384,20 +396,4 @@ async function narrowed(groups: readonly Group[], keep: (group: Group) => Promis
     pushAll(kept, await Promise.all(some.map(async (group) => ({ ...group, slots: await keep(group) }))));
   }
   return kept.filter(({ slots }) => slots.length > 0);
-}
-
-/** Encodes the purge watermarks of `slots`, in order, as the answer to a PURGE request of the kind `floors`. */
-export function encodeFloors(floors: Float64Array, slots: readonly SlotRange[]): Uint8Array {
-  const writer = new ByteWriter();
-  for (const { from, end } of slots) for (let slot = from; slot < end; slot++) writer.u64(floors[slot] as number);
-  return writer.finish();
-}
-
-/** Decodes the answer to a PURGE request of the kind `floors`: the purge watermark of each requested slot, in order. */
-export function decodeFloors(answer: Uint8Array): number[] {
-  const floors: number[] = [];
-  for (let at = 0; at + 8 <= answer.length; at += 8) {
-    floors.push(readU64(answer, at));
-  }
-  return floors;
 }

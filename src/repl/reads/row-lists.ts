@@ -17,7 +17,6 @@
  * Invariants: a call asks each member at most once per round, and its rounds, rows and slots are bounded.
  */
 
-import { busMethod } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { sleep, type Timers } from '../../env/env.ts';
 import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
@@ -26,17 +25,15 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { markRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { tallyOf } from '../register/quorum.ts';
 import {
-  decodeCounts,
-  decodeList,
-  encodeCountRequest,
-  encodeListRequest,
   type ListedRow,
   MAX_LISTED,
   type RowList,
   slotRanges,
   type SlotRange,
+  LIST,
+  COUNT,
 } from '../replica/slot-list.ts';
-import { type ClientList, decodeClientList, encodeClientListRequest } from '../replica/client-lists.ts';
+import { type WithLocks, CLIENT_LIST, CLIENT_COUNT } from '../replica/client-lists.ts';
 import { marksOf } from '../replica/flush-core.ts';
 import { EVERY_DATABASE } from '../../keyspace/state/slot-marks.ts';
 import { compareVersions, versionText } from '../../keyspace/versions/version.ts';
@@ -45,6 +42,8 @@ import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import type { Resolution } from '../transactions/row-locking.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { ReadOutcome } from '../coordinator/row-tasks.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import type { Method } from '../../cluster/rpc.ts';
 
 /**
  * How many rounds of requests to the replicas are tried before listing or counting keys fails. A replica that did not
@@ -71,7 +70,7 @@ const LOCKS_AT_ONCE = 256;
 const NO_LOCKS: Locks = new Map();
 
 /** What one member has answered for some slots. */
-interface SlotsAnswer extends ClientList {
+interface SlotsAnswer<T = unknown> extends WithLocks<T> {
   readonly ranges: readonly SlotRange[];
 }
 
@@ -84,7 +83,12 @@ interface ReportedCounts {
   readonly differing: readonly number[];
 }
 
-type RequestOf = (ranges: readonly SlotRange[]) => { readonly method: number; readonly payload: Uint8Array };
+/** A LIST or COUNT of some slots, and its variant that also reports locked rows. */
+interface SlotsQuestion<Request, Answer> {
+  readonly plain: Method<Request, Answer>;
+  readonly withLocks: Method<Request, WithLocks<Answer>>;
+  request(ranges: readonly SlotRange[]): Request;
+}
 
 /**
  * Resolves transaction locks for SCAN, KEYS and DBSIZE, whose results must include the writes of committed transactions
@@ -97,20 +101,6 @@ export interface ListedLocks {
    */
   resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution>;
 }
-
-export interface AskRequest {
-  readonly method: number;
-  readonly payload: Uint8Array;
-  readonly epoch: number;
-  readonly timeoutMs: number;
-}
-
-/** Sends a request to a member, which may be this node. Calls `answered` once, with undefined if no answer came. */
-export type AskMember = (
-  to: MemberId,
-  request: AskRequest,
-  answered: (payload: Uint8Array | undefined) => void,
-) => void;
 
 export interface ListOptions {
   /** The slots [from, end). */
@@ -130,24 +120,22 @@ export interface MergedRows {
 
 export class RowLists {
   private readonly view: ClusterView;
-  private readonly ask: AskMember;
+  private readonly peers: Pick<Peers, 'ask'>;
   private readonly coordinator: Pick<Coordinator, 'read' | 'nowMs'>;
   private readonly timers: Pick<Timers, 'after'>;
-  /**
-   * Resolves the transaction locks that replicas report with their lists. It is undefined until the layer that runs
-   * transactions sets it.
-   */
-  locks: ListedLocks | undefined = undefined;
+  private readonly locks: ListedLocks;
 
   constructor(options: {
+    locks: ListedLocks;
     view: ClusterView;
-    ask: AskMember;
+    peers: Pick<Peers, 'ask'>;
     coordinator: RowLists['coordinator'];
     timers: Pick<Timers, 'after'>;
   }) {
     this.view = options.view;
     this.timers = options.timers;
-    this.ask = options.ask;
+    this.locks = options.locks;
+    this.peers = options.peers;
     this.coordinator = options.coordinator;
   }
 
@@ -163,12 +151,13 @@ export class RowLists {
     wanted: readonly number[],
     options: Omit<ListOptions, 'slots'>,
   ): Promise<MergedRows | undefined> {
-    const lists = await this.ofQuorums(wanted, (slots) => {
-      const { database, limit, after } = options;
-      return { method: busMethod.LIST, payload: encodeListRequest({ slots, database, deleted: true, limit, after }) };
+    const lists = await this.ofQuorums(wanted, {
+      plain: LIST,
+      withLocks: CLIENT_LIST,
+      request: (slots) => ({ ...options, slots, deleted: true }),
     });
     if (lists === undefined) return undefined;
-    const { rows, after } = mergeLists(lists.map(({ payload }) => decodeList(payload)));
+    const { rows, after } = mergeLists(lists.map(({ plain }) => plain));
     const asked = new Uint8Array(SLOT_COUNT);
     for (const { from, end } of lists.flatMap(({ ranges }) => ranges)) {
       for (let slot = from; slot < end; slot++) asked[slot] = (asked[slot] as number) + 1;
@@ -244,17 +233,17 @@ export class RowLists {
 
   private async reportedCounts(slots: SlotRange, database: number): Promise<ReportedCounts | undefined> {
     const wanted = slotsIn(slots);
-    const answers = await this.ofQuorums(wanted, (ranges) => ({
-      method: busMethod.COUNT,
-      payload: encodeCountRequest({ slots: ranges, database, bySlot: true }),
-    }));
+    const answers = await this.ofQuorums(wanted, {
+      plain: COUNT,
+      withLocks: CLIENT_COUNT,
+      request: (ranges) => ({ slots: ranges, database, bySlot: true }),
+    });
     if (answers === undefined) return undefined;
     const highest = new Uint32Array(slots.end - slots.from);
     const lowest = new Float64Array(highest.length).fill(Number.POSITIVE_INFINITY);
     const firstDigests = new Uint32Array(highest.length);
     const differs = new Uint8Array(highest.length);
-    for (const { ranges, payload, digests } of answers) {
-      const counts = decodeCounts(payload, true);
+    for (const { ranges, plain: counts, digests } of answers) {
       let at = 0;
       for (const { from, end } of ranges) {
         for (let slot = from; slot < end; slot++) {
@@ -276,14 +265,17 @@ export class RowLists {
    * Returns the answers of a quorum of each slot's replicas, or undefined if that fails. The answers include the writes
    * of every transaction that committed before the call.
    */
-  private async ofQuorums(slots: readonly number[], requestOf: RequestOf): Promise<SlotsAnswer[] | undefined> {
-    const answers = await this.askQuorums(slots, requestOf);
+  private async ofQuorums<Q, A>(
+    slots: readonly number[],
+    question: SlotsQuestion<Q, A>,
+  ): Promise<SlotsAnswer<A>[] | undefined> {
+    const answers = await this.askQuorums(slots, question);
     if (answers === undefined) return undefined;
     const resolution = await this.endLocks(answers);
     if (resolution === 'failed') return undefined;
     // If any lock was removed, its transaction's write may have just been applied, so ask the replicas again. Locks in
     // the new answers can be ignored, because their transactions were undecided when the call began.
-    return resolution === 'standing' ? answers : await this.askQuorums(slots, requestOf);
+    return resolution === 'standing' ? answers : await this.askQuorums(slots, question);
   }
 
   /**
@@ -321,14 +313,17 @@ export class RowLists {
    */
   private async resolve(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
     for (;;) {
-      const resolution = (await this.locks?.resolveLock(row, lock, deadlineMs)) ?? 'standing';
+      const resolution = await this.locks.resolveLock(row, lock, deadlineMs);
       if (resolution !== 'failed' || this.coordinator.nowMs() >= deadlineMs) return resolution;
       await this.backOff(RETRY_MS);
     }
   }
 
   /** Asks a quorum of the replicas of each slot. Members that do not answer are replaced if possible. */
-  private async askQuorums(slots: readonly number[], requestOf: RequestOf): Promise<SlotsAnswer[] | undefined> {
+  private async askQuorums<Q, A>(
+    slots: readonly number[],
+    question: SlotsQuestion<Q, A>,
+  ): Promise<SlotsAnswer<A>[] | undefined> {
     const failed = new Set<MemberId>();
     for (let round = 0; round < MAX_ROUNDS; round++) {
       if (round > 0) await this.backOff(RETRY_MS * 2 ** (round - 1));
@@ -341,8 +336,7 @@ export class RowLists {
       const answers = await Promise.all(
         [...byMember].map(async ([member, of]) => {
           const ranges = slotRanges(of);
-          const request = { ...requestOf(ranges), epoch, timeoutMs: ROUND_TIMEOUT_MS };
-          const answer = await this.askWithLocks(member, request);
+          const answer = await this.askWithLocks(member, question, question.request(ranges), epoch);
           if (answer === undefined) failed.add(member);
           return answer && { ...answer, ranges };
         }),
@@ -357,23 +351,22 @@ export class RowLists {
     return sleep(this.timers, ms);
   }
 
-  private async askWithLocks(to: MemberId, request: AskRequest): Promise<ClientList | undefined> {
+  private async askWithLocks<Q, A>(
+    to: MemberId,
+    question: SlotsQuestion<Q, A>,
+    request: Q,
+    epoch: number,
+  ): Promise<WithLocks<A> | undefined> {
+    const options = { epoch, timeoutMs: ROUND_TIMEOUT_MS };
     // CLIENT_LIST wraps the request, and makes the replica also report its locked rows. Earlier releases do not know
     // it, so they get the bare request. The release of a member that seems unreachable is unknown, so it gets
     // CLIENT_LIST: that at worst fails, whereas an answer without locks could miss a committed transaction.
     const isEarlierRelease = this.view.isHealthy(to) && !this.view.supports(to, 'client-lists');
-    if (this.locks === undefined || isEarlierRelease) {
-      const payload = await this.askOne(to, request);
-      return payload && { payload, locks: NO_LOCKS, digests: [] };
+    if (isEarlierRelease) {
+      const plain = await this.peers.ask(to, question.plain, request, options);
+      return plain === undefined ? undefined : { plain, locks: NO_LOCKS, digests: [] };
     }
-    const payload = encodeClientListRequest(request.method, request.payload);
-    const answer = await this.askOne(to, { ...request, method: busMethod.CLIENT_LIST, payload });
-    return answer && decodeClientList(answer);
-  }
-
-  private askOne(to: MemberId, request: AskRequest): Promise<Uint8Array | undefined> {
-    // Copy the answer, because its bytes are valid only during the callback.
-    return new Promise((resolve) => this.ask(to, request, (payload) => resolve(payload && Uint8Array.from(payload))));
+    return await this.peers.ask(to, question.withLocks, request, options);
   }
 
   /**

@@ -31,6 +31,9 @@ import type { NodeName } from '../../cluster/swim-message.ts';
 import type { Log } from '../../env/env.ts';
 import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import { decodeProgress, type Progress } from './write-progress.ts';
+import { priority } from '../../cluster/frame.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 const KNOWN_INCARNATIONS = 'known-runs';
 
@@ -213,3 +216,14 @@ export function decodeIncarnationAnswer(bytes: Uint8Array): {
     throw error;
   }
 }
+
+export const INCARNATION = method({
+  name: 'INCARNATION',
+  number: 34,
+  since: 'f7e18b6',
+  route: 'starting node → members; later → neighbours',
+  purpose: 'detect a restored older data directory',
+  priority: priority.CONTROL,
+  request: { encode: encodeIncarnation, decode: decodeIncarnation },
+  answer: wire.rest,
+});

@@ -14,7 +14,7 @@
  * replicas answer. It is also enough if every quorum that included this replica includes a replica that answers and is
  * not recovering itself. For n replicas and quorums of q, that takes n − q + 1 answers. With three replicas, either
  * rule requires both other replicas. A node whose data directory was rolled back to an older copy need not wait for an
- * unreachable replica that took part in no write since the copy was made (node/rollback-check.ts).
+ * unreachable replica that took part in no write since the copy was made (modules/rollback/rollback-check.ts).
  *
  * Why no chosen version is lost: take a version that was chosen with this replica's vote. Recovery asks at least one
  * other member of that quorum. If that member accepted the version before it promised in step 1, it lists the version.
@@ -44,8 +44,6 @@
  */
 
 import { maxOf } from '../../util/arrays.ts';
-import { copyOf } from '../../util/bytes.ts';
-import { busMethod } from '../../cluster/bus-method.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas, sameMembers } from '../../cluster/replicas.ts';
@@ -64,9 +62,17 @@ import {
   type Version,
 } from '../../keyspace/versions/version.ts';
 import type { Replica } from '../replica/replica.ts';
-import { decodeHomes, decodeRaised, encodeRecall, type Raised, type RecallRequest } from '../replica/recall-message.ts';
+import {
+  decodeHomes,
+  decodeRaised,
+  type Raised,
+  type RecallRequest,
+  RECALL,
+  RECALL_HELD,
+} from '../replica/recall-message.ts';
 import { deletedRowState } from '../../keyspace/state/row-state.ts';
 import { ANY_DATABASE, listOf, encodeListRequest, slotRanges, type SlotRange } from '../replica/slot-list.ts';
+import type { Peers } from '../../cluster/peers.ts';
 
 /**
  * `BOOT` is the name under which the engine persists the reason why this node must recover its slots (node/boot.ts).
@@ -110,14 +116,7 @@ export interface RecoveryOptions {
    * is called after the slots are recovered and before this node votes on them again. Rejects with an `EngineError`.
    */
   complete?(slots: readonly number[]): Promise<void>;
-  /**
-   * Sends a request to another member. `answered` gets undefined on failure; its payload is valid only during the call.
-   */
-  ask(
-    to: MemberId,
-    request: { method: number; payload: Uint8Array; epoch: number; timeoutMs: number },
-    answered: (payload: Uint8Array | undefined) => void,
-  ): void;
+  readonly peers: Pick<Peers, 'ask'>;
 }
 
 interface Batch {
@@ -133,7 +132,7 @@ interface Batch {
  */
 interface Source {
   readonly id: MemberId;
-  readonly method: number;
+  readonly method: typeof RECALL;
 }
 
 /** One attempt to recover a batch of slots. */
@@ -303,7 +302,7 @@ export class SlotRecovery {
   private async raise(to: MemberId, slots: readonly SlotRange[], epoch: number): Promise<Raised | undefined> {
     const { promisedBefore: version } = this;
     const ask = (floors: boolean): Promise<Uint8Array | undefined> =>
-      this.ask({ id: to, method: busMethod.RECALL }, { kind: 'raise', version, slots, floors }, epoch);
+      this.ask({ id: to, method: RECALL }, { kind: 'raise', version, slots, floors }, epoch);
     let answer = await ask(true);
     if (answer === undefined) {
       const plain = await ask(false);
@@ -327,12 +326,10 @@ export class SlotRecovery {
   ): Promise<Attempt | undefined> {
     const { view, replica } = this.options;
     const request = { kind: 'journals', slots: slotRanges(slots) } as const;
-    const answers = await Promise.all(
-      members.map((id) => this.ask({ id, method: busMethod.RECALL_HELD }, request, epoch)),
-    );
+    const answers = await Promise.all(members.map((id) => this.ask({ id, method: RECALL_HELD }, request, epoch)));
     const sources = members.map((id, at) => ({
       id,
-      method: answers[at] === undefined ? busMethod.RECALL : busMethod.RECALL_HELD,
+      method: answers[at] === undefined ? RECALL : RECALL_HELD,
     }));
     const attempt: Attempt = { epoch, sources, journals: new Map() };
     for (const home of new Set(answers.flatMap((answer) => (answer === undefined ? [] : decodeHomes(answer))))) {
@@ -473,13 +470,8 @@ export class SlotRecovery {
     return answer === undefined || this.isClosed ? undefined : decodeAnswer(answer);
   }
 
-  /** Sends a request. Returns a copy of the answer, or undefined if there is none. */
   private ask({ id, method }: Source, request: RecallRequest, epoch: number): Promise<Uint8Array | undefined> {
-    return new Promise((resolve) => {
-      this.options.ask(id, { method, payload: encodeRecall(request), epoch, timeoutMs: TIMEOUT_MS }, (answered) =>
-        resolve(answered === undefined ? undefined : copyOf(answered)),
-      );
-    });
+    return this.options.peers.ask(id, method, request, { epoch, timeoutMs: TIMEOUT_MS });
   }
 }
 

@@ -35,6 +35,9 @@ import type { Timer, Timers } from '../../env/env.ts';
 import { memberWithActor } from '../../keyspace/versions/version.ts';
 import type { Head } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
+import { priority } from '../../cluster/frame.ts';
+import { notice } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /**
  * After this node has told the witnesses how far it has written, it pauses for this long per witness before it does so
@@ -262,3 +265,14 @@ export class WriteProgress implements RowListener {
     return true;
   }
 }
+
+/** Its priority puts a report at the start of its frame, so the member stores it together with that frame's rows. */
+export const PROGRESS = notice({
+  name: 'PROGRESS',
+  number: 57,
+  since: '9acbb08',
+  route: 'replica → proposer and other replicas, or all of a small cluster',
+  purpose: 'report how far its log is written',
+  priority: priority.CONTROL,
+  request: wire.rest,
+});

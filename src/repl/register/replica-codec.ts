@@ -35,6 +35,9 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest, ReplicaAnswer, ReplicaRequest, TemporaryRefusal } from './replica-message.ts';
 import { writeStamp } from '../../keyspace/rows/row-key.ts';
 import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../../keyspace/versions/version.ts';
+import { busMethod } from '../../cluster/bus-method.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 const requestKind = { PREPARE: 1, ACCEPT: 2, READ: 3, DIRECT: 4 } as const;
 const kindFlag = { FOLLOWING: 0x20, EVENTUAL: 0x40, ALONE: 0x80 } as const;
@@ -359,3 +362,13 @@ function readState(bytes: Uint8Array, at: number, end = bytes.length): Uint8Arra
   expect(bytes[at] === 0 && at + 1 === end);
   return undefined;
 }
+
+export const REPLICA = method({
+  name: 'REPLICA',
+  number: busMethod.REPLICA,
+  since: '967697f',
+  route: 'coordinator → replica',
+  purpose: 'PREPARE, ACCEPT, READ or fast-path write of a key',
+  request: { encode: encodeRequest, decode: (bytes) => decodeRequest(bytes) },
+  answer: wire.rest,
+});

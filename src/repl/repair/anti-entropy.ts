@@ -66,7 +66,7 @@ const MANY_HINTS = 1_000;
 const STOP_WAIT_MS = 1_000;
 
 export interface AntiEntropyOptions
-  extends Pick<JobDeps, 'ask' | 'askTrees'>, Pick<RowRepairDeps, 'env' | 'versionAt' | 'writeNoOp'> {
+  extends Pick<JobDeps, 'peers' | 'askTrees'>, Pick<RowRepairDeps, 'env' | 'versionAt' | 'writeNoOp'> {
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy' | 'onTopology'>;
   readonly values: DurableValues;
   /** Returns the number of hints that this node stores for `member`, or that `member` stores for this node. */
@@ -221,11 +221,11 @@ export class AntiEntropy {
   }
 
   private async run(job: Job): Promise<void> {
-    const { env, view, ask, askTrees } = this.options;
+    const { env, view, peers, askTrees } = this.options;
     const deps: JobDeps = {
       env,
       view,
-      ask,
+      peers,
       askTrees,
       found: (row) => this.repair.add(row),
       // After `close` the scheduler grants no more steps, so this promise never resolves and the job goes no further.

@@ -1,9 +1,9 @@
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Env } from '../../env/env.ts';
-import type { AskMember } from '../reads/row-lists.ts';
 import type { LackingRow } from './lacking-rows.ts';
 import type { TreeRequest } from './tree-answers.ts';
+import type { Peers } from '../../cluster/peers.ts';
 
 /** How many rows a replica lists in one answer when anti-entropy compares two replicas. */
 export const PAGE_ROWS = 1_024;
@@ -12,7 +12,7 @@ export const PAGE_ROWS = 1_024;
 export interface JobDeps {
   readonly env: Pick<Env, 'clock' | 'log'>;
   readonly view: Pick<ClusterView, 'topology' | 'self'>;
-  readonly ask: AskMember;
+  readonly peers: Pick<Peers, 'ask'>;
   /**
    * Sends a TREE request, which reads Merkle trees, to a replica or to this node. Resolves to undefined without an
    * answer.

@@ -12,9 +12,8 @@
  * without trees, which a node of an earlier release may lack.
  */
 
-import { busMethod } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { ANY_DATABASE, encodeListRequest, listOf, slotRanges } from '../replica/slot-list.ts';
+import { ANY_DATABASE, slotRanges, LIST } from '../replica/slot-list.ts';
 import { type JobDeps, PAGE_ROWS } from './job-deps.ts';
 import { compareLists } from './list-comparison.ts';
 import type { Pair } from './open-slots.ts';
@@ -41,11 +40,7 @@ export async function runListJob({ member, against, slots }: Pair, deps: JobDeps
   return await compareLists({
     clock: env.clock,
     page: (side, after) =>
-      new Promise((resolve) => {
-        const payload = encodeListRequest({ ...list, after });
-        const request = { method: busMethod.LIST, payload, epoch, timeoutMs: LIST_TIMEOUT_MS };
-        deps.ask(replicas[side], request, (answer) => resolve(listOf(answer, replicas[side], env.log)));
-      }),
+      deps.peers.ask(replicas[side], LIST, { ...list, after }, { epoch, timeoutMs: LIST_TIMEOUT_MS }),
     found: ({ row, version, side }) => deps.found({ row, version, to: replicas[side] }),
     pause: (workedMs) => deps.yieldStep(workedMs),
   });

@@ -7,11 +7,14 @@
  * ten seconds, or less often in a large cluster, whose members take turns. A member whose release does not know the method counts as having no rows to deliver.
  */
 
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { MAX_NEIGHBOURS } from '../../cluster/neighbours.ts';
 import type { Env, Timer } from '../../env/env.ts';
+import { priority } from '../../cluster/frame.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 const TICK_MS = 500;
 
@@ -28,14 +31,22 @@ interface Debt {
   ticks: number;
 }
 
+export const LACKING = method({
+  name: 'LACKING',
+  number: 31,
+  since: 'f7e18b6',
+  route: 'member → other members, in turn',
+  purpose: 'count the keys still to be delivered, for INFO',
+  priority: priority.REPAIR,
+  timeoutMs: 2_000,
+  request: wire.nothing,
+  answer: wire.u32,
+});
+
 export interface OwedRowsOptions {
   readonly timers: Pick<Env['timers'], 'every'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy'>;
-  /**
-   * Asks a member how many rows it has yet to deliver to this node (the request LACKING). `answered` receives undefined
-   * if the member does not respond or does not know the request.
-   */
-  ask(member: MemberId, answered: (answer: Uint8Array | undefined) => void): void;
+  readonly peers: Pick<Peers, 'call'>;
 }
 
 export class OwedRows {
@@ -89,15 +100,9 @@ export class OwedRows {
 
   private ask(id: MemberId, debt: Debt): void {
     debt.ticks = 0;
-    this.options.ask(id, (answer) => {
-      debt.rows = answer?.length === 4 ? readU32(answer, 0) : 0;
+    this.options.peers.call(id, LACKING, null, {}, (rows) => {
+      debt.rows = rows ?? 0;
       debt.ticks = debt.rows === 0 ? IDLE_TICKS : 0;
     });
   }
-}
-
-export function encodeOwed(rows: number): Uint8Array {
-  const bytes = new Uint8Array(4);
-  writeU32(bytes, 0, rows);
-  return bytes;
 }

@@ -35,6 +35,8 @@ export interface RepairReport {
 }
 
 export interface RepairControl {
+  /** The figures for INFO. */
+  metrics(): Readonly<Record<string, number>>;
   report(): RepairReport;
   /** Requests a comparison of these slots ahead of the periodic pass, and ends a pause. */
   begin(slots: readonly SlotRange[]): void;

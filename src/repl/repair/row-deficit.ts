@@ -4,13 +4,11 @@
  * estimate is cheap to refresh every second. It does not include rows that this node has in an older version.
  */
 
-import { busMethod } from '../../cluster/bus-method.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Env, Timer } from '../../env/env.ts';
-import type { AskMember } from '../reads/row-lists.ts';
-import { ANY_DATABASE, decodeCounts, encodeCountRequest, slotRanges } from '../replica/slot-list.ts';
+import { ANY_DATABASE, slotRanges, COUNT } from '../replica/slot-list.ts';
+import type { Peers } from '../../cluster/peers.ts';
 
 const TICK_MS = 1_000;
 const TIMEOUT_MS = 900;
@@ -18,7 +16,7 @@ const TIMEOUT_MS = 900;
 export interface RowDeficitOptions {
   readonly timers: Pick<Env['timers'], 'every'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy'>;
-  readonly ask: AskMember;
+  readonly peers: Pick<Peers, 'ask'>;
   /** Returns the slots in which this node may lack rows, in ascending order. */
   slots(): readonly number[];
 }
@@ -82,18 +80,7 @@ export class RowDeficit {
 
   /** Asks a replica for the number of live rows in each slot. Resolves to undefined if it does not answer. */
   private ask(replica: MemberId, slots: readonly number[]): Promise<readonly number[] | undefined> {
-    const { options } = this;
-    const payload = encodeCountRequest({ slots: slotRanges(slots), database: ANY_DATABASE, bySlot: true });
-    const epoch = options.view.topology?.epoch ?? 0;
-    return new Promise((resolve) => {
-      options.ask(replica, { method: busMethod.COUNT, payload, epoch, timeoutMs: TIMEOUT_MS }, (answered) => {
-        try {
-          resolve(answered === undefined ? undefined : decodeCounts(answered, true));
-        } catch (thrown) {
-          if (!(thrown instanceof DamagedError)) throw thrown;
-          resolve(undefined);
-        }
-      });
-    });
+    const request = { slots: slotRanges(slots), database: ANY_DATABASE, bySlot: true };
+    return this.options.peers.ask(replica, COUNT, request, { timeoutMs: TIMEOUT_MS });
   }
 }

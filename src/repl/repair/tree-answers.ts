@@ -30,6 +30,9 @@ import { visitRows, type WalkDeps } from '../replica/slot-walk.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Head } from '../../keyspace/rows/head.ts';
 import { type HashTrees, RowHasher, SLOT_WORDS } from '../replica/hash-trees.ts';
+import { priority } from '../../cluster/frame.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 const DIGESTS = 1;
 const LEAVES_OF = 2;
@@ -158,3 +161,15 @@ export function isUnknownAt(answer: Uint8Array, at: number): boolean {
 export function isSameAt(one: Uint8Array, other: Uint8Array, at: number): boolean {
   return readU32(one, at) === readU32(other, at) && readU32(one, at + 4) === readU32(other, at + 4);
 }
+
+export const TREE = method({
+  name: 'TREE',
+  number: 35,
+  since: 'f7e18b6',
+  route: 'any → replica',
+  purpose: 'fetch Merkle tree hashes',
+  priority: priority.REPAIR,
+  timeoutMs: 5_000,
+  request: { encode: encodeTreeRequest, decode: decodeTreeRequest },
+  answer: wire.rest,
+});

@@ -1,8 +1,8 @@
 /**
- * Serves CLIENT_LIST: a LIST or COUNT for a client command such as SCAN or DBSIZE. The result must include transactions
- * that are committed but not yet applied. So the replica first waits until its pending journal entries are written to
- * the rows, and adds the names of its locked rows to the usual answer. The asking node then looks up the transactions
- * that hold those locks (reads/row-lists.ts).
+ * Serves CLIENT_LIST and CLIENT_COUNT: a LIST or COUNT for a client command such as SCAN or DBSIZE. The result must
+ * include transactions that are committed but not yet applied. So the replica first waits until its pending journal
+ * entries are written to the rows, and adds the names of its locked rows to the usual answer. The asking node then
+ * looks up the transactions that hold those locks (reads/row-lists.ts).
  *
  * ```
  * request   u8 method: LIST or COUNT | the request of that method (slot-list.ts)
@@ -13,55 +13,90 @@
  * are needed because two replicas may have the same number of rows without having the same rows.
  */
 
-import { busMethod } from '../../cluster/bus-method.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { HashTrees } from './hash-trees.ts';
 import { type LockedRows, type Locks, readLocks, writeLocks } from '../../keyspace/rows/locked-rows.ts';
 import type { Replica } from './replica.ts';
-import { ANY_DATABASE, decodeCountRequest, decodeListRequest, slotCount, type SlotRange } from './slot-list.ts';
-
-type Reply = Uint8Array | { readonly failed: string };
+import { ANY_DATABASE, type SlotRange, LIST, COUNT, type ListRequest, type CountRequest } from './slot-list.ts';
+import { priority } from '../../cluster/frame.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { method, Failed } from '../../cluster/rpc.ts';
+import { wire, type Codec } from '../../cluster/wire.ts';
+import type { SlotQueries } from './slot-queries.ts';
 
 export interface ClientListDeps {
   readonly replica: Pick<Replica, 'journals' | 'isThere'>;
   readonly locked: LockedRows;
   readonly trees: Pick<HashTrees, 'isKnown' | 'digest'>;
-  /** Answers an ordinary LIST or COUNT (slot-queries.ts). */
-  answer(method: number, payload: Uint8Array): Promise<Reply>;
+  readonly queries: Pick<SlotQueries, 'list' | 'count'>;
 }
 
-export interface ClientList {
+export interface WithLocks<T> {
   readonly locks: Locks;
   readonly digests: readonly number[];
   /** The answer to the ordinary LIST or COUNT. */
-  readonly payload: Uint8Array;
+  readonly plain: T;
 }
 
-export function encodeClientListRequest(method: number, request: Uint8Array): Uint8Array {
-  return new ByteWriter().u8(method).raw(request).finish();
+const ENVELOPE = wire.struct({
+  locks: wire.field<Locks>(writeLocks, readLocks),
+  digests: wire.list(wire.u32),
+  plain: wire.rest,
+});
+
+function withLocks<T, Request>(codec: Codec<T, Request>): Codec<WithLocks<T>, Request> {
+  return {
+    encode: (answer, request) => ENVELOPE.encode({ ...answer, plain: codec.encode(answer.plain, request) }),
+    decode(bytes, request) {
+      const answer = ENVELOPE.decode(bytes);
+      return { ...answer, plain: codec.decode(answer.plain, request) };
+    },
+  };
 }
 
-/** Throws `DamagedError`. */
-export function decodeClientList(payload: Uint8Array): ClientList {
-  const reader = new ByteReader(payload);
-  const locks = readLocks(reader);
-  const digests: number[] = [];
-  for (let left = reader.u32(); left > 0; left--) digests.push(reader.u32());
-  return { locks, digests, payload: reader.raw(reader.left) };
+export const CLIENT_LIST = method({
+  name: 'CLIENT_LIST',
+  number: 44,
+  tag: LIST.number,
+  since: '9acbb08',
+  needs: 'client-lists',
+  route: "client's node → replica",
+  purpose: 'a LIST that also names locked keys',
+  priority: priority.REPAIR,
+  request: LIST.request,
+  answer: withLocks(LIST.answer),
+});
+
+export const CLIENT_COUNT = method({
+  name: 'CLIENT_COUNT',
+  number: 44,
+  tag: COUNT.number,
+  since: '9acbb08',
+  needs: 'client-lists',
+  route: "client's node → replica",
+  purpose: 'a COUNT that also names locked keys',
+  priority: priority.REPAIR,
+  request: COUNT.request,
+  answer: withLocks(COUNT.answer),
+});
+
+export function serveClientLists(peers: Peers, deps: ClientListDeps): void {
+  const { queries } = deps;
+  peers.serve(CLIENT_LIST, (request, { epoch }) => answer(deps, request, [], () => queries.list(request, epoch)));
+  peers.serve(CLIENT_COUNT, (request, { epoch }) =>
+    answer(deps, request, request.slots, () => queries.count(request, epoch)),
+  );
 }
 
-/** Rejects with a `DamagedError` or an `EngineError`. */
-export async function answerClientList(deps: ClientListDeps, payload: Uint8Array): Promise<Reply> {
-  const { replica, locked, trees, answer } = deps;
-  const [method] = payload;
-  if (method !== busMethod.LIST && method !== busMethod.COUNT)
-    throw new DamagedError('CLIENT_LIST request contains neither a LIST nor a COUNT');
-  // The request is copied, because the payload's buffer may be reused after the first `await`.
-  const request = Uint8Array.from(payload.subarray(1));
-  const { slots, database } = method === busMethod.LIST ? decodeListRequest(request) : decodeCountRequest(request);
-  if (!(await replica.journals.stillness(slots))) return { failed: 'a journal entry is still pending' };
+/** Rejects with an `EngineError`. */
+async function answer<T>(
+  { replica, locked, trees }: ClientListDeps,
+  { slots, database }: ListRequest | CountRequest,
+  digested: readonly SlotRange[],
+  answerPlainly: () => Promise<T | Failed>,
+): Promise<WithLocks<T> | Failed> {
+  if (!(await replica.journals.stillness(slots))) return new Failed('a journal entry is still pending');
   const isAsked = new Uint8Array(SLOT_COUNT);
   for (const { from, end } of slots) isAsked.fill(1, from, end);
   locked.forget((row) => !replica.isThere(slotOfRow(row)));
@@ -70,19 +105,19 @@ export async function answerClientList(deps: ClientListDeps, payload: Uint8Array
   const locks = locked.select(
     (row) => isAsked[slotOfRow(row)] === 1 && (database === ANY_DATABASE || row.charCodeAt(2) === database),
   );
-  const writer = writeLocks(new ByteWriter(), locks);
-  writeDigests(writer, trees, method === busMethod.COUNT ? slots : []);
-  const reply = await answer(method, request);
-  return 'failed' in reply ? reply : writer.raw(reply).finish();
+  const digests = digestsOf(trees, digested);
+  const plain = await answerPlainly();
+  return plain instanceof Failed ? plain : { locks, digests, plain };
 }
 
-function writeDigests(writer: ByteWriter, trees: ClientListDeps['trees'], slots: readonly SlotRange[]): void {
+function digestsOf(trees: ClientListDeps['trees'], slots: readonly SlotRange[]): number[] {
   const digest = new Uint32Array(2);
-  writer.u32(slotCount(slots));
+  const digests: number[] = [];
   for (const { from, end } of slots) {
     for (let slot = from; slot < end; slot++) {
       trees.digest(slot, digest, 0);
-      writer.u32(trees.isKnown(slot) ? Math.max(1, digest[0] as number) : 0);
+      digests.push(trees.isKnown(slot) ? Math.max(1, digest[0] as number) : 0);
     }
   }
+  return digests;
 }

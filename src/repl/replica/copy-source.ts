@@ -43,6 +43,9 @@ import type { ReplicaRows } from './replica-rows.ts';
 import type { Uploads } from './uploads.ts';
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
+import { priority } from '../../cluster/frame.ts';
+import { Failed, method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /**
  * A collection is sent in parts. A part ends after this many elements or after `PART_BYTES` bytes, which is about a
@@ -188,8 +191,6 @@ interface OpenCopy {
   idle: Timer;
 }
 
-type Failed = { readonly failed: string };
-
 function bytesOf(changes: readonly KeptDelta[]): number {
   return changes.reduce((sum, { state }) => sum + state.length, 0);
 }
@@ -204,9 +205,8 @@ export class CopySource {
     this.last = deps.firstNumber >>> 0;
   }
 
-  /** Answers a COPY request. Rejects with a `DamagedError` or an `EngineError`. */
-  async answer(payload: Uint8Array): Promise<Uint8Array | Failed> {
-    const request = decodeCopyRequest(payload);
+  /** Answers a COPY request. Rejects with an `EngineError`. */
+  async answer(request: CopyRequest): Promise<Uint8Array | Failed> {
     return request.kind === 'open' ? await this.open(request) : await this.next(request);
   }
 
@@ -221,13 +221,13 @@ export class CopySource {
   }: Extract<CopyRequest, { kind: 'open' }>): Promise<Uint8Array | Failed> {
     const { rows, deltas, uploads } = this.deps;
     while (rows.lookUpWhole(row) === lookup.MISS || !rows.readHere()) await rows.fetch(row);
-    if (!this.deps.isThere(slotOfRow(row))) return { failed: 'this node is not a replica of the key' };
+    if (!this.deps.isThere(slotOfRow(row))) return new Failed('this node is not a replica of the key');
     const upload = uploads?.at(row, wanted);
     if (upload !== undefined) return await this.openElements(row, { ...upload, version: wanted, sequence: 0 });
     const { held: version, sequence, stateRead: state } = rows;
     const generation = isDelta(state) ? decodeRowState(state).cells?.generation : undefined;
-    if (state === undefined || generation === undefined) return { failed: 'the key is not a large collection' };
-    if (compareVersions(version, wanted) < 0) return { failed: 'this replica has only an older version of the key' };
+    if (state === undefined || generation === undefined) return new Failed('the key is not a large collection');
+    if (compareVersions(version, wanted) < 0) return new Failed('this replica has only an older version of the key');
     const changes = have.stamp === 0 ? undefined : deltas?.path(row, have, version, MAX_CHANGES);
     // Send the missed deltas only if they are much smaller than the collection. Otherwise copying all elements is
     // faster than replaying the deltas.
@@ -254,7 +254,7 @@ export class CopySource {
     }: { version: Version; state: Uint8Array; generation: number; sequence: number },
   ): Promise<Uint8Array | Failed> {
     const { store } = this.deps;
-    if (this.shown.size >= MAX_OPEN_COPIES) return { failed: 'too many collection copies are in progress' };
+    if (this.shown.size >= MAX_OPEN_COPIES) return new Failed('too many collection copies are in progress');
     const head = Buffer.from(row, 'latin1');
     const steps = new CellElements(store, head, head.length, generation, () => {}).everyStep();
     this.last = (this.last + 1) >>> 0;
@@ -268,7 +268,7 @@ export class CopySource {
 
   private async next({ copy, part }: Extract<CopyRequest, { kind: 'next' }>): Promise<Uint8Array | Failed> {
     const shown = this.shown.get(copy);
-    if (shown?.part !== part) return { failed: 'unknown copy or part number' };
+    if (shown?.part !== part) return new Failed('unknown copy or part number');
     shown.part++;
     shown.idle.cancel();
     shown.idle = this.idleTimer(copy);
@@ -280,7 +280,7 @@ export class CopySource {
     writer.u8(0);
     for (let count = 0; count < PART_ELEMENTS && writer.length - start < PART_BYTES;) {
       // The idle timer may have closed the cursor during a slow disk read.
-      if (!this.shown.has(copy)) return { failed: 'the copy was cancelled' };
+      if (!this.shown.has(copy)) return new Failed('the copy was cancelled');
       let isThere: boolean;
       try {
         isThere = steps.next();
@@ -313,3 +313,14 @@ export class CopySource {
     shown.steps.close();
   }
 }
+
+export const COPY = method({
+  name: 'COPY',
+  number: 30,
+  since: '967697f',
+  route: 'replica → replica',
+  purpose: 'fetch a large collection in parts',
+  priority: priority.REPAIR,
+  request: { encode: encodeCopyRequest, decode: decodeCopyRequest },
+  answer: wire.rest,
+});

@@ -20,6 +20,9 @@ import {
 } from '../../keyspace/versions/version.ts';
 import { readSlots, type SlotRange, writeSlots } from './slot-list.ts';
 import type { ClaimTable } from './claim-table.ts';
+import { priority } from '../../cluster/frame.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 const FENCE = 1;
 const RAISE = 2;
@@ -78,14 +81,13 @@ export interface MoveReplica {
   sync(): Promise<void>;
 }
 
-/** Answers MOVE. `epochInForce` is the epoch of this node's topology. Throws `DamagedError` or `EngineError`. */
+/** Answers MOVE. `epochInForce` is the epoch of this node's topology. Throws `EngineError`. */
 export function answerMove(
-  payload: Uint8Array,
+  request: MoveQuestion,
   epoch: number,
   epochInForce: number,
   replica: MoveReplica,
 ): Uint8Array | Promise<Uint8Array> {
-  const request = decodeMoveRequest(payload);
   if (epochInForce < epoch) return NOT_YET;
   if (request.kind === 'raise') {
     if (!replica.raisePromises(request.slots, request.version)) return NOT_YET;
@@ -123,3 +125,14 @@ function everySlot(slots: readonly SlotRange[], holds: (slot: number) => boolean
   }
   return true;
 }
+
+export const MOVE = method({
+  name: 'MOVE',
+  number: 18,
+  since: '967697f',
+  route: 'rebalancer → replica',
+  purpose: 'fence a moving slot, and raise its promises',
+  priority: priority.REPAIR,
+  request: { encode: encodeMoveRequest, decode: decodeMoveRequest },
+  answer: wire.rest,
+});

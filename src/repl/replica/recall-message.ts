@@ -24,6 +24,9 @@ import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../../keyspace/versions/version.ts';
 import { readSlots, slotRanges, writeSlots, type SlotRange } from './slot-list.ts';
+import { priority } from '../../cluster/frame.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 const RAISE = 1;
 const LIST = 2;
@@ -129,3 +132,25 @@ export function decodeHomes(answer: Uint8Array): number[] {
     Array.from({ length: end - from }, (_, i) => from + i),
   );
 }
+
+export const RECALL = method({
+  name: 'RECALL',
+  number: 25,
+  since: '967697f',
+  route: 'recovering replica → other replicas',
+  purpose: 'fetch writes that may have been lost',
+  priority: priority.REPAIR,
+  request: { encode: encodeRecall, decode: decodeRecall },
+  answer: wire.rest,
+});
+
+export const RECALL_HELD = method({
+  name: 'RECALL_HELD',
+  number: 48,
+  since: '9acbb08',
+  route: 'recovering replica → other replicas',
+  purpose: 'RECALL that does not wait for open journals',
+  priority: priority.REPAIR,
+  request: { encode: encodeRecall, decode: decodeRecall },
+  answer: wire.rest,
+});

@@ -2,7 +2,7 @@
  * Connects a replica to the cluster bus. It dispatches these requests:
  *
  * ```
- * REPLICA          PREPARE, ACCEPT or READ of one row, singly or in a batch   replica.ts
+ * REPLICA        PREPARE, ACCEPT or READ of one row, singly or in a batch   replica.ts
  * MOVE           the fence of a slot move                                   move-message.ts
  * LIST, COUNT    the rows of whole slots                                    slot-queries.ts
  * RECALL(_HELD)  data for a replica that is recovering                      slot-queries.ts
@@ -17,7 +17,7 @@ import { assert } from '../../util/assert.ts';
 import { utf8 } from '../../util/bytes.ts';
 import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
 import type { ArrivedBatch } from '../../cluster/bus-batch.ts';
-import { busMethod, METHOD_FAILED } from '../../cluster/bus-method.ts';
+import { METHOD_FAILED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { isCurrent, type Topology } from '../../cluster/topology.ts';
@@ -26,13 +26,16 @@ import { EngineError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
 import type { Env } from '../../env/env.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
-import { ACCEPTED_BYTES, decodeRequest, encodeAnswer, isFollowing } from '../register/replica-codec.ts';
+import { ACCEPTED_BYTES, decodeRequest, encodeAnswer, isFollowing, REPLICA } from '../register/replica-codec.ts';
 import type { ReplicaAnswer } from '../register/replica-message.ts';
 import type { ReplicaRequest } from '../register/replica-message.ts';
 import type { Answered, Replica } from './replica.ts';
-import { answerMove } from './move-message.ts';
-import type { SlotRange } from './slot-list.ts';
-import { type Failed, SlotQueries } from './slot-queries.ts';
+import { answerMove, MOVE } from './move-message.ts';
+import { type SlotRange, COUNT, LIST } from './slot-list.ts';
+import { SlotQueries } from './slot-queries.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { COPY } from './copy-source.ts';
+import { RECALL, RECALL_HELD } from './recall-message.ts';
 
 const REFUSED_BYTES = encodeAnswer({ kind: 'unable', reason: 'refused' });
 
@@ -61,7 +64,7 @@ export class ReplicaEndpoint {
   private readonly env: ReplicaEndpointOptions['env'];
   private readonly replica: Replica;
   private readonly parked: ReplicaEndpointOptions['parked'];
-  private readonly queries: SlotQueries;
+  readonly queries: SlotQueries;
   private readonly view: ClusterView;
   private readonly heard: (from: NodeName, epoch: number) => void;
 
@@ -75,34 +78,16 @@ export class ReplicaEndpoint {
   }
 
   /** Registers the handlers on the bus. Must be called before the bus listens. */
-  serve(bus: Pick<Bus, 'onRequest' | 'onBatch'>): void {
-    bus.onRequest(busMethod.REPLICA, this.onReplica);
-    bus.onBatch(busMethod.REPLICA, this.onReplicas);
-    bus.onRequest(busMethod.MOVE, (arrival, answer) => {
-      this.serveRequest(arrival, answer, (payload, epoch) => answerMove(payload, epoch, this.epoch, this.replica));
-    });
-    bus.onRequest(busMethod.RECALL, (arrival, answer) => {
-      this.serveRequest(arrival, answer, (payload, epoch) => this.queries.recall(payload, epoch, true));
-    });
-    bus.onRequest(busMethod.RECALL_HELD, (arrival, answer) => {
-      this.serveRequest(arrival, answer, (payload, epoch) => this.queries.recall(payload, epoch, false));
-    });
-    bus.onRequest(busMethod.COPY, (arrival, answer) => {
-      this.serveRequest(arrival, answer, (payload) => this.replica.source.answer(payload));
-    });
-    bus.onRequest(busMethod.COUNT, (arrival, answer) => {
-      this.serveRequest(arrival, answer, (payload, epoch) => this.queries.count(payload, epoch));
-    });
-    bus.onRequest(busMethod.LIST, (arrival, answer) => {
-      this.serveRequest(arrival, answer, (payload, epoch) => this.queries.list(payload, epoch));
-    });
-  }
-
-  /** Answers this node's own MOVE, LIST or COUNT without the bus. Rejects with a `DamagedError` or an `EngineError`. */
-  async answerSelf(method: number, payload: Uint8Array, epoch: number): Promise<Uint8Array | Failed> {
-    if (method === busMethod.MOVE) return answerMove(payload, epoch, this.epoch, this.replica);
-    if (method === busMethod.LIST) return await this.queries.list(payload, epoch);
-    return await this.queries.count(payload, epoch);
+  serve(peers: Peers, bus: Pick<Bus, 'onBatch'>): void {
+    const { queries, replica } = this;
+    peers.serveBytes(REPLICA, this.onReplica);
+    bus.onBatch(REPLICA.number, this.onReplicas);
+    peers.serve(MOVE, (request, { epoch }) => answerMove(request, epoch, this.epoch, replica));
+    peers.serve(RECALL, (request, { epoch }) => queries.recall(request, epoch, true));
+    peers.serve(RECALL_HELD, (request, { epoch }) => queries.recall(request, epoch, false));
+    peers.serve(COPY, (request) => replica.source.answer(request));
+    peers.serve(COUNT, (request, { epoch }) => queries.count(request, epoch));
+    peers.serve(LIST, (request, { epoch }) => queries.list(request, epoch));
   }
 
   private get epoch(): number {
@@ -111,7 +96,6 @@ export class ReplicaEndpoint {
 
   private readonly onReplica = (arrival: Arrival, answer: Answer): void => {
     const { epoch, payload } = arrival.message;
-    this.noteEpoch(arrival);
     const { replica } = this;
     const group = { sequence: 0 };
     try {
@@ -185,25 +169,6 @@ export class ReplicaEndpoint {
   private noteEpoch(arrival: Arrival): void {
     const { epoch } = arrival.message;
     if (epoch > this.epoch) this.heard(arrival.from, epoch);
-  }
-
-  private serveRequest(
-    arrival: Arrival,
-    answer: Answer,
-    work: (payload: Uint8Array, epoch: number) => Uint8Array | Failed | Promise<Uint8Array | Failed>,
-  ): void {
-    this.noteEpoch(arrival);
-    const send = (reply: Uint8Array | Failed): void => {
-      if ('failed' in reply) answer(utf8(reply.failed), METHOD_FAILED);
-      else answer(reply);
-    };
-    try {
-      const reply = work(arrival.message.payload, arrival.message.epoch);
-      if (reply instanceof Promise) reply.then(send, (error: unknown) => this.fail(arrival, answer, error));
-      else send(reply);
-    } catch (error) {
-      this.fail(arrival, answer, error);
-    }
   }
 
   /** Answers a malformed request or an engine error with METHOD_FAILED. Rethrows any other error, which is a bug. */

@@ -44,6 +44,7 @@ import { asChosen, decodeEntry, decodeJournal, type Entry, type Journal, version
 import { HOMES, type Span, spanOfSlot, WideSpans } from './span.ts';
 import { type Waiter, WaitingLine } from './waiting-line.ts';
 import type { ClaimTable } from './claim-table.ts';
+import { type Hooks, hook, type Hooked } from '../../util/hooks.ts';
 
 /** The most slots whose journal is looked up in one tick of the event loop. */
 const LOOKUPS_PER_TICK = 1_024;
@@ -71,11 +72,29 @@ interface Open {
 const NO_SLOTS: readonly number[] = [];
 
 export interface ReplicaJournalsDeps extends EntryRowsDeps {
+  readonly hooks: Hooks;
   readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
   readonly promises: PromiseTable;
   readonly claims: ClaimTable;
   readonly view: Pick<ClusterView, 'topology' | 'remoteRttMs'>;
 }
+
+/** The leases of this node, which act on what happens to the journals at its replica. */
+export interface JournalWatcher {
+  /** Called when a request cannot proceed until the journal `id` is closed. */
+  onCloseWanted(home: number, id: Version): void;
+  /** Called when a request starts to wait for the leaseholder's notice that the journal's latest entry is chosen. */
+  onEntryAwaited(home: number): void;
+  /**
+   * Called when this replica's state of the journal in slot `home` has changed. The callback must not read or write
+   * rows.
+   */
+  onUpdated(home: number): void;
+  /** Called when the wide journal that covered these slots has been closed or replaced. */
+  onWideClosed(home: number, slots: readonly number[]): void;
+}
+
+export const JOURNAL_WATCHER = hook<JournalWatcher>('journal watcher', 'cluster');
 
 export class ReplicaJournals implements RowListener {
   readonly isListening = true;
@@ -110,20 +129,11 @@ export class ReplicaJournals implements RowListener {
 
   // lease/leases.ts sets these four callbacks.
 
-  /** Called when a request cannot proceed until the journal `id` is closed. */
-  onCloseWanted: (home: number, id: Version) => void = () => undefined;
-  /** Called when a request starts to wait for the leaseholder's notice that the journal's latest entry is chosen. */
-  onEntryAwaited: (home: number) => void = () => undefined;
-  /**
-   * Called when this replica's state of the journal in slot `home` has changed. The callback must not read or write
-   * rows.
-   */
-  onUpdated: (home: number) => void = () => undefined;
-  /** Called when the wide journal that covered these slots has been closed or replaced. */
-  onWideClosed: (home: number, slots: readonly number[]) => void = () => undefined;
+  private readonly watcher: Hooked<JournalWatcher>;
 
   constructor(deps: ReplicaJournalsDeps) {
     this.deps = deps;
+    this.watcher = deps.hooks.use(JOURNAL_WATCHER);
     this.entries = new EntryRows(deps);
     this.spans = new WideSpans(deps.view);
   }
@@ -162,7 +172,7 @@ export class ReplicaJournals implements RowListener {
       return false;
     }
     const wide = [...this.open.values()].filter(({ slots }) => slots !== NO_SLOTS);
-    for (const { home, id } of wide) this.onCloseWanted(home, id);
+    for (const { home, id } of wide) this.watcher.provider?.onCloseWanted(home, id);
     return wide.length === 0;
   }
 
@@ -283,7 +293,7 @@ export class ReplicaJournals implements RowListener {
         if (open?.pending === undefined) resolve(true);
         else {
           open.readers.add({ again, giveUp: () => resolve(false) });
-          this.onEntryAwaited(home);
+          this.watcher.provider?.onEntryAwaited(home);
         }
       };
       again();
@@ -321,7 +331,7 @@ export class ReplicaJournals implements RowListener {
   waitForRows(slot: number, waiter: Waiter): void {
     const { home, readers } = this.mustBeOpen(slot);
     readers.add(waiter);
-    this.onEntryAwaited(home);
+    this.watcher.provider?.onEntryAwaited(home);
   }
 
   /**
@@ -348,7 +358,7 @@ export class ReplicaJournals implements RowListener {
   /** Asks for the slot's journal to be closed. Requires: it is open. */
   end(slot: number): void {
     const { home, id } = this.mustBeOpen(slot);
-    this.onCloseWanted(home, id);
+    this.watcher.provider?.onCloseWanted(home, id);
   }
 
   private mustBeOpen(slot: number): Open {
@@ -404,7 +414,7 @@ export class ReplicaJournals implements RowListener {
    */
   refused(slot: number, { isOpen, id, last }: Journal, isFound: boolean): void {
     if (last !== undefined) this.entries.keepRefused(decodeEntry(last));
-    if (isFound && isOpen && !this.has(slot, id)) this.onCloseWanted(slot, id);
+    if (isFound && isOpen && !this.has(slot, id)) this.watcher.provider?.onCloseWanted(slot, id);
   }
 
   /**
@@ -458,7 +468,9 @@ export class ReplicaJournals implements RowListener {
         this.drop(slot, slotState.FREE);
         const slots = journal.isWide ? this.slotsFor(slot, pending) : NO_SLOTS;
         const line = (): WaitingLine =>
-          new WaitingLine(this.deps.timers, this.deps.view.remoteRttMs(), () => this.onCloseWanted(slot, id));
+          new WaitingLine(this.deps.timers, this.deps.view.remoteRttMs(), () =>
+            this.watcher.provider?.onCloseWanted(slot, id),
+          );
         this.open.set(slot, { home: slot, id, slots, pending, readers: line(), others: line() });
         for (const each of slots) {
           this.covers[each] = slot + 1;
@@ -467,9 +479,10 @@ export class ReplicaJournals implements RowListener {
         this.states[slot] = slotState.OPEN;
       }
     }
-    this.onUpdated(slot);
+    this.watcher.provider?.onUpdated(slot);
     if (before === undefined) return;
-    if (before.slots !== NO_SLOTS && this.open.get(slot) !== before) this.onWideClosed(slot, before.slots);
+    if (before.slots !== NO_SLOTS && this.open.get(slot) !== before)
+      this.watcher.provider?.onWideClosed(slot, before.slots);
     takeUp(before);
   }
 
@@ -568,7 +581,7 @@ export class ReplicaJournals implements RowListener {
     // This method runs while a write is being reported to the row listeners. The waiting requests resume only at the
     // end of the tick, because they would overwrite that write's buffers before the other listeners have seen them.
     if (open !== undefined) this.deps.timers.atTickEnd(() => takeUp(open));
-    this.onUpdated(slot);
+    this.watcher.provider?.onUpdated(slot);
   }
 
   close(): void {

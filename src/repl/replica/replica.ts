@@ -70,11 +70,13 @@ import {
 } from '../../keyspace/versions/version.ts';
 import type { RoomLimits } from './waiting-room.ts';
 import { ClaimTable } from './claim-table.ts';
+import { Hooks } from '../../util/hooks.ts';
 
 type Answer = ReplicaAnswer<Uint8Array>;
 export type Answered = (answer: Answer) => void;
 
 export interface ReplicaOptions {
+  readonly hooks?: Hooks;
   readonly env: Pick<Env, 'timers' | 'log'>;
   readonly store: Store;
   readonly state: KeyspaceState;
@@ -185,6 +187,7 @@ export class Replica {
     this.copies = options.copies;
     const isThere = (slot: number): boolean => this.isThere(slot);
     this.journals = new ReplicaJournals({
+      hooks: options.hooks ?? new Hooks(),
       timers: env.timers,
       rows: this.rows,
       promises: this.promises,

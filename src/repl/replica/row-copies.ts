@@ -25,8 +25,6 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { copyOf } from '../../util/bytes.ts';
-import { busMethod } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { EngineError } from '../../engine/engine-error.ts';
@@ -38,13 +36,14 @@ import { putCellChanges } from '../../keyspace/cells/element-cells.ts';
 import { readCollectionHead } from '../../keyspace/cells/element-pack.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
-import { type CopyPart, decodeOpened, decodePart, encodeCopyRequest, type OpenedCopy } from './copy-source.ts';
+import { type CopyPart, decodeOpened, decodePart, type OpenedCopy, type CopyRequest, COPY } from './copy-source.ts';
 import { DeltaLog, type KeptDelta, MAX_CHANGES } from './delta-log.ts';
 import type { BaseSource } from './replica-rows.ts';
 import type { Uploads } from './uploads.ts';
 import type { Held } from '../register/register-deps.ts';
 import { readDelta, wholeLength } from '../../keyspace/state/row-delta.ts';
 import { decodeRowState, encodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
+import type { Peers } from '../../cluster/peers.ts';
 
 /** The most collections that are fetched at the same time. Further collections wait for their turn. */
 const MAX_FILLING = 4;
@@ -80,12 +79,7 @@ export interface CopiesOptions {
   limit(): number;
   /** Returns the row's other replicas, in the order in which to ask them. */
   sources(row: RowName): readonly MemberId[];
-  /** Sends a request to a member. `answered` gets undefined on failure; its payload is valid only during the call. */
-  ask(
-    to: MemberId,
-    request: { method: number; payload: Uint8Array; epoch: number; timeoutMs: number },
-    answered: (payload: Uint8Array | undefined) => void,
-  ): void;
+  readonly peers: Pick<Peers, 'ask'>;
   /**
    * Reserves a generation: a number under which a copy's cells are stored before any head refers to them.
    * `endCellsAhead` releases the generation (keyspace.ts).
@@ -417,7 +411,7 @@ export class RowCopies {
   /** Fetches the missing deltas or elements from one replica. Returns false if the fetch has failed. */
   private async copyFrom(from: MemberId, copy: RowCopy): Promise<boolean> {
     const { row, wanted, have } = copy;
-    const answer = await this.ask(from, encodeCopyRequest({ kind: 'open', row, version: wanted, have }));
+    const answer = await this.ask(from, { kind: 'open', row, version: wanted, have });
     if (answer === undefined || copy.isOver) return false;
     const opened = decodeOpened(answer);
     if ('copy' in opened) return await this.copyElements(from, copy, opened);
@@ -439,7 +433,7 @@ export class RowCopies {
       if (part.isLast) break;
       await this.pause();
       if (copy.isOver) return false;
-      const bytes = await this.ask(from, encodeCopyRequest({ kind: 'next', copy: opened.copy, part: next }));
+      const bytes = await this.ask(from, { kind: 'next', copy: opened.copy, part: next });
       if (bytes === undefined || copy.isOver) return false;
       part = decodePart(bytes);
     }
@@ -464,12 +458,8 @@ export class RowCopies {
     await sleep(env.timers, pauseMs);
   }
 
-  /** Sends a COPY request. Returns a copy of the answer, or undefined if there is none. */
-  private ask(to: MemberId, payload: Uint8Array): Promise<Uint8Array | undefined> {
-    return new Promise((resolve) => {
-      const request = { method: busMethod.COPY, payload, epoch: 0, timeoutMs: TIMEOUT_MS };
-      this.options.ask(to, request, (answered) => resolve(answered === undefined ? undefined : copyOf(answered)));
-    });
+  private ask(to: MemberId, request: CopyRequest): Promise<Uint8Array | undefined> {
+    return this.options.peers.ask(to, COPY, request, { epoch: 0, timeoutMs: TIMEOUT_MS });
   }
 
   // --- dropping copies ---------------------------------------------------------------------------------------------

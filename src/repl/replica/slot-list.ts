@@ -25,6 +25,9 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { isRowType, type RowType } from '../../keyspace/rows/head.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../../keyspace/versions/version.ts';
+import { priority } from '../../cluster/frame.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /** The most rows in one answer. */
 export const MAX_LISTED = 4_096;
@@ -208,3 +211,30 @@ export function listOf(answer: Uint8Array | undefined, from: MemberId, log: Log)
     return undefined;
   }
 }
+
+export const wireSlots = wire.field<readonly SlotRange[]>(writeSlots, readSlots);
+
+export const LIST = method({
+  name: 'LIST',
+  number: 19,
+  since: '967697f',
+  route: 'any → replica',
+  purpose: 'list keys and versions, for moves, repair and SCAN',
+  priority: priority.REPAIR,
+  request: { encode: encodeListRequest, decode: decodeListRequest },
+  answer: { encode: encodeList, decode: decodeList },
+});
+
+export const COUNT = method<CountRequest, readonly number[]>({
+  name: 'COUNT',
+  number: 20,
+  since: '967697f',
+  route: 'any → replica',
+  purpose: 'count the keys of slots',
+  priority: priority.REPAIR,
+  request: { encode: encodeCountRequest, decode: decodeCountRequest },
+  answer: {
+    encode: (counts, { bySlot }) => encodeCounts(counts, bySlot),
+    decode: (bytes, { bySlot }) => decodeCounts(bytes, bySlot),
+  },
+});

@@ -11,27 +11,23 @@ import { isCurrent } from '../../cluster/topology.ts';
 import type { Store } from '../../engine/store.ts';
 import type { Env, Timers } from '../../env/env.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
-import { copyOf } from '../../util/bytes.ts';
 import { encodeAnswer } from '../register/replica-codec.ts';
 import type { Replica } from './replica.ts';
-import { decodeRecall, encodeHomes, encodeRaised } from './recall-message.ts';
+import { encodeHomes, encodeRaised, type RecallRequest } from './recall-message.ts';
 import {
   ANY_DATABASE,
-  decodeCountRequest,
   decodeListRequest,
-  encodeCounts,
   encodeList,
   type CountRequest,
   type RowList,
   type SlotRange,
+  type ListRequest,
 } from './slot-list.ts';
 import { listRows } from './slot-walk.ts';
+import { Failed } from '../../cluster/rpc.ts';
 
 /** Limits concurrent lists, because each may hold a cursor that keeps compacted SSTables from being deleted. */
 const MAX_LISTS = 64;
-
-/** The reason why a request failed, which is sent to the peer. */
-export type Failed = { readonly failed: string };
 
 export interface SlotQueriesOptions {
   readonly env: Pick<Env, 'timers'>;
@@ -61,12 +57,12 @@ export class SlotQueries {
   private refusalOf(slots: readonly SlotRange[], epoch: number, isRecall = false): Failed | undefined {
     const { topology } = this.view;
     if (topology === undefined || topology.epoch < epoch)
-      return { failed: 'this node has not received the topology of that epoch yet' };
+      return new Failed('this node has not received the topology of that epoch yet');
     for (const { from, end } of slots) {
       for (let slot = from; slot < end; slot++) {
         const isServed = isRecall ? this.replica.isThere(slot) : this.replica.owns(slot);
         if (!isServed || !isCurrent(topology, slot, epoch)) {
-          return { failed: `this node does not serve slot ${slot}` };
+          return new Failed(`this node does not serve slot ${slot}`);
         }
       }
     }
@@ -74,27 +70,28 @@ export class SlotQueries {
   }
 
   /** Answers COUNT. */
-  async count(payload: Uint8Array, epoch: number): Promise<Uint8Array | Failed> {
-    const request = decodeCountRequest(payload);
+  async count(request: CountRequest, epoch: number): Promise<readonly number[] | Failed> {
     await this.replica.claims.whenReadable();
     const refusal = this.refusalOf(request.slots, epoch);
-    return refusal ?? encodeCounts(this.countRows(request), request.bySlot);
+    return refusal ?? this.countRows(request);
   }
 
   /**
    * Answers a request of a recovering replica (RECALL or RECALL_HELD). If `waits` is true, a row is listed or read only
    * once no undecided journal entry writes it.
    */
-  recall(payload: Uint8Array, epoch: number, waits: boolean): Uint8Array | Failed | Promise<Uint8Array | Failed> {
+  recall(request: RecallRequest, epoch: number, waits: boolean): Uint8Array | Failed | Promise<Uint8Array | Failed> {
     const { replica } = this;
-    const request = decodeRecall(payload);
-    if (request.kind === 'list') return this.list(copyOf(request.request), epoch, true, waits);
+    if (request.kind === 'list') {
+      const listed = this.list(decodeListRequest(request.request), epoch, true, waits);
+      return listed.then((list) => (list instanceof Failed ? list : encodeList(list)));
+    }
     if (request.kind === 'read') {
       const { row } = request;
       return new Promise((resolve) => {
         replica.recall.tell(row, waits, (reply) => {
           const isLost = reply.kind === 'unable' && reply.reason === 'amnesia';
-          resolve(reply.kind === 'held' || isLost ? encodeAnswer(reply) : { failed: reply.kind });
+          resolve(reply.kind === 'held' || isLost ? encodeAnswer(reply) : new Failed(reply.kind));
         });
       });
     }
@@ -102,7 +99,7 @@ export class SlotQueries {
     if (refusal !== undefined) return refusal;
     if (request.kind === 'journals') return this.openJournals(request.slots);
     if (!replica.raisePromises(request.slots, request.version))
-      return { failed: 'this replica cannot promise that ballot yet' };
+      return new Failed('this replica cannot promise that ballot yet');
     let isTrusted = true;
     for (const { from, end } of request.slots) {
       for (let slot = from; slot < end; slot++) if (!replica.recall.votes(slot)) isTrusted = false;
@@ -130,14 +127,13 @@ export class SlotQueries {
    * Answers LIST. `isRecall` means that a recovering peer is asking, and the method then also answers for slots that
    * this node is recovering.
    */
-  async list(payload: Uint8Array, epoch: number, isRecall = false, waits = true): Promise<Uint8Array | Failed> {
-    const request = decodeListRequest(payload);
+  async list(request: ListRequest, epoch: number, isRecall = false, waits = true): Promise<RowList | Failed> {
     const refusal = this.refusalOf(request.slots, epoch, isRecall);
     if (refusal !== undefined) return refusal;
     if (!isRecall) await this.replica.claims.whenReadable();
     const isSettled = !waits || (await this.replica.journals.stillness(request.slots));
-    if (!isSettled) return { failed: 'a journal entry is still pending' };
-    if (this.lists >= MAX_LISTS) return { failed: 'too many LIST requests are in progress' };
+    if (!isSettled) return new Failed('a journal entry is still pending');
+    if (this.lists >= MAX_LISTS) return new Failed('too many LIST requests are in progress');
     this.lists++;
     let list: RowList;
     const sequence = this.store.lastSequence;
@@ -148,7 +144,7 @@ export class SlotQueries {
     }
     await new Promise<void>((resolve) => this.replica.whenDurable(sequence, resolve));
     // Check again: if a slot has moved away during the scan, some of its rows may have been deleted here.
-    return this.refusalOf(request.slots, epoch, isRecall) ?? encodeList(list);
+    return this.refusalOf(request.slots, epoch, isRecall) ?? list;
   }
 
   /** Returns the number of live local rows in each of the requested slots. */

@@ -20,6 +20,9 @@ import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
 import { readName } from '../register/row-writes.ts';
+import { priority } from '../../cluster/frame.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /** Identifies an upload: a large value that a transaction sends to the replicas in parts before it commits. */
 export interface UploadName {
@@ -79,3 +82,16 @@ export function decodeUploadPart(payload: Uint8Array): UploadPart {
   if (!isDelta(state)) throw new DamagedError('the last part of an upload does not describe a large value');
   return { row, id, lockedAt, number, elements, state, count: readCollectionHead(decodeRowState(state).value).count };
 }
+
+export const UPLOAD = method({
+  name: 'UPLOAD',
+  number: 70,
+  since: '9acbb08',
+  needs: 'string-pieces',
+  route: "transaction's node → replica",
+  purpose: 'send a part of a large new value',
+  priority: priority.REPAIR,
+  timeoutMs: 10_000,
+  request: wire.rest,
+  answer: wire.rest,
+});

@@ -35,6 +35,7 @@ import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.t
 import { readName } from '../register/row-writes.ts';
 import type { SlotRange } from './slot-list.ts';
 import { decodeUploadPart, type UploadPart } from './upload-message.ts';
+import { Failed } from '../../cluster/rpc.ts';
 
 /** The most uploads that a replica stores at the same time. Each costs it a few hundred bytes of memory. */
 const MAX_UPLOADS = 10_000;
@@ -83,8 +84,6 @@ interface Arriving {
   nextPart: number;
   idleSweeps: number;
 }
-
-type Failed = { readonly failed: string };
 
 export class Uploads {
   private readonly options: UploadsOptions;
@@ -193,7 +192,7 @@ export class Uploads {
     }
     if (failed !== undefined) {
       this.dropArriving(keyOf(part));
-      return Promise.resolve({ failed });
+      return Promise.resolve(new Failed(failed));
     }
     if (part.state !== undefined) return whenDurable(store, store.lastSequence).then(() => EMPTY);
     // Delay the answer while the engine asks writers to slow down. That throttles the sender, so that a memtable flush

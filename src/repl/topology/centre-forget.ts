@@ -20,29 +20,21 @@
 
 import { maxOf, minOf } from '../../util/arrays.ts';
 import { must } from '../../util/assert.ts';
-import { copyOf, utf8 } from '../../util/bytes.ts';
-import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
-import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from '../../cluster/bus-method.ts';
+import type { Bus } from '../../cluster/bus.ts';
 import { centreNames, centreText, type Loss, lossOf, membersIn } from '../../cluster/centres.ts';
-import { priority } from '../../cluster/frame.ts';
 import type { Member } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import type { Topology, TopologyChange } from '../../cluster/topology.ts';
-import { type Env, messageOf, monotonicMs, sleep } from '../../env/env.ts';
+import { type Env, monotonicMs, sleep } from '../../env/env.ts';
 import type { Hlc } from '../../keyspace/versions/hlc.ts';
 import { unanimous } from '../register/quorum.ts';
-import {
-  type CentreAnswer,
-  type CentreRequest,
-  decodeCentreAnswer,
-  decodeCentreRequest,
-  encodeCentreAnswer,
-  encodeCentreRequest,
-} from './centre-message.ts';
+import { type CentreAnswer, type CentreRequest, LOST_CENTRE } from './centre-message.ts';
 import type { LostMembers } from './lost-members.ts';
 import { slotsOf } from './topology-forget.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyRegister } from './topology-register.ts';
+import type { Peers, Handler } from '../../cluster/peers.ts';
+import { Failed } from '../../cluster/rpc.ts';
 
 /**
  * How long a surviving member may take to answer a request of KV.FORGETCENTRE. It may first have to fetch and store a
@@ -63,7 +55,8 @@ export interface CentreForgetOptions {
   readonly keeper: TopologyKeeper;
   readonly register: Pick<TopologyRegister, 'changeWith'>;
   readonly lostMembers: LostMembers;
-  readonly bus: Pick<Bus, 'request' | 'isHealthy' | 'expel'>;
+  readonly peers: Pick<Peers, 'ask'>;
+  readonly bus: Pick<Bus, 'isHealthy' | 'expel'>;
   readonly hlc: Pick<Hlc, 'newest' | 'observe'>;
 }
 
@@ -198,39 +191,21 @@ export class CentreForget {
     });
   }
 
-  private async ask({ id, identity }: Member, request: CentreRequest): Promise<CentreAnswer | undefined> {
-    const { bus, keeper } = this.options;
-    if (id === keeper.self) return await this.answer(request).catch(() => undefined);
-    const outgoing = {
-      method: busMethod.LOST_CENTRE,
-      priority: priority.CONTROL,
-      deadlineMs: this.nowMs() + ANSWER_TIMEOUT_MS,
-      epoch: keeper.epoch,
-      payload: encodeCentreRequest(request),
-    };
-    const payload = await new Promise<Uint8Array | undefined>((resolve) => {
-      bus.request(identity, outgoing, (outcome) => {
-        const isAnswer = outcome.kind === 'answered' && outcome.message.method === METHOD_ANSWERED;
-        resolve(isAnswer ? copyOf(outcome.message.payload) : undefined);
-      });
-    });
-    return payload === undefined ? undefined : decodeCentreAnswer(payload);
+  private ask({ identity }: Member, request: CentreRequest): Promise<CentreAnswer | undefined> {
+    return this.options.peers.ask(identity, LOST_CENTRE, request, { timeoutMs: ANSWER_TIMEOUT_MS });
   }
 
   // --- as a survivor -----------------------------------------------------------------------------------------------
 
   /**
    * Handles a request from the node that runs KV.FORGETCENTRE (LOST_CENTRE). The answer waits until this node has
-   * caught up with the sender's topology epoch. Throws `DamagedError` if the request is malformed.
+   * caught up with the sender's topology epoch.
    */
-  readonly onRequest = ({ message }: Arrival, answer: Answer): void => {
-    const request = decodeCentreRequest(message.payload);
-    const fail = (error: unknown): void => answer(utf8(messageOf(error)), METHOD_FAILED);
-    const isTaken = this.options.keeper.reach(message.epoch, () => {
-      this.answer(request).then((answered) => answer(encodeCentreAnswer(answered)), fail);
+  readonly onRequest: Handler<CentreRequest, CentreAnswer> = (request, { epoch }) =>
+    new Promise((resolve) => {
+      const isTaken = this.options.keeper.reach(epoch, () => resolve(this.answer(request)));
+      if (!isTaken) resolve(new Failed('too many requests wait for a newer topology'));
     });
-    if (!isTaken) fail('too many requests wait for a newer topology');
-  };
 
   private async answer({ kind, names }: CentreRequest): Promise<CentreAnswer> {
     const { env, bus, hlc, keeper, lostMembers } = this.options;

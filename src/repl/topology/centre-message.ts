@@ -11,6 +11,8 @@
 
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
+import { priority } from '../../cluster/frame.ts';
+import { method } from '../../cluster/rpc.ts';
 
 const KINDS = ['survey', 'fence'] as const;
 
@@ -64,3 +66,15 @@ function writeNames(writer: ByteWriter, names: readonly NodeName[]): ByteWriter 
 function readNames(reader: ByteReader): NodeName[] {
   return Array.from({ length: reader.u16() }, () => reader.text());
 }
+
+export const LOST_CENTRE = method({
+  name: 'LOST_CENTRE',
+  number: 80,
+  since: '9acbb08',
+  needs: 'lost-centres',
+  route: "client's node → survivors",
+  purpose: 'ask whether lost members are reachable, or fence them',
+  priority: priority.CONTROL,
+  request: { encode: encodeCentreRequest, decode: decodeCentreRequest },
+  answer: { encode: encodeCentreAnswer, decode: decodeCentreAnswer },
+});

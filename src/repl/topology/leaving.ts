@@ -14,15 +14,30 @@
  *   CLUSTER FORGET proposes it only if no document since the promised epoch has given it one (topology-forget.ts).
  */
 
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import type { Member } from '../../cluster/member.ts';
 import type { Log } from '../../env/env.ts';
 import { textOf, utf8 } from '../../util/bytes.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /** The name of the durable value with the promised epoch, in decimal. It is empty or absent if there is no promise. */
 const LEAVING = 'leaving';
+
+/** The member writes its manifest before it answers. */
+export const LEAVE = method({
+  name: 'LEAVE',
+  number: 168,
+  since: 'next',
+  needs: 'leaving',
+  route: 'node that runs CLUSTER FORGET → the member',
+  purpose: 'take no more writes that only the member would store; count those left',
+  timeoutMs: 3_000,
+  request: wire.u64,
+  answer: wire.u32,
+});
 
 export interface LeavingOptions {
   readonly log: Log;
@@ -30,8 +45,7 @@ export interface LeavingOptions {
   readonly keeper: Pick<TopologyKeeper, 'topology' | 'self' | 'epoch' | 'onTopology' | 'supports'>;
   /** Counts the keys with acknowledged writes that only this node may have. */
   undelivered(): number;
-  /** Sends LEAVE. Resolves to a copy of the answer, or to undefined if there is none. */
-  ask(member: Member, request: Uint8Array): Promise<Uint8Array | undefined>;
+  readonly peers: Pick<Peers, 'ask'>;
 }
 
 export class Leaving {
@@ -74,20 +88,14 @@ export class Leaving {
     return this.options.undelivered();
   }
 
-  /** Answers LEAVE. Throws `DamagedError`, and rejects like `begin`. */
-  answer(request: Uint8Array): Promise<Uint8Array> {
-    return this.begin(new ByteReader(request).u64()).then((keys) => new ByteWriter().u32(keys).finish());
-  }
-
   /**
    * Asks another member for its promise. Resolves to the number of its keys with undelivered writes, or to undefined if
    * it does not answer. A member of an earlier release cannot be asked, and counts as having none.
    */
   async askOf(member: Member, epoch: number): Promise<number | undefined> {
-    const { keeper, ask } = this.options;
+    const { keeper, peers } = this.options;
     if (!keeper.supports(member.id, 'leaving')) return 0;
-    const answer = await ask(member, new ByteWriter().u64(epoch).finish());
-    return answer === undefined ? undefined : new ByteReader(answer).u32();
+    return await peers.ask(member.identity, LEAVE, epoch);
   }
 
   private follow(): void {

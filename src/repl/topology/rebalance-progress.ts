@@ -3,16 +3,15 @@
  * report whenever its state or the topology changes, and once a second while slots move. An idle cluster sends nothing.
  */
 
-import { copyOf, EMPTY, utf8 } from '../../util/bytes.ts';
-import type { Answer, Arrival } from '../../cluster/bus.ts';
-import { busMethod, METHOD_FAILED } from '../../cluster/bus-method.ts';
 import { type Env, monotonicMs } from '../../env/env.ts';
 import { type Outlook, ProgressCore } from './progress-core.ts';
-import { decodeReport, encodeReport, type RebalanceReport } from './rebalance-report.ts';
+import { type RebalanceReport, REBALANCE, REBALANCE_NEWS } from './rebalance-report.ts';
 import { rebalancerOf } from './rebalancer-core.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError } from './topology-register.ts';
 import type { MemberId } from '../../cluster/member.ts';
+import type { Peers, Handler } from '../../cluster/peers.ts';
+import { Failed } from '../../cluster/rpc.ts';
 
 const ANNOUNCE_INTERVAL_MS = 1_000;
 
@@ -25,15 +24,7 @@ const ANSWER_TIMEOUT_MS = 3_000;
 export interface RebalanceProgressOptions {
   readonly env: Pick<Env, 'clock'>;
   readonly keeper: TopologyKeeper;
-  readonly calls: {
-    ask(
-      name: string,
-      request: { method: number; payload: Uint8Array },
-      answered: (answer: Uint8Array | undefined) => void,
-      timeoutMs: number,
-    ): void;
-    tell(name: string, method: number, payload: Uint8Array): void;
-  };
+  readonly peers: Pick<Peers, 'ask' | 'tell'>;
 }
 
 export class RebalanceProgress {
@@ -85,7 +76,7 @@ export class RebalanceProgress {
 
   /** Asks the rebalancer for a report about this node's topology or a later one. Rejects with a `TopologyError`. */
   async fetch(): Promise<{ readonly rebalancer: MemberId; readonly report: RebalanceReport }> {
-    const { keeper, calls } = this.options;
+    const { keeper, peers } = this.options;
     if (this.outlook !== undefined) {
       return { rebalancer: keeper.self, report: this.core.report(this.outlook, this.nowMs()) };
     }
@@ -94,36 +85,32 @@ export class RebalanceProgress {
     if (keeper.capabilitiesOf(rebalancer)?.has('steering') === false) {
       throw new TopologyError('refused', `the rebalancer, member ${rebalancer}, runs an earlier release`);
     }
-    const answer = await new Promise<Uint8Array | undefined>((resolve) => {
-      const request = { method: busMethod.REBALANCE, payload: EMPTY };
-      calls.ask(keeper.nameOf(rebalancer), request, (bytes) => resolve(bytes && copyOf(bytes)), ANSWER_TIMEOUT_MS);
-    });
-    if (answer === undefined) throw new TopologyError('no-quorum', 'another member is taking over as the rebalancer');
-    return { rebalancer, report: decodeReport(answer) };
+    const report = await peers.ask(rebalancer, REBALANCE, null, { timeoutMs: ANSWER_TIMEOUT_MS });
+    if (report === undefined) throw new TopologyError('no-quorum', 'another member is taking over as the rebalancer');
+    return { rebalancer, report };
   }
 
   /** Handles the request REBALANCE. */
-  readonly onRequest = ({ message }: Arrival, answer: Answer): void => {
-    const reply = (): void => {
-      if (this.outlook === undefined) answer(utf8('this node is not the rebalancer'), METHOD_FAILED);
-      else answer(encodeReport(this.core.report(this.outlook, this.nowMs())));
-    };
-    if (!this.options.keeper.reach(message.epoch, reply)) answer(utf8('this node is busy'), METHOD_FAILED);
-  };
+  readonly onRequest: Handler<null, RebalanceReport> = (_request, { epoch }) =>
+    new Promise((resolve) => {
+      const reply = (): void => {
+        if (this.outlook === undefined) resolve(new Failed('this node is not the rebalancer'));
+        else resolve(this.core.report(this.outlook, this.nowMs()));
+      };
+      if (!this.options.keeper.reach(epoch, reply)) resolve(new Failed('this node is busy'));
+    });
 
-  /** Handles the notice REBALANCE. Throws `DamagedError`. */
-  readonly onNotice = (payload: Uint8Array, from: string): void => {
-    const report = decodeReport(payload);
+  /** Handles the notice REBALANCE_NEWS. */
+  readonly onNotice = (report: RebalanceReport, from: string): void => {
     this.options.keeper.heard(from, report.epoch);
     this.core.heard(report);
     if (this.outlook === undefined) this.last = { report, atMs: this.nowMs() };
   };
 
   private tellAll(report: RebalanceReport): void {
-    const { keeper, calls } = this.options;
-    const payload = encodeReport(report);
+    const { keeper, peers } = this.options;
     for (const { id, identity } of keeper.topology?.members ?? []) {
-      if (id !== keeper.self && keeper.supports(id, 'steering')) calls.tell(identity, busMethod.REBALANCE, payload);
+      if (id !== keeper.self && keeper.supports(id, 'steering')) peers.tell(identity, REBALANCE_NEWS, report);
     }
   }
 

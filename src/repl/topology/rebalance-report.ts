@@ -12,6 +12,8 @@
 
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
+import { method, notice } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /** In the state `waiting`, every remaining move needs a member that is down. */
 const STATES = ['idle', 'planning', 'moving', 'waiting', 'paused'] as const;
@@ -59,3 +61,24 @@ export function decodeReport(bytes: Uint8Array): RebalanceReport {
   const counts = { slotsFinished, slotsTotal, slotsLeft, bytesFinished, bytesMoved, bytesLeft, bytesPerSecond };
   return { state, epoch, ...counts, secondsLeft: seconds === 0 ? undefined : seconds - 1, waitsFor };
 }
+
+export const REBALANCE = method({
+  name: 'REBALANCE',
+  number: 104,
+  since: '9acbb08',
+  needs: 'steering',
+  route: 'member → rebalancer',
+  purpose: 'ask for the progress of rebalancing',
+  request: wire.nothing,
+  answer: { encode: encodeReport, decode: decodeReport },
+});
+
+export const REBALANCE_NEWS = notice({
+  name: 'REBALANCE_NEWS',
+  number: 104,
+  since: '9acbb08',
+  needs: 'steering',
+  route: 'rebalancer → members',
+  purpose: 'announce the progress of rebalancing',
+  request: { encode: encodeReport, decode: decodeReport },
+});

@@ -39,6 +39,8 @@ import { busAddress, type TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyPlan, type TopologyRegister } from './topology-register.ts';
 import type { TopologyVoter } from './topology-voter.ts';
 import { actorsClash } from '../../keyspace/versions/version.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /** How long a member may take to admit a node. Admission changes the topology document, whose voters may be busy. */
 const JOIN_TIMEOUT_MS = 10_000;
@@ -159,7 +161,20 @@ export interface JoiningShard {
   moveMachine(address: string): Promise<void>;
 }
 
+export const JOIN = method({
+  name: 'JOIN',
+  number: busMethod.JOIN,
+  since: '967697f',
+  route: 'new node → member, or the reverse',
+  purpose: 'join a cluster, or invite a node',
+  priority: priority.CONTROL,
+  request: { encode: encodeJoin, decode: decodeJoin },
+  answer: wire.rest,
+});
+
 export interface TopologyJoinOptions {
+  /** Set if this node is a shard. */
+  readonly shard?: JoiningShard | undefined;
   readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'log'>;
   readonly keeper: TopologyKeeper;
   /** The initial key policies (cluster/policy.ts) if this node founds a cluster. By default there are none. */
@@ -205,8 +220,6 @@ function isRefusal(error: unknown): error is EngineError {
 export type Attempt = { readonly kind: 'joined' } | { readonly kind: 'failed'; readonly reason: string };
 
 export class TopologyJoin {
-  /** Set before `enter` if this node is a shard. */
-  shard: JoiningShard | undefined = undefined;
   private readonly options: TopologyJoinOptions;
   private readonly env: TopologyJoinOptions['env'];
   private readonly keeper: TopologyKeeper;
@@ -318,7 +331,7 @@ export class TopologyJoin {
    * placement, so this switches the feature `machines` on.
    */
   async whyNoShards(): Promise<string | undefined> {
-    const { shard } = this;
+    const { shard } = this.options;
     if (shard?.isFirst !== true) return 'the node is not the first shard of a machine';
     if (this.keeper.self === 0) return 'the first shard is not a member of a cluster';
     return (await this.whyNoneJoins()) ?? (await shard.enableMachines());
@@ -425,7 +438,7 @@ export class TopologyJoin {
 
   /** Joins the cluster of the member at `address`. A machine that is a cluster of its own does so as a whole. */
   private async leaveFor(address: string): Promise<Attempt> {
-    const { shard } = this;
+    const { shard } = this.options;
     const machines = byMachine(this.keeper.topology?.members ?? []).size;
     if (shard === undefined || machines > 1 || (machines === 0 && shard.isFirst)) return await this.moveAlone(address);
     try {
@@ -480,7 +493,7 @@ export class TopologyJoin {
 
   private async joinAt(address: string): Promise<Attempt> {
     const { entry, voter } = this.options;
-    const kind = this.shard?.isFirst === false ? 'shard' : 'join';
+    const kind = this.options.shard?.isFirst === false ? 'shard' : 'join';
     const outcome = await this.ask(address, { kind, holdsKeys: this.options.holdsKeys(), entry });
     if (outcome.kind === 'failed') return outcome;
     try {
@@ -535,7 +548,7 @@ export class TopologyJoin {
     { readonly kind: 'answered'; readonly payload: Uint8Array } | { readonly kind: 'failed'; readonly reason: string }
   > {
     const outgoing = {
-      method: busMethod.JOIN,
+      method: JOIN.number,
       priority: priority.CONTROL,
       deadlineMs: this.deadlineMs(),
       epoch: 0,

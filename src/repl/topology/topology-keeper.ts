@@ -18,9 +18,7 @@
 
 import { assert, must } from '../../util/assert.ts';
 import { copyOf, EMPTY } from '../../util/bytes.ts';
-import { readU64, writeU64 } from '../../cluster/big-endian.ts';
-import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
-import { busMethod } from '../../cluster/bus-method.ts';
+import type { Bus } from '../../cluster/bus.ts';
 import { allowanceMs } from '../../cluster/bus-silence.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { type Capability, type CapabilitySet, OWN_CAPABILITIES } from '../../cluster/capabilities.ts';
@@ -35,6 +33,8 @@ import { decodeTopology, encodeTopology } from '../../cluster/topology-codec.ts'
 import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import { LOCAL_PREFIX } from '../../keyspace/rows/row-key.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /** The name of the durable value that holds the topology document that this node uses, encoded by topology-codec.ts. */
 export const TOPOLOGY_KNOWN = 'topology-known';
@@ -61,6 +61,17 @@ const MAX_AWAITING = 100_000;
 
 /** A name that no node has. */
 const NOBODY: NodeName = '';
+
+export const TOPOLOGY_GET = method({
+  name: 'TOPOLOGY_GET',
+  number: 3,
+  since: '967697f',
+  route: 'member → member with a newer epoch',
+  purpose: 'fetch the topology document',
+  priority: priority.CONTROL,
+  request: wire.u64,
+  answer: wire.rest,
+});
 
 export interface KeeperOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
@@ -303,12 +314,8 @@ export class TopologyKeeper implements ClusterView {
    * Handles TOPOLOGY_GET. The request is the sender's epoch (u64). The answer is this node's topology document, or is
    * empty if that document is not newer than the sender's.
    */
-  readonly onGet = (arrival: Arrival, answer: Answer): void => {
-    const { payload } = arrival.message;
-    this.heard(arrival.from, arrival.message.epoch);
-    const known = payload.length === 8 ? readU64(payload, 0) : 0;
-    answer(this.topology !== undefined && this.topology.epoch > known ? this.bytesOf(this.topology) : EMPTY);
-  };
+  readonly onGet = (known: number): Uint8Array =>
+    this.topology !== undefined && this.topology.epoch > known ? this.bytesOf(this.topology) : EMPTY;
 
   close(): void {
     this.isClosed = true;
@@ -383,11 +390,15 @@ export class TopologyKeeper implements ClusterView {
       return;
     }
     this.fetching = true;
-    const payload = new Uint8Array(8);
-    writeU64(payload, 0, known);
+    const payload = TOPOLOGY_GET.request.encode(known);
     const deadlineMs = monotonicMs(this.env.clock) + FETCH_TIMEOUT_MS;
-    const { TOPOLOGY_GET: method } = busMethod;
-    const outgoing = { method, priority: priority.CONTROL, deadlineMs, epoch: this.epoch, payload };
+    const outgoing = {
+      method: TOPOLOGY_GET.number,
+      priority: priority.CONTROL,
+      deadlineMs,
+      epoch: this.epoch,
+      payload,
+    };
     this.bus.request(name, outgoing, (outcome) => {
       this.fetching = false;
       const isAnswer = outcome.kind === 'answered' && outcome.message.method === 0;

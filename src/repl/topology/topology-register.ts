@@ -19,7 +19,6 @@ import { minOf, pushAll } from '../../util/arrays.ts';
 import { assert, AssertionError, must } from '../../util/assert.ts';
 import { copyOf } from '../../util/bytes.ts';
 import type { Bus } from '../../cluster/bus.ts';
-import { busMethod } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -34,7 +33,7 @@ import type { ReplicaAnswer, ReplicaRequest } from '../register/replica-message.
 import { RegisterCore } from '../register/register-core.ts';
 import type { RegisterEffect, RegisterLimits, Result } from '../register/register-deps.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
-import { TOPOLOGY_ROW, type TopologyVoter } from './topology-voter.ts';
+import { TOPOLOGY_ROW, type TopologyVoter, TOPOLOGY_ASK } from './topology-voter.ts';
 
 /**
  * The timeout of a PREPARE or an ACCEPT of the topology document. It is longer than for a row, because a voter writes
@@ -315,7 +314,7 @@ export class TopologyRegister {
     }
     const deadlineMs = this.nowMs() + TOPOLOGY_PHASE_MS;
     const payload = encodeRequest(request);
-    const outgoing = { method: busMethod.TOPOLOGY_ASK, priority: priority.CONTROL, deadlineMs, epoch, payload };
+    const outgoing = { method: TOPOLOGY_ASK.number, priority: priority.CONTROL, deadlineMs, epoch, payload };
     const voter = must(
       basis.members.find((member) => member.id === to),
       'voters are members',

@@ -3,21 +3,19 @@
  * write follows the new policy at whichever node it arrives.
  */
 
-import { writeU64 } from '../../cluster/big-endian.ts';
-import type { Bus } from '../../cluster/bus.ts';
-import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
-import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { type Env, monotonicMs, sleep } from '../../env/env.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { TOPOLOGY_GET } from './topology-keeper.ts';
 
 /** How long a member gets to fetch and store the document before it is asked again. */
 const ASK_AGAIN_MS = 10;
 
 export interface SpreadDeps {
   readonly env: Pick<Env, 'clock' | 'timers'>;
-  readonly bus: Pick<Bus, 'request'>;
+  readonly peers: Pick<Peers, 'ask'>;
   readonly view: Pick<ClusterView, 'self' | 'nameOf' | 'isHealthy'>;
 }
 
@@ -38,14 +36,13 @@ export async function spreadTopology(
 }
 
 /** The request carries the epoch, which makes the member fetch the document if it lacks it. */
-function hasEpoch({ bus, view }: SpreadDeps, member: MemberId, epoch: number, deadlineMs: number): Promise<boolean> {
-  const payload = new Uint8Array(8);
-  writeU64(payload, 0, epoch - 1);
-  const outgoing = { method: busMethod.TOPOLOGY_GET, priority: priority.CONTROL, deadlineMs, epoch, payload };
-  return new Promise((resolve) => {
-    bus.request(view.nameOf(member), outgoing, (outcome) => {
-      const isAnswer = outcome.kind === 'answered' && outcome.message.method === METHOD_ANSWERED;
-      resolve(isAnswer && outcome.message.payload.length > 0);
-    });
-  });
+async function hasEpoch(
+  { env, peers }: SpreadDeps,
+  member: MemberId,
+  epoch: number,
+  deadlineMs: number,
+): Promise<boolean> {
+  const timeoutMs = deadlineMs - monotonicMs(env.clock);
+  const document = await peers.ask(member, TOPOLOGY_GET, epoch - 1, { epoch, timeoutMs });
+  return document !== undefined && document.length > 0;
 }

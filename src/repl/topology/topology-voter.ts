@@ -17,14 +17,13 @@
 
 import { concatBytes, copyOf, EMPTY } from '../../util/bytes.ts';
 import type { Answer, Arrival } from '../../cluster/bus.ts';
-import { METHOD_FAILED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import type { Log } from '../../env/env.ts';
 import { Acceptor, type BallotClock } from '../register/acceptor.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
-import { decodeRequest, encodeAnswer } from '../register/replica-codec.ts';
+import { decodeRequest, encodeAnswer, REPLICA } from '../register/replica-codec.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { ReplicaAnswer, ReplicaRequest } from '../register/replica-message.ts';
 import { PromiseTable } from '../register/promise-table.ts';
@@ -38,6 +37,8 @@ import {
   ZERO_VERSION,
   type Version,
 } from '../../keyspace/versions/version.ts';
+import { priority } from '../../cluster/frame.ts';
+import { method } from '../../cluster/rpc.ts';
 
 /** The name of the durable value that holds the ballot and the topology document that this voter last accepted. */
 const TOPOLOGY_REGISTER = 'topology-register';
@@ -71,6 +72,17 @@ export interface VoterOptions {
    */
   mayVote?(): boolean;
 }
+
+export const TOPOLOGY_ASK = method({
+  name: 'TOPOLOGY_ASK',
+  number: 6,
+  since: '967697f',
+  route: 'proposer → voter',
+  purpose: 'PREPARE or ACCEPT of the topology',
+  priority: priority.CONTROL,
+  request: REPLICA.request,
+  answer: REPLICA.answer,
+});
 
 export class TopologyVoter {
   private readonly values: DurableValues;
@@ -126,16 +138,7 @@ export class TopologyVoter {
   /** Handles another node's PREPARE, ACCEPT or read of the topology document (the bus method TOPOLOGY_ASK). */
   readonly onAsk = (arrival: Arrival, answer: Answer): void => {
     const { epoch, payload } = arrival.message;
-    let request: ReplicaRequest<Uint8Array>;
-    try {
-      request = decodeRequest(copyOf(payload));
-    } catch (thrown) {
-      if (!(thrown instanceof DamagedError)) throw thrown;
-      answer(Buffer.from(thrown.message), METHOD_FAILED);
-      return;
-    }
-    this.view.heard(arrival.from, epoch);
-    this.ask(request, epoch, (verdict) => {
+    this.ask(decodeRequest(copyOf(payload)), epoch, (verdict) => {
       if (verdict.kind !== 'unsent') answer(encodeAnswer(verdict));
     });
   };

@@ -14,13 +14,13 @@
  * u32 member id or 0 | u32 bytes or 0`.
  */
 
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { hasElements } from '../../keyspace/rows/head.ts';
-import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { type RowName, slotOfRow, wireRowName } from '../../keyspace/rows/row-name.ts';
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
-import { readName } from '../register/row-writes.ts';
+import { notice } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /**
  * How long this node remembers that a row is contended or large. If that still holds afterwards, a few transactions
@@ -48,6 +48,21 @@ export interface Placement {
   replicasOf(slot: number): readonly MemberId[];
   isHealthy(member: MemberId): boolean;
 }
+
+export interface RowFacts {
+  readonly row: RowName;
+  readonly member: MemberId;
+  readonly bytes: number;
+}
+
+export const AFFINITY = notice({
+  name: 'AFFINITY',
+  number: 120,
+  since: '9acbb08',
+  route: "transaction's node → client's node",
+  purpose: 'report which keys are contended or large',
+  request: wire.list(wire.struct<RowFacts>({ row: wireRowName, member: wire.u32, bytes: wire.u32 })),
+});
 
 export class RowAffinity {
   private readonly rows = new Map<RowName, Facts>();
@@ -84,22 +99,17 @@ export class RowAffinity {
     return best.includes(contendedAt) ? contendedAt : best.reduce(lowerOf);
   }
 
-  /** Returns a notice with what this node knows about the rows. */
-  encode(rows: readonly RowName[], nowMs: number): Uint8Array {
-    const known = rows.flatMap((row) => {
+  /** Returns what this node knows about the rows. */
+  known(rows: readonly RowName[], nowMs: number): RowFacts[] {
+    return rows.flatMap((row) => {
       const facts = this.factsOf(row, nowMs);
-      return facts === undefined ? [] : [{ row, ...facts }];
+      return facts === undefined ? [] : [{ row, member: facts.member, bytes: Math.min(facts.bytes, 0xffff_ffff) }];
     });
-    const writer = new ByteWriter().u32(known.length);
-    for (const { row, member, bytes } of known) writer.name(row).u32(member).u32(Math.min(bytes, 0xffff_ffff));
-    return writer.finish();
   }
 
-  /** Adds the facts of another node's notice. Throws `DamagedError`. */
-  hear(notice: Uint8Array, nowMs: number): void {
-    const reader = new ByteReader(notice);
-    for (let left = reader.u32(); left > 0; left--) this.record(readName(reader), reader.u32(), reader.u32(), nowMs);
-    reader.finish();
+  /** Adds what another node knows. */
+  hear(known: readonly RowFacts[], nowMs: number): void {
+    for (const { row, member, bytes } of known) this.record(row, member, bytes, nowMs);
   }
 
   private record(row: RowName, member: MemberId, bytes: number, nowMs: number): void {

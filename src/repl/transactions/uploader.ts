@@ -19,8 +19,9 @@ import { elementLength } from '../../keyspace/cells/element-pack.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { type ElementScan, uploadedState } from '../../keyspace/state/row-upload.ts';
-import { putElement, putPart, type UploadName } from '../replica/upload-message.ts';
+import { putElement, putPart, type UploadName, UPLOAD } from '../replica/upload-message.ts';
 import { type Tally, tallyOf } from '../register/quorum.ts';
+import type { Peers } from '../../cluster/peers.ts';
 
 /** The most elements and bytes in one part of an upload. Such a part is about a millisecond of work for a node. */
 const PART_ELEMENTS = 500;
@@ -40,8 +41,7 @@ export interface UploaderOptions {
   readonly view: Pick<ClusterView, 'self' | 'topology' | 'replicas' | 'isHealthy'>;
   /** Returns the size in bytes above which a value is not sent in one message. */
   limit(): number;
-  /** Sends an UPLOAD request to a member, which may be this node. Calls `answered` once. */
-  ask(to: MemberId, payload: Uint8Array, epoch: number, answered: (isStored: boolean) => void): void;
+  readonly peers: Pick<Peers, 'call'>;
 }
 
 /** A replica that receives an upload. */
@@ -144,9 +144,9 @@ class UploadRun {
     for (const target of this.targets) {
       if (target.hasFailed) continue;
       target.unanswered += payload.length;
-      this.options.ask(target.member, payload, this.epoch, (isStored) => {
+      this.options.peers.call(target.member, UPLOAD, payload, { epoch: this.epoch }, (answer) => {
         target.unanswered -= payload.length;
-        if (!isStored) target.hasFailed = true;
+        if (answer === undefined) target.hasFailed = true;
         this.wake();
       });
     }

@@ -18,6 +18,7 @@ import type { AnyCommand, Client } from '../client.ts';
 import { isPassword, passwordHash } from './password-hash.ts';
 import { revokeLost, type RevokingServer } from './revocation.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import { Emitter } from '../../util/emitter.ts';
 
 export const DEFAULT_USER = 'default';
 
@@ -45,7 +46,8 @@ export class AclUsers {
   /** Clients that came in meanwhile without a password: they need one as soon as `default` turns out to need it. */
   readonly unasked = new WeakSet<Client>();
   /** Called once, when the stored users are in force for the first time. */
-  onFirstRead: (() => void) | undefined = undefined;
+  readonly onFirstRead = new Emitter();
+  private hasReadStored = false;
   /** When the row was last read in a cluster, in ms of the monotonic clock. */
   readAtMs = Number.NEGATIVE_INFINITY;
 
@@ -175,9 +177,9 @@ export class AclUsers {
     this.setPassword(this.server.config.get('requirepass'));
     if (wasTentative) this.askForPasswords();
     this.followClients();
-    if (stamp === 0) return;
-    this.onFirstRead?.();
-    this.onFirstRead = undefined;
+    if (stamp === 0 || this.hasReadStored) return;
+    this.hasReadStored = true;
+    this.onFirstRead.emit();
   }
 
   private askForPasswords(): void {

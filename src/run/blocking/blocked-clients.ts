@@ -37,6 +37,7 @@ import type { NotifyFeed } from '../pubsub/notify-feed.ts';
 import type { Pause } from '../pause.ts';
 import { keyIndexes } from '../../commands/table.ts';
 import { WaitTable } from './wait-table.ts';
+import { hook, type Hooked } from '../../util/hooks.ts';
 
 /** Timers take 31 bits; a longer wait is renewed. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
@@ -133,24 +134,34 @@ export class Waiter {
   }
 }
 
+/** Lets clients wait for rows that other nodes write. */
+export const SHARED_WAITS = hook<SharedWaits>('shared waits', 'cluster');
+
+/** The dispatcher, which runs the commands that were waiting. */
+export const BLOCKED_HOST = hook<BlockedHost>('blocked host', 'node');
+
 export class BlockedClients {
   readonly table = new WaitTable<Waiter>();
   private readonly byClient = new Map<Client, Waiter>();
-  /** Set if rows may be shared with other nodes. */
-  shared: SharedWaits | undefined = undefined;
+  private readonly sharedHook: Hooked<SharedWaits>;
   private readonly server: WaitingServer;
   private readonly view: View;
-  private host: BlockedHost | undefined = undefined;
+  private readonly hostHook: Hooked<BlockedHost>;
   private isServing = false;
 
   constructor(server: WaitingServer) {
+    this.hostHook = server.keyspace.hooks.use(BLOCKED_HOST);
+    this.sharedHook = server.keyspace.hooks.use(SHARED_WAITS);
     this.server = server;
     this.view = server.keyspace.newView();
   }
 
-  /** To be called before the first command. */
-  attach(host: BlockedHost): void {
-    this.host = host;
+  private get host(): BlockedHost | undefined {
+    return this.hostHook.provider;
+  }
+
+  get shared(): SharedWaits | undefined {
+    return this.sharedHook.provider;
   }
 
   get count(): number {

@@ -31,7 +31,7 @@ import type { LevelRunner } from '../../repl/eventual/level-runner.ts';
 import { RowReader } from '../../repl/reads/row-reader.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { hasHealthyMajority } from '../../repl/register/quorum.ts';
-import type { RowLists } from '../../repl/reads/row-lists.ts';
+import { RowLists } from '../../repl/reads/row-lists.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { loneRowNameOf, rowNameOf } from '../../keyspace/rows/row-namer.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
@@ -74,7 +74,7 @@ import { SeveralRows } from './several-rows.ts';
 import { ChainNode, type ChainNodeDeps } from './pipeline/chain-node.ts';
 import { SoleReplica } from './sole-replica.ts';
 import type { SharedRows } from './shared-rows.ts';
-import { asksEveryNode, followLayouts, movedText } from './layout/shard.ts';
+import { asksEveryNode, movedText } from './layout/shard.ts';
 import { SystemChanges } from './system/system-change.ts';
 import { SystemRows } from './system/system-rows.ts';
 import { keyIndexes } from '../../commands/table.ts';
@@ -88,9 +88,15 @@ import type { TransferDeps } from './value-transfers.ts';
 import { RowAffinity } from '../../repl/transactions/row-affinity.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import type { Order } from './client-cluster.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { hook } from '../../util/hooks.ts';
+import { SHARED_ROWS } from '../node-services.ts';
 
 /** A placeholder key in slot 0, for checks that depend only on the number of replicas. */
 const ANY_ROW: RowName = '\0\0\0';
+
+/** The dispatcher runs commands on rows through it while they are shared with other nodes. */
+export const CLUSTER_RUNNER = hook<ClusterRunner>('cluster runner', 'cluster');
 
 export class ClusterRunner implements SeveralRowsDeps, SharedRows {
   readonly coordinator: Coordinator;
@@ -129,10 +135,9 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
   constructor(options: {
     host: ClusterDeps;
     view: ClusterView;
+    peers: Peers;
     coordinator: Coordinator;
     forwarder: Forwarder;
-    /** Lists and counts the keys of the whole cluster. */
-    lists: RowLists;
     levelRunner: LevelRunner;
     pending?: PendingRunner;
     batches?: BatchProposer;
@@ -151,10 +156,10 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     this.coordinator = options.coordinator;
     this.forwarder = options.forwarder;
     this.requestTimeoutMs = () => options.requestTimeoutMs();
-    const { lists, coordinator, requestTimeoutMs } = options;
+    const { coordinator, requestTimeoutMs } = options;
     this.levelRunner = options.levelRunner;
     const { view, levelRunner: runs, changePolicies } = options;
-    const { forwarder, pending } = options;
+    const { forwarder, pending, peers } = options;
     this.pending = pending;
     this.levels = new ClusterLevels({ view, runs, config: server.config, changePolicies });
     const affinity = new RowAffinity();
@@ -175,6 +180,8 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     this.routeView = routeView;
     const transactions = new ClusterTransactions({
       env: server.env,
+      hooks: server.hooks,
+      peers,
       coordinator,
       forwarder,
       view,
@@ -182,7 +189,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       routeView,
     });
     this.transactions = transactions;
-    lists.locks = transactions;
+    const lists = new RowLists({ timers: server.env.timers, view, coordinator, peers, locks: transactions });
     const reader = new RowReader({
       view,
       coordinator,
@@ -192,7 +199,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     });
     this.reader = reader;
     this.keyspace = new ClusterKeyspace({ server, coordinator, reader, lists, requestTimeoutMs });
-    this.systemRows = new SystemRows({ server, view, coordinator, reader, deadlineMs: () => this.deadlineMs() });
+    this.systemRows = new SystemRows({ server, peers, view, coordinator, reader, deadlineMs: () => this.deadlineMs() });
     const { clock, timers } = server.env;
     this.systemChanges = new SystemChanges({
       nowMs: () => coordinator.nowMs(),
@@ -208,8 +215,8 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       server.keyspace.linkedKeys.follow(policies, epoch, features.includes('linked'));
     if (view.topology !== undefined) followPolicies(view.topology);
     view.onTopology(followPolicies);
-    server.rows = this;
-    if (server.cluster !== undefined) followLayouts(server.cluster);
+    server.hooks.provide(SHARED_ROWS, this);
+    server.hooks.provide(CLUSTER_RUNNER, this);
     this.several = new SeveralRows({ runs: this, host: this.host, keyspace: this.keyspace });
     const { local, batches: proposer } = options;
     const sole = (this.sole = local && new SoleReplica({ ...local, server, view, levels: this.levels, coordinator }));
@@ -534,7 +541,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       ...this.pending?.metrics(),
       ...coordinator.copies?.counts,
       rowsToCopy: coordinator.copies?.lacking ?? 0,
-      ...coordinator.repairMetrics?.(),
+      ...this.server.repair?.metrics(),
       ...this.transactions.protocol.counts,
       ...coordinator.leases?.metrics,
       underWay: coordinator.pending + forwarder.pending + this.lines.pending,

@@ -7,7 +7,7 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { sleep, type Env } from '../../env/env.ts';
-import type { Coordinator, ReadOutcome } from '../../repl/coordinator/coordinator.ts';
+import { type Coordinator, type ReadOutcome, ROW_LOCKS } from '../../repl/coordinator/coordinator.ts';
 import type { Forwarder } from '../../repl/forwarding/forward.ts';
 import type { ElementsSent } from '../../repl/coordinator/row-tasks.ts';
 import type { ListedLocks } from '../../repl/reads/row-lists.ts';
@@ -15,20 +15,22 @@ import type { Resolution } from '../../repl/transactions/row-locking.ts';
 import type { LookElsewhere } from '../../repl/coordinator/row-reads.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import type { Fence } from '../../repl/forwarding/outcome-finder.ts';
-import type { OutcomeRegisters } from '../../repl/forwarding/outcomes.ts';
+import { type OutcomeRegisters, OUTCOME_REGISTERS } from '../../repl/forwarding/outcomes.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
 import { LOOK, LOOK_BY_REFERENCE, type RowOp, type RowOpResult } from '../../repl/transactions/row-op.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import { LockWaiters } from '../../repl/transactions/lock-waiters.ts';
 import { isLockedState, lockOfState } from '../../keyspace/state/row-state.ts';
-import type { RowAffinity } from '../../repl/transactions/row-affinity.ts';
+import { type RowAffinity, AFFINITY, type RowFacts } from '../../repl/transactions/row-affinity.ts';
 import { Transactions, type TransactionDeps } from '../../repl/transactions/transaction.ts';
 import type { TransactionRun } from '../../repl/transactions/transaction-run.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { LockHolders } from './lock-holders.ts';
 import type { RouteView } from './route.ts';
 import { TransactionSteps } from './transaction-steps.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import type { Hooks } from '../../util/hooks.ts';
 
 /** The timeout for removing a lock in the background. */
 const END_LOCK_MS = 2_000;
@@ -43,6 +45,8 @@ export interface ClusterTransactionsOptions {
   readonly coordinator: Coordinator;
   readonly forwarder: Forwarder;
   readonly view: ClusterView;
+  readonly hooks: Hooks;
+  readonly peers: Pick<Peers, 'tell'>;
   readonly affinity: RowAffinity;
   readonly routeView: RouteView;
 }
@@ -51,8 +55,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   readonly protocol: Transactions;
   readonly holders: LockHolders;
   readonly steps: TransactionSteps;
-  /** Sends the notice AFFINITY. It is set when the node connects its parts to the bus. */
-  tellAffinity: (to: MemberId, notice: Uint8Array) => void = () => undefined;
+  private readonly peers: Pick<Peers, 'tell'>;
   private readonly waiters: LockWaiters;
   private readonly affinity: RowAffinity;
   private readonly routeView: RouteView;
@@ -66,15 +69,18 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     this.coordinator = options.coordinator;
     this.forwarder = options.forwarder;
     this.view = options.view;
+    this.peers = options.peers;
     this.affinity = options.affinity;
     this.routeView = options.routeView;
     this.waiters = new LockWaiters(options.env.timers, options.view);
     this.steps = new TransactionSteps({ ...options, waiters: this.waiters });
     this.holders = new LockHolders(options.view, options.coordinator);
     this.protocol = new Transactions(this);
-    options.coordinator.lookElsewhere = this.look;
-    if (options.forwarder.outcomes !== undefined) options.forwarder.outcomes.registers = this;
-    options.coordinator.endLock = (row, lock) => void this.protocol.resolveLock(row, lock, this.nowMs() + END_LOCK_MS);
+    options.hooks.provide(OUTCOME_REGISTERS, this);
+    options.hooks.provide(ROW_LOCKS, {
+      lookElsewhere: this.look,
+      endLock: (row, lock) => void this.protocol.resolveLock(row, lock, this.nowMs() + END_LOCK_MS),
+    });
   }
 
   // --- TransactionDeps ---------------------------------------------------------------------------------------------
@@ -186,11 +192,11 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   redirect(sender: MemberId, rows: readonly RowName[]): void {
     const preferred = this.routeView.affinityOf(rows);
     if (preferred === undefined || preferred === this.view.self) return;
-    this.tellAffinity(sender, this.affinity.encode(rows, this.nowMs()));
+    this.peers.tell(sender, AFFINITY, this.affinity.known(rows, this.nowMs()));
   }
 
-  /** Handles a notice that `redirect` has sent at another node. Throws `DamagedError`. */
-  redirected(notice: Uint8Array): void {
+  /** Handles a notice that `redirect` has sent at another node. */
+  redirected(notice: readonly RowFacts[]): void {
     this.affinity.hear(notice, this.nowMs());
   }
 

@@ -15,13 +15,15 @@
  * - A part is requested at most once. If its answer is lost, the stream fails.
  */
 
-import { copyOf, EMPTY } from '../../util/bytes.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { EMPTY } from '../../util/bytes.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { OVERLOADED } from '../../commands/errors-cluster.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import { type ByteSource, discardStreams, StreamedBulk } from '../../commands/streamed-bulk.ts';
 import { type Env, messageOf, type Timer } from '../../env/env.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { method, Failed } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 const PART_BYTES = 256 * 1024;
 
@@ -41,6 +43,26 @@ const KEEP_MS = 10_000;
 
 const request = { NEXT: 1, KEEP: 2, CLOSE: 3 } as const;
 
+interface StreamRequest {
+  readonly kind: number;
+  readonly number: number;
+}
+
+export const STREAM = method({
+  name: 'STREAM',
+  number: 71,
+  since: '9acbb08',
+  needs: 'string-pieces',
+  route: "client's node → replica",
+  purpose: 'fetch a part of a long string in a reply',
+  timeoutMs: 10_000,
+  request: wire.struct<StreamRequest>({
+    kind: wire.checked(wire.u8, 'kind', (kind) => kind >= request.NEXT && kind <= request.CLOSE),
+    number: wire.u64,
+  }),
+  answer: wire.rest,
+});
+
 export interface RemoteStreamsOptions {
   readonly timers: Env['timers'];
   self(): MemberId;
@@ -48,8 +70,7 @@ export interface RemoteStreamsOptions {
    * Where the numbering of streams starts. It must be above all stream numbers that this node used before it restarted.
    */
   readonly firstNumber: number;
-  /** Sends a STREAM request. `answered` gets undefined on failure; its payload is valid only during the call. */
-  ask(to: MemberId, payload: Uint8Array, answered: (payload: Uint8Array | undefined) => void): void;
+  readonly peers: Pick<Peers, 'call'>;
 }
 
 interface Kept {
@@ -105,15 +126,10 @@ export class RemoteStreams {
     return reply;
   }
 
-  /** Answers a STREAM request. Throws `DamagedError`. */
-  answer(payload: Uint8Array): Promise<Uint8Array | { readonly failed: string }> {
-    const reader = new ByteReader(payload);
-    const kind = reader.u8();
-    const number = reader.u64();
-    reader.finish();
-    if (kind < request.NEXT || kind > request.CLOSE) throw new DamagedError('STREAM request has an unknown kind');
+  /** Answers a STREAM request. */
+  answer({ kind, number }: StreamRequest): Promise<Uint8Array | Failed> {
     const kept = this.kept.get(number);
-    if (kept === undefined) return Promise.resolve({ failed: 'unknown stream' });
+    if (kept === undefined) return Promise.resolve(new Failed('unknown stream'));
     kept.idleSweeps = 0;
     if (kind === request.NEXT) return this.nextPart(number, kept.stream);
     if (kind === request.CLOSE) this.drop(number);
@@ -124,7 +140,7 @@ export class RemoteStreams {
     for (const number of this.kept.keys()) this.drop(number);
   }
 
-  private async nextPart(number: number, stream: StreamedBulk): Promise<Uint8Array | { readonly failed: string }> {
+  private async nextPart(number: number, stream: StreamedBulk): Promise<Uint8Array | Failed> {
     const part = Buffer.allocUnsafe(Math.min(PART_BYTES, stream.left));
     try {
       while (this.kept.has(number)) {
@@ -135,10 +151,10 @@ export class RemoteStreams {
         }
         await filled;
       }
-      return { failed: 'the stream was closed' };
+      return new Failed('the stream was closed');
     } catch (thrown) {
       this.drop(number);
-      return { failed: messageOf(thrown) };
+      return new Failed(messageOf(thrown));
     }
   }
 
@@ -202,7 +218,7 @@ class RemoteSource implements ByteSource {
           reject(new Error('the node that has the value did not send its next part'));
           return;
         }
-        this.arrived = copyOf(part);
+        this.arrived = part;
         this.left -= part.length;
         resolve();
       });
@@ -210,6 +226,6 @@ class RemoteSource implements ByteSource {
   }
 
   private send(kind: number, answered: (part: Uint8Array | undefined) => void = () => {}): void {
-    if (this.left > 0) this.options.ask(this.member, new ByteWriter().u8(kind).u64(this.number).finish(), answered);
+    if (this.left > 0) this.options.peers.call(this.member, STREAM, { kind, number: this.number }, {}, answered);
   }
 }

@@ -21,6 +21,8 @@ import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { tallyOf } from '../../repl/register/quorum.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { Client } from '../client.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /**
  * `HOLDERS_MS` is how long one round of WAITAOF waits for replicas that lack a write. `PAUSE_MS` is the pause before
@@ -28,6 +30,18 @@ import type { Client } from '../client.ts';
  */
 const HOLDERS_MS = 100;
 const PAUSE_MS = 100;
+
+/** A member that takes longer than the timeout is asked again in the next round. */
+export const SYNC = method({
+  name: 'SYNC',
+  number: 60,
+  since: '9acbb08',
+  route: "client's node → all",
+  purpose: 'fsync the log, for WAITAOF',
+  timeoutMs: 2_000,
+  request: wire.nothing,
+  answer: wire.nothing,
+});
 
 export interface SyncedCopiesDeps {
   readonly view: ClusterView;

@@ -10,26 +10,27 @@
  * The members also exchange their status (member-statuses.ts), and the uses of keys (use-feed.ts).
  */
 
-import { EMPTY, textOf, utf8 } from '../../util/bytes.ts';
-import { busMethod } from '../../cluster/bus-method.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { textOf, utf8 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { type Env, monotonicMs, sleep, type Timer } from '../../env/env.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
-import { isRowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { slotOfRow, wireRowName } from '../../keyspace/rows/row-name.ts';
 import { decodeRowState, deletedRowState } from '../../keyspace/state/row-state.ts';
 import { equalVersions } from '../../keyspace/versions/version.ts';
-import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
+import { wireVersion } from '../../keyspace/versions/version-codec.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { RowChange } from '../../repl/coordinator/row-tasks.ts';
 import { type Scope, scope } from './evictable.ts';
 import type { RemovalHost } from './local-removal.ts';
-import { decodeStatus, encodeStatus, LEASE_MS, MemberStatuses, type Status, type Verdict } from './member-statuses.ts';
+import { LEASE_MS, MemberStatuses, type Status, type Verdict, EVICTION_STATUS } from './member-statuses.ts';
 import type { Room } from './pressure.ts';
 import type { Victim } from './victims.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /** The interval of EVICTION_STATUS. A node also sends it at once when its status changes. */
 const POLL_MS = 250;
@@ -59,6 +60,17 @@ export interface ClusterEvictionHost extends RemovalHost {
   review(): void;
 }
 
+export const EVICT = method({
+  name: 'EVICT',
+  number: 117,
+  since: '9acbb08',
+  needs: 'eviction',
+  route: 'replica above its limit → coordinator',
+  purpose: 'delete these keys if they are unchanged',
+  request: wire.repeated(wire.struct<Victim>({ row: wireRowName, modified: wireVersion })),
+  answer: wire.nothing,
+});
+
 export interface ClusterEvictionDeps {
   readonly env: Pick<Env, 'clock' | 'timers'>;
   readonly view: ClusterView;
@@ -69,13 +81,7 @@ export interface ClusterEvictionDeps {
   isNeighbour(member: NodeName): boolean;
   /** Whether the member, when it was last connected, ran a release without eviction. */
   isEarlierRelease(member: NodeName): boolean;
-  /** Sends a request. `answered` gets undefined if it fails. */
-  ask(
-    to: NodeName,
-    request: { method: number; payload: Uint8Array },
-    answered: (answer: Uint8Array | undefined) => void,
-    timeoutMs: number,
-  ): void;
+  readonly peers: Pick<Peers, 'call'>;
 }
 
 export class ClusterEviction {
@@ -141,11 +147,11 @@ export class ClusterEviction {
     this.informed.delete(member);
   }
 
-  /** Answers EVICTION_STATUS. Throws `DamagedError`. */
-  onStatus(from: NodeName, payload: Uint8Array): Uint8Array {
-    this.statuses.note(from, decodeStatus(payload), this.nowMs());
+  /** Answers EVICTION_STATUS. */
+  onStatus(from: NodeName, status: Status): Status {
+    this.statuses.note(from, status, this.nowMs());
     this.update();
-    return encodeStatus(this.status());
+    return this.status();
   }
 
   /** Renews the verdict, after a status or a topology has arrived or time has passed. */
@@ -203,20 +209,17 @@ export class ClusterEviction {
   private ask(isAsked: (member: NodeName) => boolean): void {
     const { view } = this;
     const announced = (this.announced = this.status());
-    const request = { method: busMethod.EVICTION_STATUS, payload: encodeStatus(announced) };
     const askedAtMs = this.nowMs();
     for (const { id, identity } of view.topology?.members ?? []) {
       if (id === view.self || !isAsked(identity) || !view.supports(id, 'eviction')) continue;
-      const answered = (answer: Uint8Array | undefined): void => {
-        if (answer === undefined || this.isClosed) return;
-        const status = statusIn(answer);
-        if (status === undefined) return;
+      const answered = (status: Status | undefined): void => {
+        if (status === undefined || this.isClosed) return;
         this.statuses.note(identity, status, this.nowMs(), askedAtMs);
         if (isSame(announced, this.announced)) this.informed.add(identity);
         view.learn(id, status.epoch);
         this.update();
       };
-      this.deps.ask(identity, request, answered, LEASE_MS);
+      this.deps.peers.call(identity, EVICTION_STATUS, announced, { timeoutMs: LEASE_MS }, answered);
     }
   }
 
@@ -262,18 +265,17 @@ export class ClusterEviction {
     for (const [member, group] of byCoordinator) {
       if (member === view.self || !view.supports(member, 'eviction')) this.deleteAll(group, () => done(group));
       else {
-        const request = { method: busMethod.EVICT, payload: encodeVictims(group) };
-        deps.ask(view.nameOf(member), request, () => done(group), DELETE_TIMEOUT_MS + view.remoteRttMs());
+        const timeoutMs = DELETE_TIMEOUT_MS + view.remoteRttMs();
+        deps.peers.call(member, EVICT, group, { timeoutMs }, () => done(group));
       }
     }
   }
 
-  /** Answers EVICT. Throws `DamagedError`. */
-  onEvict(payload: Uint8Array, answer: (payload: Uint8Array) => void): void {
-    const victims = decodeVictims(payload);
+  /** Answers EVICT. */
+  onEvict(victims: readonly Victim[]): Promise<null> | null {
     this.renewUntilMs = this.nowMs() + RENEW_MS;
-    if (victims.length === 0 || this.view.topology === undefined) answer(EMPTY);
-    else this.deleteAll(victims, () => answer(EMPTY));
+    if (victims.length === 0 || this.view.topology === undefined) return null;
+    return new Promise((resolve) => this.deleteAll(victims, () => resolve(null)));
   }
 
   private deleteAll(victims: readonly Victim[], done: () => void): void {
@@ -311,29 +313,4 @@ function deletionOf(victim: Victim, head: Uint8Array, host: RemovalHost): RowCha
 /** Whether both statuses say the same about their node's configuration and data. */
 function isSame(a: Status, b: Status): boolean {
   return a.scope === b.scope && a.room === b.room && a.heardScope === b.heardScope;
-}
-
-function statusIn(answer: Uint8Array): Status | undefined {
-  try {
-    return decodeStatus(answer);
-  } catch (thrown) {
-    if (thrown instanceof DamagedError) return undefined;
-    throw thrown;
-  }
-}
-
-function encodeVictims(victims: readonly Victim[]): Uint8Array {
-  const writer = new ByteWriter();
-  for (const { row, modified } of victims) putVersion(writer.name(row), modified);
-  return writer.finish();
-}
-
-function decodeVictims(payload: Uint8Array): Victim[] {
-  const victims: Victim[] = [];
-  for (const reader = new ByteReader(payload); reader.left > 0;) {
-    const row = reader.name();
-    if (!isRowName(row)) throw new DamagedError('a victim of eviction has no valid name');
-    victims.push({ row, modified: takeVersion(reader) });
-  }
-  return victims;
 }

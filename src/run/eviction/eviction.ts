@@ -22,6 +22,7 @@ import { mayAddData } from './oom.ts';
 import { Pressure, type Room, room } from './pressure.ts';
 import { SizeScan } from './size-scan.ts';
 import type { UseTracker } from './use-tracker.ts';
+import { hook, type Hooked } from '../../util/hooks.ts';
 
 /** How often the state is reviewed without a write, for example to notice that CLIENT PAUSE has ended. */
 const REVIEW_MS = 100;
@@ -53,9 +54,11 @@ interface Parts {
   readonly timer: Timer;
 }
 
+/** In a cluster, the members agree on what may be evicted, and coordinators delete it. */
+export const CLUSTER_EVICTION = hook<ClusterEviction>('cluster eviction', 'cluster');
+
 export class Eviction implements ClusterEvictionHost, RowListener {
-  /** Set if a cluster is configured. */
-  cluster: ClusterEviction | undefined = undefined;
+  private readonly clusterHook: Hooked<ClusterEviction>;
   /** The keys that this node has deleted, as the coordinator if it is in a cluster. */
   evictedKeys = 0;
   private readonly server: EvictingServer;
@@ -75,6 +78,7 @@ export class Eviction implements ClusterEvictionHost, RowListener {
   private hasListened = false;
 
   constructor(server: EvictingServer) {
+    this.clusterHook = server.keyspace.hooks.use(CLUSTER_EVICTION);
     this.server = server;
     const { config } = server;
     config.onChange('eviction', () => this.switchOver());
@@ -86,6 +90,10 @@ export class Eviction implements ClusterEvictionHost, RowListener {
       this.pressure.tolerate(this.storedBytes);
       this.review();
     });
+  }
+
+  get cluster(): ClusterEviction | undefined {
+    return this.clusterHook.provider;
   }
 
   /** Requires: `cluster` is set if the node has one, since a member must not delete rows on its own. */

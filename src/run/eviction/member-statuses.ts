@@ -21,6 +21,7 @@ import type { NodeName } from '../../cluster/swim-message.ts';
 import { type Scope, scope } from './evictable.ts';
 import { type Room, room } from './pressure.ts';
 import { minOf } from '../../util/arrays.ts';
+import { method } from '../../cluster/rpc.ts';
 
 export const LEASE_MS = 1_500;
 
@@ -118,3 +119,14 @@ export class MemberStatuses {
 function majorityOf(others: readonly NodeName[]): number {
   return ((others.length + 1) >> 1) + 1;
 }
+
+export const EVICTION_STATUS = method({
+  name: 'EVICTION_STATUS',
+  number: 116,
+  since: '9acbb08',
+  needs: 'eviction',
+  route: 'node with `eviction yes` → neighbours; → all while it evicts',
+  purpose: 'exchange what may be evicted and who is full; renew the lease for evicting',
+  request: { encode: encodeStatus, decode: decodeStatus },
+  answer: { encode: encodeStatus, decode: decodeStatus },
+});

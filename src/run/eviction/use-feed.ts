@@ -7,6 +7,9 @@ import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Timer, Timers } from '../../env/env.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { notice } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 /** How long uses are collected. It is short compared with the time that an unused key stays in a cache. */
 const DELAY_MS = 20;
@@ -14,10 +17,20 @@ const DELAY_MS = 20;
 /** A notice of this size is sent at once. */
 const MAX_NOTICE_BYTES = 32 * 1024;
 
+export const KEY_USES = notice({
+  name: 'KEY_USES',
+  number: 118,
+  since: '9acbb08',
+  needs: 'eviction',
+  route: "client's node → replicas",
+  purpose: 'report the keys that clients have used',
+  request: wire.rest,
+});
+
 export interface UseFeedDeps {
   readonly timers: Pick<Timers, 'after'>;
   readonly view: ClusterView;
-  tell(to: MemberId, payload: Uint8Array): void;
+  readonly peers: Pick<Peers, 'tell'>;
 }
 
 export class UseFeed {
@@ -46,20 +59,20 @@ export class UseFeed {
   private addFor(member: MemberId, hash: number): void {
     const { deps, notices } = this;
     if (member === deps.view.self) return;
-    let notice = notices.get(member);
-    if (notice === undefined) notices.set(member, (notice = new ByteWriter()));
-    if (notice.u32(hash >>> 0).length >= MAX_NOTICE_BYTES) this.send(member, notice);
+    let uses = notices.get(member);
+    if (uses === undefined) notices.set(member, (uses = new ByteWriter()));
+    if (uses.u32(hash >>> 0).length >= MAX_NOTICE_BYTES) this.send(member, uses);
     this.timer ??= deps.timers.after(DELAY_MS, () => this.sendAll());
   }
 
   private sendAll(): void {
     this.timer = undefined;
-    for (const [member, notice] of this.notices) this.send(member, notice);
+    for (const [member, uses] of this.notices) this.send(member, uses);
   }
 
-  private send(member: MemberId, notice: ByteWriter): void {
+  private send(member: MemberId, uses: ByteWriter): void {
     this.notices.delete(member);
-    if (this.deps.view.supports(member, 'eviction')) this.deps.tell(member, notice.finish());
+    if (this.deps.view.supports(member, 'eviction')) this.deps.peers.tell(member, KEY_USES, uses.finish());
   }
 }
 

@@ -15,6 +15,7 @@ import type { Row } from '../../keyspace/rows/row.ts';
 import { hashOfHead, hashOfKey, KeyUses } from './key-uses.ts';
 import type { UseFeed } from './use-feed.ts';
 import { writtenAgoMs } from './victims.ts';
+import { hook, type Hooked } from '../../util/hooks.ts';
 
 /** The size of the table without `eviction yes`. It then serves only `redis-cli --hotkeys`. */
 const SMALL_TABLE_BYTES = 1024 * 1024;
@@ -37,20 +38,27 @@ export interface UsingClient {
   readonly noTouch: boolean;
 }
 
+/** Tells the replicas of a key that it was used. */
+export const USE_FEED = hook<UseFeed>('use feed', 'cluster');
+
 export class UseTracker implements KeyUsage {
   table: KeyUses | undefined = undefined;
-  /** Tells the other replicas of a key about its uses. It is set in a cluster. */
-  feed: UseFeed | undefined = undefined;
+  private readonly feedHook: Hooked<UseFeed>;
   private isEvicting = false;
   private readonly env: Pick<Env, 'clock' | 'random'>;
   private readonly keyspace: Keyspace;
 
   constructor({ env, config, keyspace }: { env: Env; config: Config; keyspace: Keyspace }) {
+    this.feedHook = keyspace.hooks.use(USE_FEED);
     this.env = env;
     this.keyspace = keyspace;
     for (const name of ['eviction', 'maxmemory-policy', 'lfu-log-factor', 'lfu-decay-time'] as const) {
       config.follow(name, () => this.configure(config));
     }
+  }
+
+  private get feed(): UseFeed | undefined {
+    return this.feedHook.provider;
   }
 
   private configure(config: Config): void {

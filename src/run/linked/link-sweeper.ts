@@ -10,6 +10,7 @@ import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import { slotOfHead } from '../../keyspace/rows/row-key.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { msOfStamp } from '../../keyspace/versions/hlc.ts';
+import { hook, type Hooked } from '../../util/hooks.ts';
 
 /** The number of index entries that one sweep looks at. */
 const SWEPT_ROWS = 200;
@@ -17,9 +18,13 @@ const SWEPT_ROWS = 200;
 /** Limits concurrent writes, so that they leave capacity for clients. */
 const MAX_IN_FLIGHT = 256;
 
+type SweptSlots = (slot: number) => boolean;
+
+/** In a cluster, one replica of each slot sweeps it. */
+export const SWEPT_SLOTS = hook<SweptSlots>('swept slots', 'cluster');
+
 export class LinkSweeper {
-  /** Whether this node is responsible for a slot. A cluster replaces it. */
-  sweeps: (slot: number) => boolean = () => true;
+  private readonly sweepsHook: Hooked<SweptSlots>;
   private readonly keyspace: Keyspace;
   private readonly tidy: (row: RowName) => Promise<unknown>;
   private readonly walk: DueWalk;
@@ -27,9 +32,14 @@ export class LinkSweeper {
 
   /** `tidy` must not reject. */
   constructor(keyspace: Keyspace, tidy: (row: RowName) => Promise<unknown>) {
+    this.sweepsHook = keyspace.hooks.use(SWEPT_SLOTS);
     this.keyspace = keyspace;
     this.tidy = tidy;
     this.walk = new DueWalk({ store: keyspace.store, state: keyspace.state, index: garbageIndex, most: SWEPT_ROWS });
+  }
+
+  private get sweeps(): SweptSlots | undefined {
+    return this.sweepsHook.provider;
   }
 
   /** Starts to tidy some rows. Returns true if more are due. Rejects with an `EngineError`. */
@@ -47,7 +57,7 @@ export class LinkSweeper {
     const { inFlight } = this;
     if (inFlight.size >= MAX_IN_FLIGHT) return 'stop';
     const row = latin1(key);
-    if (inFlight.has(row) || !this.sweeps(slotOfHead(key))) return 'on';
+    if (inFlight.has(row) || this.sweeps?.(slotOfHead(key)) === false) return 'on';
     inFlight.add(row);
     void this.tidy(row).then(() => inFlight.delete(row));
     return 'on';

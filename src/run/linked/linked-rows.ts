@@ -16,7 +16,7 @@ import { linkHeaderOf } from '../../keyspace/linked/link-header.ts';
 import { readUnsentKey } from '../../keyspace/linked/link-index.ts';
 import type { CentreId } from '../../keyspace/rows/centre.ts';
 import { Head, readHead, rowType } from '../../keyspace/rows/head.ts';
-import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import { type Keyspace, LINKED_ROW_SEALER } from '../../keyspace/rows/keyspace.ts';
 import { databaseOfHead, keyOfHead, slotOfHead } from '../../keyspace/rows/row-key.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { encodeRowState } from '../../keyspace/state/row-state.ts';
@@ -26,6 +26,7 @@ import type { SharedRows } from '../cluster/shared-rows.ts';
 import { standInFor } from '../no-connection.ts';
 import { LinkSweeper } from './link-sweeper.ts';
 import type { NotifyFeed } from '../pubsub/notify-feed.ts';
+import { type LocalRunner, LOCAL_RUNNER } from '../local-runner.ts';
 
 export type { Part };
 
@@ -43,8 +44,7 @@ interface LinkingServer extends DataServer {
 const CONFLICT_WORDS = 4;
 
 export class LinkedRows {
-  /** Runs a command on a node that has its rows alone. The dispatcher sets it. */
-  runAlone: (client: Client, words: Args) => Promise<Reply> = () => Promise.resolve(null);
+  private readonly runner: () => LocalRunner;
   readonly sweeper: LinkSweeper;
   private readonly server: LinkingServer;
   private readonly ownLedger = new Ledger();
@@ -54,7 +54,8 @@ export class LinkedRows {
   constructor(server: LinkingServer) {
     this.server = server;
     this.sweeper = new LinkSweeper(server.keyspace, (row) => this.tidy(row));
-    server.keyspace.sealLinked = (view, row) => {
+    this.runner = server.keyspace.hooks.later(LOCAL_RUNNER);
+    server.keyspace.hooks.provide(LINKED_ROW_SEALER, (view, row) => {
       try {
         sealLinkedRow(view, row);
       } catch (thrown) {
@@ -62,7 +63,7 @@ export class LinkedRows {
         server.notify.clear();
         throw thrown;
       }
-    };
+    });
   }
 
   /** The ledger that KV.LEDGER shows, also on a standalone node. */
@@ -133,7 +134,7 @@ export class LinkedRows {
     let client = standIns.get(database);
     if (client === undefined) standIns.set(database, (client = standInFor(server, { isResp3: false, database })));
     const words = Args.ofList([command, keyOfHead(head), ...rest]);
-    return server.rows?.isShared === true ? server.rows.runUncounted(client, words) : this.runAlone(client, words);
+    return server.rows?.isShared === true ? server.rows.runUncounted(client, words) : this.runner().run(client, words);
   }
 
   private record(row: RowName, conflict: readonly Reply[]): void {

@@ -25,6 +25,7 @@ import type { TouchedRow } from '../../commands/events.ts';
 import type { ScriptTrace } from '../scripts/script-trace.ts';
 import type { PubSubFeed } from './pubsub-feed.ts';
 import { topicKind } from './pubsub-topics.ts';
+import { Emitter } from '../../util/emitter.ts';
 
 /** A row before one of the commands of an EXEC. */
 interface RowBefore {
@@ -48,7 +49,7 @@ export class NotifyFeed {
   private notes: Note[] = [];
 
   /** Set on a shard, to pass each event on to the other shards of its machine. */
-  relay: ((channel: Uint8Array, message: Uint8Array) => void) | undefined = undefined;
+  readonly relay = new Emitter<[channel: Uint8Array, message: Uint8Array]>();
 
   /** `traced`: a script has ended, and its changes are committed. */
   constructor(options: { pubsub: PubSubFeed; traced(trace: ScriptTrace): void }) {
@@ -74,7 +75,7 @@ export class NotifyFeed {
   /** Whether anybody asks for events and listens. */
   get isActive(): boolean {
     if (this.mask === 0) return false;
-    if (this.relay !== undefined || this.isForOthers) return true;
+    if (this.relay.isHeard || this.isForOthers) return true;
     const { topics } = this.pubsub;
     return topics.count(topicKind.CHANNEL) > 0 || topics.count(topicKind.PATTERN) > 0;
   }
@@ -205,7 +206,7 @@ export class NotifyFeed {
 
   private deliver(channel: Uint8Array, message: Uint8Array): void {
     this.pubsub.deliver(topicKind.CHANNEL, channel, message);
-    this.relay?.(channel, message);
+    this.relay.emit(channel, message);
   }
 }
 

@@ -20,9 +20,11 @@ import type { Client } from '../client.ts';
 import { CommandError } from '../../commands/errors.ts';
 import type { PubSubFollowers } from './pubsub-followers.ts';
 import type { PubSubRoutes } from './pubsub-routes.ts';
-import type { AskOthers } from './pubsub-survey.ts';
 import { PushReply, type Reply } from '../../commands/reply.ts';
 import { type TopicKind, topicKind, Topics } from './pubsub-topics.ts';
+import { notice } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
+import { hook, type Hooked, type Hooks } from '../../util/hooks.ts';
 
 const MESSAGE = Buffer.from('message');
 const PATTERN_MESSAGE = Buffer.from('pmessage');
@@ -33,14 +35,40 @@ const CHANNEL_AT = 5;
 
 const TOO_LONG = 'ERR the message is too long to be sent to the other nodes';
 
+/** A message is encoded once for all the members that get it. */
+export const PUBLISH = notice({
+  name: 'PUBLISH',
+  number: 22,
+  since: '967697f',
+  route: "publisher's node → nodes with a subscriber",
+  purpose: 'deliver a pub/sub message',
+  request: wire.rest,
+});
+
+/** The nodes that follow this node's subscriptions. */
+export const PUBSUB_FOLLOWERS = hook<PubSubFollowers>('pubsub followers', 'cluster');
+
+/** Sends messages to the nodes that have a subscriber. */
+export const PUBSUB_ROUTES = hook<PubSubRoutes>('pubsub routes', 'cluster');
+
 export class PubSubFeed {
   readonly topics = new Topics<Client>();
-  /** Both are set if a cluster is configured. */
-  routes: PubSubRoutes | undefined = undefined;
-  followers: PubSubFollowers | undefined = undefined;
-  /** Asks the other nodes, if there are any: pubsub-survey.ts. */
-  askOthers: AskOthers | undefined = undefined;
+  private readonly routesHook: Hooked<PubSubRoutes>;
+  private readonly followersHook: Hooked<PubSubFollowers>;
   private readonly writer = new ByteWriter();
+
+  constructor(hooks: Hooks) {
+    this.routesHook = hooks.use(PUBSUB_ROUTES);
+    this.followersHook = hooks.use(PUBSUB_FOLLOWERS);
+  }
+
+  get routes(): PubSubRoutes | undefined {
+    return this.routesHook.provider;
+  }
+
+  get followers(): PubSubFollowers | undefined {
+    return this.followersHook.provider;
+  }
 
   /** PUBLISH and SPUBLISH: the number of subscribers at this node that got the message. Throws `CommandError`. */
   publish(kind: TopicKind, channel: Uint8Array, message: Uint8Array): number {

@@ -12,7 +12,7 @@ import { ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import type { Timer, Timers } from '../../env/env.ts';
 import { EMPTY } from '../../util/bytes.ts';
-import { interestStep, writeChange, writeEverything } from './pubsub-interest.ts';
+import { interestStep, writeChange, writeEverything, type InterestChanges } from './pubsub-interest.ts';
 import { type Subscriber, type TopicKind, topicKind, type Topics } from './pubsub-topics.ts';
 
 /** A node with more topics than this asks for every message, which bounds the memory and the work of its followers. */
@@ -32,7 +32,7 @@ export interface FollowersDeps {
    */
   meetAll(): Promise<unknown>[];
   /** Sends an INTEREST request. Resolves to whether the member goes on following, or to undefined if the request fails. */
-  ask(member: NodeName, payload: Uint8Array): Promise<boolean | undefined>;
+  ask(member: NodeName, changes: InterestChanges): Promise<boolean | undefined>;
 }
 
 interface Follower {
@@ -138,9 +138,8 @@ export class PubSubFollowers {
   /** Sends changes, or a cancellation if the follower is outdated. */
   private send(member: NodeName, follower: Follower, changes: Uint8Array): void {
     const step = follower.state === 'outdated' ? interestStep.CANCEL : interestStep.CHANGES;
-    const payload = new ByteWriter().u8(step).u32(follower.serial).raw(changes).finish();
     follower.asked++;
-    const answered = this.deps.ask(member, payload).then((goesOn) => {
+    const answered = this.deps.ask(member, { step, serial: follower.serial, changes }).then((goesOn) => {
       follower.asked--;
       if (this.followers.get(member) !== follower) return;
       if (goesOn === undefined) this.outdate(follower);

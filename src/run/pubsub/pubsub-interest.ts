@@ -19,8 +19,39 @@ import { type ByteReader, type ByteWriter, DamagedError } from '../../cluster/by
 import { globMatches } from '../../commands/glob.ts';
 import { bytesOf, latin1 } from '../../util/bytes.ts';
 import { type TopicKind, topicKind } from './pubsub-topics.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
-export const interestStep = { FOLLOW: 0, CHANGES: 1, CANCEL: 2 } as const;
+export const interestStep = { CHANGES: 1, CANCEL: 2 } as const;
+
+export interface InterestChanges {
+  readonly step: number;
+  readonly serial: number;
+  readonly changes: Uint8Array;
+}
+
+export const INTEREST_FOLLOW = method({
+  name: 'INTEREST_FOLLOW',
+  number: 153,
+  tag: 0,
+  since: '9acbb08',
+  needs: 'pubsub-interest',
+  route: "publisher's node → members",
+  purpose: "follow a node's subscriptions",
+  request: wire.u32,
+  answer: wire.nothing,
+});
+
+export const INTEREST = method({
+  name: 'INTEREST',
+  number: 153,
+  since: '9acbb08',
+  needs: 'pubsub-interest',
+  route: "member → publishers' nodes",
+  purpose: 'report changes of its subscriptions',
+  request: wire.struct<InterestChanges>({ step: wire.u8, serial: wire.u32, changes: wire.rest }),
+  answer: wire.flag,
+});
 
 const EVERYTHING = 3;
 

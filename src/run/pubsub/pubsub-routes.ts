@@ -12,9 +12,9 @@
  * - Each member gets its messages in the order in which they were published.
  */
 
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteReader } from '../../cluster/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
-import { hashOf, Interest, interestStep } from './pubsub-interest.ts';
+import { hashOf, Interest, interestStep, type InterestChanges } from './pubsub-interest.ts';
 import type { TopicKind } from './pubsub-topics.ts';
 
 /** Messages wait for a member's interest up to this size. Beyond it they are sent, wanted or not. */
@@ -35,8 +35,8 @@ export interface RoutesDeps {
   members(): readonly NodeName[];
   /** Whether the member is healthy, and its release answers INTEREST. */
   mayFollow(member: NodeName): boolean;
-  /** Sends an INTEREST request, and resolves when it has been answered or has failed. */
-  ask(member: NodeName, payload: Uint8Array): Promise<unknown>;
+  /** Sends INTEREST_FOLLOW, and resolves when it has been answered or has failed. */
+  ask(member: NodeName, serial: number): Promise<unknown>;
   publish(member: NodeName, payload: Uint8Array): void;
   /** How often this process has been paused. */
   pauses(): number;
@@ -87,15 +87,15 @@ export class PubSubRoutes {
     if (route !== undefined) this.release(member, route);
   }
 
-  /** Handles changes or a cancellation, from the serial on. Returns whether it goes on following. Throws `DamagedError`. */
-  take(member: NodeName, step: number, reader: ByteReader): boolean {
+  /** Handles changes or a cancellation. Returns whether it goes on following. Throws `DamagedError`. */
+  take(member: NodeName, { step, serial, changes }: InterestChanges): boolean {
     const route = this.routes.get(member);
-    if (route?.serial !== reader.u32()) return false;
+    if (route?.serial !== serial) return false;
     if (step !== interestStep.CHANGES || this.deps.nowMs() - this.publishedMs > UNUSED_MS) {
       this.forget(member);
       return false;
     }
-    (route.interest ??= new Interest()).apply(reader);
+    (route.interest ??= new Interest()).apply(new ByteReader(changes));
     this.release(member, route);
     return true;
   }
@@ -106,7 +106,7 @@ export class PubSubRoutes {
     const route: Route = { serial: deps.newSerial(), interest: undefined, held: [], heldBytes: 0 };
     routes.set(member, route);
     // The member sends its interest before it answers.
-    void deps.ask(member, new ByteWriter().u8(interestStep.FOLLOW).u32(route.serial).finish()).then(() => {
+    void deps.ask(member, route.serial).then(() => {
       if (routes.get(member) === route && route.interest === undefined) this.forget(member);
     });
     return route;

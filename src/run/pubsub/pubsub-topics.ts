@@ -8,6 +8,7 @@
 
 import { latin1 } from '../../util/bytes.ts';
 import { globMatches } from '../../commands/glob.ts';
+import { Emitter } from '../../util/emitter.ts';
 
 export const topicKind = { CHANNEL: 0, PATTERN: 1, SHARD: 2 } as const;
 export type TopicKind = (typeof topicKind)[keyof typeof topicKind];
@@ -48,7 +49,7 @@ interface Topic<S> {
 
 export class Topics<S extends Subscriber> {
   /** Called when a topic has got its first subscriber, or lost its last. */
-  onChange: ((kind: TopicKind, name: Uint8Array, isAdded: boolean) => void) | undefined = undefined;
+  readonly onChange = new Emitter<[kind: TopicKind, name: Uint8Array, isAdded: boolean]>();
   private readonly kinds: readonly Map<string, Topic<S>>[] = [new Map(), new Map(), new Map()];
 
   /** Number of topics of this kind. */
@@ -65,7 +66,7 @@ export class Topics<S extends Subscriber> {
     let topic = this.of(kind).get(text);
     if (topic === undefined) {
       this.of(kind).set(text, (topic = { name: name.slice(), subscribers: new Set() }));
-      this.onChange?.(kind, topic.name, true);
+      this.onChange.emit(kind, topic.name, true);
     }
     topic.subscribers.add(subscriber);
     return true;
@@ -79,7 +80,7 @@ export class Topics<S extends Subscriber> {
     topic.subscribers.delete(subscriber);
     if (topic.subscribers.size === 0) {
       this.of(kind).delete(name);
-      this.onChange?.(kind, topic.name, false);
+      this.onChange.emit(kind, topic.name, false);
     }
     if (subscriptions.count === 0) subscriber.subscriptions = undefined;
     return true;

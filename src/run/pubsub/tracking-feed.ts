@@ -27,6 +27,7 @@ import type { AnyCommand, Client } from '../client.ts';
 import type { Tracking } from './tracking.ts';
 import { PushReply, type Reply } from '../../commands/reply.ts';
 import { keyIndexes } from '../../commands/table.ts';
+import { hook, type Hooked, type Hooks } from '../../util/hooks.ts';
 
 const INVALIDATE = Buffer.from('invalidate');
 const BROKEN = Buffer.from('tracking-redir-broken');
@@ -48,6 +49,9 @@ interface Prefix {
   readonly changed: Map<string, Client | undefined>;
 }
 
+/** Reports the rows that other nodes write. */
+export const SHARED_CHANGES = hook<SharedChanges>('shared changes', 'cluster');
+
 export class TrackingFeed {
   /** Clients with tracking on. */
   readonly clients = new Set<Client>();
@@ -59,13 +63,18 @@ export class TrackingFeed {
   private maxKeys = 0;
   /** Number of clients noted, over all keys. */
   items = 0;
-  shared: SharedChanges | undefined = undefined;
+  private readonly sharedHook: Hooked<SharedChanges>;
   private isFlushPlanned = false;
 
   /** `all`: every client by its id. `mayTell`: whether a client may learn the name of a key that it has not read. */
-  constructor(all: ReadonlyMap<number, Client>, mayTell: TrackingFeed['mayTell']) {
+  constructor(hooks: Hooks, all: ReadonlyMap<number, Client>, mayTell: TrackingFeed['mayTell']) {
+    this.sharedHook = hooks.use(SHARED_CHANGES);
     this.mayTell = mayTell;
     this.all = all;
+  }
+
+  get shared(): SharedChanges | undefined {
+    return this.sharedHook.provider;
   }
 
   /** `tracking-table-max-keys`; 0: no limit. */

@@ -21,6 +21,7 @@ import type { Config } from '../../config/config.ts';
 import type { Env } from '../../env/env.ts';
 import type { Machine } from '../machine.ts';
 import type { FunctionLibraries } from './function-libraries.ts';
+import type { Peers } from '../../cluster/peers.ts';
 
 const MAX_SCRIPTS = 10_000;
 
@@ -40,6 +41,7 @@ interface CachingServer {
   readonly machine: Machine;
   readonly settings: CommandSettings;
   readonly functions: FunctionLibraries;
+  readonly peers: Peers | undefined;
 }
 
 export class ScriptCache {
@@ -51,7 +53,7 @@ export class ScriptCache {
   /** Those that are compiled, in the order in which they were, or were spared. */
   private readonly compiled = new Set<CachedScript>();
   /** With the scripts of a cluster's other nodes. */
-  readonly exchange = new ScriptExchange(this);
+  readonly exchange = new ScriptExchange(this, () => this.server.peers);
   private host: LuaHost | undefined = undefined;
   private kept: ScriptRunner | undefined = undefined;
   /** The script of the last EVAL. */

@@ -10,27 +10,69 @@
  *
  * Nodes that cannot be reached are left out: one of them may remember a script that was flushed. That does no harm, since a
  * name is the SHA1 of the script. As in Redis nothing is stored: a client that gets NOSCRIPT sends the script again.
- * Big-endian:
- *
- * ```
- * question   u8 0 fetch, 1 exist | 20 bytes for each name       u8 2 load | script       u8 3 flush
- * answer     fetch: u32 length, script for each that is known and fits       exist: u8 each       load, flush: nothing
- * ```
- *
- * Anything else is a `DamagedError`.
  */
 
-import { EMPTY } from '../../util/bytes.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand } from '../client.ts';
 import { CommandError } from '../../commands/errors.ts';
-
-const question = { FETCH: 0, EXIST: 1, LOAD: 2, FLUSH: 3 } as const;
+import type { Peers } from '../../cluster/peers.ts';
+import { method, type Method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
 
 const NAME_BYTES = 20;
 const NAME = /^[0-9a-f]{40}$/;
+
+const NAMES = wire.repeated(
+  wire.field<string>(
+    (writer, name) => writer.raw(Buffer.from(name, 'hex')),
+    (reader) => Buffer.from(reader.raw(NAME_BYTES)).toString('hex'),
+  ),
+);
+
+export const SCRIPT_FETCH = method({
+  name: 'SCRIPT_FETCH',
+  number: 32,
+  tag: 0,
+  since: 'f7e18b6',
+  route: "client's node → all",
+  purpose: 'fetch Lua scripts',
+  request: NAMES,
+  answer: wire.repeated(wire.block),
+});
+
+export const SCRIPT_EXISTS = method({
+  name: 'SCRIPT_EXISTS',
+  number: 32,
+  tag: 1,
+  since: 'f7e18b6',
+  route: "client's node → all",
+  purpose: 'ask which scripts a node has',
+  request: NAMES,
+  answer: wire.repeated(wire.flag),
+});
+
+export const SCRIPT_LOAD = method({
+  name: 'SCRIPT_LOAD',
+  number: 32,
+  tag: 2,
+  since: 'f7e18b6',
+  route: "client's node → all",
+  purpose: 'load a script',
+  request: wire.rest,
+  answer: wire.nothing,
+});
+
+export const SCRIPT_FLUSH = method({
+  name: 'SCRIPT_FLUSH',
+  number: 32,
+  tag: 3,
+  since: 'f7e18b6',
+  route: "client's node → all",
+  purpose: 'forget all scripts',
+  request: wire.nothing,
+  answer: wire.nothing,
+});
 
 /** The scripts of this node: script-cache.ts. */
 interface Scripts {
@@ -44,13 +86,13 @@ interface Scripts {
 }
 
 export class ScriptExchange {
-  /** Sends a question to the other nodes; returns the answers that come in time. */
-  askOthers: ((payload: Uint8Array) => Promise<readonly Uint8Array[]>) | undefined = undefined;
+  private readonly peers: () => Peers | undefined;
   private readonly scripts: Scripts;
   /** By name: scripts that are being fetched. */
   private readonly coming = new Map<string, Promise<void>>();
 
-  constructor(scripts: Scripts) {
+  constructor(scripts: Scripts, peers: () => Peers | undefined) {
+    this.peers = peers;
     this.scripts = scripts;
   }
 
@@ -67,10 +109,10 @@ export class ScriptExchange {
   }
 
   private fetch(name: string): Promise<void> {
-    const fetched = this.ask(question.FETCH, Buffer.from(name, 'hex')).then((answers) => {
+    const fetched = this.ask(SCRIPT_FETCH, [name]).then((answers) => {
       this.coming.delete(name);
-      const answer = answers.find((each) => each.length > 0);
-      if (answer !== undefined) this.take(new ByteReader(answer).block(), 'load');
+      const [script] = answers.flat();
+      if (script !== undefined) this.take(script, 'load');
     });
     this.coming.set(name, fetched);
     return fetched;
@@ -81,23 +123,23 @@ export class ScriptExchange {
     const known = names.map((name) => Number(this.scripts.has(name)));
     const asked = names.filter((name, i) => known[i] === 0 && NAME.test(name));
     if (asked.length === 0) return known;
-    const answers = await this.ask(question.EXIST, Buffer.from(asked.join(''), 'hex'));
-    const elsewhere = new Set(asked.filter((_, i) => answers.some((answer) => answer[i] === 1)));
+    const answers = await this.ask(SCRIPT_EXISTS, asked);
+    const elsewhere = new Set(asked.filter((_, i) => answers.some((answer) => answer[i] === true)));
     return names.map((name, i) => (elsewhere.has(name) ? 1 : (known[i] as number)));
   }
 
   /** Gives a script to all nodes. */
   async spread(script: Uint8Array): Promise<void> {
-    if (script.length <= MAX_CARRIED_BYTES) await this.ask(question.LOAD, script);
+    if (script.length <= MAX_CARRIED_BYTES) await this.ask(SCRIPT_LOAD, script);
   }
 
   /** Has all other nodes forget their scripts. */
   async flushOthers(): Promise<void> {
-    await this.ask(question.FLUSH, EMPTY);
+    await this.ask(SCRIPT_FLUSH, null);
   }
 
-  private async ask(what: number, rest: Uint8Array): Promise<readonly Uint8Array[]> {
-    return (await this.askOthers?.(new ByteWriter().u8(what).raw(rest).finish())) ?? [];
+  private async ask<Q, A>(asked: Method<Q, A>, request: Q): Promise<readonly A[]> {
+    return (await this.peers()?.askOthers(asked, request)) ?? [];
   }
 
   private take(script: Uint8Array, how: 'load' | 'keep'): void {
@@ -109,26 +151,19 @@ export class ScriptExchange {
     }
   }
 
-  /** This node's answer to a question. Throws `DamagedError`. */
-  answer(payload: Uint8Array): Uint8Array {
-    const reader = new ByteReader(payload);
-    const what = reader.u8();
-    const rest = reader.raw(reader.left);
-    if (what === question.LOAD) this.take(rest, 'keep');
-    else if (what === question.FLUSH) this.scripts.flush();
-    else if (what > question.EXIST || rest.length % NAME_BYTES !== 0)
-      throw new DamagedError('malformed script request from peer');
-    else return this.tell(what === question.FETCH, rest);
-    return EMPTY;
-  }
-
-  private tell(isFetch: boolean, names: Uint8Array): Uint8Array {
-    const writer = new ByteWriter();
-    for (let at = 0; at < names.length; at += NAME_BYTES) {
-      const script = this.scripts.find(Buffer.from(names.subarray(at, at + NAME_BYTES)).toString('hex'));
-      if (!isFetch) writer.u8(Number(script !== undefined));
-      else if (script !== undefined && script.body.length <= MAX_CARRIED_BYTES) writer.block(script.body);
-    }
-    return writer.finish();
+  serve(peers: Peers): void {
+    const { scripts } = this;
+    peers.serve(SCRIPT_FETCH, (names) =>
+      names.flatMap((name) => scripts.find(name)?.body ?? []).filter(({ length }) => length <= MAX_CARRIED_BYTES),
+    );
+    peers.serve(SCRIPT_EXISTS, (names) => names.map((name) => scripts.find(name) !== undefined));
+    peers.serve(SCRIPT_LOAD, (script) => {
+      this.take(script, 'keep');
+      return null;
+    });
+    peers.serve(SCRIPT_FLUSH, () => {
+      scripts.flush();
+      return null;
+    });
   }
 }

@@ -24,6 +24,7 @@ import { type Catalog, type CatalogChange, decodeCatalog, encodeCatalog } from '
 import { isStaging } from './own-source.ts';
 import type { Caller } from './search-service.ts';
 import { awaited, untilLoaded } from './waiting.ts';
+import { hook, type Hooked } from '../../util/hooks.ts';
 
 const REFRESH_MS = 1_000;
 
@@ -51,15 +52,22 @@ export interface CatalogStoreOptions {
   follow(catalog: Catalog): void;
 }
 
+/** The catalog's register. */
+export const SHARED_CATALOG = hook<SharedCatalog>('shared catalog', 'cluster');
+
 export class CatalogStore {
-  /** Set if a cluster is configured. */
-  shared: SharedCatalog | undefined = undefined;
+  private readonly sharedHook: Hooked<SharedCatalog>;
   private readonly options: CatalogStoreOptions;
   private newest: { readonly catalog: Catalog; readonly modified: Version } | undefined = undefined;
   private refreshedMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: CatalogStoreOptions) {
+    this.sharedHook = options.keyspace.hooks.use(SHARED_CATALOG);
     this.options = options;
+  }
+
+  get shared(): SharedCatalog | undefined {
+    return this.sharedHook.provider;
   }
 
   /** The newest catalog that this node has read, or undefined before the first read. */

@@ -3,7 +3,7 @@
 import { CommandError } from '../../commands/errors.ts';
 import { requireFeature } from '../../commands/features.ts';
 import { INDEXED_DATABASE } from '../../keyspace/indexes/local-indexes.ts';
-import { ErrorReply, type Reply } from '../../commands/reply.ts';
+import { ErrorReply } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
 import type { Env } from '../../env/env.ts';
 import type { IndexFigures, StatisticsRequest } from '../../keyspace/indexes/local-search.ts';
@@ -12,7 +12,6 @@ import type { ByteText } from '../../search/byte-text.ts';
 import { compileSearch } from '../../search/compile.ts';
 import type { IndexDefinition } from '../../search/definition.ts';
 import type { Search } from '../../search/search.ts';
-import { must } from '../../util/assert.ts';
 import { bytesOf } from '../../util/bytes.ts';
 import { type AccessServer, record } from '../acl/access.ts';
 import { forbiddenPrefix } from '../acl/key-access.ts';
@@ -33,6 +32,8 @@ import { isStaging, OwnSource } from './own-source.ts';
 import { findPage, MatchWalk, type QuerySource } from './query-run.ts';
 import type { Caller, Index, Load, Matches, Page, PageRequest, SearchService } from './search-service.ts';
 import { awaited, untilLoaded } from './waiting.ts';
+import { hook } from '../../util/hooks.ts';
+import { type LocalRunner, LOCAL_RUNNER } from '../local-runner.ts';
 
 const NO_PERMISSION = 'NOPERM User does not have the required permissions to query the index';
 const NO_PERMISSION_TO_CHANGE = 'NOPERM User does not have the required permissions to change the index';
@@ -57,17 +58,22 @@ export interface SearchServer extends AccessServer {
   readonly keyspace: Keyspace;
 }
 
+type NewSource = (client: Client, query: StatisticsRequest) => QuerySource;
+
+/** Makes the source that asks the replicas of a cluster for the matches of a query. */
+export const CLUSTER_SOURCE = hook<NewSource>('cluster source', 'cluster');
+
 export class Searches implements SearchService {
   readonly catalog: CatalogStore;
-  /** Set if a cluster is configured. */
-  clusterSource: ((client: Client, query: StatisticsRequest) => QuerySource) | undefined = undefined;
-  /** Runs DEL for this client, with all that it entails, such as notifications. Set by the dispatcher. */
-  deleteKeys: ((client: Client, keys: readonly Uint8Array[]) => Promise<Reply>) | undefined = undefined;
+  private readonly clusterSource: () => NewSource;
+  private readonly runner: () => LocalRunner;
   private readonly server: SearchServer;
 
   constructor(server: SearchServer) {
     const { env, keyspace } = server;
     this.server = server;
+    this.runner = keyspace.hooks.later(LOCAL_RUNNER);
+    this.clusterSource = keyspace.hooks.later(CLUSTER_SOURCE);
     this.catalog = new CatalogStore({ env, keyspace, follow: (catalog) => keyspace.indexes.follow(catalog) });
   }
 
@@ -151,7 +157,7 @@ export class Searches implements SearchService {
     const { view, client } = caller;
     const query = { id, search, nowMs: view.expiryMs };
     if (!view.isGiven) return new OwnSource(this.server.keyspace, caller, query);
-    return must(this.clusterSource, 'a node that runs commands in a cluster can ask replicas')(client, query);
+    return this.clusterSource()(client, query);
   }
 
   /** Changes the catalog, if the user may write the keys of the indexes that have this name or alias. */
@@ -176,9 +182,8 @@ export class Searches implements SearchService {
   }
 
   private *runDeletes(client: Client, keys: readonly Uint8Array[]): Sliced<void> {
-    const deleteKeys = must(this.deleteKeys, 'the dispatcher deletes keys');
     for (let at = 0; at < keys.length; at += DELETED_AT_ONCE) {
-      const reply = yield* awaited(deleteKeys(client, keys.slice(at, at + DELETED_AT_ONCE)));
+      const reply = yield* awaited(this.runner().deleteIndexed(client, keys.slice(at, at + DELETED_AT_ONCE)));
       if (reply instanceof ErrorReply) throw new CommandError(partlyDeleted(reply.message));
     }
   }

@@ -22,7 +22,6 @@ import {
   serverFields,
   statFields,
 } from '../info-sections.ts';
-import { linkMetrics } from '../link-info.ts';
 import { commandMetrics, slowlogMetrics } from './command-metrics.ts';
 import { type Metric, single } from './exposition.ts';
 import { followMetrics } from './follow-metrics.ts';
@@ -69,7 +68,6 @@ export function metricsOf(server: Server, loopDelay: LoopDelay): Metric[] {
   return [
     ...redisMetrics(redis, settings.databases),
     ...followMetrics(redis),
-    ...linkMetrics(server),
     single('redis_config_maxmemory', 'gauge', config.get('maxmemory')),
     single('redis_config_io_threads', 'gauge', 1),
     ...commandMetrics(server.commandStats.all(), config.get('latency-tracking-info-percentiles')),

@@ -1,8 +1,6 @@
 /** Centres of one node each, over stores in memory. The test carries the parts between them, and sets their floors. */
 
 import assert from 'node:assert/strict';
-import { Args } from '../../../src/commands/args.ts';
-import type { Reply } from '../../../src/commands/reply.ts';
 import { type LinkHeader, linkHeaderOf } from '../../../src/keyspace/linked/link-header.ts';
 import { garbageIndex, readUnsentKey, UNSENT_PREFIX } from '../../../src/keyspace/linked/link-index.ts';
 import { NO_EPOCH } from '../../../src/keyspace/linked/linked-keys.ts';
@@ -16,6 +14,7 @@ import type { LinkedRows, Part } from '../../../src/run/linked/linked-rows.ts';
 import { allCommands } from '../../../src/server/all-commands.ts';
 import { bytesOf, latin1 } from '../../../src/util/bytes.ts';
 import { CommandRunner } from '../../support/command-runner.ts';
+import { LOCAL_RUNNER } from '../../../src/run/local-runner.ts';
 
 export class TestCentre extends CommandRunner {
   readonly id: number;
@@ -28,8 +27,10 @@ export class TestCentre extends CommandRunner {
     this.id = id;
     this.peers = Array.from({ length: count }, (_, i) => i + 1).filter((peer) => peer !== id);
     this.rows = this.server.linkedRows;
-    this.rows.runAlone = (_client, words: Args): Promise<Reply> =>
-      this.reply(...Array.from({ length: words.count }, (_, i) => words.at(i)));
+    this.server.hooks.provide(LOCAL_RUNNER, {
+      run: (_client, words) => this.reply(...Array.from({ length: words.count }, (_, i) => words.at(i))),
+      deleteIndexed: () => Promise.reject(new Error('these centres have no indexes')),
+    });
     this.setFloor(0);
     this.link();
   }

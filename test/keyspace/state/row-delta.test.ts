@@ -1,7 +1,7 @@
 /** Large collections in a cluster: told against a version they are the same states as whole, at every replica. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { mock, test } from 'node:test';
 import { Found, lookup, type Store } from '../../../src/engine/store.ts';
 import { EMPTY } from '../../../src/util/bytes.ts';
 import type { RowTask } from '../../../src/repl/coordinator/coordinator.ts';
@@ -374,10 +374,10 @@ void test('what a long range took is found in slices, and once', async () => {
   accept(replica, ballot(1), edited(store, undefined, ballot(1), many));
   const keyspace = keyspaceOf(store);
   let rests = 0;
-  keyspace.cells.rest = () => {
+  mock.method(keyspace.cells, 'rest', () => {
     rests++;
     return Promise.resolve();
-  };
+  });
   const drop: Edit = (elements) =>
     elements.dropRange({ tag: ELEMENT, lower: Buffer.from('k12'), upper: Buffer.from('k28') }, 16_000);
   const here = replica.held(ROW)?.value;

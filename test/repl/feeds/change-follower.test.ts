@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { busMethod } from '../../../src/cluster/bus-method.ts';
 import { Head, rowType } from '../../../src/keyspace/rows/head.ts';
-import { ChangeFeed } from '../../../src/repl/feeds/change-feed.ts';
+import { ChangeFeed, FOLLOW, ROWS_WRITTEN } from '../../../src/repl/feeds/change-feed.ts';
 import { ChangeFollower } from '../../../src/repl/feeds/change-follower.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
+import { scriptedPeers } from '../../support/scripted-peers.ts';
 
 const ROW = '\u0012\u0034\u0000k\u0000';
 
@@ -28,24 +28,30 @@ class Pair {
       timers: life,
       nowMs,
       members: () => ['peer'],
-      ask: (_name, method, payload, answered) => {
-        assert.equal(method, busMethod.FOLLOW);
-        life.after(1, () => answered(this.isCut ? undefined : this.peer.onFollow('self', payload)));
-      },
+      peers: scriptedPeers((_to, { method, payload }, answered) => {
+        assert.equal(method, FOLLOW.number);
+        const durationMs = FOLLOW.request.decode(payload);
+        life.after(1, () =>
+          answered(this.isCut ? undefined : FOLLOW.answer.encode(this.peer.onFollow('self', durationMs), durationMs)),
+        );
+      }),
       followSelf: (follows) => this.self.followSelf(follows),
       changed: (row) => this.told.push(row),
       anyChanged: () => this.told.push('any'),
     });
     this.peer = new ChangeFeed({
       ...world,
-      tell: (_name, _method, payload) => {
-        if (!this.isCut) life.after(1, () => this.follower.onWritten('peer', payload));
-      },
+      peers: scriptedPeers(
+        () => assert.fail('a feed asks nothing'),
+        (_name, _method, payload) => {
+          if (!this.isCut) life.after(1, () => this.follower.onWritten('peer', ROWS_WRITTEN.request.decode(payload)));
+        },
+      ),
       tellSelf: () => assert.fail('the peer does not follow'),
     });
     this.self = new ChangeFeed({
       ...world,
-      tell: () => assert.fail('nobody follows this node'),
+      peers: { tell: () => assert.fail('nobody follows this node') },
       tellSelf: (row, version) => this.follower.onOwn(row, version),
     });
   }

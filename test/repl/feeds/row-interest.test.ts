@@ -3,15 +3,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { busMethod } from '../../../src/cluster/bus-method.ts';
 import { DamagedError } from '../../../src/cluster/byte-cursor.ts';
 import type { RowTask } from '../../../src/repl/coordinator/coordinator.ts';
 import { rowType, type RowType } from '../../../src/keyspace/rows/head.ts';
-import { RowInterest } from '../../../src/repl/feeds/row-interest.ts';
+import { RowInterest, WANT_ROWS, ROW_CHANGED } from '../../../src/repl/feeds/row-interest.ts';
 import { rowNameOf } from '../../../src/keyspace/rows/row-namer.ts';
 import { newRowState } from '../../../src/keyspace/state/row-state.ts';
 import type { ChangeOutcome } from '../../../src/repl/register/register-deps.ts';
 import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
+import { scriptedPeers } from '../../support/scripted-peers.ts';
 
 const ROW = rowNameOf(0, Buffer.from('queue\0\xff', 'latin1'), 0, 7);
 
@@ -28,16 +28,22 @@ class Nodes {
     return new RowInterest({
       self,
       replicas: () => ({ current: [1, 2, 3], incoming: [] }),
-      nameOf: (id) => `n${id}`,
       nowMs: () => this.nowMs,
-      tell: (name, method, payload) => {
-        this.notices.push(`n${self} > ${name} ${method === busMethod.WANT_ROWS ? 'want' : 'changed'}`);
-        const to = this.tables[Number(name.slice(1)) - 1] as RowInterest;
-        if (method === busMethod.WANT_ROWS) to.onWant(`n${self}`, payload);
-        else to.onChanged(payload);
-      },
-      heard: (row, type) => this.heard.push(`n${self} ${row === ROW ? 'queue' : 'another'} ${type}`),
+      peers: scriptedPeers(
+        () => assert.fail('only notices are sent'),
+        (to, method, payload) => {
+          this.notices.push(`n${self} > n${to} ${method === WANT_ROWS.number ? 'want' : 'changed'}`);
+          if (method === WANT_ROWS.number)
+            this.tables[Number(to) - 1]?.onWant(String(self), WANT_ROWS.request.decode(payload));
+          else this.noteHeard(Number(to), ROW_CHANGED.request.decode(payload));
+        },
+      ),
+      heard: (row, type) => this.noteHeard(self, { row, type }),
     });
+  }
+
+  private noteHeard(node: number, { row, type }: { readonly row: string; readonly type: number }): void {
+    this.heard.push(`n${node} ${row === ROW ? 'queue' : 'another'} ${type}`);
   }
 
   /** Node `at` coordinates a change that leaves this state. */
@@ -88,9 +94,8 @@ void test('nothing is told of a change that changes nothing or certainly has not
 });
 
 void test('bytes that are no notice are refused', () => {
-  const table = new Nodes().tables[0] as RowInterest;
-  assert.throws(() => table.onWant('n2', Uint8Array.of(1, 2)), DamagedError);
-  assert.throws(() => table.onWant('n2', Uint8Array.of(0, 0, 0, 1, 0, 0, 0, 9, 1)), DamagedError);
-  assert.throws(() => table.onChanged(Uint8Array.of(77, 1)), DamagedError);
-  assert.throws(() => table.onChanged(new Uint8Array(0)), DamagedError);
+  assert.throws(() => WANT_ROWS.request.decode(Uint8Array.of(1, 2)), DamagedError);
+  assert.throws(() => WANT_ROWS.request.decode(Uint8Array.of(0, 0, 0, 1, 0, 0, 0, 9, 1)), DamagedError);
+  assert.throws(() => ROW_CHANGED.request.decode(Uint8Array.of(77, 1)), DamagedError);
+  assert.throws(() => ROW_CHANGED.request.decode(new Uint8Array(0)), DamagedError);
 });

@@ -2,15 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { busMethod } from '../../../src/cluster/bus-method.ts';
 import type { LateHint } from '../../../src/repl/handoff/hints.ts';
 import { Ledger } from '../../../src/repl/eventual/ledger.ts';
 import { deletedRowState } from '../../../src/keyspace/state/row-state.ts';
-import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { LateHints, type LateHintsOptions } from '../../../src/repl/handoff/late-hints.ts';
-import { encodeFloors } from '../../../src/repl/purge/purge.ts';
 import { silent } from '../../support/silent-log.ts';
 import { ballot, rowOf, stringState } from '../replica-bench.ts';
+import { PURGE } from '../../../src/repl/purge/purge.ts';
+import { wire } from '../../../src/cluster/wire.ts';
+import { type AskScript, scriptedPeers } from '../../support/scripted-peers.ts';
 
 const row = rowOf('a');
 const hint: LateHint = { row, version: ballot(5), state: stringState('late', ballot(5)) };
@@ -30,18 +30,16 @@ function bring(
       done({ kind: 'done', reply, version: ballot(9) });
     },
   } satisfies LateHintsOptions['coordinator'];
-  const ask: LateHintsOptions['ask'] = (_to, { method }, answered) => {
-    assert.equal(method, busMethod.PURGE);
-    const slot = slotOfRow(row);
-    const floors = new Float64Array(slot + 1).fill(floor ?? 0);
-    answered(floor === undefined ? undefined : encodeFloors(floors, [{ from: slot, end: slot + 1 }]));
+  const ask: AskScript = (_to, { method }, answered) => {
+    assert.equal(method, PURGE.number);
+    answered(floor === undefined ? undefined : wire.u64.encode(floor));
   };
   const late = new LateHints({
     env: { clock: { wallMs: () => 0, monotonicUs: () => 0 }, log: silent },
     weakWrites: { announce() {}, passed },
     ledger,
     coordinator,
-    ask,
+    peers: scriptedPeers(ask),
     view: { topology: undefined, replicas: () => assert.fail('no owners are needed'), isHealthy: () => true, self: 1 },
     floorOf: () => 0,
   });

@@ -18,6 +18,7 @@ import {
 } from '../../../src/repl/moves/bulk-message.ts';
 import { MovePace } from '../../../src/repl/moves/move-pace.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
+import { scriptedPeers } from '../../support/scripted-peers.ts';
 
 const X = { high: 1, low: 2 };
 const Y = { high: 1, low: 3 };
@@ -70,7 +71,7 @@ async function copy(options: {
     env,
     view: { topology: undefined, isHealthy: (id) => id !== 3, supports: (id) => id !== 3 && id !== options.released },
     pace: new MovePace(env),
-    ask: (to, { payload }, answered) => answered(answer(to, decodeBulkRequest(payload))),
+    peers: scriptedPeers((to, { payload }, answered) => answered(answer(to, decodeBulkRequest(payload)))),
     copied: () => undefined,
   });
   const job = { slots: [1, 2, 3], replicas: REPLACED, epoch: 5, fenced: new Set([1, 2]), isCancelled: () => false };

@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
-import { busMethod } from '../../../src/cluster/bus-method.ts';
 import type { MemberId } from '../../../src/cluster/member.ts';
 import type { Replicas } from '../../../src/cluster/replicas.ts';
 import { silentLog } from '../../../src/env/env.ts';
@@ -13,6 +12,7 @@ import {
   encodeList,
   type ListedRow,
   type ListRequest,
+  LIST,
 } from '../../../src/repl/replica/slot-list.ts';
 import { SlotMove, type SlotMoveDeps } from '../../../src/repl/moves/slot-move.ts';
 import { type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
@@ -20,6 +20,7 @@ import { VERSION_BYTES } from '../../../src/keyspace/versions/version.ts';
 import { rowType } from '../../../src/keyspace/rows/head.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
 import { ballot } from '../replica-bench.ts';
+import { scriptedPeers } from '../../support/scripted-peers.ts';
 
 const SLOTS = Array.from({ length: 40 }, (_, slot) => slot);
 const ROWS = SLOTS.flatMap((slot) =>
@@ -50,11 +51,11 @@ async function move(
   const world: SlotMoveDeps = {
     env,
     pace: new MovePace(env),
-    ask: (to, { method, payload }, answered) => {
+    peers: scriptedPeers((to, { method, payload }, answered) => {
       if (to === 3) return;
       const yes = Uint8Array.of(1, ...new Uint8Array(VERSION_BYTES));
-      timers.atTickEnd(() => answered(method === busMethod.LIST ? page(to, decodeListRequest(payload)) : yes));
-    },
+      timers.atTickEnd(() => answered(method === LIST.number ? page(to, decodeListRequest(payload)) : yes));
+    }),
     askTrees: (replica) => {
       const digests = new Uint8Array(8 * SLOTS.length);
       digests[8 * slotOfRow(ODD)] = replica;

@@ -5,17 +5,19 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { busMethod } from '../../../src/cluster/bus-method.ts';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import { applyChanges, type SlotEntry, type Topology } from '../../../src/cluster/topology.ts';
 import { MovePace } from '../../../src/repl/moves/move-pace.ts';
 import { rowType } from '../../../src/keyspace/rows/head.ts';
 import { decodeRowState, encodeRowState } from '../../../src/keyspace/state/row-state.ts';
-import { decodeMoveRequest, encodeMoveRequest } from '../../../src/repl/replica/move-message.ts';
+import { decodeMoveRequest, encodeMoveRequest, MOVE } from '../../../src/repl/replica/move-message.ts';
 import { batchesOf, SlotMove } from '../../../src/repl/moves/slot-move.ts';
 import { Prng } from '../../sim/prng.ts';
 import { rowOf, stringState, threeMembers } from '../replica-bench.ts';
 import { TestCluster } from '../replica-cluster.ts';
+import { scriptedPeers } from '../../support/scripted-peers.ts';
+import { wire } from '../../../src/cluster/wire.ts';
+import { LIST } from '../../../src/repl/replica/slot-list.ts';
 
 /** Moves everything from member 1 to 1, 2 and 3, batch by batch; returns the settled rows. */
 async function moveAll(cluster: TestCluster, before: Topology): Promise<{ topology: Topology; settled: number }> {
@@ -33,7 +35,7 @@ async function moveAll(cluster: TestCluster, before: Topology): Promise<{ topolo
         env: driver.env,
         pace: new MovePace(driver.env),
         askTrees: () => Promise.resolve(undefined),
-        ask: (to, request, answered) => driver.askMember(to, request, answered),
+        peers: driver.peers,
         copy: (_row, _copy, _epoch, done) => done(false),
         settle: (row, _epoch, done) => {
           settled++;
@@ -170,7 +172,7 @@ void test('incoming owners promise no less than those that were fenced before th
       env: driver.env,
       pace: new MovePace(driver.env),
       askTrees: () => Promise.resolve(undefined),
-      ask: (to, request, answered) => driver.askMember(to, request, answered),
+      peers: driver.peers,
       copy: (_row, _copy, _epoch, isThere) => isThere(true),
       settle: (_row, _epoch, settled) => settled(true),
     },
@@ -209,15 +211,18 @@ void test('owners out of reach, which answer in the same moment, are asked again
       env: driver.env,
       pace: new MovePace(driver.env),
       askTrees: () => Promise.resolve(undefined),
-      ask: (to, request, answered) => {
-        const isRaise = request.method === busMethod.MOVE && decodeMoveRequest(request.payload).kind === 'raise';
-        if (!isRaise) driver.askMember(to, request, answered);
-        else {
+      peers: scriptedPeers((to, request, answered) => {
+        const isRaise = request.method === MOVE.number && decodeMoveRequest(request.payload).kind === 'raise';
+        if (!isRaise) {
+          const asked = request.method === MOVE.number ? MOVE : LIST;
+          const undecoded = { ...asked, request: wire.rest, answer: wire.rest };
+          driver.peers.call(to, undecoded, request.payload, request, answered);
+        } else {
           raises++;
           if (to === 2) driver.env.timers.after(5, () => answered(Uint8Array.of(0)));
           else answered(undefined);
         }
-      },
+      }),
       copy: (_row, _copy, _epoch, isThere) => isThere(true),
       settle: (_row, _epoch, settled) => settled(true),
     },

@@ -7,6 +7,7 @@ import { MovePace } from '../../../src/repl/moves/move-pace.ts';
 import { SlotMoves, type SlotMovesOptions } from '../../../src/repl/moves/slot-moves.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
 import { threeMembers } from '../replica-bench.ts';
+import { scriptedPeers } from '../../support/scripted-peers.ts';
 
 const MOVE = [{ slot: 7, to: [1, 2, 3] }];
 
@@ -42,7 +43,7 @@ void test('a move that was cancelled and began anew is another one: what was cop
       env,
       pace: new MovePace(env),
       askTrees: () => Promise.resolve(undefined),
-      ask: () => undefined,
+      peers: scriptedPeers(() => undefined),
       copy: () => undefined,
       settle: () => undefined,
     },

@@ -11,7 +11,7 @@ import { packCollection } from '../../../src/keyspace/cells/element-pack.ts';
 import { ELEMENT, keyPastPrefix } from '../../../src/keyspace/cells/elements.ts';
 import { ELEMENT_HEADER, rowType } from '../../../src/keyspace/rows/head.ts';
 import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
-import { answerMove, encodeMoveRequest } from '../../../src/repl/replica/move-message.ts';
+import { answerMove } from '../../../src/repl/replica/move-message.ts';
 import { decodeRecall, encodeRecall } from '../../../src/repl/replica/recall-message.ts';
 import { isEnough, SlotRecovery } from '../../../src/repl/recovery/slot-recovery.ts';
 import { Replica } from '../../../src/repl/replica/replica.ts';
@@ -83,7 +83,7 @@ void test('a suspect owner votes on nothing, moves nothing, takes what others ho
   } as const;
   assert.deepEqual(askNow(replica, late), amnesia);
   assert.equal(replica.held(row), undefined);
-  const fence = encodeMoveRequest({ kind: 'fence', slots: [{ from: 0, end: 16_384 }] });
+  const fence = { kind: 'fence', slots: [{ from: 0, end: 16_384 }] } as const;
   assert.deepEqual([...(await answerMove(fence, 1, 9, replica))], [0]);
   // Below what it promised, as what others took from coordinators of before.
   const state = stringState('value', ballot(7));
@@ -130,7 +130,7 @@ class Repaired {
       replica: this.replica,
       promisedBefore,
       hasLostRecords: true,
-      ask: (to, request, answered) => cluster.node(1).askMember(to, request, answered),
+      peers: cluster.node(1).peers,
     });
     void this.recovery.run().then(() => (this.isOver = true));
   }

@@ -171,7 +171,7 @@ function byAccept(): string[] {
   const { context } = client;
   const clock = { wallMs: () => BENCH_MS, monotonicUs: () => 0 };
   const handler = new RowHandler({
-    following: new Following(() => {}),
+    following: new Following(keyspace.hooks, () => {}),
     keyspace,
     env: { ...server.env, clock },
     notify: server.notify,

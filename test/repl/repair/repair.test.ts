@@ -10,9 +10,11 @@ import { LackingRows } from '../../../src/repl/repair/lacking-rows.ts';
 import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import { type Difference, ListComparison, type Side } from '../../../src/repl/repair/list-comparison.ts';
 import { OpenSlots } from '../../../src/repl/repair/open-slots.ts';
-import { encodeOwed, OwedRows } from '../../../src/repl/repair/owed-rows.ts';
+import { OwedRows } from '../../../src/repl/repair/owed-rows.ts';
 import { RowDeficit } from '../../../src/repl/repair/row-deficit.ts';
 import { rowType } from '../../../src/keyspace/rows/head.ts';
+import { scriptedPeers } from '../../support/scripted-peers.ts';
+import { wire } from '../../../src/cluster/wire.ts';
 
 function version(stamp: number): { stamp: number; actor: number } {
   return { stamp, actor: 1 };
@@ -271,7 +273,7 @@ void test('rows to copy count until every member in reach has said that it has n
   let tick = (): void => undefined;
   const asked: number[] = [];
   const healthy = new Set([2, 3]);
-  const told = new Map<number, Uint8Array | undefined>([[2, encodeOwed(40)]]);
+  const told = new Map<number, Uint8Array | undefined>([[2, wire.u32.encode(40)]]);
   const owed = new OwedRows({
     timers: {
       every: (_ms, run) => {
@@ -280,15 +282,15 @@ void test('rows to copy count until every member in reach has said that it has n
       },
     },
     view: { topology: clusterOf(4), self: 1, isHealthy: (id) => healthy.has(id) },
-    ask: (member, answered) => {
+    peers: scriptedPeers((member, _request, answered) => {
       asked.push(member);
       answered(told.get(member));
-    },
+    }),
   });
   assert.equal(owed.total, 2, 'nobody was asked yet');
   tick();
   assert.equal(owed.total, 40, 'an earlier release does not know the question');
-  told.set(2, encodeOwed(0));
+  told.set(2, wire.u32.encode(0));
   tick();
   assert.equal(owed.total, 0);
   asked.length = 0;
@@ -320,11 +322,11 @@ void test('the rows of a slot that are still to come are those that another owne
       },
     },
     view: { topology, self: 3, isHealthy: () => true },
-    ask: (member, { payload }, answered) => {
+    peers: scriptedPeers((member, { payload }, answered) => {
       const { slots } = decodeCountRequest(payload);
       const of = counts.get(member);
       answered(of === undefined || slots[0]?.from !== 5 ? undefined : encodeCounts(of, true));
-    },
+    }),
     slots: () => questioned,
   });
   const count = async (): Promise<number> => {

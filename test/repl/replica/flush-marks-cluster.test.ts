@@ -182,7 +182,7 @@ class Scene {
         env: driver.env,
         pace: new MovePace(driver.env),
         askTrees: () => Promise.resolve(undefined),
-        ask: (to_, request, answered) => driver.askMember(to_, request, answered),
+        peers: driver.peers,
         copy: (_row, _copy, _epoch, done) => done(false),
         settle: (row, _epoch, done) =>
           driver.coordinator.change(

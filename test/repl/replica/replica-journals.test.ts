@@ -20,6 +20,8 @@ import { type Version, ZERO_VERSION } from '../../../src/keyspace/versions/versi
 import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
 import { ask, askNow, ballot, benchReplica, BenchView, rowOf, stringState, threeMembers } from '../replica-bench.ts';
+import { JOURNAL_WATCHER } from '../../../src/repl/replica/replica-journals.ts';
+import { Hooks } from '../../../src/util/hooks.ts';
 
 const ROW = rowOf('key');
 const SLOT = slotOfRow(ROW);
@@ -74,9 +76,15 @@ for (const [who, modified, closings] of [
   ['its writer', ballot(9), []],
 ] as const) {
   void test(`an owner that cannot take an open journal from ${who} asks ${closings.length} times to close it`, async () => {
-    const replica = benchReplica(new MemoryStore(), new BenchView(threeMembers()));
+    const hooks = new Hooks();
+    const replica = benchReplica(new MemoryStore(), new BenchView(threeMembers()), undefined, undefined, hooks);
     const wanted: [number, Version][] = [];
-    replica.journals.onCloseWanted = (home, id) => void wanted.push([home, id]);
+    hooks.provide(JOURNAL_WATCHER, {
+      onCloseWanted: (home, id) => void wanted.push([home, id]),
+      onEntryAwaited() {},
+      onUpdated() {},
+      onWideClosed() {},
+    });
     assert.equal(accept(replica, ROW, stringState('later', ballot(3)), ballot(3)), 'accepted');
     const state = encodeJournal({ ...OPEN, last: undefined }, modified);
     assert.equal(accept(replica, journalRowOf(SLOT), state, ballot(9)), 'need');

@@ -8,7 +8,7 @@ import type { Timers } from '../../../src/env/env.ts';
 import { cellKey } from '../../../src/keyspace/cells/element-cells.ts';
 import { packCollection } from '../../../src/keyspace/cells/element-pack.ts';
 import { ELEMENT } from '../../../src/keyspace/cells/elements.ts';
-import { decodeOpened, encodeCopyRequest } from '../../../src/repl/replica/copy-source.ts';
+import { decodeOpened, COPY } from '../../../src/repl/replica/copy-source.ts';
 import { Replica } from '../../../src/repl/replica/replica.ts';
 import { RowCopies } from '../../../src/repl/replica/row-copies.ts';
 import { deltaState } from '../../../src/keyspace/state/row-delta.ts';
@@ -28,6 +28,8 @@ import { rowFilterState } from '../../../src/keyspace/rows/row-filter-state.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
 import { silent } from '../../support/silent-log.ts';
 import { askNow, ballot, BENCH_MS, benchClock, BenchView, realTimers, rowOf, threeMembers } from '../replica-bench.ts';
+import { scriptedPeers } from '../../support/scripted-peers.ts';
+import { Failed } from '../../../src/cluster/rpc.ts';
 
 const ROW = rowOf('key');
 const SLOT = slotOfRow(ROW);
@@ -71,9 +73,11 @@ class Copier {
       memory: keyspace.cells,
       limit: () => 0,
       sources: () => (from === undefined ? [] : [9]),
-      ask: (_to, { payload }, answered) => {
-        void from?.replica.source.answer(payload).then((told) => answered('failed' in told ? undefined : told));
-      },
+      peers: scriptedPeers((_to, { payload }, answered) => {
+        void from?.replica.source
+          .answer(COPY.request.decode(payload))
+          .then((told) => answered(told instanceof Failed ? undefined : told));
+      }),
       cellsAhead: (row, version) => keyspace.cellsAhead(row, version),
       endCellsAhead: (cells) => keyspace.endCellsAhead(cells),
       settle: () => undefined,
@@ -234,12 +238,12 @@ void test('a copy that was given up while the disk was slow is not shown', async
   source.accept(ballot(1), collection(ballot(1)));
   const { store, replica } = source;
   store.durableSequence = 0;
-  const request = encodeCopyRequest({ kind: 'open', row: ROW, version: ballot(1), have: ZERO_VERSION });
+  const request = { kind: 'open', row: ROW, version: ballot(1), have: ZERO_VERSION } as const;
   const answer = replica.source.answer(request);
   await turns(1);
   endLongWaits();
   store.write(store.newBatch());
-  assert.deepEqual(await answer, { failed: 'the copy was cancelled' });
+  assert.deepEqual(await answer, new Failed('the copy was cancelled'));
   assert.equal(store.openCursors, 0);
 });
 
@@ -265,7 +269,7 @@ void test('a copy that a former process began is not continued with another one'
   for (const startMs of [BENCH_MS, BENCH_MS + 100]) {
     const source = new Copier(undefined, startMs);
     source.accept(version, collection(version));
-    const request = encodeCopyRequest({ kind: 'open', row: ROW, version, have: ZERO_VERSION });
+    const request = { kind: 'open', row: ROW, version, have: ZERO_VERSION } as const;
     const opened = decodeOpened((await source.replica.source.answer(request)) as Uint8Array);
     assert.ok('copy' in opened);
     numbers.push(opened.copy);

@@ -9,9 +9,9 @@ import type { Topology } from '../../../src/cluster/topology.ts';
 import type { Env, Log } from '../../../src/env/env.ts';
 import { Hlc } from '../../../src/keyspace/versions/hlc.ts';
 import { TopologyJoin, type Entry } from '../../../src/repl/topology/topology-join.ts';
-import { TopologyKeeper } from '../../../src/repl/topology/topology-keeper.ts';
+import { TopologyKeeper, TOPOLOGY_GET } from '../../../src/repl/topology/topology-keeper.ts';
 import { TopologyRegister } from '../../../src/repl/topology/topology-register.ts';
-import { TopologyVoter } from '../../../src/repl/topology/topology-voter.ts';
+import { TopologyVoter, TOPOLOGY_ASK } from '../../../src/repl/topology/topology-voter.ts';
 import { ceilingVersion } from '../../../src/keyspace/versions/version.ts';
 import { EventLoop, type Life } from '../../sim/event-loop.ts';
 import { Prng } from '../../sim/prng.ts';
@@ -162,8 +162,20 @@ export class TopologyNode {
       },
     });
     this.handlers = new Map<number, RequestHandler>([
-      [busMethod.TOPOLOGY_GET, keeper.onGet],
-      [busMethod.TOPOLOGY_ASK, voter.onAsk],
+      [
+        TOPOLOGY_GET.number,
+        ({ from, message }, answer) => {
+          keeper.heard(from, message.epoch);
+          answer(keeper.onGet(TOPOLOGY_GET.request.decode(message.payload)));
+        },
+      ],
+      [
+        TOPOLOGY_ASK.number,
+        (arrival, answer) => {
+          keeper.heard(arrival.from, arrival.message.epoch);
+          voter.onAsk(arrival, answer);
+        },
+      ],
       [busMethod.JOIN, this.joining.onJoin],
     ]);
     keeper.onTopology((next) => net.inForce(this, next));

@@ -5,7 +5,7 @@ import { rowType, type RowType } from '../../../src/keyspace/rows/head.ts';
 import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { encodeRowState } from '../../../src/keyspace/state/row-state.ts';
 import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
-import { type Placement, RowAffinity } from '../../../src/repl/transactions/row-affinity.ts';
+import { type Placement, RowAffinity, AFFINITY } from '../../../src/repl/transactions/row-affinity.ts';
 
 const A = '\0\x01\0a\0';
 const B = '\0\x02\0b\0';
@@ -55,8 +55,8 @@ void test('a node that forwards its transactions learns from the notice of the n
   sender.met(A, 3, 2, 0);
   runner.met(A, 2, 1, 0);
   runner.locked(B, stateOf(rowType.LIST, 10_000), 0);
-  const notice = runner.encode([A, B, C], 0);
-  sender.hear(notice, 0);
+  const notice = AFFINITY.request.encode(runner.known([A, B, C], 0));
+  sender.hear(AFFINITY.request.decode(notice), 0);
   assert.deepEqual([sender.of([A], at(3), 0), sender.of([B], at(1), 0), sender.of([C], at(3), 0)], [1, 3, undefined]);
-  assert.throws(() => sender.hear(notice.subarray(0, -1), 0), DamagedError);
+  assert.throws(() => AFFINITY.request.decode(notice.subarray(0, -1)), DamagedError);
 });

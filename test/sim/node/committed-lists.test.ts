@@ -8,7 +8,7 @@ import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import { rowType } from '../../../src/keyspace/rows/head.ts';
 import { transactionRecordRow } from '../../../src/keyspace/state/row-lock.ts';
 import type { RowOp } from '../../../src/repl/transactions/row-op.ts';
-import { clusterOf } from './inside-repair.ts';
+import { clusterOf, repairOf } from './inside-repair.ts';
 import { rowOf, transactionsOf } from './inside.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
@@ -117,8 +117,8 @@ scenario('two replicas that have each missed another key do not pass for equal',
   });
   // Each key is at a majority: at its own node, and at the third one, which then fails.
   for (const index of [0, 1]) {
-    const { replica, keeper, coordinator, rows } = clusterOf(must(stage.machines[index], 'a machine'));
-    await stage.loop.settle(rows.repair.know(slot));
+    const { replica, keeper, coordinator } = clusterOf(must(stage.machines[index], 'a machine'));
+    await stage.loop.settle(repairOf(must(stage.machines[index], 'a machine')).know(slot));
     const ballot = coordinator.newVersion();
     const request = { kind: 'accept', row: rowOf(`{s}${index}`), ballot, value, next: ballot } as const;
     const answered = new Promise((resolve) => replica.ask(request, keeper.epoch, resolve));

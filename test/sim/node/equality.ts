@@ -1,33 +1,29 @@
 /** Whether all replicas of a slot hold the same rows, and what the nodes say of that themselves. */
 
 import { must } from '../../../src/util/assert.ts';
-import { busMethod } from '../../../src/cluster/bus-method.ts';
 import type { MemberId } from '../../../src/cluster/member.ts';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import type { Topology } from '../../../src/cluster/topology.ts';
-import type { NodeCluster } from '../../../src/node/cluster.ts';
 import type { Node } from '../../../src/node/node.ts';
-import type { ReplicaEndpoint } from '../../../src/repl/replica/replica-endpoint.ts';
-import { ANY_DATABASE, decodeList, encodeListRequest } from '../../../src/repl/replica/slot-list.ts';
+import { ANY_DATABASE } from '../../../src/repl/replica/slot-list.ts';
 import { type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { versionText, type Version } from '../../../src/keyspace/versions/version.ts';
 import { RowHasher, SLOT_WORDS } from '../../../src/repl/replica/hash-trees.ts';
 import { Head } from '../../../src/keyspace/rows/head.ts';
-import { memberOf, topologyOf } from './inside.ts';
+import { memberOf, topologyOf, partsOf } from './inside.ts';
+import { Failed } from '../../../src/cluster/rpc.ts';
+import { replicaEndpointModule } from '../../../src/modules/replica-endpoint/module.ts';
+import { repairOf } from './inside-repair.ts';
 
 const PAGE_ROWS = 4_096;
 
 /** Differences told; more of them say no more. */
 const SHOWN = 5;
 
-function clusterOf(node: Node): NodeCluster {
-  return must((node as unknown as { readonly cluster: NodeCluster | undefined }).cluster, 'a node of a cluster');
-}
-
 /** What INFO says of rows that replicas lack, by node; undefined: none does. */
 export function rowsToCopy(nodes: readonly Node[]): string | undefined {
   const left = nodes.flatMap((node) => {
-    const metrics = clusterOf(node).coordinator.repairMetrics?.() ?? {};
+    const metrics = node.server.repair?.metrics() ?? {};
     const told = ['rowsToCopy', 'slotsToCompare', 'hintsWaiting'].filter((name) => metrics[name] !== 0);
     return told.map((name) => `${memberOf(node)}: ${name} ${metrics[name]}`);
   });
@@ -36,7 +32,7 @@ export function rowsToCopy(nodes: readonly Node[]): string | undefined {
 
 /** Rows that the product has brought to replicas that lacked them. */
 export function rowsBrought(nodes: readonly Node[]): number {
-  return nodes.reduce((sum, node) => sum + (clusterOf(node).coordinator.repairMetrics?.()['rowsBrought'] ?? 0), 0);
+  return nodes.reduce((sum, node) => sum + (node.server.repair?.metrics()['rowsBrought'] ?? 0), 0);
 }
 
 /**
@@ -67,7 +63,7 @@ export async function differingRows(nodes: readonly Node[]): Promise<string[]> {
 
 /** Slots whose leaves are not those of the rows that the node lists, as text. */
 function wrongTrees(node: Node, rows: ReadonlyMap<RowName, Version>): string[] {
-  const { repair } = clusterOf(node).rows;
+  const repair = repairOf({ node });
   const expected = new Map<number, RowHasher>();
   const head = new Head();
   for (const [name, version] of rows) {
@@ -92,7 +88,7 @@ function wrongTrees(node: Node, rows: ReadonlyMap<RowName, Version>): string[] {
 
 /** The versions of all rows in the slots that the node owns. */
 async function rowsOf(node: Node, { slots, epoch }: Topology): Promise<ReadonlyMap<RowName, Version>> {
-  const { endpoint } = clusterOf(node) as unknown as { readonly endpoint: ReplicaEndpoint };
+  const { endpoint } = partsOf(node, replicaEndpointModule);
   const self = memberOf(node);
   const rows = new Map<RowName, Version>();
   for (let from = 0; from < SLOT_COUNT;) {
@@ -103,9 +99,8 @@ async function rowsOf(node: Node, { slots, epoch }: Topology): Promise<ReadonlyM
     let isComplete = !isOwned(from);
     while (!isComplete) {
       const request = { slots: [{ from, end }], database: ANY_DATABASE, deleted: true, limit: PAGE_ROWS, after };
-      const answer = await endpoint.answerSelf(busMethod.LIST, encodeListRequest(request), epoch);
-      if ('failed' in answer) throw new Error(`${self} does not list its slots: ${answer.failed}`);
-      const page = decodeList(answer);
+      const page = await endpoint.queries.list(request, epoch);
+      if (page instanceof Failed) throw new Error(`${self} does not list its slots: ${page.reason}`);
       for (const { name, version } of page.rows) rows.set(name, version);
       after = page.rows.at(-1)?.name;
       isComplete = page.complete;

@@ -3,21 +3,45 @@
 import { must } from '../../../src/util/assert.ts';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import type { Engine } from '../../../src/engine/engine.ts';
-import type { NodeCluster } from '../../../src/node/cluster.ts';
-import type { NodeRepair } from '../../../src/node/cluster-repair.ts';
 import type { Machine } from './machine.ts';
 import type { Stage } from './stage.ts';
+import { type ClusterParts, partsOf } from './inside.ts';
 
-export function clusterOf({ node }: Pick<Machine, 'node'>): NodeCluster {
-  return must((node as unknown as { cluster: NodeCluster | undefined }).cluster, 'a node of a cluster');
+import { clusterOf as clusterAt } from './inside.ts';
+import { purgeModule } from '../../../src/modules/purge/module.ts';
+import { recoveryModule } from '../../../src/modules/recovery/module.ts';
+import { repairModule } from '../../../src/modules/repair/module.ts';
+
+export function clusterOf({ node }: Pick<Machine, 'node'>): ClusterParts {
+  return must(node && clusterAt(node), 'a node of a cluster');
 }
 
 export function engineOf({ node }: Pick<Machine, 'node'>): Engine {
-  return (must(node, 'it serves') as unknown as { readonly engine: Engine }).engine;
+  return must(node, 'it serves').storage.engine;
 }
 
-export function repairOf(machine: Pick<Machine, 'node'>): NodeRepair {
-  return clusterOf(machine).rows.repair;
+export function repairOf(machine: Pick<Machine, 'node'>) {
+  const node = must(machine.node, 'it serves');
+  const { entropy, builder, know, askTrees, rowsToCopy } = partsOf(node, repairModule);
+  const { purge: rounds, flushes, weakWrites } = partsOf(node, purgeModule);
+  return {
+    ...must(node.server.repair, 'a node of a cluster'),
+    entropy,
+    know,
+    askTrees,
+    purge: rounds,
+    flushes,
+    weakWrites,
+    trees: clusterOf(machine).trees,
+    damage: partsOf(node, recoveryModule).damage,
+    floorOf: (slot: number) => node.storage.state.floors[slot] as number,
+    get missingTrees() {
+      return builder.missing;
+    },
+    get rowsToCopy() {
+      return rowsToCopy();
+    },
+  };
 }
 
 export function knownSlots(machine: Machine): number {

@@ -4,7 +4,6 @@
  */
 
 import { must } from '../../../src/util/assert.ts';
-import type { NodeCluster } from '../../../src/node/cluster.ts';
 import type { Node } from '../../../src/node/node.ts';
 import { type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import type { ReplicaAnswer } from '../../../src/repl/register/replica-message.ts';
@@ -12,19 +11,55 @@ import { headKey, slotOfHead } from '../../../src/keyspace/rows/row-key.ts';
 import type { DurableValues } from '../../../src/cluster/durable-values.ts';
 import type { Topology } from '../../../src/cluster/topology.ts';
 import { versionText } from '../../../src/keyspace/versions/version.ts';
+import type { ClusterBase } from '../../../src/kernel/kernel.ts';
+import type { Module } from '../../../src/kernel/module.ts';
+import { handoffModule } from '../../../src/modules/handoff/module.ts';
+import { replicaModule } from '../../../src/modules/replica/module.ts';
+import { runnerModule } from '../../../src/modules/runner/module.ts';
 
-/** The parts of a node that the checks look at. */
-interface Inside {
-  readonly cluster: NodeCluster | undefined;
-  readonly engine: DurableValues;
+/** Returns the parts of a module that the node has. */
+export function partsOf<Parts>(node: Node, module: Module<Parts>): Parts {
+  return must(node.modules.partsOf(module), `the node has the module ${module.name}`);
 }
 
-export function clusterOf(node: Node): NodeCluster | undefined {
-  return (node as unknown as Inside).cluster;
+function gather(node: Node, base: ClusterBase) {
+  const { replica, copies, uploads, trees, isRecovering } = partsOf(node, replicaModule);
+  const { runner } = partsOf(node, runnerModule);
+  const { hints, pending, leaving } = partsOf(node, handoffModule);
+  const { coordinator, forwarder, transactions, levelRunner } = runner;
+  return {
+    ...base,
+    replica,
+    copies,
+    uploads,
+    trees,
+    hints,
+    pending,
+    leaving,
+    runner,
+    coordinator,
+    forwarder,
+    transactions,
+    levelRunner,
+    get isRecovering() {
+      return isRecovering();
+    },
+  };
+}
+
+/** The parts of a cluster node that many checks look at. */
+export type ClusterParts = ReturnType<typeof gather>;
+
+const gathered = new WeakMap<Node, ClusterParts>();
+
+export function clusterOf(node: Node): ClusterParts | undefined {
+  const { base } = node as unknown as { readonly base: ClusterBase | undefined };
+  if (base !== undefined && !gathered.has(node)) gathered.set(node, gather(node, base));
+  return gathered.get(node);
 }
 
 export function valuesOf(node: Node): DurableValues {
-  return (node as unknown as Inside).engine;
+  return node.storage.engine;
 }
 
 export function topologyOf(node: Node): Topology | undefined {
@@ -105,7 +140,7 @@ export async function versionAt(node: Node, key: string): Promise<string> {
   return held === undefined ? 'unknown' : versionText(held.version);
 }
 
-export type ReplicaCounts = NodeCluster['replica']['counts'];
+export type ReplicaCounts = ClusterParts['replica']['counts'];
 
 /** What this node has done as a replica so far, as of now. */
 export function replicaCountsOf(node: Node): ReplicaCounts {
@@ -114,10 +149,10 @@ export function replicaCountsOf(node: Node): ReplicaCounts {
 
 /** Changes that this node has sent to other nodes so far. */
 export function forwardsOf(node: Node): number {
-  return must(clusterOf(node), 'a node of a cluster').rows.forwarder.counts.forwarded;
+  return must(clusterOf(node), 'a node of a cluster').forwarder.counts.forwarded;
 }
 
-export function transactionsOf(node: Node): NodeCluster['transactions'] {
+export function transactionsOf(node: Node): ClusterParts['transactions'] {
   return must(clusterOf(node), 'a node of a cluster').transactions;
 }
 

@@ -128,7 +128,7 @@ scenario(
     const push = (): Promise<string | undefined> => stage.ask(writer, 'RPUSH', '{slot}list', 'x'.repeat(800));
     for (let length = 1; length <= 5; length++) assert.equal(await push(), `:${length}`);
     await stage.loop.advance(20);
-    const { coordinator } = must(clusterOf(must(stage.machines[writer]?.node, 'the writer')), 'its cluster').rows;
+    const { coordinator } = must(clusterOf(must(stage.machines[writer]?.node, 'the writer')), 'its cluster');
     const outcome = await stage.loop.settle(
       new Promise<{ kind: string }>((done) => {
         const row = journalRowOf(slotOfRow(rowOf(LEFT)));
@@ -202,7 +202,7 @@ scenario(
     const { coordinator, replica } = must(
       clusterOf(must(stage.machines[stage.replicasOf(key)[2] ?? 0]?.node, 'an owner')),
       'its cluster',
-    ).rows;
+    );
     const ballot = { stamp: coordinator.newestStamp + 1, actor: 1 };
     const request = { kind: 'accept', row: rowOf(key), ballot, next: ballot, value: undefined } as const;
     await stage.loop.advance(5_000);

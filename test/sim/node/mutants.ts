@@ -71,7 +71,7 @@ function ofTransactions(name: keyof typeof transactionMutants, seed: number): Mu
 export const mutants = {
   answersClientsBeforeDurable: {
     why: 'a client is answered before its write, or what it read, is on the disk',
-    file: 'node/node.js',
+    file: 'node/front.js',
     find: 'durableSequence: () => engine.durableSequence,',
     replace: 'durableSequence: () => Number.MAX_SAFE_INTEGER,',
     nodes: 1,
@@ -153,7 +153,7 @@ export const mutants = {
     file: 'repl/register/promise-table.js',
     find: 'if (compareVersions(this.promisedBefore, ballot) > 0)\n            return true;',
     replace: '',
-    also: { file: 'node/cluster-rows.js', find: 'this.coordinator.forgetBallots();', replace: ';' },
+    also: { file: 'modules/coordinator/module.js', find: 'coordinator.forgetBallots();', replace: ';' },
     nodes: 3,
     swarm: {},
     schedule: 'forgottenPromise',
@@ -220,7 +220,7 @@ export const mutants = {
   },
   forgetsCeiling: {
     why: 'the ceiling of the clock is not made durable: the next life gives stamps that were given',
-    file: 'node/identity.js',
+    file: 'kernel/identity.js',
     find: "persist: (stamp) => values.setValue(CLOCK_CEILING, Buffer.from(String(stamp), 'latin1')),",
     replace: 'persist: () => Promise.resolve(),',
     nodes: 1,

@@ -12,7 +12,7 @@ function openFounder(seed: number): Promise<Stage> {
 
 scenario('a founder that is alone applies policies, and stays replicated when they are gone', async (seed) => {
   const stage = await openFounder(seed);
-  const isShared = (): unknown => clusterOf(must(stage.machines[0]?.node, 'it serves'))?.isShared;
+  const isShared = (): unknown => clusterOf(must(stage.machines[0]?.node, 'it serves'))?.keeper.isShared;
   assert.equal(await stage.ask(0, 'SET', 'cache:old', 'v'), '+OK');
   assert.equal(isShared(), false);
   assert.equal(await stage.ask(0, 'KV.POLICY', 'SET', 'cache:', 'TTL', '100000'), '+OK');

@@ -154,7 +154,7 @@ export async function runOutcomeScene(seed: number, setting = settingOf(seed)): 
     for (const each of await judge(stage, 0, key, workload, replies[i]?.flat() ?? [])) wrong.push(each);
   }
   const counts = survivors.map(
-    (index) => must(clusterOf(must(machines[index], 'a machine')).rows.forwarder.outcomes, 'outcomes').counts,
+    (index) => must(clusterOf(must(machines[index], 'a machine')).forwarder.outcomes, 'outcomes').counts,
   );
   return {
     wrong,

@@ -6,8 +6,8 @@ export const recoveryMutants = {
   staysStuckAfterPowerLoss: {
     why: 'a recovering owner waits until pending entries of journals are written, which needs its own vote',
     file: 'repl/recovery/slot-recovery.js',
-    find: 'answers[at] === undefined ? busMethod.RECALL : busMethod.RECALL_HELD',
-    replace: 'busMethod.RECALL',
+    find: 'answers[at] === undefined ? RECALL : RECALL_HELD',
+    replace: 'RECALL',
     nodes: 3,
     swarm: {},
     schedule: 'powerLossWithJournal',
@@ -25,7 +25,7 @@ export const recoveryMutants = {
   },
   missesYoungSnapshot: {
     why: 'a node ignores how far the other members saw it write, so a young snapshot votes without acknowledged writes',
-    file: 'node/rollback-check.js',
+    file: 'modules/rollback/rollback-check.js',
     find: 'this.own.lacks(progress)',
     replace: 'false',
     nodes: 3,

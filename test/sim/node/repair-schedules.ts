@@ -45,7 +45,7 @@ async function verdict(stage: Stage, wrong?: string): Promise<string | undefined
 
 /** What the machine keeps for a member is gone. */
 function loseHints(machine: Machine, target: MemberId): void {
-  const { hints } = clusterOf(machine).rows as unknown as { hints: { step(event: object): boolean } };
+  const { hints } = clusterOf(machine) as unknown as { hints: { step(event: object): boolean } };
   hints.step({ kind: 'gone', target });
 }
 

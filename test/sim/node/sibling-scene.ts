@@ -29,7 +29,7 @@ export function replyOf(text: string | undefined): unknown {
 
 /** The number of keys whose writes the machine has yet to deliver. */
 export function pendingKeys(machine: Machine): number {
-  return clusterOf(machine).rows.pending.metrics()['pendingSiblingKeys'] as number;
+  return clusterOf(machine).pending.metrics()['pendingSiblingKeys'] as number;
 }
 
 /** Heals all faults, and waits until every node has delivered its pending writes. */

@@ -2,9 +2,10 @@
 
 import { must } from '../../../src/util/assert.ts';
 import type { ClusterTransactions } from '../../../src/run/cluster/cluster-transactions.ts';
-import { clusterOf } from './inside.ts';
+import { clusterOf, partsOf } from './inside.ts';
 import type { Machine } from './machine.ts';
 import { Stage } from './stage.ts';
+import { replicaModule } from '../../../src/modules/replica/module.ts';
 
 export const KEY = 'large';
 
@@ -26,8 +27,8 @@ export async function stageForUploads(seed: number): Promise<{ stage: Stage; rep
 
 /** The number of uploads that this machine's node keeps. */
 export function uploadsAt({ node }: Machine): number {
-  const { rows } = clusterOf(must(node, 'it serves')) as unknown as { rows: { uploads: { count: number } } };
-  return rows.uploads.count;
+  const { uploads } = partsOf(must(node, 'it serves'), replicaModule);
+  return uploads.count;
 }
 
 /**

@@ -1,16 +1,15 @@
 /** Blocked clients in a cluster cost no work while nothing changes, and no fault loses their wake-up. */
 
 import assert from 'node:assert/strict';
-import { busMethod } from '../../../src/cluster/bus-method.ts';
-import type { NodeCluster } from '../../../src/node/cluster.ts';
 import { must } from '../../../src/util/assert.ts';
 import { together } from './company.ts';
-import { clusterOf, rowOf } from './inside.ts';
+import { clusterOf, rowOf, type ClusterParts } from './inside.ts';
 import type { ReplyText } from './operation.ts';
 import { sendPipeline } from './pipeline-schedules.ts';
 import { insist, machineAt, restart } from './restart-steps.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
+import { CHECK_ROWS, ROW_CHANGED, WANT_ROWS } from '../../../src/repl/feeds/row-interest.ts';
 
 /** By then all replicas have answered their first checks, and the polls that follow are over. */
 const CONFIRMED_MS = 2_500;
@@ -88,7 +87,7 @@ async function assertIdle(stage: Stage): Promise<void> {
   }
 }
 
-function clusterAt(stage: Stage, index: number): NodeCluster {
+function clusterAt(stage: Stage, index: number): ClusterParts {
   return must(clusterOf(must(machineAt(stage, index).node, 'it serves')), 'a node of a cluster');
 }
 
@@ -106,7 +105,7 @@ function refuseChecks(stage: Stage, from: number, at: number): void {
   const request = bus.request.bind(bus);
   const unknownMethod = 999;
   bus.request = (to, outgoing, ended) => {
-    const isRefused = outgoing.method === busMethod.CHECK_ROWS && to === keeper.nameOf(keeper.self);
+    const isRefused = outgoing.method === CHECK_ROWS.number && to === keeper.nameOf(keeper.self);
     return request(to, isRefused ? { ...outgoing, method: unknownMethod } : outgoing, ended);
   };
 }
@@ -156,7 +155,7 @@ scenario('a wake-up arrives although the proposer cannot reach the waiting node'
 scenario('a wake-up arrives although its proposer dies before it sends the notice', async (seed) => {
   const stage = await open(5, seed);
   const waiting = await block(stage, 0, isRemote(stage));
-  dropNotices(stage, 1, busMethod.ROW_CHANGED);
+  dropNotices(stage, 1, ROW_CHANGED.number);
   await stage.askAll(
     1,
     waiting.map(({ wake }) => wake),
@@ -197,7 +196,7 @@ scenario('a wake-up arrives although the connections break as it is sent', async
 scenario('a wake-up arrives although the subscriptions are lost', async (seed) => {
   const stage = await open(5, seed);
   await block(stage, 0);
-  dropNotices(stage, 0, busMethod.WANT_ROWS);
+  dropNotices(stage, 0, WANT_ROWS.number);
   const waiting = await block(stage, 0, (key) => / \d \d \d+$/.test(key) && isRemote(stage)(key));
   await wakeAll(stage, waiting, 1, RECOVERED_MS);
 });
@@ -243,7 +242,7 @@ scenario('keys are polled if their replicas refuse the check, as earlier release
   for (const index of [1, 2, 3, 4]) refuseChecks(stage, 0, index);
   const waiting = await block(stage, 0, isRemote(stage));
   await wakeAll(stage, waiting.slice(0, 3), 1, 20);
-  dropNotices(stage, 1, busMethod.ROW_CHANGED);
+  dropNotices(stage, 1, ROW_CHANGED.number);
   await wakeAll(stage, waiting.slice(3), 1, RECOVERED_MS);
 });
 

@@ -152,7 +152,7 @@ scenario(
   'repairs close no journal: neither those that were held back while it was opened, nor a flood of them',
   async (seed) => {
     const stage = (await Stage.open({ nodes: 3, seed })).withFastDisks();
-    const { coordinator } = must(clusterOf(must(stage.machines[0]?.node, 'an owner')), 'its cluster').rows;
+    const { coordinator } = must(clusterOf(must(stage.machines[0]?.node, 'an owner')), 'its cluster');
     let next = 0;
     const repair = (): void => coordinator.repairByNoOpWrite(rowOf(`row${next++ % 100}`));
     const timers = stage.loop.life();

@@ -1,16 +1,20 @@
 /** A cluster of nodes that have only their bus, gossip and topology. A thousand of them fit into one process. */
 
 import { Bus } from '../../../src/cluster/bus.ts';
-import { busMethod } from '../../../src/cluster/bus-method.ts';
 import { OWN_DIGEST } from '../../../src/cluster/capabilities.ts';
 import type { DurableValues } from '../../../src/cluster/durable-values.ts';
 import { messageType, priority } from '../../../src/cluster/frame.ts';
 import { Membership } from '../../../src/cluster/membership.ts';
-import { encodeSwim } from '../../../src/cluster/swim-codec.ts';
+import { encodeSwim, SWIM } from '../../../src/cluster/swim-codec.ts';
 import { applyChanges } from '../../../src/cluster/topology.ts';
 import { encodeTopology } from '../../../src/cluster/topology-codec.ts';
 import { connectMesh } from '../../../src/node/cluster-mesh.ts';
-import { busAddress, TOPOLOGY_KNOWN, TopologyKeeper } from '../../../src/repl/topology/topology-keeper.ts';
+import {
+  busAddress,
+  TOPOLOGY_KNOWN,
+  TopologyKeeper,
+  TOPOLOGY_GET,
+} from '../../../src/repl/topology/topology-keeper.ts';
 import { must } from '../../../src/util/assert.ts';
 import { silent } from '../../support/silent-log.ts';
 import type { Life } from '../event-loop.ts';
@@ -78,8 +82,11 @@ export class MemberCluster extends LargeCluster {
     made.keeper = keeper;
     connectMesh({ identity, bus, membership, keeper });
     keeper.load();
-    bus.onNotice(busMethod.SWIM, membership.onNotice);
-    bus.onRequest(busMethod.TOPOLOGY_GET, keeper.onGet);
+    bus.onNotice(SWIM.number, membership.onNotice);
+    bus.onRequest(TOPOLOGY_GET.number, ({ from, message }, answer) => {
+      keeper.heard(from, message.epoch);
+      answer(keeper.onGet(TOPOLOGY_GET.request.decode(message.payload)));
+    });
     await bus.listen({ host: host.name, port: BUS_PORT });
     membership.start(hasSeeds ? must(keeper.topology, 'the node has a topology').members.map(busAddress) : []);
     station.running = { life, mesh: { bus, keeper, membership } };
@@ -96,7 +103,7 @@ export class MemberCluster extends LargeCluster {
     const { name: from, address } = must(records[0], 'there is a node');
     const payload = encodeSwim({ from, address, message: { kind: 'compare', reply: false, news } });
     const header = { type: messageType.NOTICE, priority: priority.CONTROL, requestId: 0, timeLeftMs: 0, epoch: 0 };
-    const message = { ...header, method: busMethod.SWIM, payload };
+    const message = { ...header, method: SWIM.number, payload };
     for (const { membership } of running) membership.onNotice({ from, address, message, isLate: false });
   }
 

@@ -2,11 +2,17 @@
 
 import { busMethod } from '../../../src/cluster/bus-method.ts';
 import { FrameWriter, messageType, type WrittenMessage } from '../../../src/cluster/frame.ts';
+import { methodTable } from '../../../src/node/method-table.ts';
+import { MODULES } from '../../../src/node/modules.ts';
 
 /** The number of messages of each kind: the name of a method, `heartbeat`, `handshake` or `answer`. */
 export type Traffic = ReadonlyMap<string, number>;
 
-const NAMES = new Map<number, string>(Object.entries(busMethod).map(([name, method]) => [method, name]));
+const NAMES = new Map<number, string>(
+  methodTable(MODULES)
+    .reverse()
+    .map(({ number, name }) => [number, name]),
+);
 
 function kindOf({ type, method }: WrittenMessage): string {
   if (type === messageType.HELLO) return 'handshake';

@@ -16,6 +16,8 @@ import type { BatchProposer } from '../../../repl/batch/batch-proposer.ts';
 import { copyOf } from '../../../util/bytes.ts';
 import { eventClass, type KeyNote, type Note } from '../../pubsub/notify-events.ts';
 import type { RunDeps } from '../client-command.ts';
+import { method } from '../../../cluster/rpc.ts';
+import { wire } from '../../../cluster/wire.ts';
 
 /** Whether the note reports a change of a key. A miss is published at the client's node. */
 export function isChangeEvent(note: Note): note is KeyNote {
@@ -58,3 +60,14 @@ export function readEvents(from: ByteReader): KeyNote[] {
   }
   return events;
 }
+
+export const BATCH_EVENTS = method({
+  name: 'BATCH_EVENTS',
+  number: busMethod.BATCH_EVENTS,
+  since: 'next',
+  needs: 'claims',
+  route: "client's node → coordinator",
+  purpose: 'publish the keyspace events of a batch',
+  request: wire.field(writeEvents, readEvents),
+  answer: wire.nothing,
+});

@@ -26,6 +26,9 @@ import type { AnyCommand } from '../../client.ts';
 import { readCommand, writeCommandTo } from '../codecs/forward-codec.ts';
 import { readReplyValue, writeReplyValue } from '../codecs/reply-codec.ts';
 import type { RowCommand } from '../row-handler.ts';
+import { busMethod } from '../../../cluster/bus-method.ts';
+import { method } from '../../../cluster/rpc.ts';
+import { wire } from '../../../cluster/wire.ts';
 
 /** A command on one key, or one key of a read of several, with its result. */
 export class ChainItem {
@@ -161,3 +164,14 @@ export function takeResults(answer: Uint8Array, parts: readonly Part[]): void {
   for (const { items } of parts.toReversed()) items.forEach(take);
   from.finish();
 }
+
+export const CHAIN = method({
+  name: 'CHAIN',
+  number: busMethod.CHAIN,
+  since: 'next',
+  needs: 'claims',
+  route: "client's node or replica → replica",
+  purpose: 'run commands of a batch at the only replica of their keys',
+  request: wire.rest,
+  answer: wire.rest,
+});

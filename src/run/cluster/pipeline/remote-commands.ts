@@ -27,6 +27,9 @@ import { readReplyValue, replyBytes, writeReplyValue } from '../codecs/reply-cod
 import { readEvents, writeEvents } from './batch-events.ts';
 import { CommandRun, type CommandRunner, type Obstacle, type RunRow } from './command-runner.ts';
 import { putVersion, takeVersion } from '../../../keyspace/versions/version-codec.ts';
+import { busMethod } from '../../../cluster/bus-method.ts';
+import { method } from '../../../cluster/rpc.ts';
+import { wire } from '../../../cluster/wire.ts';
 
 const OBSTACLES = [undefined, 'alone', 'expired', 'moved', 'full'] as const;
 
@@ -171,3 +174,14 @@ async function runAll(
   for (const { before, state } of rows) out.block(state === before ? EMPTY : (state ?? EMPTY));
   return out.written();
 }
+
+export const EVALUATE = method({
+  name: 'EVALUATE',
+  number: busMethod.EVALUATE,
+  since: 'next',
+  needs: 'claims',
+  route: "client's node → replica",
+  purpose: 'run commands of a batch on a large collection, without storing the result',
+  request: wire.rest,
+  answer: wire.rest,
+});

@@ -4,7 +4,7 @@
  * only the slots of which this node is shown as master (layout/shard.ts). KV.RANGE is the exception, because Redis
  * Cluster clients do not know it.
  *
- * A SCAN cursor is valid at every node (scan-cursors.ts).
+ * A SCAN cursor is valid at every node (commands/keys/scan-tokens.ts).
  *
  * A flush sets a flush marker in each slot that has keys. A key that is written during the flush may or may not be
  * deleted. Every key that was acknowledged before the flush began is gone when the flush is answered.

@@ -68,7 +68,7 @@ export class CatalogRegister implements SharedCatalog {
       });
       if (outcome.kind === 'done') {
         if (typeof outcome.reply !== 'boolean') throw outcome.reply.thrown;
-        if (outcome.reply || isRepeated) await systemRows.rereadElsewhere?.();
+        if (outcome.reply || isRepeated) await systemRows.rereadElsewhere();
         return;
       }
       isRepeated ||= outcome.kind === 'uncertain';

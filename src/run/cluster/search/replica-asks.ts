@@ -4,7 +4,6 @@
  * query either has the answers of all chosen replicas, or fails.
  */
 
-import { DamagedError } from '../../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../../cluster/cluster-view.ts';
 import type { MemberId } from '../../../cluster/member.ts';
 import { NOT_JOINED, QUERY_TIMED_OUT, UNSEARCHED } from '../../../commands/errors-cluster.ts';
@@ -12,14 +11,13 @@ import { CommandError } from '../../../commands/errors.ts';
 import type { Sliced } from '../../../commands/sliced.ts';
 import { type Env, monotonicMs, sleep, tickEnd } from '../../../env/env.ts';
 import type { StatisticsRequest } from '../../../keyspace/indexes/local-search.ts';
-import type { AskMember } from '../../../repl/reads/row-lists.ts';
-import { busMethod } from '../../../cluster/bus-method.ts';
 import { assert } from '../../../util/assert.ts';
 import { awaited } from '../../search/waiting.ts';
 import { layoutOf } from './bucket-layout.ts';
 import { type IsEnough, ReplicaChoice } from './replica-choice.ts';
 import type { ReplicaSearch } from './replica-search.ts';
-import { decodeAnswer, encodeRequest, type Question, type ReplicaAnswer, type ReplicaRequest } from './search-codec.ts';
+import { type Question, type ReplicaAnswer, type ReplicaRequest, SEARCH } from './search-codec.ts';
+import type { Peers } from '../../../cluster/peers.ts';
 
 /**
  * How long a healthy replica may take to answer one SEARCH request. The timeout is long because the replica has to scan
@@ -44,8 +42,7 @@ export interface AskDeps {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly view: ClusterView;
   readonly own: ReplicaSearch;
-  /** Sends a request to another member. */
-  readonly ask: AskMember;
+  readonly peers: Pick<Peers, 'call'>;
   /** Returns how long a client's command may wait for a quorum, in ms. */
   requestTimeoutMs(): number;
 }
@@ -139,7 +136,7 @@ export class ReplicaAsks {
   }
 
   private askOther(to: MemberId, request: ReplicaRequest, epoch: number): Promise<ReplicaAnswer | undefined> {
-    const { env, view, ask } = this.deps;
+    const { env, view, peers } = this.deps;
     assert(to !== view.self, 'a node must not send a request to itself');
     return new Promise((resolve) => {
       const end = (answer: ReplicaAnswer | undefined): void => {
@@ -150,24 +147,8 @@ export class ReplicaAsks {
       const watch = env.timers.every(HEALTH_CHECK_MS, () => {
         if (!view.isHealthy(to)) end(undefined);
       });
-      const outgoing = {
-        method: busMethod.SEARCH,
-        payload: encodeRequest(request),
-        epoch,
-        timeoutMs: ANSWER_TIMEOUT_MS,
-      };
-      ask(to, outgoing, (payload) => end(payload && this.decoded(payload, to)));
+      peers.call(to, SEARCH, request, { epoch, timeoutMs: ANSWER_TIMEOUT_MS }, end);
     });
-  }
-
-  private decoded(payload: Uint8Array, from: MemberId): ReplicaAnswer | undefined {
-    try {
-      return decodeAnswer(payload);
-    } catch (thrown) {
-      if (!(thrown instanceof DamagedError)) throw thrown;
-      this.deps.env.log.error('malformed SEARCH answer from peer', { from, cause: thrown.message });
-      return undefined;
-    }
   }
 
   /**

@@ -7,9 +7,7 @@
  * checks that it serves the slots, lists the locked keys and takes its snapshot.
  */
 
-import type { Answer, Arrival } from '../../../cluster/bus.ts';
 import type { ClusterView } from '../../../cluster/cluster-view.ts';
-import { MAX_CARRIED_BYTES } from '../../../cluster/frame.ts';
 import { CommandError } from '../../../commands/errors.ts';
 import { overTicks, type Sliced } from '../../../commands/sliced.ts';
 import { EngineError } from '../../../engine/engine-error.ts';
@@ -30,17 +28,16 @@ import { listLocally } from '../../search/local-lists.ts';
 import { awaited } from '../../search/waiting.ts';
 import type { Server } from '../../server-state.ts';
 import { layoutOf, type Selection } from './bucket-layout.ts';
-import { decodeRequest, encodeAnswer, type ReplicaAnswer, type ReplicaRequest } from './search-codec.ts';
+import type { ReplicaAnswer, ReplicaRequest } from './search-codec.ts';
 import { compileInTime } from '../../../keyspace/indexes/query-job.ts';
 import { whenCompiled } from '../../search/waiting.ts';
+import type { Handler } from '../../../cluster/peers.ts';
 
 /**
  * The most searches that run at this replica at once, since each holds a snapshot and its matches. Further requests are
  * refused, and their senders ask another replica or retry later.
  */
 const MAX_SEARCHES = 1_024;
-
-const TOO_LONG = 'ERR the keys and sort values up to the end of the page exceed 31 MiB; use a lower LIMIT';
 
 export interface ReplicaSearchOptions {
   readonly server: Server;
@@ -64,14 +61,12 @@ export class ReplicaSearch {
   }
 
   /** Answers a SEARCH request from another node. Throws `DamagedError`. */
-  readonly serve = ({ message }: Arrival, answer: Answer): void => {
-    const { search, env } = this.options.server;
-    const request = decodeRequest(message.payload, (id) => search.catalog.definitionOf(id));
-    const occasion = { epoch: message.epoch, deadlineMs: monotonicMs(env.clock) + message.timeLeftMs };
-    void this.answer(request, occasion).then((answered) => {
-      const payload = encodeAnswer(answered);
-      answer(payload.length <= MAX_CARRIED_BYTES ? payload : encodeAnswer({ kind: 'failed', error: TOO_LONG }));
-    });
+  readonly serve: Handler<ReplicaRequest, ReplicaAnswer> = (request, { epoch, timeLeftMs }) => {
+    const { server } = this.options;
+    const { buckets, nowMs, id, search, question } = request;
+    const definition = server.search.catalog.definitionOf(id) ?? request.definition;
+    const occasion = { epoch, deadlineMs: monotonicMs(server.env.clock) + timeLeftMs };
+    return this.answer({ buckets, nowMs, id, definition, search, question }, occasion);
   };
 
   /**

@@ -29,6 +29,8 @@ import { unreachable } from '../../../util/assert.ts';
 import { textOf, utf8 } from '../../../util/bytes.ts';
 import type { BucketCount, ListRequest, ReplicaList } from '../../search/replica-lists.ts';
 import type { BucketRange } from './bucket-layout.ts';
+import { MAX_CARRIED_BYTES } from '../../../cluster/frame.ts';
+import { method } from '../../../cluster/rpc.ts';
 
 export type Question =
   | { readonly kind: 'list'; readonly request: ListRequest; readonly statistics: Statistics }
@@ -65,19 +67,24 @@ export function encodeRequest({ buckets, nowMs, id, definition, search, question
   return writer.raw(utf8(JSON.stringify({ search, question }))).written();
 }
 
-/**
- * Decodes a SEARCH request. `known` returns the definition of an index if this node already has it, which saves parsing
- * the definition in the request. Throws `DamagedError`.
- */
-export function decodeRequest(payload: Uint8Array, known: (id: string) => IndexDefinition | undefined): ReplicaRequest {
+/** The definition is parsed only when it is read, because the receiver usually has it. Throws `DamagedError`. */
+export function decodeRequest(payload: Uint8Array): ReplicaRequest {
   const reader = new ByteReader(payload);
   const buckets = readSlots(reader);
   const nowMs = reader.f64();
   const id = reader.name();
   const encoded = reader.block();
-  const definition = known(id) ?? (parsed(encoded) as IndexDefinition);
   const { search, question } = parsed(reader.raw(reader.left)) as Pick<ReplicaRequest, 'search' | 'question'>;
-  return { buckets, nowMs, id, definition, search, question };
+  return {
+    buckets,
+    nowMs,
+    id,
+    search,
+    question,
+    get definition() {
+      return parsed(encoded) as IndexDefinition;
+    },
+  };
 }
 
 export function encodeAnswer(answer: ReplicaAnswer): Uint8Array {
@@ -159,3 +166,21 @@ function parsed(bytes: Uint8Array): unknown {
     throw new DamagedError('SEARCH message contains invalid JSON');
   }
 }
+
+const TOO_LONG = 'ERR the keys and sort values up to the end of the page exceed 31 MiB; use a lower LIMIT';
+
+function encodeIfCarried(answer: ReplicaAnswer): Uint8Array {
+  const payload = encodeAnswer(answer);
+  return payload.length <= MAX_CARRIED_BYTES ? payload : encodeAnswer({ kind: 'failed', error: TOO_LONG });
+}
+
+export const SEARCH = method({
+  name: 'SEARCH',
+  number: 64,
+  since: '9acbb08',
+  needs: 'search',
+  route: "client's node → replica",
+  purpose: 'list and count the matches of a query',
+  request: { encode: encodeRequest, decode: decodeRequest },
+  answer: { encode: encodeIfCarried, decode: decodeAnswer },
+});

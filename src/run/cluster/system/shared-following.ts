@@ -34,6 +34,9 @@ import { rowType } from '../../../keyspace/rows/head.ts';
 import { SYSTEM_DATABASE } from '../../../keyspace/rows/row-key.ts';
 import { type FollowClaims, type FollowingMember, LEASE_MS } from '../../following.ts';
 import type { ClusterRunner } from '../cluster-runner.ts';
+import type { Peers } from '../../../cluster/peers.ts';
+import { method, type Method } from '../../../cluster/rpc.ts';
+import { wire } from '../../../cluster/wire.ts';
 
 const NAME = 'following';
 const KEY = utf8(NAME);
@@ -47,22 +50,54 @@ const ANSWER_MS = 5_000;
 /** How long another shard may take to apply what it has received, before it is promoted. */
 const PROMOTE_MS = 600_000;
 
-/**
- * Payloads of the bus method REREAD. `PING` only asks for an answer. `READ` asks a member to read again which node
- * follows the Redis server. `PROMOTE` is REPLICAOF NO ONE; only the shards of one machine, which run the same release,
- * send it to each other. `DONE` is the answer to all three, and a failed promotion is answered with its error text.
- */
-const PING = Uint8Array.of(0);
-const READ = Uint8Array.of(1);
-const PROMOTE = Uint8Array.of(2);
-const DONE = Uint8Array.of(1);
+/** The answer that confirms a request. Any other answer is the reason for a failure, or empty. */
+const DONE = '\u0001';
+const wireResult = wire.last<string>({ encode: utf8, decode: (bytes) => textOf(bytes) });
+
+export const FOLLOWER_PING = method({
+  name: 'FOLLOWER_PING',
+  number: 27,
+  tag: 0,
+  since: '9acbb08',
+  needs: 'following',
+  route: 'member → follower',
+  purpose: 'check that the member that runs REPLICAOF is alive',
+  timeoutMs: ANSWER_MS,
+  request: wire.nothing,
+  answer: wireResult,
+});
+
+export const FOLLOWER_READ = method({
+  name: 'FOLLOWER_READ',
+  number: 27,
+  tag: 1,
+  since: '9acbb08',
+  needs: 'following',
+  route: 'follower → all',
+  purpose: 'read again which member runs REPLICAOF',
+  timeoutMs: ANSWER_MS,
+  request: wire.nothing,
+  answer: wireResult,
+});
+
+export const FOLLOWER_PROMOTE = method({
+  name: 'FOLLOWER_PROMOTE',
+  number: 27,
+  tag: 2,
+  since: '9acbb08',
+  needs: 'following',
+  route: 'shard → follower on the same machine',
+  purpose: 'run REPLICAOF NO ONE',
+  timeoutMs: PROMOTE_MS,
+  request: wire.nothing,
+  answer: wireResult,
+});
 
 export interface SharedFollowingOptions {
   readonly run: Pick<ClusterRunner, 'server' | 'coordinator' | 'reader' | 'deadlineMs'>;
   readonly view: ClusterView;
   readonly values: DurableValues;
-  /** Sends a request to a member. `answered` gets undefined if there was no answer. */
-  ask(name: string, payload: Uint8Array, answered: (answer: Uint8Array | undefined) => void, timeoutMs: number): void;
+  readonly peers: Pick<Peers, 'ask'>;
 }
 
 export class SharedFollowing implements FollowClaims {
@@ -84,7 +119,7 @@ export class SharedFollowing implements FollowClaims {
       const { member } = options.run.server.following;
       if (member === undefined) return;
       // A new member must learn that the cluster replicates from a Redis server (REPLICAOF) before it gets slots.
-      if (member.name === this.ownName) void this.askOthers(READ);
+      if (member.name === this.ownName) void this.askOthers();
       else void this.read().catch(() => undefined);
     });
   }
@@ -95,7 +130,7 @@ export class SharedFollowing implements FollowClaims {
     if (before !== undefined && this.isBusy(before)) throw new Error(busyText(before));
     try {
       await this.read();
-      await (needsAll ? this.askAll(READ) : this.askOthers(READ));
+      await (needsAll ? this.askAll() : this.askOthers());
     } catch (error) {
       if (before === undefined) await this.release().catch(() => undefined);
       throw error;
@@ -106,25 +141,23 @@ export class SharedFollowing implements FollowClaims {
     const member = await this.read();
     if (member?.name !== this.ownName) return false;
     if (member.isPartial === copy.isPartial) {
-      void this.askOthers(READ);
+      void this.askOthers();
       return true;
     }
     const before = await this.change((found) => (found?.name === this.ownName ? this.own(copy.isPartial) : found));
-    await this.askOthers(READ);
+    await this.askOthers();
     return before?.name === this.ownName;
   }
 
   async promoteShard(): Promise<boolean> {
-    const { view, ask } = this.options;
+    const { view, peers } = this.options;
     const name = (await this.read())?.name;
     const members = view.topology?.members ?? [];
     const [own, follower] = [this.ownName, name].map((each) => members.find(({ identity }) => identity === each));
     if (own === undefined || follower === undefined || own === follower) return false;
     if (machineOf(own) !== machineOf(follower) || !view.isHealthy(follower.id)) return false;
-    const answer = await new Promise<string | undefined>((resolve) => {
-      ask(follower.identity, PROMOTE, (bytes) => resolve(bytes && textOf(bytes)), PROMOTE_MS);
-    });
-    if (answer !== undefined && answer !== textOf(DONE)) throw new Error(answer);
+    const answer = await peers.ask(follower.identity, FOLLOWER_PROMOTE, null);
+    if (answer !== undefined && answer !== DONE) throw new Error(answer);
     return answer !== undefined;
   }
 
@@ -133,7 +166,7 @@ export class SharedFollowing implements FollowClaims {
     // Do not take over from a follower that still answers a ping. It is only slow, and would lose the data that it has
     // received from the Redis server.
     const isOther = member !== undefined && member.name !== this.ownName;
-    if (isOther && (await this.ask(member.name, PING))) throw new Error(busyText(member));
+    if (isOther && (await this.ask(member.name, FOLLOWER_PING))) throw new Error(busyText(member));
     const before = await this.change((found) => (!found || this.isBusy(found) ? found : this.own(found.isPartial)));
     if (before !== undefined && this.isBusy(before)) throw new Error(busyText(before));
     // The previous follower may be partitioned away but still running. It may go on writing for up to `LEASE_MS`, so
@@ -144,25 +177,25 @@ export class SharedFollowing implements FollowClaims {
 
   async release(): Promise<void> {
     await this.change((member) => (member?.name === this.ownName ? undefined : member));
-    await Promise.all([this.read(), this.askOthers(READ)]);
+    await Promise.all([this.read(), this.askOthers()]);
   }
 
-  /** Answers one of the requests above. */
-  serve(payload: Uint8Array, answer: (payload: Uint8Array) => void): void {
-    if (payload[0] === PING[0]) answer(DONE);
-    else if (payload[0] === PROMOTE[0]) {
+  serve(peers: Peers): void {
+    peers.serve(FOLLOWER_PING, () => DONE);
+    peers.serve(FOLLOWER_READ, () =>
+      this.read().then(
+        () => DONE,
+        () => '',
+      ),
+    );
+    peers.serve(FOLLOWER_PROMOTE, () =>
       must(this.options.run.server.transfer, 'a node that serves the bus can follow')
         .leave()
         .then(
-          () => answer(DONE),
-          (error: unknown) => answer(utf8(messageOf(error).replace(/^ERR /, ''))),
-        );
-    } else {
-      this.read().then(
-        () => answer(DONE),
-        () => answer(EMPTY),
-      );
-    }
+          () => DONE,
+          (error: unknown) => messageOf(error).replace(/^ERR /, ''),
+        ),
+    );
   }
 
   close(): void {
@@ -188,9 +221,9 @@ export class SharedFollowing implements FollowClaims {
     return id !== undefined && id !== view.self && view.isHealthy(id);
   }
 
-  /** Sends the request to every other member, and rejects unless all of them confirm it. */
-  private async askAll(payload: Uint8Array): Promise<void> {
-    const silent = await this.askOthers(payload, true);
+  /** Has every other member read the register, and rejects unless all of them confirm it. */
+  private async askAll(): Promise<void> {
+    const silent = await this.askOthers(true);
     if (silent.length > 0) throw missingMembers(silent);
   }
 
@@ -201,20 +234,18 @@ export class SharedFollowing implements FollowClaims {
     if (missing.length > 0) throw missingMembers(missing.map((member) => formatHostPort(member)));
   }
 
-  /** Sends the request to the other members, and returns the addresses of those that did not confirm it. */
-  private async askOthers(payload: Uint8Array, includesUnhealthy = false): Promise<string[]> {
+  /** Has the other members read the register, and returns the addresses of those that did not confirm it. */
+  private async askOthers(includesUnhealthy = false): Promise<string[]> {
     const { view } = this.options;
     const members = view.topology?.members ?? [];
     const others = members.filter(({ id }) => id !== view.self && (includesUnhealthy || view.isHealthy(id)));
-    const isDone = await Promise.all(others.map(({ identity }) => this.ask(identity, payload)));
+    const isDone = await Promise.all(others.map(({ identity }) => this.ask(identity, FOLLOWER_READ)));
     return others.filter((_, i) => isDone[i] !== true).map((member) => formatHostPort(member));
   }
 
   /** Sends the request to one member, and returns whether that member confirmed it. */
-  private ask(name: string, payload: Uint8Array): Promise<boolean> {
-    return new Promise((resolve) => {
-      this.options.ask(name, payload, (answer) => resolve(answer?.[0] === DONE[0]), ANSWER_MS);
-    });
+  private async ask(name: string, asked: Method<null, string>): Promise<boolean> {
+    return (await this.options.peers.ask(name, asked, null)) === DONE;
   }
 
   /**

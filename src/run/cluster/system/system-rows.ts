@@ -3,8 +3,8 @@
  *
  * When a client changes the libraries or the users, this node and every reachable node read them again before the
  * client is answered. A node that was unreachable catches up within a second of becoming reachable: it reads the users
- * every second, unless its neighbours in a large cluster confirm them (node/system-stamps.ts), and the libraries when a
- * function is called.
+ * every second, unless its neighbours in a large cluster confirm them (modules/system-keys/system-stamps.ts), and the
+ * libraries when a function is called.
  *
  * Invariant: if two reads of a key overlap, the result of the one that began first is dropped.
  */
@@ -21,16 +21,25 @@ import type { ClusterView } from '../../../cluster/cluster-view.ts';
 import type { Known, Libraries } from './system-change.ts';
 import { decodeCodes, FUNCTIONS_KEY } from '../../scripts/function-libraries.ts';
 import type { Server } from '../../server-state.ts';
+import type { Peers } from '../../../cluster/peers.ts';
+import { method } from '../../../cluster/rpc.ts';
+import { wire } from '../../../cluster/wire.ts';
 
 /** How long, in ms, a node uses functions and users without reading them again. */
 const FOLLOW_MS = 1_000;
 
+export const REREAD = method({
+  name: 'REREAD',
+  number: 27,
+  since: '967697f',
+  route: 'any → all',
+  purpose: 'read the users, functions and indexes again',
+  request: wire.nothing,
+  answer: wire.nothing,
+});
+
 export class SystemRows {
-  /**
-   * Asks the reachable nodes to read the function libraries and ACL users again, and waits a short time for their
-   * answers.
-   */
-  rereadElsewhere: (() => Promise<unknown>) | undefined = undefined;
+  private readonly peers: Peers;
   /**
    * The timestamp of the newest function libraries that this node has loaded, and when it loaded them. Undefined until
    * the first read.
@@ -44,6 +53,7 @@ export class SystemRows {
 
   constructor(options: {
     server: Server;
+    peers: Peers;
     view: ClusterView;
     coordinator: Coordinator;
     reader: RowReader;
@@ -51,6 +61,7 @@ export class SystemRows {
     deadlineMs(): number;
   }) {
     this.server = options.server;
+    this.peers = options.peers;
     this.view = options.view;
     this.coordinator = options.coordinator;
     this.reader = options.reader;
@@ -62,7 +73,12 @@ export class SystemRows {
    * change.
    */
   async changed(): Promise<void> {
-    await Promise.all([this.reread(), this.rereadElsewhere?.()]);
+    await Promise.all([this.reread(), this.rereadElsewhere()]);
+  }
+
+  /** Asks the reachable nodes to read users, functions and indexes again, and waits a short time for them. */
+  rereadElsewhere(): Promise<unknown> {
+    return this.peers.askOthers(REREAD, null);
   }
 
   /** Reads users and functions again now. */

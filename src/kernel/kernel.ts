@@ -1,0 +1,73 @@
+/** What a node gives each of its modules (module.ts). docs/design/kernel.md describes how they fit together. */
+
+import type { Entry } from '../repl/topology/topology-join.ts';
+import type { Bus } from '../cluster/bus.ts';
+import type { MemberPorts } from '../cluster/member-ports.ts';
+import type { Membership } from '../cluster/membership.ts';
+import type { Peers } from '../cluster/peers.ts';
+import type { Config } from '../config/config.ts';
+import type { Engine } from '../engine/engine.ts';
+import type { Env } from '../env/env.ts';
+import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
+import type { Version } from '../keyspace/versions/version.ts';
+import type { LostMembers } from '../repl/topology/lost-members.ts';
+import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
+import type { Dispatcher } from '../run/dispatch.ts';
+import type { Server } from '../run/server-state.ts';
+import { type Hooks, hook } from '../util/hooks.ts';
+import type { Identity } from './identity.ts';
+
+export interface Kernel {
+  readonly env: Env;
+  readonly config: Config;
+  readonly engine: Engine;
+  readonly state: KeyspaceState;
+  readonly identity: Identity;
+  readonly server: Server;
+  readonly dispatcher: Dispatcher;
+  readonly hooks: Hooks;
+  readonly peers: Peers;
+  /** Undefined if no cluster is configured. */
+  readonly cluster: ClusterBase | undefined;
+  /** Logs the error and shuts the node down. */
+  giveUp(why: { readonly what: string; readonly reason: unknown; readonly graceMs?: number }): void;
+}
+
+/** The bus, gossip and the stored topology, which are opened before any module is created. */
+export interface ClusterBase {
+  readonly bus: Bus;
+  readonly keeper: TopologyKeeper;
+  readonly membership: Membership;
+  readonly lostMembers: LostMembers;
+  /** The entry that this node wants to have in the topology. */
+  readonly entry: Entry;
+  readonly boot: Boot;
+  /** The highest ballot that earlier incarnations can have promised. */
+  readonly promisedBefore: Version;
+  /** Returns this node's client ports. It calls `mayGuess` for each shard port that was chosen automatically. */
+  ports(mayGuess: (port: number) => boolean): MemberPorts;
+  /** Makes the bus accept connections. It dials the known members before that, so requests may arrive earlier. */
+  listen(): Promise<void>;
+  /** Stops the node because its data directory is an older copy, with which it must not vote. */
+  outdated(): void;
+}
+
+/** How the previous incarnation ended (node/boot.ts). */
+export interface Boot {
+  /** Whether writes that this node has acknowledged may have been lost. */
+  readonly mayHaveLostWrites: boolean;
+  /** Whether a repair has lost records. */
+  readonly hasLostRecords: boolean;
+  /** Why writes may have been lost, for the log. */
+  readonly reason: string;
+  /** Records that everything that may have been lost has been fetched from the other replicas. */
+  recovered(): Promise<void>;
+}
+
+export type ClusterKernel = Kernel & ClusterBase;
+
+/** What gossip says about this node, apart from what the kernel knows. */
+export const SELF_DESCRIPTION = hook<() => { readonly isRecovering: boolean; readonly ports: MemberPorts }>(
+  'self description',
+  'cluster',
+);

@@ -1,0 +1,112 @@
+/**
+ * Takes a node's modules through their life: it creates and starts each after those that it needs, and stops them in
+ * reverse. Modules that do not need each other keep the order of the list.
+ */
+
+import type { Args } from '../commands/args.ts';
+import { CommandError } from '../commands/errors.ts';
+import type { ErrorReply } from '../commands/reply.ts';
+import type { Client, AnyCommand } from '../run/client.ts';
+import type { ModuleServices } from '../run/node-services.ts';
+import type { Metric } from '../server/metrics/exposition.ts';
+import type { ServerCommand } from '../server/server-command.ts';
+import { assert } from '../util/assert.ts';
+import type { Kernel } from './kernel.ts';
+import type { Module, Duties } from './module.ts';
+
+const NO_CLUSTER = 'ERR This instance has cluster support disabled';
+
+/** Needs cannot form a cycle, because a module is defined after those that it names. */
+export function inOrderOfNeeds(modules: readonly Module[]): Module[] {
+  assert(new Set(modules.map(({ name }) => name)).size === modules.length, 'each module has a name of its own');
+  const ordered = new Set<Module>();
+  const add = (module: Module): void => {
+    assert(modules.includes(module), `the module ${module.name} is in the list of modules`);
+    if (ordered.has(module)) return;
+    for (const needed of Object.values(module.needs)) add(needed);
+    ordered.add(module);
+  };
+  for (const module of modules) add(module);
+  return [...ordered];
+}
+
+export class ModuleSet implements ModuleServices {
+  readonly sections: ModuleServices['sections'][number][] = [];
+  private readonly modules: readonly Module[];
+  private readonly created = new Map<Module, Duties>();
+  private readonly gates: NonNullable<Duties['gate']>[] = [];
+  private isDraining = false;
+
+  constructor(modules: readonly Module[]) {
+    this.modules = inOrderOfNeeds(modules);
+  }
+
+  /** Every node has the commands of all modules, so that access rules and clients see the same table everywhere. */
+  commands(): ServerCommand[] {
+    return this.modules.flatMap((module) =>
+      module.commands(() => {
+        if (!this.created.has(module)) throw new CommandError(NO_CLUSTER);
+        return this.created.get(module);
+      }),
+    );
+  }
+
+  /** Returns undefined if this node does not have the module. */
+  partsOf<Parts>(module: Module<Parts>): Parts | undefined {
+    return this.created.get(module) as Parts | undefined;
+  }
+
+  create(kernel: Kernel): void {
+    const hasCluster = kernel.cluster !== undefined;
+    for (const module of this.modules) if (hasCluster || module.scope === 'node') this.createOne(module, kernel);
+    kernel.hooks.seal({ hasCluster });
+  }
+
+  private createOne(module: Module, kernel: Kernel): void {
+    const { name, needs, methods } = module;
+    const servedBefore = kernel.peers.served.size;
+    const needed = Object.fromEntries(Object.entries(needs).map(([as, other]) => [as, this.created.get(other)]));
+    const duties = module.create(kernel, needed);
+    this.created.set(module, duties);
+    const served = [...kernel.peers.served].slice(servedBefore);
+    for (const each of served) assert(methods.includes(each), `the module ${name} lists its method ${each.name}`);
+    for (const each of methods) assert(served.includes(each), `the module ${name} serves its method ${each.name}`);
+    if (duties.gate !== undefined) this.gates.push(duties.gate.bind(duties));
+    if (duties.info !== undefined) this.sections.push({ name, fields: duties.info.bind(duties) });
+  }
+
+  /** Runs one step of the start. A node that has begun to shut down meanwhile starts nothing more. */
+  async begin(step: 'start' | 'ready'): Promise<void> {
+    for (const duties of this.created.values()) if (!this.isDraining) await duties[step]?.();
+  }
+
+  /** Runs one step of the shutdown. */
+  async end(step: 'drain' | 'stop' | 'close', how: { readonly atOnce: boolean }): Promise<void> {
+    this.isDraining = true;
+    for (const duties of [...this.created.values()].reverse()) {
+      // Modules that need not wait stop together, so that no continuation runs between them.
+      const ending = duties[step]?.(how);
+      if (ending !== undefined) await ending;
+    }
+  }
+
+  refusal(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined {
+    for (const gate of this.gates) {
+      const refusal = gate(client, command, args);
+      if (refusal !== undefined) return refusal;
+    }
+    return undefined;
+  }
+
+  metrics(): Metric[] {
+    return [...this.created.values()].flatMap((duties) => duties.metrics?.() ?? []);
+  }
+
+  whyNotReady(): string | undefined {
+    for (const duties of this.created.values()) {
+      const reason = duties.whyNotReady?.();
+      if (reason !== undefined) return reason;
+    }
+    return undefined;
+  }
+}

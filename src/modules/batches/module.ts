@@ -1,0 +1,41 @@
+/** Reads and writes many registers at one moment, for pipelined commands (repl/batch/). */
+
+import { defineClusterModule } from '../../kernel/module.ts';
+import { CLAIM, COMMIT, decodeCommit } from '../../repl/batch/batch-message.ts';
+import { BatchProposer } from '../../repl/batch/batch-proposer.ts';
+import { BatchReplica } from '../../repl/batch/batch-replica.ts';
+import { coordinatorModule } from '../coordinator/module.ts';
+import { feedsModule } from '../feeds/module.ts';
+import { repairModule } from '../repair/module.ts';
+import { replicaModule } from '../replica/module.ts';
+
+export const batchesModule = defineClusterModule({
+  name: 'batches',
+  needs: { replica: replicaModule, coordinator: coordinatorModule, repair: repairModule, feeds: feedsModule },
+  methods: [CLAIM, COMMIT],
+  create({ env, identity, peers, bus, keeper: view }, needs) {
+    const { replica } = needs.replica;
+    const { coordinator, outcomes } = needs.coordinator;
+    const { interest } = needs.feeds;
+    const batchReplica = new BatchReplica({
+      timers: env.timers,
+      replica,
+      hlc: identity.hlc,
+      isWriting: (row) => coordinator.isWriting(row),
+      awaitsLease: (slot) => coordinator.leases?.keeps(slot) === true,
+      changed: (row, state) => interest.noteChange(row, state),
+    });
+    const batches = new BatchProposer({
+      env,
+      view,
+      bus,
+      coordinator,
+      replica: batchReplica,
+      edges: outcomes.edges,
+      giveUp: (target, slot) => needs.repair.entropy.suspect(target, [slot]),
+    });
+    peers.serveBytes(CLAIM, ({ message }, answer) => batchReplica.serve(message.payload, message.epoch, answer));
+    peers.serveBytes(COMMIT, ({ message }, answer) => batchReplica.commit(decodeCommit(message.payload), answer));
+    return { batches, stop: () => batches.close() };
+  },
+});

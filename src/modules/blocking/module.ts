@@ -1,0 +1,36 @@
+/** Lets clients block on rows that other nodes write (run/blocking/cluster-waits.ts). */
+
+import { monotonicMs } from '../../env/env.ts';
+import { defineClusterModule } from '../../kernel/module.ts';
+import { RowWatch } from '../../repl/feeds/row-watch.ts';
+import { SHARED_WAITS } from '../../run/blocking/blocked-clients.ts';
+import { ClusterWaits } from '../../run/blocking/cluster-waits.ts';
+import { feedsModule } from '../feeds/module.ts';
+import { memberModule } from '../member/module.ts';
+import { runnerModule } from '../runner/module.ts';
+
+export const blockingModule = defineClusterModule({
+  name: 'blocking',
+  needs: { member: memberModule, feeds: feedsModule, runner: runnerModule },
+  create({ env, server, hooks, peers, bus, keeper }, needs) {
+    const watch: RowWatch = new RowWatch({
+      timers: env.timers,
+      view: keeper,
+      peers,
+      nowMs: () => monotonicMs(env.clock),
+      want: (rows, durationMs) => needs.feeds.interest.want(rows, durationMs),
+      isAwaited: (row) => server.blocked.table.has(row),
+      poll: (row) => waits.poll(row),
+    });
+    const waits = new ClusterWaits({ server, rows: needs.runner.runner, watch });
+    hooks.provide(SHARED_WAITS, waits);
+    bus.onHealth((_name, isHealthy) => {
+      if (isHealthy) waits.askAgain();
+    });
+    // Once other nodes can write rows, blocked clients need subscriptions there.
+    keeper.onTopology(() => {
+      if (keeper.isShared) waits.joined();
+    });
+    return { stop: () => waits.close() };
+  },
+});

@@ -1,0 +1,64 @@
+/** Proposes this node's writes (repl/coordinator/), or forwards them to the key's coordinator (repl/forwarding/). */
+
+import { TAKES_DIRECT } from '../../cluster/bus-messages.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { defineClusterModule } from '../../kernel/module.ts';
+import { Coordinator } from '../../repl/coordinator/coordinator.ts';
+import type { KeepHint } from '../../repl/coordinator/missed-writes.ts';
+import { Forwarder } from '../../repl/forwarding/forward.ts';
+import { OUTCOME, ANNOUNCE, EDGES, Outcomes } from '../../repl/forwarding/outcomes.ts';
+import { hook } from '../../util/hooks.ts';
+import { feedsModule } from '../feeds/module.ts';
+import { replicaModule, COORDINATOR } from '../replica/module.ts';
+
+/** Takes over the writes that a replica has missed, as a hint or else for anti-entropy. */
+export const MISSED_WRITES = hook<{ readonly keepHint: KeepHint; giveUp(target: MemberId, slot: number): void }>(
+  'missed writes',
+  'cluster',
+);
+
+export const coordinatorModule = defineClusterModule({
+  name: 'coordinator',
+  needs: { replica: replicaModule, feeds: feedsModule },
+  methods: [OUTCOME, ANNOUNCE, EDGES, TAKES_DIRECT],
+  create({ env, config, state, identity, hooks, peers, bus, keeper }, needs) {
+    const { replica, copies } = needs.replica;
+    const { hlc, actor } = identity;
+    const missed = hooks.later(MISSED_WRITES);
+    const common = { env, hooks, bus, replica, view: keeper };
+    const outcomes = new Outcomes({ env, hooks, peers, hlc, view: keeper });
+    state.listen(outcomes.edges);
+    bus.beforeEachFlush(() => outcomes.edges.flush());
+    outcomes.serve(peers);
+    const coordinator: Coordinator = new Coordinator({
+      ...common,
+      hlc,
+      actor,
+      copies,
+      edges: outcomes.edges,
+      takesDirect: (member) =>
+        config.get('cluster-direct-changes') && keeper.isHealthy(member) && keeper.supports(member, 'fast-path'),
+      keepHint: (...write) => missed().keepHint(...write),
+      giveUp: (target, slot) => missed().giveUp(target, slot),
+      hasStandIn: (slot) => forwarder.coordinatorOf(slot) !== keeper.self,
+      watched: needs.feeds.interest.watched,
+    });
+    const forwarder = new Forwarder({ ...common, outcomes, mayCoordinate: (slot) => coordinator.mayCoordinate(slot) });
+    hooks.provide(COORDINATOR, coordinator);
+    bus.onHealth((_name, isHealthy) => {
+      // The peer may have coordinated rows of this node in the meantime.
+      if (isHealthy) coordinator.forgetBallots();
+    });
+    // Release f7e18b6 asks this before it sends fast-path writes.
+    peers.serve(TAKES_DIRECT, () => null);
+    return {
+      coordinator,
+      forwarder,
+      outcomes,
+      stop() {
+        forwarder.close();
+        coordinator.close();
+      },
+    };
+  },
+});

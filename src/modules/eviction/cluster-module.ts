@@ -1,0 +1,48 @@
+/** Lets the members agree on what may be evicted, and tells replicas which keys are used (run/eviction/). */
+
+import { monotonicMs } from '../../env/env.ts';
+import { defineClusterModule } from '../../kernel/module.ts';
+import { EVICT, ClusterEviction } from '../../run/eviction/cluster-eviction.ts';
+import { CLUSTER_EVICTION } from '../../run/eviction/eviction.ts';
+import { EVICTION_STATUS } from '../../run/eviction/member-statuses.ts';
+import { KEY_USES, UseFeed, readUses } from '../../run/eviction/use-feed.ts';
+import { USE_FEED } from '../../run/eviction/use-tracker.ts';
+import { coordinatorModule } from '../coordinator/module.ts';
+import { memberModule } from '../member/module.ts';
+
+export const clusterEvictionModule = defineClusterModule({
+  name: 'cluster-eviction',
+  needs: { member: memberModule, coordinator: coordinatorModule },
+  methods: [EVICTION_STATUS, EVICT, KEY_USES],
+  create({ env, engine, server, hooks, peers, bus, keeper: view }, needs) {
+    const { coordinator, forwarder } = needs.coordinator;
+    const eviction = new ClusterEviction({
+      env,
+      view,
+      peers,
+      coordinator,
+      host: server.eviction,
+      values: engine,
+      coordinatorOf: (slot) => forwarder.coordinatorOf(slot),
+      isNeighbour: (member) => bus.neighbours.has(member),
+      isEarlierRelease: (member) => bus.lastCapabilitiesOf(member)?.has('eviction') === false,
+    });
+    const uses = new UseFeed({ timers: env.timers, view, peers });
+    hooks.provide(CLUSTER_EVICTION, eviction);
+    hooks.provide(USE_FEED, uses);
+    view.onTopology(() => eviction.update());
+    bus.onHealth((member) => eviction.doubt(member));
+    peers.serve(EVICTION_STATUS, (status, { from }) => eviction.onStatus(from, status));
+    peers.serve(EVICT, (victims) => eviction.onEvict(victims));
+    peers.hear(KEY_USES, (hashes) => {
+      const nowMs = monotonicMs(env.clock);
+      readUses(hashes, (hash) => server.keyUses.table?.use(hash, nowMs));
+    });
+    return {
+      stop() {
+        eviction.close();
+        uses.close();
+      },
+    };
+  },
+});

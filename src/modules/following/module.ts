@@ -1,0 +1,23 @@
+/** Lets the members agree on which of them follows a Redis server (run/cluster/system/shared-following.ts). */
+
+import { defineClusterModule } from '../../kernel/module.ts';
+import {
+  FOLLOWER_PING,
+  FOLLOWER_READ,
+  FOLLOWER_PROMOTE,
+  SharedFollowing,
+} from '../../run/cluster/system/shared-following.ts';
+import { FOLLOW_CLAIMS } from '../../run/following.ts';
+import { runnerModule } from '../runner/module.ts';
+
+export const followingModule = defineClusterModule({
+  name: 'following',
+  needs: { runner: runnerModule },
+  methods: [FOLLOWER_PING, FOLLOWER_READ, FOLLOWER_PROMOTE],
+  create({ engine, hooks, peers, keeper }, needs) {
+    const following = new SharedFollowing({ run: needs.runner.runner, view: keeper, values: engine, peers });
+    hooks.provide(FOLLOW_CLAIMS, following);
+    following.serve(peers);
+    return { stop: () => following.close() };
+  },
+});

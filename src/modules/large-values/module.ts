@@ -1,0 +1,47 @@
+/** Sends large values to other nodes in parts, and fetches them (docs/design/large-values.md). */
+
+import { sleep } from '../../env/env.ts';
+import { defineClusterModule } from '../../kernel/module.ts';
+import { slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { STREAM, RemoteStreams } from '../../run/cluster/remote-streams.ts';
+import type { TransferDeps } from '../../run/cluster/value-transfers.ts';
+import { coordinatorModule } from '../coordinator/module.ts';
+import { replicaModule } from '../replica/module.ts';
+
+/** How long a transaction waits before it looks again for a copy that is not ready. */
+const COPY_WAIT_MS = 5;
+
+export const largeValuesModule = defineClusterModule({
+  name: 'large-values',
+  needs: { replica: replicaModule, coordinator: coordinatorModule },
+  methods: [STREAM],
+  create({ env, peers, keeper }, needs) {
+    const { replica, copies } = needs.replica;
+    const { coordinator } = needs.coordinator;
+    const transfers: TransferDeps = {
+      env,
+      peers,
+      view: keeper,
+      nowMs: () => coordinator.nowMs(),
+      limit: () => copies.limit,
+      fetch: async (row, version) => {
+        const slot = slotOfRow(row);
+        // A replica that is not behind gets the transaction's lock in a moment. And a node that is deleting slots which
+        // it does not own might delete a copy too.
+        const waits = replica.isThere(slot) ? !copies.isBehind(slot) : replica.slotsToDrop > 0;
+        const { rowsCopied } = copies.counts;
+        await (waits ? sleep(env.timers, COPY_WAIT_MS) : copies.bring(row, version));
+        return !waits && copies.counts.rowsCopied > rowsCopied;
+      },
+      fetched: (row) => copies.fetched(row),
+    };
+    const streams = new RemoteStreams({
+      timers: env.timers,
+      peers,
+      self: () => keeper.self,
+      firstNumber: coordinator.newestStamp,
+    });
+    peers.serve(STREAM, (request) => streams.answer(request));
+    return { transfers, streams, stop: () => streams.close() };
+  },
+});

@@ -1,0 +1,45 @@
+/** Leases on the slots that have frequent transactions (repl/lease/). */
+
+import { defineClusterModule } from '../../kernel/module.ts';
+import { ROW_LEASES } from '../../repl/coordinator/coordinator.ts';
+import { LEASEHOLDERS } from '../../repl/forwarding/forward.ts';
+import { LEASE, LEASE_NEWS } from '../../repl/lease/lease-message.ts';
+import { Leases } from '../../repl/lease/leases.ts';
+import { coordinatorModule } from '../coordinator/module.ts';
+import { feedsModule } from '../feeds/module.ts';
+import { repairModule } from '../repair/module.ts';
+import { replicaModule } from '../replica/module.ts';
+
+export const leasesModule = defineClusterModule({
+  name: 'leases',
+  needs: { replica: replicaModule, coordinator: coordinatorModule, repair: repairModule, feeds: feedsModule },
+  methods: [LEASE, LEASE_NEWS],
+  create({ env, config, hooks, peers, bus, keeper }, needs) {
+    const { replica, trees } = needs.replica;
+    const { coordinator, forwarder } = needs.coordinator;
+    const { entropy, know } = needs.repair;
+    const { interest } = needs.feeds;
+    const leases = new Leases({
+      env,
+      hooks,
+      peers,
+      view: keeper,
+      coordinator,
+      replica,
+      trees,
+      know,
+      isAllowed: ({ isWide }) =>
+        config.get('cluster-journals') !== 'no' && (!isWide || config.get('cluster-journals') === 'all'),
+      coordinates: (slot) => forwarder.coordinatorOf(slot) === keeper.self,
+      suspect: (member, slots) => entropy.suspect(member, slots),
+      watched: interest.watched,
+      changed: (row, state) => interest.noteChange(row, state),
+    });
+    hooks.provide(ROW_LEASES, leases);
+    hooks.provide(LEASEHOLDERS, leases);
+    bus.onHealth((name, isHealthy) => leases.met(name, isHealthy));
+    peers.serve(LEASE, (message) => new Promise((answer) => leases.answer(message, answer)));
+    peers.hear(LEASE_NEWS, (message) => leases.hear(message));
+    return { leases, stop: () => leases.close() };
+  },
+});

@@ -1,0 +1,26 @@
+/** Moves data between this node and servers of Redis: REPLICAOF and MIGRATE. */
+
+import { defineModule } from '../kernel/module.ts';
+import { outgoingTls } from '../kernel/tls.ts';
+import { evictionModule } from '../modules/eviction/module.ts';
+import { followingModule } from '../modules/following/module.ts';
+import { memberModule } from '../modules/member/module.ts';
+import { TRANSFER_CONTROL } from '../run/node-services.ts';
+
+import { Transfer } from './follow/transfer.ts';
+
+export const transferModule = defineModule({
+  name: 'transfer',
+  needs: { member: memberModule, following: followingModule, eviction: evictionModule },
+  create({ env, config, server, dispatcher, hooks }) {
+    const transfer = new Transfer({ server, dispatcher, tls: () => outgoingTls(config, env.disk) });
+    hooks.provide(TRANSFER_CONTROL, transfer);
+    return {
+      // While the source is copied, the node has only a part of its keys. Its own clients, which make the copy, have no
+      // id.
+      gate: (client, _command, args) => (client.id === 0 ? undefined : transfer.refusal(args)),
+      ready: () => transfer.resume(),
+      stop: () => transfer.stop(),
+    };
+  },
+});
