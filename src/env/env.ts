@@ -4,6 +4,8 @@
  * `Math.random`, `setTimeout`, `node:fs`, `node:net` or `node:worker_threads` (test/house-rules.test.ts checks it).
  */
 
+import type { Jobs } from '../util/jobs.ts';
+
 export interface Clock {
   /** Wall clock in milliseconds since 1970, a safe integer. May jump in both directions. */
   wallMs(): number;
@@ -17,6 +19,7 @@ export interface Timer {
 
 export interface Timers {
   after(delayMs: number, callback: () => void): Timer;
+  /** The parts of a node use `Jobs.every` instead. */
   every(intervalMs: number, callback: () => void): Timer;
   /** Runs the callback after the events that are ready now, at the end of this tick (setImmediate). */
   atTickEnd(callback: () => void): void;
@@ -304,6 +307,7 @@ export interface HttpResponse {
 export interface Env {
   readonly clock: Clock;
   readonly timers: Timers;
+  readonly jobs: Jobs;
   readonly random: Random;
   readonly disk: Disk;
   readonly network: Network;

@@ -7,6 +7,7 @@ import type { Clock, Env, Log, Random, Timer, Timers } from './env.ts';
 import { NodeDisk } from './disk.ts';
 import { NodeNetwork } from './network.ts';
 import { NodeThreads } from './threads.ts';
+import { withJobs } from '../util/scheduler.ts';
 
 class NodeClock implements Clock {
   wallMs(): number {
@@ -56,7 +57,7 @@ class NodeRandom implements Random {
 }
 
 export function createNodeEnv(options: { log: Log }): Env {
-  return {
+  return withJobs({
     clock: new NodeClock(),
     timers: new NodeTimers(),
     random: new NodeRandom(),
@@ -64,5 +65,5 @@ export function createNodeEnv(options: { log: Log }): Env {
     network: new NodeNetwork(options.log),
     threads: new NodeThreads(),
     log: options.log,
-  };
+  });
 }

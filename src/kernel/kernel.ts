@@ -16,9 +16,17 @@ import type { Dispatcher } from '../run/dispatch.ts';
 import type { Server } from '../run/server-state.ts';
 import { type Hooks, hook } from '../util/hooks.ts';
 import type { Identity } from './identity.ts';
+import type { Jobs } from '../util/jobs.ts';
+import type { Scheduler } from '../util/scheduler.ts';
 
 export interface Kernel {
   readonly env: Env;
+  /**
+   * The module's own jobs, which its parts also find in `env.jobs`. Those that `create` adds begin once the module has
+   * started. All are cancelled, and awaited, when it stops.
+   */
+  readonly jobs: Jobs;
+  readonly scheduler: Scheduler;
   readonly config: Config;
   readonly engine: Engine;
   readonly state: KeyspaceState;

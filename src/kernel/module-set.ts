@@ -13,6 +13,7 @@ import type { ServerCommand } from '../server/server-command.ts';
 import { assert } from '../util/assert.ts';
 import type { Kernel } from './kernel.ts';
 import type { Module, Duties } from './module.ts';
+import { JobGroup } from '../util/scheduler.ts';
 
 const NO_CLUSTER = 'ERR This instance has cluster support disabled';
 
@@ -34,6 +35,7 @@ export class ModuleSet implements ModuleServices {
   readonly sections: ModuleServices['sections'][number][] = [];
   private readonly modules: readonly Module[];
   private readonly created = new Map<Module, Duties>();
+  private readonly jobs = new Map<Module, JobGroup>();
   private readonly gates: NonNullable<Duties['gate']>[] = [];
   private isDraining = false;
 
@@ -66,7 +68,9 @@ export class ModuleSet implements ModuleServices {
     const { name, needs, methods } = module;
     const servedBefore = kernel.peers.served.size;
     const needed = Object.fromEntries(Object.entries(needs).map(([as, other]) => [as, this.created.get(other)]));
-    const duties = module.create(kernel, needed);
+    const jobs = new JobGroup(kernel.scheduler);
+    this.jobs.set(module, jobs);
+    const duties = jobs.hold(() => module.create({ ...kernel, env: { ...kernel.env, jobs }, jobs }, needed));
     this.created.set(module, duties);
     const served = [...kernel.peers.served].slice(servedBefore);
     for (const each of served) assert(methods.includes(each), `the module ${name} lists its method ${each.name}`);
@@ -77,16 +81,21 @@ export class ModuleSet implements ModuleServices {
 
   /** Runs one step of the start. A node that has begun to shut down meanwhile starts nothing more. */
   async begin(step: 'start' | 'ready'): Promise<void> {
-    for (const duties of this.created.values()) if (!this.isDraining) await duties[step]?.();
+    for (const [module, duties] of this.created) {
+      if (!this.isDraining) await duties[step]?.();
+      if (!this.isDraining) this.jobs.get(module)?.release();
+    }
   }
 
   /** Runs one step of the shutdown. */
   async end(step: 'drain' | 'stop' | 'close', how: { readonly atOnce: boolean }): Promise<void> {
     this.isDraining = true;
-    for (const duties of [...this.created.values()].reverse()) {
+    for (const [module, duties] of [...this.created].reverse()) {
+      const runs = step === 'stop' ? this.jobs.get(module)?.stop() : undefined;
       // Modules that need not wait stop together, so that no continuation runs between them.
       const ending = duties[step]?.(how);
       if (ending !== undefined) await ending;
+      if (runs !== undefined) await runs;
     }
   }
 

@@ -3,6 +3,7 @@
 import { consoleModule } from '../console/module.ts';
 import type { Module } from '../kernel/module.ts';
 import { linksModule } from '../link/module.ts';
+import { backgroundModule } from '../modules/background/module.ts';
 import { backupsModule } from '../modules/backups/module.ts';
 import { batchesModule } from '../modules/batches/module.ts';
 import { blockingModule } from '../modules/blocking/module.ts';
@@ -42,6 +43,7 @@ import { topologyModule } from '../modules/topology/module.ts';
 import { transferModule } from '../transfer/module.ts';
 
 export const MODULES: readonly Module[] = [
+  backgroundModule,
   backupsModule,
   indexesModule,
   feedsModule,

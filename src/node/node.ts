@@ -4,8 +4,8 @@
  */
 
 import { Peers } from '../cluster/peers.ts';
-import type { Timer, LoopDelay } from '../env/env.ts';
-import { everyHz } from '../kernel/every-hz.ts';
+import type { LoopDelay } from '../env/env.ts';
+import { hzInterval } from '../config/hz.ts';
 import type { ClusterBase, Kernel } from '../kernel/kernel.ts';
 import { ModuleSet } from '../kernel/module-set.ts';
 import type { Module } from '../kernel/module.ts';
@@ -30,6 +30,7 @@ import { methodTable } from './method-table.ts';
 import { MODULES } from './modules.ts';
 import { type StorageOptions, type NodeStorage, openStorage, loadKeyspace, REPLICATION } from './storage.ts';
 import { takeOverUsers } from './users.ts';
+import { JobGroup, Scheduler } from '../util/scheduler.ts';
 
 /** How long clients may take to read their last replies when the node stops. */
 const SHUTDOWN_GRACE_MS = 5_000;
@@ -51,7 +52,9 @@ export class Node {
   private readonly options: NodeOptions;
   private readonly front: RespServer<Client>;
   private readonly listeners: ClientListeners;
-  private readonly upkeep: Timer;
+  private readonly scheduler: Scheduler;
+  /** The jobs that belong to no module. */
+  private readonly jobs: JobGroup;
   /** These are set as the start proceeds, if a cluster is configured. */
   private boot: BootMark | undefined = undefined;
   private cluster: NodeCluster | undefined = undefined;
@@ -74,8 +77,15 @@ export class Node {
   }
 
   private constructor(options: NodeOptions, storage: NodeStorage) {
-    const { env, config, machine, version, modules = MODULES } = options;
+    const { config, machine, version, modules = MODULES } = options;
     const { engine, keyspace, identity } = storage;
+    this.scheduler = new Scheduler(options.env, {
+      requests: () => server.commandsRun,
+      isOverloaded: () => this.front.admission.waiting > 0,
+      writeDelayMs: () => engine.writeDelayMs,
+    });
+    this.jobs = new JobGroup(this.scheduler);
+    const env = { ...options.env, jobs: this.jobs };
     const server = new Server({ env, keyspace, config, machine, version, nodeId: identity.nodeId, values: engine });
     applyMemoryPlan(server);
     // This fails the start if two modules have taken the same number.
@@ -88,7 +98,7 @@ export class Node {
     server.setCommands(this.dispatcher.table.rows);
     this.front = newFront(server, this.dispatcher, engine, () => this.base?.keeper);
     this.listeners = new ClientListeners({ server, front: this.front, log: env.log });
-    this.upkeep = everyHz(env, config, () => {
+    this.jobs.every({ name: 'upkeep', intervalMs: hzInterval(config) }, () => {
       server.sampleRates();
       if (engine.refusal === undefined) identity.hlc.keepAhead();
     });
@@ -104,7 +114,7 @@ export class Node {
   }
 
   private async open(): Promise<void> {
-    const { server, dispatcher, modules } = this;
+    const { server, dispatcher, modules, jobs, scheduler } = this;
     const { env, config, hooks } = server;
     const { engine, state, identity } = this.storage;
     await loadKeyspace(this.storage, env.log);
@@ -112,7 +122,19 @@ export class Node {
     const isOwn = config.get('join').length === 0 && engine.getValue(TOPOLOGY_KNOWN) === undefined;
     if (isOwn) await mergeUndelivered(server, engine, state);
     await takeOverUsers(server, isOwn);
-    const local = { env, config, engine, state, identity, server, dispatcher, hooks, giveUp: this.giveUp };
+    const local = {
+      env,
+      jobs,
+      scheduler,
+      config,
+      engine,
+      state,
+      identity,
+      server,
+      dispatcher,
+      hooks,
+      giveUp: this.giveUp,
+    };
     if (!isOwn || config.get('cluster-enabled')) this.base = await this.openCluster(local);
     const cluster = this.base;
     const peers = new Peers({
@@ -206,8 +228,8 @@ export class Node {
     await this.closeClients(graceMs);
     const how = { atOnce: graceMs === 0 };
     await this.modules.end('stop', how);
-    this.upkeep.cancel();
     await this.cluster?.close();
+    await this.jobs.stop();
     await this.modules.end('close', how);
     const { engine } = this.storage;
     await this.boot?.stop(engine, this.server.env.timers);

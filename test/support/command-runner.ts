@@ -33,6 +33,7 @@ import { KeyspaceState } from '../../src/keyspace/rows/keyspace-state.ts';
 import { Miss } from '../../src/keyspace/rows/miss.ts';
 import type { View } from '../../src/keyspace/rows/view.ts';
 import { MemoryStore } from './memory-store.ts';
+import { withJobs } from '../../src/util/scheduler.ts';
 
 /** When the runner's clock starts: 2023-11-14. */
 export const START_MS = 1_700_000_000_000;
@@ -189,7 +190,7 @@ export class CommandRunner {
   }
 
   private env(): Env {
-    return {
+    return withJobs({
       clock: { wallMs: () => this.nowMs, monotonicUs: () => this.nowMs * 1000 },
       // Time stands still, so no timeout ever fires.
       timers: { after: () => ({ cancel: () => {} }), every: unused, atTickEnd: unused },
@@ -198,7 +199,7 @@ export class CommandRunner {
       network: undefined as unknown as Env['network'],
       threads: undefined as unknown as Env['threads'],
       log: { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} },
-    };
+    });
   }
 }
 

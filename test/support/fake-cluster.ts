@@ -61,6 +61,7 @@ import { type FeatureAgreement, FEATURE_AGREEMENT } from '../../src/keyspace/row
 import { CLUSTER_PEERS } from '../../src/run/node-services.ts';
 import { SCRIPT_FETCH } from '../../src/run/scripts/script-exchange.ts';
 import { Hooks } from '../../src/util/hooks.ts';
+import { withJobs } from '../../src/util/scheduler.ts';
 
 /** One way, in ms, when nothing else is asked for. */
 const DELAY_MS = 0.5;
@@ -167,7 +168,7 @@ export class FakeNode {
     const { loop } = cluster;
     const skewMs = cluster.weather?.skewMs(id) ?? 0;
     const clock = { ...loop.clock, wallMs: () => loop.clock.wallMs() + skewMs };
-    const env: Env = {
+    const env: Env = withJobs({
       clock,
       timers: loop.life(),
       random: { next: () => random.next(), bytes: (length) => new Uint8Array(length) },
@@ -175,7 +176,7 @@ export class FakeNode {
       network: undefined as unknown as Env['network'],
       threads: undefined as unknown as Env['threads'],
       log: { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} },
-    };
+    });
     this.hlc = new Hlc({ wallMs: () => clock.wallMs(), ceiling: 0, persist: () => {} });
     this.replica = new FakeReplica(this.hlc);
     this.view = new FakeView(cluster, id);

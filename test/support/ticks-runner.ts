@@ -17,6 +17,7 @@ import { Keyspace } from '../../src/keyspace/rows/keyspace.ts';
 import { KeyspaceState } from '../../src/keyspace/rows/keyspace-state.ts';
 import { argsOf, show, type Word } from './command-runner.ts';
 import { MemoryStore } from './memory-store.ts';
+import { withJobs } from '../../src/util/scheduler.ts';
 
 export class TicksRunner<S extends Store = MemoryStore> {
   readonly store: S;
@@ -101,7 +102,7 @@ export class TicksRunner<S extends Store = MemoryStore> {
 
   private env(): Env {
     let random = 1;
-    return {
+    return withJobs({
       clock: { wallMs: () => this.nowMs, monotonicUs: () => this.nowMs * 1000 },
       timers: {
         after: (_ms, run) => {
@@ -119,7 +120,7 @@ export class TicksRunner<S extends Store = MemoryStore> {
       network: undefined as unknown as Env['network'],
       threads: undefined as unknown as Env['threads'],
       log: { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} },
-    };
+    });
   }
 }
 

@@ -8,6 +8,8 @@ import { runBackup, type BackupParts } from '../../src/tools/run-backup.ts';
 import { DIRECTORY } from '../sim/engine-open.ts';
 import { Prng } from '../sim/prng.ts';
 import { fill, machine, type Machine } from './tool-fixture.ts';
+import { withJobs } from '../../src/util/scheduler.ts';
+import { silent } from '../support/silent-log.ts';
 
 interface Ended {
   readonly code: number;
@@ -25,14 +27,15 @@ async function run(on: Machine, used: string, ...argv: string[]): Promise<Ended>
   const nobody = (): never => assert.fail('nothing goes over the network');
   const parts: BackupParts = {
     disk,
-    env: {
+    env: withJobs({
       clock: on.loop.clock,
       timers: on.life,
       random: new Prng(1),
       disk,
       network: { listen: nobody, connect: nobody },
       threads: { start: nobody },
-    },
+      log: silent,
+    }),
     openManifest: (directory) => FileManifest.open(disk, directory),
     print,
     printError: print,

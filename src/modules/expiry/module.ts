@@ -5,8 +5,7 @@
  * new version, and win over everything that was written while the member was down.
  */
 
-import type { Timer } from '../../env/env.ts';
-import { everyHz } from '../../kernel/every-hz.ts';
+import { hzInterval } from '../../config/hz.ts';
 import type { Kernel } from '../../kernel/kernel.ts';
 import { defineModule, type PartsOf } from '../../kernel/module.ts';
 import { ClusterExpiry } from '../../repl/replica/cluster-expiry.ts';
@@ -20,19 +19,11 @@ export const expiryModule = defineModule({
   name: 'expiry',
   needs: { member: memberModule, coordinator: coordinatorModule },
   create(kernel, needs) {
-    const { env, config, server, cluster } = kernel;
+    const { jobs, config, server, cluster } = kernel;
     const replicated = cluster && needs.coordinator && newClusterExpiry(kernel, cluster.keeper, needs.coordinator);
     const sweeper = new Sweeper(server, () => (cluster?.keeper.isShared === true ? replicated : undefined));
-    let timer: Timer | undefined;
-    return {
-      start() {
-        timer = everyHz(env, config, () => sweeper.sweepIfIdle());
-      },
-      stop() {
-        timer?.cancel();
-        return sweeper.stop();
-      },
-    };
+    jobs.every({ name: 'expiry', priority: 'high', intervalMs: hzInterval(config) }, (job) => sweeper.sweep(job));
+    return {};
   },
 });
 

@@ -1,20 +1,14 @@
-/** Runs one sweep at a time, and ends it early so that clients come first. */
+/** Deletes what has expired, in small steps. A failure is harmless, because readers treat expired rows as absent. */
 
-import { EngineError } from '../../engine/engine-error.ts';
 import { tickEnd } from '../../env/env.ts';
 import type { Server } from '../../run/server-state.ts';
 import type { ClusterExpiry } from '../../repl/replica/cluster-expiry.ts';
-
-/** A sweep that has run this long stops until the next timer interval, so that clients come first. */
-const SWEEP_BUDGET_US = 25_000;
+import type { JobContext } from '../../util/jobs.ts';
 
 export class Sweeper {
   private readonly server: Server;
   private readonly replicated: () => ClusterExpiry | undefined;
   private readonly mayWrite: () => boolean;
-  private sweep: Promise<void> | undefined = undefined;
-  private stopped = false;
-  private lastFailure = '';
 
   /** `replicated` returns undefined while rows are not shared with other nodes. */
   constructor(server: Server, replicated: () => ClusterExpiry | undefined) {
@@ -23,35 +17,15 @@ export class Sweeper {
     this.mayWrite = () => replicated() === undefined && !server.busy.isOn && !server.following.isOn;
   }
 
-  /** Resolves when the running sweep, if any, has ended. */
-  async stop(): Promise<void> {
-    this.stopped = true;
-    await this.sweep;
+  private get maySweep(): boolean {
+    const { keyspace, sweepsExpired, pause, busy } = this.server;
+    return keyspace.store.refusal === undefined && sweepsExpired && pause.mode === 'none' && !busy.isOn;
   }
 
-  sweepIfIdle(): void {
-    const { server } = this;
-    if (server.keyspace.store.refusal !== undefined || !server.sweepsExpired) return;
-    if (this.sweep !== undefined || server.pause.mode !== 'none' || server.busy.isOn) return;
-    this.sweep = this.sweepExpired(server.env.clock.monotonicUs())
-      .catch((error: unknown) => this.noteFailure(error))
-      .finally(() => {
-        this.sweep = undefined;
-      });
-  }
-
-  /** Logs each reason once. A failure is harmless: readers treat expired rows as absent, and the next sweep retries. */
-  private noteFailure(error: unknown): void {
-    if (!(error instanceof EngineError)) throw error;
-    if (error.message === this.lastFailure) return;
-    this.lastFailure = error.message;
-    this.server.env.log.warn('failed to delete expired keys', { reason: error.message });
-  }
-
-  private async sweepExpired(startUs: number): Promise<void> {
+  async sweep({ rest }: JobContext): Promise<void> {
     const { clock, timers } = this.server.env;
     const { keyspace } = this.server;
-    while (!this.stopped && !this.server.busy.isOn && keyspace.store.refusal === undefined) {
+    while (this.maySweep) {
       const beganUs = clock.monotonicUs();
       const shared = this.server.following.isOn ? Promise.resolve(false) : this.replicated()?.sweep();
       const mayBeMore = await (shared ?? keyspace.sweepExpired(clock.wallMs(), this.mayWrite));
@@ -59,8 +33,8 @@ export class Sweeper {
       keyspace.sweptUs += clock.monotonicUs() - beganUs;
       const mayBeMoreCuts = await this.server.linkedRows.sweeper.sweep();
       if (!mayBeMore && !mayBeMoreFields && !mayBeMoreCuts && !(await keyspace.collectGarbage())) return;
-      if (clock.monotonicUs() - startUs > SWEEP_BUDGET_US) return;
       await tickEnd(timers);
+      await rest();
     }
   }
 }

@@ -1,6 +1,6 @@
 /** Keeps this node's copies of the users, the functions and the catalog of indexes current. */
 
-import { everyHz } from '../../kernel/every-hz.ts';
+import { hzInterval } from '../../config/hz.ts';
 import { defineModule } from '../../kernel/module.ts';
 import { REREAD } from '../../run/cluster/system/system-rows.ts';
 import { indexesModule } from '../indexes/module.ts';
@@ -19,7 +19,7 @@ export const systemKeysModule = defineModule({
       await Promise.all([needs.runner?.runner.systemRows.reread(), server.search.catalog.refresh()]);
       return null;
     });
-    const poll = everyHz(env, config, () => {
+    env.jobs.every({ name: 'system-keys', intervalMs: hzInterval(config) }, () => {
       if (server.keyspace.store.refusal !== undefined || stamps?.areConfirmed === true) return;
       void server.rows?.followUsers();
       server.search.catalog.refreshIfDue();
@@ -30,7 +30,6 @@ export const systemKeysModule = defineModule({
         await server.functions.load(server.keyspace, env);
       },
       stop() {
-        poll.cancel();
         stamps?.close();
       },
     };

@@ -18,6 +18,7 @@ import { SimThreads } from '../threads.ts';
 import { MachineClock } from './machine-clock.ts';
 import type { Host, SimNetwork } from './network.ts';
 import { ColdCache } from './cold-cache.ts';
+import { withJobs } from '../../../src/util/scheduler.ts';
 
 export interface MachineWorld {
   readonly loop: EventLoop;
@@ -272,7 +273,7 @@ export class Machine {
     const { world } = this;
     const random = this.random.split(`life ${this.lives}`);
     const disk = this.disk.mount(life);
-    return {
+    return withJobs({
       clock: this.clock,
       timers: life,
       random: random.split('product'),
@@ -280,7 +281,7 @@ export class Machine {
       network: world.network.of(this.host, life),
       threads: new SimThreads({ loop: world.loop, life, disk, random: random.split('threads') }),
       log: this.log(),
-    };
+    });
   }
 
   private log(): Log {
