@@ -57,7 +57,7 @@ const MAX_METHOD = 255;
 const MAX_ALIASES = 4_096;
 
 export interface BusOptions {
-  readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'network' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'random' | 'network' | 'log'>;
   readonly identity: NodeName;
   /** The `host:busPort` at which other nodes reach this one. It is sent in HELLO. */
   readonly address: string;
@@ -167,7 +167,7 @@ export class Bus {
     this.meeting = new BusMeeting({ host: this.newMeetingHost(), identity, env, tls: () => this.tls.tls });
     // Check for silence at the end of the tick, when all input has been read.
     const judge = (): void => this.round();
-    this.roundTimer = env.timers.every(ROUND_MS, () => env.timers.atTickEnd(judge));
+    this.roundTimer = env.jobs.every({ name: 'heartbeat', intervalMs: ROUND_MS }, () => env.timers.atTickEnd(judge));
   }
 
   // --- API ---------------------------------------------------------------------------------------------------------

@@ -55,7 +55,7 @@ export interface About {
 export type MemberListener = (member: Readonly<Known>) => void;
 
 export interface MembershipOptions {
-  readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'random' | 'log'>;
   readonly bus: Pick<Bus, 'noticeAt'>;
   readonly values: DurableValues;
   readonly identity: NodeName;
@@ -125,12 +125,12 @@ export class Membership {
     const others = seeds.filter((seed) => seed !== this.address);
     this.carryOut(this.core.step({ kind: 'start', seeds: others }, this.nowMs()));
     let expectedMs = this.nowMs() + LOOP_CHECK_MS;
-    this.loopTimer = this.env.timers.every(LOOP_CHECK_MS, () => {
+    this.loopTimer = this.env.jobs.every({ name: 'loop-delay', intervalMs: LOOP_CHECK_MS }, () => {
       const delayMs = this.nowMs() - expectedMs;
       expectedMs = this.nowMs() + LOOP_CHECK_MS;
       if (delayMs > 0) this.carryOut(this.core.step({ kind: 'loop-delay', delayMs }, this.nowMs()));
     });
-    this.aboutTimer = this.env.timers.every(ABOUT_INTERVAL_MS, () => this.tellAbout());
+    this.aboutTimer = this.env.jobs.every({ name: 'gossip', intervalMs: ABOUT_INTERVAL_MS }, () => this.tellAbout());
   }
 
   /** Sets the members' addresses from the topology, and contacts those that SWIM does not know yet. */

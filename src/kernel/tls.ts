@@ -40,7 +40,10 @@ export function followCertificates<T>(
       env.log.warn('failed to reload the certificates; keeping the previous ones', { error: failure });
     }
   };
-  return env.timers.every((config.get('tls-auto-reload-interval') || RELOAD_SECONDS) * 1000, look);
+  return env.jobs.every(
+    { name: 'certificates', intervalMs: (config.get('tls-auto-reload-interval') || RELOAD_SECONDS) * 1000 },
+    look,
+  );
 }
 
 /**

@@ -58,7 +58,7 @@ export class Channel {
   private constructor(env: Env, server: RemoteServer) {
     this.env = env;
     this.server = server;
-    this.watchdog = env.timers.every(SILENCE_CHECK_MS, () => {
+    this.watchdog = env.jobs.every({ name: 'link-silence', intervalMs: SILENCE_CHECK_MS }, () => {
       this.isSilent = this.waiting > 0 && monotonicMs(env.clock) - this.heardMs > this.silenceMs;
       if (this.isSilent) this.close();
     });

@@ -40,9 +40,13 @@ const STEP_SLOTS = 2_048;
 const PAGE_ROWS = 2_048;
 const MARKED_AT_ONCE = 128;
 
-/** After scanning for this long, a pass pauses for a multiple of that time, so that clients come first. */
-const WORK_MS = 2;
-const PAUSE_FACTOR = { required: 1, periodic: 9 } as const;
+const JOBS = {
+  required: { name: 'link-comparison' },
+  periodic: { name: 'link-comparison-periodic', priority: 'low' },
+} as const;
+
+/** A pass reports its work to the background budget in steps of this length. */
+const WORK_MS = 0.5;
 
 /** A generation does not settle while a node is down. After this long, a periodic pass spreads the rows all the same. */
 const UNSETTLED_MS = 3_000;
@@ -247,8 +251,9 @@ export class Comparison {
   }
 
   private async rest({ kind }: Pass): Promise<void> {
-    if (this.nowMs() - this.restedMs < WORK_MS) return;
-    await sleep(this.deps.server.env.timers, PAUSE_FACTOR[kind] * WORK_MS);
+    const workedMs = this.nowMs() - this.restedMs;
+    if (workedMs < WORK_MS) return;
+    await this.deps.server.env.jobs.pace(JOBS[kind], workedMs);
     this.restedMs = this.nowMs();
     if (this.connection.state !== 'up') throw new Error('the link is not up');
   }

@@ -113,7 +113,7 @@ export class Links implements LinkControl {
 
   /** Call it once it is known whether this node is in a cluster. */
   start(): void {
-    this.timer = this.deps.server.env.timers.every(TICK_MS, () => this.tick());
+    this.timer = this.deps.server.env.jobs.every({ name: 'links', intervalMs: TICK_MS }, () => this.tick());
     this.tick();
   }
 

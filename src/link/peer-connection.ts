@@ -1,7 +1,7 @@
 /** Keeps this node connected to one peer, and greets it every second. Rows for the peer travel on this connection. */
 
 import { parseHostPort } from '../config/cluster-options.ts';
-import { messageOf, monotonicMs, sleep } from '../env/env.ts';
+import { messageOf, monotonicMs } from '../env/env.ts';
 import type { CentreId } from '../keyspace/rows/centre.ts';
 import type { LinkState } from '../run/link-control.ts';
 import { must } from '../util/assert.ts';
@@ -62,14 +62,15 @@ export class PeerConnection {
     return known && peerOf(known, this.id);
   }
 
-  async run(): Promise<void> {
-    const { timers } = this.deps.server.env;
-    while (!this.isClosed) {
-      await this.greetOnce();
-      if (!this.isClosed) this.afterAttempt();
-      const state = this.state;
-      await sleep(timers, state === 'up' || state === 'refused' ? GREETING_MS : RETRY_MS);
-    }
+  start(): void {
+    this.deps.server.env.jobs.job({ name: 'link-greeting', isDetached: true }, async ({ sleep }) => {
+      while (!this.isClosed) {
+        await this.greetOnce();
+        if (!this.isClosed) this.afterAttempt();
+        const state = this.state;
+        await sleep(state === 'up' || state === 'refused' ? GREETING_MS : RETRY_MS);
+      }
+    });
   }
 
   /** Opens a further channel, for calls that would delay rows. The caller must `release` it. */

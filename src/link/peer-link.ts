@@ -20,7 +20,7 @@ export class PeerLink {
     this.connection = new PeerConnection(deps, peer, () => this.sender.check());
     this.sender = new Sender(deps, peer, this.connection);
     this.comparison = new Comparison(deps, peer, this.connection);
-    void this.connection.run();
+    this.connection.start();
   }
 
   share(received: { readonly rows: number; readonly conflicts: number } | undefined): LinkShare {

@@ -83,7 +83,7 @@ export class BusAccess {
   start(): void {
     if (this.isAuthenticated) return;
     this.check();
-    this.checks = this.server.env.timers.every(CHECK_MS, () => this.check());
+    this.checks = this.server.env.jobs.every({ name: 'bus-access', intervalMs: CHECK_MS }, () => this.check());
   }
 
   close(): void {

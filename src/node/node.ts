@@ -31,6 +31,7 @@ import { MODULES } from './modules.ts';
 import { type StorageOptions, type NodeStorage, openStorage, loadKeyspace, REPLICATION } from './storage.ts';
 import { takeOverUsers } from './users.ts';
 import { JobGroup, Scheduler } from '../util/scheduler.ts';
+import { replicaEndpointModule } from '../modules/replica-endpoint/module.ts';
 
 /** How long clients may take to read their last replies when the node stops. */
 const SHUTDOWN_GRACE_MS = 5_000;
@@ -80,7 +81,7 @@ export class Node {
     const { config, machine, version, modules = MODULES } = options;
     const { engine, keyspace, identity } = storage;
     this.scheduler = new Scheduler(options.env, {
-      requests: () => server.commandsRun,
+      requests: () => server.commandsRun + (this.modules.partsOf(replicaEndpointModule)?.endpoint.clientMessages ?? 0),
       isOverloaded: () => this.front.admission.waiting > 0,
       writeDelayMs: () => engine.writeDelayMs,
     });

@@ -38,7 +38,7 @@ const MAX_REFUSED = 64;
 export interface ServerOptions<Client> {
   /** Where the traffic is counted. */
   readonly stats?: ClientTraffic;
-  readonly env: Pick<Env, 'network' | 'clock' | 'timers' | 'log'>;
+  readonly env: Pick<Env, 'network' | 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly port: CommandPort<Client>;
   readonly release: Release;
   readonly limits: SessionLimits;
@@ -77,7 +77,7 @@ export class RespServer<Client> implements SessionHost {
     this.admission = new Admission({ clock, timers, peers: options.peers ?? NO_PEERS, onQueueServed: this.onTickEnd });
     this.stats = options.stats ?? new ClientTraffic();
     this.stats.admission = this.admission;
-    const sweep = this.env.timers.every(SWEEP_INTERVAL_MS, () => this.sweep());
+    const sweep = this.env.jobs.every({ name: 'idle-clients', intervalMs: SWEEP_INTERVAL_MS }, () => this.sweep());
     this.stops.push(
       () => sweep.cancel(),
       this.release.onDurable(() => this.flushWaiting()),

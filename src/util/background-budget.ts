@@ -97,30 +97,33 @@ export class BackgroundBudget {
 
   /** Charges a step, and calls `resume` when the job may take its next one. */
   wait(account: Account, priority: JobPriority, workedMs: number, resume: () => void): void {
-    const { clock } = this.env;
+    const { clock, timers } = this.env;
+    const { share } = this.level();
     const nowMs = monotonicMs(clock);
     const chargedMs = Math.min(workedMs, MAX_CHARGED_MS);
-    const pauseMs = chargedMs * (1 / this.shareOf(priority) - 1);
+    const pauseMs = chargedMs * (1 / (priority === 'high' ? Math.max(share, HIGH_MIN_SHARE) : share) - 1);
     this.readyMs = Math.max(Math.max(this.readyMs, nowMs) + pauseMs, nowMs + this.load.writeDelayMs());
     account.workedMs += chargedMs;
     // A job saves nothing up while it sleeps, and even an empty step counts, so that no job can shut out the others.
     account.virtualMs =
       Math.max(account.virtualMs, this.virtualMs) + Math.max(chargedMs, LEVELS.serving.sliceMs) / WEIGHTS[priority];
     const { virtualMs } = account;
-    this.waiters.splice(this.waiters.findLastIndex((other) => other.virtualMs <= virtualMs) + 1, 0, {
+    const waiter = {
       virtualMs,
       resume() {
         account.waitedMs += monotonicMs(clock) - nowMs;
         resume();
       },
-    });
-    if (this.waiters.length === 1) this.plan();
+    };
+    // The other jobs may use the time that one of low priority leaves.
+    if (priority === 'low') timers.after(Math.ceil(chargedMs * (1 / LOW_MAX_SHARE - 1)), () => this.enqueue(waiter));
+    else this.enqueue(waiter);
   }
 
-  private shareOf(priority: JobPriority): number {
-    const { share } = this.level();
-    if (priority === 'high') return Math.max(share, HIGH_MIN_SHARE);
-    return priority === 'low' ? Math.min(share, LOW_MAX_SHARE) : share;
+  private enqueue(waiter: Waiter): void {
+    const { waiters } = this;
+    waiters.splice(waiters.findLastIndex((other) => other.virtualMs <= waiter.virtualMs) + 1, 0, waiter);
+    if (waiters.length === 1) this.plan();
   }
 
   private plan(): void {
@@ -129,7 +132,7 @@ export class BackgroundBudget {
       const next = this.readyMs - monotonicMs(clock) < MIN_PAUSE_MS ? this.waiters.shift() : undefined;
       if (this.waiters.length > 0) this.plan();
       if (next === undefined) return;
-      this.virtualMs = next.virtualMs;
+      this.virtualMs = Math.max(this.virtualMs, next.virtualMs);
       next.resume();
     });
   }

@@ -28,6 +28,7 @@ export interface JobContext {
 }
 
 export interface Job {
+  readonly signal: JobContext['signal'];
   cancel(): void;
 }
 

@@ -4,7 +4,7 @@
  * Invariants: a job never overlaps itself, and a cancelled job never begins another run.
  */
 
-import { type Env, messageOf, monotonicMs, type Timer } from '../env/env.ts';
+import { type Env, messageOf, monotonicMs, tickEnd, type Timer } from '../env/env.ts';
 import { AssertionError } from './assert.ts';
 import { type Account, BackgroundBudget, type Load, NO_LOAD } from './background-budget.ts';
 import type { Job, JobContext, Jobs, JobSpec, PeriodicSpec } from './jobs.ts';
@@ -24,6 +24,8 @@ export interface JobStats extends Account {
   running: number;
   runs: number;
   failures: number;
+  /** The work that was reported to `pace` and does not fill a slice yet. */
+  unpaidMs: number;
 }
 
 export class Scheduler {
@@ -37,7 +39,15 @@ export class Scheduler {
   }
 
   statsOf(name: string): JobStats {
-    const stats = this.stats.get(name) ?? { running: 0, runs: 0, failures: 0, workedMs: 0, waitedMs: 0, virtualMs: 0 };
+    const stats = this.stats.get(name) ?? {
+      running: 0,
+      runs: 0,
+      failures: 0,
+      unpaidMs: 0,
+      workedMs: 0,
+      waitedMs: 0,
+      virtualMs: 0,
+    };
     this.stats.set(name, stats);
     return stats;
   }
@@ -68,8 +78,12 @@ export class JobGroup implements Jobs {
   }
 
   pace({ name, priority = 'normal' }: JobSpec, workedMs: number): Promise<void> {
-    const { scheduler } = this;
-    return new Promise((resolve) => scheduler.budget.wait(scheduler.statsOf(name), priority, workedMs, resolve));
+    const { budget, env } = this.scheduler;
+    const stats = this.scheduler.statsOf(name);
+    const unpaidMs = (stats.unpaidMs += workedMs);
+    if (unpaidMs < budget.level().sliceMs) return tickEnd(env.timers);
+    stats.unpaidMs = 0;
+    return new Promise((resolve) => budget.wait(stats, priority, unpaidMs, resolve));
   }
 
   /** The jobs that `declare` adds do not begin until `release` is called. */

@@ -26,6 +26,7 @@
  *     linked             two linked centres: local latency, CPU of a write, lag, catching up, unlinked keys
  *     eviction           cache use beside redis-server: hit rate, stored bytes, stalls and disk space, by policy
  *     repair             how copies heal: equal and differing replicas, a damaged table, a lost disk
+ *     background         clients' latency during a move, a backfill and a purge at once
  *     refill             how fast new replicas are filled, without a limit and with one
  *     trees              what keeping the hash trees costs a SET
  *     console            how soon the web console opens, and what an open page costs a node
@@ -62,6 +63,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   amplification: () => import('./amplification.ts'),
   growth: () => import('./growth.ts'),
   repair: () => import('./repair.ts'),
+  background: () => import('./background.ts'),
   refill: () => import('./refill.ts'),
   trees: () => import('./trees.ts'),
   console: () => import('./console.ts'),
@@ -94,6 +96,7 @@ const HELP = `npm run bench -- [MODE] [options]
   amplification      bytes written for each byte put
   growth             cost, memory and open time as the data grows
   repair             how copies heal at three nodes
+  background         clients' latency during a move, a backfill and a purge at once
   refill             how fast new replicas are filled, without a limit and with one
   trees              what keeping the hash trees costs a SET
   console            how soon the web console opens, and what an open page costs a node

@@ -9,6 +9,7 @@ import { priority, type Priority } from '../../src/cluster/frame.ts';
 import { silent } from '../support/silent-log.ts';
 import { FakeNetwork, type FakeMachine } from './fake-network.ts';
 import { SWIM } from '../../src/cluster/swim-codec.ts';
+import { testEnv } from '../support/test-jobs.ts';
 
 export const PORT = 17_001;
 
@@ -52,7 +53,7 @@ export class TownNode {
     this.machine = town.network.machine(host);
     this.clusterId = options.clusterId;
     this.bus = new Bus({
-      env: { ...this.machine.env, log: { ...silent, warn: (message) => this.warnings.push(message) } },
+      env: testEnv({ ...this.machine.env, log: { ...silent, warn: (message: string) => this.warnings.push(message) } }),
       identity: name,
       address: `${host}:${PORT}`,
       secret: options.secret ?? '',

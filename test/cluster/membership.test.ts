@@ -6,6 +6,7 @@ import { aboutOf, Membership } from '../../src/cluster/membership.ts';
 import type { Log } from '../../src/env/env.ts';
 import { EventLoop, type Life } from '../sim/event-loop.ts';
 import { Prng } from '../sim/prng.ts';
+import { testEnv } from '../support/test-jobs.ts';
 
 /** Memberships that send each other notices with a delay. */
 class Village {
@@ -28,7 +29,7 @@ class Village {
     const { timers } = home;
     const random = { next: () => this.random.next(), bytes: (length: number) => this.random.bytes(length) };
     home.membership = await Membership.open({
-      env: { clock: this.loop.clock, timers, random, log },
+      env: testEnv({ clock: this.loop.clock, timers, random, log }),
       bus: {
         noticeAt: (address, { method, epoch, payload }) => {
           this.loop.post(500 + this.random.next() * 1_000, () => {

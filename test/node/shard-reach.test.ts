@@ -5,6 +5,7 @@ import { ShardReach, type ShardReachOptions } from '../../src/modules/shard-reac
 import type { DurableValues } from '../../src/cluster/durable-values.ts';
 import type { Topology } from '../../src/cluster/topology.ts';
 import { silent } from '../support/silent-log.ts';
+import { testEnv } from '../support/test-jobs.ts';
 
 const REACHED = true;
 const NOT_REACHED = false;
@@ -35,7 +36,7 @@ class Values implements DurableValues {
 /** A node that tells shard port 11379 because nobody has configured it, and what the other members answer. */
 function nodeWith(ticks: Ticks, values: Values, answers: () => readonly boolean[]): ShardReach {
   const options = {
-    env: { timers: ticks.timers, log: silent, network: undefined as unknown as Network },
+    env: testEnv({ timers: ticks.timers, log: silent, network: undefined as unknown as Network }),
     values,
     keeper: { topology: undefined },
     askNeighbours: async () => [...answers()],
@@ -84,7 +85,7 @@ void test('a member tries the port at the host of the one that asks, and no othe
   } as unknown as Network;
   const topology = { members: [{ identity: 'a', host: '10.0.0.1' }] } as unknown as Topology;
   const reach = new ShardReach({
-    env: { timers: new Ticks().timers, log: silent, network },
+    env: testEnv({ timers: new Ticks().timers, log: silent, network }),
     values: new Values(),
     keeper: { topology },
     askNeighbours: async () => [],

@@ -24,6 +24,7 @@ import { rowType } from '../../src/keyspace/rows/head.ts';
 import { ZERO_VERSION, type Version } from '../../src/keyspace/versions/version.ts';
 import { silent } from '../support/silent-log.ts';
 import { Hooks } from '../../src/util/hooks.ts';
+import { testEnv } from '../support/test-jobs.ts';
 
 /** Wall clock of the bench in ms. */
 export const BENCH_MS = 1_000_000;
@@ -118,7 +119,7 @@ export function benchReplica(
 ): Replica {
   return new Replica({
     hooks,
-    env: { timers: realTimers, log: silent },
+    env: testEnv({ timers: realTimers, log: silent }),
     store,
     state,
     hlc,

@@ -24,6 +24,7 @@ import { MemoryStore } from '../support/memory-store.ts';
 import { BENCH_MS, BenchView, memberOf } from './replica-bench.ts';
 import { silent } from '../support/silent-log.ts';
 import { Peers } from '../../src/cluster/peers.ts';
+import { testEnv } from '../support/test-jobs.ts';
 
 /** Turns of the real loop after each virtual event, for promises that wait for one another. */
 const SETTLE_TURNS = 20;
@@ -93,7 +94,7 @@ export class TestNode {
   readonly coordinator: Coordinator;
   readonly hints: Hints;
   readonly peers: Peers;
-  readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'random' | 'log'>;
   up = true;
   private readonly cluster: TestCluster;
   private readonly handlers = new Map<number, RequestHandler>();
@@ -114,7 +115,7 @@ export class TestNode {
       wallMs: () => Math.floor(BENCH_MS + cluster.kernel.nowMs + skewMs),
       monotonicUs: () => cluster.kernel.nowMs * 1_000,
     };
-    const env = { clock, timers: timersOf(cluster.kernel), random: cluster.random, log: silent };
+    const env = testEnv({ clock, timers: timersOf(cluster.kernel), random: cluster.random, log: silent });
     this.env = env;
     this.hlc = new Hlc({ wallMs: () => clock.wallMs(), ceiling: 0, persist: () => undefined });
     const { store, state, hlc } = this;

@@ -194,7 +194,7 @@ export class CommandRunner {
       clock: { wallMs: () => this.nowMs, monotonicUs: () => this.nowMs * 1000 },
       // Time stands still, so no timeout ever fires.
       timers: { after: () => ({ cancel: () => {} }), every: unused, atTickEnd: unused },
-      random: { next: () => this.randoms.shift() ?? 0.5, bytes: (length) => new Uint8Array(length) },
+      random: { next: () => this.randoms.shift() ?? 0.5, bytes: (length: number) => new Uint8Array(length) },
       disk: undefined as unknown as Env['disk'],
       network: undefined as unknown as Env['network'],
       threads: undefined as unknown as Env['threads'],

@@ -171,7 +171,7 @@ export class FakeNode {
     const env: Env = withJobs({
       clock,
       timers: loop.life(),
-      random: { next: () => random.next(), bytes: (length) => new Uint8Array(length) },
+      random: { next: () => random.next(), bytes: (length: number) => new Uint8Array(length) },
       disk: undefined as unknown as Env['disk'],
       network: undefined as unknown as Env['network'],
       threads: undefined as unknown as Env['threads'],
@@ -261,7 +261,7 @@ export class FakeNode {
         fetch: () => Promise.resolve(false),
         fetched: () => undefined,
       },
-      streams: new RemoteStreams({ timers: env.timers, self: () => id, firstNumber: 0, peers }),
+      streams: new RemoteStreams({ jobs: env.jobs, self: () => id, firstNumber: 0, peers }),
       changePolicies: async (change) => {
         cluster.policies = change(cluster.policies);
       },

@@ -9,6 +9,7 @@ import type { ClientConnection } from '../../src/run/client-connection.ts';
 import type { CommandPort, Release } from '../../src/resp/command-port.ts';
 import { defaultSessionLimits } from '../../src/resp/limits.ts';
 import { RespServer } from '../../src/resp/server.ts';
+import { testEnv } from './test-jobs.ts';
 
 /** One connection, seen from both sides. Its "operating system" takes `capacity` bytes before it says no. */
 export class FakeConnection implements Connection {
@@ -141,7 +142,7 @@ export class FakeRespServer implements CommandPort<FakeClient>, Release, Network
     const note = (message: string): number => this.warnings.push(message);
     const log: Log = { debug() {}, info() {}, warn: note, error: note };
     this.server = new RespServer({
-      env: { network: this, clock: { wallMs: () => 0, monotonicUs: () => this.nowUs }, timers: this, log },
+      env: testEnv({ network: this, clock: { wallMs: () => 0, monotonicUs: () => this.nowUs }, timers: this, log }),
       port: this,
       release: this,
       limits: this.limits,

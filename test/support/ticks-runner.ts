@@ -114,7 +114,7 @@ export class TicksRunner<S extends Store = MemoryStore> {
       },
       random: {
         next: () => (random = (random * 48_271) % 2_147_483_647) / 2_147_483_647,
-        bytes: (n) => new Uint8Array(n),
+        bytes: (n: number) => new Uint8Array(n),
       },
       disk: undefined as unknown as Env['disk'],
       network: undefined as unknown as Env['network'],

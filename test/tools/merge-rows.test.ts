@@ -33,6 +33,7 @@ import { putElement, putPart } from '../../src/repl/replica/upload-message.ts';
 import { Uploads } from '../../src/repl/replica/uploads.ts';
 import { LockEnding } from '../../src/tools/backup/settle-locks.ts';
 import { MemoryStore } from '../support/memory-store.ts';
+import { testEnv } from '../support/test-jobs.ts';
 
 const timers = {
   after: (ms: number, callback: () => void) => {
@@ -257,7 +258,7 @@ void test('a value that a committed transaction has uploaded is there, though on
   const state = uploadedState(encodeRowState(front), lock.id, value.length - end);
   const { store } = copies[1] as Copy;
   const uploads = new Uploads({
-    env: { timers: { ...timers, every: () => ({ cancel: () => {} }) } },
+    env: testEnv({ timers: { ...timers, every: () => ({ cancel: () => {} }) } }),
     store,
     keyspace: {
       cellsAhead: ({ head }) => new CellsAhead({ store, head, generation: 500, actor: 7 }),

@@ -1,19 +1,25 @@
 /** Runs the steps of all backfills in the background, one at a time and at a limited rate. It sets no timer while idle. */
 
-import { EngineError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
-import { type Env, messageOf, monotonicMs, type Timer, tickEnd } from '../../env/env.ts';
+import { type Env, messageOf, monotonicMs, tickEnd } from '../../env/env.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
 import { BackfillStep } from './backfill-step.ts';
 import { total } from './slot-totals.ts';
 import type { StoredIndex } from './stored-index.ts';
 import { isExceeded } from './document-job.ts';
+import type { Job } from '../../util/jobs.ts';
 
 /** The delay after the store has refused a write or failed a read. */
 const RETRY_MS = 1_000;
 
+/** While a backfill waits for its rate limit, it looks for pending keys this often. */
+const PENDING_POLL_MS = 10;
+
+const BUILD_JOB = { name: 'backfill', isTransient: isExceeded } as const;
+const PENDING_JOB = { name: 'index-update', priority: 'high' } as const;
+
 export interface BackfillOptions {
-  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   /** The most keys per second that all backfills together may check. Pending keys are not limited. */
   keysPerSecond(): number;
 }
@@ -32,10 +38,8 @@ export interface BackfilledIndexes {
 export class Backfill {
   private readonly indexes: BackfilledIndexes;
   private readonly options: BackfillOptions;
-  private timer: Timer | undefined = undefined;
-  private timerMs = 0;
-  private running: Promise<void> | undefined = undefined;
-  private isStopped = false;
+  private job: Job | undefined = undefined;
+  private isWoken = false;
   /** The rate allows the next step that builds slots at this time. */
   private nextBuildMs = 0;
   private turn = 0;
@@ -46,61 +50,43 @@ export class Backfill {
     this.options = options;
   }
 
-  /** Makes sure that a round runs within `delayMs`. */
-  wake(delayMs = 1): void {
-    if (this.running !== undefined || this.isStopped) return;
-    const { clock, timers } = this.options.env;
-    const atMs = monotonicMs(clock) + delayMs;
-    if (this.timer !== undefined && this.timerMs <= atMs) return;
-    this.timer?.cancel();
-    this.timerMs = atMs;
-    this.timer = timers.after(delayMs, () => {
-      this.timer = undefined;
-      this.running = this.round().then((nextMs) => {
-        this.running = undefined;
-        if (nextMs !== undefined) this.wake(nextMs);
-        else if (this.indexes.hasWork) this.wake();
-      });
+  /** Makes sure that another round runs. */
+  wake(): void {
+    this.isWoken = true;
+    this.job ??= this.options.env.jobs.job(BUILD_JOB, async ({ sleep }) => {
+      // The caller may be in the middle of a write, so even the first round waits.
+      for (let delayMs: number | undefined = 1; delayMs !== undefined;) {
+        await sleep(delayMs);
+        this.isWoken = false;
+        delayMs = (await this.round()) ?? (this.isWoken || this.indexes.hasWork ? 1 : undefined);
+      }
+      this.job = undefined;
     });
-  }
-
-  async stop(): Promise<void> {
-    this.isStopped = true;
-    this.timer?.cancel();
-    await this.running;
   }
 
   /** Returns the delay before the next round, or undefined if there was nothing left to do. */
   private async round(): Promise<number | undefined> {
     const { indexes } = this;
-    const { clock, timers } = this.options.env;
-    try {
-      if (indexes.store.refusal !== undefined) return RETRY_MS;
-      const isCaughtUp = indexes.catchUp();
-      let isSound = true;
-      for (const index of indexes.stored) {
-        // Keys that become pending meanwhile wait for the next round, so that constant writes do not starve the rest.
-        for (let left = index.pending.size; left > 0 && index.pending.size > 0 && this.mayRun(index);) {
-          const { keys, damage } = await this.step(index, false);
-          if (damage !== undefined) isSound = this.noteFailure(damage);
-          left -= damage === undefined ? Math.max(keys, 1) : left;
-          await tickEnd(timers);
-        }
+    const { clock } = this.options.env;
+    if (indexes.store.refusal !== undefined) return RETRY_MS;
+    const isCaughtUp = indexes.catchUp();
+    let isSound = true;
+    for (const index of indexes.stored) {
+      // Keys that become pending meanwhile wait for the next round, so that constant writes do not starve the rest.
+      for (let left = index.pending.size; left > 0 && index.pending.size > 0 && this.mayRun(index);) {
+        const { keys, damage } = await this.step(index, false);
+        if (damage !== undefined) isSound = this.noteFailure(damage);
+        left -= damage === undefined ? Math.max(keys, 1) : left;
       }
-      const unbuilt = indexes.stored.filter((index) => !index.isComplete);
-      if (unbuilt.length === 0) return isCaughtUp && isSound ? undefined : RETRY_MS;
-      if (monotonicMs(clock) >= this.nextBuildMs)
-        await this.build(unbuilt[this.turn++ % unbuilt.length] as StoredIndex);
-      return Math.max(1, this.nextBuildMs - monotonicMs(clock), indexes.store.writeDelayMs);
-    } catch (error) {
-      if (!(error instanceof EngineError) && !isExceeded(error)) throw error;
-      this.noteFailure(error);
-      return RETRY_MS;
     }
+    const unbuilt = indexes.stored.filter((index) => !index.isComplete);
+    if (unbuilt.length === 0) return isCaughtUp && isSound ? undefined : RETRY_MS;
+    if (monotonicMs(clock) >= this.nextBuildMs) await this.build(unbuilt[this.turn++ % unbuilt.length] as StoredIndex);
+    return Math.max(1, Math.min(PENDING_POLL_MS, this.nextBuildMs - monotonicMs(clock)));
   }
 
   private mayRun(index: StoredIndex): boolean {
-    return !this.isStopped && !index.isGone;
+    return this.job?.signal.aborted !== true && !index.isGone;
   }
 
   private async build(index: StoredIndex): Promise<void> {
@@ -120,11 +106,16 @@ export class Backfill {
 
   private async step(index: StoredIndex, builds: boolean): Promise<{ keys: number; damage: unknown }> {
     const { store, state, database } = this.indexes;
+    const { clock, jobs } = this.options.env;
+    const beganMs = monotonicMs(clock);
     const step = new BackfillStep(store, state, index, database);
     const slices = step.run(builds);
     try {
       for (let next = slices.next(); ; next = slices.next()) {
-        if (next.done === true) return { keys: next.value, damage: step.damage };
+        if (next.done === true) {
+          await jobs.pace(builds ? BUILD_JOB : PENDING_JOB, monotonicMs(clock) - beganMs);
+          return { keys: next.value, damage: step.damage };
+        }
         await (next.value ?? tickEnd(this.options.env.timers));
         if (!this.mayRun(index)) return { keys: 0, damage: undefined };
       }

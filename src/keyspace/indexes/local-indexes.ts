@@ -95,10 +95,6 @@ export class LocalIndexes implements IndexHook {
     this.install(this.stored);
   }
 
-  async stop(): Promise<void> {
-    await this.backfill?.stop();
-  }
-
   /** Makes these the indexes of this node. If the store refuses that now, the backfill tries again. */
   follow(indexes: readonly IdentifiedIndex[]): void {
     this.wanted = indexes;

@@ -14,7 +14,7 @@ export const blockingModule = defineClusterModule({
   needs: { member: memberModule, feeds: feedsModule, runner: runnerModule },
   create({ env, server, hooks, peers, bus, keeper }, needs) {
     const watch: RowWatch = new RowWatch({
-      timers: env.timers,
+      jobs: env.jobs,
       view: keeper,
       peers,
       nowMs: () => monotonicMs(env.clock),

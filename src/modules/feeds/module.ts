@@ -38,6 +38,7 @@ export const feedsModule = defineClusterModule({
       tellSelf: (row, version) => follower.onOwn(row, version),
     });
     const follower = new ChangeFollower({
+      jobs: env.jobs,
       timers,
       nowMs,
       peers,

@@ -8,7 +8,6 @@ export const indexesModule = defineModule({
     const { indexes } = server.keyspace;
     return {
       start: () => indexes.start({ env, keysPerSecond: () => config.get('index-backfill-rate') }),
-      stop: () => indexes.stop(),
     };
   },
 });

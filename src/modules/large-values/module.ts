@@ -36,7 +36,7 @@ export const largeValuesModule = defineClusterModule({
       fetched: (row) => copies.fetched(row),
     };
     const streams = new RemoteStreams({
-      timers: env.timers,
+      jobs: env.jobs,
       peers,
       self: () => keeper.self,
       firstNumber: coordinator.newestStamp,

@@ -81,12 +81,9 @@ export const purgeModule = defineClusterModule({
       weakWrites,
       start() {
         hasStarted = true;
-        void purge.run();
       },
       stop() {
-        purge.close();
         weakWrites.close();
-        gone.close();
       },
     };
   },

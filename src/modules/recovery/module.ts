@@ -57,11 +57,7 @@ export const recoveryModule = defineClusterModule({
       recovery,
       damage,
       recoverLostWrites: () => recoverLostWrites(kernel, replica, recovery),
-      start: () => void damage.run(),
-      stop() {
-        recovery.close();
-        damage.close();
-      },
+      stop: () => recovery.close(),
     };
   },
 });

@@ -27,7 +27,7 @@ export const repairModule = defineClusterModule({
   methods: [TREE, LACKING],
   create(kernel, needs) {
     const { env, engine, state, peers, keeper: view } = kernel;
-    const { timers } = env;
+    const { timers, jobs } = env;
     const { replica, copies, trees } = needs.replica;
     const { coordinator } = needs.coordinator;
     const { hints } = needs.handoff;
@@ -38,9 +38,10 @@ export const repairModule = defineClusterModule({
     const askTrees = (to: MemberId, request: TreeRequest): Promise<Uint8Array | undefined> =>
       peers.ask(to, TREE, request);
     const writeDelayMs = (): number => engine.writeDelayMs;
-    const owed = new OwedRows({ timers, view, peers });
+    const owed = new OwedRows({ jobs, view, peers });
     const entropy = new AntiEntropy({
       env,
+      jobs,
       view,
       values: engine,
       peers,
@@ -52,9 +53,9 @@ export const repairModule = defineClusterModule({
       takesWrites: (member) => (member === view.self ? engine.refusal === undefined : !hints.isRefusing(member)),
       caughtUp: (member) => hints.caughtUp(member),
     });
-    const deficit = new RowDeficit({ timers, view, peers, slots: () => entropy.unverifiedSlots });
+    const deficit = new RowDeficit({ jobs, view, peers, slots: () => entropy.unverifiedSlots });
     const walk = { store: engine, state, timers };
-    const builder = new TreeBuilder({ env, view, walk, trees, writeDelayMs, isThere: (slot) => replica.isThere(slot) });
+    const builder = new TreeBuilder({ jobs, view, walk, trees, isThere: (slot) => replica.isThere(slot) });
     const answerTrees = treeHandler(kernel, replica, new TreeAnswers({ trees, walk }));
     // The hints and the trees are loaded only when the needed modules have started.
     let hasStarted = false;
@@ -82,14 +83,8 @@ export const repairModule = defineClusterModule({
       async start() {
         hasStarted = true;
         await entropy.start();
-        void builder.run();
       },
-      stop() {
-        owed.close();
-        deficit.close();
-        builder.close();
-        return entropy.close();
-      },
+      stop: () => entropy.close(),
     };
   },
 });

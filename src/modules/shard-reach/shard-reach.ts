@@ -55,7 +55,7 @@ export const REACH = method({
 });
 
 export interface ShardReachOptions {
-  readonly env: Pick<Env, 'timers' | 'network' | 'log'>;
+  readonly env: Pick<Env, 'timers' | 'jobs' | 'network' | 'log'>;
   readonly values: DurableValues;
   readonly keeper: Pick<TopologyKeeper, 'topology'>;
   /** Resolves to whether each neighbour that answers could connect to the port. */
@@ -89,7 +89,7 @@ export class ShardReach {
 
   /** Starts testing. Call it once the ports are open. */
   start(): void {
-    this.timer ??= this.options.env.timers.every(POLL_MS, () => this.poll());
+    this.timer ??= this.options.env.jobs.every({ name: 'shard-reach', intervalMs: POLL_MS }, () => this.poll());
   }
 
   close(): void {

@@ -120,7 +120,7 @@ export interface CoordinatorOptions {
   readonly hasStandIn?: (slot: number) => boolean;
   /** Wraps a write so that clients blocked on its row are notified (feeds/row-interest.ts). */
   readonly watched?: (row: RowName, task: RowTask) => RowTask;
-  readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'random' | 'log'>;
   readonly view: CoordinatorView;
   readonly bus: CoordinatorBus;
   readonly replica: CoordinatorReplica;

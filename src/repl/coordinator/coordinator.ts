@@ -249,7 +249,7 @@ export class Coordinator {
       nowMs: () => this.nowMs(),
     });
     this.lastPulseMs = this.nowMs();
-    this.pulse = env.timers.every(PULSE_MS, () => this.noteStall());
+    this.pulse = env.jobs.every({ name: 'stall-watch', intervalMs: PULSE_MS }, () => this.noteStall());
     this.reads = new RowReads({
       ...options,
       asks: this.asks,

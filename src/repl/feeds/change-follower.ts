@@ -26,6 +26,7 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { type WrittenRows, FOLLOW, type Subscription } from './change-feed.ts';
+import type { Jobs } from '../../util/jobs.ts';
 
 /** How often this node renews its subscriptions to the other members' writes. */
 const ASK_MS = 1_000;
@@ -58,7 +59,8 @@ const GATHER_MS = 20;
 const MAX_OWN = 100_000;
 
 export interface ChangeFollowerDeps {
-  readonly timers: Pick<Timers, 'after' | 'every'>;
+  readonly timers: Pick<Timers, 'after'>;
+  readonly jobs: Pick<Jobs, 'every'>;
   /** Reads the monotonic clock. */
   nowMs(): number;
   /** Returns the bus names of the other members. */
@@ -110,7 +112,7 @@ export class ChangeFollower {
   }
 
   private async begin(): Promise<void> {
-    this.timer = this.deps.timers.every(ASK_MS, () => void this.askAll());
+    this.timer = this.deps.jobs.every({ name: 'change-feed', intervalMs: ASK_MS }, () => void this.askAll());
     this.deps.followSelf(true);
     await this.askAll();
     if (this.isInvalidationPlanned) await sleep(this.deps.timers, GATHER_MS);

@@ -22,11 +22,12 @@
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Timer, Timers } from '../../env/env.ts';
+import type { Timer } from '../../env/env.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { tallyOf } from '../register/quorum.ts';
 import { type Checked, CHECK_ROWS } from './row-interest.ts';
 import type { Peers } from '../../cluster/peers.ts';
+import type { Jobs } from '../../util/jobs.ts';
 
 const CHECK_MS = 500;
 
@@ -49,7 +50,7 @@ const UNCOVERED_POLL_MS = 1_000;
 const COVERED_POLL_MS = 60_000;
 
 export interface RowWatchDeps {
-  readonly timers: Pick<Timers, 'every'>;
+  readonly jobs: Pick<Jobs, 'every'>;
   readonly view: Pick<ClusterView, 'replicas' | 'isHealthy'>;
   /** Reads the monotonic clock. */
   nowMs(): number;
@@ -143,7 +144,7 @@ export class RowWatch {
     this.renewAtMs = nowMs + RENEW_MS;
     this.pollUncoveredAtMs = nowMs + UNCOVERED_POLL_MS;
     this.pollCoveredAtMs = nowMs + COVERED_POLL_MS;
-    this.timer = this.deps.timers.every(CHECK_MS, () => this.tick());
+    this.timer = this.deps.jobs.every({ name: 'row-watch', intervalMs: CHECK_MS }, () => this.tick());
   }
 
   private subscribe(rows: Iterable<RowName>): void {

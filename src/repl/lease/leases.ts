@@ -90,7 +90,7 @@ export class Leases implements RowLeases {
       this.closeWhere(({ replicas, span }) => view.replicas(span.home) !== replicas || !this.spans.isInForce(span));
       if (previous !== undefined && next.lost.length > previous.lost.length) this.revokeAll();
     });
-    this.reviewTimer = env.timers.every(LEASE_LIMITS.reviewMs, () => {
+    this.reviewTimer = env.jobs.every({ name: 'lease-review', intervalMs: LEASE_LIMITS.reviewMs }, () => {
       for (const lease of this.leases.values()) lease.step({ kind: 'review', isAllowed: deps.isAllowed(lease.span) });
     });
   }

@@ -16,7 +16,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Snapshot, Store } from '../../engine/store.ts';
-import { DiskError, type Env, monotonicMs, type Timer, tickEnd } from '../../env/env.ts';
+import { DiskError, type Env, monotonicMs, type Timer } from '../../env/env.ts';
 import type { KeyspaceState, RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import type { HashTrees } from '../replica/hash-trees.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -33,6 +33,7 @@ import {
 import { BULK_IDLE_MS, PART_BYTES, PART_TIMEOUT_MS, PartBuffers, BULK_PART } from './bulk-part.ts';
 import { SnapshotReader } from './snapshot-reader.ts';
 import type { Peers } from '../../cluster/peers.ts';
+import { MOVE_JOB } from './move-pace.ts';
 
 /** A request sends parts, or builds missing Merkle trees, for at most this long, so that it does not time out. */
 const WORK_MS = 500;
@@ -44,7 +45,7 @@ const WINDOW_PARTS = 8;
 const MAX_SNAPSHOTS = 16;
 
 export interface BulkSourceOptions {
-  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly view: Pick<ClusterView, 'topology' | 'supports'>;
   readonly store: Store;
   readonly state: KeyspaceState;
@@ -138,8 +139,9 @@ export class BulkSource implements RowListener {
     for (const slot of slots) {
       if (trees.isKnown(slot)) continue;
       if (this.isClosed || monotonicMs(env.clock) > untilMs) return;
+      const beganMs = monotonicMs(env.clock);
       await this.options.know(slot);
-      await tickEnd(env.timers);
+      await env.jobs.pace(MOVE_JOB, monotonicMs(env.clock) - beganMs);
     }
   }
 
@@ -200,12 +202,13 @@ export class BulkSource implements RowListener {
     { target, bytes, slots }: SendRequest,
     epoch: number,
   ): Promise<ReadonlyMap<number, number> | undefined> {
-    const { clock, timers } = this.options.env;
+    const { clock, jobs } = this.options.env;
     const untilMs = monotonicMs(clock) + WORK_MS;
     const sent = new Map<number, number>();
     const answers: Promise<boolean>[] = [];
     let left = bytes;
     do {
+      const beganMs = monotonicMs(clock);
       const size = Math.min(left, PART_BYTES);
       const part = open.buffers
         .take()
@@ -215,7 +218,7 @@ export class BulkSource implements RowListener {
       left -= part.length;
       if (!this.snapshots.has(open.id)) return undefined;
       answers.push(this.deliver(open, part, { target, epoch }));
-      await tickEnd(timers);
+      await jobs.pace(MOVE_JOB, monotonicMs(clock) - beganMs);
       if (answers.length === WINDOW_PARTS && (await answers.shift()) === false) return undefined;
     } while (left > 0 && reader.nextSlot < SLOT_COUNT && monotonicMs(clock) < untilMs);
     const isStored = !(await Promise.all(answers)).includes(false);

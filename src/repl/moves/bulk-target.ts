@@ -18,6 +18,7 @@ import type { HashTrees } from '../replica/hash-trees.ts';
 import type { Replica } from '../replica/replica.ts';
 import { BULK_IDLE_MS, PART_TIMEOUT_MS, PartBuffers } from './bulk-part.ts';
 import { PartLoader } from './part-loader.ts';
+import { MOVE_JOB } from './move-pace.ts';
 
 /** Further parts are refused while this many bytes wait. The driver starts fewer copies than would reach the limit. */
 const MAX_WAITING_BYTES = 16 * 1024 * 1024;
@@ -27,7 +28,7 @@ const MAX_STALL_MS = PART_TIMEOUT_MS / 2;
 const STALL_POLL_MS = 10;
 
 export interface BulkTargetOptions {
-  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly store: Store;
   readonly keyspace: Pick<Keyspace, 'cellsAhead' | 'endCellsAhead'>;
   readonly replica: Pick<Replica, 'loader' | 'journals' | 'isThere' | 'votesOn' | 'whenAllDurable'>;
@@ -93,6 +94,8 @@ class ArrivingCopy {
   private previous = Promise.resolve(true);
   private expiry: Timer | undefined = undefined;
   private isOver = false;
+  /** How long the last part took to store. The next one pays for it, so that the answer is not delayed. */
+  private workedMs = 0;
   private readonly loader: PartLoader;
 
   constructor(options: BulkTargetOptions, epoch: number, onEnd: () => void) {
@@ -128,10 +131,13 @@ class ArrivingCopy {
 
   private async storePart(entries: Uint8Array, untilMs: number): Promise<boolean> {
     const { env, store } = this.options;
-    await tickEnd(env.timers);
+    // A part that has waited long goes ahead, because its request would otherwise time out.
+    await (monotonicMs(env.clock) < untilMs ? env.jobs.pace(MOVE_JOB, this.workedMs) : tickEnd(env.timers));
     while (store.writeDelayMs > 0 && monotonicMs(env.clock) < untilMs) await sleep(env.timers, STALL_POLL_MS);
     try {
+      const beganMs = monotonicMs(env.clock);
       const isStored = await this.loader.store(entries);
+      this.workedMs = monotonicMs(env.clock) - beganMs;
       if (this.loader.isOver) this.end();
       return isStored;
     } catch (error) {

@@ -1,5 +1,5 @@
 /**
- * Throttles all moves that a node drives. Short bursts of work alternate with pauses, so that clients never wait long
+ * Throttles all moves that a node drives. Short bursts of work wait for the background budget, so that clients never wait long
  * behind a move, either here or at the replicas that it reads from.
  *
  * The operator's limit on bytes per second is a token bucket. The size of a row is known only once it has been read, so
@@ -13,10 +13,8 @@ import { monotonicMs, sleep, type Env } from '../../env/env.ts';
 /** A burst takes about half a millisecond. It lists one page of rows, or copies up to this many rows. */
 export const BURST_COPIES = 12;
 
-/**
- * The throttle pauses after each burst of work. This is the length of the pause as a fraction of the burst's duration.
- */
-const PAUSE_SHARE = 0.5;
+export const MOVE_JOB = { name: 'move' } as const;
+
 const MIN_PAUSE_MS = 1;
 
 /** The bucket holds the tokens of this long, which makes up for the gap between two batches of moves. */
@@ -32,7 +30,7 @@ const GRANT_MS = 25;
 const MAX_GRANT_BYTES = 16 * 1024 * 1024;
 
 export class MovePace {
-  private readonly env: Pick<Env, 'clock' | 'timers'>;
+  private readonly env: Pick<Env, 'clock' | 'timers' | 'jobs'>;
   private readonly limit: () => number;
   private readonly pages: (() => void)[] = [];
   private readonly copies: (() => void)[] = [];
@@ -44,7 +42,7 @@ export class MovePace {
   private lastBytes = 1;
 
   /** `limit` returns the bytes per second that may be copied, or 0 for no limit. */
-  constructor(env: Pick<Env, 'clock' | 'timers'>, limit: () => number = () => 0) {
+  constructor(env: Pick<Env, 'clock' | 'timers' | 'jobs'>, limit: () => number = () => 0) {
     this.env = env;
     this.limit = limit;
   }
@@ -91,7 +89,7 @@ export class MovePace {
   private proceed(): void {
     const { pages, copies } = this;
     if (this.isPaused || pages.length + copies.length === 0) return;
-    const { clock, timers } = this.env;
+    const { clock, timers, jobs } = this.env;
     const beganMs = monotonicMs(clock);
     this.isPaused = true;
     const allowed = Math.min(copies.length, this.allowedCopies(beganMs));
@@ -99,8 +97,9 @@ export class MovePace {
     this.wasPage = pages.length > 0 && (allowed === 0 || !this.wasPage);
     const burst = this.wasPage ? pages.splice(0, 1) : copies.splice(0, allowed);
     for (const begin of burst) begin();
-    const pauseMs = burst.length > 0 ? PAUSE_SHARE * (monotonicMs(clock) - beganMs) : this.debtMs();
-    timers.after(Math.max(MIN_PAUSE_MS, pauseMs), () => {
+    const paced = jobs.pace(MOVE_JOB, monotonicMs(clock) - beganMs);
+    const paused = sleep(timers, Math.max(MIN_PAUSE_MS, burst.length > 0 ? 0 : this.debtMs()));
+    void Promise.all([paced, paused]).then(() => {
       this.isPaused = false;
       this.proceed();
     });

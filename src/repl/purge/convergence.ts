@@ -54,7 +54,7 @@ const IN_FLIGHT_MS = 20;
 const MAX_ASKED = 100_000;
 
 export interface ConvergenceOptions {
-  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly self: MemberId;
   readonly floor: number;
   /**
@@ -129,7 +129,7 @@ export class Convergence {
         if (version.stamp <= floor) old.push({ replica: replicas[1 - side] as MemberId, row });
         if (has.stamp !== 0 && has.stamp <= floor) old.push({ replica: replicas[side], row });
       },
-      pause: (workedMs) => sleep(env.timers, Math.max(1, workedMs)),
+      pause: (workedMs) => env.jobs.pace({ name: 'purge' }, workedMs),
     });
     return isListed && (await this.areOverwritten(old));
   }

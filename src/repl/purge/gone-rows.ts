@@ -11,7 +11,7 @@ import { type Bytes, copyOf, latin1 } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
-import { monotonicMs, sleep, type Env } from '../../env/env.ts';
+import type { Env } from '../../env/env.ts';
 import { visitRows } from '../replica/slot-walk.ts';
 import type { SlotRange } from '../replica/slot-list.ts';
 import { Head, readHead } from '../../keyspace/rows/head.ts';
@@ -20,6 +20,7 @@ import { databaseStart } from '../../keyspace/rows/row-key.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { readLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import type { HashTrees } from '../replica/hash-trees.ts';
+import type { JobContext } from '../../util/jobs.ts';
 
 /** How many purgeable tombstones a scan of a slot collects before it stops to delete them. */
 const BATCH_ROWS = 1_024;
@@ -33,14 +34,8 @@ const MIN_EMPTIED_ROWS = 64;
  */
 const MAX_STRETCH_SLOTS = 1_024;
 
-/** To leave time for clients, the removal of tombstones pauses for this many times as long as it has just worked. */
-const PAUSE_FACTOR = 3;
-const WORK_MS = 5;
-
-const RETRY_MS = 1_000;
-
 export interface GoneRowsOptions {
-  readonly env: Pick<Env, 'clock' | 'timers'>;
+  readonly env: Pick<Env, 'timers' | 'jobs'>;
   readonly store: Store;
   readonly state: KeyspaceState;
   readonly trees: HashTrees;
@@ -65,13 +60,11 @@ interface Run {
 }
 
 export class GoneRows implements RowListener {
+  /** True while the job that removes rows is under way. */
   isListening = false;
   private readonly options: GoneRowsOptions;
   private readonly waits = new Uint8Array(SLOT_COUNT);
   private readonly written = new Uint8Array(SLOT_COUNT);
-  private isRunning = false;
-  private isClosed = false;
-  private beganMs = 0;
   /** The number of tombstones removed since this node started. */
   removedRows = 0;
 
@@ -94,30 +87,14 @@ export class GoneRows implements RowListener {
    */
   add(slots: readonly SlotRange[]): void {
     for (const { from, end } of slots) this.waits.fill(1, from, end);
-    if (!this.isRunning && !this.isClosed) void this.run();
-  }
-
-  close(): void {
-    this.isClosed = true;
-  }
-
-  private async run(): Promise<void> {
-    const { env } = this.options;
-    this.isRunning = true;
+    if (this.isListening) return;
     this.isListening = true;
-    this.beganMs = monotonicMs(env.clock);
     const before = this.removedRows;
-    while (!this.isClosed && this.waits.includes(1)) {
-      try {
-        await this.pass();
-      } catch (error) {
-        if (!(error instanceof EngineError)) throw error;
-        await sleep(env.timers, RETRY_MS);
-      }
-    }
-    this.isListening = false;
-    this.isRunning = false;
-    if (this.removedRows > before && !this.isClosed) await this.flush();
+    this.options.env.jobs.job({ name: 'purge' }, async (job) => {
+      while (this.waits.includes(1)) await this.pass(job);
+      this.isListening = false;
+      if (this.removedRows > before && !job.signal.aborted) void this.flush();
+    });
   }
 
   /**
@@ -132,24 +109,24 @@ export class GoneRows implements RowListener {
     }
   }
 
-  private async pass(): Promise<void> {
+  private async pass(job: JobContext): Promise<void> {
     let run: Run | undefined;
-    for (let slot = this.waits.indexOf(1); slot >= 0 && !this.isClosed; slot = this.waits.indexOf(1, slot + 1)) {
+    for (let slot = this.waits.indexOf(1); slot >= 0; slot = this.waits.indexOf(1, slot + 1)) {
       this.written[slot] = 0;
       const rows = await this.rowsToEmpty(slot);
       if (run !== undefined && (rows === undefined || run.end !== slot || slot - run.from >= MAX_STRETCH_SLOTS)) {
-        await this.end(run);
+        await this.end(run, job);
         run = undefined;
       }
-      if (rows === undefined) await this.removeOneByOne(slot);
+      if (rows === undefined) await this.removeOneByOne(slot, job);
       else if (run === undefined) run = { from: slot, end: slot + 1, rows: [rows] };
       else {
         run.end++;
         run.rows.push(rows);
       }
-      await this.pause();
+      await job.rest();
     }
-    if (run !== undefined && !this.isClosed) await this.end(run);
+    if (run !== undefined) await this.end(run, job);
   }
 
   /** Returns the number of purgeable tombstones in the slot, or undefined if the slot contains anything else. */
@@ -166,9 +143,9 @@ export class GoneRows implements RowListener {
     return hasOther ? undefined : gone;
   }
 
-  private async end(run: Run): Promise<void> {
+  private async end(run: Run, job: JobContext): Promise<void> {
     if (run.rows.reduce((sum, rows) => sum + rows, 0) >= MIN_EMPTIED_ROWS) this.empty(run);
-    else for (let slot = run.from; slot < run.end; slot++) await this.removeOneByOne(slot);
+    else for (let slot = run.from; slot < run.end; slot++) await this.removeOneByOne(slot, job);
   }
 
   /**
@@ -197,7 +174,7 @@ export class GoneRows implements RowListener {
     }
   }
 
-  private async removeOneByOne(slot: number): Promise<void> {
+  private async removeOneByOne(slot: number, job: JobContext): Promise<void> {
     const { store, state, env, trees, endLock } = this.options;
     const deps = { store, state, timers: env.timers };
     let after: string | undefined;
@@ -214,9 +191,9 @@ export class GoneRows implements RowListener {
         after,
       );
       after = names.length < BATCH_ROWS ? undefined : Buffer.from(names.at(-1) as Uint8Array).toString('latin1');
-      for (let at = 0; at < names.length && !this.isClosed;) at = await this.remove(slot, names, at, trees);
-      await this.pause();
-    } while (after !== undefined && !this.isClosed);
+      for (let at = 0; at < names.length;) at = await this.remove(slot, names, at, trees);
+      await job.rest();
+    } while (after !== undefined);
     this.waits[slot] = 0;
   }
 
@@ -249,13 +226,5 @@ export class GoneRows implements RowListener {
     }
     if (missed !== undefined) await store.fetch(missed);
     return at;
-  }
-
-  private async pause(): Promise<void> {
-    const { env, store } = this.options;
-    const workedMs = monotonicMs(env.clock) - this.beganMs;
-    if (workedMs < WORK_MS && store.writeDelayMs === 0) return;
-    await sleep(env.timers, Math.max(1, PAUSE_FACTOR * workedMs, store.writeDelayMs));
-    this.beganMs = monotonicMs(env.clock);
   }
 }

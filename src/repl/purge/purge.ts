@@ -54,7 +54,7 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { isCurrent, type Topology } from '../../cluster/topology.ts';
-import { monotonicMs, sleep, type Env } from '../../env/env.ts';
+import { monotonicMs, type Env } from '../../env/env.ts';
 import { readSlots, slotRanges, type SlotRange, writeSlots } from '../replica/slot-list.ts';
 import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import { Convergence, type ConvergenceOptions } from './convergence.ts';
@@ -65,6 +65,7 @@ import { priority } from '../../cluster/frame.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
+import type { Job } from '../../util/jobs.ts';
 
 /**
  * How far the purge watermark, the timestamp up to which tombstones are removed, stays behind the clock. Replicas
@@ -167,7 +168,7 @@ export const WATERMARKS = method({
 });
 
 export interface PurgeOptions {
-  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy'>;
   readonly trees: HashTrees;
   /** Returns the number of live rows in the slot. */
@@ -201,7 +202,7 @@ const BUSY = 'cannot yet';
 
 export class Purge {
   private readonly options: PurgeOptions;
-  private isClosed = false;
+  private readonly job: Job;
   /** For each replica set, when its slots were last purged. */
   private readonly purgedMs = new Map<string, number>();
   /**
@@ -215,18 +216,9 @@ export class Purge {
 
   constructor(options: PurgeOptions) {
     this.options = options;
-  }
-
-  close(): void {
-    this.isClosed = true;
-  }
-
-  async run(): Promise<void> {
-    const { env } = this.options;
-    while (!this.isClosed) {
-      await sleep(env.timers, CHECK_MS);
-      if (!this.isClosed) await this.look();
-    }
+    this.job = options.env.jobs.every({ name: 'purge-round', intervalMs: CHECK_MS, isDetached: true }, () =>
+      this.look(),
+    );
   }
 
   get waitsFor(): readonly PurgeBlocker[] {
@@ -247,7 +239,7 @@ export class Purge {
     const members = all.filter((id) => !absent.includes(id));
     this.blockers = new Map();
     const groups = absent.reduce((left, id) => this.notHeldBy(id, topology, left), due);
-    for (let at = 0; at < groups.length && !this.isClosed; at += GROUPS_PER_ROUND) {
+    for (let at = 0; at < groups.length && !this.job.signal.aborted; at += GROUPS_PER_ROUND) {
       const some = groups.slice(at, at + GROUPS_PER_ROUND);
       const floor = Math.floor((env.clock.wallMs() - this.marginMs) * STAMPS_PER_MS);
       if (absent.length > 0 && !(await weakWrites.mayPass(floor))) {
@@ -361,7 +353,7 @@ export class Purge {
         return [...own, others].map((some) => ask(member, some));
       }),
     );
-    return this.isClosed ? [] : groups.filter((group) => !failed.has(group));
+    return this.job.signal.aborted ? [] : groups.filter((group) => !failed.has(group));
   }
 
   /** Resolves to the member's answer, or to undefined if there is none. */
@@ -381,7 +373,7 @@ export class Purge {
   private converged({ floor, epoch }: Round, { replicas, slots }: Group): Promise<number[]> {
     const { env, view, peers, versionAt } = this.options;
     const askTrees = async (replica: MemberId, request: TreeRequest): Promise<Uint8Array | undefined> => {
-      if (this.isClosed || view.topology?.epoch !== epoch) return undefined;
+      if (this.job.signal.aborted || view.topology?.epoch !== epoch) return undefined;
       return await peers.ask(replica, TREE, request, { epoch, timeoutMs: TIMEOUT_MS });
     };
     return new Convergence({ env, self: view.self, floor, askTrees, versionAt }).among(replicas, slots);

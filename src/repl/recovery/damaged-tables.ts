@@ -19,7 +19,7 @@
  * slots are reachable.
  */
 
-import { messageOf, monotonicMs, sleep, type Env } from '../../env/env.ts';
+import { monotonicMs, type Env } from '../../env/env.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
@@ -34,6 +34,7 @@ import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { RECOUNT } from '../../keyspace/rows/recount.ts';
 import { databaseOfHead, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { indexLinkedRow } from '../../keyspace/linked/link-index.ts';
+import type { Job } from '../../util/jobs.ts';
 
 /**
  * The name of a persistent flag in the engine. The flag is set while this node recovers the records that it lost with a
@@ -42,7 +43,6 @@ import { indexLinkedRow } from '../../keyspace/linked/link-index.ts';
 export const HEALING = 'healing';
 
 const CHECK_INTERVAL_MS = 1_000;
-const RETRY_MS = 2_000;
 
 /** The number of expiry index entries that are written in one batch while a slot's entries are rebuilt. */
 const BATCH_ENTRIES = 1_000;
@@ -57,7 +57,7 @@ export interface HealedStore extends Store, DurableValues {
 }
 
 export interface DamagedTablesOptions {
-  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly store: HealedStore;
   readonly state: KeyspaceState;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy' | 'isShared'>;
@@ -75,7 +75,7 @@ export interface DamagedTablesOptions {
 
 export class DamagedTables {
   private readonly options: DamagedTablesOptions;
-  private isClosed = false;
+  private readonly job: Job;
   /** The number of SSTables that have been replaced and whose records are not all recovered yet. */
   private open = 0;
   /** Whether node-local records, such as key counts, expiry indexes and hints, may have been lost with an SSTable. */
@@ -86,27 +86,18 @@ export class DamagedTables {
 
   constructor(options: DamagedTablesOptions) {
     this.options = options;
+    // The node can serve with a damaged SSTable, so a failed repair must not end it.
+    const spec = { name: 'table-repair', intervalMs: CHECK_INTERVAL_MS, isTransient: () => true };
+    this.job = options.env.jobs.every(spec, () => this.heal());
   }
 
-  close(): void {
-    this.isClosed = true;
-  }
-
-  async run(): Promise<void> {
-    const { env, store } = this.options;
-    while (!this.isClosed) {
-      await sleep(env.timers, CHECK_INTERVAL_MS);
-      if (this.isClosed || store.refusal !== undefined) continue;
-      try {
-        // Replace all damaged SSTables first, because recovering the rows of one SSTable may need to read another
-        // damaged one.
-        for (const table of store.damagedTables) if (this.mayHeal(table)) await this.replace(table);
-        if (this.open > 0) await this.finishIfRecovered();
-      } catch (error) {
-        env.log.warn('failed to repair damaged SSTables from other replicas; retrying', { reason: messageOf(error) });
-        await sleep(env.timers, RETRY_MS);
-      }
-    }
+  private async heal(): Promise<void> {
+    const { store } = this.options;
+    if (store.refusal !== undefined) return;
+    // Replace all damaged SSTables first, because recovering the rows of one SSTable may need to read another damaged one.
+    for (const table of store.damagedTables)
+      if (!this.job.signal.aborted && this.mayHeal(table)) await this.replace(table);
+    if (this.open > 0) await this.finishIfRecovered();
   }
 
   private mayHeal({ lower, upper }: Pick<TableMeta, 'lower' | 'upper'>): boolean {
@@ -129,7 +120,7 @@ export class DamagedTables {
     try {
       await store.setValue(RECOUNT, Uint8Array.of(1));
       await store.setValue(HEALING, Uint8Array.of(1));
-      const mayReplace = !this.isClosed && this.mayHeal(table);
+      const mayReplace = !this.job.signal.aborted && this.mayHeal(table);
       // The damaged SSTable may hold entries of secondary indexes, or tombstones of such entries, so the indexes are
       // rebuilt.
       if (mayReplace) state.indexes?.rebuild();
@@ -175,14 +166,14 @@ export class DamagedTables {
       state.putAll(batch);
       store.write(batch);
       lostHints();
-      for (let slot = 0; slot < SLOT_COUNT && !this.isClosed; slot++) await this.index(slot);
+      for (let slot = 0; slot < SLOT_COUNT && !this.job.signal.aborted; slot++) await this.index(slot);
       this.lacksLocal = false;
     }
     if (replica.recall.recoveringSlots > 0) return;
     const { open } = this;
     this.writeCounts();
     await store.flush();
-    if (this.isClosed) return;
+    if (this.job.signal.aborted) return;
     await store.setValue(HEALING, NOTHING);
     await store.setValue(RECOUNT, NOTHING);
     regained();

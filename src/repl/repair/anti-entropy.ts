@@ -42,6 +42,7 @@ import {
   type SchedulerView,
 } from './scheduler-core.ts';
 import { runTreeJob } from './tree-job.ts';
+import type { Jobs } from '../../util/jobs.ts';
 
 /**
  * The name of the durable value in which a clean shutdown stores the slots that anti-entropy still has to compare. See
@@ -65,8 +66,15 @@ const MANY_HINTS = 1_000;
 /** How long a shutdown waits for the list of uncompared slots to be stored, in case the disk does not respond. */
 const STOP_WAIT_MS = 1_000;
 
+const JOBS = {
+  event: { name: 'repair', priority: 'high' },
+  manual: { name: 'repair-manual' },
+  periodic: { name: 'repair-periodic', priority: 'low' },
+} as const;
+
 export interface AntiEntropyOptions
   extends Pick<JobDeps, 'peers' | 'askTrees'>, Pick<RowRepairDeps, 'env' | 'versionAt' | 'writeNoOp'> {
+  readonly jobs: Pick<Jobs, 'pace'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy' | 'onTopology'>;
   readonly values: DurableValues;
   /** Returns the number of hints that this node stores for `member`, or that `member` stores for this node. */
@@ -229,12 +237,14 @@ export class AntiEntropy {
       askTrees,
       found: (row) => this.repair.add(row),
       // After `close` the scheduler grants no more steps, so this promise never resolves and the job goes no further.
-      yieldStep: (workedMs, waitMs = 0) =>
-        new Promise((resume) => {
+      yieldStep: async (workedMs, waitMs = 0) => {
+        await this.options.jobs.pace(JOBS[job.priority], workedMs);
+        await new Promise<void>((resume) => {
           assert(!this.suspended.has(job.priority), 'two comparison jobs have the same priority');
           this.suspended.set(job.priority, resume);
-          this.step({ kind: 'yielded', priority: job.priority, workedMs, waitMs });
-        }),
+          this.step({ kind: 'yielded', priority: job.priority, waitMs });
+        });
+      },
     };
     if (job.priority === 'event') this.step({ kind: 'pair-finished', isCompared: await runListJob(job.pair, deps) });
     else this.step({ kind: 'range-finished', priority: job.priority, outcome: await runTreeJob(job.range, deps) });

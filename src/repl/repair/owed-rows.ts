@@ -10,11 +10,11 @@
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { MAX_NEIGHBOURS } from '../../cluster/neighbours.ts';
-import type { Env, Timer } from '../../env/env.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
+import type { Jobs } from '../../util/jobs.ts';
 
 const TICK_MS = 500;
 
@@ -44,7 +44,7 @@ export const LACKING = method({
 });
 
 export interface OwedRowsOptions {
-  readonly timers: Pick<Env['timers'], 'every'>;
+  readonly jobs: Pick<Jobs, 'every'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy'>;
   readonly peers: Pick<Peers, 'call'>;
 }
@@ -52,13 +52,12 @@ export interface OwedRowsOptions {
 export class OwedRows {
   private readonly options: OwedRowsOptions;
   private readonly debts = new Map<MemberId, Debt>();
-  private readonly timer: Timer;
   private ticks = 0;
   private idleAsksLeft = IDLE_ASKS;
 
   constructor(options: OwedRowsOptions) {
     this.options = options;
-    this.timer = options.timers.every(TICK_MS, () => this.poll());
+    options.jobs.every({ name: 'owed-rows', intervalMs: TICK_MS }, () => this.poll());
   }
 
   /**
@@ -74,10 +73,6 @@ export class OwedRows {
   /** Returns the number of rows that `member` has yet to deliver to this node, according to its last answer. */
   of(member: MemberId): number {
     return this.debts.get(member)?.rows ?? 0;
-  }
-
-  close(): void {
-    this.timer.cancel();
   }
 
   private poll(): void {

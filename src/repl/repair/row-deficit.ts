@@ -6,15 +6,15 @@
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Env, Timer } from '../../env/env.ts';
 import { ANY_DATABASE, slotRanges, COUNT } from '../replica/slot-list.ts';
 import type { Peers } from '../../cluster/peers.ts';
+import type { Jobs } from '../../util/jobs.ts';
 
 const TICK_MS = 1_000;
 const TIMEOUT_MS = 900;
 
 export interface RowDeficitOptions {
-  readonly timers: Pick<Env['timers'], 'every'>;
+  readonly jobs: Pick<Jobs, 'every'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy'>;
   readonly peers: Pick<Peers, 'ask'>;
   /** Returns the slots in which this node may lack rows, in ascending order. */
@@ -23,27 +23,17 @@ export interface RowDeficitOptions {
 
 export class RowDeficit {
   private readonly options: RowDeficitOptions;
-  private readonly timer: Timer;
-  private isAsking = false;
   /** The latest estimate of how many rows this node lacks. */
   total = 0;
 
   constructor(options: RowDeficitOptions) {
     this.options = options;
-    this.timer = options.timers.every(TICK_MS, () => {
-      if (!this.isAsking) void this.count();
-    });
-  }
-
-  close(): void {
-    this.timer.cancel();
+    options.jobs.every({ name: 'row-deficit', intervalMs: TICK_MS, isDetached: true }, () => this.count());
   }
 
   private async count(): Promise<void> {
-    this.isAsking = true;
     const parts = await Promise.all([...this.byReplica()].map(([replica, slots]) => this.lackingOf(replica, slots)));
     this.total = parts.reduce((sum, part) => sum + part, 0);
-    this.isAsking = false;
   }
 
   /**

@@ -60,11 +60,8 @@ export interface SchedulerLimits {
   readonly rangesPerPeriod: number;
   /** The shortest time between two attempts to compare the same range of slots with the same replica. */
   readonly rangeRetryMs: number;
-  /**
-   * For each priority, how long a comparison job pauses after a step: `factor` times as long as the step took, and at
-   * least `minMs`.
-   */
-  readonly pauses: Readonly<Record<Priority, { readonly factor: number; readonly minMs: number }>>;
+  /** For each priority, how long a comparison job pauses after a step, besides its wait for the background budget. */
+  readonly pauseMs: Readonly<Record<Priority, number>>;
   /** How long a job waits for jobs of higher priority before it takes one step anyway, so that it does not starve. */
   readonly maxWaitMs: number;
   readonly maxLackingRows: number;
@@ -83,7 +80,7 @@ export const SCHEDULER_LIMITS: SchedulerLimits = {
   periodMs: 60_000,
   rangesPerPeriod: 96,
   rangeRetryMs: 2_000,
-  pauses: { event: { factor: 1, minMs: 2 }, manual: { factor: 1, minMs: 5 }, periodic: { factor: 4, minMs: 5 } },
+  pauseMs: { event: 2, manual: 5, periodic: 5 },
   maxWaitMs: 250,
   maxLackingRows: 10_000,
   pollMs: 250,
@@ -113,8 +110,8 @@ export type SchedulerEvent =
    * comparison, `isPaused`, or the operator's request.
    */
   | { readonly kind: 'tick' }
-  /** A comparison job has completed a step that took `workedMs`, and wants to pause for at least `waitMs`. */
-  | { readonly kind: 'yielded'; readonly priority: Priority; readonly workedMs: number; readonly waitMs: number }
+  /** A comparison job has completed a step, and wants to pause for at least `waitMs`. */
+  | { readonly kind: 'yielded'; readonly priority: Priority; readonly waitMs: number }
   | { readonly kind: 'pair-finished'; readonly isCompared: boolean }
   | { readonly kind: 'range-finished'; readonly priority: RangePriority; readonly outcome: RangeOutcome };
 
@@ -186,11 +183,9 @@ export class SchedulerCore {
     switch (event.kind) {
       case 'tick':
         break;
-      case 'yielded': {
-        const pauseMs = Math.max(event.waitMs, this.limits.pauses[event.priority].factor * event.workedMs);
-        this.endStep(event.priority, pauseMs, view, nowMs);
+      case 'yielded':
+        this.endStep(event.priority, event.waitMs, view, nowMs);
         break;
-      }
       case 'pair-finished': {
         const { member, slots } = must(this.pair, 'an event job finished that was not started');
         this.endJob('event', view, nowMs);
@@ -219,7 +214,7 @@ export class SchedulerCore {
     const state = this.states[priority];
     assert(state.isRunning, 'a comparison reported a step that the scheduler had not granted');
     state.isRunning = false;
-    state.readyAtMs = nowMs + Math.max(this.limits.pauses[priority].minMs, pauseMs, view.writeDelayMs);
+    state.readyAtMs = nowMs + Math.max(this.limits.pauseMs[priority], pauseMs, view.writeDelayMs);
   }
 
   private endJob(priority: Priority, view: SchedulerView, nowMs: number): Job {

@@ -1,46 +1,40 @@
 /**
- * Builds the missing Merkle trees, one slot after another, and pauses so that clients get most of the time. The builder
+ * Builds the missing Merkle trees, one slot after another, as a background job. The builder
  * reads the head of every row in a slot, and skips the elements of large collections.
  */
 
 import { EngineError } from '../../engine/engine-error.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { monotonicMs, sleep, type Env } from '../../env/env.ts';
 import { lookup } from '../../engine/store.ts';
 import { visitRows, type WalkDeps } from '../replica/slot-walk.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { databaseStart, slotOfHead } from '../../keyspace/rows/row-key.ts';
 import { type HashTrees, RowHasher, SLOT_WORDS } from '../replica/hash-trees.ts';
-
-/** After this much work the builder pauses for `PAUSE_FACTOR` times as long as it worked. */
-const WORK_MS = 1;
-const PAUSE_FACTOR = 4;
+import type { JobContext, Jobs } from '../../util/jobs.ts';
 
 /** The number of slots that one seek checks for being empty. */
 const SLOTS_AHEAD = 128;
 
-/** The wait when there is nothing to build, or after a read has failed. */
-const IDLE_MS = 500;
+/** The time between two searches for slots without a tree. */
+const CHECK_MS = 500;
 
 export interface TreeBuilderOptions {
-  readonly env: Pick<Env, 'clock' | 'timers'>;
+  readonly jobs: Jobs;
   readonly view: Pick<ClusterView, 'topology'>;
   readonly walk: WalkDeps;
   readonly trees: HashTrees;
   /** Whether this node stores the slot, even if some of its rows are missing. */
   isThere(slot: number): boolean;
-  /** How long the storage engine asks writers to wait. */
-  writeDelayMs(): number;
 }
 
 export class TreeBuilder {
   private readonly options: TreeBuilderOptions;
-  private isClosed = false;
   private readonly building = new Map<number, Promise<boolean>>();
 
   constructor(options: TreeBuilderOptions) {
     this.options = options;
+    options.jobs.every({ name: 'tree-build', priority: 'low', intervalMs: CHECK_MS }, (job) => this.buildMissing(job));
   }
 
   /** The number of slots that this node stores but has no Merkle tree for yet. */
@@ -55,30 +49,15 @@ export class TreeBuilder {
     return trees.isListening && !trees.isKnown(slot) && isThere(slot);
   }
 
-  async run(): Promise<void> {
-    const { env, writeDelayMs } = this.options;
-    let beganMs = monotonicMs(env.clock);
-    for (let slot = 0, idle = 0; !this.isClosed; slot = (slot + 1) % SLOT_COUNT) {
-      if (this.options.view.topology !== undefined && this.isMissing(slot)) {
-        idle = 0;
-        const filled = this.buildEmpty(slot);
-        if (filled > slot) slot = filled - 1;
-        else if (!(await this.build(slot))) await sleep(env.timers, IDLE_MS);
-      } else {
-        if (++idle < SLOT_COUNT) continue;
-        idle = 0;
-        await sleep(env.timers, IDLE_MS);
-        beganMs = monotonicMs(env.clock);
-      }
-      const workedMs = monotonicMs(env.clock) - beganMs;
-      if (workedMs < WORK_MS) continue;
-      await sleep(env.timers, Math.max(1, PAUSE_FACTOR * workedMs, writeDelayMs()));
-      beganMs = monotonicMs(env.clock);
+  private async buildMissing({ rest, sleep }: JobContext): Promise<void> {
+    if (this.options.view.topology === undefined) return;
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      if (!this.isMissing(slot)) continue;
+      const filled = this.buildEmpty(slot);
+      if (filled > slot) slot = filled - 1;
+      else if (!(await this.build(slot))) await sleep(CHECK_MS);
+      await rest();
     }
-  }
-
-  close(): void {
-    this.isClosed = true;
   }
 
   /**

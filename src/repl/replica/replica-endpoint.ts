@@ -36,6 +36,7 @@ import { SlotQueries } from './slot-queries.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { COPY } from './copy-source.ts';
 import { RECALL, RECALL_HELD } from './recall-message.ts';
+import { priority } from '../../cluster/frame.ts';
 
 const REFUSED_BYTES = encodeAnswer({ kind: 'unable', reason: 'refused' });
 
@@ -61,6 +62,8 @@ export interface ReplicaEndpointOptions {
 }
 
 export class ReplicaEndpoint {
+  /** The messages that coordinators have sent on behalf of clients. */
+  clientMessages = 0;
   private readonly env: ReplicaEndpointOptions['env'];
   private readonly replica: Replica;
   private readonly parked: ReplicaEndpointOptions['parked'];
@@ -96,6 +99,7 @@ export class ReplicaEndpoint {
 
   private readonly onReplica = (arrival: Arrival, answer: Answer): void => {
     const { epoch, payload } = arrival.message;
+    if (arrival.message.priority === priority.CLIENT) this.clientMessages++;
     const { replica } = this;
     const group = { sequence: 0 };
     try {
@@ -119,6 +123,7 @@ export class ReplicaEndpoint {
   private readonly onReplicas = (arrival: Arrival, batch: ArrivedBatch): void => {
     const { replica } = this;
     const { epoch, payload } = arrival.message;
+    if (arrival.message.priority === priority.CLIENT) this.clientMessages++;
     this.noteEpoch(arrival);
     const { count } = batch;
     const group = { sequence: 0 };

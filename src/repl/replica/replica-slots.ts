@@ -27,7 +27,7 @@ const UNBLOCK_RETRY_MS = 500;
 const CLUSTER_KEY = localKey('cluster');
 
 export interface ReplicaSlotsOptions {
-  readonly env: Pick<Env, 'timers' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly store: Store;
   readonly state: KeyspaceState;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isShared'>;

@@ -77,7 +77,7 @@ export type Answered = (answer: Answer) => void;
 
 export interface ReplicaOptions {
   readonly hooks?: Hooks;
-  readonly env: Pick<Env, 'timers' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly store: Store;
   readonly state: KeyspaceState;
   readonly hlc: Hlc;

@@ -72,7 +72,7 @@ const TIMEOUT_MS = 2_000;
 const COPY_RETRY_MS = 50;
 
 export interface CopiesOptions {
-  readonly env: Pick<Env, 'timers' | 'log'>;
+  readonly env: Pick<Env, 'timers' | 'jobs' | 'log'>;
   readonly store: Store;
   readonly memory: CellMemory;
   /** Returns the size in bytes above which a collection is copied in parts instead of being sent whole. */
@@ -361,7 +361,7 @@ export class RowCopies {
     this.copies.set(copy.row, copy);
     const slot = slotOfRow(copy.row);
     this.inSlot.set(slot, (this.inSlot.get(slot) ?? 0) + 1);
-    this.sweep ??= this.options.env.timers.every(UNUSED_MS, () => this.dropUnused());
+    this.sweep ??= this.options.env.jobs.every({ name: 'copy-sweep', intervalMs: UNUSED_MS }, () => this.dropUnused());
     this.fillNext();
   }
 

@@ -18,7 +18,7 @@ import { copyOf } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { lookup, type Batch, type Cursor, type Store } from '../../engine/store.ts';
-import { sleep, tickEnd, type Env } from '../../env/env.ts';
+import { monotonicMs, sleep, tickEnd, type Env } from '../../env/env.ts';
 import { DROPPED_KEY, FLUSH_KEY, type KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { databaseStart, slotOfHead } from '../../keyspace/rows/row-key.ts';
 import { slotMarkKey } from '../../keyspace/state/slot-marks.ts';
@@ -32,14 +32,11 @@ const SLOTS_IN_BATCH = 64;
 /** The most cursor seeks in one tick. This many take about a millisecond. */
 const SEEKS_PER_TICK = 256;
 
-/** The pause after each batch, unless a slot is urgent. Nobody waits for the others, whereas clients wait for the CPU. */
-const PAUSE_MS = 5;
-
 /** The delay before a retry when the engine refuses writes. */
 const RETRY_MS = 500;
 
 export class SlotDrop {
-  private readonly env: Pick<Env, 'timers' | 'log'>;
+  private readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   private readonly store: Store;
   private readonly state: KeyspaceState;
   private readonly waits = new Uint8Array(SLOT_COUNT);
@@ -58,7 +55,7 @@ export class SlotDrop {
   private running: Promise<void> | undefined = undefined;
   private isClosed = false;
 
-  constructor(options: { env: Pick<Env, 'timers' | 'log'>; store: Store; state: KeyspaceState }) {
+  constructor(options: { env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>; store: Store; state: KeyspaceState }) {
     this.env = options.env;
     this.store = options.store;
     this.state = options.state;
@@ -147,6 +144,8 @@ export class SlotDrop {
    * were added meanwhile can go first.
    */
   private async walk(): Promise<void> {
+    const { clock, timers, jobs } = this.env;
+    const beganMs = monotonicMs(clock);
     const wanted = this.urgentCount > 0 ? this.urgent.slice() : this.waits.slice();
     const first = wanted.indexOf(1);
     const upper = databaseStart(SLOT_COUNT, 0);
@@ -175,7 +174,8 @@ export class SlotDrop {
       cursor.close();
     }
     this.write(batch, dropped);
-    await (this.urgentCount > 0 ? tickEnd(this.env.timers) : sleep(this.env.timers, PAUSE_MS));
+    // Clients wait for urgent slots.
+    await (this.urgentCount > 0 ? tickEnd(timers) : jobs.pace({ name: 'slot-drop' }, monotonicMs(clock) - beganMs));
   }
 
   /** Takes a slot that was found empty off the list of slots to delete, provided that `wanted` has a 1 for it. */

@@ -56,7 +56,7 @@ const STALL_POLL_MS = 10;
 const PREFIX = localKey('upload');
 
 export interface UploadsOptions {
-  readonly env: Pick<Env, 'timers'>;
+  readonly env: Pick<Env, 'timers' | 'jobs'>;
   readonly store: Store;
   readonly keyspace: Pick<Keyspace, 'cellsAhead' | 'endCellsAhead' | 'spareCells'>;
   /** Whether this node may vote on the slot for a request that was made in the topology epoch `epoch`. */
@@ -245,7 +245,7 @@ export class Uploads {
   }
 
   private startSweeping(): void {
-    this.timer ??= this.options.env.timers.every(SWEEP_MS, () => this.sweep());
+    this.timer ??= this.options.env.jobs.every({ name: 'upload-sweep', intervalMs: SWEEP_MS }, () => this.sweep());
   }
 
   private sweep(): void {

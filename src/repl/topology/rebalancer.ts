@@ -30,7 +30,7 @@ const FIRST_BATCH_SECONDS = 10;
 const SLOW_BYTES_PER_SECOND = 1024 * 1024;
 
 export interface RebalancerOptions {
-  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly keeper: TopologyKeeper;
   readonly register: Pick<TopologyRegister, 'change'>;
   /**
@@ -72,7 +72,7 @@ export class Rebalancer {
     this.looked = (outlook) => options.looked?.(outlook);
     this.core = new RebalancerCore(options.limits);
     this.stopListening = this.keeper.onTopology(() => this.look());
-    this.timer = this.env.timers.every(LOOK_INTERVAL_MS, () => this.look());
+    this.timer = this.env.jobs.every({ name: 'rebalancer', intervalMs: LOOK_INTERVAL_MS }, () => this.look());
   }
 
   /**

@@ -37,7 +37,7 @@ const WINDOW_PARTS = 4;
 const HEALTH_CHECK_MS = 100;
 
 export interface UploaderOptions {
-  readonly env: Pick<Env, 'timers' | 'log'>;
+  readonly env: Pick<Env, 'timers' | 'jobs' | 'log'>;
   readonly view: Pick<ClusterView, 'self' | 'topology' | 'replicas' | 'isHealthy'>;
   /** Returns the size in bytes above which a value is not sent in one message. */
   limit(): number;
@@ -64,7 +64,7 @@ export async function upload(
   scan: ElementScan,
 ): Promise<Uint8Array | undefined> {
   const run = new UploadRun(options, name);
-  const health = options.env.timers.every(HEALTH_CHECK_MS, () => run.wake());
+  const health = options.env.jobs.every({ name: 'upload-watch', intervalMs: HEALTH_CHECK_MS }, () => run.wake());
   try {
     return await run.send(state, scan);
   } catch (thrown) {

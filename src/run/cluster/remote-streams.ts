@@ -20,10 +20,11 @@ import type { MemberId } from '../../cluster/member.ts';
 import { OVERLOADED } from '../../commands/errors-cluster.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import { type ByteSource, discardStreams, StreamedBulk } from '../../commands/streamed-bulk.ts';
-import { type Env, messageOf, type Timer } from '../../env/env.ts';
+import { messageOf, type Timer } from '../../env/env.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method, Failed } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
+import type { Jobs } from '../../util/jobs.ts';
 
 const PART_BYTES = 256 * 1024;
 
@@ -64,7 +65,7 @@ export const STREAM = method({
 });
 
 export interface RemoteStreamsOptions {
-  readonly timers: Env['timers'];
+  readonly jobs: Pick<Jobs, 'every'>;
   self(): MemberId;
   /**
    * Where the numbering of streams starts. It must be above all stream numbers that this node used before it restarted.
@@ -104,7 +105,7 @@ export class RemoteStreams {
     const rest = items.map((item, i) => {
       if (!(item instanceof StreamedBulk)) return item;
       this.kept.set(++this.last, { stream: item, idleSweeps: 0 });
-      this.timer ??= this.options.timers.every(SWEEP_MS, () => this.sweep());
+      this.timer ??= this.options.jobs.every({ name: 'stream-sweep', intervalMs: SWEEP_MS }, () => this.sweep());
       streams.push([isArray ? i : -1, this.last, item.length]);
       return null;
     });
@@ -193,7 +194,7 @@ class RemoteSource implements ByteSource {
     this.member = member;
     this.number = number;
     this.left = length;
-    this.renewal = options.timers.every(KEEP_MS, () => this.send(request.KEEP));
+    this.renewal = options.jobs.every({ name: 'stream-renewal', intervalMs: KEEP_MS }, () => this.send(request.KEEP));
   }
 
   next(): Uint8Array | Promise<void> {

@@ -72,7 +72,7 @@ export const EVICT = method({
 });
 
 export interface ClusterEvictionDeps {
-  readonly env: Pick<Env, 'clock' | 'timers'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs'>;
   readonly view: ClusterView;
   readonly host: ClusterEvictionHost;
   readonly values: DurableValues;
@@ -132,7 +132,7 @@ export class ClusterEviction {
     if (this.isClosed) return;
     const { host, env } = this.deps;
     const mustStart = host.isOn && this.timer === undefined;
-    if (mustStart) this.timer = env.timers.every(POLL_MS, () => this.poll());
+    if (mustStart) this.timer = env.jobs.every({ name: 'cluster-eviction', intervalMs: POLL_MS }, () => this.poll());
     else if (!host.isOn) {
       this.timer?.cancel();
       this.timer = undefined;

@@ -352,6 +352,11 @@ export class Eviction implements ClusterEvictionHost, RowListener {
       this.rule,
     );
     const scan = new SizeScan({ env, store, state, counted });
-    return { scan, evictor, uses, timer: env.timers.every(REVIEW_MS, () => this.review()) };
+    return {
+      scan,
+      evictor,
+      uses,
+      timer: env.jobs.every({ name: 'eviction-review', intervalMs: REVIEW_MS }, () => this.review()),
+    };
   }
 }

@@ -67,7 +67,7 @@ export function watchSilence(
   onSilence: (seconds: number) => void,
 ): { heard(): void; cancel(): void } {
   let ticks = 0;
-  const timer = deps.server.env.timers.every(1_000, () => {
+  const timer = deps.server.env.jobs.every({ name: 'source-silence', intervalMs: 1_000 }, () => {
     if (++ticks > deps.timeoutSeconds()) onSilence(deps.timeoutSeconds());
   });
   return {

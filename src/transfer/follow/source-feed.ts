@@ -101,7 +101,7 @@ export class SourceFeed {
   private async receive(takesDiskless: boolean): Promise<void> {
     const { address, stream } = this;
     const { deps } = this.options;
-    const { log, network, timers } = deps.server.env;
+    const { log, network, jobs } = deps.server.env;
     const source = formatHostPort(address);
     const silence = watchSilence(deps, (seconds) =>
       connection.close(`${source} has sent nothing for ${seconds} seconds`),
@@ -115,7 +115,7 @@ export class SourceFeed {
       events,
     });
     this.connection = connection;
-    const beat = timers.every(ACKNOWLEDGE_MS, () => this.acknowledge());
+    const beat = jobs.every({ name: 'source-ack', intervalMs: ACKNOWLEDGE_MS }, () => this.acknowledge());
     try {
       const canResume = stream !== undefined && (stream.isLoaded || stream.fileBytes !== undefined);
       await connection.open(canResume ? { id: stream.id, offset: stream.received } : undefined);

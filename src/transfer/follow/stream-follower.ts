@@ -96,7 +96,9 @@ export class StreamFollower {
    * Rejects with `NoReplication`, with `CannotApply`, or with an error after which only a new copy is right.
    */
   async run(): Promise<SavedPlace[] | undefined> {
-    const timer = this.cluster && this.deps.server.env.timers.every(WATCH_MS, () => void this.watch());
+    const timer =
+      this.cluster &&
+      this.deps.server.env.jobs.every({ name: 'source-watch', intervalMs: WATCH_MS }, () => void this.watch());
     try {
       while (this.ending !== 'abort') {
         const isFinishing = this.ending === 'finish';

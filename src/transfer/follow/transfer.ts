@@ -224,7 +224,7 @@ export class Transfer implements TransferControl {
   private start(follower: Follower): void {
     // Without the places: if this run ends in a crash, they are wrong.
     this.file.write(this.stateOf(follower));
-    this.ticker ??= this.parts.server.env.timers.every(TICK_MS, () => this.tick());
+    this.ticker ??= this.parts.server.env.jobs.every({ name: 'following', intervalMs: TICK_MS }, () => this.tick());
     follower.start();
   }
 

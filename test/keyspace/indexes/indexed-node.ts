@@ -25,6 +25,7 @@ import { EventLoop, type Life } from '../../sim/event-loop.ts';
 import { Prng } from '../../sim/prng.ts';
 import { argsOf, show } from '../../support/command-runner.ts';
 import { silent } from '../../support/silent-log.ts';
+import { type JobGroup, withJobs } from '../../../src/util/scheduler.ts';
 
 const ROW_THREAD = new URL('../../../src/keyspace/rows/row-thread.js', import.meta.url).href;
 
@@ -38,6 +39,7 @@ export class IndexedNode {
   private readonly random: Prng;
   private readonly disk: SimDisk;
   private readonly options: Partial<EngineOptions>;
+  private jobs!: JobGroup;
   private life!: Life;
   private dispatcher!: Dispatcher;
   private client!: Client;
@@ -66,7 +68,7 @@ export class IndexedNode {
 
   /** A power cut may lose the latest writes. With `hasLostRecords` the node starts as it does after `kvorum repair`. */
   async restart(how: 'stop' | 'kill' | 'power cut', hasLostRecords = false): Promise<void> {
-    if (how === 'stop') await this.loop.settle(this.indexes.stop().then(() => this.engine.close()));
+    if (how === 'stop') await this.loop.settle(Promise.resolve(this.jobs.stop()).then(() => this.engine.close()));
     else this.engine.flushGroup();
     this.life.kill();
     if (how === 'power cut') this.disk.powerCut();
@@ -129,7 +131,9 @@ export class IndexedNode {
     };
     const hlc = new Hlc({ wallMs: () => this.nowMs, ceiling: this.ceiling, persist });
     const keyspace = (this.keyspace = new Keyspace({ store, state, hlc, actor: 1 }));
-    const env = { clock: loop.clock, timers: life, random, log: silent } as Partial<Env> as Env;
+    const parts = withJobs({ clock: loop.clock, timers: life, random, log: silent });
+    this.jobs = parts.jobs;
+    const env = parts as Partial<Env> as Env;
     const server = new Server({ env, keyspace });
     this.dispatcher = new Dispatcher(server, allCommands(server));
     server.setCommands(this.dispatcher.table.rows);

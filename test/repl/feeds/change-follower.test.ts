@@ -7,6 +7,7 @@ import { ChangeFeed, FOLLOW, ROWS_WRITTEN } from '../../../src/repl/feeds/change
 import { ChangeFollower } from '../../../src/repl/feeds/change-follower.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
 import { scriptedPeers } from '../../support/scripted-peers.ts';
+import { testEnv } from '../../support/test-jobs.ts';
 
 const ROW = '\u0012\u0034\u0000k\u0000';
 
@@ -25,6 +26,7 @@ class Pair {
     const nowMs = (): number => this.loop.nowUs / 1000;
     const world = { timers: life, nowMs, newFeed: () => this.feeds++ };
     this.follower = new ChangeFollower({
+      jobs: testEnv({ timers: life }).jobs,
       timers: life,
       nowMs,
       members: () => ['peer'],

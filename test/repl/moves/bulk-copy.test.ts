@@ -19,6 +19,7 @@ import {
 import { MovePace } from '../../../src/repl/moves/move-pace.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
 import { scriptedPeers } from '../../support/scripted-peers.ts';
+import { testEnv } from '../../support/test-jobs.ts';
 
 const X = { high: 1, low: 2 };
 const Y = { high: 1, low: 3 };
@@ -57,7 +58,7 @@ async function copy(options: {
   failing?: number;
 }): Promise<{ left: readonly number[]; asked: string[] }> {
   const loop = new EventLoop();
-  const env = { clock: loop.clock, timers: loop.life(), log: silentLog };
+  const env = testEnv({ clock: loop.clock, timers: loop.life(), log: silentLog });
   const asked: string[] = [];
   const answer = (to: number, request: BulkRequest): Uint8Array | undefined => {
     if (request.kind === 'close') return undefined;

@@ -21,6 +21,7 @@ import { rowType } from '../../../src/keyspace/rows/head.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
 import { ballot } from '../replica-bench.ts';
 import { scriptedPeers } from '../../support/scripted-peers.ts';
+import { testEnv } from '../../support/test-jobs.ts';
 
 const SLOTS = Array.from({ length: 40 }, (_, slot) => slot);
 const ROWS = SLOTS.flatMap((slot) =>
@@ -40,7 +41,7 @@ async function move(
 ): Promise<{ listed: number; changed: RowName[]; copied: number; tookMs: number }> {
   const loop = new EventLoop();
   const timers = loop.life();
-  const env = { clock: { wallMs: () => 0, monotonicUs: () => loop.nowUs }, timers, log: silentLog };
+  const env = testEnv({ clock: { wallMs: () => 0, monotonicUs: () => loop.nowUs }, timers, log: silentLog });
   const seen = { listed: 0, changed: [] as RowName[], copied: 0, tookMs: 0 };
   const page = (replica: MemberId, { slots, after = '', limit }: ListRequest): Uint8Array => {
     const isAsked = (slot: number): boolean => slots.some(({ from, end }) => from <= slot && slot < end);

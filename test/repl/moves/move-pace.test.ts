@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { sleep } from '../../../src/env/env.ts';
 import { MovePace } from '../../../src/repl/moves/move-pace.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
+import { testEnv } from '../../support/test-jobs.ts';
 
 /** Keeps 64 copies of the given sizes waiting. Each is paid for 3 ms after it has begun. */
 function copying(
@@ -13,7 +14,7 @@ function copying(
 ): { loop: EventLoop; pace: MovePace; sent: { bytes: number } } {
   const loop = new EventLoop();
   const timers = loop.life();
-  const pace = new MovePace({ clock: loop.clock, timers }, limit);
+  const pace = new MovePace(testEnv({ clock: loop.clock, timers }), limit);
   const sent = { bytes: 0, rows: 0 };
   const copy = (): void =>
     pace.copy(() =>
@@ -53,7 +54,7 @@ void test('lists do not wait for tokens, and lifting the limit takes effect at o
 void test('bulk copies that run at once share the limit, although they exceed their grants', async () => {
   const loop = new EventLoop();
   const timers = loop.life();
-  const pace = new MovePace({ clock: loop.clock, timers }, () => 1_000_000);
+  const pace = new MovePace(testEnv({ clock: loop.clock, timers }), () => 1_000_000);
   let sent = 0;
   const copy = async (rowBytes: number): Promise<void> => {
     while (loop.nowUs < 10_000_000) {

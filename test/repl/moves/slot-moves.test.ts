@@ -8,6 +8,7 @@ import { SlotMoves, type SlotMovesOptions } from '../../../src/repl/moves/slot-m
 import { EventLoop } from '../../sim/event-loop.ts';
 import { threeMembers } from '../replica-bench.ts';
 import { scriptedPeers } from '../../support/scripted-peers.ts';
+import { testEnv } from '../../support/test-jobs.ts';
 
 const MOVE = [{ slot: 7, to: [1, 2, 3] }];
 
@@ -19,11 +20,11 @@ void test('a move that was cancelled and began anew is another one: what was cop
   const again = applyChanges(cancelled, [{ kind: 'start-moves', moves: MOVE }]);
   let topology: Topology = moving;
   let tell: (next: Topology) => void = () => undefined;
-  const env = {
+  const env = testEnv({
     clock: loop.clock,
     timers: loop.life(),
     log: { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} },
-  };
+  });
   const options = {
     env,
     view: {

@@ -34,6 +34,7 @@ import {
   threeMembers,
 } from '../replica-bench.ts';
 import { silent } from '../../support/silent-log.ts';
+import { testEnv } from '../../support/test-jobs.ts';
 
 void test('each quorum that the owner was part of must have somebody who answers', () => {
   const told = (answers: Readonly<Record<number, boolean>>) => (id: number) => answers[id];
@@ -66,7 +67,7 @@ void test('the bytes of RECALL', () => {
 void test('a suspect owner votes on nothing, moves nothing, takes what others hold, and then votes again', async () => {
   const store = new MemoryStore();
   const view = new BenchView(threeMembers());
-  const env = { timers: realTimers, log: silent };
+  const env = testEnv({ timers: realTimers, log: silent });
   const parts = { env, store, state: new KeyspaceState(), hlc: benchClock(), view, mayHaveLostWrites: true };
   const replica = new Replica({ ...parts, promisedBefore: { stamp: ballot(50).stamp, actor: 9 } });
   const row = rowOf('key');

@@ -275,10 +275,10 @@ void test('rows to copy count until every member in reach has said that it has n
   const healthy = new Set([2, 3]);
   const told = new Map<number, Uint8Array | undefined>([[2, wire.u32.encode(40)]]);
   const owed = new OwedRows({
-    timers: {
-      every: (_ms, run) => {
-        tick = run;
-        return { cancel: () => undefined };
+    jobs: {
+      every: (_spec, run) => {
+        tick = run as () => void;
+        return { signal: { aborted: false }, cancel: () => undefined };
       },
     },
     view: { topology: clusterOf(4), self: 1, isHealthy: (id) => healthy.has(id) },
@@ -315,10 +315,10 @@ void test('the rows of a slot that are still to come are those that another owne
   ]);
   let questioned = [5, 6, 7];
   const deficit = new RowDeficit({
-    timers: {
-      every: (_ms, run) => {
-        tick = run;
-        return { cancel: () => undefined };
+    jobs: {
+      every: (_spec, run) => {
+        tick = run as () => void;
+        return { signal: { aborted: false }, cancel: () => undefined };
       },
     },
     view: { topology, self: 3, isHealthy: () => true },

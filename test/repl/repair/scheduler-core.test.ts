@@ -87,7 +87,7 @@ class Simulation {
     this.running.delete(priority);
     this.endedMs[priority] = this.nowMs;
     if (outcome === 'yields') {
-      this.step({ kind: 'yielded', priority, workedMs: 10, waitMs: 0 });
+      this.step({ kind: 'yielded', priority, waitMs: priority === 'periodic' ? 40 : 10 });
       return;
     }
     this.jobs.delete(priority);
@@ -121,7 +121,7 @@ class Simulation {
         this.started.push(effect.job);
       }
       const isHigherBusy = PRIORITIES.slice(0, PRIORITIES.indexOf(priority)).some((each) => this.jobs.has(each));
-      const pauseMs = limits.pauses[priority].minMs + (isHigherBusy ? limits.maxWaitMs : 0);
+      const pauseMs = limits.pauseMs[priority] + (isHigherBusy ? limits.maxWaitMs : 0);
       assert.ok(nowMs >= this.endedMs[priority] + pauseMs, `${priority} has waited for its turn`);
       assert.ok(!this.running.has(priority), 'one step at a time');
       assert.ok(lackingRows <= limits.maxLackingRows, 'the backlog has room');

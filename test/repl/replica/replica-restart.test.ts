@@ -46,6 +46,7 @@ import {
   threeMembers,
 } from '../replica-bench.ts';
 import { silent } from '../../support/silent-log.ts';
+import { testEnv } from '../../support/test-jobs.ts';
 
 const SEEDS = Number(process.env['OWNER_SEEDS'] ?? 8);
 const LIVES = 4;
@@ -120,7 +121,7 @@ class Run {
       maxAheadMs: 1_000_000,
     });
     const replica = new Replica({
-      env: { timers: life, log: silent },
+      env: testEnv({ timers: life, log: silent }),
       store: engine,
       state,
       hlc,
@@ -290,7 +291,7 @@ void test('slots that were flushed in a row lose their rows at once, and nothing
   };
   const view = new BenchView(threeMembers());
   const replica = new Replica({
-    env: { timers, log: silent },
+    env: testEnv({ timers, log: silent }),
     store,
     state,
     hlc: benchClock(),

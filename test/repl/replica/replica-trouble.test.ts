@@ -28,6 +28,7 @@ import {
   threeMembers,
 } from '../replica-bench.ts';
 import { silent } from '../../support/silent-log.ts';
+import { testEnv } from '../../support/test-jobs.ts';
 
 const ROW = rowOf('key');
 
@@ -38,7 +39,7 @@ function newReplica(parts: {
   limits?: { requests?: number };
 }): Replica {
   const { store = new MemoryStore(), view = new BenchView(threeMembers()), hlc = benchClock(), limits = {} } = parts;
-  const env = { timers: realTimers, log: silent };
+  const env = testEnv({ timers: realTimers, log: silent });
   return new Replica({ env, store, state: new KeyspaceState(), hlc, promisedBefore: ZERO_VERSION, view, limits });
 }
 

@@ -30,6 +30,7 @@ import { silent } from '../../support/silent-log.ts';
 import { askNow, ballot, BENCH_MS, benchClock, BenchView, realTimers, rowOf, threeMembers } from '../replica-bench.ts';
 import { scriptedPeers } from '../../support/scripted-peers.ts';
 import { Failed } from '../../../src/cluster/rpc.ts';
+import { testEnv } from '../../support/test-jobs.ts';
 
 const ROW = rowOf('key');
 const SLOT = slotOfRow(ROW);
@@ -66,7 +67,7 @@ class Copier {
     const hlc = benchClock(() => startMs);
     const keyspace = new Keyspace({ store, state, hlc, actor: 1 });
     this.keyspace = keyspace;
-    const env = { timers, log: silent };
+    const env = testEnv({ timers, log: silent });
     this.copies = new RowCopies({
       env,
       store,

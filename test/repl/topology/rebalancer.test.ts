@@ -11,6 +11,7 @@ import {
   type RebalancerLimits,
 } from '../../../src/repl/topology/rebalancer-core.ts';
 import { identityOf, TopologyNet } from './topology-net.ts';
+import { testEnv } from '../../support/test-jobs.ts';
 
 function entryOf(number: number, weight = 1) {
   const identity = identityOf(number);
@@ -251,7 +252,7 @@ void test('nodes that join over a bus come to own their shares; a rebalancer tha
   const rebalancers = nodes.map(
     ({ keeper, register }) =>
       new Rebalancer({
-        env: { clock: net.loop.clock, timers: net.loop.life(), log: net.log },
+        env: testEnv({ clock: net.loop.clock, timers: net.loop.life(), log: net.log }),
         keeper,
         register,
         runMove: (slot) =>

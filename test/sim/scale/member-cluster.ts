@@ -20,6 +20,7 @@ import { silent } from '../../support/silent-log.ts';
 import type { Life } from '../event-loop.ts';
 import type { Host } from '../node/network.ts';
 import { BUS_PORT, hostOf, LargeCluster, type Mesh, plannedTopology } from './large-cluster.ts';
+import { testEnv } from '../../support/test-jobs.ts';
 
 interface Station {
   readonly host: Host;
@@ -70,7 +71,7 @@ export class MemberCluster extends LargeCluster {
     const life = loop.life();
     if (!host.hasPower) network.powerOn(host);
     const random = this.random.split(`${identity} ${loop.nowUs}`);
-    const env = { clock: loop.clock, timers: life, random, network: network.of(host, life), log: silent };
+    const env = testEnv({ clock: loop.clock, timers: life, random, network: network.of(host, life), log: silent });
     const made: { keeper?: TopologyKeeper } = {};
     const epoch = (): number => made.keeper?.epoch ?? 0;
     const clusterId = (): string | undefined => made.keeper?.clusterId;

@@ -39,7 +39,7 @@ const MAX_RETRY_MS = 200;
 const MAX_TOPOLOGIES = 16;
 
 export interface AskDeps {
-  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly view: ClusterView;
   readonly own: ReplicaSearch;
   readonly peers: Pick<Peers, 'call'>;
@@ -144,7 +144,7 @@ export class ReplicaAsks {
         if (answer?.kind === 'refused') view.learn(to, answer.epoch);
         resolve(answer);
       };
-      const watch = env.timers.every(HEALTH_CHECK_MS, () => {
+      const watch = env.jobs.every({ name: 'query-watch', intervalMs: HEALTH_CHECK_MS }, () => {
         if (!view.isHealthy(to)) end(undefined);
       });
       peers.call(to, SEARCH, request, { epoch, timeoutMs: ANSWER_TIMEOUT_MS }, end);

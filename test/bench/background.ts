@@ -1,0 +1,177 @@
+/** Clients' latency at a fixed rate, without background work and during a move, a backfill and a purge at once. */
+
+import { setTimeout as delay } from 'node:timers/promises';
+import { type ClusterProcess, startCluster } from '../support/cluster-process.ts';
+import { commandLine } from '../support/command-line.ts';
+import { RawClient, type Word } from '../support/raw-client.ts';
+import { until } from '../support/until.ts';
+import { errorText, fill, type Outcome, sendAtFixedRate, uniformKeys } from './fixed-rate-load.ts';
+import { fixed, machine, markdownTable, quantile, whole } from './statistics.ts';
+import { RespError, RespSimple } from '../support/resp-decoder.ts';
+
+const HELP = `npm run bench -- background [options]
+
+  --rate N         requests a second, half GET and half SET (1000)
+  --keys N         hashes that are moved and indexed; as many other keys are deleted (100000)
+  --beside MAIN    also measure another Kvorum, by the path of its main.js
+`;
+
+const DATA = { keys: 10_000, valueBytes: 100 };
+const PIPELINE = 500;
+const ROUND_SECONDS = 5;
+const POLL_MS = 200;
+const TIMEOUT_MS = 240_000;
+
+/** The time before the purge that serves as the baseline, and its distance from the purge's preparatory steps. */
+const BASELINE_MS = 20_000;
+const BASELINE_GAP_MS = 3_000;
+
+/** The purge has ended when its counter has stood still for this long. */
+const PURGE_SILENCE_MS = 2_000;
+
+interface Round extends Outcome {
+  readonly startMs: number;
+}
+
+/** When the three jobs were started, and when each was last seen in progress. */
+interface Work {
+  readonly startMs: number;
+  readonly endMs: { move: number; backfill: number; purge: number };
+  readonly purged: number;
+}
+
+export async function run(words: readonly string[]): Promise<void> {
+  const { values } = commandLine(HELP, {
+    args: words,
+    options: {
+      rate: { type: 'string', default: '1000' },
+      keys: { type: 'string', default: '100000' },
+      beside: { type: 'string' },
+    },
+  });
+  console.log(`${await machine()}; ${values.rate} requests a second, ${values.keys} hashes`);
+  for (const main of values.beside === undefined ? [undefined] : [undefined, values.beside]) {
+    console.log(`\n${main ?? 'This build'}\n`);
+    const cluster = await startCluster({ nodes: 3, ...(main === undefined ? {} : { main }) });
+    try {
+      await measure(cluster, Number(values.rate), Number(values.keys));
+    } finally {
+      await cluster.destroy();
+    }
+  }
+}
+
+async function measure(cluster: ClusterProcess, perSecond: number, keys: number): Promise<void> {
+  const ports = cluster.nodes.map(({ port }) => port);
+  const clients = await Promise.all(cluster.nodes.map((node) => RawClient.connect(node)));
+  const first = clients[0] as RawClient;
+  // With three replicas on three nodes, no slot could move.
+  await call(first, 'KV.REBALANCE', 'APPLY', 'REPLICAS', 2);
+  await until('every slot has two replicas', async () => !(await isMoving(first)), TIMEOUT_MS);
+  await forKeys(first, keys, (i) => ['SET', `gone:${i}`, 'x']);
+  await forKeys(first, keys, (i) => ['DEL', `gone:${i}`]);
+  await forKeys(first, keys, (i) => ['HSET', `item:${i}`, 'price', i, 'kind', `k${i % 100}`, 'note', 'n'.repeat(100)]);
+  await fill(ports, DATA);
+  const traffic = { ...DATA, perSecond, seconds: ROUND_SECONDS, connections: 12, readShare: 0.5, maxInFlight: 10_000 };
+  const rounds: Round[] = [];
+  const done = new AbortController();
+  const load = async (): Promise<void> => {
+    while (!done.signal.aborted) {
+      const startMs = performance.now();
+      rounds.push({ startMs, ...(await sendAtFixedRate(ports, { ...traffic, nextKey: uniformKeys(DATA.keys) })) });
+    }
+  };
+  const [work] = await Promise.all([runWork(clients, cluster.node(2).address).finally(() => done.abort()), load()]);
+  await Promise.all(clients.map((client) => client.close()));
+  report(work, rounds, perSecond);
+}
+
+/** No command starts a purge, so this waits for one, and then starts the move and the backfill. */
+async function runWork(clients: readonly RawClient[], target: string): Promise<Work> {
+  const first = clients[0] as RawClient;
+  const deadlineMs = performance.now() + TIMEOUT_MS;
+  const pollPurged = async (): Promise<number> => {
+    if (performance.now() > deadlineMs) throw new Error('the background work did not finish in time');
+    await delay(POLL_MS);
+    const reports = await Promise.all(clients.map((client) => call(client, 'KV.REPAIR', 'STATUS')));
+    return reports.reduce<number>((sum, each) => sum + Number(fieldOf(each, 'rows-purged')), 0);
+  };
+  let purged = 0;
+  while (purged === 0) purged = await pollPurged();
+  const purgedBefore = purged;
+  await Promise.all([
+    call(first, 'KV.REBALANCE', 'APPLY', 'WEIGHT', target, 2),
+    call(clients[1] as RawClient, ...'FT.CREATE items ON HASH PREFIX 1 item: SCHEMA price NUMERIC kind TAG'.split(' ')),
+  ]);
+  const startMs = performance.now();
+  const endMs = { move: startMs, backfill: startMs, purge: startMs };
+  let [moves, builds] = [true, true];
+  while (moves || builds || performance.now() - endMs.purge < PURGE_SILENCE_MS) {
+    const before = purged;
+    purged = await pollPurged();
+    moves &&= await isMoving(first);
+    builds &&= Number(fieldOf(await call(first, 'FT.INFO', 'items'), 'indexing')) === 1;
+    const nowMs = performance.now();
+    if (purged > before && nowMs - endMs.purge < PURGE_SILENCE_MS) endMs.purge = nowMs;
+    if (moves) endMs.move = nowMs;
+    if (builds) endMs.backfill = nowMs;
+  }
+  return { startMs, endMs, purged: purged - purgedBefore };
+}
+
+function report({ startMs, endMs, purged }: Work, rounds: readonly Round[], perSecond: number): void {
+  const between = (fromMs: number, toMs: number): number[] =>
+    rounds
+      .flatMap((round) => {
+        const at = (ms: number): number => Math.max(0, Math.round(((ms - round.startMs) * perSecond) / 1000));
+        return [...round.latenciesMs.subarray(at(fromMs), at(toMs))];
+      })
+      .sort((a, b) => a - b);
+  const baseline = between(startMs - BASELINE_GAP_MS - BASELINE_MS, startMs - BASELINE_GAP_MS);
+  const together = between(startMs, Math.min(...Object.values(endMs)));
+  for (const [name, ms] of Object.entries(endMs))
+    console.log(`The ${name} ran for ${fixed((ms - startMs) / 1000, 1)} s.`);
+  console.log(`Tombstones purged: ${whole(purged)}. Errors: ${errorText(...rounds.map(({ errors }) => errors))}.\n`);
+  if (together.length === 0) throw new Error('the three jobs did not overlap; use more --keys');
+  const row = (name: string, sorted: readonly number[]): string[] => [
+    name,
+    whole(sorted.length),
+    ...[0.5, 0.9, 0.99].map((share) => fixed(quantile(sorted, share), 2)),
+    fixed(quantile(sorted, 0.99) / quantile(baseline, 0.99), 2),
+  ];
+  const rows = [
+    row('none', baseline),
+    row('all three', together),
+    row('at least one', between(startMs, Math.max(...Object.values(endMs)))),
+  ];
+  console.log(markdownTable(['jobs in progress', 'requests', 'p50 ms', 'p90 ms', 'p99 ms', 'p99 ratio'], rows));
+}
+
+async function isMoving(client: RawClient): Promise<boolean> {
+  return textOf(fieldOf(await call(client, 'KV.REBALANCE', 'STATUS'), 'state')) !== 'idle';
+}
+
+async function forKeys(client: RawClient, keys: number, command: (i: number) => Word[]): Promise<void> {
+  for (let at = 0; at < keys; at += PIPELINE) {
+    await Promise.all(
+      Array.from({ length: Math.min(PIPELINE, keys - at) }, (_, i) => call(client, ...command(at + i))),
+    );
+  }
+}
+
+async function call(client: RawClient, ...words: Word[]): Promise<unknown> {
+  const reply: unknown = await client.call(...words);
+  if (reply instanceof RespError) throw new Error(`${String(words[0])} failed: ${JSON.stringify(reply)}`);
+  return reply;
+}
+
+function textOf(item: unknown): string {
+  return item instanceof RespSimple ? item.text : String(item);
+}
+
+function fieldOf(reply: unknown, name: string): unknown {
+  const items: unknown[] = Array.isArray(reply) ? reply : [];
+  const at = items.findIndex((item) => textOf(item) === name);
+  if (at < 0) throw new Error(`the reply has no field ${name}: ${JSON.stringify(reply)}`);
+  return items[at + 1];
+}
