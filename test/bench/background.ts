@@ -19,24 +19,28 @@ const HELP = `npm run bench -- background [options]
 const DATA = { keys: 10_000, valueBytes: 100 };
 const PIPELINE = 500;
 const ROUND_SECONDS = 5;
-const POLL_MS = 200;
+const POLL_MS = 500;
 const TIMEOUT_MS = 240_000;
 
 /** The time before the purge that serves as the baseline, and its distance from the purge's preparatory steps. */
 const BASELINE_MS = 20_000;
 const BASELINE_GAP_MS = 3_000;
 
-/** The purge has ended when its counter has stood still for this long. */
-const PURGE_SILENCE_MS = 2_000;
-
 interface Round extends Outcome {
   readonly startMs: number;
 }
 
-/** When the three jobs were started, and when each was last seen in progress. */
+const JOBS = ['move', 'backfill', 'purge'] as const;
+
+/** The time between two polls, and the jobs that were in progress during it. */
+interface Interval extends Readonly<Record<(typeof JOBS)[number], boolean>> {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
 interface Work {
   readonly startMs: number;
-  readonly endMs: { move: number; backfill: number; purge: number };
+  readonly intervals: readonly Interval[];
   readonly purged: number;
 }
 
@@ -98,28 +102,24 @@ async function runWork(clients: readonly RawClient[], target: string): Promise<W
   };
   let purged = 0;
   while (purged === 0) purged = await pollPurged();
-  const purgedBefore = purged;
+  const startMs = performance.now();
   await Promise.all([
     call(first, 'KV.REBALANCE', 'APPLY', 'WEIGHT', target, 2),
     call(clients[1] as RawClient, ...'FT.CREATE items ON HASH PREFIX 1 item: SCHEMA price NUMERIC kind TAG'.split(' ')),
   ]);
-  const startMs = performance.now();
-  const endMs = { move: startMs, backfill: startMs, purge: startMs };
-  let [moves, builds] = [true, true];
-  while (moves || builds || performance.now() - endMs.purge < PURGE_SILENCE_MS) {
-    const before = purged;
+  const intervals: Interval[] = [];
+  for (let [move, backfill, purge] = [true, true, true]; move || backfill || purge;) {
+    const [fromMs, before] = [performance.now(), purged];
     purged = await pollPurged();
-    moves &&= await isMoving(first);
-    builds &&= Number(fieldOf(await call(first, 'FT.INFO', 'items'), 'indexing')) === 1;
-    const nowMs = performance.now();
-    if (purged > before && nowMs - endMs.purge < PURGE_SILENCE_MS) endMs.purge = nowMs;
-    if (moves) endMs.move = nowMs;
-    if (builds) endMs.backfill = nowMs;
+    purge = purged > before;
+    move &&= await isMoving(first);
+    backfill &&= Number(fieldOf(await call(first, 'FT.INFO', 'items'), 'indexing')) === 1;
+    intervals.push({ fromMs, toMs: performance.now(), move, backfill, purge });
   }
-  return { startMs, endMs, purged: purged - purgedBefore };
+  return { startMs, intervals, purged };
 }
 
-function report({ startMs, endMs, purged }: Work, rounds: readonly Round[], perSecond: number): void {
+function report({ startMs, intervals, purged }: Work, rounds: readonly Round[], perSecond: number): void {
   const between = (fromMs: number, toMs: number): number[] =>
     rounds
       .flatMap((round) => {
@@ -128,9 +128,13 @@ function report({ startMs, endMs, purged }: Work, rounds: readonly Round[], perS
       })
       .sort((a, b) => a - b);
   const baseline = between(startMs - BASELINE_GAP_MS - BASELINE_MS, startMs - BASELINE_GAP_MS);
-  const together = between(startMs, Math.min(...Object.values(endMs)));
-  for (const [name, ms] of Object.entries(endMs))
-    console.log(`The ${name} ran for ${fixed((ms - startMs) / 1000, 1)} s.`);
+  const during = (some: readonly Interval[]): number[] =>
+    some.flatMap(({ fromMs, toMs }) => between(fromMs, toMs)).sort((a, b) => a - b);
+  const together = during(intervals.filter((each) => JOBS.every((job) => each[job])));
+  for (const job of JOBS) {
+    const ms = intervals.reduce((sum, each) => sum + (each[job] ? each.toMs - each.fromMs : 0), 0);
+    console.log(`The ${job} ran for ${fixed(ms / 1000, 1)} s.`);
+  }
   console.log(`Tombstones purged: ${whole(purged)}. Errors: ${errorText(...rounds.map(({ errors }) => errors))}.\n`);
   if (together.length === 0) throw new Error('the three jobs did not overlap; use more --keys');
   const row = (name: string, sorted: readonly number[]): string[] => [
@@ -139,11 +143,7 @@ function report({ startMs, endMs, purged }: Work, rounds: readonly Round[], perS
     ...[0.5, 0.9, 0.99].map((share) => fixed(quantile(sorted, share), 2)),
     fixed(quantile(sorted, 0.99) / quantile(baseline, 0.99), 2),
   ];
-  const rows = [
-    row('none', baseline),
-    row('all three', together),
-    row('at least one', between(startMs, Math.max(...Object.values(endMs)))),
-  ];
+  const rows = [row('none', baseline), row('all three', together), row('at least one', during(intervals))];
   console.log(markdownTable(['jobs in progress', 'requests', 'p50 ms', 'p90 ms', 'p99 ms', 'p99 ratio'], rows));
 }
 

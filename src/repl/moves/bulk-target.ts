@@ -94,8 +94,9 @@ class ArrivingCopy {
   private previous = Promise.resolve(true);
   private expiry: Timer | undefined = undefined;
   private isOver = false;
-  /** How long the last part took to store. The next one pays for it, so that the answer is not delayed. */
-  private workedMs = 0;
+  /** When the current step began, and until when the current part may wait. */
+  private resumedMs = 0;
+  private untilMs = 0;
   private readonly loader: PartLoader;
 
   constructor(options: BulkTargetOptions, epoch: number, onEnd: () => void) {
@@ -107,6 +108,7 @@ class ArrivingCopy {
       replica: options.replica,
       checkSlot: (slot) => this.checkSlot(slot),
       buildTree: (slot) => (options.trees.isKnown(slot) ? undefined : options.know(slot)),
+      rest: () => this.rest(),
     });
   }
 
@@ -131,14 +133,14 @@ class ArrivingCopy {
 
   private async storePart(entries: Uint8Array, untilMs: number): Promise<boolean> {
     const { env, store } = this.options;
-    // A part that has waited long goes ahead, because its request would otherwise time out.
-    await (monotonicMs(env.clock) < untilMs ? env.jobs.pace(MOVE_JOB, this.workedMs) : tickEnd(env.timers));
+    await tickEnd(env.timers);
     while (store.writeDelayMs > 0 && monotonicMs(env.clock) < untilMs) await sleep(env.timers, STALL_POLL_MS);
     try {
-      const beganMs = monotonicMs(env.clock);
+      this.resumedMs = monotonicMs(env.clock);
+      this.untilMs = untilMs;
       const isStored = await this.loader.store(entries);
-      this.workedMs = monotonicMs(env.clock) - beganMs;
       if (this.loader.isOver) this.end();
+      else await this.rest();
       return isStored;
     } catch (error) {
       if (!(error instanceof EngineError || error instanceof DiskError || error instanceof DamagedError)) throw error;
@@ -147,6 +149,14 @@ class ArrivingCopy {
       this.end();
       return false;
     }
+  }
+
+  private async rest(): Promise<void> {
+    const { clock, timers, jobs } = this.options.env;
+    const nowMs = monotonicMs(clock);
+    // A part that has waited long goes ahead, because its request would otherwise time out.
+    await (nowMs < this.untilMs ? jobs.pace(MOVE_JOB, nowMs - this.resumedMs) : tickEnd(timers));
+    this.resumedMs = monotonicMs(clock);
   }
 
   private checkSlot(slot: number): void {

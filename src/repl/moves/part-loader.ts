@@ -20,6 +20,9 @@ import type { LoadedRow } from '../replica/row-loader.ts';
 import type { SlotFill } from '../replica/slot-fill.ts';
 import { entryKind } from './bulk-part.ts';
 
+/** This many small rows take a few tenths of a millisecond to store. */
+const ROWS_PER_STEP = 64;
+
 export interface PartLoaderOptions {
   readonly keyspace: Pick<Keyspace, 'cellsAhead' | 'endCellsAhead'>;
   readonly replica: Pick<Replica, 'loader' | 'journals'>;
@@ -27,6 +30,8 @@ export interface PartLoaderOptions {
   checkSlot(slot: number): void;
   /** Builds the slot's Merkle tree, or returns undefined if it has one. */
   buildTree?(slot: number): Promise<void> | undefined;
+  /** Is awaited between the steps of a part. Without it, a part is stored in one step. */
+  rest?(): Promise<void>;
 }
 
 export class PartLoader {
@@ -37,6 +42,7 @@ export class PartLoader {
   private fill: SlotFill | undefined = undefined;
   /** The last slot whose Merkle tree was asked for. */
   private treeSlot = -1;
+  private rowsInStep = 0;
   /** The collection whose elements are arriving. */
   private collection: { readonly row: LoadedRow; readonly cells: CellsAhead } | undefined = undefined;
 
@@ -100,6 +106,11 @@ export class PartLoader {
   }
 
   private storeRow(reader: ByteReader): Promise<void> | undefined {
+    if (this.options.rest !== undefined && ++this.rowsInStep > ROWS_PER_STEP) {
+      this.rowsInStep = 0;
+      this.options.replica.loader.write();
+      return this.options.rest();
+    }
     const { head } = this;
     const name = reader.block();
     const stored = reader.block();

@@ -4,10 +4,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import { hasQuorumWithout, sameList, sameMembers } from '../../cluster/replicas.ts';
 import { isAnyMoving, stretchesOf } from '../../cluster/slot-stretches.ts';
 import { type Move, planMovesInSteps, type SlotEntry, type Topology } from '../../cluster/topology.ts';
-import { type Env, monotonicMs, sleep, tickEnd } from '../../env/env.ts';
-
-/** Planning pauses for this long whenever it has worked for this long, so that it does not occupy a whole core. */
-const SLICE_MS = 2;
+import { type Env, monotonicMs } from '../../env/env.ts';
 
 /** The estimated bytes of one replica of each slot. */
 export type SlotBytes = ArrayLike<number>;
@@ -20,7 +17,7 @@ export interface RebalancePlan {
 }
 
 export interface PlanDeps {
-  readonly env: Pick<Env, 'clock' | 'timers'>;
+  readonly env: Pick<Env, 'clock' | 'jobs'>;
   /** Asks the replicas for the sizes of their slots. Never rejects. */
   measure(): Promise<SlotBytes>;
 }
@@ -35,11 +32,10 @@ export async function planRebalance(topology: Topology, deps: PlanDeps): Promise
   if (topology.members.every(({ weight }) => weight === 0)) return { moves: [], slotBytes: [] };
   const steps = planMovesInSteps(topology);
   let step = steps.next();
-  const { clock, timers } = deps.env;
+  const { clock, jobs } = deps.env;
   for (let restedMs = monotonicMs(clock); step.done !== true; step = steps.next()) {
-    const isDue = monotonicMs(clock) - restedMs >= SLICE_MS;
-    await (isDue ? sleep(timers, SLICE_MS) : tickEnd(timers));
-    if (isDue) restedMs = monotonicMs(clock);
+    await jobs.pace({ name: 'move-plan' }, monotonicMs(clock) - restedMs);
+    restedMs = monotonicMs(clock);
   }
   const moves = step.value;
   const isMoving = isAnyMoving(topology.slots);
