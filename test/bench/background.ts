@@ -20,6 +20,8 @@ const DATA = { keys: 10_000, valueBytes: 100 };
 const PIPELINE = 500;
 const ROUND_SECONDS = 5;
 const POLL_MS = 500;
+/** A purge is under way once it removes this many tombstones between two polls. */
+const MIN_PURGED = 200;
 const TIMEOUT_MS = 240_000;
 
 /** The time before the purge that serves as the baseline, and its distance from the purge's preparatory steps. */
@@ -76,6 +78,9 @@ async function measure(cluster: ClusterProcess, perSecond: number, keys: number)
   await forKeys(first, keys, (i) => ['DEL', `gone:${i}`]);
   await forKeys(first, keys, (i) => ['HSET', `item:${i}`, 'price', i, 'kind', `k${i % 100}`, 'note', 'n'.repeat(100)]);
   await fill(ports, DATA);
+  // The move is prepared now, so that it can begin before the purge is over.
+  await call(first, 'KV.REBALANCE', 'PAUSE');
+  await call(first, 'KV.REBALANCE', 'APPLY', 'WEIGHT', cluster.node(2).address, 2);
   const traffic = { ...DATA, perSecond, seconds: ROUND_SECONDS, connections: 12, readShare: 0.5, maxInFlight: 10_000 };
   const rounds: Round[] = [];
   const done = new AbortController();
@@ -85,13 +90,13 @@ async function measure(cluster: ClusterProcess, perSecond: number, keys: number)
       rounds.push({ startMs, ...(await sendAtFixedRate(ports, { ...traffic, nextKey: uniformKeys(DATA.keys) })) });
     }
   };
-  const [work] = await Promise.all([runWork(clients, cluster.node(2).address).finally(() => done.abort()), load()]);
+  const [work] = await Promise.all([runWork(clients).finally(() => done.abort()), load()]);
   await Promise.all(clients.map((client) => client.close()));
   report(work, rounds, perSecond);
 }
 
 /** No command starts a purge, so this waits for one, and then starts the move and the backfill. */
-async function runWork(clients: readonly RawClient[], target: string): Promise<Work> {
+async function runWork(clients: readonly RawClient[]): Promise<Work> {
   const first = clients[0] as RawClient;
   const deadlineMs = performance.now() + TIMEOUT_MS;
   const pollPurged = async (): Promise<number> => {
@@ -100,11 +105,11 @@ async function runWork(clients: readonly RawClient[], target: string): Promise<W
     const reports = await Promise.all(clients.map((client) => call(client, 'KV.REPAIR', 'STATUS')));
     return reports.reduce<number>((sum, each) => sum + Number(fieldOf(each, 'rows-purged')), 0);
   };
-  let purged = 0;
-  while (purged === 0) purged = await pollPurged();
+  let purged = await pollPurged();
+  for (let before = purged; purged - before < MIN_PURGED; purged = await pollPurged()) before = purged;
   const startMs = performance.now();
   await Promise.all([
-    call(first, 'KV.REBALANCE', 'APPLY', 'WEIGHT', target, 2),
+    call(first, 'KV.REBALANCE', 'RESUME'),
     call(clients[1] as RawClient, ...'FT.CREATE items ON HASH PREFIX 1 item: SCHEMA price NUMERIC kind TAG'.split(' ')),
   ]);
   const intervals: Interval[] = [];
@@ -136,7 +141,6 @@ function report({ startMs, intervals, purged }: Work, rounds: readonly Round[], 
     console.log(`The ${job} ran for ${fixed(ms / 1000, 1)} s.`);
   }
   console.log(`Tombstones purged: ${whole(purged)}. Errors: ${errorText(...rounds.map(({ errors }) => errors))}.\n`);
-  if (together.length === 0) throw new Error('the three jobs did not overlap; use more --keys');
   const row = (name: string, sorted: readonly number[]): string[] => [
     name,
     whole(sorted.length),
@@ -145,6 +149,7 @@ function report({ startMs, intervals, purged }: Work, rounds: readonly Round[], 
   ];
   const rows = [row('none', baseline), row('all three', together), row('at least one', during(intervals))];
   console.log(markdownTable(['jobs in progress', 'requests', 'p50 ms', 'p90 ms', 'p99 ms', 'p99 ratio'], rows));
+  if (together.length === 0) throw new Error('the three jobs did not overlap; use more --keys');
 }
 
 async function isMoving(client: RawClient): Promise<boolean> {
