@@ -184,7 +184,10 @@ class ScheduledJob implements Job, JobContext {
     const workedMs = monotonicMs(env.clock) - this.resumedMs;
     if (!this.signal.aborted && workedMs < budget.level().sliceMs) return Promise.resolve();
     const { priority = 'normal' } = this.definition.spec;
-    return this.suspend((resume) => void budget.wait(this.stats, priority, workedMs, resume));
+    return this.suspend((resume) => {
+      budget.wait(this.stats, priority, workedMs, resume);
+      return undefined;
+    });
   };
 
   readonly sleep = (ms: number): Promise<void> => this.suspend((resume) => this.scheduler.env.timers.after(ms, resume));
