@@ -12,8 +12,6 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   'engine/': 'The engine opens before the scheduler and closes after it, and its heavy work runs on threads.',
   'program/': 'The demo and the supervisor of shards are not nodes.',
   'tools/': 'The command-line tools are not nodes.',
-  'modules/system-keys/system-stamps.ts': 'It keeps a cluster-wide setting current, which is not a job yet.',
-  'run/cluster/system/shared-following.ts': 'It keeps a cluster-wide setting current, which is not a job yet.',
 };
 
 const PERIODIC_TIMER = /\btimers\s*\.every\(/;

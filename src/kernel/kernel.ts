@@ -18,6 +18,7 @@ import { type Hooks, hook } from '../util/hooks.ts';
 import type { Identity } from './identity.ts';
 import type { Jobs } from '../util/jobs.ts';
 import type { Scheduler } from '../util/scheduler.ts';
+import type { SharedValues } from '../run/shared/shared-values.ts';
 
 export interface Kernel {
   readonly env: Env;
@@ -35,6 +36,8 @@ export interface Kernel {
   readonly dispatcher: Dispatcher;
   readonly hooks: Hooks;
   readonly peers: Peers;
+  /** Values on which all nodes agree, such as cluster-wide settings. */
+  readonly shared: SharedValues;
   /** Undefined if no cluster is configured. */
   readonly cluster: ClusterBase | undefined;
   /** Logs the error and shuts the node down. */

@@ -9,7 +9,6 @@ import { readUnsentKey } from '../keyspace/linked/link-index.ts';
 import { type CentreId, CENTRE_LOADER } from '../keyspace/rows/centre.ts';
 import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
 import { slotOfHead } from '../keyspace/rows/row-key.ts';
-import { slotOfRow } from '../keyspace/rows/row-name.ts';
 import type { Hlc } from '../keyspace/versions/hlc.ts';
 import type { CentreStatus, LinkControl } from '../run/link-control.ts';
 import type { Server } from '../run/server-state.ts';
@@ -25,7 +24,7 @@ import { Refusal } from './messages.ts';
 import { type LinkShare, LINK_STATUS, LINK_ROUND } from './node-requests.ts';
 import { PeerLink } from './peer-link.ts';
 import { Receiver } from './receiver.ts';
-import { RECORD_ROW, type RecordChange, RecordStore } from './record-store.ts';
+import { type RecordChange, RecordStore } from './record-store.ts';
 import { forget } from './roster.ts';
 import { WatermarkPoll } from './watermark-poll.ts';
 import type { Site } from './site.ts';
@@ -301,7 +300,7 @@ export class Links implements LinkControl {
     const record = await (isOutdated ? records.refresh() : records.load());
     const isDue = this.nowMs() - this.roundMs >= ROUND_MS;
     const isStarting = record.progress.settled < record.progress.generation && this.poll.haveAllAnswered;
-    if ((isDue || isStarting) && site.coordinatorOf(slotOfRow(RECORD_ROW)) === site.self && !this.isStopped) {
+    if ((isDue || isStarting) && site.coordinatorOf(this.deps.records.slot) === site.self && !this.isStopped) {
       this.roundMs = this.nowMs();
       await this.poll.lead(record);
     }

@@ -4,30 +4,20 @@ import { byMachine, machineOf } from '../cluster/machines.ts';
 import type { MemberId } from '../cluster/member.ts';
 import { hasQuorumWithout } from '../cluster/replicas.ts';
 import { SLOT_COUNT } from '../cluster/slot.ts';
-import { CommandError } from '../commands/errors.ts';
-import { rowType } from '../keyspace/rows/head.ts';
 import type { RowName } from '../keyspace/rows/row-name.ts';
 import type { RowLock } from '../keyspace/state/row-lock.ts';
-import { decodeRowState, encodeRowState } from '../keyspace/state/row-state.ts';
 import type { Hlc } from '../keyspace/versions/hlc.ts';
 import { ceilingVersion } from '../keyspace/versions/version.ts';
-import type { Site, SiteNode, ValueChange } from './site.ts';
-import { QUORUM } from '../repl/coordinator/level.ts';
-import type { RowChange } from '../repl/coordinator/row-tasks.ts';
+import type { Site, SiteNode } from './site.ts';
 import { slotRanges } from '../repl/replica/slot-list.ts';
-import type { ChangeOutcome } from '../repl/register/register-deps.ts';
 import type { Server } from '../run/server-state.ts';
 import { must } from '../util/assert.ts';
-import { copyOf } from '../util/bytes.ts';
 import { announcedHost } from '../kernel/cluster-config.ts';
 import type { Peers } from '../cluster/peers.ts';
 import type { Method } from '../cluster/rpc.ts';
 import type { Replica } from '../repl/replica/replica.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import type { ClusterRunner } from '../run/cluster/cluster-runner.ts';
-
-const UNREAD_LINKS = "NOQUORUM too few replicas of the record of this centre's links could be reached in time";
-const UNWRITTEN_LINKS = "UNCERTAIN too few replicas of the record of this centre's links answered in time";
 
 interface SiteCluster {
   readonly keeper: TopologyKeeper;
@@ -143,35 +133,4 @@ export class NodeSite implements Site {
     const { keeper, peers } = this.shared;
     return keeper.isHealthy(node) ? peers.ask(node, method, request, { timeoutMs }) : Promise.resolve(undefined);
   }
-
-  async readShared(row: RowName): Promise<Uint8Array | undefined> {
-    const { run } = this.shared;
-    const read = await run.reader.readLater(row, { level: QUORUM, elements: 'whole', deadlineMs: run.deadlineMs() });
-    if (read.kind !== 'done') throw new CommandError(UNREAD_LINKS);
-    return stringOf(read.state);
-  }
-
-  async changeShared(row: RowName, change: ValueChange): Promise<Uint8Array | undefined> {
-    const { run } = this.shared;
-    const { coordinator } = run;
-    const proposal: RowChange<Uint8Array | undefined> = (state, modified) => {
-      const before = stringOf(state);
-      const value = change(before);
-      if (value === undefined) return { state, reply: before };
-      return { state: encodeRowState({ type: rowType.STRING, expiresAtMs: 0, modified, value }), reply: value };
-    };
-    // Every change of the record may be made twice, so one whose outcome is unknown is repeated.
-    for (const deadlineMs = run.deadlineMs(); ;) {
-      const outcome = await new Promise<ChangeOutcome<Uint8Array | undefined>>((done) => {
-        coordinator.change(row, proposal, deadlineMs, done);
-      });
-      if (outcome.kind === 'done') return outcome.reply;
-      if (outcome.kind !== 'uncertain' || coordinator.nowMs() >= deadlineMs) throw new CommandError(UNWRITTEN_LINKS);
-    }
-  }
-}
-
-function stringOf(state: Uint8Array | undefined): Uint8Array | undefined {
-  const decoded = state === undefined ? undefined : decodeRowState(state);
-  return decoded?.type === rowType.STRING ? copyOf(decoded.value) : undefined;
 }

@@ -42,13 +42,4 @@ export interface Site {
   endLock(row: RowName, lock: RowLock): void;
   /** Asks another node (node-requests.ts). Resolves to undefined if it does not answer. */
   ask<Q, A>(node: MemberId, method: Method<Q, A>, request: Q, timeoutMs: number): Promise<A | undefined>;
-  /** Reads a string of the system database at quorum. Rejects with a `CommandError`. Requires: `isShared`. */
-  readShared(row: RowName): Promise<Uint8Array | undefined>;
-  /**
-   * Changes such a string, and resolves to its new value. `change` returns undefined to keep the value, and must not
-   * throw. Rejects with a `CommandError`. Requires: `isShared`.
-   */
-  changeShared(row: RowName, change: ValueChange): Promise<Uint8Array | undefined>;
 }
-
-export type ValueChange = (value: Uint8Array | undefined) => Uint8Array | undefined;

@@ -38,7 +38,7 @@ import { runnerModule } from '../modules/runner/module.ts';
 import { searchModule } from '../modules/search/module.ts';
 import { shardReachModule } from '../modules/shard-reach/module.ts';
 import { syncsModule } from '../modules/syncs/module.ts';
-import { systemKeysModule } from '../modules/system-keys/module.ts';
+import { sharedValuesModule } from '../modules/shared-values/module.ts';
 import { topologyModule } from '../modules/topology/module.ts';
 import { transferModule } from '../transfer/module.ts';
 
@@ -74,7 +74,7 @@ export const MODULES: readonly Module[] = [
   movesModule,
   clusterFacadeModule,
   blockingModule,
-  systemKeysModule,
+  sharedValuesModule,
   restoreModule,
   clusterEvictionModule,
   evictionModule,

@@ -134,6 +134,7 @@ export class Node {
       server,
       dispatcher,
       hooks,
+      shared: server.shared,
       giveUp: this.giveUp,
     };
     if (!isOwn || config.get('cluster-enabled')) this.base = await this.openCluster(local);

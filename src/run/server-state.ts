@@ -44,6 +44,7 @@ import { LinkedRows } from './linked/linked-rows.ts';
 import { LocalPolicies } from './linked/local-policies.ts';
 import { NodeServices } from './node-services.ts';
 import { WallClockUs } from './wall-clock.ts';
+import { SharedValues } from './shared/shared-values.ts';
 
 /** The version of Redis that replies are compatible with. */
 export const REDIS_VERSION = '7.0.15';
@@ -90,6 +91,7 @@ export class Server extends NodeServices {
   readonly functions: FunctionLibraries = new FunctionLibraries(() => this.scripts.lua);
   /** Runs queries, and keeps the definitions of the indexes. */
   readonly search: Searches;
+  readonly shared: SharedValues;
   readonly cursors: CursorTable;
   readonly pause: Pause;
   readonly opsRate = new RateMeter();
@@ -154,6 +156,7 @@ export class Server extends NodeServices {
     this.nodeId = options.nodeId ?? Buffer.from(env.random.bytes(20)).toString('hex');
     this.startedMs = env.clock.wallMs();
     this.wallClockUs = new WallClockUs(env.clock);
+    this.shared = new SharedValues({ env, keyspace: this.keyspace, isRestoring: () => this.restore?.isOn === true });
     this.search = new Searches(this);
     this.cursors = new CursorTable(this.env);
     this.pause = new Pause(env);

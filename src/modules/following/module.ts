@@ -14,8 +14,8 @@ export const followingModule = defineClusterModule({
   name: 'following',
   needs: { runner: runnerModule },
   methods: [FOLLOWER_PING, FOLLOWER_READ, FOLLOWER_PROMOTE],
-  create({ engine, hooks, peers, keeper }, needs) {
-    const following = new SharedFollowing({ run: needs.runner.runner, view: keeper, values: engine, peers });
+  create({ engine, server, hooks, peers, keeper }) {
+    const following = new SharedFollowing({ server, view: keeper, values: engine, peers });
     hooks.provide(FOLLOW_CLAIMS, following);
     following.serve(peers);
     return { stop: () => following.close() };

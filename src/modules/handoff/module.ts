@@ -13,7 +13,7 @@ import { Ledger } from '../../repl/eventual/ledger.ts';
 import { Hints } from '../../repl/handoff/hints.ts';
 import type { LateHints } from '../../repl/handoff/late-hints.ts';
 import { PendingWrites } from '../../repl/handoff/pending-writes.ts';
-import type { WeakWrites } from '../../repl/purge/weak-writes.ts';
+import type { WeakWrites } from '../purge/weak-writes.ts';
 import { hasHealthyMajority } from '../../repl/register/quorum.ts';
 import { LEAVE, Leaving } from '../../repl/topology/leaving.ts';
 import { PendingDelivery } from '../../run/cluster/pending-delivery.ts';

@@ -9,7 +9,7 @@ import { PurgeSteps } from '../../repl/purge/purge-steps.ts';
 import { PurgeWatermarks } from '../../repl/purge/purge-watermarks.ts';
 import { PURGE, WATERMARKS, Purge } from '../../repl/purge/purge.ts';
 import { SharedFlush } from '../../repl/purge/shared-flush.ts';
-import { WeakWrites } from '../../repl/purge/weak-writes.ts';
+import { WeakWrites } from './weak-writes.ts';
 import { coordinatorModule } from '../coordinator/module.ts';
 import { handoffModule, PURGE_FACTS } from '../handoff/module.ts';
 import { repairModule } from '../repair/module.ts';
@@ -19,7 +19,7 @@ export const purgeModule = defineClusterModule({
   name: 'purge',
   needs: { replica: replicaModule, coordinator: coordinatorModule, handoff: handoffModule, repair: repairModule },
   methods: [PURGE, WATERMARKS],
-  create({ env, engine, state, hooks, peers, keeper: view, membership }, needs) {
+  create({ env, engine, state, shared, hooks, peers, keeper: view, membership }, needs) {
     const { replica, copies, trees } = needs.replica;
     const { coordinator } = needs.coordinator;
     const { hints, pending, ledger } = needs.handoff;
@@ -48,7 +48,7 @@ export const purgeModule = defineClusterModule({
       hasHints: (floor, slots) => hints.hasUpTo(floor, slots) || pending.holdsBack(floor, slots),
       isBehind: () => owed.total > 0 || copies.lacking > 0,
     });
-    const weakWrites = new WeakWrites({ timers: env.timers, coordinator });
+    const weakWrites = new WeakWrites(shared, env.jobs);
     const purge = new Purge({
       env,
       view,
@@ -81,9 +81,6 @@ export const purgeModule = defineClusterModule({
       weakWrites,
       start() {
         hasStarted = true;
-      },
-      stop() {
-        weakWrites.close();
       },
     };
   },

@@ -17,11 +17,9 @@ export const restoreModule = defineClusterModule({
     const { systemRows } = needs.runner.runner;
     const { keyspace } = server;
     const reload = async (): Promise<boolean> => {
-      if (view.isShared) {
-        if (!(await systemRows.canReadUsers())) return false;
-        await systemRows.reread();
-      } else await Promise.all([server.users.load(), server.functions.load(keyspace, env)]);
-      await server.search.catalog.refresh();
+      if (!view.isShared) await Promise.all([server.users.load(), server.functions.load(keyspace, env)]);
+      else if (!(await systemRows.users.refresh())) return false;
+      await server.shared.reread();
       server.links?.forgetRecord();
       return true;
     };

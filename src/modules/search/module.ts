@@ -1,11 +1,9 @@
 /** Runs FT.* commands in a cluster (run/cluster/search/). */
 
 import { defineClusterModule } from '../../kernel/module.ts';
-import { CatalogRegister } from '../../run/cluster/search/catalog-register.ts';
 import { ClusterSource, type ClusterSourceDeps } from '../../run/cluster/search/cluster-source.ts';
 import { ReplicaSearch } from '../../run/cluster/search/replica-search.ts';
 import { SEARCH } from '../../run/cluster/search/search-codec.ts';
-import { SHARED_CATALOG } from '../../run/search/catalog-store.ts';
 import { CLUSTER_SOURCE } from '../../run/search/searches.ts';
 import { replicaModule } from '../replica/module.ts';
 import { runnerModule } from '../runner/module.ts';
@@ -29,7 +27,6 @@ export const searchModule = defineClusterModule({
       deadlineMs: () => runner.deadlineMs(),
       requestTimeoutMs: () => config.get('request-timeout'),
     };
-    hooks.provide(SHARED_CATALOG, new CatalogRegister(runner));
     hooks.provide(CLUSTER_SOURCE, (client, query) => new ClusterSource(deps, client, query));
     return {};
   },

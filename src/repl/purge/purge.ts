@@ -25,8 +25,8 @@
  *   the replica refuses the message's epoch.
  * - *A hint* of a chosen version is such an ACCEPT too. A hint of an eventual write may be the only copy of that write,
  *   and any member may store it. So the purge skips an unreachable member that is not a replica only if the cluster has
- *   never had eventual writes (weak-writes.ts). If a hint at or below F still appears, for example after a crash, it
- *   creates no row (handoff/late-hints.ts).
+ *   never had eventual writes (modules/purge/weak-writes.ts). If a hint at or below F still appears, for example after
+ *   a crash, it creates no row (handoff/late-hints.ts).
  * - *A former replica* could regain the slot without ever learning that it had lost the slot. So a member is skipped
  *   only if it has reported a topology with the slot's current replicas. That topology makes the member drop its old
  *   rows.
@@ -60,7 +60,6 @@ import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import { Convergence, type ConvergenceOptions } from './convergence.ts';
 import type { HashTrees } from '../replica/hash-trees.ts';
 import { type TreeRequest, TREE } from '../repair/tree-answers.ts';
-import type { WeakWrites } from './weak-writes.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
@@ -177,7 +176,8 @@ export interface PurgeOptions {
   readonly versionAt: ConvergenceOptions['versionAt'];
   /** Returns the latest topology epoch that the member is known to have stored durably, or 0. */
   epochOf(member: MemberId): number;
-  readonly weakWrites: Pick<WeakWrites, 'mayPass'>;
+  /** See modules/purge/weak-writes.ts. */
+  readonly weakWrites: { mayPass(floor: number): Promise<boolean> };
   /** Returns the slot's purge watermark at this node: the timestamp at or below which tombstones count as absent. */
   floorOf(slot: number): number;
 }

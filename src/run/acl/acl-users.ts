@@ -48,8 +48,6 @@ export class AclUsers {
   /** Called once, when the stored users are in force for the first time. */
   readonly onFirstRead = new Emitter();
   private hasReadStored = false;
-  /** When the row was last read in a cluster, in ms of the monotonic clock. */
-  readAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(server: UsersServer) {
     this.server = server;

@@ -199,7 +199,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     });
     this.reader = reader;
     this.keyspace = new ClusterKeyspace({ server, coordinator, reader, lists, requestTimeoutMs });
-    this.systemRows = new SystemRows({ server, peers, view, coordinator, reader, deadlineMs: () => this.deadlineMs() });
+    this.systemRows = new SystemRows(server, view, coordinator);
     const { clock, timers } = server.env;
     this.systemChanges = new SystemChanges({
       nowMs: () => coordinator.nowMs(),
@@ -670,12 +670,8 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     const isShard = asksEveryNode(client);
     const patienceMs = this.requestTimeoutMs();
     const reply = await this.systemChanges.run(command, words, { isShard, patienceMs }, attempt);
-    await this.systemRows.changed();
+    await this.server.shared.rereadEverywhere();
     return reply;
-  }
-
-  async followUsers(): Promise<void> {
-    if (!this.isAlone && this.view.topology !== undefined) await this.systemRows.followUsers();
   }
 
   // --- EXEC --------------------------------------------------------------------------------------------------------

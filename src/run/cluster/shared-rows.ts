@@ -28,8 +28,6 @@ export interface SharedRows {
   explain(client: Client, args: Args): Promise<Reply>;
   /** Numbers for INFO, by name. */
   metrics(): Readonly<Record<string, number>>;
-  /** Reads the ACL users again. Must be called periodically, since another node may have revoked permissions. */
-  followUsers(): Promise<void>;
   /** Runs a command on behalf of another one, without counting it in the statistics. */
   runUncounted(client: Client, words: Args): Promise<Reply>;
 }

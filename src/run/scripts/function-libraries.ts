@@ -85,8 +85,6 @@ export class FunctionLibraries {
   private functions = new Map<string, LibraryFunction>();
   /** Modification stamp of the row that was followed last. */
   private stamp = 0;
-  /** When the row was last read in a cluster, in ms of the monotonic clock. */
-  readAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(lua: () => LuaHost) {
     this.lua = lua;

@@ -34,6 +34,7 @@ import type { Caller, Index, Load, Matches, Page, PageRequest, SearchService } f
 import { awaited, untilLoaded } from './waiting.ts';
 import { hook } from '../../util/hooks.ts';
 import { type LocalRunner, LOCAL_RUNNER } from '../local-runner.ts';
+import type { SharedValues } from '../shared/shared-values.ts';
 
 const NO_PERMISSION = 'NOPERM User does not have the required permissions to query the index';
 const NO_PERMISSION_TO_CHANGE = 'NOPERM User does not have the required permissions to change the index';
@@ -54,6 +55,7 @@ const DROP_ALL: CatalogChange = (catalog) => (catalog.length === 0 ? catalog : N
 
 /** What it needs of the server. */
 export interface SearchServer extends AccessServer {
+  readonly shared: SharedValues;
   readonly env: Pick<Env, 'clock' | 'timers' | 'random'>;
   readonly keyspace: Keyspace;
 }
@@ -70,11 +72,11 @@ export class Searches implements SearchService {
   private readonly server: SearchServer;
 
   constructor(server: SearchServer) {
-    const { env, keyspace } = server;
+    const { keyspace } = server;
     this.server = server;
     this.runner = keyspace.hooks.later(LOCAL_RUNNER);
     this.clusterSource = keyspace.hooks.later(CLUSTER_SOURCE);
-    this.catalog = new CatalogStore({ env, keyspace, follow: (catalog) => keyspace.indexes.follow(catalog) });
+    this.catalog = new CatalogStore(server.shared, keyspace);
   }
 
   *find(caller: Caller, name: ByteText): Sliced<Index | undefined> {
@@ -150,7 +152,7 @@ export class Searches implements SearchService {
 
   /** Drops all indexes of a cluster whose indexed database has been flushed. Rejects with a `CommandError`. */
   async dropAllShared(): Promise<void> {
-    if (this.server.keyspace.features.agreement?.has('search') === true) await this.catalog.changeShared(DROP_ALL);
+    if (this.server.keyspace.features.agreement?.has('search') === true) await this.catalog.value.change(DROP_ALL);
   }
 
   private sourceFor(caller: Caller, { id }: Index, search: Search): QuerySource {

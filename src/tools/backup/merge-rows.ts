@@ -8,7 +8,7 @@ import { compareVersions, type Version } from '../../keyspace/versions/version.t
 import { compareBytes, latin1 } from '../../util/bytes.ts';
 import { isJournalRow, isMarkRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
-import { databaseOfHead, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
+import { databaseOfHead, slotOfHead, SYSTEM_DATABASE, CLUSTER_STATE_KEYS } from '../../keyspace/rows/row-key.ts';
 import type { RowSource } from './row-source.ts';
 
 /** A lane of transactions (row-lock.ts) begins like this, behind slot and database. */
@@ -68,7 +68,7 @@ function newestOf(same: readonly RowSource[]): RowSource {
 function isOfCluster(key: Uint8Array): boolean {
   if (databaseOfHead(key) !== SYSTEM_DATABASE) return false;
   const row = latin1(key);
-  if (isMarkRow(row) || isJournalRow(row) || ['following\0', 'weak-writes\0'].includes(row.slice(3))) return true;
+  if (isMarkRow(row) || isJournalRow(row) || CLUSTER_STATE_KEYS.includes(row.slice(3, -1))) return true;
   return LANE.every((byte, i) => key[3 + i] === byte);
 }
 

@@ -15,7 +15,7 @@
  * Invariant: no data from the source is written before every member has durably stored the follower's name. In a
  * cluster that follows no source, this class sends no messages.
  *
- * The register is the key "following" of the system database. It holds the JSON of a `FollowingMember`, and is absent
+ * The register is the shared value "following" (run/shared/). It holds the JSON of a `FollowingMember`, and is absent
  * or empty if the cluster follows no source.
  */
 
@@ -25,24 +25,16 @@ import { allSupport, type ClusterView } from '../../../cluster/cluster-view.ts';
 import type { DurableValues } from '../../../cluster/durable-values.ts';
 import { machineOf } from '../../../cluster/machines.ts';
 import { formatHostPort } from '../../../config/cluster-options.ts';
-import { messageOf, sleep, type Timer } from '../../../env/env.ts';
-import { QUORUM } from '../../../repl/coordinator/level.ts';
-import { rowNameOf } from '../../../keyspace/rows/row-namer.ts';
-import type { RowChange } from '../../../repl/coordinator/row-tasks.ts';
-import { decodeRowState, encodeRowState } from '../../../keyspace/state/row-state.ts';
-import { rowType } from '../../../keyspace/rows/head.ts';
-import { SYSTEM_DATABASE } from '../../../keyspace/rows/row-key.ts';
+import { messageOf, sleep } from '../../../env/env.ts';
 import { type FollowClaims, type FollowingMember, LEASE_MS } from '../../following.ts';
-import type { ClusterRunner } from '../cluster-runner.ts';
 import type { Peers } from '../../../cluster/peers.ts';
 import { method, type Method } from '../../../cluster/rpc.ts';
 import { wire } from '../../../cluster/wire.ts';
+import { CommandError } from '../../../commands/errors.ts';
+import type { Server } from '../../server-state.ts';
+import type { SharedValue, SharedChange } from '../../shared/shared-value.ts';
 
 const NAME = 'following';
-const KEY = utf8(NAME);
-const ROW = rowNameOf(SYSTEM_DATABASE, KEY, 0, KEY.length);
-
-const POLL_MS = 1_000;
 
 /** How long another member may take to read and store which node follows the Redis server. */
 const ANSWER_MS = 5_000;
@@ -94,7 +86,7 @@ export const FOLLOWER_PROMOTE = method({
 });
 
 export interface SharedFollowingOptions {
-  readonly run: Pick<ClusterRunner, 'server' | 'coordinator' | 'reader' | 'deadlineMs'>;
+  readonly server: Server;
   readonly view: ClusterView;
   readonly values: DurableValues;
   readonly peers: Pick<Peers, 'ask'>;
@@ -102,21 +94,31 @@ export interface SharedFollowingOptions {
 
 export class SharedFollowing implements FollowClaims {
   private readonly options: SharedFollowingOptions;
-  private timer: Timer | undefined = undefined;
-  /**
-   * How many reads of the register have started. `newestRead` is the sequence number of the read whose result is in
-   * use.
-   */
-  private reads = 0;
-  private newestRead = 0;
+  private readonly value: SharedValue<FollowingMember | undefined>;
   private stored: Promise<void> = Promise.resolve();
   private isClosed = false;
 
   constructor(options: SharedFollowingOptions) {
     this.options = options;
-    if (options.view.isShared) this.use(decodeMember(options.values.getValue(NAME)));
+    const { following, shared } = options.server;
+    this.value = shared.define({
+      name: NAME,
+      encode: encodeMember,
+      decode: decodeMember,
+      isAnnounced: false,
+      // This node may miss the message that following has ended.
+      isPolled: () => following.member !== undefined,
+    });
+    this.value.onRead.listen((member) => {
+      if (this.isClosed || JSON.stringify(member) === JSON.stringify(following.member)) return;
+      following.setMember(member);
+      this.stored = options.values.setValue(NAME, encodeMember(member));
+      // `read` reports the failure to those who rely on the stored copy.
+      this.stored.catch(() => undefined);
+    });
+    if (options.view.isShared) following.setMember(decodeMember(options.values.getValue(NAME)));
     options.view.onTopology(() => {
-      const { member } = options.run.server.following;
+      const { member } = following;
       if (member === undefined) return;
       // A new member must learn that the cluster replicates from a Redis server (REPLICAOF) before it gets slots.
       if (member.name === this.ownName) void this.askOthers();
@@ -126,13 +128,17 @@ export class SharedFollowing implements FollowClaims {
 
   async claim(needsAll: boolean): Promise<void> {
     if (needsAll) this.requireAllMembers();
-    const before = await this.change((member) => (this.isBusy(member) ? member : this.own(member?.isPartial === true)));
-    if (before !== undefined && this.isBusy(before)) throw new Error(busyText(before));
+    let wasFree = false;
+    const follower = await this.change((member) => {
+      wasFree ||= member === undefined;
+      return this.isBusy(member) ? member : this.own(member?.isPartial === true);
+    });
+    this.requireOwn(follower);
     try {
       await this.read();
       await (needsAll ? this.askAll() : this.askOthers());
     } catch (error) {
-      if (before === undefined) await this.release().catch(() => undefined);
+      if (wasFree) await this.release().catch(() => undefined);
       throw error;
     }
   }
@@ -144,9 +150,9 @@ export class SharedFollowing implements FollowClaims {
       void this.askOthers();
       return true;
     }
-    const before = await this.change((found) => (found?.name === this.ownName ? this.own(copy.isPartial) : found));
+    const follower = await this.change((found) => (found?.name === this.ownName ? this.own(copy.isPartial) : found));
     await this.askOthers();
-    return before?.name === this.ownName;
+    return follower?.name === this.ownName;
   }
 
   async promoteShard(): Promise<boolean> {
@@ -167,12 +173,12 @@ export class SharedFollowing implements FollowClaims {
     // received from the Redis server.
     const isOther = member !== undefined && member.name !== this.ownName;
     if (isOther && (await this.ask(member.name, FOLLOWER_PING))) throw new Error(busyText(member));
-    const before = await this.change((found) => (!found || this.isBusy(found) ? found : this.own(found.isPartial)));
-    if (before !== undefined && this.isBusy(before)) throw new Error(busyText(before));
+    const follower = await this.change((found) => (!found || this.isBusy(found) ? found : this.own(found.isPartial)));
+    this.requireOwn(follower);
     // The previous follower may be partitioned away but still running. It may go on writing for up to `LEASE_MS`, so
     // wait that long.
-    if (isOther) await sleep(this.options.run.server.env.timers, LEASE_MS);
-    return before?.isPartial === true;
+    if (isOther) await sleep(this.options.server.env.timers, LEASE_MS);
+    return follower?.isPartial === true;
   }
 
   async release(): Promise<void> {
@@ -189,7 +195,7 @@ export class SharedFollowing implements FollowClaims {
       ),
     );
     peers.serve(FOLLOWER_PROMOTE, () =>
-      must(this.options.run.server.transfer, 'a node that serves the bus can follow')
+      must(this.options.server.transfer, 'a node that serves the bus can follow')
         .leave()
         .then(
           () => DONE,
@@ -200,7 +206,6 @@ export class SharedFollowing implements FollowClaims {
 
   close(): void {
     this.isClosed = true;
-    this.timer?.cancel();
   }
 
   private get ownName(): string {
@@ -253,56 +258,26 @@ export class SharedFollowing implements FollowClaims {
    * is no quorum.
    */
   private async read(): Promise<FollowingMember | undefined> {
-    const { run, values } = this.options;
-    const number = ++this.reads;
-    const read = await run.reader.readLater(ROW, { level: QUORUM, elements: 'whole', deadlineMs: run.deadlineMs() });
-    if (read.kind !== 'done' || this.isClosed) throw new Error(NO_QUORUM);
-    const member = memberOfState(read.state);
-    if (number > this.newestRead) {
-      this.newestRead = number;
-      if (JSON.stringify(member) !== JSON.stringify(run.server.following.member)) {
-        this.use(member);
-        this.stored = values.setValue(NAME, encodeMember(member));
-      }
-    }
+    const member = await this.value.read().catch(explainFailure);
+    if (this.isClosed) throw new Error(NO_QUORUM);
     await this.stored;
     return member;
   }
 
-  private use(member: FollowingMember | undefined): void {
-    const { following, env } = this.options.run.server;
-    following.setMember(member);
-    this.timer?.cancel();
-    // While the cluster follows a Redis server, poll the register, because this node may miss the message that
-    // following has ended.
-    this.timer = member && env.timers.every(POLL_MS, () => void this.read().catch(() => undefined));
+  private change(next: SharedChange<FollowingMember | undefined>): Promise<FollowingMember | undefined> {
+    return this.value.change(next).catch(explainFailure);
   }
 
-  /**
-   * Changes the register that names the member which follows the Redis server, and returns its previous value. Rejects
-   * if the write is not confirmed.
-   */
-  private change(
-    next: (member: FollowingMember | undefined) => FollowingMember | undefined,
-  ): Promise<FollowingMember | undefined> {
-    const { run } = this.options;
-    const change: RowChange<FollowingMember | undefined> = (found, modified) => {
-      const before = memberOfState(found);
-      const after = next(before);
-      if (after === before) return { state: found, reply: before };
-      const value = encodeMember(after);
-      return { state: encodeRowState({ type: rowType.STRING, expiresAtMs: 0, modified, value }), reply: before };
-    };
-    return new Promise((resolve, reject) => {
-      run.coordinator.change(ROW, change, run.deadlineMs(), (outcome) => {
-        if (outcome.kind === 'done') resolve(outcome.reply);
-        else reject(new Error(NO_QUORUM));
-      });
-    });
+  private requireOwn(follower: FollowingMember | undefined): void {
+    if (follower !== undefined && follower.name !== this.ownName) throw new Error(busyText(follower));
   }
 }
 
 const NO_QUORUM = 'too few members are reachable to agree on which of them follows a source';
+
+function explainFailure(thrown: unknown): never {
+  throw thrown instanceof CommandError ? new Error(NO_QUORUM) : thrown;
+}
 
 function busyText({ address }: FollowingMember): string {
   return `the cluster follows its source through the member at ${address}; send REPLICAOF there`;
@@ -315,10 +290,6 @@ function encodeMember(member: FollowingMember | undefined): Uint8Array {
 function decodeMember(bytes: Uint8Array | undefined): FollowingMember | undefined {
   if (bytes === undefined || bytes.length === 0) return undefined;
   return JSON.parse(Buffer.from(bytes).toString('utf8')) as FollowingMember;
-}
-
-function memberOfState(state: Uint8Array | undefined): FollowingMember | undefined {
-  return state === undefined ? undefined : decodeMember(decodeRowState(state).value);
 }
 
 function missingMembers(addresses: readonly string[]): Error {

@@ -12,13 +12,18 @@ import { isFullMesh } from '../../cluster/neighbours.ts';
 import { slotOf } from '../../cluster/slot.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { CATALOG_KEY } from '../../commands/keys/index-catalog.ts';
-import { monotonicMs, type Timer } from '../../env/env.ts';
+import { monotonicMs } from '../../env/env.ts';
 import type { TopologyKeeper } from '../../repl/topology/topology-keeper.ts';
 import { USERS_KEY } from '../../run/acl/acl-users.ts';
 import type { Server } from '../../run/server-state.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { notice } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
+import { latin1 } from '../../util/bytes.ts';
+import type { Jobs } from '../../util/jobs.ts';
+
+/** The names of the shared values that the notice covers. */
+export const STAMPED_VALUES = [USERS_KEY, CATALOG_KEY].map((key) => latin1(key));
 
 const SLOTS = [USERS_KEY, CATALOG_KEY].map((key) => slotOf(key, 0, key.length));
 
@@ -47,17 +52,16 @@ export interface SystemStampsOptions {
   readonly keeper: TopologyKeeper;
   readonly bus: Bus;
   readonly peers: Peers;
+  readonly jobs: Jobs;
 }
 
 export class SystemStamps {
   private readonly options: SystemStampsOptions;
   private readonly heard = new Map<NodeName, { readonly stamps: Stamps; readonly atMs: number }>();
-  private readonly timer: Timer;
 
   constructor(options: SystemStampsOptions) {
-    const { server } = options;
     this.options = options;
-    this.timer = server.env.timers.every(TELL_MS, () => this.tell());
+    options.jobs.every({ name: 'system-stamps', intervalMs: TELL_MS }, () => this.tell());
   }
 
   hear(stamps: Stamps, from: NodeName): void {
@@ -75,10 +79,6 @@ export class SystemStamps {
       if (heard === undefined || this.nowMs() - heard.atMs >= VALID_MS) return false;
       return heard.stamps.users === own.users && heard.stamps.catalog === own.catalog;
     });
-  }
-
-  close(): void {
-    this.timer.cancel();
   }
 
   /** Returns undefined in a small cluster, and before this node has read the keys. */
