@@ -270,7 +270,7 @@ const LOOK_MS = 500;
 /** Publishes `+switch-master` at this node when a member is lost, or comes back. */
 export function announceSwitches(server: Server): Timer {
   let known = new Map<number, string>();
-  return server.env.jobs.every({ name: 'sentinel', intervalMs: LOOK_MS }, () => {
+  return server.env.jobs.every({ name: 'primary-watch', intervalMs: LOOK_MS }, () => {
     const { cluster } = server;
     const topology = cluster?.topology;
     if (cluster === undefined || topology === undefined) return;

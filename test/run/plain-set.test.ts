@@ -14,6 +14,7 @@ import type { AnyCommand } from '../../src/run/client.ts';
 import { ballot, BENCH_MS, benchClock, rowOf, stringState } from '../repl/replica-bench.ts';
 import { argsOf, CommandRunner } from '../support/command-runner.ts';
 import { MemoryStore } from '../support/memory-store.ts';
+import { NO_ROW_POLICIES } from '../../src/keyspace/state/row-policies.ts';
 
 const ROW = rowOf('key');
 
@@ -21,13 +22,18 @@ void test('the state of a SET is the same by both ways', () => {
   const keyspace = new Keyspace({ store: new MemoryStore(), state: new KeyspaceState(), hlc: benchClock(), actor: 1 });
   const { client, server } = new CommandRunner();
   const clock = { wallMs: () => BENCH_MS, monotonicUs: () => 0 };
-  const handler = new RowHandler({
-    following: new Following(keyspace.hooks, () => {}),
-    keyspace,
-    env: { ...server.env, clock },
-    notify: server.notify,
-    observer: server.observer,
-  });
+  const policies = { ...NO_ROW_POLICIES };
+  const handler = new RowHandler(
+    {
+      following: new Following(keyspace.hooks, () => {}),
+      keyspace,
+      env: { ...server.env, clock },
+      notify: server.notify,
+      observer: server.observer,
+    },
+    undefined,
+    policies,
+  );
   const command = plainStringCommands.find(({ name }) => name === 'set') as AnyCommand;
   const before = [
     undefined,
@@ -40,8 +46,8 @@ void test('the state of a SET is the same by both ways', () => {
   for (const state of before) {
     for (const value of ['', 'v', 'x'.repeat(100), 'y'.repeat(1024), 'z'.repeat(1025)]) {
       const call = { command, args: argsOf(['set', 'key', value]), database: 0 };
-      const made = [undefined, () => 0].map((ttlMsOf) => {
-        handler.ttlMsOf = ttlMsOf;
+      const made = [false, true].map((shapesWrites) => {
+        policies.shapesWrites = shapesWrites;
         const reply = handler.runOnRow(call, client.context, ROW, state, ballot(7));
         assert.equal(reply, OK);
         return Buffer.from(handler.state as Uint8Array);

@@ -28,6 +28,7 @@ import { Miss } from '../rows/miss.ts';
 import type { RowSource } from '../rows/row-source.ts';
 import type { View } from '../rows/view.ts';
 import type { Row, RowMark } from '../rows/row.ts';
+import { type RowPolicies, NO_ROW_POLICIES } from './row-policies.ts';
 
 /** With more rows than this, they are found through a map. */
 const LINEAR_ROWS = 8;
@@ -45,8 +46,11 @@ export class GivenRows implements RowSource {
   guess: ((row: RowName) => { readonly value: Uint8Array | undefined } | undefined) | undefined = undefined;
   /** Whether any guess was used since `clear`. */
   hasGuessed = false;
-  /** Whether a row's policy keeps siblings. Undefined if no policy does. */
-  hasSiblingPolicy: ((row: RowName) => boolean) | undefined = undefined;
+  private readonly policies: RowPolicies;
+
+  constructor(policies = NO_ROW_POLICIES) {
+    this.policies = policies;
+  }
 
   clear(): void {
     // An emptied array loses its memory, and most commands need just one entry.
@@ -77,7 +81,7 @@ export class GivenRows implements RowSource {
   }
 
   keepsSiblings(head: Uint8Array, headLength: number): boolean {
-    return this.hasSiblingPolicy?.(recurringText(head, 0, headLength)) === true;
+    return this.policies.shapesWrites && this.policies.keepsSiblings(recurringText(head, 0, headLength));
   }
 
   /** Throws `Miss` if there is no guess for the row. */

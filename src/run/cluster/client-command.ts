@@ -185,7 +185,6 @@ export class ClientCommand
   private run(nowMs?: number): void {
     const { deps, row, level } = this;
     const { levels } = deps;
-    levels.applyPolicies(deps.handler);
     const error = levels.levelErrorFor(level, row);
     if (error !== undefined) this.finish(new ErrorReply(error));
     else if (this.isRead) this.read();

@@ -25,7 +25,8 @@ import { keyOfHead } from '../../keyspace/rows/row-key.ts';
 import type { Client } from '../client.ts';
 import { NOT_JOINED, tooManyReplicas } from '../../commands/errors-cluster.ts';
 import { ErrorReply, OK, type Reply } from '../../commands/reply.ts';
-import type { RowHandler } from './row-handler.ts';
+import type { RowPolicies } from '../../keyspace/state/row-policies.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
 
 const NO_POLICIES: readonly Policy[] = [];
 
@@ -40,14 +41,15 @@ export type Beyond = (row: RowName) => Level | undefined;
 
 export const NOTHING_BEYOND: Beyond = () => undefined;
 
-export class ClusterLevels {
+export class ClusterLevels implements RowPolicies {
   /** The level of commands for which neither the client nor a policy chooses one. */
   defaultLevel: Level = QUORUM;
   readonly runs: LevelRunner;
   private readonly view: ClusterView;
   private readonly putPolicies: ChangePolicies;
-  /** The policies that `applyPolicies` last configured the command handler with. */
+  /** The policies from which `anyShapes` was computed. */
   private followed: readonly Policy[] = NO_POLICIES;
+  private anyShapes = false;
 
   constructor(options: { view: ClusterView; runs: LevelRunner; config: Config; changePolicies: ChangePolicies }) {
     this.view = options.view;
@@ -141,16 +143,21 @@ export class ClusterLevels {
     return policies.length > 0 && policyOf(policies, keyTextOf(row))?.conflict === 'siblings';
   }
 
-  /** Configures the handler with the default TTLs and the sibling rules of the current policies. */
-  applyPolicies(handler: RowHandler): void {
+  get shapesWrites(): boolean {
     const { policies } = this;
-    if (policies === this.followed) return;
-    this.followed = policies;
-    const hasTtl = policies.some((policy) => policy.ttlMs !== undefined);
-    const hasSiblings = policies.some((policy) => policy.conflict === 'siblings');
-    handler.dotOf = hasSiblings ? (row) => (this.keepsSiblings(row) ? this.runs.newVersion() : undefined) : undefined;
-    handler.given.hasSiblingPolicy = hasSiblings ? (row) => this.keepsSiblings(row) : undefined;
-    handler.ttlMsOf = hasTtl ? (row) => policyOf(policies, keyTextOf(row))?.ttlMs ?? 0 : undefined;
+    if (policies !== this.followed) {
+      this.followed = policies;
+      this.anyShapes = policies.some(({ ttlMs, conflict }) => ttlMs !== undefined || conflict === 'siblings');
+    }
+    return this.anyShapes;
+  }
+
+  ttlMsOf(row: RowName): number {
+    return policyOf(this.policies, keyTextOf(row))?.ttlMs ?? 0;
+  }
+
+  dotOf(row: RowName): Version | undefined {
+    return this.shapesWrites && this.keepsSiblings(row) ? this.runs.newVersion() : undefined;
   }
 
   /** Changes the policies (KV.POLICY) and returns the reply. */

@@ -165,7 +165,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     const affinity = new RowAffinity();
     this.transfers = options.transfers;
     this.streams = options.streams;
-    this.handler = new RowHandler(server, () => options.transfers.limit());
+    this.handler = new RowHandler(server, () => options.transfers.limit(), this.levels);
     const { large } = this.handler;
     const routeView = new NodeRouteView({
       view,
@@ -238,7 +238,6 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       transactions,
       standIn: standInFor(server, { isResp3: false, database: 0 }),
       coordinator,
-      levels: this.levels,
       routeView,
       runner: this.several.runner,
       forwardedReads: this.several.forwardedReads,
@@ -603,7 +602,6 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       return this.several.change(client, command, words, beyond);
     }
     const run = this.part(client, command, words, planned.keyAt);
-    this.levels.applyPolicies(this.handler);
     run.level = beyond(run.row) ?? QUORUM;
     if (command.access === 'read') run.read();
     else run.change();

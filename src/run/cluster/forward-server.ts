@@ -36,7 +36,6 @@ import { PHASE_TIMEOUT_MS } from '../../repl/register/register-limits.ts';
 import { ROW_OP_FORMAT } from '../../repl/transactions/row-op-codec.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client, ClientContext } from '../client.ts';
-import type { ClusterLevels } from './cluster-levels.ts';
 import type { ClusterTransactions } from './cluster-transactions.ts';
 import { decodeForward, NOT_BEGUN, type ForwardedCommand, type ForwardedRequest } from './codecs/forward-codec.ts';
 import { SEVERAL_FORMAT } from './codecs/transaction-codec.ts';
@@ -53,7 +52,6 @@ export interface ForwardServerOptions {
   readonly transactions: ClusterTransactions;
   readonly standIn: Client;
   readonly coordinator: Coordinator;
-  readonly levels: ClusterLevels;
   readonly routeView: RouteView;
   readonly runner: TransactionRunner;
   readonly forwardedReads: ForwardedReads;
@@ -201,7 +199,7 @@ export class ForwardServer implements ServedDeps {
 
   /** Starts a command or an EXEC on one key. */
   private serveWrite(request: ForwardedRequest, tracked: TrackedRequest | undefined, answer: Answer): void {
-    const { coordinator, levels } = this.options;
+    const { coordinator } = this.options;
     const { row } = request;
     const calls = this.resolve(request.commands);
     if (calls === undefined) {
@@ -212,7 +210,6 @@ export class ForwardServer implements ServedDeps {
       answer(NOT_BEGUN);
       return;
     }
-    levels.applyPolicies(this.handler);
     const deadlineMs = coordinator.nowMs() + request.leftMs;
     const run = new ForwardedChange(this, { request, calls, deadlineMs, tracked, answer });
     this.underway++;

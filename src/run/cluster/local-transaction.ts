@@ -152,7 +152,6 @@ export class LocalTransaction {
     discardStreams(this.last.replies);
     this.last = NOTHING;
     if (told?.mayRun() === false) return NOTHING.changed;
-    deps.levels.applyPolicies(handler);
     const { transfers } = this;
     const fetch = transfers && ((row: RowName) => transfers.fetch(row));
     const ran = handler.runRows(calls, client, states, ZERO_VERSION, { guess, fetch, isOptional });

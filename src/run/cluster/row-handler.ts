@@ -43,6 +43,7 @@ import { inOneGo } from '../../commands/sliced.ts';
 import { hasStreams, StreamedBulk } from '../../commands/streamed-bulk.ts';
 import { LargeValues } from './large-values.ts';
 import { NO_UPLOADS } from './value-transfers.ts';
+import { type RowPolicies, NO_ROW_POLICIES } from '../../keyspace/state/row-policies.ts';
 
 /** A command with its arguments and the logical database that it runs in. */
 export interface RowCommand {
@@ -127,18 +128,12 @@ export interface HandlingServer {
 export class RowHandler {
   readonly view: GivenView;
   readonly large: LargeValues;
-  readonly given = new GivenRows();
+  readonly given: GivenRows;
   /** Set if the last command queried a whole database, as KEYS in a script does. This node cannot answer that alone. */
   wanted: WholeWanted | undefined = undefined;
   /** The key's new state, after `runOnRow` or `runAll` has been called with a ballot. */
   state: Uint8Array | undefined = undefined;
-  /** Returns the policy's TTL for a key that is written without one, or 0 if there is none. */
-  ttlMsOf: ((row: RowName) => number) | undefined = undefined;
-  /**
-   * If the key's policy keeps concurrent values (siblings), returns a new version that identifies the value being
-   * written: its "dot" in a dotted version vector. Returns undefined for other keys.
-   */
-  dotOf: ((row: RowName) => Version | undefined) | undefined = undefined;
+  private readonly policies: RowPolicies;
   /**
    * The keyspace notifications and other messages that commands have produced since `begin`. They are published once
    * the commands have taken effect.
@@ -159,8 +154,10 @@ export class RowHandler {
   readonly server: HandlingServer;
 
   /** `copyThreshold` returns the value of `cluster-copy-threshold`. */
-  constructor(server: HandlingServer, copyThreshold = (): number => Infinity) {
+  constructor(server: HandlingServer, copyThreshold = (): number => Infinity, policies = NO_ROW_POLICIES) {
     const { keyspace } = server;
+    this.policies = policies;
+    this.given = new GivenRows(policies);
     this.view = new GivenView(keyspace, keyspace.store, this.given);
     this.large = new LargeValues(keyspace.features, copyThreshold);
     this.server = server;
@@ -321,7 +318,7 @@ export class RowHandler {
     if (command.isPlainWithTwo !== true || args.count !== 3 || args.length(2) > MAX_INLINE_BYTES) return false;
     if (this.server.keyspace.linkedKeys.coversKey(args.bytes, args.starts[1] as number, args.ends[1] as number))
       return false;
-    return this.ttlMsOf === undefined && this.dotOf === undefined && !this.server.notify.isActive;
+    return !this.policies.shapesWrites && !this.server.notify.isActive;
   }
 
   /** Runs a plain SET without the view, because it is by far the most frequent write. */
@@ -510,9 +507,9 @@ export class RowHandler {
 
   /** Gives a key that was created or overwritten without a deadline that of its policy. */
   private applyTtl(row: Row): void {
-    const { ttlMsOf } = this;
-    if (ttlMsOf === undefined || !row.live || !row.isNew || row.expiresAtMs !== 0) return;
-    const ttlMs = row.link?.isSealed === true ? 0 : ttlMsOf(recurringText(row.head, 0, row.headLength));
+    const { policies } = this;
+    if (!policies.shapesWrites || !row.live || !row.isNew || row.expiresAtMs !== 0) return;
+    const ttlMs = row.link?.isSealed === true ? 0 : policies.ttlMsOf(recurringText(row.head, 0, row.headLength));
     if (ttlMs > 0) row.expiresAtMs = this.view.nowMs + ttlMs;
   }
 
@@ -548,7 +545,7 @@ export class RowHandler {
         row.elements as Elements,
       );
     view.detach(row);
-    return stateAfter(view, row, state, ballot, this.dotOf?.(name));
+    return stateAfter(view, row, state, ballot, this.policies.dotOf(name));
   }
 }
 

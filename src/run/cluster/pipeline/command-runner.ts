@@ -55,7 +55,7 @@ export class CommandRun<R extends RunRow = RunRow> {
 export type Obstacle = 'alone' | 'expired' | 'moved' | 'full';
 
 export class CommandRunner {
-  private readonly deps: Pick<RunDeps, 'handler' | 'reader' | 'levels'>;
+  private readonly deps: Pick<RunDeps, 'handler' | 'reader'>;
 
   constructor(deps: CommandRunner['deps']) {
     this.deps = deps;
@@ -63,11 +63,10 @@ export class CommandRunner {
 
   /** Changes the rows only if it returns undefined. After a promise has resolved to true, the caller may try again. */
   run(run: CommandRun, context: ClientContext): Obstacle | Promise<boolean> | undefined {
-    const { handler, reader, levels } = this.deps;
+    const { handler, reader } = this.deps;
     const { notify, env } = handler.server;
     const { rows, call } = run;
     for (const { row, state } of rows) if (!reader.isHere(row, state)) return 'moved';
-    levels.applyPolicies(handler);
     // The subscribers are at the keys' coordinators.
     notify.isForOthers =
       notify.isOn && (notify.isOnForCommands || rows.some(({ state }) => isPast(state, env.clock.wallMs() + 1)));
