@@ -27,7 +27,7 @@ const SCRIPTS = [
   ['test/nemesis/absence.js', 'npm run suite -- absence'],
   ['test/crash/main.js', 'npm run suite -- crash'],
   ['test/fuzz/main.js', 'npm run suite -- fuzz'],
-  ['test/bench/main.js', 'npm run bench'],
+  ['test/bench/main.js', 'npm run bench --'],
   ['redis-compat-tests/table.js', 'npm run suite -- compat'],
 ] as const;
 
@@ -35,7 +35,7 @@ for (const [script, name] of SCRIPTS) {
   void test(`${name}: help, and an option that there is not`, async () => {
     const [help, unknown] = await Promise.all([run(script, ['--help']), run(script, ['--nosuchoption', '3'])]);
     assert.equal(help.code, 0);
-    assert.ok(help.out.startsWith(`${name} -- [`), help.out);
+    assert.ok(help.out.startsWith(`${name} [`), help.out);
     assert.equal(help.err, '');
     assert.equal(unknown.code, 2);
     assert.match(unknown.err, /^[^\n]*'?--nosuchoption'?[^\n]*--help tells what there is\n$/);

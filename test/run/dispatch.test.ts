@@ -1,9 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { allCommands } from '../../src/server/all-commands.ts';
 import type { AnyCommand } from '../../src/run/client.ts';
-import { Dispatcher } from '../../src/run/dispatch.ts';
 import { RenamedCommands } from '../../src/run/renamed-commands.ts';
 import { argsOf } from '../support/command-runner.ts';
 import { MemoryStore } from '../support/memory-store.ts';
@@ -11,7 +9,7 @@ import { TicksRunner } from '../support/ticks-runner.ts';
 
 test('a command that follows another one begins when that has ended, any other when it is executed', () => {
   const runner = new TicksRunner({ store: new MemoryStore() });
-  const dispatcher = new Dispatcher(runner.server, allCommands(runner.server));
+  const { dispatcher } = runner;
   const stat = runner.server.commandStats.of(dispatcher.table.get('get') as AnyCommand);
   const tookUs = (waitedMs: number, follows: boolean): number => {
     const before = stat.totalUs;
@@ -27,7 +25,7 @@ test('a command that follows another one begins when that has ended, any other w
 
 test('a renamed KV.WITH may be nested to any depth', () => {
   const runner = new TicksRunner({ store: new MemoryStore() });
-  const dispatcher = new Dispatcher(runner.server, allCommands(runner.server));
+  const { dispatcher } = runner;
   runner.server.renamed = new RenamedCommands(new Map([['kv.with', 'w']]), (name) => name === 'kv.with');
   const nested = argsOf([...Array.from({ length: 20_000 }, () => ['W', 'one']).flat(), 'GET', 'key']);
   assert.equal(dispatcher.isLoad(runner.client(0), nested), true);

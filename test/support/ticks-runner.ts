@@ -26,7 +26,7 @@ export class TicksRunner<S extends Store = MemoryStore> {
   nowMs = 1_700_000_000_000;
   /** Ends of turns that somebody waits for; `tick` gives them. */
   private waiting: (() => void)[] = [];
-  private readonly dispatcher: Dispatcher;
+  readonly dispatcher: Dispatcher;
   private readonly clients: Client[] = [];
 
   /** With `areWhole` no command takes turns. */

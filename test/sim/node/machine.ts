@@ -19,6 +19,8 @@ import { MachineClock } from './machine-clock.ts';
 import type { Host, SimNetwork } from './network.ts';
 import { ColdCache } from './cold-cache.ts';
 import { withJobs } from '../../../src/util/scheduler.ts';
+import type { Module } from '../../../src/kernel/module.ts';
+import { MODULES } from '../../../src/node/modules.ts';
 
 export interface MachineWorld {
   readonly loop: EventLoop;
@@ -37,6 +39,8 @@ export interface MachineOptions {
   readonly name: string;
   /** Words of the command line. */
   readonly args: readonly string[];
+  /** The default is the product's list. */
+  readonly modules?: readonly Module[] | undefined;
   readonly skewMs?: number;
   readonly drift?: number;
   /** What its disk holds at first; nothing when left out. */
@@ -119,6 +123,7 @@ export class Machine {
       config,
       machine: { ...NO_MACHINE, bootId: `${this.name} ${this.boots}` },
       version: '0.0.0',
+      modules: this.options.modules ?? MODULES,
       onFatal: (error) => this.failed(life, `fatal: ${error.message}`),
       onShutdown: () => this.failed(life, ENDED_BY_ITSELF),
     }).then(

@@ -22,6 +22,7 @@ import type { ReplyText } from './operation.ts';
 import type { RespClient, RespEvents } from './resp-client.ts';
 import { argumentsOf, machineName } from './setting.ts';
 import { SimCluster, areReady } from './sim-cluster.ts';
+import type { Module } from '../../../src/kernel/module.ts';
 
 const WAITING_MS = 20_000;
 const STEP_MS = 10;
@@ -45,6 +46,8 @@ export class Stage extends SimCluster {
     centres?: readonly string[];
     /** Further words for every machine's command line. */
     flags?: readonly string[];
+    /** Returns the modules of a machine. */
+    modules?: (index: number) => readonly Module[];
   }): Promise<Stage> {
     const { nodes, seed, later = 0, replicas = Math.min(nodes, 3), requestTimeoutMs = 1_000, centres } = options;
     const stage = new Stage(seed);
@@ -56,7 +59,7 @@ export class Stage extends SimCluster {
       const args = argumentsOf({ ...setting, centres, index, seeds: [machineName((index + 1) % nodes)] });
       pushAll(args, options.flags ?? []);
       const name = machineName(index);
-      stage.addMachine({ name, args, image: formation?.images[index] });
+      stage.addMachine({ name, args, image: formation?.images[index], modules: options.modules?.(index) });
     }
     const first = stage.machines.slice(0, nodes);
     for (const machine of first) machine.start();
