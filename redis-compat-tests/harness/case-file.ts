@@ -356,8 +356,9 @@ function parseNote(note: readonly string[]): {
       apart = note.slice(i + 1).join(' ');
       break;
     } else if (word === 'differs') {
-      comparison = { how: 'differs', reason: note.slice(i + 1).join(' ') };
-      break;
+      const end = note.includes('apart') ? note.indexOf('apart') : note.length;
+ comparison = { how: 'differs', reason: note.slice(i + 1, end).join(' ') };
+ i = end - 1;
     } else if (isPlainComparison(word)) comparison = { how: word };
     else throw new CaseSyntaxError(`no such note: ${word}`);
   }
