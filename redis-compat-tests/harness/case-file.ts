@@ -357,8 +357,8 @@ function parseNote(note: readonly string[]): {
       break;
     } else if (word === 'differs') {
       const end = note.includes('apart') ? note.indexOf('apart') : note.length;
- comparison = { how: 'differs', reason: note.slice(i + 1, end).join(' ') };
- i = end - 1;
+      comparison = { how: 'differs', reason: note.slice(i + 1, end).join(' ') };
+      i = end - 1;
     } else if (isPlainComparison(word)) comparison = { how: word };
     else throw new CaseSyntaxError(`no such note: ${word}`);
   }

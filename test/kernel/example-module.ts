@@ -5,7 +5,7 @@ import { wire } from '../../src/cluster/wire.ts';
 import { OK } from '../../src/commands/reply.ts';
 import { defineModule } from '../../src/kernel/module.ts';
 import { single } from '../../src/server/metrics/exposition.ts';
-import { CommandError, NOT_AN_INTEGER } from '../../src/commands/errors.ts';
+import { int64Of } from '../../src/commands/number.ts';
 import { plainRow, ADMIN } from '../../src/server/server-row.ts';
 
 const PEAK = method({
@@ -54,8 +54,7 @@ export const peakModule = defineModule({
       since: '0.4.0',
       summary: 'Sets above how many clients the nodes log a warning.',
       async run(_view, args) {
-        const clients = Number(args.text(1));
-        if (!Number.isSafeInteger(clients)) throw new CommandError(NOT_AN_INTEGER);
+        const clients = Number(int64Of(args, 1));
         await parts().warnAbove.change(() => clients);
         return OK;
       },
