@@ -5,265 +5,48 @@
  * throws a `Miss`; the dispatcher loads the block and runs the handler again from the start, which is safe because
  * nothing is written before `Keyspace.commit(view)`.
  *
- * Invariants: a row is looked up at most once per view; a staged change is visible to every later read;
- * `sequenceSeen` is at least the sequence of every record that was read.
+ * This file reads and stages the values of rows. database-view.ts finds the rows.
  */
 
-import { type Bytes, copyOf, EMPTY, latin1, Viewer } from '../../util/bytes.ts';
+import { type Bytes, copyOf, EMPTY, Viewer } from '../../util/bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
-import { Found, lookup, type Store } from '../../engine/store.ts';
-import { placeOf, PLACES, recurringText } from '../../util/recurring-text.ts';
+import { lookup } from '../../engine/store.ts';
 import type { CellsAhead } from '../cells/cells-ahead.ts';
-import type { CellMemory } from '../cells/cell-memory.ts';
 import { CellElements } from '../cells/element-cells.ts';
 import { PackedElements, readCollectionHead } from '../cells/element-pack.ts';
 import { ELEMENT, Elements } from '../cells/elements.ts';
-import type { PieceLoader } from '../cells/piece-loader.ts';
 import { PieceStream } from '../cells/piece-stream.ts';
-import { cutIntoPieces, type PieceSizes, StringPieces } from '../cells/string-pieces.ts';
-import type { ExpectedRows, Ranges } from './expected-rows.ts';
-import type { Features } from './features.ts';
-import {
-  ELEMENT_HEADER,
-  Head,
-  headFlag,
-  isAbsentType,
-  isLinkedType,
-  readHead,
-  rowType,
-  type RowType,
-  shownType,
-} from './head.ts';
-import { budget } from '../../util/budget.ts';
-import { isHeadOf, KeptRow } from './kept-row.ts';
-import type { CountedRows } from './row-counts.ts';
-import { copyCells, LONG_ELEMENTS, LongChange, type LongRun, type Made } from '../cells/long-change.ts';
+import { cutIntoPieces, StringPieces } from '../cells/string-pieces.ts';
+import { ELEMENT_HEADER, headFlag, isLinkedType, rowType, type RowType, shownType } from './head.ts';
+import { type Made, LONG_ELEMENTS, LongChange, copyCells } from '../cells/long-change.ts';
 import { Miss } from './miss.ts';
-import type { PausedView } from './paused-view.ts';
 import { resumeDelta } from '../state/row-delta.ts';
 import { MAX_STATE_BYTES } from '../state/row-state.ts';
-import {
-  databaseOfHead,
-  elementKey,
-  headKey,
-  maxHeadLength,
-  slotOfHead,
-  SYSTEM_DATABASE,
-  writeHeadKeyOf,
-} from './row-key.ts';
+import { databaseOfHead, elementKey, slotOfHead, SYSTEM_DATABASE } from './row-key.ts';
 import { KEEP_DEADLINE, Row } from './row.ts';
-import { type RowScan, type ScannedKeyspace, type ScanOptions, StoredRows } from './row-scan.ts';
-import { type RowSource, WholeDatabase } from './row-source.ts';
 import { decodeSiblings, visibleSibling } from '../versions/sibling-codec.ts';
 import { EMPTY_ROW, type SiblingRow, soleSibling, withoutValues } from '../versions/siblings.ts';
-import type { Version } from '../versions/version.ts';
-import { linkHeaderOf, RECORD, siblingsOfHeader } from '../linked/link-header.ts';
-import type { LinkedKeys } from '../linked/linked-keys.ts';
+import { linkHeaderOf, siblingsOfHeader, RECORD } from '../linked/link-header.ts';
 import { EditedElements, RowEdits } from '../linked/row-edits.ts';
-import type { Centre } from './centre.ts';
-
-/** The part of the keyspace that a view uses. */
-interface ViewedKeyspace extends ScannedKeyspace {
-  readonly counts: CountedRows;
-  readonly features: Features;
-  readonly centre: Centre;
-  readonly linkedKeys: LinkedKeys;
-  readonly pieceSizes: PieceSizes;
-  readonly pieceLoader: PieceLoader;
-  /** The rows that long changes hold, by the text of their head keys. */
-  readonly held: ReadonlyMap<string, LongRun>;
-  readonly paused: PausedView | undefined;
-  readonly expected: ExpectedRows;
-  readonly cells: CellMemory;
-  physicalDatabase(logical: number): number;
-  logicalDatabase(physical: number): number;
-  /** The physical database of each logical one. */
-  copyDatabases(): Uint8Array;
-  /** Throws `EngineError` if the clock cannot issue a stamp. */
-  newVersion(nowMs: number): Version;
-}
+import { DatabaseView } from './database-view.ts';
 
 /** The error for a long value whose record is missing or does not match its head, because `kvorum repair` lost it. */
 const LOST_VALUE = 'the value of this key was lost with a damaged SSTable; set or delete the key';
 
-/**
- * With more rows than this, they are found through a map. Below it a linear search is fast, since it compares key ends.
- */
-const LINEAR_ROWS = 32;
-
-/** With up to this many rows, a known row is found by its user key, without building its head key. */
-const FAMILIAR_ROWS = 32;
-
-/** Slot, database and terminator. */
-const HEAD_BYTES_BESIDE_KEY = 4;
-
-/**
- * The number of row objects that a view reuses, and the room for each key, so that a small command allocates nothing. A
- * row must not be kept after the command that looked it up.
- */
-const POOLED_ROWS = 256;
-const POOLED_HEAD_BYTES = 256;
-
-export class View {
-  readonly keyspace: ViewedKeyspace;
-  private readonly store: Store;
-  private readonly source: RowSource | undefined;
-  private readonly found = new Found();
+export class View extends DatabaseView {
   private readonly viewer = new Viewer();
-  /** The client's logical database. */
-  database = 0;
-  /** The command's wall clock in ms: the same moment for all its keys. */
-  nowMs = 0;
-  /**
-   * Deadlines up to this time have passed. It equals `nowMs`, except for commands from a REPLICAOF source
-   * (run/following.ts).
-   */
-  expiryMs = 0;
-  /** The highest sequence of a record that was read or written: the reply waits for it. */
-  sequenceSeen = 0;
   /** Whether a pending reply may still refer to bytes of the rows' old values after the commit. */
   showsBytes = true;
-  /** rows[0, rowCount) are the rows that have been looked up. Later entries are left over from earlier commands. */
-  readonly rows: Row[] = [];
-  rowCount = 0;
-  private readonly pool: Row[] = [];
-  /** The pool's rows in use: pool[0, taken). */
-  private taken = 0;
-  private byHead: Map<string, Row> | undefined = undefined;
-  /** A direct-mapped cache of recently used rows. It is used when there are more than FAMILIAR_ROWS. */
-  private recent: (Row | undefined)[] | undefined = undefined;
-  /** The row of the last commit. */
-  private readonly kept = new KeptRow();
-  /** Physical databases that this view flushes. */
-  readonly flushes = new Set<number>();
-  /** The map of databases after this view's SWAPDBs, or undefined if there were none. */
-  databases: Uint8Array | undefined = undefined;
-  /** Whether looking up a row that a long change holds throws a `Miss` until that is done. Readers need not wait. */
-  waitsForHeld = true;
-  /** Whether the view has counted, scanned or changed a whole database. */
-  private hasSeenAll = false;
-  /** Whether a handler may throw `LongChange`. */
-  maySpanTicks = false;
   /** Whether the reply may be streamed (`stream`). `begin` resets it. */
   mayStream = false;
   /** The streams that the command has opened. */
   private streams: PieceStream[] | undefined = undefined;
-  /** The long change of this view's command, if it has run. */
-  long: LongRun | undefined = undefined;
 
-  /** With a `source`, rows are read from there instead of from the store. */
-  constructor(keyspace: ViewedKeyspace, store: Store, source?: RowSource) {
-    this.keyspace = keyspace;
-    this.store = store;
-    this.source = source;
-  }
-
-  private readonly saw = (sequence: number): void => {
-    if (sequence > this.sequenceSeen) this.sequenceSeen = sequence;
-  };
-
-  /** Forgets everything staged and starts a command at `nowMs` in `database`. */
-  begin(database: number, nowMs: number): void {
-    this.database = database;
-    this.nowMs = this.expiryMs = nowMs;
-    this.sequenceSeen = 0;
+  override begin(database: number, nowMs: number): void {
+    super.begin(database, nowMs);
     this.showsBytes = true;
-    this.hasSeenAll = false;
     this.mayStream = false;
     this.streams = undefined;
-    // Emptying the array would free its memory, only to allocate it again for the next command.
-    this.rowCount = 0;
-    if (this.rows.length > POOLED_ROWS) this.rows.length = 0;
-    for (let i = 0; i < this.taken; i++) (this.pool[i] as Row).reset();
-    this.taken = 0;
-    this.byHead = this.recent = undefined;
-    if (this.flushes.size > 0) this.flushes.clear();
-    this.databases = undefined;
-  }
-
-  /** Physical database of a logical one, including this view's SWAPDBs. */
-  physicalDatabase(logical: number): number {
-    return this.databases === undefined ? this.keyspace.physicalDatabase(logical) : (this.databases[logical] as number);
-  }
-
-  /** Whether the rows come from a `RowSource`, so that any row that it lacks is a `Miss`. */
-  get isGiven(): boolean {
-    return this.source !== undefined;
-  }
-
-  /** The row of `key`, live or not, in the client's database or in `database`. Throws `Miss`. */
-  row(key: Uint8Array, database = this.database): Row {
-    return this.rowIn(key, 0, key.length, database);
-  }
-
-  /** The row of the key bytes[start, end). Throws `Miss`. */
-  rowIn(bytes: Uint8Array, start: number, end: number, database = this.database): Row {
-    const { rows, rowCount } = this;
-    const physical = this.physicalDatabase(database);
-    if (rowCount === 0) {
-      const kept = this.taken === 0 ? this.takeKept(bytes, start, end, physical) : undefined;
-      if (kept !== undefined) return kept;
-    } else if (rowCount <= FAMILIAR_ROWS) {
-      // Scripts and transactions ask for the same rows again and again: the newest first.
-      for (let i = rowCount - 1; i >= 0; i--) {
-        const familiar = rows[i] as Row;
-        if (isHeadOf(familiar, physical, bytes, start, end)) return familiar;
-      }
-    } else {
-      const recent = (this.recent ??= Array<Row | undefined>(PLACES));
-      const place = placeOf(bytes, end, end - start);
-      const row = recent[place];
-      if (row !== undefined && isHeadOf(row, physical, bytes, start, end)) return row;
-      return (recent[place] = this.rowByHead(bytes, start, end, physical));
-    }
-    return this.rowByHead(bytes, start, end, physical);
-  }
-
-  /** Requires: if there are at most FAMILIAR_ROWS rows, none has this key, unless it has a zero byte. */
-  private rowByHead(bytes: Uint8Array, start: number, end: number, physical: number): Row {
-    const row = this.blank(end - start);
-    row.headLength = writeHeadKeyOf(row.head, 0, physical, bytes, start, end);
-    // `rowIn` has already compared this key with all known rows, unless the key has zero bytes, which are escaped.
-    const isNew = this.rowCount <= FAMILIAR_ROWS && row.headLength === end - start + HEAD_BYTES_BESIDE_KEY;
-    const known = isNew ? undefined : this.known(row);
-    if (known !== undefined) return known;
-    this.lookUp(row);
-    if (row.link === undefined && this.keyspace.linkedKeys.covers(row.head, row.headLength)) this.link(row, false);
-    this.keyspace.paused?.checkRow(row, this);
-    this.add(row);
-    this.byHead?.set(headText(row), row);
-    if (row === this.pool[this.taken]) this.taken++;
-    return row;
-  }
-
-  /** Called after a commit, with the last head written and the sequence number. Keeps the row for the next command. */
-  keep(head: Head, sequence: number): void {
-    const row = this.rows[0];
-    // Rows of the pool are reset when the next command begins.
-    if (this.rowCount !== 1 || row === undefined || row !== this.pool[0]) return;
-    if (this.flushes.size === 0) this.kept.note(row, head, sequence, this.store.writeCount);
-  }
-
-  /** Returns the kept row, if it is the first row that the command asks for. */
-  private takeKept(bytes: Uint8Array, start: number, end: number, physical: number): Row | undefined {
-    const { kept } = this;
-    const row = kept.take(this.store.writeCount, physical, bytes, start, end);
-    if (row === undefined) return undefined;
-    const { held, paused, linkedKeys } = this.keyspace;
-    if (this.flushes.size > 0 || held.size > 0 || paused !== undefined || linkedKeys.covers(row.head, row.headLength)) {
-      row.reset();
-      return undefined;
-    }
-    this.saw(kept.sequence);
-    this.add(row);
-    this.taken = 1;
-    return row;
-  }
-
-  /** Announces that the rows of these keys, every `step`th from `first` on, are about to be looked up. */
-  expect(keys: Ranges, first: number, step: number): void {
-    if (this.source !== undefined) return;
-    this.keyspace.expected.expect(this.physicalDatabase(this.database), keys, first, step);
   }
 
   /** Length of a string row in bytes. Requires: row.live, type STRING. */
@@ -595,203 +378,10 @@ export class View {
     if (cells.meta.length > 0) row.elements.meta = cells.meta;
   }
 
-  /** Forgets the rows that were only read, so that a command that reads many rows does not keep them all. */
-  forgetUnchanged(): void {
-    this.keepRows((row) => row.dirty);
-  }
-
-  /** Removes every row of a logical database when the view commits; later reads of the view see it empty. Throws `WholeDatabase`. */
-  flush(database: number): void {
-    if (this.source !== undefined && this.source.scan === undefined) throw new WholeDatabase();
-    this.changeAll();
-    const physical = this.physicalDatabase(database);
-    this.flushes.add(physical);
-    this.keepRows((row) => databaseOfHead(row.head) !== physical);
-  }
-
-  /** Swaps two logical databases for every client when the view commits. */
-  swapDatabases(a: number, b: number): void {
-    if (this.source !== undefined) throw new WholeDatabase();
-    this.changeAll();
-    const databases = this.databases ?? this.keyspace.copyDatabases();
-    const first = databases[a] as number;
-    databases[a] = databases[b] as number;
-    databases[b] = first;
-    this.databases = databases;
-  }
-
-  private changeAll(): void {
-    this.keyspace.paused?.stop();
-    this.hasSeenAll = true;
-  }
-
-  /** Whether this view's reads depend on `row`, which belongs to another view. */
-  hasSeen(row: Row): boolean {
-    return this.hasSeenAll || this.known(row) !== undefined;
-  }
-
-  private get counts(): CountedRows {
-    this.hasSeenAll = true;
-    const { counts } = this.source ?? this.keyspace;
-    if (counts === undefined) throw new WholeDatabase();
-    return counts;
-  }
-
-  /** Number of live rows in a slot of its database. Throws `WholeDatabase`, and `Miss` if other nodes are to be asked. */
-  sizeOfSlot(slot: number): number {
-    return this.counts.inSlot(this.physicalDatabase(this.database), slot);
-  }
-
-  /**
-   * Returns the slot of the live row with this index in the database, and its index in that slot. Throws like
-   * `sizeOfSlot`.
-   */
-  slotOfRow(index: number): { readonly slot: number; readonly row: number } {
-    return this.counts.slotOfRow(this.physicalDatabase(this.database), index);
-  }
-
-  /**
-   * Returns the number of rows in the database, including expired ones that are not removed yet. Throws like
-   * `sizeOfSlot`.
-   */
-  size(): number {
-    const physical = this.physicalDatabase(this.database);
-    let size = this.flushes.has(physical) ? 0 : this.counts.total(physical);
-    for (const row of this.staged()) {
-      if (databaseOfHead(row.head) === physical) size += Number(row.live) - Number(row.counted);
-    }
-    return size;
-  }
-
-  /** Starts a scan over the live rows of the client's database. The caller must close it. Throws `WholeDatabase`. */
-  scan(options: ScanOptions = {}): RowScan {
-    const { source } = this;
-    this.hasSeenAll = true;
-    if (source === undefined) return new StoredRows(this, this.store, options);
-    if (source.scan === undefined) throw new WholeDatabase();
-    return source.scan(options);
-  }
-
-  /** Prefetches these keys. The caller awaits the promise, if there is one, before it looks them up one by one. */
-  bring(keys: readonly Uint8Array[]): Promise<void> | undefined {
-    const physical = this.physicalDatabase(this.database);
-    return this.source?.bring?.(keys.map((key) => latin1(headKey(physical, key))));
-  }
-
-  /** Returns the rows that this view changes. */
-  staged(): Row[] {
-    return this.rows.filter((row, i) => i < this.rowCount && row.dirty);
-  }
-
-  private add(row: Row): void {
-    if (this.rowCount < this.rows.length) this.rows[this.rowCount] = row;
-    else this.rows.push(row);
-    this.rowCount++;
-    budget.grew(this.rowCount);
-  }
-
-  private keepRows(stays: (row: Row) => boolean): void {
-    const { rows, rowCount } = this;
-    this.rowCount = 0;
-    for (let i = 0; i < rowCount; i++) {
-      const row = rows[i] as Row;
-      if (stays(row)) rows[this.rowCount++] = row;
-    }
-    this.byHead = this.recent = undefined;
-  }
-
-  /** A row with room for a key of `keyLength` bytes: the pool's next, or a new one. */
-  private blank(keyLength: number): Row {
-    const capacity = maxHeadLength(keyLength);
-    if (capacity > POOLED_HEAD_BYTES || this.taken >= POOLED_ROWS) return new Row(capacity);
-    let row = this.pool[this.taken];
-    if (row === undefined) this.pool.push((row = new Row(POOLED_HEAD_BYTES)));
-    return row;
-  }
-
-  /** The row with the same key that this view has already looked up. */
-  private known(row: Row): Row | undefined {
-    const { rows, rowCount } = this;
-    if (rowCount > LINEAR_ROWS) {
-      this.byHead ??= new Map(rows.slice(0, rowCount).map((each) => [headText(each), each]));
-      return this.byHead.get(headText(row));
-    }
-    for (let i = 0; i < rowCount; i++) {
-      const each = rows[i] as Row;
-      if (each.hasHeadOf(row)) return each;
-    }
-    return undefined;
-  }
-
-  private lookUp(row: Row): void {
-    const { head, headLength } = row;
-    if (this.source !== undefined) {
-      this.source.fill(head, headLength, row.before);
-      if (row.before.type !== rowType.DELETED) this.show(row);
-      return;
-    }
-    if (this.waitsForHeld && this.keyspace.held.size > 0) this.missHeld(row);
-    const found = this.found;
-    const outcome = this.store.get(head, headLength, found);
-    if (outcome === lookup.ABSENT) return;
-    if (outcome === lookup.MISS) {
-      const key = head.slice(0, headLength);
-      throw new Miss(() => this.store.fetch(key));
-    }
-    if (found.sequence > this.sequenceSeen) this.sequenceSeen = found.sequence;
-    readHead(row.before, found.bytes, found.start, found.end);
-    this.judge(row);
-  }
-
-  private missHeld(row: Row): void {
-    const run = this.keyspace.held.get(headText(row));
-    const { long } = this;
-    if (run === undefined || run === long) return;
-    throw new Miss(() => {
-      // After SWAPDB a long change that starts over has other rows: it must not hold its own while it waits for them.
-      long?.end();
-      return run.over;
-    });
-  }
-
-  private judge(row: Row): void {
-    const before = row.before;
-    const physical = databaseOfHead(row.head);
-    row.flushed = this.keyspace.isFlushed(physical, slotOfHead(row.head), before.stamp, before.actor);
-    if (before.type === rowType.DELETED || row.flushed) return;
-    if (this.flushes.has(physical)) return;
-    this.show(row);
-  }
-
-  /** Marks the row as existing. It is live unless its deadline has passed. */
-  private show(row: Row): void {
-    const before = row.before;
-    if (isLinkedType(before.type)) {
-      this.link(row, true);
-      if (isAbsentType(before.type)) return;
-    }
-    row.counted = true;
-    row.expired = before.expiresAtMs !== 0 && before.expiresAtMs <= this.expiryMs;
-    if (row.expired) return;
-    row.live = true;
-    row.type = shownType(before.type);
-    row.expiresAtMs = before.expiresAtMs;
-  }
-
-  private link(row: Row, isStoredLinked: boolean): void {
-    row.link = new RowEdits(isStoredLinked);
-    // A long change writes its cells ahead of the commit, which could not derive their entries.
-    this.maySpanTicks = false;
-  }
-
   private find(key: Uint8Array, length: number): void {
     const outcome = this.store.get(key, length, this.found);
     if (outcome === lookup.MISS) throw new Miss(() => this.store.fetch(key.slice(0, length)));
     if (outcome === lookup.ABSENT) throw new EngineError('corruption', LOST_VALUE);
     if (this.found.sequence > this.sequenceSeen) this.sequenceSeen = this.found.sequence;
   }
-}
-
-function headText(row: Row): string {
-  return recurringText(row.head, 0, row.headLength);
 }

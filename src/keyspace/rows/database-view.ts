@@ -1,0 +1,319 @@
+/**
+ * The part of a view (view.ts) that knows which rows exist: it looks up, counts and scans rows, and stages FLUSHDB and
+ * SWAPDB. It does not look into values.
+ *
+ * Invariants: a row is looked up at most once per view; a staged change is visible to every later read;
+ * `sequenceSeen` is at least the sequence of every record that was read.
+ */
+
+import { latin1 } from '../../util/bytes.ts';
+import { Found, lookup, type Store } from '../../engine/store.ts';
+import type { CellMemory } from '../cells/cell-memory.ts';
+import type { PieceLoader } from '../cells/piece-loader.ts';
+import type { PieceSizes } from '../cells/string-pieces.ts';
+import type { ExpectedRows, Ranges } from './expected-rows.ts';
+import type { Features } from './features.ts';
+import { type Head, isAbsentType, isLinkedType, readHead, rowType, shownType } from './head.ts';
+import { KeptRow } from './kept-row.ts';
+import type { CountedRows } from './row-counts.ts';
+import type { LongRun } from '../cells/long-change.ts';
+import { Miss } from './miss.ts';
+import type { PausedView } from './paused-view.ts';
+import { databaseOfHead, headKey, slotOfHead } from './row-key.ts';
+import type { Row } from './row.ts';
+import { type RowScan, type ScannedKeyspace, type ScanOptions, StoredRows } from './row-scan.ts';
+import { type RowSource, WholeDatabase } from './row-source.ts';
+import type { Version } from '../versions/version.ts';
+import type { LinkedKeys } from '../linked/linked-keys.ts';
+import { RowEdits } from '../linked/row-edits.ts';
+import type { Centre } from './centre.ts';
+import { SeenRows, headText } from './seen-rows.ts';
+
+/** The part of the keyspace that a view uses. */
+interface ViewedKeyspace extends ScannedKeyspace {
+  readonly counts: CountedRows;
+  readonly features: Features;
+  readonly centre: Centre;
+  readonly linkedKeys: LinkedKeys;
+  readonly pieceSizes: PieceSizes;
+  readonly pieceLoader: PieceLoader;
+  /** The rows that long changes hold, by the text of their head keys. */
+  readonly held: ReadonlyMap<string, LongRun>;
+  readonly paused: PausedView | undefined;
+  readonly expected: ExpectedRows;
+  readonly cells: CellMemory;
+  physicalDatabase(logical: number): number;
+  logicalDatabase(physical: number): number;
+  /** The physical database of each logical one. */
+  copyDatabases(): Uint8Array;
+  /** Throws `EngineError` if the clock cannot issue a stamp. */
+  newVersion(nowMs: number): Version;
+}
+
+export class DatabaseView {
+  readonly keyspace: ViewedKeyspace;
+  protected readonly store: Store;
+  protected readonly source: RowSource | undefined;
+  protected readonly found = new Found();
+  /** The client's logical database. */
+  database = 0;
+  /** The command's wall clock in ms: the same moment for all its keys. */
+  nowMs = 0;
+  /**
+   * Deadlines up to this time have passed. It equals `nowMs`, except for commands from a REPLICAOF source
+   * (run/following.ts).
+   */
+  expiryMs = 0;
+  /** The highest sequence of a record that was read or written: the reply waits for it. */
+  sequenceSeen = 0;
+  private readonly seen = new SeenRows();
+  /** rows[0, rowCount) are the rows that have been looked up. */
+  readonly rows: readonly Row[] = this.seen.rows;
+  /** The row of the last commit. */
+  private readonly kept = new KeptRow();
+  /** Physical databases that this view flushes. */
+  readonly flushes = new Set<number>();
+  /** The map of databases after this view's SWAPDBs, or undefined if there were none. */
+  databases: Uint8Array | undefined = undefined;
+  /** Whether looking up a row that a long change holds throws a `Miss` until that is done. Readers need not wait. */
+  waitsForHeld = true;
+  /** Whether the view has counted, scanned or changed a whole database. */
+  private hasSeenAll = false;
+  /** Whether a handler may throw `LongChange`. */
+  maySpanTicks = false;
+  /** The long change of this view's command, if it has run. */
+  long: LongRun | undefined = undefined;
+
+  /** With a `source`, rows are read from there instead of from the store. */
+  constructor(keyspace: ViewedKeyspace, store: Store, source?: RowSource) {
+    this.keyspace = keyspace;
+    this.store = store;
+    this.source = source;
+  }
+
+  protected readonly saw = (sequence: number): void => {
+    if (sequence > this.sequenceSeen) this.sequenceSeen = sequence;
+  };
+
+  get rowCount(): number {
+    return this.seen.rowCount;
+  }
+
+  /** Forgets everything staged and starts a command at `nowMs` in `database`. */
+  begin(database: number, nowMs: number): void {
+    this.database = database;
+    this.nowMs = this.expiryMs = nowMs;
+    this.sequenceSeen = 0;
+    this.hasSeenAll = false;
+    this.seen.clear();
+    if (this.flushes.size > 0) this.flushes.clear();
+    this.databases = undefined;
+  }
+
+  /** Physical database of a logical one, including this view's SWAPDBs. */
+  physicalDatabase(logical: number): number {
+    return this.databases === undefined ? this.keyspace.physicalDatabase(logical) : (this.databases[logical] as number);
+  }
+
+  /** Whether the rows come from a `RowSource`, so that any row that it lacks is a `Miss`. */
+  get isGiven(): boolean {
+    return this.source !== undefined;
+  }
+
+  /** The row of `key`, live or not, in the client's database or in `database`. Throws `Miss`. */
+  row(key: Uint8Array, database = this.database): Row {
+    return this.rowIn(key, 0, key.length, database);
+  }
+
+  /** The row of the key bytes[start, end). Throws `Miss`. */
+  rowIn(bytes: Uint8Array, start: number, end: number, database = this.database): Row {
+    const physical = this.physicalDatabase(database);
+    const kept = this.seen.isUnused ? this.takeKept(bytes, start, end, physical) : undefined;
+    return kept ?? this.seen.rowOf(bytes, start, end, physical, this);
+  }
+
+  /** Reads a row that the view has not seen yet. Only `SeenRows` calls it. Throws `Miss`. */
+  fill(row: Row): void {
+    this.lookUp(row);
+    if (row.link === undefined && this.keyspace.linkedKeys.covers(row.head, row.headLength)) this.link(row, false);
+    this.keyspace.paused?.checkRow(row, this);
+  }
+
+  /** Called after a commit, with the last head written and the sequence number. Keeps the row for the next command. */
+  keep(head: Head, sequence: number): void {
+    const row = this.seen.solePooled;
+    // Rows of the pool are reset when the next command begins.
+    if (row === undefined) return;
+    if (this.flushes.size === 0) this.kept.note(row, head, sequence, this.store.writeCount);
+  }
+
+  /** Returns the kept row, if it is the first row that the command asks for. */
+  private takeKept(bytes: Uint8Array, start: number, end: number, physical: number): Row | undefined {
+    const { kept } = this;
+    const row = kept.take(this.store.writeCount, physical, bytes, start, end);
+    if (row === undefined) return undefined;
+    const { held, paused, linkedKeys } = this.keyspace;
+    if (this.flushes.size > 0 || held.size > 0 || paused !== undefined || linkedKeys.covers(row.head, row.headLength)) {
+      row.reset();
+      return undefined;
+    }
+    this.saw(kept.sequence);
+    this.seen.add(row);
+    return row;
+  }
+
+  /** Announces that the rows of these keys, every `step`th from `first` on, are about to be looked up. */
+  expect(keys: Ranges, first: number, step: number): void {
+    if (this.source !== undefined) return;
+    this.keyspace.expected.expect(this.physicalDatabase(this.database), keys, first, step);
+  }
+
+  /** Forgets the rows that were only read, so that a command that reads many rows does not keep them all. */
+  forgetUnchanged(): void {
+    this.seen.keepRows((row) => row.dirty);
+  }
+
+  /** Removes every row of a logical database when the view commits; later reads of the view see it empty. Throws `WholeDatabase`. */
+  flush(database: number): void {
+    if (this.source !== undefined && this.source.scan === undefined) throw new WholeDatabase();
+    this.changeAll();
+    const physical = this.physicalDatabase(database);
+    this.flushes.add(physical);
+    this.seen.keepRows((row) => databaseOfHead(row.head) !== physical);
+  }
+
+  /** Swaps two logical databases for every client when the view commits. */
+  swapDatabases(a: number, b: number): void {
+    if (this.source !== undefined) throw new WholeDatabase();
+    this.changeAll();
+    const databases = this.databases ?? this.keyspace.copyDatabases();
+    const first = databases[a] as number;
+    databases[a] = databases[b] as number;
+    databases[b] = first;
+    this.databases = databases;
+  }
+
+  private changeAll(): void {
+    this.keyspace.paused?.stop();
+    this.hasSeenAll = true;
+  }
+
+  /** Whether this view's reads depend on `row`, which belongs to another view. */
+  hasSeen(row: Row): boolean {
+    return this.hasSeenAll || this.seen.known(row) !== undefined;
+  }
+
+  private get counts(): CountedRows {
+    this.hasSeenAll = true;
+    const { counts } = this.source ?? this.keyspace;
+    if (counts === undefined) throw new WholeDatabase();
+    return counts;
+  }
+
+  /** Number of live rows in a slot of its database. Throws `WholeDatabase`, and `Miss` if other nodes are to be asked. */
+  sizeOfSlot(slot: number): number {
+    return this.counts.inSlot(this.physicalDatabase(this.database), slot);
+  }
+
+  /**
+   * Returns the slot of the live row with this index in the database, and its index in that slot. Throws like
+   * `sizeOfSlot`.
+   */
+  slotOfRow(index: number): { readonly slot: number; readonly row: number } {
+    return this.counts.slotOfRow(this.physicalDatabase(this.database), index);
+  }
+
+  /**
+   * Returns the number of rows in the database, including expired ones that are not removed yet. Throws like
+   * `sizeOfSlot`.
+   */
+  size(): number {
+    const physical = this.physicalDatabase(this.database);
+    let size = this.flushes.has(physical) ? 0 : this.counts.total(physical);
+    for (const row of this.staged()) {
+      if (databaseOfHead(row.head) === physical) size += Number(row.live) - Number(row.counted);
+    }
+    return size;
+  }
+
+  /** Starts a scan over the live rows of the client's database. The caller must close it. Throws `WholeDatabase`. */
+  scan(options: ScanOptions = {}): RowScan {
+    const { source } = this;
+    this.hasSeenAll = true;
+    if (source === undefined) return new StoredRows(this, this.store, options);
+    if (source.scan === undefined) throw new WholeDatabase();
+    return source.scan(options);
+  }
+
+  /** Prefetches these keys. The caller awaits the promise, if there is one, before it looks them up one by one. */
+  bring(keys: readonly Uint8Array[]): Promise<void> | undefined {
+    const physical = this.physicalDatabase(this.database);
+    return this.source?.bring?.(keys.map((key) => latin1(headKey(physical, key))));
+  }
+
+  /** Returns the rows that this view changes. */
+  staged(): Row[] {
+    return this.rows.filter((row, i) => i < this.rowCount && row.dirty);
+  }
+
+  private lookUp(row: Row): void {
+    const { head, headLength } = row;
+    if (this.source !== undefined) {
+      this.source.fill(head, headLength, row.before);
+      if (row.before.type !== rowType.DELETED) this.show(row);
+      return;
+    }
+    if (this.waitsForHeld && this.keyspace.held.size > 0) this.missHeld(row);
+    const found = this.found;
+    const outcome = this.store.get(head, headLength, found);
+    if (outcome === lookup.ABSENT) return;
+    if (outcome === lookup.MISS) {
+      const key = head.slice(0, headLength);
+      throw new Miss(() => this.store.fetch(key));
+    }
+    if (found.sequence > this.sequenceSeen) this.sequenceSeen = found.sequence;
+    readHead(row.before, found.bytes, found.start, found.end);
+    this.judge(row);
+  }
+
+  private missHeld(row: Row): void {
+    const run = this.keyspace.held.get(headText(row));
+    const { long } = this;
+    if (run === undefined || run === long) return;
+    throw new Miss(() => {
+      // After SWAPDB a long change that starts over has other rows: it must not hold its own while it waits for them.
+      long?.end();
+      return run.over;
+    });
+  }
+
+  private judge(row: Row): void {
+    const before = row.before;
+    const physical = databaseOfHead(row.head);
+    row.flushed = this.keyspace.isFlushed(physical, slotOfHead(row.head), before.stamp, before.actor);
+    if (before.type === rowType.DELETED || row.flushed) return;
+    if (this.flushes.has(physical)) return;
+    this.show(row);
+  }
+
+  /** Marks the row as existing. It is live unless its deadline has passed. */
+  private show(row: Row): void {
+    const before = row.before;
+    if (isLinkedType(before.type)) {
+      this.link(row, true);
+      if (isAbsentType(before.type)) return;
+    }
+    row.counted = true;
+    row.expired = before.expiresAtMs !== 0 && before.expiresAtMs <= this.expiryMs;
+    if (row.expired) return;
+    row.live = true;
+    row.type = shownType(before.type);
+    row.expiresAtMs = before.expiresAtMs;
+  }
+
+  private link(row: Row, isStoredLinked: boolean): void {
+    row.link = new RowEdits(isStoredLinked);
+    // A long change writes its cells ahead of the commit, which could not derive their entries.
+    this.maySpanTicks = false;
+  }
+}
