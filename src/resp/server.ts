@@ -30,7 +30,8 @@ import {
   SWEEP_INTERVAL_MS,
   type SessionLimits,
 } from './limits.ts';
-import { Session, type AnySession, type SessionHost } from './session.ts';
+import { Session } from './session.ts';
+import type { SessionHost, AnySession } from './session-host.ts';
 
 /** The maximum number of refused connections that are being sent their error at one time. */
 const MAX_REFUSED = 64;

@@ -1,5 +1,5 @@
 /**
- * One client's connection: input → commands → output.
+ * One client's connection: input → commands → replies, which reply-sender.ts sends.
  *
  * Invariants
  * - Commands start one after another and are answered in order: none starts while `halted` is not 0, and a command
@@ -10,27 +10,18 @@
  * - Nothing is sent within a tick: the server flushes the output at its end.
  * - Memory is bounded: input is kept only up to `heldInputBytes`, or as much as one command takes within the
  *   query buffer's limit; no command starts while there is more unsent output than the high-water mark.
- * - Every streamed reply that the session is given is sent to its end or closed. If its source fails, the connection
- *   is closed, because the reply's length has already been sent.
  * - A session that is not halted reads from its connection.
  * - `closed` of the port is called once, after the last use of the client.
  */
 
 import { Args } from '../commands/args.ts';
 import { AfterPending, PendingReply } from '../run/pending-reply.ts';
-import { ErrorReply, ownBytes, PushReply, QUEUED, Replies, type Reply } from '../commands/reply.ts';
-import { discardStreams, type StreamedBulk } from '../commands/streamed-bulk.ts';
+import { ErrorReply, ownBytes, PushReply, Replies, type Reply } from '../commands/reply.ts';
+import { discardStreams } from '../commands/streamed-bulk.ts';
 import { assert } from '../util/assert.ts';
-import { type Connection, type ConnectionEvents, messageOf } from '../env/env.ts';
-import type { Admission, Flow, FlowEvents } from './admission.ts';
-import type { BufferPool } from './buffer-pool.ts';
-import type {
-  ClientConnection,
-  ClientTraffic,
-  ConnectionCounters,
-  PortKind,
-  ReplyMode,
-} from '../run/client-connection.ts';
+import type { Connection, ConnectionEvents } from '../env/env.ts';
+import type { Flow, FlowEvents } from './admission.ts';
+import type { ClientConnection, ConnectionCounters, PortKind, ReplyMode } from '../run/client-connection.ts';
 import type { CommandPort } from './command-port.ts';
 import { InputAges } from './input-ages.ts';
 import {
@@ -42,14 +33,13 @@ import {
   QUERY_BUFFER_CEILING_BYTES,
   READ_AHEAD_KEYS,
   SCOUTED_MIN_BYTES,
-  STREAMED_PART_BYTES,
   type OutputClass,
-  type SessionLimits,
 } from './limits.ts';
-import { Output } from './output.ts';
-import { encodeReplies, writeErrorBytes, writeReply, type Protocol } from './reply-writer.ts';
+import { encodeReplies, writeErrorBytes, type Protocol } from './reply-writer.ts';
 import { ReplyQueue } from './reply-queue.ts';
 import { parsed, RequestParser } from './request-parser.ts';
+import { ReplySender } from './reply-sender.ts';
+import type { AnySession, SessionHost } from './session-host.ts';
 
 /** Why a session starts no command; bits. */
 const halt = {
@@ -69,51 +59,8 @@ const halt = {
   NOT_ADMITTED: 64,
 } as const;
 
-const OK_BYTES = '+OK\r\n'.length;
-const QUEUED_BYTES = '+QUEUED\r\n'.length;
-
 /** The keys of the commands that a session is about to run; used only within a call. */
 const expectedKeys = new Args();
-
-/** What sessions share; the server's side. */
-export interface SessionHost {
-  readonly pool: BufferPool;
-  readonly limits: SessionLimits;
-  readonly admission: Admission;
-  readonly stats: ClientTraffic;
-  /** Seconds since the server started, in whole sweeps. */
-  readonly nowSeconds: number;
-  /** Milliseconds on the monotonic clock. */
-  nowMs(): number;
-  /** Input above which a halted session stops reading. */
-  heldInputBytes(): number;
-  /** Unsent output above which a session is throttled. */
-  highWaterBytes(): number;
-  /** Unsent output has changed by so many bytes. */
-  outputGrew(bytes: number): void;
-  /** There is output: flush it at the end of the tick. */
-  hasOutput(session: AnySession): void;
-  /** Why a session was closed by the server. */
-  closedByLimit(session: AnySession, reason: string): void;
-  brokenProtocol(session: AnySession, error: string): void;
-  /** The rest of a streamed reply could not be read. */
-  brokenStream(session: AnySession, cause: string): void;
-  ended(session: AnySession): void;
-}
-
-/** A session, whatever the layer above keeps for a client. */
-export interface AnySession {
-  readonly peer: string;
-  /** Flags of the server: waits for the end of the tick; has output that waits for durability. */
-  isListed: boolean;
-  isWaiting: boolean;
-  flush(durableSequence: number): boolean;
-  sweep(nowSeconds: number): void;
-  /** Lets the running command finish, sends its reply, closes. */
-  closeAfterReply(): void;
-  close(): void;
-  counters(): ConnectionCounters;
-}
 
 export class Session<Client> implements AnySession, ConnectionEvents, ClientConnection, FlowEvents {
   readonly portKind: PortKind;
@@ -128,35 +75,25 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   idleExempt = false;
   isListed = false;
   isWaiting = false;
-  /** How many of the last replies were QUEUED. */
-  private queued = 0;
   /** How many of the next commands have had their keys read ahead. */
   private keysAhead = 0;
   private readonly connection: Connection;
   private readonly port: CommandPort<Client>;
   private readonly host: SessionHost;
   private readonly parser: RequestParser;
-  private readonly output: Output;
+  private readonly sender: ReplySender;
   private client: Client | undefined = undefined;
   private halted = 0;
   private isReadingStopped = false;
   private isInputOver = false;
   private isRunning = false;
-  private isDraining = false;
-  /** Whether the streamed reply that is being sent waits for its next bytes. */
-  private isLoading = false;
   private isEndSent = false;
   private isEnded = false;
   /** Whether the running command was CLIENT REPLY. */
   private isModeNew = false;
   private modeBefore: ReplyMode = 'on';
   private bytesIn = 0;
-  private bytesOut = 0;
   private lastActiveSeconds: number;
-  /** When output was last sent or received, when none was last found waiting, or when closing began. */
-  private lastProgressSeconds: number;
-  /** When the soft output limit was exceeded; -1 below it. */
-  private overSoftSinceSeconds = -1;
   /** Replies in progress, and finished ones after them. */
   private readonly underWay = new ReplyQueue();
   /** In `CommandPort.onRequest`: what is pushed now may belong to the command, and comes after its reply. */
@@ -194,9 +131,9 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     this.port = port;
     this.host = host;
     this.parser = new RequestParser(host.limits, host.pool);
-    this.output = new Output(host.pool);
+    this.sender = new ReplySender(this, connection, host);
     this.flow = host.admission.open(this);
-    this.lastActiveSeconds = this.lastProgressSeconds = host.nowSeconds;
+    this.lastActiveSeconds = host.nowSeconds;
   }
 
   /** The port has accepted this connection. */
@@ -260,7 +197,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   closeAfterReply(): void {
     if (this.isClosing()) return;
     this.halted |= halt.CLOSING;
-    this.lastProgressSeconds = this.host.nowSeconds;
+    this.sender.noteProgress();
     this.host.hasOutput(this);
     if (this.client !== undefined) this.port.leaving?.(this.client);
     // Further input is read and dropped: closing with unread input would reset the connection, and lose our last
@@ -283,7 +220,8 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   }
 
   counters(): ConnectionCounters {
-    const { output, parser } = this;
+    const { parser } = this;
+    const { output } = this.sender;
     return {
       queryBuffer: parser.heldBytes,
       queryBufferFree: parser.freeBytes,
@@ -291,7 +229,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
       outputMemory: output.sealedBytes + this.connection.unsentBytes,
       outputChunks: output.sealedChunks,
       bytesIn: this.bytesIn,
-      bytesOut: this.bytesOut,
+      bytesOut: this.sender.bytesOut,
       pending: (this.halted & halt.AWAITING) + this.underWay.length,
       idleSeconds: this.host.nowSeconds - this.lastActiveSeconds,
     };
@@ -320,23 +258,20 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
    */
   onEnd(): void {
     this.isInputOver = true;
-    this.lastProgressSeconds = this.host.nowSeconds;
+    this.sender.noteProgress();
     if (this.isBlocked) this.close();
     else if (this.halted === 0) this.closeAfterReply();
   }
 
   onDrain(): void {
-    this.isDraining = false;
-    this.lastProgressSeconds = this.host.nowSeconds;
-    if (!this.isEnded) this.host.hasOutput(this);
+    this.sender.onDrain();
   }
 
   onClose(): void {
     if (this.isEnded) return;
     this.isEnded = true;
     this.halted |= halt.CLOSED;
-    this.host.outputGrew(-this.output.sealedBytes);
-    this.output.letGo();
+    this.sender.onClose();
     this.underWay.discardReady();
     this.parser.letGo();
     this.host.admission.close(this.flow);
@@ -364,8 +299,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   /** Sends what is durable. Returns false if some output waits for durability. */
   flush(durableSequence: number): boolean {
     if ((this.halted & halt.CLOSED) !== 0 || this.holdsQueued()) return true;
-    const isAllDurable = this.isDraining || this.sendUpTo(durableSequence);
-    if (this.isDraining || !isAllDurable) this.checkOutputLimit();
+    const isAllDurable = this.sender.flush(durableSequence);
     if (this.halted !== 0) this.flushedWhileHalted();
     return isAllDurable;
   }
@@ -375,34 +309,33 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
    * leave with its reply, or with the next sweep, which saves both sides a system call.
    */
   private holdsQueued(): boolean {
-    const { queued, output } = this;
-    const isOnlyThese = output.sealedBytes === 0 && output.length === OK_BYTES + queued * QUEUED_BYTES;
-    return queued > 0 && this.halted === halt.AWAITING && isOnlyThese;
+    return this.halted === halt.AWAITING && this.sender.hasOnlyQueued;
   }
 
   /** Closes the session if it was idle for too long, or its client reads too slowly. */
   sweep(nowSeconds: number): void {
     if ((this.halted & halt.CLOSED) !== 0) return;
     if (this.holdsQueued()) this.host.hasOutput(this);
-    this.queued = 0;
-    if (this.isDraining) this.output.idleStreams();
+    this.sender.sweep();
     if (this.isInputOver || (this.halted & halt.CLOSING) !== 0) {
-      if (nowSeconds - this.lastProgressSeconds > CLOSE_GRACE_SECONDS) this.close();
+      if (this.sender.stalledSeconds(nowSeconds) > CLOSE_GRACE_SECONDS) this.close();
       return;
     }
     // A long reply may wait for the disk before its first byte is sent. The idle time before it must not count as a stall.
-    if (this.output.isEmpty && !this.isDraining) this.lastProgressSeconds = nowSeconds;
-    const isHeldUp = (this.halted & halt.THROTTLED) !== 0 || this.output.hasStream;
-    if (isHeldUp && nowSeconds - this.lastProgressSeconds > OUTPUT_STALL_SECONDS) {
+    if (this.sender.isAllSent) this.sender.noteProgress(nowSeconds);
+    const isHeldUp = (this.halted & halt.THROTTLED) !== 0 || this.sender.output.hasStream;
+    if (isHeldUp && this.sender.stalledSeconds(nowSeconds) > OUTPUT_STALL_SECONDS) {
       this.closeByLimit('the client does not read its pending output');
       return;
     }
     const timeout = this.host.limits.idleTimeoutSeconds;
     const isWaiting =
-      (this.halted & (halt.AWAITING | halt.NOT_ADMITTED)) !== 0 || this.underWay.length > 0 || this.output.hasStream;
+      (this.halted & (halt.AWAITING | halt.NOT_ADMITTED)) !== 0 ||
+      this.underWay.length > 0 ||
+      this.sender.output.hasStream;
     if (timeout > 0 && !isWaiting && !this.idleExempt && nowSeconds - this.lastActiveSeconds > timeout)
       this.closeByLimit('idle for longer than timeout');
-    else this.checkOutputLimit();
+    else this.sender.checkOutputLimit();
   }
 
   private advance(): void {
@@ -584,17 +517,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
       discardStreams(reply);
       return;
     }
-    const { output } = this;
-    if (sequence > output.sequence) {
-      // Output added to the sequence of a waiting chunk in earlier ticks is sent with it.
-      if (output.length > 0 && output.sequence === output.lastSealedSequence) this.seal();
-      output.sequence = sequence;
-    }
-    this.queued = reply === QUEUED ? this.queued + 1 : 0;
-    const before = output.sealedBytes;
-    writeReply(output, reply, this.protocol);
-    if (!this.isListed) this.host.hasOutput(this);
-    if (output.sealedBytes !== before) this.sealedMore(output.sealedBytes - before);
+    this.sender.put(reply, this.protocol, sequence);
   }
 
   /** The rest of the stream cannot be parsed. */
@@ -603,114 +526,15 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     const text = `ERR Protocol error: ${this.parser.error}`;
     if (this.replyMode === 'on') {
       if (this.underWay.length > 0) this.underWay.addReady(new ErrorReply(text), 0);
-      else writeErrorBytes(this.output, text);
+      else writeErrorBytes(this.sender.output, text);
     }
     this.closeAfterReply();
-  }
-
-  private sealedMore(bytes: number): void {
-    this.host.outputGrew(bytes);
-    if (this.output.sealedBytes > this.host.highWaterBytes()) this.halted |= halt.THROTTLED;
-    this.checkOutputLimit();
-  }
-
-  private sendUpTo(durableSequence: number): boolean {
-    const { output } = this;
-    for (let chunk = output.first(); chunk !== undefined; chunk = output.first()) {
-      if (chunk.sequence > durableSequence) {
-        this.sealLater();
-        return false;
-      }
-      if (chunk.stream !== undefined) {
-        if (!this.sendStreamed(chunk.stream)) return true;
-        output.shift(false);
-        if (this.isDraining) return true;
-        continue;
-      }
-      this.host.outputGrew(-chunk.length);
-      const isTaken = this.sendBytes(chunk.buffer, chunk.length);
-      output.shift(isTaken);
-      if (!isTaken) return true;
-    }
-    if (output.length === 0) return true;
-    if (output.sequence > durableSequence) {
-      this.sealLater();
-      return false;
-    }
-    output.currentSent(this.sendBytes(output.bytes, output.length));
-    return true;
-  }
-
-  /**
-   * Sends one part of a streamed reply, and returns true if it was the last. The next part follows in a later tick, once
-   * the connection has taken this one.
-   */
-  private sendStreamed(stream: StreamedBulk): boolean {
-    if (this.isLoading) return false;
-    const { host } = this;
-    const buffer = host.pool.take(STREAMED_PART_BYTES);
-    let filled: number | Promise<void>;
-    try {
-      filled = stream.fill(buffer);
-    } catch (thrown) {
-      filled = Promise.reject(thrown);
-    }
-    if (filled instanceof Promise) {
-      host.pool.give(buffer);
-      void this.awaitStream(filled);
-      return false;
-    }
-    this.output.streamSent(filled);
-    host.outputGrew(-filled);
-    if (this.sendBytes(buffer, filled)) {
-      host.pool.give(buffer);
-      if (stream.left > 0) host.hasOutput(this);
-    }
-    return stream.left === 0;
-  }
-
-  private async awaitStream(loaded: Promise<void>): Promise<void> {
-    this.isLoading = true;
-    try {
-      await loaded;
-      this.isLoading = false;
-      if (!this.isEnded) this.host.hasOutput(this);
-    } catch (thrown) {
-      if (this.isEnded) return;
-      this.host.brokenStream(this, messageOf(thrown));
-      this.close();
-    }
-  }
-
-  /**
-   * Output waits for durability. What is added later waits for a higher sequence, so it becomes a chunk of its own:
-   * otherwise a client that never stops sending would raise the sequence forever and see no reply.
-   */
-  private sealLater(): void {
-    if (this.output.sequence !== this.output.lastSealedSequence) this.seal();
-  }
-
-  private seal(): void {
-    const { length } = this.output;
-    this.output.seal();
-    if (length > 0) this.sealedMore(length);
-  }
-
-  /** Returns true if the buffer may be reused. */
-  private sendBytes(buffer: Buffer, length: number): boolean {
-    this.bytesOut += length;
-    this.lastProgressSeconds = this.host.nowSeconds;
-    this.host.stats.bytesOut += length;
-    this.host.stats.writes++;
-    const isTaken = this.connection.write(buffer, length);
-    if (!isTaken) this.isDraining = true;
-    return isTaken;
   }
 
   private flushedWhileHalted(): void {
     if ((this.halted & halt.CLOSING) !== 0) {
       const isAnswered = this.underWay.length === 0 && (this.halted & halt.AWAITING) === 0;
-      const isDone = isAnswered && this.output.isEmpty && !this.isDraining;
+      const isDone = isAnswered && this.sender.isAllSent;
       if (isDone && !this.isEndSent) {
         this.isEndSent = true;
         this.connection.end();
@@ -718,7 +542,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
       return;
     }
     const isThrottled = (this.halted & halt.THROTTLED) !== 0;
-    if (isThrottled && this.output.sealedBytes <= this.host.highWaterBytes() / 2) this.unhalt(halt.THROTTLED);
+    if (isThrottled && this.sender.output.sealedBytes <= this.host.highWaterBytes() / 2) this.unhalt(halt.THROTTLED);
   }
 
   private unhalt(bit: number): void {
@@ -752,19 +576,11 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     this.connection.resume();
   }
 
-  /** Enforces `client-output-buffer-limit`: at once above the hard limit, after its seconds above the soft one. */
-  private checkOutputLimit(): void {
-    const { hardBytes, softBytes, softSeconds } = this.host.limits.output[this.outputClass];
-    if (hardBytes === 0 && softBytes === 0) return;
-    const waiting = this.output.sealedBytes + this.output.length + this.connection.unsentBytes;
-    const { nowSeconds } = this.host;
-    if (softBytes === 0 || waiting < softBytes) this.overSoftSinceSeconds = -1;
-    else if (this.overSoftSinceSeconds < 0) this.overSoftSinceSeconds = nowSeconds;
-    const isOverSoft = this.overSoftSinceSeconds >= 0 && nowSeconds - this.overSoftSinceSeconds > softSeconds;
-    if (isOverSoft || (hardBytes > 0 && waiting >= hardBytes)) this.closeByLimit('client-output-buffer-limit');
+  throttle(): void {
+    this.halted |= halt.THROTTLED;
   }
 
-  private closeByLimit(reason: string): void {
+  closeByLimit(reason: string): void {
     this.host.closedByLimit(this, reason);
     this.close();
   }
