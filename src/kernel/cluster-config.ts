@@ -8,7 +8,7 @@ import type { Random } from '../env/env.ts';
 import { bindingsOf } from './binding.ts';
 import { networkInterfaces } from 'node:os';
 import { isBusTls } from './tls.ts';
-import type { Entry } from '../repl/topology/topology-join.ts';
+import type { Entry } from '../repl/topology/join-message.ts';
 
 const SECRET_BYTES = 20;
 

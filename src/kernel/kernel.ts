@@ -1,6 +1,5 @@
 /** What a node gives each of its modules (module.ts). docs/design/kernel.md describes how they fit together. */
 
-import type { Entry } from '../repl/topology/topology-join.ts';
 import type { Bus } from '../cluster/bus.ts';
 import type { MemberPorts } from '../cluster/member-ports.ts';
 import type { Membership } from '../cluster/membership.ts';
@@ -19,6 +18,7 @@ import type { Identity } from './identity.ts';
 import type { Jobs } from '../util/jobs.ts';
 import type { Scheduler } from '../util/scheduler.ts';
 import type { SharedValues } from '../run/shared/shared-values.ts';
+import type { Entry } from '../repl/topology/join-message.ts';
 
 export interface Kernel {
   readonly env: Env;

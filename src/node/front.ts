@@ -18,7 +18,7 @@ export function newFront(
   const { env, keyspace } = server;
   return new RespServer<Client>({
     env,
-    stats: server.front,
+    stats: server.stats.traffic,
     limits: followLimits(server),
     peers: {
       remoteRttMs: () => view()?.remoteRttMs() ?? 0,

@@ -81,7 +81,8 @@ export class Node {
     const { config, machine, version, modules = MODULES } = options;
     const { engine, keyspace, identity } = storage;
     this.scheduler = new Scheduler(options.env, {
-      requests: () => server.commandsRun + (this.modules.partsOf(replicaEndpointModule)?.endpoint.clientMessages ?? 0),
+      requests: () =>
+        server.stats.commandsRun + (this.modules.partsOf(replicaEndpointModule)?.endpoint.clientMessages ?? 0),
       isOverloaded: () => this.front.admission.waiting > 0,
       writeDelayMs: () => engine.writeDelayMs,
     });
@@ -100,7 +101,7 @@ export class Node {
     this.front = newFront(server, this.dispatcher, engine, () => this.base?.keeper);
     this.listeners = new ClientListeners({ server, front: this.front, log: env.log });
     this.jobs.every({ name: 'upkeep', intervalMs: hzInterval(config) }, () => {
-      server.sampleRates();
+      server.stats.sampleRates(server.env.clock.monotonicUs());
       if (engine.refusal === undefined) identity.hlc.keepAhead();
     });
     server.hooks.provide(MODULE_SERVICES, this.modules);

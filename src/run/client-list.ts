@@ -4,7 +4,7 @@ import type { Args } from '../commands/args.ts';
 import type { Client } from './client.ts';
 import { topicKind } from './pubsub/pubsub-topics.ts';
 import type { Clock } from '../env/env.ts';
-import type { CommandStats } from './observe/command-stats.ts';
+import type { ServerStats } from './observe/server-stats.ts';
 
 /** Kinds that TYPE of CLIENT LIST and KILL know. */
 export type ClientType = 'normal' | 'master' | 'replica' | 'pubsub';
@@ -62,7 +62,7 @@ function requestBytes(args: Args): number {
 /** What it needs of the server. */
 export interface ListingServer {
   readonly env: { readonly clock: Clock };
-  readonly commandStats: CommandStats;
+  readonly stats: ServerStats;
 }
 
 /** `running`: the arguments of the client's own command, which are still in its buffer. */
@@ -100,7 +100,7 @@ export function clientLine(server: ListingServer, client: Client, running?: Args
     ['omem', counters.outputMemory],
     ['tot-mem', total],
     ['events', 'r'],
-    ['cmd', client.lastCommand === undefined ? 'NULL' : server.commandStats.of(client.lastCommand).name],
+    ['cmd', client.lastCommand === undefined ? 'NULL' : server.stats.commands.of(client.lastCommand).name],
     ['user', client.user],
     ['redir', redirectOf(client)],
     ['resp', client.protocol],

@@ -337,7 +337,7 @@ export class Dispatcher {
     }
     view.showsBytes = mayShowRows(command, reply);
     try {
-      if (command.access === 'read') countHits(server, view);
+      if (command.access === 'read') countHits(server.stats, view);
       else written = this.keyspace.commit(view);
     } catch (thrown) {
       if (thrown instanceof EngineError) return undefined;
@@ -397,7 +397,7 @@ export class Dispatcher {
   private commit(view: View, client: Client, command: AnyCommand): void {
     this.sequence = view.sequenceSeen;
     if (command.access === 'read') {
-      if (countHits(this.server, view) && this.cluster?.isAlone !== false) endExpired(this.server, view);
+      if (countHits(this.server.stats, view) && this.cluster?.isAlone !== false) endExpired(this.server, view);
       this.server.notify.committed();
       return;
     }

@@ -4,15 +4,19 @@ import { EngineError } from '../engine/engine-error.ts';
 import type { Row } from '../keyspace/rows/row.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { Server } from './server-state.ts';
+import type { ServerStats } from './observe/server-stats.ts';
 
 /** Returns true if a row was past its deadline. */
-export function countHits(server: Pick<Server, 'keyspaceHits' | 'keyspaceMisses'>, { rows, rowCount }: View): boolean {
+export function countHits(
+  counts: Pick<ServerStats, 'keyspaceHits' | 'keyspaceMisses'>,
+  { rows, rowCount }: View,
+): boolean {
   let hasExpired = false;
   for (let i = 0; i < rowCount; i++) {
     const row = rows[i] as Row;
-    if (row.live) server.keyspaceHits++;
+    if (row.live) counts.keyspaceHits++;
     else {
-      server.keyspaceMisses++;
+      counts.keyspaceMisses++;
       if (row.expired) hasExpired = true;
     }
   }

@@ -1,16 +1,13 @@
 /** What all connections share: the state that commands, the dispatcher and INFO see. */
 
-import { latin1 } from '../util/bytes.ts';
 import { Config } from '../config/config.ts';
 import type { Env } from '../env/env.ts';
 import type { Keyspace } from '../keyspace/rows/keyspace.ts';
-import { keyOfHead } from '../keyspace/rows/row-key.ts';
 import { type DurableValues, PassingValues } from '../cluster/durable-values.ts';
 import { Backups } from './backups.ts';
 import { BlockedClients } from './blocking/blocked-clients.ts';
 import { BusyScript } from './scripts/busy-script.ts';
-import type { AnyCommand, Client } from './client.ts';
-import { ClientTraffic } from './client-connection.ts';
+import type { AnyCommand, Client, CommandSettings } from './client.ts';
 import { AclLog } from './acl/acl-log.ts';
 import { mayTrack } from './acl/key-access.ts';
 import { AclUsers } from './acl/acl-users.ts';
@@ -19,7 +16,6 @@ import { Eviction } from './eviction/eviction.ts';
 import { UseTracker } from './eviction/use-tracker.ts';
 import { Following } from './following.ts';
 import { FunctionLibraries } from './scripts/function-libraries.ts';
-import { CommandStats, ErrorStats } from './observe/command-stats.ts';
 import { HotKeys } from './observe/hot-keys.ts';
 import { LatencyMonitor } from './observe/latency-monitor.ts';
 import { type Machine, NO_MACHINE } from './machine.ts';
@@ -29,7 +25,6 @@ import type { CommandObserver } from './observe/observer.ts';
 import { type MemoryPlan, planMemory } from '../config/memory-budget.ts';
 import { Pause } from './pause.ts';
 import { PubSubFeed } from './pubsub/pubsub-feed.ts';
-import { RateMeter } from './observe/rate-meter.ts';
 import { RenamedCommands } from './renamed-commands.ts';
 import { Saves } from './saves.ts';
 import { ScanTokens } from '../commands/keys/scan-tokens.ts';
@@ -42,20 +37,16 @@ import { Slowlog } from './observe/slowlog-ring.ts';
 import { TrackingFeed } from './pubsub/tracking-feed.ts';
 import { LinkedRows } from './linked/linked-rows.ts';
 import { LocalPolicies } from './linked/local-policies.ts';
+import { followConfig } from './live-settings.ts';
 import { NodeServices } from './node-services.ts';
 import { WallClockUs } from './wall-clock.ts';
 import { SharedValues } from './shared/shared-values.ts';
+import { commandNames } from './command-names.ts';
+import { ServerStats } from './observe/server-stats.ts';
+import { announceExpiries, announceEviction } from './vanished-keys.ts';
 
 /** The version of Redis that replies are compatible with. */
 export const REDIS_VERSION = '7.0.15';
-
-/** Directives that affect commands; they are updated when the configuration changes. */
-export interface CommandSettings {
-  /** `databases`: SELECT, MOVE, COPY and SWAPDB accept 0 to databases − 1. */
-  databases: number;
-  /** `proto-max-bulk-len`, in bytes: no string grows beyond it. */
-  maxBulkBytes: number;
-}
 
 export class Server extends NodeServices {
   readonly env: Env;
@@ -68,8 +59,7 @@ export class Server extends NodeServices {
   readonly settings: CommandSettings;
   /** Positions of the walks of SCAN. */
   readonly scanTokens: ScanTokens;
-  readonly commandStats = new CommandStats();
-  readonly errorStats = new ErrorStats();
+  readonly stats = new ServerStats();
   readonly slowlog = new Slowlog();
   readonly latency = new LatencyMonitor();
   readonly hotKeys: HotKeys;
@@ -94,9 +84,6 @@ export class Server extends NodeServices {
   readonly shared: SharedValues;
   readonly cursors: CursorTable;
   readonly pause: Pause;
-  readonly opsRate = new RateMeter();
-  readonly inputRate = new RateMeter();
-  readonly outputRate = new RateMeter();
   /** 40 hex digits, new with each start. */
   readonly runId: string;
   /** 40 hex digits: the name of this node for CLUSTER MYID. */
@@ -114,10 +101,6 @@ export class Server extends NodeServices {
   renamed: RenamedCommands | undefined = undefined;
   /** Finds a command by the full name that clients use; set with `commands`. */
   findCommand: (name: string) => AnyCommand | undefined = () => undefined;
-  commandsRun = 0;
-  /** Number of rows that commands with access `read` have found, and not found. */
-  keyspaceHits = 0;
-  keyspaceMisses = 0;
   /** DEBUG SET-ACTIVE-EXPIRE 0 stops the sweeper. */
   sweepsExpired = true;
   /** The rows of linked keys, for the links to other centres. */
@@ -126,13 +109,11 @@ export class Server extends NodeServices {
   readonly localPolicies: LocalPolicies;
   readonly saves: Saves;
   readonly backups: Backups;
-  readonly front = new ClientTraffic();
   /** Port that clients are served on; 0 while there is none. */
   port = 0;
   /** True between SHUTDOWN and the end. */
   isClosing = false;
   private lastClientId = 0;
-  private peakMemoryBytes = 0;
 
   constructor(options: {
     env: Env;
@@ -191,66 +172,26 @@ export class Server extends NodeServices {
     this.blocked = new BlockedClients(this);
     const traced = (trace: ScriptTrace): void => this.observer.traced(trace);
     this.notify = new NotifyFeed({ pubsub: this.pubsub, traced });
-    this.keyspace.onExpired.listen((head) => {
-      this.notify.expiredRow(this.keyspace, head);
-      this.vanished(head);
-    });
-    this.keyspace.onExpiredFields.listen((head, isGone) => {
-      this.notify.expiredFields(this.keyspace, head, isGone);
-      if (this.tracking.isActive) this.tracking.changed(keyOfHead(head), undefined);
-    });
+    announceExpiries(this);
     this.keyspace.features.onStored.listen((feature) => {
       env.log.info('switched on a feature; earlier releases can no longer open this data', { feature });
     });
-    this.followConfig();
+    followConfig(this);
   }
 
   /** Called with the complete table: creates the counters of its commands. */
   setCommands(commands: readonly AnyCommand[]): void {
     this.commands = commands;
-    this.commandStats.addAll(commands);
-    const byName = new Map<string, AnyCommand>();
-    for (const command of commands) {
-      byName.set(command.name, command);
-      for (const sub of command.subcommands ?? []) byName.set(`${command.name}|${sub.name}`, sub);
-    }
-    const { renamedCommands } = this.config;
-    if (renamedCommands.size === 0) this.findCommand = (name) => byName.get(name.toLowerCase());
-    else {
-      const renamed = new RenamedCommands(renamedCommands, (name) => byName.has(name));
-      this.renamed = renamed;
-      this.findCommand = (fullName) => {
-        const [name = '', ...sub] = fullName.toLowerCase().split('|');
-        return byName.get([renamed.ownName(name), ...sub].join('|'));
-      };
-    }
+    this.stats.commands.addAll(commands);
+    const { renamed, find } = commandNames(commands, this.config.renamedCommands);
+    this.renamed = renamed;
+    this.findCommand = find;
     this.users.follow(new Uint8Array(0), 0);
   }
 
   /** Reports that this node has evicted the row with this physical key. */
   evicted(head: Uint8Array): void {
-    this.notify.evictedRow(this.keyspace, head);
-    this.vanished(head);
-  }
-
-  /** Tells clients of a row that was deleted without a command. */
-  private vanished(head: Uint8Array): void {
-    if (this.tracking.isActive) this.tracking.changed(keyOfHead(head), undefined);
-    // Wake clients that wait for this stream in XREADGROUP, so that they learn that it is gone.
-    if (this.blocked.count > 0) this.blocked.changed(latin1(head));
-  }
-
-  /** The highest memory use so far, including this one. */
-  notePeakMemory(usedBytes: number): number {
-    this.peakMemoryBytes = Math.max(this.peakMemoryBytes, usedBytes);
-    return this.peakMemoryBytes;
-  }
-
-  sampleRates(): void {
-    const nowUs = this.env.clock.monotonicUs();
-    this.opsRate.sample(this.commandsRun, nowUs);
-    this.inputRate.sample(this.front.bytesIn, nowUs);
-    this.outputRate.sample(this.front.bytesOut, nowUs);
+    announceEviction(this, head);
   }
 
   nextClientId(): number {
@@ -259,45 +200,9 @@ export class Server extends NodeServices {
 
   /** CONFIG RESETSTAT. */
   resetStats(): void {
-    this.commandStats.reset();
-    this.errorStats.reset();
-    this.commandsRun = 0;
-    this.keyspaceHits = 0;
-    this.keyspaceMisses = 0;
-    Object.assign(this.front, new ClientTraffic());
-    for (const meter of [this.opsRate, this.inputRate, this.outputRate]) meter.restart();
+    this.stats.reset();
     this.keyspace.expiredRows = 0;
     this.keyspace.expiredFields = 0;
     this.eviction.resetStats();
-  }
-
-  private followConfig(): void {
-    const { config } = this;
-    config.follow('proto-max-bulk-len', (bytes) => {
-      this.settings.maxBulkBytes = bytes;
-    });
-    config.follow('preserve-downgrade', (isHeld) => {
-      this.keyspace.features.isHeld = isHeld;
-    });
-    config.follow('requirepass', (password) => this.users.setPassword(password));
-    config.follow('slowlog-log-slower-than', (us) => {
-      this.slowlog.thresholdUs = us;
-    });
-    config.follow('slowlog-max-len', (entries) => this.slowlog.limit(entries));
-    config.follow('latency-monitor-threshold', (ms) => {
-      this.latency.thresholdMs = ms;
-    });
-    const watchKeys = (): void =>
-      this.hotKeys.watch(
-        config.get('hotkeys-top-k'),
-        config.get('hotkeys-sampling-percentage'),
-        config.get('hotkeys-window-seconds'),
-      );
-    for (const name of ['hotkeys-top-k', 'hotkeys-sampling-percentage', 'hotkeys-window-seconds'] as const) {
-      config.follow(name, watchKeys);
-    }
-    config.follow('tracking-table-max-keys', (keys) => this.tracking.limit(keys));
-    config.follow('notify-keyspace-events', (letters) => this.notify.setEvents(letters));
-    config.follow('appendfsync', (policy) => this.keyspace.store.setFsyncPolicy(policy));
   }
 }

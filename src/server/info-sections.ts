@@ -74,7 +74,7 @@ export function memoryFields(server: Server): InfoFields {
   const used = heapBytes + externalBytes;
   // Clients and dashboards compare `used_memory` with `maxmemory`.
   const bounded = eviction.isOn ? eviction.storedBytes : used;
-  const peak = server.notePeakMemory(bounded);
+  const peak = server.stats.notePeakMemory(bounded);
   const maxmemory = config.get('maxmemory');
   return [
     ['used_memory', bounded],
@@ -208,20 +208,21 @@ export function persistenceFields(server: Server): InfoFields {
 }
 
 export function statFields(server: Server): InfoFields {
-  const { front, keyspace } = server;
+  const { keyspace } = server;
+  const { traffic } = server.stats;
   return [
-    ['total_connections_received', front.connectionsReceived],
-    ['total_commands_processed', server.commandsRun],
-    ['instantaneous_ops_per_sec', Math.round(server.opsRate.perSecond)],
-    ['total_net_input_bytes', front.bytesIn],
-    ['total_net_output_bytes', front.bytesOut],
+    ['total_connections_received', traffic.connectionsReceived],
+    ['total_commands_processed', server.stats.commandsRun],
+    ['instantaneous_ops_per_sec', Math.round(server.stats.opsRate.perSecond)],
+    ['total_net_input_bytes', traffic.bytesIn],
+    ['total_net_output_bytes', traffic.bytesOut],
     ['total_net_repl_input_bytes', 0],
     ['total_net_repl_output_bytes', 0],
-    ['instantaneous_input_kbps', (server.inputRate.perSecond / 1024).toFixed(2)],
-    ['instantaneous_output_kbps', (server.outputRate.perSecond / 1024).toFixed(2)],
+    ['instantaneous_input_kbps', (server.stats.inputRate.perSecond / 1024).toFixed(2)],
+    ['instantaneous_output_kbps', (server.stats.outputRate.perSecond / 1024).toFixed(2)],
     ['instantaneous_input_repl_kbps', '0.00'],
     ['instantaneous_output_repl_kbps', '0.00'],
-    ['rejected_connections', front.connectionsRejected],
+    ['rejected_connections', traffic.connectionsRejected],
     ['sync_full', 0],
     ['sync_partial_ok', 0],
     ['sync_partial_err', 0],
@@ -234,8 +235,8 @@ export function statFields(server: Server): InfoFields {
     ['evicted_clients', 0],
     ['total_eviction_exceeded_time', server.eviction.exceededMs.total],
     ['current_eviction_exceeded_time', server.eviction.exceededMs.current],
-    ['keyspace_hits', server.keyspaceHits],
-    ['keyspace_misses', server.keyspaceMisses],
+    ['keyspace_hits', server.stats.keyspaceHits],
+    ['keyspace_misses', server.stats.keyspaceMisses],
     ['pubsub_channels', server.pubsub.topics.count(topicKind.CHANNEL)],
     ['pubsub_patterns', server.pubsub.topics.count(topicKind.PATTERN)],
     ['pubsubshard_channels', server.pubsub.topics.count(topicKind.SHARD)],
@@ -253,16 +254,16 @@ export function statFields(server: Server): InfoFields {
     ['tracking_total_items', server.tracking.items],
     ['tracking_total_prefixes', server.tracking.prefixCount],
     ['unexpected_error_replies', 0],
-    ['total_error_replies', server.errorStats.total],
+    ['total_error_replies', server.stats.errors.total],
     // Every payload of RESTORE is checked as a whole.
-    ['dump_payload_sanitizations', server.commandStats.callsOf('restore')],
-    ['total_reads_processed', front.reads],
-    ['total_writes_processed', front.writes],
+    ['dump_payload_sanitizations', server.stats.commands.callsOf('restore')],
+    ['total_reads_processed', traffic.reads],
+    ['total_writes_processed', traffic.writes],
     // One thread serves all connections.
     ['io_threaded_reads_processed', 0],
     ['io_threaded_writes_processed', 0],
-    ['client_limit_disconnections', front.closedByLimit],
-    ['protocol_errors', front.protocolErrors],
+    ['client_limit_disconnections', traffic.closedByLimit],
+    ['protocol_errors', traffic.protocolErrors],
   ];
 }
 
@@ -300,7 +301,7 @@ export function cpuFields(server: Server): InfoFields {
 }
 
 export function commandStatFields(server: Server): InfoFields {
-  return [...server.commandStats.all()]
+  return [...server.stats.commands.all()]
     .filter((stat) => stat.calls > 0 || stat.rejected > 0)
     .map((stat) => {
       const mean = stat.calls === 0 ? 0 : stat.totalUs / stat.calls;
@@ -310,14 +311,14 @@ export function commandStatFields(server: Server): InfoFields {
 }
 
 export function errorStatFields(server: Server): InfoFields {
-  return [...server.errorStats.entries()]
+  return [...server.stats.errors.entries()]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([code, count]) => [`errorstat_${code}`, `count=${count}`]);
 }
 
 export function latencyStatFields(server: Server): InfoFields {
   const percentiles = server.config.get('latency-tracking-info-percentiles');
-  return [...server.commandStats.all()]
+  return [...server.stats.commands.all()]
     .filter((stat) => stat.hasTimes)
     .map((stat) => {
       const shown = percentiles.map((one) => `p${one}=${stat.percentileUs(one).toFixed(3)}`);
@@ -355,11 +356,11 @@ export function kvorumFields(server: Server): InfoFields {
     ['appendfsync', server.config.get('appendfsync')],
     ['writes_refused', server.keyspace.store.refusal?.code ?? 'no'],
     ['write_delay_ms', server.keyspace.store.writeDelayMs],
-    ['admission_waiting_clients', server.front.admission?.waiting ?? 0],
-    ['admission_commands_in_flight', server.front.admission?.inFlight ?? 0],
-    ['admission_window', server.front.admission?.window ?? 0],
-    ['admission_waits', server.front.admissionWaits],
-    ['admission_refused_commands', server.front.commandsShed],
+    ['admission_waiting_clients', server.stats.traffic.admission?.waiting ?? 0],
+    ['admission_commands_in_flight', server.stats.traffic.admission?.inFlight ?? 0],
+    ['admission_window', server.stats.traffic.admission?.window ?? 0],
+    ['admission_waits', server.stats.traffic.admissionWaits],
+    ['admission_refused_commands', server.stats.traffic.commandsShed],
     ['disk_free_bytes', server.env.disk.freeBytes(server.config.get('dir'))],
     ['last_backup_time', Math.floor(server.backups.lastMs / 1000)],
     ['hottest_key_share', server.hotKeys.hottestShare.toFixed(3)],

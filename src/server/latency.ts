@@ -82,7 +82,7 @@ function histogram(_view: View, args: Args, { server }: ServerContext): Reply {
   const names = new Set(texts(args, 2).map((name) => name.toLowerCase()));
   const isWanted = (name: string): boolean =>
     names.size === 0 || names.has(name) || names.has(name.slice(0, Math.max(0, name.indexOf('|'))));
-  const stats = [...server.commandStats.all()].filter((stat) => stat.hasTimes && isWanted(stat.name));
+  const stats = [...server.stats.commands.all()].filter((stat) => stat.hasTimes && isWanted(stat.name));
   return new MapReply(
     stats.map((stat) => [
       stat.name,

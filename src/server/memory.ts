@@ -59,7 +59,7 @@ function stats(_view: View, _args: Args, { server }: ServerContext): Reply {
   const { residentBytes, heapBytes, heapTotalBytes, externalBytes } = server.machine.memory();
   const used = heapBytes + externalBytes;
   const active = heapTotalBytes + externalBytes;
-  const peak = server.notePeakMemory(used);
+  const peak = server.stats.notePeakMemory(used);
   let keys = 0;
   for (let i = 0; i < server.settings.databases; i++) keys += server.keyspace.size(server.keyspace.physicalDatabase(i));
   return new MapReply([

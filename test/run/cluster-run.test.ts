@@ -425,11 +425,11 @@ void test('the node of the client counts commands, hits and misses', async () =>
   await cluster.run(1, 'GET', 'a');
   await cluster.run(1, 'MGET', 'a', 'none');
   await cluster.run(1, 'INCR', 'a');
-  assert.equal(server.keyspaceHits, 2);
-  assert.equal(server.keyspaceMisses, 1);
-  assert.equal(server.commandsRun, 7);
-  assert.equal(cluster.node(2).server.commandsRun, 0);
-  const incr = server.commandStats.of(server.findCommand('incr') as AnyCommand);
+  assert.equal(server.stats.keyspaceHits, 2);
+  assert.equal(server.stats.keyspaceMisses, 1);
+  assert.equal(server.stats.commandsRun, 7);
+  assert.equal(cluster.node(2).server.stats.commandsRun, 0);
+  const incr = server.stats.commands.of(server.findCommand('incr') as AnyCommand);
   assert.deepEqual([incr.calls, incr.failed], [1, 1]);
 });
 

@@ -10,7 +10,7 @@ import { TicksRunner } from '../support/ticks-runner.ts';
 test('a command that follows another one begins when that has ended, any other when it is executed', () => {
   const runner = new TicksRunner({ store: new MemoryStore() });
   const { dispatcher } = runner;
-  const stat = runner.server.commandStats.of(dispatcher.table.get('get') as AnyCommand);
+  const stat = runner.server.stats.commands.of(dispatcher.table.get('get') as AnyCommand);
   const tookUs = (waitedMs: number, follows: boolean): number => {
     const before = stat.totalUs;
     runner.nowMs += waitedMs;

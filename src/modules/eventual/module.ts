@@ -6,7 +6,7 @@ import { defineClusterModule } from '../../kernel/module.ts';
 import { slotOfRow, isJournalRow } from '../../keyspace/rows/row-name.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { KeepHint } from '../../repl/coordinator/missed-writes.ts';
-import { LevelRunner, type Deliver } from '../../repl/eventual/level-runner.ts';
+import { LevelRunner } from '../../repl/eventual/level-runner.ts';
 import { NewReplicas } from '../../repl/eventual/new-replicas.ts';
 import { ParkedWrites } from '../../repl/handoff/parked-writes.ts';
 import type { TopologyKeeper } from '../../repl/topology/topology-keeper.ts';
@@ -16,6 +16,7 @@ import { handoffModule } from '../handoff/module.ts';
 import { purgeModule } from '../purge/module.ts';
 import { repairModule } from '../repair/module.ts';
 import { replicaModule } from '../replica/module.ts';
+import type { Deliver } from '../../repl/eventual/run-deps.ts';
 
 export const eventualModule = defineClusterModule({
   name: 'eventual',

@@ -7,16 +7,6 @@
  * keys admits others, unless its data cannot be replicated, for example because a string is too large.
  *
  * The shards of a machine (cluster/machines.ts) join through its first shard, which adds them to its own machine.
- *
- * JOIN is the only bus method that is allowed between clusters (big-endian; text: u8 length, UTF-8):
- * ```
- * request  u8 version (1) | u8 kind | …
- *   1 join    u8 holds keys | 20 bytes identity | u16 port | u16 bus port | f64 weight | texts host, rack, data centre
- *   2 invite  text bus address at which to join
- *   3 shard   like join; sent only to the first shard of the sender's machine
- * answer   to join: the document with the new member; to invite: empty; a refusal: METHOD_FAILED and the reason
- * ```
- * A request is valid if and only if its version and kind are known and no bytes are left over.
  */
 
 import type { Policy } from '../../cluster/policy.ts';
@@ -25,129 +15,27 @@ import { copyOf, EMPTY, textOf, utf8 } from '../../util/bytes.ts';
 import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
 import { CLUSTER_ID_RANDOM_BYTES, newClusterId } from '../../cluster/cluster-id.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from '../../cluster/bus-method.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
-import { type CapabilitySet, type Feature, missingFeature } from '../../cluster/capabilities.ts';
+import { DamagedError } from '../../cluster/byte-cursor.ts';
+import type { Feature } from '../../cluster/capabilities.ts';
 import { priority } from '../../cluster/frame.ts';
 import { byMachine } from '../../cluster/machines.ts';
-import type { Member } from '../../cluster/member.ts';
-import { foundTopology, MAX_MEMBERS, type Topology, type TopologyChange } from '../../cluster/topology.ts';
+import { foundTopology, type Topology } from '../../cluster/topology.ts';
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { monotonicMs, type Env, type Timer, messageOf } from '../../env/env.ts';
-import { addingShard, afterRestart } from './steering-plans.ts';
 import { busAddress, type TopologyKeeper } from './topology-keeper.ts';
-import { TopologyError, type TopologyPlan, type TopologyRegister } from './topology-register.ts';
+import { TopologyError, type TopologyRegister } from './topology-register.ts';
 import type { TopologyVoter } from './topology-voter.ts';
-import { actorsClash } from '../../keyspace/versions/version.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
+import { encodeJoin, decodeJoin, type Entry, type JoinRequest } from './join-message.ts';
+import { entering, NOT_A_MEMBER, updating } from './join-plans.ts';
 
 /** How long a member may take to admit a node. Admission changes the topology document, whose voters may be busy. */
 const JOIN_TIMEOUT_MS = 10_000;
 
 /** The delay between two rounds of asking the seeds. */
 const JOIN_RETRY_MS = 250;
-
-/** The refusal of a node that belongs to no cluster. The node that bootstraps a cluster recognises this text. */
-const NOT_A_MEMBER = 'the contacted node is not a member of a cluster';
-
-const VERSION = 1;
-const KINDS = ['join', 'invite', 'shard'] as const;
-const IDENTITY_BYTES = 20;
-
-/** What a node says about itself when it asks to become a member. */
-export type Entry = Omit<Member, 'id' | 'machine'>;
-
-export type JoinRequest =
-  | { readonly kind: 'join' | 'shard'; readonly holdsKeys: boolean; readonly entry: Entry }
-  | { readonly kind: 'invite'; readonly address: string };
-
-function encodeJoin(request: JoinRequest): Uint8Array {
-  const writer = new ByteWriter().u8(VERSION).u8(KINDS.indexOf(request.kind) + 1);
-  if (request.kind === 'invite') return writer.text(request.address).finish();
-  const { identity, port, busPort, weight, host, rack, dataCentre } = request.entry;
-  writer.u8(Number(request.holdsKeys)).raw(Buffer.from(identity, 'hex')).u16(port).u16(busPort).f64(weight);
-  return writer.text(host).text(rack).text(dataCentre).finish();
-}
-
-/** Decodes a JOIN request. Throws `DamagedError` if it is malformed. */
-function decodeJoin(bytes: Uint8Array): JoinRequest {
-  const reader = new ByteReader(bytes);
-  if (reader.u8() !== VERSION) throw new DamagedError('unknown version of a JOIN request');
-  const kind = KINDS[reader.u8() - 1];
-  if (kind === 'invite') {
-    const address = reader.text();
-    reader.finish();
-    return { kind, address };
-  }
-  if (kind === undefined) throw new DamagedError('unknown kind of JOIN request');
-  const holdsKeys = reader.u8() !== 0;
-  const identity = Buffer.from(reader.raw(IDENTITY_BYTES)).toString('hex');
-  const [port, busPort, weight] = [reader.u16(), reader.u16(), reader.f64()];
-  if (!(weight >= 0 && weight <= Number.MAX_SAFE_INTEGER)) throw new DamagedError('invalid member weight');
-  const entry = {
-    identity,
-    port,
-    busPort,
-    weight,
-    host: reader.text(),
-    rack: reader.text(),
-    dataCentre: reader.text(),
-  };
-  reader.finish();
-  return { kind, holdsKeys, entry };
-}
-
-/**
- * Returns a topology change that adds the node as a member, or updates its entry if it is a member already. For a shard,
- * `machine` is the identity of the first shard of its machine.
- */
-function entering(entry: Entry, capabilities: CapabilitySet | undefined, machine: string | undefined): TopologyPlan {
-  return (topology: Topology): TopologyChange[] => {
-    const known = topology.members.find((member) => member.identity === entry.identity);
-    if (known !== undefined) return updating(entry)(topology);
-    if (topology.members.length >= MAX_MEMBERS) {
-      throw new TopologyError('refused', `the cluster has ${MAX_MEMBERS} members already`);
-    }
-    // The node must support every feature that the cluster uses. The bus handshake has checked this, but a feature may
-    // have been enabled since.
-    const missing = missingFeature(topology.features, capabilities);
-    if (missing !== undefined) {
-      throw new TopologyError('refused', `the cluster uses the feature ${missing}, which needs a later release`);
-    }
-    // The node id in a version (`actor`) is a prefix of the node's identity. Two members with the same prefix could
-    // issue the same version.
-    if (topology.members.some((member) => actorsClash(member.identity, entry.identity))) {
-      const reason = 'the id of the node has the same prefix as that of a member; start it with an empty directory';
-      throw new TopologyError('refused', reason);
-    }
-    if (machine === undefined) return [{ kind: 'add-member', member: entry }];
-    const first = topology.members.find(({ identity }) => identity === machine);
-    if (first === undefined) throw new TopologyError('refused', NOT_A_MEMBER);
-    // The shard's directory may only be missing for now, for example because a volume is not mounted.
-    const former = topology.members.find((member) => member.machine === machine && member.busPort === entry.busPort);
-    if (former !== undefined) {
-      const remedy = `put its directory back, or give it up with kvorum cluster remove ${former.identity}`;
-      throw new TopologyError('refused', `this shard was a member and has lost its data: ${remedy}`);
-    }
-    return addingShard(topology, first, entry);
-  };
-}
-
-/**
- * Returns a topology change that updates a member's entry, such as its address. `afterRestart` decides its weight
- * and rack.
- */
-function updating(entry: Entry): (topology: Topology) => TopologyChange[] {
-  return (topology) => {
-    const known = topology.members.find((member) => member.identity === entry.identity);
-    if (known === undefined) return [];
-    const { position, changes } = afterRestart(topology, known, entry);
-    const member: Member = { ...known, ...entry, ...position };
-    const isSame = (Object.keys(member) as (keyof Member)[]).every((field) => member[field] === known[field]);
-    return isSame ? changes : [{ kind: 'change-member', member }, ...changes];
-  };
-}
 
 /** What a shard needs in order to join a cluster together with the other shards of its machine. */
 export interface JoiningShard {

@@ -20,7 +20,7 @@ import type { DirectTask } from '../../repl/coordinator/row-tasks.ts';
 import type { Forwarder, ForwardTask } from '../../repl/forwarding/forward.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { endsExpired, type Level, levelText, QUORUM } from '../../repl/coordinator/level.ts';
-import type { LevelRunner, WriteTask } from '../../repl/eventual/level-runner.ts';
+import type { LevelRunner } from '../../repl/eventual/level-runner.ts';
 import type { SessionToken } from '../../repl/eventual/session-token.ts';
 import { type OwnRun, withRun } from '../../repl/forwarding/own-runs.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
@@ -58,6 +58,7 @@ import { MAX_VALUE_BYTES } from '../../repl/batch/batch-message.ts';
 import { DamagedCopy, errorOf, plainState, type RowCommand, type RowHandler } from './row-handler.ts';
 import { type CommandWrite, type Route, route, type RouteView } from './route.ts';
 import type { MemberId } from '../../cluster/member.ts';
+import type { WriteTask } from '../../repl/eventual/write-run.ts';
 
 /** How many times a read of a frequently changing large collection is retried before it goes to the coordinator. */
 const MAX_TRIES = 3;

@@ -355,7 +355,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
   }
 
   countHits(view: View = this.handler.view): void {
-    countHits(this.server, view);
+    countHits(this.server.stats, view);
   }
 
   noteChange(client: Client, row: RowName, version: Version, isWeak: boolean): void {

@@ -7,7 +7,6 @@ import type { Config } from '../../config/config.ts';
 import { type Env, sleep } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { UseTracker } from '../eviction/use-tracker.ts';
-import type { CommandStats, ErrorStats } from './command-stats.ts';
 import type { HotKeys } from './hot-keys.ts';
 import type { LatencyMonitor } from './latency-monitor.ts';
 import type { MonitorFeed } from './monitor-feed.ts';
@@ -21,6 +20,7 @@ import { isWrite, mayReplicate } from '../../commands/command.ts';
 import type { ScriptTrace } from '../scripts/script-trace.ts';
 import type { CommandObserver } from './observer.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
+import type { ServerStats } from './server-stats.ts';
 
 /** Words at the start of a line in an HTTP request, as the error for an unknown command quotes them. */
 const HTTP_WORDS = /^ERR unknown command '(?:post|host:)'/i;
@@ -35,8 +35,7 @@ interface ObservedServer {
   readonly keyspace: Keyspace;
   readonly pause: Pause;
   readonly monitors: MonitorFeed;
-  readonly commandStats: CommandStats;
-  readonly errorStats: ErrorStats;
+  readonly stats: ServerStats;
   readonly slowlog: Slowlog;
   readonly latency: LatencyMonitor;
   readonly hotKeys: HotKeys;
@@ -44,7 +43,6 @@ interface ObservedServer {
   readonly wallClockUs: { now(): number };
   readonly scripts: { isReadOnlyCall(command: AnyCommand, args: Args): boolean };
   readonly renamed: RenamedCommands | undefined;
-  commandsRun: number;
 }
 
 export class ServerObserver implements CommandObserver {
@@ -84,11 +82,11 @@ export class ServerObserver implements CommandObserver {
     const endUs = server.env.clock.monotonicUs();
     const us = endUs - startUs;
     const failed = reply instanceof ErrorReply;
-    server.commandsRun++;
+    server.stats.commandsRun++;
     // After the command, as in Redis: MONITOR itself is not shown, and SELECT is shown with the new database.
     if (server.monitors.active && !client.isWaiting) this.monitor(client, command, args);
-    server.commandStats.of(command).record(us, failed, this.isTracking);
-    if (failed) server.errorStats.count(reply.message);
+    server.stats.commands.of(command).record(us, failed, this.isTracking);
+    if (failed) server.stats.errors.count(reply.message);
     server.hotKeys.after(command, args, client.database, us, reply);
     server.keyUses.after(client, command, args, reply, endUs);
     if (client.tracking?.isNamed === true) this.forgetCaching(client, command);
@@ -102,15 +100,15 @@ export class ServerObserver implements CommandObserver {
   }
 
   worked(client: Client, command: AnyCommand, args: Args, workUs: number, blockedUs = workUs): void {
-    const { slowlog, commandStats } = this.server;
+    const { slowlog, stats } = this.server;
     if (workUs < slowlog.thresholdUs || slowlog.thresholdUs < 0 || command.flags.includes('skip_slowlog')) return;
-    commandStats.of(command).slowUs += blockedUs;
+    stats.commands.of(command).slowUs += blockedUs;
     this.recordSlow(client, args, workUs, blockedUs);
   }
 
   /** CLIENT CACHING applies to one command or transaction; other CLIENT commands in between do not count. */
   private forgetCaching(client: Client, command: AnyCommand): void {
-    const isClient = this.server.commandStats.of(command).name.startsWith('client|');
+    const isClient = this.server.stats.commands.of(command).name.startsWith('client|');
     if (!isClient && client.queue === undefined && client.tracking !== undefined) client.tracking.isNamed = false;
   }
 
@@ -121,8 +119,8 @@ export class ServerObserver implements CommandObserver {
 
   rejected(client: Client, command: AnyCommand | undefined, error: ErrorReply): void {
     if (command === undefined && HTTP_WORDS.test(error.message)) this.refuseHttp(client);
-    this.server.errorStats.count(error.message);
-    if (command !== undefined) this.server.commandStats.of(command).rejected++;
+    this.server.stats.errors.count(error.message);
+    if (command !== undefined) this.server.stats.commands.of(command).rejected++;
   }
 
   /** A web page open on this machine can send POST requests to this port: their lines must not be run as commands. */
@@ -148,7 +146,7 @@ export class ServerObserver implements CommandObserver {
         stat.rejected += times;
         continue;
       }
-      server.commandsRun += times;
+      server.stats.commandsRun += times;
       stat.record(tookUs, outcome === 'failed', this.isTracking, times);
       if (args === undefined || command.flags.includes('skip_monitor') || command.flags.includes('admin')) continue;
       monitors.show({ database, connection: SCRIPT }, args, server.wallClockUs.now());

@@ -6,10 +6,11 @@
 import type { Args } from '../../commands/args.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { AnyCommand } from '../client.ts';
-import type { CommandStat, CommandStats } from '../observe/command-stats.ts';
+import type { CommandStat } from '../observe/command-stats.ts';
 import { type TopicKind, topicKind } from '../pubsub/pubsub-topics.ts';
 import { isWrite, mayReplicate } from '../../commands/command.ts';
 import { readsWhole } from './script-wholes.ts';
+import type { ServerStats } from '../observe/server-stats.ts';
 
 /** Spellings that are kept: there are some 300 commands. */
 const MAX_SPELLINGS = 1000;
@@ -56,7 +57,7 @@ export interface KnownCommand {
 
 /** What it needs of the server. */
 export interface TableServer {
-  readonly commandStats: CommandStats;
+  readonly stats: ServerStats;
   /** Finds a command by the full name that clients use. */
   findCommand(name: string): AnyCommand | undefined;
 }
@@ -92,7 +93,7 @@ export class ScriptCommands {
       readsWhole: readsWhole(command),
       mayWait: command.blocks?.type === rowType.STREAM,
       pace: new CallPace(),
-      stat: this.server.commandStats.of(command),
+      stat: this.server.stats.commands.of(command),
     };
     if (found.subcommands === undefined && this.known.size < MAX_SPELLINGS) this.known.set(name, known);
     return known;

@@ -70,7 +70,7 @@ export function metricsOf(server: Server, loopDelay: LoopDelay): Metric[] {
     ...followMetrics(redis),
     single('redis_config_maxmemory', 'gauge', config.get('maxmemory')),
     single('redis_config_io_threads', 'gauge', 1),
-    ...commandMetrics(server.commandStats.all(), config.get('latency-tracking-info-percentiles')),
+    ...commandMetrics(server.stats.commands.all(), config.get('latency-tracking-info-percentiles')),
     ...slowlogMetrics(server.slowlog),
     ...kvorumMetrics(own, members),
     single('kvorum_event_loop_delay_seconds', 'gauge', loopDelay.highSeconds, '99th percentile since the last scrape'),

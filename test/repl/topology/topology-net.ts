@@ -8,13 +8,14 @@ import { messageType, type Message } from '../../../src/cluster/frame.ts';
 import type { Topology } from '../../../src/cluster/topology.ts';
 import type { Env, Log } from '../../../src/env/env.ts';
 import { Hlc } from '../../../src/keyspace/versions/hlc.ts';
-import { TopologyJoin, type Entry } from '../../../src/repl/topology/topology-join.ts';
+import { TopologyJoin } from '../../../src/repl/topology/topology-join.ts';
 import { TopologyKeeper, TOPOLOGY_GET } from '../../../src/repl/topology/topology-keeper.ts';
 import { TopologyRegister } from '../../../src/repl/topology/topology-register.ts';
 import { TopologyVoter, TOPOLOGY_ASK } from '../../../src/repl/topology/topology-voter.ts';
 import { ceilingVersion } from '../../../src/keyspace/versions/version.ts';
 import { EventLoop, type Life } from '../../sim/event-loop.ts';
 import { Prng } from '../../sim/prng.ts';
+import type { Entry } from '../../../src/repl/topology/join-message.ts';
 
 export const NO_LOG: Log = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 

@@ -460,7 +460,7 @@ export const mutants = {
   },
   losesToRepairs: {
     why: 'a write below quorum gives way to any newer version, though that is a repair of an older write',
-    file: 'repl/eventual/level-runner.js',
+    file: 'repl/eventual/write-run.js',
     find: 'if (this.leaveHint(holder))',
     replace: 'if (holder < 0)',
     nodes: 3,

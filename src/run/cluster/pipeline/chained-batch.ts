@@ -147,8 +147,8 @@ export class ChainedBatch {
       cluster.noteWrite(row, modified, false);
     } else {
       cluster.noteRead(row, modified, false);
-      if (isHit) server.keyspaceHits++;
-      else server.keyspaceMisses++;
+      if (isHit) server.stats.keyspaceHits++;
+      else server.stats.keyspaceMisses++;
     }
     return reply;
   }

@@ -352,8 +352,8 @@ export class ClaimedBatch implements BatchTask {
       if (isRead) client.cluster.noteRead(row, modifiedOf(state), false);
       else runs.noteChange(client, row, step.modified, false);
     }
-    server.keyspaceHits += step.keyspaceHits;
-    server.keyspaceMisses += step.keyspaceMisses;
+    server.stats.keyspaceHits += step.keyspaceHits;
+    server.stats.keyspaceMisses += step.keyspaceMisses;
   }
 }
 

@@ -1,0 +1,61 @@
+/**
+ * JOIN is the only bus method that is allowed between clusters (big-endian; text: u8 length, UTF-8):
+ * ```
+ * request  u8 version (1) | u8 kind | …
+ *   1 join    u8 holds keys | 20 bytes identity | u16 port | u16 bus port | f64 weight | texts host, rack, data centre
+ *   2 invite  text bus address at which to join
+ *   3 shard   like join; sent only to the first shard of the sender's machine
+ * answer   to join: the document with the new member; to invite: empty; a refusal: METHOD_FAILED and the reason
+ * ```
+ * A request is valid if and only if its version and kind are known and no bytes are left over.
+ */
+
+import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import type { Member } from '../../cluster/member.ts';
+
+const VERSION = 1;
+const KINDS = ['join', 'invite', 'shard'] as const;
+const IDENTITY_BYTES = 20;
+
+/** What a node says about itself when it asks to become a member. */
+export type Entry = Omit<Member, 'id' | 'machine'>;
+
+export type JoinRequest =
+  | { readonly kind: 'join' | 'shard'; readonly holdsKeys: boolean; readonly entry: Entry }
+  | { readonly kind: 'invite'; readonly address: string };
+
+export function encodeJoin(request: JoinRequest): Uint8Array {
+  const writer = new ByteWriter().u8(VERSION).u8(KINDS.indexOf(request.kind) + 1);
+  if (request.kind === 'invite') return writer.text(request.address).finish();
+  const { identity, port, busPort, weight, host, rack, dataCentre } = request.entry;
+  writer.u8(Number(request.holdsKeys)).raw(Buffer.from(identity, 'hex')).u16(port).u16(busPort).f64(weight);
+  return writer.text(host).text(rack).text(dataCentre).finish();
+}
+
+/** Decodes a JOIN request. Throws `DamagedError` if it is malformed. */
+export function decodeJoin(bytes: Uint8Array): JoinRequest {
+  const reader = new ByteReader(bytes);
+  if (reader.u8() !== VERSION) throw new DamagedError('unknown version of a JOIN request');
+  const kind = KINDS[reader.u8() - 1];
+  if (kind === 'invite') {
+    const address = reader.text();
+    reader.finish();
+    return { kind, address };
+  }
+  if (kind === undefined) throw new DamagedError('unknown kind of JOIN request');
+  const holdsKeys = reader.u8() !== 0;
+  const identity = Buffer.from(reader.raw(IDENTITY_BYTES)).toString('hex');
+  const [port, busPort, weight] = [reader.u16(), reader.u16(), reader.f64()];
+  if (!(weight >= 0 && weight <= Number.MAX_SAFE_INTEGER)) throw new DamagedError('invalid member weight');
+  const entry = {
+    identity,
+    port,
+    busPort,
+    weight,
+    host: reader.text(),
+    rack: reader.text(),
+    dataCentre: reader.text(),
+  };
+  reader.finish();
+  return { kind, holdsKeys, entry };
+}
