@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { CommandTable } from '../src/commands/table.ts';
 import { allCommands } from '../src/server/all-commands.ts';
-import { globMatches } from '../src/config/text-glob.ts';
+import { globMatchesText } from '../src/util/glob.ts';
 import { CommandRunner } from './support/command-runner.ts';
 
 const DOCUMENTS = ['search', 'json'];
@@ -143,7 +143,7 @@ void test('the rules see the source', () => {
 void test('a README tells what each file of its folder is for', () => {
   // `scan.ts` or `scan`, `list-*.ts`, or a folder with a chapter of its own: `status/`.
   const isNamed = (file: string, name: string): boolean =>
-    name.endsWith('/') ? file.startsWith(name) : globMatches(name.endsWith('.ts') ? name : `${name}.ts`, file);
+    name.endsWith('/') ? file.startsWith(name) : globMatchesText(name.endsWith('.ts') ? name : `${name}.ts`, file);
   const guides = new Set<string>();
   const problems = sources.filter(({ path }) => {
     let folder = dirname(path);

@@ -25,7 +25,7 @@ import { type OptionName, options, type OptionValue, type Values } from './optio
 import { ALIASES, isShownByName, redisOptions } from './redis-options.ts';
 import { rewriteText } from './rewrite.ts';
 import { insteadOf, STATEMENT_NAMES, Statements, type UserLine } from './statements.ts';
-import { globMatches } from './text-glob.ts';
+import { globMatchesText } from '../util/glob.ts';
 
 export { ConfigError } from './config-file.ts';
 
@@ -178,7 +178,7 @@ export class Config {
       // A name without wildcards is returned as it was written, in whatever case.
       if (/[*?[\\]/.test(pattern)) {
         for (const name of names) {
-          if (!isShownByName(name) && globMatches(pattern, name, true)) found.add(name);
+          if (!isShownByName(name) && globMatchesText(pattern.toLowerCase(), name.toLowerCase())) found.add(name);
         }
       } else if (optionOf(pattern) !== undefined) found.add(pattern);
     }

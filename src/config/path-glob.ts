@@ -1,7 +1,7 @@
 /** Expands a path pattern as glob(3) does for Redis's `include`. */
 
 import { type Disk, DiskError } from '../env/env.ts';
-import { globMatches } from './text-glob.ts';
+import { globMatchesText } from '../util/glob.ts';
 
 const WILDCARD = /[*?[]/;
 
@@ -17,7 +17,7 @@ export function matchingPaths(disk: Disk, pattern: string): string[] {
     found = found.flatMap((directory) => {
       if (!WILDCARD.test(part)) return [`${directory}${part}/`];
       return namesIn(disk, directory)
-        .filter((name) => name.startsWith('.') === part.startsWith('.') && globMatches(part, name))
+        .filter((name) => name.startsWith('.') === part.startsWith('.') && globMatchesText(part, name))
         .map((name) => `${directory}${name}/`);
     });
   }

@@ -31,6 +31,25 @@ export function writeVarint(target: Uint8Array, at: number, value: number): numb
   return end;
 }
 
+/** Returns the varint at bytes[at], or -1 if it is too long or does not end before `end`. */
+export function varintAt(bytes: Uint8Array, at: number, end = bytes.length): number {
+  const limit = Math.min(end, at + MAX_VARINT_BYTES);
+  let value = 0;
+  for (let i = at, unit = 1; i < limit; i++, unit *= 0x80) {
+    const byte = bytes[i] as number;
+    value += (byte & 0x7f) * unit;
+    if (byte < 0x80) return value;
+  }
+  return -1;
+}
+
+/** End of the varint that has a byte at `at`. */
+export function varintEnd(bytes: Uint8Array, at: number): number {
+  let end = at;
+  while ((bytes[end++] as number) >= 0x80);
+  return end;
+}
+
 /** Reads varints one after another from bytes that may be damaged: a read past the end is an assertion error. */
 export class VarintReader {
   readonly bytes: Uint8Array;
@@ -44,16 +63,13 @@ export class VarintReader {
   }
 
   number(): number {
-    let value = 0;
-    let unit = 1;
-    for (let i = 0; i < MAX_VARINT_BYTES; i++) {
-      assert(this.at < this.end, 'a varint must end within its buffer');
-      const byte = this.bytes[this.at++] as number;
-      value += (byte & 0x7f) * unit;
-      if (byte < 0x80) return value;
-      unit *= 0x80;
+    const value = varintAt(this.bytes, this.at, this.end);
+    if (value < 0) {
+      assert(this.at + MAX_VARINT_BYTES <= this.end, 'a varint must end within its buffer');
+      throw new RangeError('varint of more than 8 bytes');
     }
-    throw new RangeError('varint of more than 8 bytes');
+    this.at = varintEnd(this.bytes, this.at);
+    return value;
   }
 
   /** A byte string with its length before it; a copy. */

@@ -8,7 +8,7 @@ import { commandInfo } from './command-info.ts';
 import type { AnyCommand } from '../run/client.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError } from '../commands/errors.ts';
-import { globMatches } from '../commands/glob.ts';
+import { globMatches } from '../util/glob.ts';
 import { keyFlagsOfCall } from '../commands/key-flags.ts';
 import { MapReply, type Reply, SetReply, SimpleString } from '../commands/reply.ts';
 import { container, plainRow, type PlainRow, syntaxError } from './server-row.ts';

@@ -14,7 +14,7 @@ import {
   type Library,
   setLibraryCodes,
 } from '../run/scripts/function-libraries.ts';
-import { globMatches } from '../commands/glob.ts';
+import { globMatches } from '../util/glob.ts';
 import { parseInt64 } from '../commands/number.ts';
 import { dumpFunctions, isIntact, restoreFunctions } from '../rdb/payload.ts';
 import { MapReply, OK, type Reply, SetReply, SimpleString } from '../commands/reply.ts';

@@ -2,7 +2,7 @@
 
 import { latin1 } from '../util/bytes.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
-import { globMatches } from '../commands/glob.ts';
+import { globMatches } from '../util/glob.ts';
 import { type Disk, type DiskFile, messageOf } from '../env/env.ts';
 import { AofReader } from '../rdb/aof-reader.ts';
 import { RdbFileReader, type RdbItem } from '../rdb/file-reader.ts';

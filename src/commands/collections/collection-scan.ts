@@ -18,7 +18,7 @@ import { BulksReply } from './bulks-reply.ts';
 import { SLICED_FROM, typedRowAt } from './collection-row.ts';
 import { eachStepSliced, type Walkable } from './collection-steps.ts';
 import type { Command } from '../command.ts';
-import { globMatchesInTime } from '../glob.ts';
+import { globMatchesInTime } from '../../util/glob.ts';
 import { FIRST_KEY } from '../key-row.ts';
 import { memberOf, SCATTER_RANGE, scatterKey, scatterOf } from './member-key.ts';
 import { optionName, syntaxError } from '../options.ts';

@@ -13,7 +13,7 @@ import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
-import { globMatchesInTime, literalPrefix, matchesAll } from '../glob.ts';
+import { globMatchesInTime, literalPrefix, matchesAll } from '../../util/glob.ts';
 import { keyCommand, keyDoc, typeName } from '../key-row.ts';
 import { clampedIntegerOf } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';

@@ -16,7 +16,7 @@
 
 import { compareBytes, copyInto, copyOf, pooledBytes } from '../../util/bytes.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
-import { varintBytes, writeVarint } from '../../engine/varint.ts';
+import { varintBytes, writeVarint, varintAt, varintEnd } from '../../engine/varint.ts';
 import { CellElements } from '../../keyspace/cells/element-cells.ts';
 import { type Elements, ELEMENT, keyAfter } from '../../keyspace/cells/elements.ts';
 import type { ElementSteps, TagRange } from '../../keyspace/cells/element-steps.ts';
@@ -315,32 +315,20 @@ export function entryOf(words: readonly Uint8Array[]): Uint8Array {
   return entry;
 }
 
-/** End of the varint that was read last. */
-let varintEnd = 0;
-
-function readVarint(bytes: Uint8Array, at: number): number {
-  const first = bytes[at] as number;
-  varintEnd = at + 1;
-  if (first < 0x80) return first;
-  let value = first & 0x7f;
-  for (let scale = 0x80; ; scale *= 0x80) {
-    const byte = bytes[varintEnd++] as number;
-    value += (byte & 0x7f) * scale;
-    if (byte < 0x80) return value;
-  }
-}
-
 /** Copies of the fields and values of an entry. */
 export function wordsOfEntry(entry: Uint8Array): Uint8Array[] {
   const bytes = copyOf(entry);
   const { buffer } = bytes;
   const words: Uint8Array[] = [];
-  const count = readVarint(bytes, 0);
+  const count = varintAt(bytes, 0);
+  let at = varintEnd(bytes, 0);
   for (let i = 0; i < count; i++) {
-    const length = readVarint(bytes, varintEnd);
-    words.push(new Uint8Array(buffer, varintEnd, length));
-    varintEnd += length;
+    const length = varintAt(bytes, at);
+    checkStored(length >= 0, 'the length of a field or value of a stream entry');
+    at = varintEnd(bytes, at);
+    words.push(new Uint8Array(buffer, at, length));
+    at += length;
   }
-  checkStored(varintEnd === bytes.length, 'a stream entry that ends after its last field');
+  checkStored(count >= 0 && at === bytes.length, 'a stream entry that ends after its last field');
   return words;
 }

@@ -16,6 +16,7 @@ import type { KeyPrefix, TableFormat } from '../table/writer.ts';
 import { TableOutput } from './table-output.ts';
 import { TableScan } from '../table/scan.ts';
 import { toWire, type WireTable } from './table-wire.ts';
+import { Heap } from '../../util/heap.ts';
 
 /** A run of tables that do not overlap, ascending: one table of level 0, or the chosen part of a deeper level. */
 export type InputRun = readonly WireTable[];
@@ -160,7 +161,7 @@ function damagedInput(table: WireTable | undefined, error: unknown): unknown {
 /** The runs merged: keys ascending, records of a key newest first. */
 class RunMerge {
   readonly #scans: readonly RunScan[];
-  readonly #heap: RunScan[] = [];
+  readonly #heap = new Heap<RunScan>((a, b) => this.#compare(a, b));
   readonly #ages = new Map<RunScan, number>();
 
   constructor(scans: readonly RunScan[]) {
@@ -169,55 +170,28 @@ class RunMerge {
   }
 
   open(): void {
-    for (const scan of this.#scans) {
-      if (!scan.next()) continue;
-      this.#heap.push(scan);
-      for (let at = this.#heap.length - 1; at > 0;) {
-        const parent = (at - 1) >> 1;
-        if (!this.#isBefore(this.#heap[at] as RunScan, this.#heap[parent] as RunScan)) break;
-        this.#swap(at, parent);
-        at = parent;
-      }
-    }
+    for (const scan of this.#scans) if (scan.next()) this.#heap.push(scan);
   }
 
   get first(): RunScan | undefined {
-    return this.#heap[0];
+    return this.#heap.top;
   }
 
   step(): void {
-    const first = this.#heap[0] as RunScan;
-    if (!first.next()) {
-      const last = this.#heap.pop() as RunScan;
-      if (this.#heap.length === 0) return;
-      this.#heap[0] = last;
-    }
-    for (let at = 0; ;) {
-      let child = 2 * at + 1;
-      if (child >= this.#heap.length) return;
-      const right = this.#heap[child + 1];
-      if (right !== undefined && this.#isBefore(right, this.#heap[child] as RunScan)) child++;
-      if (!this.#isBefore(this.#heap[child] as RunScan, this.#heap[at] as RunScan)) return;
-      this.#swap(at, child);
-      at = child;
-    }
+    const first = this.#heap.top as RunScan;
+    if (first.next()) this.#heap.replaceTop(first);
+    else this.#heap.pop();
   }
 
   close(): void {
     for (const scan of this.#scans) scan.close();
   }
 
-  #swap(a: number, b: number): void {
-    const scan = this.#heap[a] as RunScan;
-    this.#heap[a] = this.#heap[b] as RunScan;
-    this.#heap[b] = scan;
-  }
-
-  #isBefore(a: RunScan, b: RunScan): boolean {
+  #compare(a: RunScan, b: RunScan): number {
     const order = compareRanges(a.keyBytes, a.keyStart, a.keyEnd, b.keyBytes, b.keyStart, b.keyEnd);
-    if (order !== 0) return order < 0;
-    if (a.sequence !== b.sequence) return a.sequence > b.sequence;
-    return (this.#ages.get(a) as number) < (this.#ages.get(b) as number);
+    if (order !== 0) return order;
+    if (a.sequence !== b.sequence) return b.sequence - a.sequence;
+    return (this.#ages.get(a) as number) - (this.#ages.get(b) as number);
   }
 }
 

@@ -6,7 +6,7 @@
  * that reaches a newer source's range tombstone may seek to the end of that range: a deleted range costs a seek, not
  * a walk. Nothing is older than these sources, so deleted keys are shown only to a cursor that wants to count them.
  *
- * Invariants: `#heap[0, #size)` is a binary heap, by key and then by age, of the sources that are at a record; the
+ * Invariants: `#heap` is a binary heap, by key and then by age, of the sources that are at a record; the
  * source in `#owing` has missed and is asked again before anything else.
  */
 
@@ -16,6 +16,7 @@ import { newestVisible } from '../table/range-tombstones.ts';
 import { kind, type Kind } from '../log/record.ts';
 import type { Source } from './source.ts';
 import { lookup, type Lookup } from '../store.ts';
+import { Heap } from '../../util/heap.ts';
 
 export interface MergeInput {
   readonly source: Source;
@@ -46,8 +47,7 @@ export class MergeIterator implements Source {
   readonly #end: Uint8Array | undefined;
   readonly #showsDead: boolean;
   /** Ages of sources. */
-  readonly #heap: Int32Array;
-  #size = 0;
+  readonly #heap = new Heap<number>((a, b) => this.#compare(a, b));
   /** Age of the source that has missed, or -1; and its target, if it missed in a seek. */
   #owing = -1;
   #owingSeek: Uint8Array | undefined;
@@ -75,7 +75,6 @@ export class MergeIterator implements Source {
     this.#reverse = options.reverse;
     this.#end = options.end;
     this.#showsDead = options.showsDead === true;
-    this.#heap = new Int32Array(this.#sources.length);
     this.#current = this.#sources[0] ?? NO_RECORDS;
   }
 
@@ -106,7 +105,7 @@ export class MergeIterator implements Source {
 
   seek(key: Uint8Array | undefined): Lookup {
     if (!this.#seeking || !isSameKey(key, this.#seekKey)) {
-      this.#size = 0;
+      this.#heap.clear();
       this.#owing = -1;
       this.#passing = false;
       this.#seekOwed = [...this.#sources.keys()];
@@ -125,7 +124,7 @@ export class MergeIterator implements Source {
     for (const age of owed) {
       const found = (this.#sources[age] as Source).seek(key);
       if (found === lookup.MISS) this.#seekOwed.push(age);
-      else if (found === lookup.FOUND) this.#push(age);
+      else if (found === lookup.FOUND) this.#heap.push(age);
     }
     if (this.#seekOwed.length === 0) return this.#show();
     this.#missed = this.#seekOwed.map((age) => this.#sources[age] as Source);
@@ -133,7 +132,7 @@ export class MergeIterator implements Source {
   }
 
   step(): Lookup {
-    if (this.#owing < 0 && this.#size > 0) {
+    if (this.#owing < 0 && this.#heap.size > 0) {
       this.#rememberKey();
       if (!this.#stepFirst()) return lookup.MISS;
     }
@@ -148,15 +147,15 @@ export class MergeIterator implements Source {
 
   close(): void {
     for (const source of this.#sources) source.close();
-    this.#size = 0;
+    this.#heap.clear();
   }
 
   /** Skips the other records of the last key and everything deleted, and shows the first live record. */
   #show(): Lookup {
     for (;;) {
       if (this.#owing >= 0 && !this.#settle()) return lookup.MISS;
-      if (this.#size === 0) return lookup.ABSENT;
-      const age = this.#heap[0] as number;
+      if (this.#heap.size === 0) return lookup.ABSENT;
+      const age = this.#heap.top as number;
       const source = this.#sources[age] as Source;
       if (this.#passing && this.#isLastKey(source)) {
         if (!this.#stepFirst()) return lookup.MISS;
@@ -189,7 +188,7 @@ export class MergeIterator implements Source {
     if (end === undefined) return false;
     const order = compareRanges(keyBytes, keyStart, keyEnd, end, 0, end.length);
     if (this.#reverse ? order >= 0 : order < 0) return false;
-    this.#size = 0;
+    this.#heap.clear();
     return true;
   }
 
@@ -224,23 +223,21 @@ export class MergeIterator implements Source {
   }
 
   #seekFirst(key: Uint8Array): boolean {
-    return this.#replaceFirst((this.#sources[this.#heap[0] as number] as Source).seek(key), key);
+    return this.#replaceFirst((this.#sources[this.#heap.top as number] as Source).seek(key), key);
   }
 
   #stepFirst(): boolean {
-    return this.#replaceFirst((this.#sources[this.#heap[0] as number] as Source).step(), undefined);
+    return this.#replaceFirst((this.#sources[this.#heap.top as number] as Source).step(), undefined);
   }
 
   /** Restores the heap after its first source has moved. Returns false if the source has missed. */
   #replaceFirst(found: Lookup, seekKey: Uint8Array | undefined): boolean {
-    const age = this.#heap[0] as number;
+    const age = this.#heap.top as number;
     if (found === lookup.FOUND) {
-      this.#sink();
+      this.#heap.replaceTop(age);
       return true;
     }
-    this.#size--;
-    this.#heap[0] = this.#heap[this.#size] as number;
-    if (this.#size > 1) this.#sink();
+    this.#heap.pop();
     if (found === lookup.ABSENT) return true;
     this.#owing = age;
     this.#owingSeek = seekKey;
@@ -256,13 +253,13 @@ export class MergeIterator implements Source {
       this.#missed = [source];
       return false;
     }
-    if (found === lookup.FOUND) this.#push(this.#owing);
+    if (found === lookup.FOUND) this.#heap.push(this.#owing);
     this.#owing = -1;
     return true;
   }
 
   #rememberKey(): void {
-    const source = this.#sources[this.#heap[0] as number] as Source;
+    const source = this.#sources[this.#heap.top as number] as Source;
     this.#passing = this.#sources.length > 1;
     if (!this.#passing) return;
     const length = source.keyEnd - source.keyStart;
@@ -277,39 +274,12 @@ export class MergeIterator implements Source {
     return compareRanges(keyBytes, keyStart, keyEnd, this.#lastKey, 0, this.#lastKeyLength) === 0;
   }
 
-  #push(age: number): void {
-    const heap = this.#heap;
-    let at = this.#size++;
-    while (at > 0) {
-      const parent = (at - 1) >> 1;
-      if (!this.#isBefore(age, heap[parent] as number)) break;
-      heap[at] = heap[parent] as number;
-      at = parent;
-    }
-    heap[at] = age;
-  }
-
-  #sink(): void {
-    const heap = this.#heap;
-    const age = heap[0] as number;
-    let at = 0;
-    for (;;) {
-      let child = 2 * at + 1;
-      if (child >= this.#size) break;
-      if (child + 1 < this.#size && this.#isBefore(heap[child + 1] as number, heap[child] as number)) child++;
-      if (!this.#isBefore(heap[child] as number, age)) break;
-      heap[at] = heap[child] as number;
-      at = child;
-    }
-    heap[at] = age;
-  }
-
-  #isBefore(a: number, b: number): boolean {
+  #compare(a: number, b: number): number {
     const x = this.#sources[a] as Source;
     const y = this.#sources[b] as Source;
     const order = compareRanges(x.keyBytes, x.keyStart, x.keyEnd, y.keyBytes, y.keyStart, y.keyEnd);
-    if (order === 0) return a < b;
-    return this.#reverse ? order > 0 : order < 0;
+    if (order === 0) return a - b;
+    return this.#reverse ? -order : order;
   }
 }
 

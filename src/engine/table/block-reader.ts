@@ -3,6 +3,7 @@
 import { copyInto, EMPTY } from '../../util/bytes.ts';
 import { BLOCK_END_BYTES, RESTART_BYTES, TAG_PUT, TAG_SEQUENCE, TAG_SHIFT } from './block.ts';
 import { kind, type Kind } from '../log/record.ts';
+import { varintAt, varintEnd } from '../varint.ts';
 
 function u32At(bytes: Uint8Array, at: number): number {
   return (
@@ -49,17 +50,17 @@ export function findInBlock(
   while (at < limit) {
     let shared = block[at++] as number;
     if (shared >= 0x80) {
-      shared = continuedVarint(block, at, shared);
+      shared = varintAt(block, at - 1) >>> 0;
       at = varintEnd(block, at);
     }
     let unshared = block[at++] as number;
     if (unshared >= 0x80) {
-      unshared = continuedVarint(block, at, unshared);
+      unshared = varintAt(block, at - 1) >>> 0;
       at = varintEnd(block, at);
     }
     let tag = block[at++] as number;
     if (tag >= 0x80) {
-      tag = continuedVarint(block, at, tag);
+      tag = varintAt(block, at - 1) >>> 0;
       at = varintEnd(block, at);
     }
     const keyEnd = at + unshared;
@@ -90,7 +91,7 @@ function isVisible(block: Uint8Array, payload: number, tag: number, sequence: nu
   hit.sequence = 0;
   hit.valueStart = payload;
   if ((tag & TAG_SEQUENCE) !== 0) {
-    hit.sequence = sequenceAt(block, payload);
+    hit.sequence = varintAt(block, payload);
     hit.valueStart = varintEnd(block, payload);
   }
   hit.kind = (tag & TAG_PUT) === 0 ? kind.DELETE : kind.PUT;
@@ -114,7 +115,7 @@ function lastRestartNotAfter(
     let at = u32At(block, restarts + RESTART_BYTES * middle) + 1;
     let unshared = block[at++] as number;
     if (unshared >= 0x80) {
-      unshared = continuedVarint(block, at, unshared);
+      unshared = varintAt(block, at - 1) >>> 0;
       at = varintEnd(block, at);
     }
     at = varintEnd(block, at);
@@ -129,34 +130,6 @@ function lastRestartNotAfter(
     else low = middle;
   }
   return low;
-}
-
-/** The rest of a varint below 2^32 whose first byte was `first`. */
-function continuedVarint(bytes: Uint8Array, at: number, first: number): number {
-  let value = first & 0x7f;
-  for (let shift = 7, from = at; ; shift += 7) {
-    const byte = bytes[from++] as number;
-    value |= (byte & 0x7f) << shift;
-    if (byte < 0x80 || shift > 28) return value >>> 0;
-  }
-}
-
-/** End of the varint that has a byte at `at`. */
-function varintEnd(bytes: Uint8Array, at: number): number {
-  let end = at;
-  while ((bytes[end++] as number) >= 0x80);
-  return end;
-}
-
-function sequenceAt(bytes: Uint8Array, at: number): number {
-  let value = 0;
-  let unit = 1;
-  for (let from = at; ; from++) {
-    const byte = bytes[from] as number;
-    value += (byte & 0x7f) * unit;
-    if (byte < 0x80) return value;
-    unit *= 0x80;
-  }
 }
 
 /**
@@ -307,17 +280,17 @@ export class BlockCursor {
     let at = this.#next;
     let shared = block[at++] as number;
     if (shared >= 0x80) {
-      shared = continuedVarint(block, at, shared);
+      shared = varintAt(block, at - 1) >>> 0;
       at = varintEnd(block, at);
     }
     let unshared = block[at++] as number;
     if (unshared >= 0x80) {
-      unshared = continuedVarint(block, at, unshared);
+      unshared = varintAt(block, at - 1) >>> 0;
       at = varintEnd(block, at);
     }
     let tag = block[at++] as number;
     if (tag >= 0x80) {
-      tag = continuedVarint(block, at, tag);
+      tag = varintAt(block, at - 1) >>> 0;
       at = varintEnd(block, at);
     }
     this.#next = at + unshared;
@@ -342,7 +315,7 @@ export class BlockCursor {
       this.sequence = 0;
       this.valueStart = payload;
     } else {
-      this.sequence = sequenceAt(block, payload);
+      this.sequence = varintAt(block, payload);
       this.valueStart = varintEnd(block, payload);
     }
   }

@@ -16,7 +16,7 @@
 import { assert } from '../../util/assert.ts';
 import { type Bytes, compareRanges, copyInto, copyOf, EMPTY, pooledBytes, Viewer } from '../../util/bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
-import { varintBytes, writeVarint } from '../../engine/varint.ts';
+import { varintBytes, writeVarint, varintAt, varintEnd } from '../../engine/varint.ts';
 import { readStamp } from '../rows/row-key.ts';
 import type { ElementBase, ElementSteps, PackedElement, TagRange } from './element-steps.ts';
 
@@ -35,36 +35,28 @@ const GROUP = 0x80;
 
 const viewer = new Viewer();
 
-/** Reads a varint at bytes[at…]; `varintEnd` is then where it ends. Throws `DamagedError`. */
+/** Reads a varint at bytes[at…]; `readEnd` is then where it ends. Throws `DamagedError`. */
 function readVarint(bytes: Uint8Array, at: number): number {
   const first = bytes[at] as number;
   if (first >= GROUP || at >= bytes.length) return readLongVarint(bytes, at);
-  varintEnd = at + 1;
+  readEnd = at + 1;
   return first;
 }
 
 function readLongVarint(bytes: Uint8Array, at: number): number {
-  let value = 0;
-  let scale = 1;
-  for (let i = at; i < bytes.length && i < at + 8; i++) {
-    const byte = bytes[i] as number;
-    value += (byte & (GROUP - 1)) * scale;
-    if (byte < GROUP) {
-      varintEnd = i + 1;
-      return value;
-    }
-    scale *= GROUP;
-  }
-  throw new DamagedError('a packed collection has an unterminated varint');
+  const value = varintAt(bytes, at);
+  if (value < 0) throw new DamagedError('a packed collection has an unterminated varint');
+  readEnd = varintEnd(bytes, at);
+  return value;
 }
 
-let varintEnd = 0;
+let readEnd = 0;
 
 /** The part before the elements in value[at, limit). Throws `DamagedError`. */
 export function readCollectionHead(value: Uint8Array, at = 0, limit = value.length): CollectionHead {
   const count = readVarint(value, at);
-  const metaLength = readVarint(value, varintEnd);
-  const start = varintEnd;
+  const metaLength = readVarint(value, readEnd);
+  const start = readEnd;
   if (start + metaLength > limit) throw new DamagedError('the metadata of a packed collection is truncated');
   const end = start + metaLength;
   return { count, meta: metaLength === 0 ? EMPTY : viewer.view(value, start, end), end };
@@ -76,7 +68,7 @@ export function readCollectionHead(value: Uint8Array, at = 0, limit = value.leng
  */
 export function readMetaStamp(value: Bytes, at: number): number {
   readVarint(value, at);
-  return readVarint(value, varintEnd) < 8 ? 0 : readStamp(value, varintEnd);
+  return readVarint(value, readEnd) < 8 ? 0 : readStamp(value, readEnd);
 }
 
 /** A change of one element. An undefined `value` is a deletion. */
@@ -258,11 +250,11 @@ export class PackedElements implements ElementBase {
   /** For lengths of more than one byte. */
   private readLong(at: number): void {
     const keyLength = readVarint(this.bytes, at + 1);
-    this.keyStart = varintEnd;
-    this.keyEnd = varintEnd + keyLength;
+    this.keyStart = readEnd;
+    this.keyEnd = readEnd + keyLength;
     const valueLength = readVarint(this.bytes, this.keyEnd);
-    this.valueStart = varintEnd;
-    this.valueEnd = varintEnd + valueLength;
+    this.valueStart = readEnd;
+    this.valueEnd = readEnd + valueLength;
   }
 
   key(): Uint8Array {

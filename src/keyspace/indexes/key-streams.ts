@@ -3,7 +3,7 @@
 import { type Bytes, concatBytes, bytesOf, latin1 } from '../../util/bytes.ts';
 import type { Cursor } from '../../engine/store.ts';
 import { type ByteText, compareText } from '../../search/byte-text.ts';
-import { Heap } from './heap.ts';
+import { Heap } from '../../util/heap.ts';
 import { entryKey } from './index-keys.ts';
 import { cost, type Reading } from './reading.ts';
 

@@ -2,7 +2,7 @@
 
 import type { ByteText } from '../../search/byte-text.ts';
 import { compareRanked, type Ranked, type SortValue } from '../../search/search.ts';
-import { Heap } from './heap.ts';
+import { Heap } from '../../util/heap.ts';
 import { keyHash, type LocalMatches, type LocalSearch } from './local-search.ts';
 import { cost, type Reading, type Sliced } from './reading.ts';
 

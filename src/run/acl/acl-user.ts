@@ -13,7 +13,7 @@ import type { Args } from '../../commands/args.ts';
 import { CATEGORIES, categoriesOf } from '../../commands/categories.ts';
 import type { Command } from '../../commands/command.ts';
 import { CommandError } from '../../commands/errors.ts';
-import { globMatches } from '../../commands/glob.ts';
+import { globMatches } from '../../util/glob.ts';
 import { keyFlagsOfCall } from '../../commands/key-flags.ts';
 import { ABSENT_COMMANDS } from '../absent-commands.ts';
 import { passwordHash } from './password-hash.ts';

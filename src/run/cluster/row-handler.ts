@@ -44,6 +44,7 @@ import { hasStreams, StreamedBulk } from '../../commands/streamed-bulk.ts';
 import { LargeValues } from './large-values.ts';
 import { NO_UPLOADS } from './value-transfers.ts';
 import { type RowPolicies, NO_ROW_POLICIES } from '../../keyspace/state/row-policies.ts';
+import { isPlainKey } from './plain-keys.ts';
 
 /** A command with its arguments and the logical database that it runs in. */
 export interface RowCommand {
@@ -316,9 +317,7 @@ export class RowHandler {
    */
   isPlainSet({ command, args }: RowCommand): boolean {
     if (command.isPlainWithTwo !== true || args.count !== 3 || args.length(2) > MAX_INLINE_BYTES) return false;
-    if (this.server.keyspace.linkedKeys.coversKey(args.bytes, args.starts[1] as number, args.ends[1] as number))
-      return false;
-    return !this.policies.shapesWrites && !this.server.notify.isActive;
+    return isPlainKey(this.server, !this.policies.shapesWrites, args);
   }
 
   /** Runs a plain SET without the view, because it is by far the most frequent write. */

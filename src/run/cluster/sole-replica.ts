@@ -29,6 +29,7 @@ import type { AnyCommand, Client } from '../client.ts';
 import type { Server } from '../server-state.ts';
 import type { ClusterLevels } from './cluster-levels.ts';
 import { plan, Planned, planOf } from './cluster-plan.ts';
+import { isPlainKey } from './plain-keys.ts';
 
 /** Longer arguments and values take their usual route, which keeps them within what can be moved to another node. */
 export const MAX_SOLE_BYTES = 64 * 1024;
@@ -70,8 +71,8 @@ export class SoleReplica {
   get isOn(): boolean {
     const { server, view, levels, coordinator } = this.options;
     if (view.topology !== this.seen) this.follow(view.topology);
-    if (!this.hasAny || server.following.isOn || server.keyspace.linkedKeys.isOn) return false;
-    return !server.notify.isActive && coordinator.isReady && levels.storesAsWritten;
+    if (!this.hasAny || server.following.isOn) return false;
+    return coordinator.isReady && isPlainKey(server, levels.storesAsWritten);
   }
 
   /** Whether commands on unclaimed keys of the slot may run on the local store. Requires: `isOn`. */

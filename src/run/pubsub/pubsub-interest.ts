@@ -16,7 +16,7 @@
 
 import { crc32c } from '@node-rs/crc32';
 import { type ByteReader, type ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
-import { globMatches } from '../../commands/glob.ts';
+import { globMatches } from '../../util/glob.ts';
 import { bytesOf, latin1 } from '../../util/bytes.ts';
 import { type TopicKind, topicKind } from './pubsub-topics.ts';
 import { method } from '../../cluster/rpc.ts';

@@ -7,7 +7,7 @@
  */
 
 import { latin1 } from '../../util/bytes.ts';
-import { globMatches } from '../../commands/glob.ts';
+import { globMatches } from '../../util/glob.ts';
 import { Emitter } from '../../util/emitter.ts';
 
 export const topicKind = { CHANNEL: 0, PATTERN: 1, SHARD: 2 } as const;

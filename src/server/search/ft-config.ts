@@ -3,7 +3,7 @@
 import type { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { MapReply, OK, type Reply } from '../../commands/reply.ts';
-import { globMatches } from '../../config/text-glob.ts';
+import { globMatchesText } from '../../util/glob.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { setDirectives } from '../config-commands.ts';
 import type { ServerCommand, ServerContext } from '../server-command.ts';
@@ -16,7 +16,7 @@ const DIRECTIVES = [
 ] as const;
 
 function get(_view: View, args: Args, { server, client }: ServerContext): Reply {
-  const pairs = DIRECTIVES.filter(([name]) => globMatches(args.upper(2), name)).map(
+  const pairs = DIRECTIVES.filter(([name]) => globMatchesText(args.upper(2), name)).map(
     ([name, directive]) => [name, String(server.config.get(directive))] as const,
   );
   return client.protocol === 3 ? new MapReply(pairs) : pairs;

@@ -6,7 +6,10 @@
  * whatever the pattern (Redis's recursive matcher can take exponential time).
  */
 
-import { budget, work } from '../util/budget.ts';
+import { budget, work } from './budget.ts';
+
+/** Bytes, or the UTF-16 code units of a string. */
+type Units = Uint8Array | Uint16Array;
 
 const STAR = 0x2a;
 const QUESTION = 0x3f;
@@ -29,7 +32,7 @@ export function globMatchesInTime(pattern: Uint8Array, text: Uint8Array): boolea
 }
 
 /** Whether the whole text matches the pattern. An empty text matches only an empty pattern, as in Redis. */
-export function globMatches(pattern: Uint8Array, text: Uint8Array): boolean {
+export function globMatches(pattern: Units, text: Units): boolean {
   if (text.length === 0) return pattern.length === 0;
   let at = 0;
   let textAt = 0;
@@ -55,8 +58,21 @@ export function globMatches(pattern: Uint8Array, text: Uint8Array): boolean {
   return at === pattern.length;
 }
 
+/** Like `globMatches`, for the characters of strings, such as the names of directives and files. */
+export function globMatchesText(pattern: string, text: string): boolean {
+  return globMatches(unitsOf(pattern), unitsOf(text));
+}
+
+/** Prefers bytes, so that the matcher stays compiled for the type that keys have. */
+function unitsOf(text: string): Units {
+  if (!/[\u0100-\uffff]/.test(text)) return Buffer.from(text, 'latin1');
+  const units = new Uint16Array(text.length);
+  for (let i = 0; i < text.length; i++) units[i] = text.charCodeAt(i);
+  return units;
+}
+
 /** Index after the pattern element at `at` if that matches `byte`, else −1. */
-function matchOne(pattern: Uint8Array, at: number, byte: number): number {
+function matchOne(pattern: Units, at: number, byte: number): number {
   const element = pattern[at];
   if (element === QUESTION) return at + 1;
   if (element === OPEN) return matchClass(pattern, at + 1, byte);
@@ -64,7 +80,7 @@ function matchOne(pattern: Uint8Array, at: number, byte: number): number {
   return pattern[literal] === byte ? literal + 1 : -1;
 }
 
-function matchClass(pattern: Uint8Array, start: number, byte: number): number {
+function matchClass(pattern: Units, start: number, byte: number): number {
   let at = start;
   const inverted = pattern[at] === CARET;
   if (inverted) at++;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { globMatches, literalPrefix, matchesAll } from '../../src/commands/glob.ts';
+import { globMatches, literalPrefix, matchesAll, globMatchesText } from '../../src/util/glob.ts';
 
 function matches(pattern: string, text: string): boolean {
   return globMatches(Buffer.from(pattern, 'latin1'), Buffer.from(text, 'latin1'));
@@ -75,4 +75,10 @@ test('only one star alone stands for all keys', () => {
   assert.equal(matchesAll(Buffer.from('*')), true);
   assert.equal(matchesAll(Buffer.from('**')), false);
   assert.equal(matchesAll(Buffer.from('')), false);
+});
+
+test('a pattern over text compares characters, not their bytes', () => {
+  assert.equal(globMatchesText('?.conf', 'é.conf'), true);
+  assert.equal(globMatchesText('[а-я]?.conf', 'да.conf'), true);
+  assert.equal(globMatchesText('\u012a', 'a'), false, 'the low byte of this character is a star');
 });
