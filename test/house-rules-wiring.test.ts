@@ -39,7 +39,7 @@ const STATE: Readonly<Record<string, readonly string[]>> = {
   ],
   'the long command that is running': [
     'keyspace/rows/keyspace.ts paused',
-    'keyspace/rows/view.ts long',
+    'keyspace/rows/database-view.ts long',
     'run/scripts/busy-script.ts',
   ],
   'what exists only while there are indexes, or while eviction is on': [
