@@ -5,7 +5,7 @@
 
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
-import { ClusterProcess, startCluster } from '../support/cluster-process.ts';
+import { type NodeOptions, startCluster } from '../support/cluster-process.ts';
 import { commandLine, refuse } from '../support/command-line.ts';
 import { freePort } from '../support/free-port.ts';
 import { startMachine } from '../support/machine-process.ts';
@@ -169,23 +169,18 @@ async function startNearNodes(nodes: number): Promise<Target> {
 /** Each node announces a proxy as its bus port. */
 async function startDistantNodes(nodes: number, delayMs: number): Promise<Target> {
   const links = new SlowLinks(0);
-  const cluster = new ClusterProcess([]);
-  const stop = (): Promise<void> => cluster.stop().finally(() => links.close());
+  const each = async (to: number): Promise<NodeOptions> => {
+    const [port, proxy] = [await freePort(), await freePort()];
+    const target = { host: HOST, port: port + BUS_PORT_OFFSET };
+    await links.forward({ at: { host: HOST, port: proxy }, target, to, centreOf: () => -1 });
+    return { port, announcedBusPort: proxy, flags: ['--cluster-announce-bus-port', String(proxy)] };
+  };
   try {
-    let join: string[] = [];
-    for (let to = 0; to < nodes; to++) {
-      const [port, proxy] = [await freePort(), await freePort()];
-      const target = { host: HOST, port: port + BUS_PORT_OFFSET };
-      await links.forward({ at: { host: HOST, port: proxy }, target, to, centreOf: () => -1 });
-      const flags = ['--cluster-enabled', 'yes', '--cluster-announce-bus-port', String(proxy), ...join];
-      cluster.nodes.push(await startKvorum({ port, flags }));
-      if (to === 0) join = ['--join', `${HOST}:${port}@${proxy}`];
-    }
-    await cluster.settle(nodes);
+    const cluster = await startCluster({ nodes, each });
+    links.roundTripMs = 2 * delayMs;
+    return { port: cluster.node(0).port, stop: () => cluster.stop().finally(() => links.close()) };
   } catch (error) {
-    await stop();
+    links.close();
     throw error;
   }
-  links.roundTripMs = 2 * delayMs;
-  return { port: cluster.node(0).port, stop };
 }

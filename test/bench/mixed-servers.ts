@@ -5,11 +5,11 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { ClusterProcess } from '../support/cluster-process.ts';
+import { startNodes } from '../support/cluster-process.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { startRedis } from '../support/redis-process.ts';
 import { RespError } from '../support/resp-decoder.ts';
-import { type ServerProcess, startKvorum, type StartOptions } from '../support/server-process.ts';
+import type { ServerProcess, StartOptions } from '../support/server-process.ts';
 import type { DataSet } from './fixed-rate-load.ts';
 import { startKvrocks } from './kvrocks.ts';
 import { cpuUs, deviceReadBytes, residentBytes, takePeakResidentBytes } from './process-cpu.ts';
@@ -26,46 +26,43 @@ export type KvorumOptions = Pick<StartOptions, 'flags' | 'nodeFlags' | 'main'>;
 
 interface Kind {
   readonly title: string;
-  readonly processes: number;
   readonly isKvorum?: true;
   /** The command that compacts all data. A server without one keeps its data in memory. */
   readonly compact?: readonly string[];
-  start(place: StartOptions, kvorum: KvorumOptions, first: ServerProcess | undefined): Promise<ServerProcess>;
+  /** `place` gives the directory of each process, and its port if it has had one. */
+  start(place: Place, kvorum: KvorumOptions): Promise<ServerProcess[]>;
 }
 
-function startNode(place: StartOptions, kvorum: KvorumOptions, flags: readonly string[]): Promise<ServerProcess> {
-  const all = ['--enable-debug-command', 'local', ...flags, ...(kvorum.flags ?? [])];
-  return startKvorum({ ...place, ...kvorum, flags: all });
+type Place = (i: number) => StartOptions;
+
+async function startKvorumNodes(nodes: number, each: Place, kvorum: KvorumOptions): Promise<ServerProcess[]> {
+  const flags = ['--enable-debug-command', 'local', ...(kvorum.flags ?? [])];
+  return (await startNodes({ ...kvorum, nodes, flags, each })).nodes;
 }
 
 export const SERVER_KINDS: Readonly<Record<string, Kind>> = {
   node: {
     title: 'one node',
     isKvorum: true,
-    processes: 1,
     compact: ['DEBUG', 'COMPACT'],
-    start: (place, kvorum) => startNode(place, kvorum, []),
+    start: (place, kvorum) => startKvorumNodes(1, place, kvorum),
   },
   kvrocks: {
     title: 'Kvrocks',
-    processes: 1,
     compact: ['COMPACT'],
-    start: (place) => startKvrocks({ ...place, flags: KVROCKS_FLAGS }),
+    start: async (place) => [await startKvrocks({ ...place(0), flags: KVROCKS_FLAGS })],
   },
   redis: {
     title: 'redis-server',
-    processes: 1,
-    start: (place) => startRedis({ ...place, flags: ['--appendonly', 'yes', '--auto-aof-rewrite-percentage', '0'] }),
+    start: async (place) => [
+      await startRedis({ ...place(0), flags: ['--appendonly', 'yes', '--auto-aof-rewrite-percentage', '0'] }),
+    ],
   },
   cluster: {
     title: 'three nodes',
     isKvorum: true,
-    processes: 3,
     compact: ['DEBUG', 'COMPACT'],
-    start: (place, kvorum, first) => {
-      const seed = first === undefined ? [] : ['--join', `127.0.0.1:${first.port}`];
-      return startNode(place, kvorum, ['--cluster-enabled', 'yes', ...seed]);
-    },
+    start: (place, kvorum) => startKvorumNodes(3, place, kvorum),
   },
 };
 
@@ -78,7 +75,7 @@ export class MixedServer {
   readonly kind: Kind;
   private readonly directory: string;
   private readonly data: DataSet;
-  private readonly processes: ServerProcess[] = [];
+  private processes: ServerProcess[] = [];
 
   constructor(kind: Kind, directory: string, data: DataSet) {
     this.kind = kind;
@@ -114,17 +111,16 @@ export class MixedServer {
 
   /** Returns whether the directory already holds the data set. If it holds another one, it is emptied. */
   async start(kvorum: KvorumOptions): Promise<boolean> {
-    const { contentsFile, data, kind, processes } = this;
+    const { contentsFile, data, kind } = this;
     const found = existsSync(contentsFile) ? (JSON.parse(readFileSync(contentsFile, 'utf8')) as Contents) : undefined;
     const isFilled = found?.keys === data.keys && found.valueBytes === data.valueBytes;
     if (!isFilled) rmSync(this.directory, { recursive: true, force: true });
-    for (let i = 0; i < kind.processes; i++) {
+    const place: Place = (i) => {
       const directory = join(this.directory, String(i));
       mkdirSync(directory, { recursive: true });
-      const place = isFilled ? { directory, port: found.ports[i] as number } : { directory };
-      processes.push(await kind.start(place, kvorum, processes[0]));
-    }
-    if (kind.processes > 1) await new ClusterProcess(processes).settle(kind.processes);
+      return isFilled ? { directory, port: found.ports[i] as number } : { directory };
+    };
+    this.processes = await kind.start(place, kvorum);
     return isFilled;
   }
 

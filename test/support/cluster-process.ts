@@ -10,6 +10,8 @@ const SETTLE_TIMEOUT_MS = 300_000;
 export interface NodeOptions extends StartOptions {
   /** The host at which other nodes reach it, if clients use another. */
   readonly announced?: string;
+  /** The port at which other nodes reach its bus, if that is behind a proxy. */
+  readonly announcedBusPort?: number;
 }
 
 export interface ClusterOptions extends Pick<StartOptions, 'flags' | 'nodeFlags' | 'main' | 'environment'> {
@@ -52,7 +54,8 @@ export class ClusterProcess {
   /** Returns the flags with which a node joins through node `i`. */
   joining(i: number): string[] {
     const { host, port } = this.node(i);
-    return ['--join', `${this.starts[i]?.announced ?? host}:${port}`];
+    const { announced = host, announcedBusPort } = this.starts[i] ?? {};
+    return ['--join', `${announced}:${port}${announcedBusPort === undefined ? '' : `@${announcedBusPort}`}`];
   }
 
   /**

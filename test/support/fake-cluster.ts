@@ -62,6 +62,8 @@ import { CLUSTER_PEERS } from '../../src/run/node-services.ts';
 import { SCRIPT_FETCH } from '../../src/run/scripts/script-exchange.ts';
 import { Hooks } from '../../src/util/hooks.ts';
 import { withJobs } from '../../src/util/scheduler.ts';
+import { ClusterRegisters, REREAD } from '../../src/modules/shared-values/cluster-registers.ts';
+import { SHARED_REGISTERS } from '../../src/run/shared/shared-store.ts';
 
 /** One way, in ms, when nothing else is asked for. */
 const DELAY_MS = 0.5;
@@ -267,6 +269,8 @@ export class FakeNode {
       },
       requestTimeoutMs: () => cluster.requestTimeoutMs,
     });
+    hooks.provide(SHARED_REGISTERS, new ClusterRegisters(this.commands, view, peers));
+    peers.serve(REREAD, () => this.server.shared.reread().then(() => null));
   }
 
   private newPeers(env: Env): Peers {
