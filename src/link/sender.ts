@@ -25,6 +25,7 @@ import type { Channel } from './channel.ts';
 import type { LinkDeps } from './link-deps.ts';
 import { encodeRowsCall, readRowsAnswer } from './messages.ts';
 import type { PeerConnection } from './peer-connection.ts';
+import { assert } from '../util/assert.ts';
 
 /** How long changes are collected. Writes to one row within this time, or within a round trip, are sent once. */
 const GATHER_MS = 10;
@@ -154,6 +155,7 @@ export class Sender {
 
   /** Starts batches, without waiting for the peer's answers, until the window is full or too few rows are left. */
   private async pump(): Promise<void> {
+    assert(!this.isPumping, 'one loop at a time starts the batches for a peer');
     this.isPumping = true;
     try {
       for (let channel = this.connection.channel; channel && this.hasRoom; channel = this.connection.channel) {
@@ -170,13 +172,23 @@ export class Sender {
     if (this.connection.channel !== undefined && this.hasRoom) this.wake();
   }
 
+  private take(row: RowName, since: number): void {
+    assert(!this.inFlight.has(row), 'a row is in at most one batch at a time');
+    this.due.delete(row);
+    this.inFlight.set(row, since);
+  }
+
+  private release(row: RowName): void {
+    const wasInFlight = this.inFlight.delete(row);
+    assert(wasInFlight, 'a row leaves its batch once');
+  }
+
   private takeDue(): RowName[] {
     const { due, inFlight } = this;
     const rows: RowName[] = [];
     for (const [row, since] of due) {
       if (inFlight.has(row)) continue;
-      due.delete(row);
-      inFlight.set(row, since);
+      this.take(row, since);
       if (rows.push(row) === this.batchRows) break;
     }
     return rows;
@@ -193,8 +205,7 @@ export class Sender {
       const { head, since } = readUnsentKey(entry);
       const row = latin1(head);
       if (inFlight.has(row) || !this.sends(slotOfRow(row))) continue;
-      this.due.delete(row);
-      inFlight.set(row, since);
+      this.take(row, since);
       rows.push(row);
     }
   }
@@ -212,7 +223,7 @@ export class Sender {
     let bytes = 0;
     for (const [i, row] of rows.entries()) {
       const part = parts[i];
-      if (part === undefined || part === 'clean') this.inFlight.delete(row);
+      if (part === undefined || part === 'clean') this.release(row);
       else {
         call.push({ ...part, row });
         bytes += part.payload.length;
@@ -234,9 +245,10 @@ export class Sender {
     for (const [i, { row, isLast }] of merged.entries()) {
       if (!isLast && cleared[i] === true) this.due.set(row, inFlight.get(row) as number);
     }
-    for (const { row } of call) inFlight.delete(row);
+    for (const { row } of call) this.release(row);
     this.bytesInFlight -= bytes;
     this.callsInFlight--;
+    assert(this.callsInFlight > 0 || this.bytesInFlight === 0, 'the window is empty when no call is in flight');
     this.wake();
   }
 

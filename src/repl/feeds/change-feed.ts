@@ -24,6 +24,7 @@ import type { Version } from '../../keyspace/versions/version.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method, notice } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
+import { assert } from '../../util/assert.ts';
 
 /**
  * The size limit of a notice that lists the rows written in one tick. If the list would be longer, the notice says
@@ -108,6 +109,7 @@ export class ChangeFeed implements RowListener {
       this.followers.set(from, follower);
       this.isListening = true;
     }
+    assert(this.isListening, 'a feed with a follower sees every write');
     follower.untilMs = untilMs;
     return { feed: follower.feed, sent: follower.sent };
   }
@@ -132,6 +134,8 @@ export class ChangeFeed implements RowListener {
   private tell(): void {
     const { deps, followers, rows } = this;
     this.isPlanned = false;
+    assert(this.isIncomplete || rows.length > 0, 'a notice lists the written rows, or says that it does not');
+    assert(this.isIncomplete || rows.length <= MAX_NOTICE_BYTES, 'a notice stays within its size limit');
     const written = new ByteWriter().u8(this.isIncomplete ? 1 : 0);
     if (!this.isIncomplete) written.raw(rows.written());
     rows.clear();

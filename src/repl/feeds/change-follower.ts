@@ -27,6 +27,7 @@ import { compareVersions, type Version } from '../../keyspace/versions/version.t
 import type { Peers } from '../../cluster/peers.ts';
 import { type WrittenRows, FOLLOW, type Subscription } from './change-feed.ts';
 import type { Jobs } from '../../util/jobs.ts';
+import { assert } from '../../util/assert.ts';
 
 /** How often this node renews its subscriptions to the other members' writes. */
 const ASK_MS = 1_000;
@@ -112,6 +113,10 @@ export class ChangeFollower {
   }
 
   private async begin(): Promise<void> {
+    assert(
+      this.timer === undefined && this.sources.size === 0,
+      'a follower that starts trusts no earlier subscription',
+    );
     this.timer = this.deps.jobs.every({ name: 'change-feed', intervalMs: ASK_MS }, () => void this.askAll());
     this.deps.followSelf(true);
     await this.askAll();

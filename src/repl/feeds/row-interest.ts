@@ -35,6 +35,7 @@ import { looksAsBefore } from './change-feed.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { notice, method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
+import { assert } from '../../util/assert.ts';
 
 /**
  * The most rows for which this replica keeps subscriptions on behalf of blocked clients. Nodes that wait for further
@@ -247,6 +248,8 @@ export class RowInterest implements RowListener {
     // Report a newly subscribed row as changed. It may have been written after the subscriber last read it but before
     // the subscription arrived.
     if (!listeners.has(listener)) unreported?.rows.add(row);
+    assert(this.wantedInSlot[slotOfRow(row)] !== 0, 'writes to the slot of a subscribed row are watched');
+    assert(wanted.size <= MAX_WANTED_ROWS, 'the number of subscribed rows is bounded');
     listeners.set(listener, nowMs + durationMs);
   }
 

@@ -28,6 +28,7 @@ import { tallyOf } from '../register/quorum.ts';
 import { type Checked, CHECK_ROWS } from './row-interest.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import type { Jobs } from '../../util/jobs.ts';
+import { assert } from '../../util/assert.ts';
 
 const CHECK_MS = 500;
 
@@ -191,6 +192,7 @@ export class RowWatch {
     const { sent } = replica;
     replica.sent = 0;
     this.deps.peers.call(replica.id, CHECK_ROWS, sent, {}, (answer) => {
+      assert(replica.isChecking, 'a replica has at most one check in flight');
       replica.isChecking = false;
       if (this.replicas.get(replica.id) === replica) this.answered(replica, answer);
     });

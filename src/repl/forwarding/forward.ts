@@ -44,6 +44,7 @@ import type { Version } from '../../keyspace/versions/version.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
 import { hook, type Hooked, type Hooks } from '../../util/hooks.ts';
+import { assert } from '../../util/assert.ts';
 
 /** The first byte of an answer that declines a request. The answering node has not started the request. */
 export const NOT_NOW = 0;
@@ -186,6 +187,11 @@ class Underway implements Outgoing {
     this.deadlineMs = deadlineMs + PHASE_TIMEOUT_MS + ROUND_TRIP_MS;
     this.target = target;
   }
+
+  end(): void {
+    assert(!this.isOver, 'a forwarded request ends once');
+    this.isOver = true;
+  }
 }
 
 /** Its payloads are specified in run/cluster/codecs/, and are written and read in place. */
@@ -301,6 +307,7 @@ export class Forwarder implements Asker<Underway> {
   }
 
   private send(change: Underway): void {
+    assert(change.place < 0 && !change.isOver, 'a request is in flight to one node at a time');
     change.place = this.underway.push(change) - 1;
     const { task, request } = change;
     if (task.recovery === 'row' || task.recovery === 'transaction') {
@@ -320,6 +327,7 @@ export class Forwarder implements Asker<Underway> {
 
   private remove(change: Underway): void {
     const { underway } = this;
+    assert(underway[change.place] === change, 'only a request in flight is removed');
     const last = underway.pop();
     if (last !== undefined && last !== change) {
       underway[change.place] = last;
@@ -345,7 +353,7 @@ export class Forwarder implements Asker<Underway> {
       this.remove(change);
       if (method === METHOD_BUSY || method === METHOD_ANSWERED) this.declined(change);
       else if (textOf(payload) === UNKNOWN_COMMAND) {
-        change.isOver = true;
+        change.end();
         change.task.failed('unknown-command');
       } else this.giveUp(change);
     } else if (outcome.kind === 'unsent') {
@@ -367,7 +375,7 @@ export class Forwarder implements Asker<Underway> {
 
   private handAnswer(change: Underway, payload: Uint8Array, start = 0): void {
     this.remove(change);
-    change.isOver = true;
+    change.end();
     change.task.answered(payload, start, payload.length);
   }
 
@@ -426,12 +434,13 @@ export class Forwarder implements Asker<Underway> {
    * previous target has certainly not started the request.
    */
   private declined(change: Underway): void {
+    assert(change.learned === undefined, 'a write that a node has run is not passed to the next one');
     (change.declined ??= []).push(change.target);
     const slot = slotOfRow(change.row);
     this.leases?.declined(slot, change.target);
     const next = this.coordinatorOf(slot, change.declined);
     if (next === this.view.self) {
-      change.isOver = true;
+      change.end();
       change.task.runHere();
       return;
     }
@@ -441,7 +450,7 @@ export class Forwarder implements Asker<Underway> {
   }
 
   private giveUp(change: Underway): void {
-    change.isOver = true;
+    change.end();
     if (change.place >= 0) this.remove(change);
     const { task, tracking } = change;
     if (task.recovery === 'read') {
@@ -473,6 +482,7 @@ export class Forwarder implements Asker<Underway> {
    */
   private sendAgain(old: Underway, target = this.coordinatorOf(slotOfRow(old.row))): void {
     const { row, request, task, clientDeadlineMs } = old;
+    assert(old.place < 0, 'a request is sent again only after its last attempt has ended');
     old.isOver = true;
     if (this.nowMs() >= clientDeadlineMs) task.failed('no-quorum');
     else if (target === this.view.self) task.runHere();

@@ -39,6 +39,7 @@ import type { Peers } from '../../cluster/peers.ts';
 import { method, notice } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
 import { type Hooks, hook } from '../../util/hooks.ts';
+import { assert } from '../../util/assert.ts';
 
 const wireLock = wire.field<RowLock>(
   (writer, lock) => {
@@ -233,6 +234,7 @@ export class Outcomes {
    */
   async ofForwarded(tracking: Tracking, deadlineMs: number): Promise<Outcome<Uint8Array>> {
     const { id, announced } = tracking;
+    assert(!this.awaited.has(id), 'a transaction may no longer commit while its outcome is looked up');
     let outcome: Outcome<Uint8Array>;
     if (announced === undefined) {
       outcome = await this.finder.find({

@@ -73,6 +73,7 @@ import {
 import { deletedRowState } from '../../keyspace/state/row-state.ts';
 import { ANY_DATABASE, listOf, encodeListRequest, slotRanges, type SlotRange } from '../replica/slot-list.ts';
 import type { Peers } from '../../cluster/peers.ts';
+import { assert } from '../../util/assert.ts';
 
 /**
  * `BOOT` is the name under which the engine persists the reason why this node must recover its slots (node/boot.ts).
@@ -141,6 +142,8 @@ interface Attempt {
   readonly sources: readonly Source[];
   /** The journals that have been fetched or are being fetched, by home slot. */
   readonly journals: Map<number, Promise<boolean>>;
+  /** How many fetched rows are not yet durable here. */
+  restoring: number;
 }
 
 export class SlotRecovery {
@@ -246,7 +249,7 @@ export class SlotRecovery {
     const { topology, self } = view;
     if (topology === undefined) return false;
     const { epoch } = topology;
-    const { losses } = this;
+    const { losses, promisedBefore } = this;
     const since = slots.map((slot) => topology.slots[slot]?.since);
     const sets = [replicas.current, replicas.incoming].filter((set) => set.includes(self));
     const others = [...new Set(sets.flat())].filter((id) => id !== self);
@@ -277,6 +280,8 @@ export class SlotRecovery {
     const now = view.topology;
     const isSame = slots.every((slot, at) => now?.slots[slot]?.since === since[at]);
     if (!isSame || this.isClosed || losses !== this.losses) return false;
+    assert(attempt.restoring === 0, 'a recovery ends only once every fetched row is durable');
+    assert(promisedBefore === this.promisedBefore, 'the other replicas have promised all that this one may have lost');
     for (const slot of slots) this.losing[slot] = 0;
     replica.recall.markRecovered(slots);
     return true;
@@ -331,7 +336,7 @@ export class SlotRecovery {
       id,
       method: answers[at] === undefined ? RECALL : RECALL_HELD,
     }));
-    const attempt: Attempt = { epoch, sources, journals: new Map() };
+    const attempt: Attempt = { epoch, sources, journals: new Map(), restoring: 0 };
     for (const home of new Set(answers.flatMap((answer) => (answer === undefined ? [] : decodeHomes(answer))))) {
       if (!slots.includes(home)) {
         // A journal that is stored in a slot outside this batch belongs to a wide lease. It concerns this batch only if
@@ -458,7 +463,10 @@ export class SlotRecovery {
       return true;
     }
     if (reply.kind !== 'held') return false;
-    if (!(await replica.recall.restore(row, reply.version, reply.value, isRenewal))) return false;
+    attempt.restoring++;
+    const isRestored = await replica.recall.restore(row, reply.version, reply.value, isRenewal);
+    attempt.restoring--;
+    if (!isRestored) return false;
     if (version === undefined && compareVersions(reply.version, held.version) <= 0) return true;
     this.restored++;
     if (hasLostRecords && order <= 0) this.renewed.add(row);

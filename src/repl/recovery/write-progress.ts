@@ -38,6 +38,7 @@ import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { priority } from '../../cluster/frame.ts';
 import { notice } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
+import { assert } from '../../util/assert.ts';
 
 /**
  * After this node has told the witnesses how far it has written, it pauses for this long per witness before it does so
@@ -257,6 +258,7 @@ export class WriteProgress implements RowListener {
     const { incarnation, view } = this.options;
     if (sequence <= (this.reported.get(member) ?? 0) || !this.listeners.has(member) || !view.isHealthy(member))
       return false;
+    assert(sequence <= this.options.store.durableSequence, 'only durable writes are reported');
     this.reported.set(member, sequence);
     const absent = new Map((this.isSmall ? this.absent : []).map((each) => [each, this.shared.get(each) ?? 0]));
     if (absent.size > 0) this.relying.add(member);

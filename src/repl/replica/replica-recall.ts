@@ -25,6 +25,7 @@ import type { ReplicaRows } from './replica-rows.ts';
 import type { RowCopies } from './row-copies.ts';
 import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
+import { assert } from '../../util/assert.ts';
 
 export interface RecallDeps {
   readonly rows: ReplicaRows;
@@ -128,6 +129,7 @@ export class ReplicaRecall {
       this.count -= this.suspect[slot] as number;
       this.suspect[slot] = 0;
     }
+    assert(this.count > 0 || !this.suspect.includes(1), 'recovery is over only when no slot is recovering');
   }
 
   /**

@@ -31,6 +31,7 @@ import type { DurableValues } from '../../cluster/durable-values.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
+import { assert } from '../../util/assert.ts';
 
 /** The interval of EVICTION_STATUS. A node also sends it at once when its status changes. */
 const POLL_MS = 250;
@@ -280,6 +281,7 @@ export class ClusterEviction {
 
   private deleteAll(victims: readonly Victim[], done: () => void): void {
     const { coordinator, host } = this.deps;
+    assert(victims.length > 0, 'a batch of evictions has a victim, or it would never end');
     const batch = { epoch: this.epoch };
     this.inFlight.add(batch);
     const deadlineMs = this.nowMs() + DELETE_TIMEOUT_MS + 4 * this.view.remoteRttMs();

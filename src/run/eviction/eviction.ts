@@ -23,6 +23,7 @@ import { Pressure, type Room, room } from './pressure.ts';
 import { SizeScan } from './size-scan.ts';
 import type { UseTracker } from './use-tracker.ts';
 import { hook, type Hooked } from '../../util/hooks.ts';
+import { must, assert } from '../../util/assert.ts';
 
 /** How often the state is reviewed without a write, for example to notice that CLIENT PAUSE has ended. */
 const REVIEW_MS = 100;
@@ -160,7 +161,7 @@ export class Eviction implements ClusterEvictionHost, RowListener {
   }
 
   wrote(key: Bytes, start: number, end: number, _before: Head | undefined, after: Head): void {
-    const { scan, evictor, uses } = this.parts as Parts;
+    const { scan, evictor, uses } = must(this.parts, 'writes are followed only while eviction is on');
     const { total } = scan.sizes;
     if ((after.flags & (headFlag.BORN | headFlag.DIED)) !== 0) uses.forget(hashOfHead(key, start, end));
     if (after.type === rowType.DELETED) this.freedBytes += Math.max(0, this.bytesAfterWrite - total);
@@ -219,8 +220,10 @@ export class Eviction implements ClusterEvictionHost, RowListener {
   /** Acts on the current configuration, topology and stored bytes. */
   review(): void {
     const { parts, pressure, server } = this;
+    assert(server.keyspace.state.counts.sizes === parts?.scan.sizes, 'sizes are counted exactly while eviction is on');
     if (parts !== undefined) {
       this.renewRule(parts.evictor);
+      assert(this.rule.scope <= this.ownScope, 'a node evicts no more than its own policy allows');
       pressure.step({
         nowMs: monotonicMs(server.env.clock),
         storedBytes: this.storedBytes,

@@ -13,6 +13,7 @@ import type { Evictable } from './evictable.ts';
 import { hashOfHead, type KeyUses } from './key-uses.ts';
 import { Sampler, type SamplerDeps } from './sampler.ts';
 import { type Candidate, rankingOf, ranksByUse, type Victim, VictimChoice } from './victims.ts';
+import { assert } from '../../util/assert.ts';
 
 /** The rows of one sample. Among so many, the worst fifth are close to the worst fifth of all keys. */
 const SAMPLE_ROWS = 640;
@@ -126,6 +127,7 @@ export class Evictor {
       const victim = victims.pop();
       if (victim === undefined) break;
       if (sparesUsed && deps.uses.isUsedSince(victim.hash, this.sampledAtMs, nowMs)) continue;
+      assert(!inFlight.has(victim.row), 'a row has at most one eviction in flight');
       batch.push(victim);
       inFlight.add(victim.row);
       this.inFlightBytes += victim.bytes;
@@ -136,7 +138,8 @@ export class Evictor {
 
   private ended(victims: readonly Candidate[]): void {
     for (const { row, bytes } of victims) {
-      this.inFlight.delete(row);
+      const wasInFlight = this.inFlight.delete(row);
+      assert(wasInFlight, 'the eviction of a row ends once');
       this.inFlightBytes -= bytes;
     }
     this.deps.progressed();

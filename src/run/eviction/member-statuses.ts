@@ -22,6 +22,7 @@ import { type Scope, scope } from './evictable.ts';
 import { type Room, room } from './pressure.ts';
 import { minOf } from '../../util/arrays.ts';
 import { method } from '../../cluster/rpc.ts';
+import { assert } from '../../util/assert.ts';
 
 export const LEASE_MS = 1_500;
 
@@ -80,6 +81,7 @@ export class MemberStatuses {
 
   /** Records a member's status. `askedAtMs` is given if the status is the answer to a request of this node. */
   note(member: NodeName, status: Status, nowMs: number, askedAtMs = -Infinity): void {
+    assert(askedAtMs <= nowMs, 'a lease counts from a request that has been sent');
     this.scopes.set(member, status.scope);
     const earlier = this.heard.get(member)?.askedAtMs ?? -Infinity;
     this.heard.set(member, { status, atMs: nowMs, askedAtMs: Math.max(earlier, askedAtMs) });
@@ -101,6 +103,10 @@ export class MemberStatuses {
     }
     const renewedAtMs = askedAtMs.toSorted((a, b) => b - a)[majorityOf(others) - 1] ?? -Infinity;
     const knowsAll = this.scopes.size === members.size;
+    assert(
+      !knowsAll || others.every((member) => strictest <= (this.scopes.get(member) ?? -1)),
+      'a lease allows only what every member allows',
+    );
     return { scope: strictest, room: fullest, leaseEndsAtMs: knowsAll ? renewedAtMs + LEASE_MS : -Infinity };
   }
 
