@@ -137,7 +137,7 @@ export class Saves {
   async makeRdb(what: 'everything' | 'functions'): Promise<string> {
     const { runTool } = this.machine;
     if (runTool === undefined) throw new Error('this server cannot start the process that writes the RDB file');
-    if (!this.hasAll()) throw new Error(`${PARTIAL}: use kvorum export --from`);
+    if (!this.hasAll()) throw new Error(`${PARTIAL}: use kvorum export --server`);
     const keep = this.config.get('checkpoint-keep');
     if (keep === 0) throw new Error('the RDB file is made from a checkpoint, but checkpoint-keep is 0');
     const path = join(

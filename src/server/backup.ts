@@ -1,5 +1,5 @@
 /**
- * KV.BACKUP: what `kvorum backup --cluster` asks of each node (run/backups.ts). Not for clients: it may change with the
+ * KV.BACKUP: what `kvorum backup --server` asks of each node (run/backups.ts). Not for clients: it may change with the
  * release, and the tool says so when it meets a node that it does not understand.
  */
 
@@ -159,7 +159,7 @@ export const backupCommands: readonly ServerCommand[] = [
     help: [
       'FLUSH | HOLD <ms> | TAKE | RELEASE [<name>] | TABLES <name> | READ <name> <table> <offset> <length> |',
       'KEEP <name> | END <name> | DONE <ms>',
-      '    Used by kvorum backup --cluster.',
+      '    Used by kvorum backup --server.',
       'STATUS',
       '    Show the progress of the backups that are running.',
     ],

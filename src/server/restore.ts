@@ -1,5 +1,5 @@
 /**
- * KV.RESTORE: what `kvorum restore --cluster` asks of each node (run/restore/node-restore.ts). Like KV.BACKUP, it is not
+ * KV.RESTORE: what `kvorum restore --server` asks of each node (run/restore/node-restore.ts). Like KV.BACKUP, it is not
  * for clients, and may change with the release.
  */
 
@@ -121,7 +121,7 @@ export const restoreCommands: readonly ServerCommand[] = [
     help: [
       'BEGIN <backup> <clock-ceiling> | SETUP <backup> <policies> [<feature> ...] | LOAD <backup> <timestamp> <chunk> |',
       'LOADED <backup> <from> <end> | FINISH <backup> | CANCEL',
-      '    Used by kvorum restore --cluster.',
+      '    Used by kvorum restore --server.',
       'STATUS',
       '    Show how far this node has restored a backup.',
     ],

@@ -42,7 +42,7 @@ export class OwnRows {
     if (swapped.length === 0) return undefined;
     return (
       `SWAPDB has exchanged databases ${swapped.join(', ')}, which other nodes cannot know: exchange them back, or start ` +
-      'this node on a restored backup (kvorum backup --cluster, kvorum restore), which has them in their places'
+      'this node on a restored backup (kvorum backup --server, kvorum restore), which has them in their places'
     );
   }
 

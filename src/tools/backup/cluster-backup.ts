@@ -1,5 +1,5 @@
 /**
- * `kvorum backup --cluster`: all nodes at one moment.
+ * `kvorum backup --server`: all nodes at one moment.
  *
  * ```
  * who is there ─► flush, while writes go on ─► one moment (moment.ts) ─► copy node by node (copy-tables.ts)

@@ -1,5 +1,5 @@
 /**
- * `kvorum restore --cluster`: loads a backup into a running, empty cluster of any size. Each node gets only the rows of its
+ * `kvorum restore --server`: loads a backup into a running, empty cluster of any size. Each node gets only the rows of its
  * own slots, and all nodes store theirs at the same time. run/restore/node-restore.ts says why that is safe.
  *
  * ```

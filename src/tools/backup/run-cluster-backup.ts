@@ -1,4 +1,4 @@
-/** `kvorum backup --cluster`, `list` and `verify`, and `kvorum restore` of what they have made. */
+/** `kvorum backup --server`, `list` and `verify`, and `kvorum restore` of what they have made. */
 
 import { type Login } from '../ask-server.ts';
 import { bytesText } from '../../util/bytes.ts';
