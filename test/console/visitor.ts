@@ -9,7 +9,7 @@ const MAX_TABS = 80;
 
 /** The parts of the DOM that the functions below use in the browser. */
 interface DomElement {
-  readonly replicaDocument: { readonly activeElement: DomElement };
+  readonly ownerDocument: { readonly activeElement: DomElement };
   compareDocumentPosition(other: DomElement): number;
 }
 
@@ -114,7 +114,7 @@ export class Visitor {
     await control.waitFor();
     for (let presses = 0; presses < MAX_TABS; presses++) {
       const key = await control.evaluate((element: DomElement) => {
-        const { activeElement } = element.replicaDocument;
+        const { activeElement } = element.ownerDocument;
         const isBefore = (activeElement.compareDocumentPosition(element) & 2) !== 0;
         return activeElement === element ? undefined : isBefore ? 'Shift+Tab' : 'Tab';
       });
