@@ -88,8 +88,11 @@ export class Dispatcher {
   /** When `lastWallMs` was read, on the monotonic clock. */
   private wallAtUs = -Infinity;
   /** What the present EXEC has run so far. */
-  private readonly queuedRuns: { readonly queued: QueuedCommand; readonly tookUs: number; readonly reply: Reply }[] =
-    [];
+  private readonly queuedRuns: {
+    readonly queued: QueuedCommand;
+    readonly tookUs: number;
+    readonly reply: Reply | Promise<Reply>;
+  }[] = [];
 
   constructor(server: Server, rows: readonly AnyCommand[]) {
     this.clusterHook = server.hooks.use(CLUSTER_RUNNER);
@@ -727,7 +730,7 @@ export class Dispatcher {
       reply = errorReplyOf(command.access === 'none' ? asFault(thrown, command.name, log) : thrown, log);
     }
     if (before !== undefined) notify.collect(view, command, args, before);
-    if (reply instanceof Promise) return this.orError(guarded(reply, command.name, log));
+    if (reply instanceof Promise) reply = this.orError(guarded(reply, command.name, log));
     this.queuedRuns.push({ queued, tookUs: clock.monotonicUs() - startUs, reply });
     return reply;
   }
@@ -736,9 +739,14 @@ export class Dispatcher {
   private observeQueued(client: Client): void {
     const runs = this.queuedRuns;
     if (runs.length === 0) return;
+    const { observer } = this.server;
     const nowUs = this.server.env.clock.monotonicUs();
     for (const { queued, tookUs, reply } of runs) {
-      this.server.observer.after(client, queued.command, queued.args, nowUs - tookUs, reply);
+      const { command, args } = queued;
+      const startUs = nowUs - tookUs;
+      if (reply instanceof Promise)
+        void reply.then((late) => observer.after(client, command, args, startUs, late, tookUs));
+      else observer.after(client, command, args, startUs, reply);
     }
     runs.length = 0;
   }
