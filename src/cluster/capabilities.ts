@@ -63,6 +63,8 @@ const FIRST_RELEASE = {
   leaving: 'next',
   /** Takes part in batches of pipelined commands: repl/batch/. */
   claims: 'next',
+  /** Answers EVENT_LOG and METRIC_LOG: modules/history/. */
+  history: 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;

@@ -14,6 +14,7 @@ import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
 import type { Dispatcher } from '../run/dispatch.ts';
 import type { Server } from '../run/server-state.ts';
 import { type Hooks, hook } from '../util/hooks.ts';
+import type { EventFeed } from './event-feed.ts';
 import type { Identity } from './identity.ts';
 import type { Jobs } from '../util/jobs.ts';
 import type { Scheduler } from '../util/scheduler.ts';
@@ -36,6 +37,8 @@ export interface Kernel {
   readonly dispatcher: Dispatcher;
   readonly hooks: Hooks;
   readonly peers: Peers;
+  /** The lines of `env.log` that are events. */
+  readonly events: Pick<EventFeed, 'listen'>;
   /** Values on which all nodes agree, such as cluster-wide settings. */
   readonly shared: SharedValues;
   /** Undefined if no cluster is configured. */

@@ -144,7 +144,7 @@ export class Links implements LinkControl {
     } finally {
       channel.close();
     }
-    server.env.log.info('added a link', { centre: name });
+    server.env.log.info('added a link', { event: 'link', centre: name });
     await this.sharesOfAll();
     // A link starts only while all nodes are up. A script that goes on to stop a node should not get in between.
     const untilMs = this.nowMs() + START_MS;
@@ -156,6 +156,7 @@ export class Links implements LinkControl {
   async forget(name: string): Promise<void> {
     await this.changeLink(name, (record, { id }) => forget(record, id));
     this.deps.server.env.log.warn('forgot a linked centre; it can only be linked again without its data', {
+      event: 'link',
       centre: name,
     });
   }

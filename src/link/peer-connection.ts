@@ -128,7 +128,8 @@ export class PeerConnection {
       return;
     }
     if (this.greeted === undefined || this.isClosed) return;
-    if (this.failure !== undefined) this.deps.server.env.log.info('a link is connected', { centre: this.peer?.name });
+    if (this.failure !== undefined)
+      this.deps.server.env.log.info('a link is connected', { event: 'link', centre: this.peer?.name });
     this.failure = undefined;
   }
 
@@ -146,7 +147,11 @@ export class PeerConnection {
   private fail(error: unknown): void {
     const failure = { reason: messageOf(error), isRefusal: error instanceof Refusal };
     if (!this.isClosed && failure.isRefusal !== this.failure?.isRefusal) {
-      this.deps.server.env.log.warn('a link is down', { centre: this.peer?.name, reason: failure.reason });
+      this.deps.server.env.log.warn('a link is down', {
+        event: 'link',
+        centre: this.peer?.name,
+        reason: failure.reason,
+      });
     }
     this.failure = failure;
     this.turn++;

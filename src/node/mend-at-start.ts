@@ -55,6 +55,7 @@ async function replaceDamaged(engine: Engine, log: Log): Promise<boolean> {
     await engine.setValue(HEALING, Uint8Array.of(1));
     await engine.endSalvage(saved, true);
     log.warn('replaced a damaged SSTable with its readable part; recovering the lost keys from other replicas', {
+      event: 'repair',
       table: number,
     });
     isReplaced = true;

@@ -17,6 +17,7 @@ import { expiryModule } from '../modules/expiry/module.ts';
 import { feedsModule } from '../modules/feeds/module.ts';
 import { followingModule } from '../modules/following/module.ts';
 import { handoffModule } from '../modules/handoff/module.ts';
+import { historyModule } from '../modules/history/module.ts';
 import { indexesModule } from '../modules/indexes/module.ts';
 import { largeValuesModule } from '../modules/large-values/module.ts';
 import { leasesModule } from '../modules/leases/module.ts';
@@ -43,6 +44,7 @@ import { topologyModule } from '../modules/topology/module.ts';
 import { transferModule } from '../transfer/module.ts';
 
 export const MODULES: readonly Module[] = [
+  historyModule,
   backgroundModule,
   backupsModule,
   indexesModule,

@@ -6,6 +6,7 @@
 import { Peers } from '../cluster/peers.ts';
 import type { LoopDelay } from '../env/env.ts';
 import { hzInterval } from '../config/hz.ts';
+import { EventFeed } from '../kernel/event-feed.ts';
 import type { ClusterBase, Kernel } from '../kernel/kernel.ts';
 import { ModuleSet } from '../kernel/module-set.ts';
 import type { Module } from '../kernel/module.ts';
@@ -64,12 +65,14 @@ export class Node {
   private closing: Promise<void> | undefined = undefined;
 
   /** Opens the data and serves clients. Rejects with an error for the operator. */
-  static async start(options: NodeOptions): Promise<Node> {
+  static async start(given: NodeOptions): Promise<Node> {
+    const events = new EventFeed(given.env);
+    const options = { ...given, env: { ...given.env, log: events } };
     const storage = await openStorage(options);
     let node: Node | undefined;
     try {
       node = new Node(options, storage);
-      await node.open();
+      await node.open(events);
       return node;
     } catch (error) {
       await (node ?? storage.engine).close();
@@ -115,7 +118,7 @@ export class Node {
     });
   }
 
-  private async open(): Promise<void> {
+  private async open(events: EventFeed): Promise<void> {
     const { server, dispatcher, modules, jobs, scheduler } = this;
     const { env, config, hooks } = server;
     const { engine, state, identity } = this.storage;
@@ -136,6 +139,7 @@ export class Node {
       dispatcher,
       hooks,
       shared: server.shared,
+      events,
       giveUp: this.giveUp,
     };
     if (!isOwn || config.get('cluster-enabled')) this.base = await this.openCluster(local);

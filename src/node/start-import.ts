@@ -31,9 +31,12 @@ export async function importAtStart(parts: FolderParts, config: Config): Promise
   if (chosen === undefined) return;
   const path = join(directory, chosen);
   if (config.get('join').length > 0) {
-    log.warn('not importing the Redis data in the directory, since this node joins a cluster; use kvorum import --server', {
-      path,
-    });
+    log.warn(
+      'not importing the Redis data in the directory, since this node joins a cluster; use kvorum import --server',
+      {
+        path,
+      },
+    );
     return;
   }
   if (found.length > 1) {

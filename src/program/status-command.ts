@@ -1,8 +1,9 @@
-/** Runs `kvorum status` and `kvorum cluster` on the real network. */
+/** Runs `kvorum status`, `kvorum events` and `kvorum cluster` on the real network. */
 
 import { createNodeEnv } from '../env/node-env.ts';
 import { silentLog } from '../env/env.ts';
 import { runCluster } from '../tools/cluster/run-cluster.ts';
+import { runEvents } from '../tools/run-events.ts';
 import { runStatus, type StatusParts } from '../tools/status/run-status.ts';
 
 /** Returns the exit code of `kvorum status <argv>`. */
@@ -13,6 +14,11 @@ export function runStatusHere(argv: readonly string[]): Promise<number> {
 /** Returns the exit code of `kvorum cluster <argv>`. */
 export function runClusterHere(argv: readonly string[]): Promise<number> {
   return runCluster(argv, realParts());
+}
+
+/** Returns the exit code of `kvorum events <argv>`. */
+export function runEventsHere(argv: readonly string[]): Promise<number> {
+  return runEvents(argv, realParts());
 }
 
 function realParts(): StatusParts {

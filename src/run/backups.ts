@@ -61,7 +61,7 @@ interface Taken extends AtMoment {
 export type BackupProgress = Readonly<Pick<Taken, 'takenMs' | 'bytes' | 'readBytes'>>;
 
 export interface BackupsOptions {
-  readonly env: Pick<Env, 'clock' | 'timers' | 'random'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'log'>;
   readonly store: Pick<Store, 'retainTables'>;
   readonly pause: Pick<Pause, 'hold' | 'release'>;
   readonly values: DurableValues;
@@ -98,6 +98,7 @@ export class Backups {
   async note(momentMs: number): Promise<void> {
     if (momentMs <= this.lastMs) return;
     await this.options.values.setValue(LAST_BACKUP, Buffer.from(String(momentMs), 'latin1'));
+    this.options.env.log.info('a backup is complete', { event: 'backup' });
   }
 
   /**
@@ -147,6 +148,7 @@ export class Backups {
     const progress = { takenMs: env.clock.wallMs(), bytes: 0, readBytes: 0 };
     const taken = { ...progress, tables, topology, policies, mayLackWrites, transactions, lease: this.lease(name) };
     this.taken.set(name, taken);
+    env.log.info('took a snapshot for a backup', { event: 'backup', snapshot: name });
     tables.then(
       ({ placed }) => (taken.bytes = placed.reduce((sum, { table }) => sum + table.bytes, 0)),
       // `tables()` reports the failure to its caller.

@@ -88,6 +88,8 @@ export class Client {
   subscriptions: Subscriptions | undefined = undefined;
   noEvict = false;
   noTouch = false;
+  /** Set for the console, whose commands make no key hot. */
+  isInspecting = false;
   readonly = false;
   lastCommandMs: number;
   lastCommand: AnyCommand | undefined = undefined;

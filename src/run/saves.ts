@@ -129,7 +129,10 @@ export class Saves {
       this.count++;
       this.changesAtLastSave = changes;
       this.lastSaveMs = this.env.clock.wallMs();
-      this.env.log.info('saved', { checkpoint: keep === 0 ? 'none, checkpoint-keep is 0' : this.lastCheckpoint });
+      this.env.log.info('saved', {
+        event: 'backup',
+        checkpoint: keep === 0 ? 'none, checkpoint-keep is 0' : this.lastCheckpoint,
+      });
     });
   }
 

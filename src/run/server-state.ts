@@ -174,7 +174,10 @@ export class Server extends NodeServices {
     this.notify = new NotifyFeed({ pubsub: this.pubsub, traced });
     announceExpiries(this);
     this.keyspace.features.onStored.listen((feature) => {
-      env.log.info('switched on a feature; earlier releases can no longer open this data', { feature });
+      env.log.info('switched on a feature; earlier releases can no longer open this data', {
+        event: 'config',
+        feature,
+      });
     });
     followConfig(this);
   }

@@ -70,7 +70,7 @@ function shutdown(_view: View, args: Args, { client, server }: ServerContext): R
     throw new CommandError('ERR No shutdown in progress.');
   }
   if (server.busy.isOn && !words.includes('NOSAVE')) throw new CommandError(server.busy.text);
-  server.env.log.info('a client requested a shutdown', { client: client.connection.peer });
+  server.env.log.info('a client requested a shutdown', { event: 'node', client: client.connection.peer });
   client.connection.closeAfterReply();
   // Even with NOSAVE acknowledged writes stay: they are in the log.
   server.shutdown({ now: words.includes('NOW') }).catch((error: unknown) => {

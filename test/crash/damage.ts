@@ -109,7 +109,7 @@ function damage(directory: string, random: SeededRandom): string {
   const files = readdirSync(directory, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile() && !entry.name.endsWith('-lock') && !entry.name.endsWith('.lock'))
     .map((entry) => join(entry.parentPath, entry.name))
-    .filter((path) => statSync(path).size > 0)
+    .filter((path) => statSync(path).size > 0 && !relative(directory, path).startsWith('history/'))
     .sort();
   const path = random.pick(files);
   const name = relative(directory, path);

@@ -92,6 +92,15 @@ export const OPERATOR_STOPS: Stops = {
     await tour.soon(`KV.WITH one GET latest => ${isCluster ? 'meanwhile' : 'before'}${SAMPLE}`, client);
   },
 
+  async 'events and past metrics'(tour) {
+    await tour.soon(`
+      KV.EVENTS KIND backup => [events [[time … kind backup …missing []]
+      KV.HISTORY POINTS 1 => [start …commands-per-second …missing []]`);
+    const printed = await eventually(() => succeeds('events', '--server', tour.cluster.node(0).address));
+    assert.match(printed, /KV\.POLICY SET cart:[^]*did not record a clean stop/);
+    for (const { address } of tour.cluster.nodes) assert.ok(printed.includes(`  ${address}  `), address);
+  },
+
   async 'linked centres'(tour) {
     await beside(startKvorum({ flags: ['--data-centre', 'west', '--link-secret', 'shared'] }), async (server) => {
       const west = await tour.connect(server);

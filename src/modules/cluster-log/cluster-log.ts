@@ -8,6 +8,7 @@ import type { Membership } from '../../cluster/membership.ts';
 import type { Known, MemberStatus, NodeName } from '../../cluster/swim-message.ts';
 import { isAnyMoving } from '../../cluster/slot-stretches.ts';
 import type { Topology } from '../../cluster/topology.ts';
+import { formatHostPort } from '../../config/cluster-options.ts';
 import type { Env, Timer } from '../../env/env.ts';
 import { busAddress, type TopologyKeeper } from '../../repl/topology/topology-keeper.ts';
 
@@ -37,7 +38,7 @@ export class ClusterLog {
     this.env = env;
     this.rowsToCopy = () => options.rowsToCopy();
     this.stops = [
-      membership.onChange((member) => this.noteStatus(member)),
+      membership.onChange((member) => this.noteStatus(member, keeper.topology)),
       keeper.onTopology((next, previous) => this.noteTopology(next, previous)),
     ];
     if (keeper.topology !== undefined) this.checkCentresSoon(keeper.topology);
@@ -49,12 +50,14 @@ export class ClusterLog {
     this.centresCheck?.cancel();
   }
 
-  private noteStatus({ name, status, address }: Readonly<Known>): void {
+  private noteStatus({ name, status, address }: Readonly<Known>, topology: Topology | undefined): void {
     const before = this.statuses.get(name);
     // A suspicion is not logged unless it is confirmed.
     if (status === before || status === 'suspect') return;
     this.statuses.set(name, status);
-    const member = { node: name, address };
+    // Gossip has the address of the bus, but an operator knows a node by that of its clients.
+    const entry = topology?.members.find(({ identity }) => identity === name);
+    const member = { event: 'member', server: entry && formatHostPort(entry), node: name, address };
     const { log } = this.env;
     if (status === 'dead')
       log.warn('a member is down: if it will not come back, remove it with CLUSTER FORGET', member);
@@ -67,11 +70,14 @@ export class ClusterLog {
     this.checkCentresSoon(next);
     for (const member of previous?.members ?? []) {
       if (next.members.some(({ id }) => id === member.id)) continue;
-      log.info('a member was forgotten', { node: member.identity, address: busAddress(member) });
+      log.info('a member was forgotten', { event: 'member', node: member.identity, address: busAddress(member) });
     }
     if (isAnyMoving(next.slots)) {
       if (!this.isMoving)
-        log.info('rebalancing started: slots are moving to other replicas', { members: next.members.length });
+        log.info('rebalancing started: slots are moving to other replicas', {
+          event: 'move',
+          members: next.members.length,
+        });
       this.isMoving = true;
       this.settled?.cancel();
       this.settled = undefined;
@@ -94,10 +100,14 @@ export class ClusterLog {
     const warned = critical.map((each) => [each.name, each.slotsStopped > 0, each.stopsTopology]).join();
     if (warned === this.centresWarned) return;
     this.centresWarned = warned;
-    if (critical.length === 0) log.info('the cluster now survives the loss of any one data centre');
+    if (critical.length === 0)
+      log.info('the cluster now survives the loss of any one data centre', { event: 'member' });
     for (const { name, slotsStopped, stopsTopology } of critical) {
       const stopped = [slotsStopped > 0 ? `${slotsStopped} slots` : [], stopsTopology ? 'changes of the topology' : []];
-      log.warn(`the loss of one data centre would stop ${stopped.flat().join(' and ')}`, { centre: centreText(name) });
+      log.warn(`the loss of one data centre would stop ${stopped.flat().join(' and ')}`, {
+        event: 'member',
+        centre: centreText(name),
+      });
     }
   }
 
@@ -106,12 +116,12 @@ export class ClusterLog {
     const { log, timers } = this.env;
     const rows = this.rowsToCopy();
     if (rows > 0) {
-      if (isFirst) log.info('slots have moved; keys are still being copied to this node', { rows });
+      if (isFirst) log.info('slots have moved; keys are still being copied to this node', { event: 'move', rows });
       this.settled = timers.after(SETTLED_MS, () => this.noteSettled(false));
       return;
     }
     this.isMoving = false;
     this.settled = undefined;
-    log.info('rebalancing finished');
+    log.info('rebalancing finished', { event: 'move' });
   }
 }

@@ -70,11 +70,15 @@ async function recoverLostWrites(
 ): Promise<void> {
   server.backups.mayLackWrites = true;
   env.log.warn(`${boot.reason}; recovering this node's slots from the other replicas`, {
+    event: 'repair',
     slots: replica.recall.recoveringSlots,
   });
   await recovery.run();
   server.backups.mayLackWrites = false;
-  env.log.info('recovery is complete: no acknowledged write is missing any more', { restored: recovery.restored });
+  env.log.info('recovery is complete: no acknowledged write is missing any more', {
+    event: 'repair',
+    restored: recovery.restored,
+  });
   try {
     await boot.recovered();
   } catch (error) {

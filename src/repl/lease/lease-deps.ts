@@ -20,7 +20,7 @@ import type { Peers } from '../../cluster/peers.ts';
 import type { Hooks } from '../../util/hooks.ts';
 
 export interface LeaseDeps {
-  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly view: ClusterView;
   readonly coordinator: Coordinator;
   readonly replica: Replica;

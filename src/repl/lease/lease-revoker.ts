@@ -34,6 +34,8 @@ export interface RevokerDeps {
   nowMs(): number;
   /** Whether this node has a lease at this home slot, in any state. */
   isOwn(home: number): boolean;
+  /** Called after an attempt that has found the journal open. */
+  revoked(home: number): void;
   /** Makes one write to the journal's register. */
   change(home: number, change: JournalChange): Promise<ChangeOutcome<undefined>>;
 }
@@ -60,6 +62,7 @@ export class LeaseRevoker {
     this.closing.add(home);
     void this.closeJournal(home).then((wasOpen) => {
       this.closing.delete(home);
+      if (wasOpen) deps.revoked(home);
       const { minRevokePauseMs: minMs, maxRevokePauseMs: maxMs } = LEASE_LIMITS;
       const pauseMs = wasOpen ? minMs : Math.min(2 * (before?.pauseMs ?? minMs), maxMs);
       if (pauses.size >= MAX_PAUSES) pauses.clear();

@@ -59,7 +59,9 @@ export class Leases implements RowLeases {
     this.table = {
       mayOpen: (span, replicas) => this.mayOpen(span, replicas),
       drain: (lease) => this.drain(lease),
-      opened: ({ isTransfer }) => {
+      opened: ({ isTransfer, span }) => {
+        if (span.isWide && !isTransfer)
+          env.log.debug('this node took a wide lease', { event: 'lease', slots: span.slots.length });
         this.counts.journalsOpened++;
         if (isTransfer) this.counts.journalsBorrowed++;
       },
@@ -73,6 +75,7 @@ export class Leases implements RowLeases {
       nowMs: () => this.nowMs(),
       isOwn: (home) => this.leases.has(home),
       change: (home, change) => writeJournal(deps, home, change),
+      revoked: (home) => env.log.debug('revoked a lease that its holder had not given up', { event: 'lease', home }),
     });
     deps.hooks.provide(JOURNAL_WATCHER, {
       onCloseWanted: (home, id) => this.requestClose(home, id),

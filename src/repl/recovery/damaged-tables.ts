@@ -141,6 +141,7 @@ export class DamagedTables {
     // count changes unexpectedly.
     this.writeCounts();
     env.log.warn('replaced a damaged SSTable with its readable part; recovering the lost keys from other replicas', {
+      event: 'repair',
       table: table.number,
       slots: slots.length,
     });
@@ -180,6 +181,7 @@ export class DamagedTables {
     this.open = 0;
     this.healed += open;
     env.log.info('finished repairing damaged SSTables', {
+      event: 'repair',
       tables: open,
       ms: Math.round(monotonicMs(env.clock) - this.beganMs),
     });

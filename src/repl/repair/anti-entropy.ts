@@ -248,6 +248,8 @@ export class AntiEntropy {
     };
     if (job.priority === 'event') this.step({ kind: 'pair-finished', isCompared: await runListJob(job.pair, deps) });
     else this.step({ kind: 'range-finished', priority: job.priority, outcome: await runTreeJob(job.range, deps) });
+    if (job.priority === 'manual' && this.ranges.progress === undefined)
+      this.options.env.log.info('a requested repair has ended', { event: 'repair' });
   }
 
   private schedulerView(): SchedulerView {

@@ -58,8 +58,10 @@ export class RowRepair {
   logIfComplete(): void {
     if (!this.isStartLogged || this.lacking.size > 0) return;
     this.isStartLogged = false;
-    const fields = { copied: this.rowsRepaired };
-    this.deps.env.log.info('anti-entropy repair is complete: no replica is known to be missing keys', fields);
+    this.deps.env.log.info('anti-entropy repair is complete: no replica is known to be missing keys', {
+      event: 'repair',
+      copied: this.rowsRepaired,
+    });
   }
 
   close(): void {
@@ -101,7 +103,7 @@ export class RowRepair {
         return;
       }
       if (!this.isStartLogged)
-        deps.env.log.info('anti-entropy found missing or stale keys at a replica; repairing them');
+        deps.env.log.info('anti-entropy found missing or stale keys at a replica; repairing them', { event: 'repair' });
       this.isStartLogged = true;
       deps.writeNoOp(row, () => {
         deps.versionAt(to, row, (after) => {

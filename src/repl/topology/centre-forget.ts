@@ -121,7 +121,12 @@ export class CentreForget {
       if (changesFor(next, centres).length > 0) continue;
       const report = reportOf(sides);
       const { slotsAtRisk, slotsWithoutReplica } = report;
-      env.log.warn('declared data centres lost', { centres: centres.join(), slotsAtRisk, slotsWithoutReplica });
+      env.log.warn('declared data centres lost', {
+        event: 'member',
+        centres: centres.join(),
+        slotsAtRisk,
+        slotsWithoutReplica,
+      });
       await this.askAll(sides, 'survey');
       return report;
     }

@@ -265,7 +265,11 @@ export class TopologyJoin {
     let topology = must(keeper.topology, 'a member has a document');
     if (plan(topology).length > 0) {
       topology = await this.options.register.change(plan, this.deadlineMs());
-      this.env.log.info('admitted a node to the cluster', { identity: entry.identity, address: busAddress(entry) });
+      this.env.log.info('admitted a node to the cluster', {
+        event: 'member',
+        identity: entry.identity,
+        address: busAddress(entry),
+      });
     }
     return copyOf(keeper.bytesOf(topology));
   }
@@ -315,7 +319,7 @@ export class TopologyJoin {
     const { entry, replicas, policies = [] } = this.options;
     const features = this.options.features?.() ?? [];
     await this.keeper.adopt({ ...foundTopology(clusterId, entry, replicas), policies, features });
-    this.env.log.info('founded a cluster', { cluster: clusterId });
+    this.env.log.info('founded a cluster', { event: 'member', cluster: clusterId });
   }
 
   /** CLUSTER MEET may have invited this node into a cluster while it was asking the seeds. */
@@ -391,7 +395,11 @@ export class TopologyJoin {
       if (this.isClosed) return { kind: 'failed', reason: 'this node is closing' };
       voter.forget();
       await this.keeper.changeCluster(topology);
-      this.env.log.info('joined a cluster', { cluster: topology.clusterId, members: topology.members.length });
+      this.env.log.info('joined a cluster', {
+        event: 'member',
+        cluster: topology.clusterId,
+        members: topology.members.length,
+      });
       return { kind: 'joined' };
     } catch (thrown) {
       if (!(thrown instanceof DamagedError)) throw thrown;

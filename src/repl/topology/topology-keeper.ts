@@ -369,7 +369,10 @@ export class TopologyKeeper implements ClusterView {
     this.isShared = isReplicated(next);
     const wasMember = previous?.members.some((member) => member.identity === this.identity) === true;
     if (wasMember && this.self === 0) {
-      this.env.log.warn('this node was removed from its cluster by CLUSTER FORGET', { epoch: next.epoch });
+      this.env.log.warn('this node was removed from its cluster by CLUSTER FORGET', {
+        event: 'member',
+        epoch: next.epoch,
+      });
     }
     for (const member of next.members) if (member.id !== this.self) this.bus.know(member.identity, busAddress(member));
     for (const member of previous?.members ?? []) {

@@ -8,6 +8,7 @@
  */
 
 import type { Command } from '../../commands/command.ts';
+import { EVENT_KINDS } from './command-events.ts';
 
 const SUB_BUCKETS = 8;
 const LINEAR_BELOW = 2 * SUB_BUCKETS;
@@ -41,6 +42,8 @@ const NO_TIMES = new Float64Array(0);
 export class CommandStat {
   /** `get`, `config|get`. */
   readonly name: string;
+  /** Set if the event log records the command. It is kept here so that no call has to look it up. */
+  readonly eventKind: string | undefined;
   calls = 0;
   totalUs = 0;
   /** Refused before it ran, and answered with an error. */
@@ -55,6 +58,7 @@ export class CommandStat {
 
   constructor(name: string) {
     this.name = name;
+    this.eventKind = EVENT_KINDS.get(name);
   }
 
   /** `us`: of each of the calls. */

@@ -25,7 +25,7 @@ export function hiddenWords(args: Args, renamed?: RenamedCommands): ReadonlySet<
 }
 
 /** Returns where the command begins that the one at `at` takes as its arguments, or Infinity if it takes none. */
-function innerAt(name: string, args: Args, at: number): number {
+export function innerAt(name: string, args: Args, at: number): number {
   switch (name) {
     case 'KV.EXPLAIN':
       return at + 1;

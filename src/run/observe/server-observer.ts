@@ -7,6 +7,8 @@ import type { Config } from '../../config/config.ts';
 import { type Env, sleep } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { UseTracker } from '../eviction/use-tracker.ts';
+import { eventText } from './command-events.ts';
+import type { CommandStat } from './command-stats.ts';
 import type { HotKeys } from './hot-keys.ts';
 import type { LatencyMonitor } from './latency-monitor.ts';
 import type { MonitorFeed } from './monitor-feed.ts';
@@ -85,9 +87,11 @@ export class ServerObserver implements CommandObserver {
     server.stats.commandsRun++;
     // After the command, as in Redis: MONITOR itself is not shown, and SELECT is shown with the new database.
     if (server.monitors.active && !client.isWaiting) this.monitor(client, command, args);
-    server.stats.commands.of(command).record(us, failed, this.isTracking);
+    const stat = server.stats.commands.of(command);
+    stat.record(us, failed, this.isTracking);
     if (failed) server.stats.errors.count(reply.message);
-    server.hotKeys.after(command, args, client.database, us, reply);
+    else if (stat.eventKind !== undefined) this.recordEvent(client, stat, args);
+    if (!client.isInspecting) server.hotKeys.after(command, args, client.database, us, reply);
     server.keyUses.after(client, command, args, reply, endUs);
     if (client.tracking?.isNamed === true) this.forgetCaching(client, command);
     const { latency } = server;
@@ -129,6 +133,10 @@ export class ServerObserver implements CommandObserver {
       client: client.connection.peer,
     });
     client.connection.close();
+  }
+
+  private recordEvent({ user, connection }: Client, { name, eventKind }: CommandStat, args: Args): void {
+    this.server.env.log.debug(eventText(name, args), { event: eventKind, user, client: connection.peer });
   }
 
   private recordSlow(client: Client, args: Args, durationUs: number, blockedUs: number): void {

@@ -125,7 +125,10 @@ export class NodeRestore {
         this.suspend(false);
         throw error;
       }
-      env.log.info('began to restore a backup; clients are refused until that is finished', { backup });
+      env.log.info('began to restore a backup; clients are refused until that is finished', {
+        event: 'backup',
+        backup,
+      });
     });
   }
 
@@ -171,7 +174,7 @@ export class NodeRestore {
       await this.store({ ...record, state: 'restored' });
       this.closeLoaders();
       replica.recall.isSuspended = false;
-      env.log.info('restored a backup', { backup });
+      env.log.info('restored a backup', { event: 'backup', backup });
     });
     while (this.isOn && !this.isClosed && !(await this.options.reload())) await sleep(env.timers, RETRY_MS);
     if (this.record?.state !== 'loading') this.isOn = false;
@@ -185,7 +188,7 @@ export class NodeRestore {
       await this.store(undefined);
       this.closeLoaders();
       this.suspend(false);
-      this.options.env.log.info('cancelled the restore of a backup', { backup });
+      this.options.env.log.info('cancelled the restore of a backup', { event: 'backup', backup });
     });
   }
 

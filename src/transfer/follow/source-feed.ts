@@ -120,7 +120,7 @@ export class SourceFeed {
       const canResume = stream !== undefined && (stream.isLoaded || stream.fileBytes !== undefined);
       await connection.open(canResume ? { id: stream.id, offset: stream.received } : undefined);
       if (this.connection !== connection) return;
-      if (this.failure !== undefined) log.info('the link to the source is up again', { source });
+      if (this.failure !== undefined) log.info('the link to the source is up again', { event: 'link', source });
       this.isLinked = true;
       this.failure = undefined;
       await connection.ended;
@@ -129,7 +129,8 @@ export class SourceFeed {
       this.isLinked = false;
       const reason = messageOf(error);
       if (error instanceof NoReplication) this.refusal = error;
-      else if (reason !== this.failure) log.warn('the link to the source is down; reconnecting', { source, reason });
+      else if (reason !== this.failure)
+        log.warn('the link to the source is down; reconnecting', { event: 'link', source, reason });
       this.failure = reason;
     } finally {
       beat.cancel();
@@ -155,7 +156,7 @@ export class SourceFeed {
       },
       begins: (place) => {
         const source = formatHostPort(this.address);
-        deps.server.env.log.info('a full synchronization begins', { source, offset: place.offset });
+        deps.server.env.log.info('a full synchronization begins', { event: 'link', source, offset: place.offset });
         const file = this.newStream(place).createFile();
         options.changed();
         return file;

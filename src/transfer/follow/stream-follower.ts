@@ -248,7 +248,7 @@ export class StreamFollower {
     for (const [i, stream] of streams.entries()) stream.loaded(databases[i] as number);
     for (const feed of feeds) this.newcomers.delete(feed);
     const seconds = (deps.nowMs() - this.loadStartMs) / 1000;
-    deps.server.env.log.info('the data of the source is loaded; applying its stream', { keys, seconds });
+    deps.server.env.log.info('the data of the source is loaded; applying its stream', { event: 'link', keys, seconds });
   }
 
   private takeRow(feed: SourceFeed, row: RdbRow, sink: RowSink): Promise<void> | undefined {

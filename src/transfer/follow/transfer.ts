@@ -283,7 +283,7 @@ export class Transfer implements TransferControl {
       throw error;
     }
     this.resign();
-    log.info('this node no longer follows a Redis server, and accepts writes');
+    log.info('this node no longer follows a Redis server, and accepts writes', { event: 'link' });
   }
 
   /** Applies everything that was received. Rejects if that fails, which the operator could not have seen before. */

@@ -23,6 +23,7 @@ async function steps(healthy: readonly number[]): Promise<boolean[]> {
     abstaining,
     nowMs: () => 0,
     isOwn: () => false,
+    revoked: () => {},
     change: (home, change) => {
       const isOpen = !abstaining.has(home);
       const version = { stamp: 10 + made.push(!isOpen), actor: 1 };
