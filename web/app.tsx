@@ -4,16 +4,19 @@ import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { Activity } from './cluster/activity.tsx';
 import { ClusterContext, useClusterPolling } from './cluster/cluster-state.ts';
+import { HistoryPage } from './cluster/history.tsx';
 import { Health, Overview } from './cluster/overview.tsx';
 import { RingPage } from './cluster/ring-page.tsx';
 import { Tasks } from './cluster/tasks.tsx';
 import { KeysPage, SiblingsPage } from './keys/keys-page.tsx';
+import { PrefixesPage } from './keys/prefixes-page.tsx';
 import { textOf } from './lib/bytes.ts';
 import { useLoad } from './lib/hooks.ts';
 import { linkTo, type Route, useRoute } from './lib/route.ts';
 import { fetchUser, hasLogin, LOGIN_NEEDED, logOut } from './lib/server.ts';
 import { toggleTheme } from './lib/theme.ts';
 import { LoginForm } from './login.tsx';
+import { CommandPage } from './tools/command-line.tsx';
 import { ExplainPage } from './tools/explain.tsx';
 import { SearchPage } from './tools/search.tsx';
 
@@ -32,7 +35,13 @@ const PAGES: readonly [Page, ...Page[]] = [
   { name: 'siblings', title: 'Siblings', View: SiblingsPage },
   { name: 'search', title: 'Search', View: SearchPage },
   { name: 'explain', title: 'Explain', View: ExplainPage },
+  { name: 'history', title: 'History', View: HistoryPage },
+  { name: 'prefixes', title: 'Prefixes', View: PrefixesPage },
+  { name: 'command', title: 'Command', View: CommandPage },
 ];
+
+/** The key that opens each page. */
+const SHORTCUTS = '1 2 3 4 5 6 7 8 9 0 :'.split(' ');
 
 export function App(): VNode {
   const [needsLogin, setNeedsLogin] = useState(false);
@@ -74,7 +83,7 @@ function Frame({ onLeave }: { onLeave(): void }): VNode {
               key={name}
               href={linkTo(name)}
               aria-current={name === page.name && 'page'}
-              aria-keyshortcuts={`${i + 1}`}
+              aria-keyshortcuts={SHORTCUTS[i]}
             >
               {title}
             </a>
@@ -99,11 +108,11 @@ function Frame({ onLeave }: { onLeave(): void }): VNode {
   );
 }
 
-/** A digit opens a page, and `/` moves to the page's first text field. */
+/** A shortcut opens a page, and `/` moves to the page's first text field. */
 function followShortcut(event: KeyboardEvent): void {
   const isTyping = event.target instanceof Element && event.target.closest('input, textarea, select, dialog') !== null;
   if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
-  const page = PAGES[Number(event.key) - 1];
+  const page = PAGES[SHORTCUTS.indexOf(event.key)];
   if (page !== undefined) location.hash = linkTo(page.name);
   if (event.key !== '/') return;
   event.preventDefault();

@@ -9,6 +9,7 @@
  * | `/api/user` | `{}` | `User` |
  * | `/api/status` | `{}` | `Status` |
  * | `/api/run` | `Batch` | a `Value` for each command |
+ * | `/api/command` | `TypedCommand` | a list of one `Value` |
  *
  * A request without `Authorization: Bearer <token>` has the rights of a client that has not sent AUTH. A response with
  * a status other than 200 is a `Failure`.
@@ -60,6 +61,12 @@ export interface Batch {
   /** Where the page of each long string begins. */
   readonly offset?: number;
   readonly guard?: Guard;
+}
+
+/** What the user has typed into the command line. */
+export interface TypedCommand {
+  readonly command: Words;
+  readonly database?: number;
 }
 
 /** Makes a batch a transaction that runs only if a read of `key` still has the reply that the user has seen. */

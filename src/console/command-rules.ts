@@ -1,5 +1,5 @@
 /**
- * What the console adds to a user's ACL: it runs only the commands that its page needs, and it hides the names of keys
+ * What the console adds to a user's ACL: a batch has only the commands that the pages need, and it hides the names of keys
  * that the user may not read. At the client port, administrative commands such as SLOWLOG ignore key patterns, and
  * SCAN may be configured to.
  */
@@ -12,7 +12,7 @@ import type { Value, Words } from './api.ts';
 const COMMANDS: ReadonlySet<string> = new Set(
   [
     'info cluster|info cluster|keyslot kv.members kv.ring kv.policy|list latency|histogram kv.explain',
-    'slowlog|get kv.hotkeys client|list client|kill kv.backup|status',
+    'slowlog|get kv.hotkeys client|list client|kill kv.backup|status kv.events kv.history',
     'kv.repair|status kv.repair|start kv.repair|cancel',
     'kv.rebalance|status kv.rebalance|pause kv.rebalance|resume kv.link|list',
     'scan type exists pttl expire persist renamenx unlink memory|usage',

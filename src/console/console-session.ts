@@ -15,10 +15,11 @@ import { NO_CONNECTION } from '../run/no-connection.ts';
 import { AfterPending, PendingReply, whenSettled } from '../run/pending-reply.ts';
 import type { Server } from '../run/server-state.ts';
 import { admit, dismiss } from '../server/client-registry.ts';
-import { type Batch, CLIENT_NAME, type Failure, type Guard, type Value, type Words } from './api.ts';
+import { type Batch, CLIENT_NAME, type Failure, type Guard, type TypedCommand, type Value, type Words } from './api.ts';
 import { allowedName, withoutHiddenKeys } from './command-rules.ts';
 import { badRequest, httpStatus, Refusal } from './refusal.ts';
 import { ReplyValues } from './reply-values.ts';
+import { whyNotTyped } from './typed-commands.ts';
 
 /** After running commands for this long, a request lets other clients run theirs. */
 const SLICE_US = 1_000;
@@ -49,6 +50,9 @@ export async function withSession<T>(
   const client: Client | ErrorReply = admit(server, connection);
   if (client instanceof ErrorReply) throw new Refusal(httpStatus.FORBIDDEN, client.message);
   client.name = CLIENT_NAME;
+  // Looking at a key must neither make it hot nor save it from eviction.
+  client.isInspecting = true;
+  client.noTouch = true;
   try {
     return await work(new ConsoleSession(node, client));
   } finally {
@@ -73,6 +77,15 @@ export class ConsoleSession {
     if (database !== 0) await this.call(['SELECT', String(database)]);
     const values = guard === undefined ? await this.pipeline(commands, offset) : await this.transact(commands, guard);
     return commands.map((words, i) => withoutHiddenKeys(allowedName(words) ?? '', values[i] ?? null, this.client));
+  }
+
+  /** Runs a command of the command line, and returns its reply as the only value. Throws `Refusal` if it has not run. */
+  async runTyped({ command, database = 0 }: TypedCommand): Promise<readonly Value[]> {
+    const reason = whyNotTyped(this.node.server, Args.ofList(command.map(bytesOf)));
+    if (reason !== undefined) throw badRequest(reason);
+    if (database !== 0) await this.call(['SELECT', String(database)]);
+    const values = await this.pipeline([command]);
+    return values.map((value) => withoutHiddenKeys(allowedName(command) ?? '', value, this.client));
   }
 
   /** Runs any command. Throws `Refusal` with the HTTP status `failure` if its reply is an error. */

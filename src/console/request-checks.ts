@@ -1,7 +1,7 @@
 /** Decides whether a request comes from the console's own page, and whether its body is well formed. */
 
 import type { HttpRequest } from '../env/env.ts';
-import { type Batch, type Credentials, MAX_COMMANDS, type Words } from './api.ts';
+import { type Batch, type Credentials, MAX_COMMANDS, type TypedCommand, type Words } from './api.ts';
 import { badRequest, httpStatus, Refusal } from './refusal.ts';
 
 const HOST = /^(?<name>\[[\da-f:.]+\]|[\w.-]+)(?::\d{1,5})?$/;
@@ -47,6 +47,13 @@ export function batchIn(body: string): Batch {
   const isGuard = isObject(guard) && isBytes(guard['key']) && isWords(guard['command']) && 'reply' in guard;
   if (guard !== undefined && !isGuard) throw badRequest('guard must have a key, a command and a reply');
   return batch as unknown as Batch;
+}
+
+export function typedCommandIn(body: string): TypedCommand {
+  const { command, database = 0 } = objectIn(body);
+  if (!isWords(command)) throw badRequest('command must be a list of strings');
+  if (!Number.isSafeInteger(database) || Number(database) < 0) throw badRequest('database must be a whole number');
+  return { command, database: Number(database) };
 }
 
 function objectIn(body: string): Readonly<Record<string, unknown>> {

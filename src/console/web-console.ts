@@ -9,7 +9,7 @@ import { type ConsoleSession, type ConsoleNode, withSession } from './console-se
 import { Logins } from './logins.ts';
 import { runAtMember } from './other-members.ts';
 import { httpStatus, Refusal } from './refusal.ts';
-import { batchIn, checkHost, checkOrigin, credentialsIn } from './request-checks.ts';
+import { batchIn, checkHost, checkOrigin, credentialsIn, typedCommandIn } from './request-checks.ts';
 import { collectStatus } from './status.ts';
 
 /** As for one argument at the client port before AUTH. */
@@ -101,6 +101,10 @@ export class WebConsole {
       case '/api/run':
         return this.asUser(request, async (session) =>
           this.run(session, batchIn(await read(request, MAX_BATCH_BYTES))),
+        );
+      case '/api/command':
+        return this.asUser(request, async (session) =>
+          session.runTyped(typedCommandIn(await read(request, MAX_BATCH_BYTES))),
         );
       default:
         throw notFound();

@@ -314,6 +314,71 @@ async function followsTasks(visitor: Visitor): Promise<void> {
   await redis.call('KV.BACKUP', 'END', snapshot);
 }
 
+async function readsHistory(visitor: Visitor): Promise<void> {
+  const { page } = visitor;
+  await visitor.region('Nodes').getByText('dead').waitFor();
+  await visitor.visit('History');
+  const events = visitor.region('Events');
+  await events.getByText('a member is down').first().waitFor();
+  await events.getByText(`The events of ${cluster.node(2).address} are missing`).waitFor();
+  await page
+    .locator('figure', { hasText: 'Memory' })
+    .getByText(new RegExp(`${cluster.node(1).address} .*MiB`))
+    .waitFor();
+  await visitor.look('history');
+  await events.getByLabel('Kind').selectOption('config');
+  await events.getByText('a member is down').first().waitFor({ state: 'detached' });
+  await events.getByText('ACL SETUSER admin ...').waitFor();
+  // The middle of the chart is twelve hours ago.
+  await page.locator('figure .u-over').first().click();
+  await events.getByText('No events in this period.').waitFor();
+  await visitor.pressButton(page, 'Until now');
+  await events.getByText('ACL SETUSER admin ...').waitFor();
+}
+
+async function opensPrefixes(visitor: Visitor): Promise<void> {
+  const keys = [
+    ...Array.from({ length: 250 }, (_, i) => `user:${i}:name`),
+    'shop:[eu]:1',
+    'shop:[eu]:2',
+    'shop:e:1',
+    'shop:open',
+  ];
+  await redis.pipeline([['SELECT', 5], ...keys.map((key) => ['SET', key, '']), ['SELECT', 0]]);
+  await visitor.page.goto(`${origin}/#/prefixes?db=5`);
+  const tree = visitor.region('Prefixes');
+  await tree.getByText('254 keys in all').waitFor();
+  await visitor.pressButton(tree, 'Prefixes under user:');
+  await tree.getByText(/^under prefixes that are not listed\s*50$/).waitFor();
+  await visitor.pressButton(tree, 'Prefixes under user:');
+  await visitor.pressButton(tree, 'Prefixes under shop:');
+  await visitor.look('prefixes');
+  await visitor.press(tree.getByRole('link', { name: 'shop:[eu]:' }));
+  await visitor.region('Keys').getByText('2 keys', { exact: true }).waitFor();
+}
+
+async function typesCommands(visitor: Visitor): Promise<void> {
+  await visitor.visit('Command');
+  const card = visitor.region('Command line');
+  const replies = {
+    'HMGET bike:1 kind none about': /^1\) "road"\s2\) \(nil\)\s3\) .*<img src=x/,
+    'INFO cluster': /^# Cluster/,
+    'BLPOP jobs 0': /BLPOP may block/,
+    'GET "open': /A quote is not closed/,
+    'SELECT 7': /OK/,
+    'EXISTS bike:1': /\(integer\) 0/,
+  };
+  for (const [line, reply] of Object.entries(replies)) {
+    await visitor.type(card, 'Command', line);
+    await visitor.pressButton(card, 'Run');
+    await card.locator('pre').first().filter({ hasText: reply }).waitFor();
+  }
+  await visitor.type(card, 'Command', 'x');
+  await visitor.page.keyboard.press('ArrowUp');
+  assert.equal(await card.getByLabel('Command', { exact: true }).inputValue(), 'EXISTS bike:1');
+  await visitor.look('command');
+}
+
 async function respectsRights(visitor: Visitor): Promise<void> {
   const { page } = visitor;
   await visitor.pressButton(page, 'Log out');
@@ -321,7 +386,7 @@ async function respectsRights(visitor: Visitor): Promise<void> {
   await page.getByText('WRONGPASS').waitFor();
   await visitor.look('login');
   await visitor.logIn('nobody', 'secret');
-  for (const title of ['Overview', 'Ring', 'Tasks', 'Activity', 'Keys', 'Search']) {
+  for (const title of ['Overview', 'Ring', 'Tasks', 'Activity', 'Keys', 'Search', 'History', 'Prefixes']) {
     await visitor.visit(title);
     await page.getByText('NOPERM').first().waitFor();
     assert.doesNotMatch(String(await page.locator('main').textContent()), /127\.0\.0\.1|bike|cart|long:/, title);
@@ -345,6 +410,9 @@ const SCENES = {
   'long values': pagesLongValues,
   'a query and a timeline': searchesAndExplains,
   'moves, repair, links and backups': followsTasks,
+  'the history': readsHistory,
+  'the tree of prefixes': opensPrefixes,
+  'the command line': typesCommands,
   'users with few rights': respectsRights,
 };
 

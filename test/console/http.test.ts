@@ -157,6 +157,51 @@ test('the names of keys outside a user’s patterns appear nowhere', async () =>
   }
 });
 
+async function typed(user: ConsoleClient, line: string, database = 0): Promise<string> {
+  return JSON.stringify(await user.ask('command', { command: line.split(' '), database }));
+}
+
+test('the command line has the rights of its user, and only from the page itself', async () => {
+  assert.equal(await typed(admin, 'INCRBY typed:n 5', 3), '[5]');
+  const reader = await newUser('typist', '+@read', '+select', '~typed:*');
+  assert.equal(await typed(reader, 'MGET typed:n', 3), '[["5"]]');
+  for (const line of ['DEL typed:n', 'GET other', 'CONFIG GET requirepass', 'KV.EVENTS'])
+    assert.match(await typed(reader, line), /NOPERM/, line);
+  const body = { command: ['DEL', 'typed:n'], database: 3 };
+  assert.equal((await new ConsoleClient(origin).post('command', body)).status, 401);
+  assert.equal((await admin.post('command', body, { origin: 'null' })).status, 403);
+  for (const bad of [{}, { command: [] }, { ...body, database: -1 }])
+    assert.equal((await admin.post('command', bad)).status, 400);
+  assert.equal(await typed(admin, 'DEL typed:n', 3), '[1]');
+});
+
+test('the command line refuses what needs a lasting connection', async () => {
+  const blocking = [
+    'blpop q 0',
+    'KV.WITH one BLPOP q 0',
+    'KV.EXPLAIN BZPOPMIN q 0',
+    'XREAD BLOCK 0 STREAMS q $',
+    'WAIT 9 0',
+  ];
+  for (const line of [...blocking, 'SUBSCRIBE c', 'MONITOR', 'SYNC', 'MULTI', 'CLIENT REPLY OFF']) {
+    await assert.rejects(typed(admin, line), /400 .*the console does not run it; use redis-cli/, line);
+  }
+  assert.equal(await typed(admin, 'XREAD STREAMS block 0'), '[null]');
+  assert.match(await typed(admin, 'KV.WITH'), /wrong number/);
+  assert.match(await typed(admin, 'NONSENSE'), /unknown command/);
+});
+
+test("the console's reads make no key hot", async () => {
+  await redis.call('HOTKEYS', 'START', 'METRICS', 1, 'NET');
+  await admin.call(['TYPE', 'browsed']);
+  await typed(admin, 'GET browsed');
+  await redis.call('GET', 'wanted');
+  await redis.call('HOTKEYS', 'STOP');
+  const hot = await typed(admin, 'HOTKEYS GET');
+  assert.match(hot, /wanted/);
+  assert.doesNotMatch(hot, /browsed/);
+});
+
 test('a hot key is shown only to a user who may read it', () => {
   const hot = ['app:shown', 'hidden'].map((key) => ['key', key, 'db', 0]);
   const { server, client } = new CommandRunner();

@@ -9,7 +9,7 @@ export type Histogram = ReadonlyMap<number, number>;
 
 /** The commands with which the console and other monitors watch a node. They do not count as its load. */
 export const MONITORING =
-  /^(?:info|cluster|latency|slowlog|client|kv\.(?:members|ring|hotkeys|repair|rebalance|backup|link))\b/i;
+  /^(?:info|cluster|latency|slowlog|client|kv\.(?:members|ring|hotkeys|repair|rebalance|backup|link|events|history))\b/i;
 
 /** The time of these commands says nothing about the node. */
 const BLOCKING = /^(?:b[lrz]|wait|xread)/;

@@ -124,7 +124,8 @@ function Charts({ cluster: { nodes, samples } }: { cluster: Cluster }): VNode {
     <div class="charts">
       {CHARTS.map(({ title, figure, format }) => {
         const lines = nodes.map(({ number, address, color }) => ({
-          name: address,
+          // The shards of a machine have the same address.
+          name: nodes.filter((node) => node.address === address).length > 1 ? `${address}#${number}` : address,
           color,
           values: samples.map(({ loads }) => loads.get(number)?.[figure] ?? null),
         }));

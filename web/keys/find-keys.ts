@@ -61,7 +61,7 @@ function patternOf(text: string): string {
   return /[*?]/.test(text) ? text : `*${literal(text)}*`;
 }
 
-function literal(text: string): string {
+export function literal(text: string): string {
   return text.replaceAll(/[*?[\]\\]/g, '\\$&');
 }
 

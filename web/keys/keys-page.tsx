@@ -25,7 +25,7 @@ function Browser({ route, onlySiblings }: { route: Route; onlySiblings: boolean 
   const { page } = route;
   const database = databaseIn(route);
   const key = keyIn(route);
-  const [filter, setFilter] = useState({ text: '', type: '' });
+  const [filter, setFilter] = useState({ text: keyIn(route, 'match') ?? '', type: '' });
   const scan = useScan(() => findKeys({ ...filter, database, onlySiblings }), [filter, database], PAGE_KEYS);
   const refresh = (): void => setFilter({ ...filter });
   const show = (shown?: string): void => {
@@ -43,7 +43,7 @@ function Browser({ route, onlySiblings }: { route: Route; onlySiblings: boolean 
   return (
     <div class={key === undefined ? 'browser' : 'browser open'}>
       <Card title={onlySiblings ? 'Keys with siblings' : 'Keys'} actions={actions}>
-        <FilterForm hasTypes={!onlySiblings} onFilter={setFilter} />
+        <FilterForm initial={filter.text} hasTypes={!onlySiblings} onFilter={setFilter} />
         <ul class="key-list" onKeyDown={followArrows}>
           {scan.found.map((listed) => (
             <li key={listed.key}>
@@ -81,8 +81,12 @@ function TypeBadge({ listed: { type, siblings } }: { listed: ListedKey }): VNode
   return siblings > 1 ? <Badge tone="warn">{siblings} siblings</Badge> : <Badge>{typeLabel(type)}</Badge>;
 }
 
-function FilterForm(props: { hasTypes: boolean; onFilter(filter: { text: string; type: string }): void }): VNode {
-  const [draft, setDraft] = useState(draftOf(''));
+function FilterForm(props: {
+  initial: string;
+  hasTypes: boolean;
+  onFilter(filter: { text: string; type: string }): void;
+}): VNode {
+  const [draft, setDraft] = useState(draftOf(props.initial));
   const [type, setType] = useState('');
   const work = useWork();
   const apply = (chosen: string): void => {

@@ -37,6 +37,11 @@ export function agoText(timeMs: number): string {
   return `${durationText(Math.max(0, Date.now() - timeMs) / 1000)} ago`;
 }
 
+/** The local time, such as `2030-01-31 03:00:00`. */
+export function dateText(timeMs: number): string {
+  return new Date(timeMs - new Date(timeMs).getTimezoneOffset() * 60_000).toISOString().slice(0, 19).replace('T', ' ');
+}
+
 export function sumOf<T>(items: readonly T[], valueOf: (item: T) => number): number {
   return items.reduce((sum, item) => sum + valueOf(item), 0);
 }

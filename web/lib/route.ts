@@ -29,11 +29,12 @@ export function useRoute(): Route {
   return route;
 }
 
-/** The address of a page, with a key to show there. */
-export function linkTo(page: string, { database = 0, key }: Partial<KeyName> = {}): string {
+/** The address of a page, with a key to show there or a pattern to search for. */
+export function linkTo(page: string, { database = 0, key, match }: Partial<KeyName & { match: string }> = {}): string {
   const query = new URLSearchParams();
   if (database !== 0) query.set('db', String(database));
   if (key !== undefined) query.set('key', escaped(key));
+  if (match !== undefined) query.set('match', escaped(match));
   return `#/${page}${query.size === 0 ? '' : `?${query}`}`;
 }
 
@@ -42,8 +43,8 @@ export function databaseIn({ query }: Route): number {
 }
 
 /** Returns undefined if the address names no key, or an invalid one. */
-export function keyIn({ query }: Route): string | undefined {
-  const text = query.get('key');
+export function keyIn({ query }: Route, name: 'key' | 'match' = 'key'): string | undefined {
+  const text = query.get(name);
   try {
     return text === null ? undefined : unescaped(text);
   } catch {

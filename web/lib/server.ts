@@ -1,6 +1,16 @@
 /** The page's calls to its node. */
 
-import type { Batch, Credentials, Failure, Login, Status, User, Value, Words } from '../../src/console/api.ts';
+import type {
+  Batch,
+  Credentials,
+  Failure,
+  Login,
+  Status,
+  TypedCommand,
+  User,
+  Value,
+  Words,
+} from '../../src/console/api.ts';
 import { textOf } from './bytes.ts';
 import { checked } from './replies.ts';
 
@@ -52,6 +62,12 @@ export type RunOptions = Omit<Batch, 'commands'>;
 /** Returns a reply for each command. Errors are among the replies. */
 export function run(commands: readonly Words[], options: RunOptions = {}): Promise<Value[]> {
   return commands.length === 0 ? Promise.resolve([]) : post('run', { ...options, commands });
+}
+
+/** Runs a command of the command line. The reply may be an error. */
+export async function runTyped(typed: TypedCommand): Promise<Value> {
+  const [reply = null] = await post<Value[]>('command', typed);
+  return reply;
 }
 
 /** Rejects if the reply is an error. */

@@ -3,7 +3,7 @@
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import UPlot from 'uplot';
-import { UNKNOWN } from '../lib/format.ts';
+import { dateText, UNKNOWN } from '../lib/format.ts';
 
 const HEIGHT = 150;
 
@@ -30,9 +30,11 @@ interface ChartProps {
   readonly lines: readonly Line[];
   readonly isBytes: boolean;
   format(value: number): string;
+  /** Called with the time at which the user has clicked. */
+  readonly onPick?: (seconds: number) => void;
 }
 
-export function Chart({ title, times, lines, isBytes, format }: ChartProps): VNode {
+export function Chart({ title, times, lines, isBytes, format, onPick }: ChartProps): VNode {
   const element = useRef<HTMLDivElement>(null);
   const plot = useRef<UPlot>(null);
   const [pointedAt, setPointedAt] = useState<number | undefined>(undefined);
@@ -43,7 +45,7 @@ export function Chart({ title, times, lines, isBytes, format }: ChartProps): VNo
     const options: UPlot.Options = {
       width: target.clientWidth,
       height: HEIGHT,
-      padding: [10, 8, 0, 0],
+      padding: [10, 18, 0, 0],
       legend: { show: false },
       cursor: { y: false, drag: { x: false } },
       scales: {
@@ -51,7 +53,7 @@ export function Chart({ title, times, lines, isBytes, format }: ChartProps): VNo
         y: { range: (_, _least, most) => [0, most > 0 ? 1.1 * most : 1] },
       },
       axes: [
-        { ...AXIS, size: 24, space: 80, grid: { show: false }, values: '{HH}:{mm}:{ss}' },
+        { ...AXIS, size: 24, space: 60, grid: { show: false }, values: (_, ticks) => timeLabels(ticks) },
         {
           ...AXIS,
           ...(isBytes && { incrs: POWERS_OF_TWO }),
@@ -60,7 +62,14 @@ export function Chart({ title, times, lines, isBytes, format }: ChartProps): VNo
           values: (_, ticks) => ticks.map(format),
         },
       ],
-      series: [{}, ...lines.map(({ color }) => ({ stroke: color, width: 1.75, points: { show: false } }))],
+      series: [
+        {},
+        ...lines.map(({ color }) => ({
+          stroke: color,
+          width: 1.75,
+          points: { show: false, size: 5, fill: color, filter: lonePoints },
+        })),
+      ],
       hooks: { setCursor: [({ cursor }) => setPointedAt(cursor.idx ?? undefined)] },
     };
     const made = new UPlot(options, [[], ...lines.map(() => [])], target);
@@ -75,21 +84,40 @@ export function Chart({ title, times, lines, isBytes, format }: ChartProps): VNo
 
   useLayoutEffect(() => plot.current?.setData([times, ...lines.map(({ values }) => values)]), [times, lines]);
 
+  const pick = (clientX: number): void => {
+    const shown = plot.current;
+    if (shown !== null) onPick?.(shown.posToVal(clientX - shown.over.getBoundingClientRect().left, 'x'));
+  };
+  const pointedTime = pointedAt === undefined ? undefined : times[pointedAt];
   return (
     <figure class="card chart">
-      <h2>{title}</h2>
-      <div ref={element} aria-hidden />
+      <h2>
+        {title} {pointedTime !== undefined && <span class="muted">{timeLabels([pointedTime])}</span>}
+      </h2>
+      <div ref={element} aria-hidden onPointerUp={({ clientX, button }) => button === 0 && pick(clientX)} />
       <figcaption>
         {lines.map(({ name, color, values }) => {
           const value = values.at(pointedAt ?? -1) ?? null;
           return (
-            <span key={name} title={name}>
-              <span class="dot" style={{ background: color }} role="img" aria-label={name} />
-              {value === null ? UNKNOWN : format(value)}
+            <span key={name}>
+              <span class="dot" style={{ background: color }} />
+              {name} <b>{value === null ? UNKNOWN : format(value)}</b>
             </span>
           );
         })}
       </figcaption>
     </figure>
   );
+}
+
+/** Leaves out the seconds if all times are whole minutes. */
+function timeLabels(times: readonly number[]): string[] {
+  const end = times.every((seconds) => seconds % 60 === 0) ? -3 : undefined;
+  return times.map((seconds) => dateText(1000 * seconds).slice(-8, end));
+}
+
+/** A value between two gaps is part of no line, so it is drawn as a point. */
+function lonePoints({ data }: UPlot, series: number): number[] {
+  const has = (i: number): boolean => typeof data[series]?.[i] === 'number';
+  return Array.from(data[0], (_, i) => i).filter((i) => has(i) && !has(i - 1) && !has(i + 1));
 }
