@@ -34,7 +34,13 @@ export class TreeBuilder {
 
   constructor(options: TreeBuilderOptions) {
     this.options = options;
-    options.jobs.every({ name: 'tree-build', priority: 'low', intervalMs: CHECK_MS }, (job) => this.buildMissing(job));
+    options.jobs.job({ name: 'tree-build', priority: 'low' }, async (job) => {
+      // The first search does not wait, because no wide lease opens without the trees.
+      for (let delayMs = 1; ; delayMs = CHECK_MS) {
+        await job.sleep(delayMs);
+        await this.buildMissing(job);
+      }
+    });
   }
 
   /** The number of slots that this node stores but has no Merkle tree for yet. */

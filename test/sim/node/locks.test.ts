@@ -96,7 +96,7 @@ for (const nodes of [3, 5]) {
       };
       const served = await stage.loop.settle(Promise.all([...indexes, ...indexes].map(go)));
       // The clients of the node that runs the transactions save a round trip, and so are served up to twice as often.
- assert.ok(Math.min(...served) > Math.max(...served) / 2.5, served.join());
+      assert.ok(Math.min(...served) > Math.max(...served) / 2.5, served.join());
       assert.deepEqual(stage.violations, []);
     },
   );
