@@ -113,7 +113,7 @@ export const mutants = {
     why: 'a forwarded change whose outcome is unknown is sent to the next owner',
     file: 'repl/forwarding/forward.js',
     find: '        else\n            this.giveUp(change);',
-    replace: '        else\n            this.declined(change);',
+    replace: '        else { this.remove(change); this.declined(change); }',
     nodes: 3,
     swarm: {},
     schedule: 'brokenForward',
