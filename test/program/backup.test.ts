@@ -179,10 +179,12 @@ test('a stopped node is backed up with what only its log has, a running one is n
   assert.match(refused.err, new RegExp(`in use by another Kvorum \\(process ${server.pid}\\)`));
   assert.equal(existsSync(target), false);
   await server.kill();
-  const files = readdirSync(directory).filter((name) => name !== 'kvorum.lock');
+  const list = (): string[] =>
+    readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter((name) => name !== 'history');
+  const files = list().filter((name) => name !== 'kvorum.lock');
   const contents = files.map((name) => readFileSync(join(directory, name)));
   await runs(['backup', '--dir', directory, target]);
-  assert.deepEqual(readdirSync(directory), files, 'the source keeps its files');
+  assert.deepEqual(list(), files, 'the source keeps its files');
   for (const [i, name] of files.entries()) {
     assert.ok(contents[i]?.equals(readFileSync(join(directory, name))), `${name} is as it was`);
   }

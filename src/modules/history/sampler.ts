@@ -56,7 +56,7 @@ export class Sampler {
       clients: server.clients.size,
       'cpu-share': Math.round(rate('cpuUs') / 100) / 1e4,
       'memory-bytes': server.machine.memory().residentBytes,
-      'disk-bytes': Number(stored['tables_bytes'] ?? 0) + Number(stored['wal_bytes'] ?? 0),
+      'disk-bytes': (stored['tables_bytes'] ?? 0) + (stored['wal_bytes'] ?? 0),
       'network-bytes-per-second': Math.round(rate('networkBytes')),
     };
     return [server.env.clock.wallMs(), ...METRICS.map((name) => values[name])];
