@@ -206,8 +206,12 @@ export class SlotRecovery {
   private async recoverSome(): Promise<boolean> {
     let isAnyDone = false;
     const postponed = new Set<string>();
+    const { view } = this.options;
+    const planned = view.topology;
+    const hasMoved = (slot: number): boolean => view.topology?.slots[slot]?.since !== planned?.slots[slot]?.since;
     for (const batch of this.batches()) {
-      if (this.isClosed) break;
+      // A batch must not be recovered from replicas that its slots have left since the batches were made.
+      if (this.isClosed || batch.slots.some(hasMoved)) break;
       if (postponed.has(batch.name)) continue;
       if (await this.recover(batch)) isAnyDone = true;
       // This batch has failed, and one of its slots may store the journal of a wide lease. That lease can keep

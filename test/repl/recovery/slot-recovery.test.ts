@@ -4,7 +4,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { mock, test } from 'node:test';
 import { EMPTY } from '../../../src/util/bytes.ts';
 import { lookup } from '../../../src/engine/store.ts';
 import { packCollection } from '../../../src/keyspace/cells/element-pack.ts';
@@ -28,6 +28,7 @@ import {
   ballot,
   benchClock,
   BenchView,
+  memberOf,
   realTimers,
   rowOf,
   stringState,
@@ -35,6 +36,7 @@ import {
 } from '../replica-bench.ts';
 import { silent } from '../../support/silent-log.ts';
 import { testEnv } from '../../support/test-jobs.ts';
+import type { Topology } from '../../../src/cluster/topology.ts';
 
 void test('each quorum that the owner was part of must have somebody who answers', () => {
   const told = (answers: Readonly<Record<number, boolean>>) => (id: number) => answers[id];
@@ -265,4 +267,19 @@ void test('after a repair a flush mark is set anew where its row is there and wh
   const told = askNow(repaired.replica, { kind: 'read', row, digest: true });
   assert.deepEqual(told, { kind: 'held', version: ballot(2), value: undefined });
   cluster.close();
+});
+
+void test('a slot that begins to move during a recovery is also recovered from its incoming replicas', async () => {
+  const topology = newCluster().node(1).view.topology as Topology;
+  const cluster = new TestCluster({ members: 4, topology, random: new Prng(1) });
+  const { peers } = cluster.node(1);
+  const ask = mock.method(peers, 'ask');
+  const repaired = new Repaired(cluster);
+  const epoch = topology.epoch + 1;
+  const slots = topology.slots.with(16_383, { replicas: { current: [1, 2, 3], incoming: [1, 2, 4] }, since: epoch });
+  await cluster.run(1_000, () => repaired.replica.recall.recoveringSlots < 14_000);
+  for (const { view } of cluster.nodes)
+    view.set({ ...topology, epoch, slots, members: [...topology.members, { ...memberOf(4), id: 4 }] });
+  await repaired.run();
+  assert.ok(ask.mock.calls.some(({ arguments: [to] }) => to === 4));
 });
