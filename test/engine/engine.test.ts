@@ -191,6 +191,20 @@ test('random look-ups while memtables fill up and are flushed one after another'
   });
 });
 
+test('a store with few writes sorts its memtable too', async () => {
+  await withDirectory(async (directory) => {
+    const engine = await Engine.open(opening(directory, { memtableBytes: 4 << 20 }));
+    for (let i = 0; i < 10_000; i++) put(engine, `key${i}`, '');
+    const isSorted = (): boolean => Number(engine.metrics()['memtable_unsorted_keys']) < 100;
+    for (let i = 0; i < 1000 && !isSorted(); i++) {
+      put(engine, `later${i}`, '');
+      await new Promise((resolve) => setTimeout(resolve, 10));
+    }
+    assert.ok(isSorted());
+    await engine.close();
+  });
+});
+
 test('an idle store sorts its memtable, so that the first scan after a bulk load does not wait', async () => {
   await withDirectory(async (directory) => {
     const engine = await Engine.open(opening(directory, { memtableBytes: 4 << 20 }));

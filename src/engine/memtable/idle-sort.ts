@@ -1,24 +1,28 @@
 /**
- * Sorts the keys of the memtable while nothing is written. Otherwise the first scan after a bulk load would have to wait
- * until hundreds of thousands of keys are sorted. A store that is written all the time still sorts only on demand.
+ * Sorts the keys of the memtable while little is written. Otherwise the first scan after a bulk load would have to wait
+ * until hundreds of thousands of keys are sorted. A store under heavy writes still sorts only on demand.
  */
 
 import type { Timer, Timers } from '../../env/env.ts';
 import { type Memtable, PREFIXES } from './memtable.ts';
 
 /** A scan sorts fewer keys than this in a few milliseconds. */
-const MANY_KEYS = 8192;
+const MANY_KEYS = 4096;
 
-/** The sort begins when nothing was written for this long. */
+/** The sort begins when at most `FEW_WRITES` were made in this time. At that rate it takes about 1 % of the time. */
 const IDLE_MS = 100;
+const FEW_WRITES = 1_000;
 
 /** Keys sorted in one tick, at about 1 µs each. */
 const SLICE_KEYS = 512;
 
+/** The pause after a slice if anything has been written, since clients are then being served. */
+const PAUSE_MS = 3;
+
 export interface IdleSortOptions {
   readonly timers: Timers;
   memtable(): Memtable;
-  /** Changes with every write. */
+  /** Grows with every write. */
   writeCount(): number;
   /** Returns the sequences of all open snapshots and cursors, ascending. */
   readonly pinned: () => readonly number[];
@@ -48,9 +52,11 @@ export class IdleSort {
 
   #sortSlice(writeCount: number): void {
     const options = this.#options;
-    const isIdle = !this.#isClosed && options.writeCount() === writeCount;
+    const writes = options.writeCount() - writeCount;
+    const isIdle = !this.#isClosed && writes <= FEW_WRITES;
     if (isIdle && !options.memtable().sortPending(0, PREFIXES - 1, SLICE_KEYS, options.pinned)) {
-      options.timers.atTickEnd(() => this.#sortSlice(writeCount));
+      if (writes === 0) options.timers.atTickEnd(() => this.#sortSlice(writeCount));
+      else this.#timer = options.timers.after(PAUSE_MS, () => this.#sortSlice(writeCount));
       return;
     }
     this.#timer = undefined;
