@@ -47,9 +47,16 @@ const DELETED_AT_ONCE = 128;
 
 /**
  * Some clients derive new keys from the number of documents, so FT.INFO counts them even during a backfill. It stops
- * that once so many are indexed: counting scans the rest, and other clients ask again and again to see the progress.
+ * that once it expects so many: counting scans the rest, and other clients ask again and again to see the progress.
  */
 const MAX_COUNTED_IN_BACKFILL = 10_000;
+
+/** The size of an index is extrapolated from at least this many documents. */
+const MIN_SAMPLE = 200;
+
+function isLargeBackfill({ documents, builtSlots, slots }: IndexFigures): boolean {
+  return builtSlots < slots && documents >= MIN_SAMPLE && documents * slots >= MAX_COUNTED_IN_BACKFILL * builtSlots;
+}
 
 const DROP_ALL: CatalogChange = (catalog) => (catalog.length === 0 ? catalog : NO_INDEXES);
 
@@ -95,7 +102,7 @@ export class Searches implements SearchService {
     const all = everything(index);
     const source = this.sourceFor(caller, index, all);
     const figures = yield* source.figures();
-    if (figures.builtSlots < figures.slots && figures.documents >= MAX_COUNTED_IN_BACKFILL) return figures;
+    if (isLargeBackfill(figures)) return figures;
     const { total } = yield* findPage(source, all, { offset: 0, limit: 0, load: () => undefined });
     return { ...figures, documents: total };
   }
