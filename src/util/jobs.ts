@@ -33,6 +33,10 @@ export interface Job {
 }
 
 export interface Jobs {
+  /** How long a step may take now. Work that cannot `rest` in the middle of a step sizes its steps by this. */
+  readonly sliceMs: number;
+  /** Whether the node serves clients now, beyond a few requests a second. */
+  readonly isServing: boolean;
   /** Runs `work` now, and again after each transient failure. */
   job(spec: JobSpec, work: (context: JobContext) => Promise<void>): Job;
   /** Runs `work` after each interval, unless its last promise is still pending. The budget never delays the call. */

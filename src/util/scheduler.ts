@@ -69,6 +69,14 @@ export class JobGroup implements Jobs {
     this.scheduler = scheduler;
   }
 
+  get sliceMs(): number {
+    return this.scheduler.budget.level().sliceMs;
+  }
+
+  get isServing(): boolean {
+    return this.scheduler.budget.level().name !== 'idle';
+  }
+
   job(spec: JobSpec, work: (context: JobContext) => Promise<void>): Job {
     return this.add(spec, work, undefined);
   }

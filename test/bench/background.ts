@@ -20,6 +20,9 @@ const DATA = { keys: 10_000, valueBytes: 100 };
 const PIPELINE = 500;
 const ROUND_SECONDS = 5;
 const POLL_MS = 500;
+/** Early in a backfill FT.INFO scans all documents, which is a client's query and not background work. */
+const FIRST_INFO_MS = 3_000;
+
 /** A purge is under way once it removes this many tombstones between two polls. */
 const MIN_PURGED = 200;
 const TIMEOUT_MS = 240_000;
@@ -118,7 +121,9 @@ async function runWork(clients: readonly RawClient[]): Promise<Work> {
     purged = await pollPurged();
     purge = purged > before;
     move &&= await isMoving(first);
-    backfill &&= Number(fieldOf(await call(first, 'FT.INFO', 'items'), 'indexing')) === 1;
+    if (fromMs - startMs >= FIRST_INFO_MS) {
+      backfill &&= Number(fieldOf(await call(first, 'FT.INFO', 'items'), 'indexing')) === 1;
+    }
     intervals.push({ fromMs, toMs: performance.now(), move, backfill, purge });
   }
   return { startMs, intervals, purged };

@@ -23,8 +23,8 @@ import { total } from './slot-totals.ts';
 import type { Changed, Position, StoredIndex } from './stored-index.ts';
 import { termCountOf, type TermsChange } from './terms-record.ts';
 
-/** The work of one step, which takes about a millisecond. */
-const STEP_COST = 3_000;
+/** The work that takes about a millisecond. */
+const COST_PER_MS = 1_000;
 
 /** The cost of deriving and writing one entry. */
 const ENTRY_COST = 4;
@@ -40,6 +40,7 @@ export class BackfillStep {
   private readonly changed: Changed = { keys: new Set(), staleSlots: new Set() };
   private readonly changes = new Map<ByteText, { readonly slot: number; readonly change: TermsChange }>();
   private readonly finishedSlots: number[] = [];
+  private maxCost = 0;
   private frontier: number;
   private position: Position | undefined;
 
@@ -63,7 +64,8 @@ export class BackfillStep {
    * Returns the number of keys that it has checked. With `builds` it goes on to unbuilt slots, and otherwise it only
    * corrects pending keys. Requires: it begins in the tick of the constructor. Throws `EngineError`.
    */
-  *run(builds: boolean): Sliced<number> {
+  *run(builds: boolean, forMs: number): Sliced<number> {
+    this.maxCost = COST_PER_MS * forMs;
     const { index } = this;
     index.changed = this.changed;
     try {
@@ -78,7 +80,7 @@ export class BackfillStep {
   }
 
   private get isFull(): boolean {
-    return this.reading.spent >= STEP_COST;
+    return this.reading.spent >= this.maxCost;
   }
 
   private *correctPending(): Sliced<void> {

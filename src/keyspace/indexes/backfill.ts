@@ -109,7 +109,7 @@ export class Backfill {
     const { clock, jobs } = this.options.env;
     const beganMs = monotonicMs(clock);
     const step = new BackfillStep(store, state, index, database);
-    const slices = step.run(builds);
+    const slices = step.run(builds, jobs.sliceMs);
     try {
       for (let next = slices.next(); ; next = slices.next()) {
         if (next.done === true) {

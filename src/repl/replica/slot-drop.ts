@@ -168,7 +168,7 @@ export class SlotDrop {
           dropped.push(slot);
         }
         target = wanted.indexOf(1, slot + 1);
-        if (target < 0) break;
+        if (target < 0 || (this.urgentCount === 0 && monotonicMs(clock) - beganMs >= jobs.sliceMs)) break;
       }
     } finally {
       cursor.close();

@@ -88,6 +88,8 @@ export interface RebalancerView {
   readonly movesFor?: (topology: Topology) => readonly Move[] | undefined;
   /** The size of the first batch of the moves that `movesFor` has returned, judged by their data. */
   readonly firstSlots?: number | undefined;
+  /** A limit on the slots that move at once, for the sake of clients. */
+  readonly maxSlots?: number;
 }
 
 export type RebalancerEvent =
@@ -296,6 +298,7 @@ export class RebalancerCore {
     const finish = finishes ? new Map(this.finished) : new Map<number, number>();
     if (isMoved && !finishes) return;
     if (finish.size > 0) this.pace(nowMs - this.begunMs);
+    this.batch = Math.min(this.batch, view.maxSlots ?? Infinity);
     const room = isPaused ? 0 : this.batch - this.moving + finish.size;
     // Start new moves only when there is room for half a batch, because each start costs a new topology document.
     const start = finishes || 2 * room >= this.batch ? this.nextMoves(view, room) : [];

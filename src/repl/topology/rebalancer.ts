@@ -29,6 +29,13 @@ const CHANGE_TIMEOUT_MS = 10_000;
 const FIRST_BATCH_SECONDS = 10;
 const SLOW_BYTES_PER_SECOND = 1024 * 1024;
 
+/**
+ * While clients are served, only so many slots move at once, because commands on a moving slot cannot join a pipeline's
+ * batch. With less data than `FEW_BYTES`, moving everything at once disturbs them less.
+ */
+const SLOTS_WHILE_SERVING = 256;
+const FEW_BYTES = 4 * 1024 * 1024;
+
 export interface RebalancerOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly keeper: TopologyKeeper;
@@ -57,6 +64,7 @@ export class Rebalancer {
   /** The document that the core last wanted a plan for. `moves` is undefined until that plan is ready. */
   private latest: { readonly topology: Topology; moves: readonly Move[] | undefined } | undefined = undefined;
   private slotBytes: SlotBytes = [];
+  private storedBytes = 0;
   private firstSlots: number | undefined = undefined;
   private readonly timer: Timer;
   private readonly stopListening: () => void;
@@ -98,7 +106,8 @@ export class Rebalancer {
     }
     const { core, slotBytes, firstSlots } = this;
     const isHealthy = (id: MemberId): boolean => this.keeper.isHealthy(id);
-    const view = { topology, self, isHealthy, movesFor: this.movesFor, firstSlots };
+    const maxSlots = this.storedBytes >= FEW_BYTES && this.env.jobs.isServing ? SLOTS_WHILE_SERVING : Infinity;
+    const view = { topology, self, isHealthy, movesFor: this.movesFor, firstSlots, maxSlots };
     this.carryOut(core.step({ kind: 'look', view }, this.nowMs()));
     const plan = core.plannedMoves && { moves: core.plannedMoves, slotBytes };
     const isRebalancer = rebalancerOf(topology, isHealthy) === self;
@@ -121,6 +130,7 @@ export class Rebalancer {
     if (this.latest !== wanted) return;
     wanted.moves = moves;
     this.slotBytes = slotBytes;
+    this.storedBytes = Array.from(slotBytes).reduce((sum, bytes) => sum + bytes, 0);
     this.firstSlots = firstBatchOf(topology, { moves, slotBytes });
     this.look();
   }

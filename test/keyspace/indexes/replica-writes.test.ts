@@ -48,7 +48,7 @@ class Replica {
     const index = this.indexes.stored[0] as StoredIndex;
     store.chill((key) => latin1(key) === rowOf('{t}c'));
     for (let isFirst = true; !index.isComplete; isFirst = false) {
-      const slices = new BackfillStep(store, state, index, 0).run(true);
+      const slices = new BackfillStep(store, state, index, 0).run(true, 3);
       const first = slices.next();
       if (isFirst) {
         assert.equal(first.done, false);

@@ -134,8 +134,15 @@ void test("an operator's weight and rack outlast a restart, until the configurat
 });
 
 /** Returns the change with which a rebalancer would start these moves. */
-function startOf(topology: Topology, moves: readonly Move[], down = 0): TopologyPlan {
-  const view = { topology, self: 1, isHealthy: (id: number) => id !== down, movesFor: () => moves, firstSlots: 5 };
+function startOf(topology: Topology, moves: readonly Move[], down = 0, maxSlots = Infinity): TopologyPlan {
+  const view = {
+    topology,
+    self: 1,
+    isHealthy: (id: number) => id !== down,
+    movesFor: () => moves,
+    firstSlots: 5,
+    maxSlots,
+  };
   const [effect] = new RebalancerCore({ planDelayMs: 0, balancedDelayMs: 0 }).step({ kind: 'look', view }, 0);
   return effect?.kind === 'change' ? effect.plan : () => [];
 }
@@ -145,6 +152,11 @@ void test('a rebalancer that has not heard of a CANCEL starts no move of its old
   const start = startOf(joined, movesTo([1, 2, 4], 0, 10));
   assert.equal(movingIn(after(joined, start)), 5);
   assert.equal(movingIn(after(joined, cancelling(joined), start)), 0);
+});
+
+void test('no more slots move at once than the clients can bear', () => {
+  const joined = after(STEERED, joining(4));
+  assert.equal(movingIn(after(joined, startOf(joined, movesTo([1, 2, 4], 0, 10), 0, 3))), 3);
 });
 
 void test('a slot does not shrink to replicas that lack a healthy majority', () => {
