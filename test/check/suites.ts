@@ -61,7 +61,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
       '--transactions --seeds 100',
       '--nodes 5 --slots 256 --seeds 20',
       '--nodes 4 --slots 256 --purges --seeds 10',
-      '--nodes 3 --slots 256 --one-copy --seeds 20',
+      '--nodes 3 --slots 256 --one-copy --seeds 60',
     ],
   }),
   combined: program({
