@@ -83,7 +83,7 @@ scenario('concurrent changes of a shared value lose nothing, and one that throws
   const changes = Array.from({ length: 12 }, (_, i) => settingAt(stage, i % 3).change((bits) => bits | (1 << i)));
   const refused = settingAt(stage, 0).change(() => assert.fail('refused'));
   await stage.loop.settle(Promise.all([...changes, assert.rejects(refused, /refused/)]));
-  assert.equal(await stage.loop.settle(settingAt(stage, 2).read()), 4095);
+  for (const i of stage.machines.keys()) assert.equal(await stage.loop.settle(settingAt(stage, i).read()), 4095);
   assert.equal(seen.at(-1), 4095);
   assert.deepEqual(
     seen,

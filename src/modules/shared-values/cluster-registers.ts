@@ -63,13 +63,13 @@ export class ClusterRegisters implements SharedRegisters {
     return read.kind === 'done' ? storedOf(read.state) : undefined;
   }
 
-  async change(row: RowName, change: StoredChange): Promise<Stored> {
+  async change(row: RowName, change: StoredChange): Promise<Stored['bytes']> {
     const { coordinator, server } = this.runner;
     if (this.view.topology === undefined) throw new CommandError(NOT_JOINED);
     const deadlineMs = this.runner.deadlineMs();
     for (let isRepeated = false; ;) {
       const proposal = proposalOf(change, isRepeated);
-      const outcome = await new Promise<ChangeOutcome<Stored>>((done) => {
+      const outcome = await new Promise<ChangeOutcome<Stored['bytes']>>((done) => {
         coordinator.change(row, proposal, deadlineMs, done);
       });
       if (outcome.kind === 'done') return outcome.reply;
@@ -86,14 +86,13 @@ export class ClusterRegisters implements SharedRegisters {
   }
 }
 
-function proposalOf(change: StoredChange, isRepeated: boolean): RowChange<Stored> {
+function proposalOf(change: StoredChange, isRepeated: boolean): RowChange<Stored['bytes']> {
   return (state, modified) => {
-    const before = storedOf(state);
-    const bytes = change(before.bytes, isRepeated);
-    if (bytes === before.bytes) return { state, reply: before };
-    const reply = { modified, bytes };
-    if (bytes === undefined) return { state: deletedRowState(modified), reply };
-    return { state: encodeRowState({ type: rowType.STRING, expiresAtMs: 0, modified, value: bytes }), reply };
+    const before = storedOf(state).bytes;
+    const value = change(before, isRepeated);
+    if (value === before) return { state, reply: value };
+    if (value === undefined) return { state: deletedRowState(modified), reply: value };
+    return { state: encodeRowState({ type: rowType.STRING, expiresAtMs: 0, modified, value }), reply: value };
   };
 }
 

@@ -23,8 +23,8 @@ export interface SharedRegisters {
   acceptsStale(client: Client, row: RowName): boolean;
   /** Resolves to undefined if too few replicas answer. */
   read(row: RowName, options: { readonly mayBeStale: boolean }): Promise<Stored | undefined>;
-  /** Resolves to the state after the change. Rejects with a `CommandError`. */
-  change(row: RowName, change: StoredChange): Promise<Stored>;
+  /** Resolves to the bytes after the change. Rejects with a `CommandError`. */
+  change(row: RowName, change: StoredChange): Promise<Stored['bytes']>;
   /** Asks the reachable nodes to read the announced values again, and waits a short time for them. */
   announce(): Promise<unknown>;
 }

@@ -193,7 +193,7 @@ export class SharedValue<T> {
   }
 
   private async changeRegister(change: SharedChange<T>): Promise<T> {
-    const { spec, copy } = this;
+    const { spec } = this;
     const registers = must(this.deps.registers.provider, 'a node that is not alone is in a cluster');
     let failure: { readonly thrown: unknown } | undefined;
     let mayHaveChanged = false;
@@ -211,17 +211,19 @@ export class SharedValue<T> {
       }
     });
     if (failure !== undefined) throw failure.thrown;
-    const value = this.adopt(stored, copy);
-    if (mayHaveChanged && spec.isAnnounced !== false) await registers.announce();
-    return value;
+    const announced = mayHaveChanged && spec.isAnnounced !== false ? registers.announce() : undefined;
+    // The result cannot become the copy: changes that are proposed together share a version, but only the last is
+    // stored.
+    await Promise.all([this.refresh(), announced]);
+    return spec.decode(stored);
   }
 
-  /** Takes the result of an operation that began when the copy was `before`, and returns its value. */
+  /** Takes the result of a read that began when the copy was `before`, and returns its value. */
   private adopt({ modified, bytes }: Stored, before: Copy<T> | undefined): T {
     const { copy } = this;
     if (copy !== undefined && equalVersions(copy.modified, modified)) return copy.value;
     const value = this.spec.decode(bytes);
-    // Overlapping operations may end in any order. Versions alone cannot order all results, because a purged tombstone
+    // Overlapping reads may end in any order. Versions alone cannot order all results, because a purged tombstone
     // has none, and a restored value has an old one.
     if (copy !== undefined && copy !== before && compareVersions(modified, copy.modified) < 0) return value;
     this.copy = { value, modified };
