@@ -1,5 +1,5 @@
 /**
- * Owners and coordinators of one row whose every message is delivered by hand, for directed schedules. A change is a
+ * Replicas and coordinators of one row whose every message is delivered by hand, for directed schedules. A change is a
  * number to add, 0 only looks; the row is a number.
  */
 
@@ -137,7 +137,7 @@ export class ScriptedCoordinator {
   /** Delivers all requests and their answers until nothing is under way. */
   settle(replicas: readonly ScriptedReplica[]): void {
     for (let ask = this.sent.shift(); ask !== undefined; ask = this.sent.shift()) {
-      this.hear(ask, must(replicas[ask.to], 'an owner').answer(ask.request));
+      this.hear(ask, must(replicas[ask.to], 'a replica').answer(ask.request));
     }
   }
 

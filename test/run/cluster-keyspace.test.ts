@@ -29,7 +29,7 @@ async function scanAll(cluster: FakeCluster, node: number, ...options: string[])
   throw new Error('the walk does not end');
 }
 
-void test('SCAN, KEYS, DBSIZE and KV.RANGE speak for all nodes, with an owner gone too', async () => {
+void test('SCAN, KEYS, DBSIZE and KV.RANGE speak for all nodes, with a replica gone too', async () => {
   const { cluster, keys } = await withKeys(120);
   for (const gone of [undefined, 3]) {
     if (gone !== undefined) cluster.unreachable.add(gone);
@@ -81,7 +81,7 @@ void test('RANDOMKEY draws from all keys of a full slot', async () => {
   assert.ok(drawn.size > 30 && [...drawn].some((name) => name >= '{slot}1000'));
 });
 
-void test('FLUSHDB empties one database, FLUSHALL all, on every owner', async () => {
+void test('FLUSHDB empties one database, FLUSHALL all, on every replica', async () => {
   const { cluster } = await withKeys(40);
   assert.equal(await cluster.run(4, 'FLUSHDB'), OK);
   for (const node of [1, 3, 5]) {
@@ -106,7 +106,7 @@ async function without(cluster: FakeCluster, absent: number, ...words: string[])
   cluster.unhealthy.clear();
 }
 
-void test('DBSIZE does not count what an owner that is behind still has, nor miss what two have between them', async () => {
+void test('DBSIZE does not count what a replica that is behind still has, nor miss what two have between them', async () => {
   const cluster = new FakeCluster();
   for (const key of ['gone', 'stays']) await cluster.run(1, 'SET', key, '1');
   await cluster.loop.advance(100);
@@ -119,7 +119,7 @@ void test('DBSIZE does not count what an owner that is behind still has, nor mis
 });
 
 for (const flush of ['FLUSHALL', 'FLUSHDB']) {
-  void test(`an owner that has missed ${flush} brings no key back into a list`, async () => {
+  void test(`a replica that has missed ${flush} brings no key back into a list`, async () => {
     const cluster = new FakeCluster();
     for (const key of ['{a}old', 'other']) await cluster.run(1, 'SET', key, '1');
     await cluster.loop.advance(100);

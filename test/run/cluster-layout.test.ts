@@ -35,7 +35,7 @@ const without =
   (id: MemberId): boolean =>
     !ids.includes(id);
 
-void test('ranges: the first owner in reach is the master', () => {
+void test('ranges: the first replica in reach is the master', () => {
   const topology = topologyOf(4, [
     [0, { current: [1, 2, 3], incoming: [] }],
     // The same master: one range.
@@ -79,7 +79,7 @@ void test('the ranges of each master, and none for a node that is no master', ()
   ]);
 });
 
-void test('a slot is in reach with a majority of its owners, of both sets while it moves', () => {
+void test('a slot is in reach with a majority of its replicas, of both sets while it moves', () => {
   const topology = topologyOf(5, [
     [0, { current: [1, 2, 3], incoming: [] }],
     [1_000, { current: [1, 2, 3], incoming: [3, 4, 5] }],
@@ -124,7 +124,7 @@ void test('a planned cluster of three: all slots once, and each member by its we
   );
 });
 
-void test('slots are short of replicas when an owner is down, or when there are too few', () => {
+void test('slots are short of replicas when a replica is down, or when there are too few', () => {
   const topology = topologyOf(4, [
     [0, { current: [1, 2, 3], incoming: [] }],
     [100, { current: [2, 3, 4], incoming: [] }],

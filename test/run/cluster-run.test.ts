@@ -60,7 +60,7 @@ void test('most scripts run to their end', () => {
   assert.ok(finished >= 14, `${finished} blocks`);
 });
 
-void test('a write at one node is read at every other; owners agree', async () => {
+void test('a write at one node is read at every other; replicas agree', async () => {
   const cluster = new FakeCluster({ nodes: 5, replicas: 3 });
   assert.equal(await cluster.run(1, 'SET', 'key', 'value'), OK);
   for (const id of [1, 2, 3, 4, 5]) assert.equal(show(await cluster.run(id, 'GET', 'key')), 'value');
@@ -83,7 +83,7 @@ void test('the slow log has a transaction where it ran, with the time of its wor
   assert.equal(await logged(), 1);
 });
 
-void test('changes of a row meet at its first owner and share ACCEPTs; one round trip once the ballot is kept', async () => {
+void test('changes of a row meet at its first replica and share ACCEPTs; one round trip once the ballot is kept', async () => {
   const cluster = new FakeCluster();
   const total = 300;
   const replies = await cluster.loop.settle(
@@ -118,7 +118,7 @@ void test('commands of one connection on keys wait in order, and a command witho
   assert.equal(node.execute(['PING']), PONG);
 });
 
-void test('with the first owner gone, changes go to the next one', async () => {
+void test('with the first replica gone, changes go to the next one', async () => {
   const cluster = new FakeCluster();
   await cluster.run(1, 'SET', 'key', '1');
   for (const id of [1, 2, 3]) {
@@ -134,7 +134,7 @@ void test('with the first owner gone, changes go to the next one', async () => {
   }
 });
 
-void test('an owner that is unreachable but was not called so: the change certainly did not begin, the next one takes it', async () => {
+void test('a replica that is unreachable but was not called so: the change certainly did not begin, the next one takes it', async () => {
   for (const id of [1, 2, 3]) {
     const cluster = new FakeCluster();
     cluster.unreachable.add(id);
@@ -177,7 +177,7 @@ void test('without a quorum a change is refused, and nothing has happened', asyn
   assert.equal(await cluster.run(1, 'GET', 'key'), null);
 });
 
-void test('a large value has as much time to reach the other owners as it takes', async () => {
+void test('a large value has as much time to reach the other replicas as it takes', async () => {
   let wayMs = 0.5;
   const weather = { delayMs: () => wayMs, loses: () => false, skewMs: () => 0 };
   const cluster = new FakeCluster({ weather });
@@ -200,7 +200,7 @@ void test('a node without space takes writes for those who have some', async () 
   assert.equal(await cluster.run(1, 'MSET', 'a', '1', 'b', '2'), OK);
 });
 
-void test('owners that are brought together by one node leave the changes at another one certain', async () => {
+void test('replicas that are brought together by one node leave the changes at another one certain', async () => {
   const cluster = new FakeCluster();
   await cluster.run(1, 'SET', 'key', '0');
   const row = rowNameOf(0, Buffer.from('key'), 0, 3);
@@ -446,7 +446,7 @@ void test('before it has joined a node answers CLUSTERDOWN; alone it answers by 
   assert.deepEqual(cluster.methods, []);
 });
 
-void test('a write that an owner missed becomes a hint, with a version that was chosen', async () => {
+void test('a write that a replica missed becomes a hint, with a version that was chosen', async () => {
   for (const how of ['unhealthy', 'unreachable', 'silent'] as const) {
     const cluster = new FakeCluster();
     await cluster.run(1, 'SET', 'key', '1');
@@ -465,7 +465,7 @@ void test('a write that an owner missed becomes a hint, with a version that was 
   }
 });
 
-void test('an owner that refuses a write, since it has promised a higher ballot to somebody who is gone, gets it too', async () => {
+void test('a replica that refuses a write, since it has promised a higher ballot to somebody who is gone, gets it too', async () => {
   const cluster = new FakeCluster();
   assert.equal(await cluster.run(1, 'SET', 'key', '1'), OK);
   const { replica, hlc } = cluster.node(3);

@@ -200,7 +200,7 @@ void test('what is cut, longer or changed is damage or another message, never a 
   );
 });
 
-void test('a row of a slot that there is not is damage: it would end the node that looks for its owners', () => {
+void test('a row of a slot that there is not is damage: it would end the node that looks for its replicas', () => {
   const given = { leftMs: 1, learner: 0, row: '\u0040\u0000\u0000key\u0000', marks: [], isResp3: false };
   const commands = [{ database: 0, args: Args.of('get', 'key') }];
   for (const isExec of [false, true]) {

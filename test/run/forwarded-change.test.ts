@@ -38,7 +38,7 @@ function overwriteAll(store: MemoryStore): void {
   cursor.close();
 }
 
-void test('replies of a change that waits for its owners are in memory of their own', () => {
+void test('replies of a change that waits for its replicas are in memory of their own', () => {
   const store = new MemoryStore();
   const replica = benchReplica(store, new BenchView(threeMembers()));
   const keyspace = new Keyspace({ store, state: new KeyspaceState(), hlc: benchClock(), actor: 1 });

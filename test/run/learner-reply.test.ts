@@ -43,7 +43,7 @@ async function timed(cluster: FakeCluster, run: () => Promise<unknown>): Promise
   return (cluster.loop.nowUs - before) / 1000;
 }
 
-void test('a forwarded change takes one round trip at an owner, two at another node', async () => {
+void test('a forwarded change takes one round trip at a replica, two at another node', async () => {
   const { cluster, replica, stranger } = await scene();
   assert.equal(await timed(cluster, () => cluster.run(replica, 'SET', 'key', '2')), 2 * ONE_WAY_MS);
   assert.equal(await timed(cluster, () => cluster.run(stranger, 'SET', 'key', '3')), 4 * ONE_WAY_MS);
@@ -60,7 +60,7 @@ void test('a transaction over rows of several coordinators takes three round tri
   assert.ok((await timed(cluster, set)) <= 7 * ONE_WAY_MS);
 });
 
-void test('an owner whose own copy refuses the change asks what became of it, and wants no learner replies for a while', async () => {
+void test('a replica whose own copy refuses the change asks what became of it, and wants no learner replies for a while', async () => {
   const { cluster, row, replica, third } = await scene();
   const ahead = { stamp: cluster.node(replica).hlc.next() + 1_000, actor: 9 };
   cluster.node(replica).replica.answer({ kind: 'prepare', row, ballot: ahead, have: ZERO_VERSION });
@@ -86,7 +86,7 @@ void test('without its coordinator nobody can tell what became of a change that 
   assert.match(message, /^UNCERTAIN /);
 });
 
-void test('without a quorum nothing is borne out: a change that one owner has is not acknowledged', async () => {
+void test('without a quorum nothing is borne out: a change that one replica has is not acknowledged', async () => {
   const { cluster, replica, third } = await scene();
   cluster.unhealthy.add(third);
   cluster.unreachable.add(third);

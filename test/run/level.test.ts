@@ -29,7 +29,7 @@ void test('every level that can be configured can be asked for', async () => {
   for (const name of LEVEL_NAMES) assert.equal(await cluster.run(1, 'KV.LEVEL', name), OK, name);
 });
 
-void test('a read at one asks one owner, at quorum two, at all three', async () => {
+void test('a read at one asks one replica, at quorum two, at all three', async () => {
   const cluster = new FakeCluster();
   await cluster.run(1, 'SET', 'key', 'value');
   for (const [level, replicas] of [
@@ -48,7 +48,7 @@ void test('a read at one asks one owner, at quorum two, at all three', async () 
   assert.equal(show(await cluster.run(2, 'KV.WITH', 'R', '3', 'W', '1', 'GET', 'key')), 'value');
 });
 
-void test('with one owner left: one and available go on, quorum and all say NOQUORUM', async () => {
+void test('with one replica left: one and available go on, quorum and all say NOQUORUM', async () => {
   const cluster = new FakeCluster();
   cluster.requestTimeoutMs = 300;
   await cluster.run(1, 'SET', 'key', 'before');
@@ -72,7 +72,7 @@ void test('with one owner left: one and available go on, quorum and all say NOQU
   assert.equal(show(await cluster.run(2, 'KV.WITH', 'all', 'GET', 'key')), 'later');
 });
 
-void test('a read of several keys asks for each as many owners as its level says', async () => {
+void test('a read of several keys asks for each as many replicas as its level says', async () => {
   const cluster = new FakeCluster();
   cluster.requestTimeoutMs = 300;
   await cluster.run(1, 'MSET', 'a', '1', 'b', '2');
@@ -100,7 +100,7 @@ void test('a read of several keys asks for each as many owners as its level says
   for (const level of ['one', 'available', 'R 1']) await check(level, true);
 });
 
-void test('a read of several keys finds a write that one owner has, at level all and in its session', async () => {
+void test('a read of several keys finds a write that one replica has, at level all and in its session', async () => {
   for (const level of ['all', 'session']) {
     const cluster = new FakeCluster();
     await cluster.run(1, 'MSET', 'a', 'old', 'b', 'old');
@@ -149,7 +149,7 @@ void test('a write at one loses to a newer version, and stands in the ledger', a
   assert.deepEqual(await cluster.run(2, 'KV.LEDGER', 'COUNT', '5'), []);
 });
 
-void test('all waits for every owner; when one does not get it, it says so and the change stands', async () => {
+void test('all waits for every replica; when one does not get it, it says so and the change stands', async () => {
   const cluster = new FakeCluster();
   cluster.requestTimeoutMs = 300;
   assert.equal(await cluster.run(1, 'KV.WITH', 'all', 'SET', 'key', '1'), OK);
@@ -235,7 +235,7 @@ void test('what cannot be confirmed beyond a majority is refused before anything
   assert.equal(await cluster.run(1, 'KV.WITH', 'quorum', 'FLUSHALL'), OK);
 });
 
-void test('more owners than a key has cannot be asked for', async () => {
+void test('more replicas than a key has cannot be asked for', async () => {
   const cluster = new FakeCluster();
   await cluster.run(1, 'SET', 'key', '1');
   for (const level of [
@@ -271,7 +271,7 @@ void test('session: reads show what the connection has written and read, whereve
   await cluster.run(1, 'SET', 'key', 'new');
   const token = show(await cluster.run(1, 'KV.TOKEN')) as string;
   heal(cluster);
-  // Owner 3 is behind: at one it shows the old value, in the session it does not.
+  // Replica 3 is behind: at one it shows the old value, in the session it does not.
   assert.equal(show(await cluster.run(3, 'KV.WITH', 'one', 'GET', 'key')), 'old');
   assert.equal(show(await cluster.run(3, 'KV.TOKEN', token)), 'OK');
   assert.equal(await cluster.run(3, 'KV.LEVEL', 'session'), OK);
@@ -352,7 +352,7 @@ void test('policies: the longest prefix decides the level, and rows without a de
   assert.match(show(await cluster.run(1, 'KV.POLICY', 'SET', 'a:', 'LEVEL', 'none')) as string, /^-ERR no such level/);
 });
 
-void test('WAIT counts the owners besides one that have the last writes', async () => {
+void test('WAIT counts the replicas besides one that have the last writes', async () => {
   const cluster = new FakeCluster();
   await cluster.run(1, 'SET', 'a', '1');
   await cluster.run(1, 'INCR', 'b');
@@ -401,7 +401,7 @@ void test('MSET at one does not say that nothing was changed when some keys were
   assert.deepEqual(new Set(found as unknown[]), new Set(['new', null]));
 });
 
-void test('a policy with a level of a later release asks for all owners', () => {
+void test('a policy with a level of a later release asks for all replicas', () => {
   assert.equal(levelOfPolicy({ prefix: 'a:', level: 'later' as LevelName })?.name, 'all');
 });
 
@@ -432,7 +432,7 @@ void test('KV.WITH: wrong words are errors, inside MULTI the command is queued',
   assert.deepEqual(show(await cluster.run(1, 'EXEC')), ['OK']);
 });
 
-void test('KV.EXPLAIN tells the way, the level and what each owner holds', async () => {
+void test('KV.EXPLAIN tells the way, the level and what each replica holds', async () => {
   const cluster = new FakeCluster();
   await cluster.run(1, 'SET', 'key', 'value');
   const told = Object.fromEntries(show(await cluster.run(2, 'KV.EXPLAIN', 'GET', 'key')) as [string, unknown][]);

@@ -58,7 +58,7 @@ for (const [words, reply] of READS) {
   });
 }
 
-void test('a collection in cells is read through an undecided lock, at its owners and elsewhere', async () => {
+void test('a collection in cells is read through an undecided lock, at its replicas and elsewhere', async () => {
   const cluster = new FakeCluster({ nodes: 4, replicas: 3 });
   const fields = Array.from({ length: 200 }, (_, i) => [`field${i}`, `value${i}`]).flat();
   await cluster.run(1, 'HSET', 'k', ...fields);

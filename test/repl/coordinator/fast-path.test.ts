@@ -66,7 +66,7 @@ async function textAt(cluster: TestCluster, row: RowName): Promise<string> {
   return text as string;
 }
 
-void test('a turn asks each owner once, whatever the number of rows', async () => {
+void test('a turn asks each replica once, whatever the number of rows', async () => {
   const rows = Array.from({ length: 50 }, (_, i) => rowOf(`key:${i}`));
   const cluster = new TestCluster({ members: 3, topology: sharedBy(rows), random: new Prng(1) });
   const replies: string[] = [];
@@ -124,7 +124,7 @@ void test('a change of a row that is under way waits for it', async () => {
   cluster.close();
 });
 
-void test('an owner that refuses one row of a turn, and a majority that is gone', async () => {
+void test('a replica that refuses one row of a turn, and a majority that is gone', async () => {
   const rows = [rowOf('one'), rowOf('two')] as const;
   const cluster = new TestCluster({ members: 3, topology: sharedBy(rows), random: new Prng(3) });
   const outcomes: string[] = [];
@@ -148,7 +148,7 @@ void test('an owner that refuses one row of a turn, and a majority that is gone'
   cluster.close();
 });
 
-void test('any owner changes rows that were never written with one question to each other owner', async () => {
+void test('any replica changes rows that were never written with one question to each other replica', async () => {
   const rows = Array.from({ length: 50 }, (_, i) => rowOf(`key:${i}`));
   const cluster = new TestCluster({ members: 3, topology: sharedBy(rows), random: new Prng(1) });
   const kinds: string[] = [];
@@ -199,7 +199,7 @@ void test('of direct changes that meet at a row of one node the second waits, an
   cluster.close();
 });
 
-void test('no change is direct where two owners are no majority', () => {
+void test('no change is direct where two replicas are no majority', () => {
   const row = rowOf('key');
   const moves = [{ slot: slotOfRow(row), to: [1, 2] }];
   const topology = applyChanges(sharedBy([row]), [{ kind: 'start-moves', moves }]);
@@ -212,7 +212,7 @@ void test('no change is direct where two owners are no majority', () => {
   cluster.close();
 });
 
-void test(`what is done is done once: direct changes, two coordinators, owners that come and go, seeds 1 to ${SEEDS}`, async () => {
+void test(`what is done is done once: direct changes, two coordinators, replicas that come and go, seeds 1 to ${SEEDS}`, async () => {
   const all = Array.from({ length: 60 }, (_, i) => rowOf(`key:${i}`));
   const topology = sharedBy(all);
   const counts: Record<string, number> = {};

@@ -60,7 +60,7 @@ void test('the reads of a turn are one message and its answer', async () => {
   assert.equal(cluster.node(1).coordinator.pending, 0);
 });
 
-void test('rows in which two owners differ are read from a majority; the others do not wait for them', async () => {
+void test('rows in which two replicas differ are read from a majority; the others do not wait for them', async () => {
   for (const seed of SEEDS) {
     const cluster = clusterWith(seed);
     put(cluster, [2, 3], ROWS.slice(0, 5), 2);
@@ -75,7 +75,7 @@ void test('rows in which two owners differ are read from a majority; the others 
   }
 });
 
-void test('a silent owner costs one hedging delay', async () => {
+void test('a silent replica costs one hedging delay', async () => {
   const tookMs: number[] = [];
   for (const seed of SEEDS) {
     const cluster = clusterWith(seed);
@@ -102,7 +102,7 @@ void test('an answer that comes late still counts', async () => {
   assert.deepEqual(said, allOf(1));
 });
 
-void test('without another owner each read fails, once', async () => {
+void test('without another replica each read fails, once', async () => {
   const cluster = clusterWith(1);
   const said = readAll(cluster);
   for (const id of [2, 3]) cluster.node(id).up = false;

@@ -42,7 +42,7 @@ void test('rows beyond the limit go into the floor, so that nothing that was see
   assert.ok(token.isCovered('never seen', { stamp: 60, actor: 1 }));
 });
 
-void test('of a row that is not kept a majority tells all, unless fewer owners than that may have it', () => {
+void test('of a row that is not kept a majority tells all, unless fewer replicas than that may have it', () => {
   const token = new SessionToken();
   token.raiseFloor({ stamp: 10, actor: 1 }, true);
   token.raiseFloor({ stamp: 20, actor: 1 }, false);

@@ -59,7 +59,7 @@ function stateOf(type: RowType): Uint8Array {
   return newRowState({ type, expiresAtMs: 0, modified: ZERO_VERSION }, 0);
 }
 
-void test('whoever wants to hear of a row hears what it has become, from whichever owner coordinates', () => {
+void test('whoever wants to hear of a row hears what it has become, from whichever replica coordinates', () => {
   const nodes = new Nodes();
   nodes.change(1, stateOf(rowType.LIST));
   (nodes.tables[0] as RowInterest).want([ROW], 1000);

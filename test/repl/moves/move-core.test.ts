@@ -85,7 +85,7 @@ void test('the bulk copy begins once a majority is fenced, and the lists wait fo
   assert.deepEqual(script.bulkCopied(), ['list>1 after undefined', 'list>2 after undefined', 'list>3 after undefined']);
 });
 
-void test('an owner that answers late to the fence lists too, and its rows are settled before the end', () => {
+void test('a replica that answers late to the fence lists too, and its rows are settled before the end', () => {
   const script = new Script();
   script.start();
   script.answer(1, { kind: 'fenced' });
@@ -113,7 +113,7 @@ void test('silence and failures are tried again; what could not be settled is, l
   assert.deepEqual(script.settled('a'), ['done']);
 });
 
-void test('an empty slot is done as soon as a majority of fenced owners has said so', () => {
+void test('an empty slot is done as soon as a majority of fenced replicas has said so', () => {
   const script = new Script();
   script.start();
   script.answer(1, { kind: 'fenced' });
@@ -122,7 +122,7 @@ void test('an empty slot is done as soon as a majority of fenced owners has said
   assert.deepEqual(script.rows(2, '', true), ['done']);
 });
 
-void test('an owner is given up: only rows that the others have in different versions are settled', () => {
+void test('a replica is given up: only rows that the others have in different versions are settled', () => {
   const script = new Script({ current: [1, 2, 3], incoming: [2, 1] });
   script.start();
   script.answer(1, { kind: 'fenced' });
@@ -146,7 +146,7 @@ void test('rows in the same version everywhere are no work', () => {
   assert.deepEqual(script.rows(2, 'a b c', true), ['done']);
 });
 
-void test('what fewer than a majority of the current owners list is settled, though all the incoming ones do', () => {
+void test('what fewer than a majority of the current replicas list is settled, though all the incoming ones do', () => {
   const script = new Script({ current: [1, 2, 3], incoming: [1] });
   script.start();
   script.answer(1, { kind: 'fenced' });
@@ -156,7 +156,7 @@ void test('what fewer than a majority of the current owners list is settled, tho
   assert.deepEqual(script.settled('a'), ['done']);
 });
 
-void test('rows are not settled before all owners that stay have listed, unless one is silent for long', () => {
+void test('rows are not settled before all replicas that stay have listed, unless one is silent for long', () => {
   const script = new Script({ current: [1, 2, 3], incoming: [1, 2, 3] });
   script.start();
   script.answer(1, { kind: 'fenced' });
@@ -189,7 +189,7 @@ void test('nothing more is listed while a page of rows waits to be settled', () 
   assert.deepEqual(script.settled('a'), ['copy c>4', 'list>1 after d']);
 });
 
-void test('an owner that comes late lists from where the others are, and may then be part of the majority', () => {
+void test('a replica that comes late lists from where the others are, and may then be part of the majority', () => {
   const script = new Script();
   script.start();
   script.answer(1, { kind: 'fenced' });

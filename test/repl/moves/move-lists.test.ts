@@ -78,13 +78,13 @@ async function move(
   return { ...seen, tookMs: (loop.nowUs - beganUs) / 1000 };
 }
 
-void test('owners that stay list little more than the slots in which their trees differ', async () => {
+void test('replicas that stay list little more than the slots in which their trees differ', async () => {
   const { listed, changed } = await move({ current: [1, 2, 3], incoming: [1, 2] }, true);
   assert.ok(changed.includes(ODD));
   assert.ok(listed < ROWS.length / 4, `${listed} rows`);
 });
 
-void test('owners without trees list everything', async () => {
+void test('replicas without trees list everything', async () => {
   const { listed, changed } = await move({ current: [1, 2, 3], incoming: [1, 2] }, false);
   assert.deepEqual([listed, changed], [2 * ROWS.length - 1, [ODD]]);
 });

@@ -137,7 +137,7 @@ void test('full slots arrive whole while they are written, and leavers keep noth
   cluster.close();
 });
 
-void test('batches are of slots with the same owners', () => {
+void test('batches are of slots with the same replicas', () => {
   const replicas = { current: [1], incoming: [2] };
   const others = { current: [1], incoming: [3] };
   const stays = { current: [1], incoming: [] };
@@ -152,7 +152,7 @@ void test('batches are of slots with the same owners', () => {
   ]);
 });
 
-void test('incoming owners promise no less than those that were fenced before the move is done', async () => {
+void test('incoming replicas promise no less than those that were fenced before the move is done', async () => {
   const first = threeMembers();
   const cluster = new TestCluster({ members: 3, topology: first, random: new Prng(3) });
   const slot = 42;
@@ -197,7 +197,7 @@ void test('incoming owners promise no less than those that were fenced before th
   cluster.close();
 });
 
-void test('owners out of reach, which answer in the same moment, are asked again no more often than others', async () => {
+void test('replicas out of reach, which answer in the same moment, are asked again no more often than others', async () => {
   const first = threeMembers();
   const cluster = new TestCluster({ members: 3, topology: first, random: new Prng(4) });
   const slot = 42;

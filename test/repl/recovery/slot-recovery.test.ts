@@ -38,7 +38,7 @@ import { silent } from '../../support/silent-log.ts';
 import { testEnv } from '../../support/test-jobs.ts';
 import type { Topology } from '../../../src/cluster/topology.ts';
 
-void test('each quorum that the owner was part of must have somebody who answers', () => {
+void test('each quorum that the replica was part of must have somebody who answers', () => {
   const told = (answers: Readonly<Record<number, boolean>>) => (id: number) => answers[id];
   assert.ok(isEnough([1], 1, told({})));
   assert.ok(!isEnough([1, 2, 3], 1, told({ 2: true })));
@@ -66,7 +66,7 @@ void test('the bytes of RECALL', () => {
   }
 });
 
-void test('a suspect owner votes on nothing, moves nothing, takes what others hold, and then votes again', async () => {
+void test('a suspect replica votes on nothing, moves nothing, takes what others hold, and then votes again', async () => {
   const store = new MemoryStore();
   const view = new BenchView(threeMembers());
   const env = testEnv({ timers: realTimers, log: silent });
@@ -201,7 +201,7 @@ void test('after a repair what stands apart from its head is brought anew: it ma
   cluster.close();
 });
 
-void test('after a repair a version that no other owner has is forgotten if a part of it is gone, and kept if not', async () => {
+void test('after a repair a version that no other replica has is forgotten if a part of it is gone, and kept if not', async () => {
   const cluster = newCluster();
   const [damaged, whole] = [rowOf('damaged'), rowOf('whole')];
   const acceptBoth = ({ replica }: TestNode, version: Version): void => {

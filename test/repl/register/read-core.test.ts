@@ -68,7 +68,7 @@ class Script {
 
 const THREE = { current: [0, 1, 2], incoming: [] };
 
-void test('the whole row of one owner and a digest of another are a quorum', () => {
+void test('the whole row of one replica and a digest of another are a quorum', () => {
   const script = new Script(THREE);
   assert.deepEqual(script.start(), ['whole>0', 'digest>1']);
   assert.deepEqual(script.held(0, 5, 'v'), []);
@@ -108,7 +108,7 @@ void test('two disagree and the third is silent: a change settles it after the h
   assert.equal(script.nowMs, HEDGE_MS);
 });
 
-void test('a slow owner is hedged, and its late answer counts for nothing twice', () => {
+void test('a slow replica is hedged, and its late answer counts for nothing twice', () => {
   const script = new Script(THREE);
   script.start();
   script.held(1, 5);
@@ -118,7 +118,7 @@ void test('a slow owner is hedged, and its late answer counts for nothing twice'
   assert.deepEqual(script.held(0, 5, 'v'), []);
 });
 
-void test('an owner that cannot answer is replaced at once; a stale epoch is reported', () => {
+void test('a replica that cannot answer is replaced at once; a stale epoch is reported', () => {
   const script = new Script(THREE);
   script.start();
   assert.deepEqual(script.answer(1, { kind: 'stale', epoch: 4 }), ['learn 4 of 1', 'whole>2']);
@@ -140,7 +140,7 @@ void test('too few answers: tried again until the deadline, then no-quorum', () 
   assert.equal(script.nowMs, 26, 'a tick after the deadline');
 });
 
-void test('during a move the answer must stand at a majority of the old and of the new owners', () => {
+void test('during a move the answer must stand at a majority of the old and of the new replicas', () => {
   const script = new Script({ current: [0, 1, 2], incoming: [1, 2, 3] });
   assert.deepEqual(script.start(), ['whole>0', 'digest>1', 'whole>2']);
   script.held(0, 5, 'v');

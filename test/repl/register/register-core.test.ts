@@ -72,7 +72,7 @@ void test('changes that are held go into one ACCEPT even where nothing is under 
   );
 });
 
-void test('a majority is enough; the third owner may be silent', () => {
+void test('a majority is enough; the third replica may be silent', () => {
   const replicas = threeReplicas();
   const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(5);
@@ -140,7 +140,7 @@ function hearFrom(a: ScriptedCoordinator, replicas: readonly ScriptedReplica[], 
   }
 }
 
-void test('an ACCEPT that one owner has taken is found by the next PREPARE: it is done once, when the next version is chosen', () => {
+void test('an ACCEPT that one replica has taken is found by the next PREPARE: it is done once, when the next version is chosen', () => {
   const { replicas, a } = inDoubt();
   assert.deepEqual(kinds(a), ['prepare>0', 'prepare>1', 'prepare>2'], 'its ballot is not used again');
   assert.equal(a.outcomes.length, 1, 'not answered yet');
@@ -225,7 +225,7 @@ void test('a second unknown outcome, or the deadline, is told as it is', () => {
   assert.equal(silent.a.core.pending, 0);
 });
 
-void test('a flush mark is never in doubt: what one owner has flushed nobody finds out by the mark', () => {
+void test('a flush mark is never in doubt: what one replica has flushed nobody finds out by the mark', () => {
   const replicas = threeReplicas();
   const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.row = markRowOf(0);
@@ -288,7 +288,7 @@ void test('who owns the row itself is told the outcome as soon as a majority lac
   assert.equal(another.told.length, 1);
 });
 
-void test('an ACCEPT that every owner refused for good starts over and happens once', () => {
+void test('an ACCEPT that every replica refused for good starts over and happens once', () => {
   const replicas = threeReplicas();
   const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   const b = new ScriptedCoordinator(20, REPLICAS);
@@ -324,7 +324,7 @@ function outpromised(...at: number[]): { replicas: ReturnType<typeof threeReplic
   return { replicas, a };
 }
 
-void test('an owner that refuses after the majority has accepted takes the next change', () => {
+void test('a replica that refuses after the majority has accepted takes the next change', () => {
   const { replicas, a } = outpromised(2);
   hearFrom(a, replicas, 0, 1);
   const late = a.request(2);
@@ -385,7 +385,7 @@ void test('two deliveries of one ACCEPT would make a change happen twice: the bu
   assert.deepEqual(run(true), { outcome: 'done', value: 111 }, 'the violation that a second copy causes');
 });
 
-void test('a cached ballot of other owners is not used, nor one whose version the own copy has left behind', () => {
+void test('a cached ballot of other replicas is not used, nor one whose version the own copy has left behind', () => {
   const replicas = threeReplicas();
   const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(1);
@@ -402,7 +402,7 @@ void test('a cached ballot of other owners is not used, nor one whose version th
   assert.equal(a.sent[0]?.request.kind, 'prepare');
 });
 
-void test('during a move a quorum is a majority of the old and of the new owners', () => {
+void test('during a move a quorum is a majority of the old and of the new replicas', () => {
   const replicas = [0, 1, 2, 3, 4].map(() => new ScriptedReplica());
   const a = new ScriptedCoordinator(10, { current: [0, 1, 2], incoming: [2, 3, 4] });
   a.submit(5);
@@ -412,13 +412,13 @@ void test('during a move a quorum is a majority of the old and of the new owners
   }
   assert.ok(
     a.sent.every(({ request }) => request.kind === 'prepare'),
-    'no majority of the new owners yet',
+    'no majority of the new replicas yet',
   );
   a.settle(replicas);
   assert.equal(a.outcomes[0]?.kind, 'done');
 });
 
-void test('a stale epoch is reported and the change tries again with the owners known then', () => {
+void test('a stale epoch is reported and the change tries again with the replicas known then', () => {
   const replicas = threeReplicas();
   const a = new ScriptedCoordinator(10, REPLICAS);
   a.submit(5);
@@ -444,7 +444,7 @@ void test('the wait after a refusal grows, is bounded and never the same for two
   assert.equal(ROW.charCodeAt(1), 1);
 });
 
-void test('promises of former owners are no leave to accept: the change begins again with those who own the slot now', () => {
+void test('promises of former replicas are no leave to accept: the change begins again with those who own the slot now', () => {
   const replicas = [...threeReplicas(), ...threeReplicas()];
   const a = new ScriptedCoordinator(10, REPLICAS);
   a.submit(5);
@@ -483,7 +483,7 @@ void test('without stamps a change waits: before PREPARE, and between PREPARE an
   assert.deepEqual(a.outcomes[1], { kind: 'no-quorum' });
 });
 
-void test('an owner that wants a proposal whole is sent it once; what becomes of it there is unknown until it answers', () => {
+void test('a replica that wants a proposal whole is sent it once; what becomes of it there is unknown until it answers', () => {
   const replicas = threeReplicas();
   const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(5);
@@ -506,7 +506,7 @@ void test('an owner that wants a proposal whole is sent it once; what becomes of
   assert.deepEqual(kinds(a), ['prepare>0', 'prepare>1', 'prepare>2']);
 });
 
-void test('an owner that wants a proposal whole when the slot has other owners is not sent it: its vote would be another one', () => {
+void test('a replica that wants a proposal whole when the slot has other replicas is not sent it: its vote would be another one', () => {
   const replicas = [...threeReplicas(), ...threeReplicas()];
   const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
   a.submit(1);
@@ -514,7 +514,7 @@ void test('an owner that wants a proposal whole when the slot has other owners i
   a.submit(5);
   hearFrom(a, replicas, 0);
   const late = a.request(1);
-  // Owner 1 stays; a majority of the new replicas has neither seen the proposal nor promised anything above it.
+  // Replica 1 stays; a majority of the new replicas has neither seen the proposal nor promised anything above it.
   a.replicas = { current: [1, 3, 4], incoming: [] };
   a.hear(late, { kind: 'need' });
   assert.deepEqual(a.wholes, []);

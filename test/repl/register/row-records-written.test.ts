@@ -226,7 +226,7 @@ function byAccept(): string[] {
 
 const isWriting = process.argv.includes('--write');
 
-void test('a commit and an owner write the records that they have always written', async () => {
+void test('a commit and a replica write the records that they have always written', async () => {
   const written = ['# by a commit', ...(await byCommit()), '\n# by an owner', ...byAccept(), ''].join('\n');
   if (isWriting) writeFileSync(FIXTURE, written);
   assert.deepEqual(written.split('\n> '), readFileSync(FIXTURE, 'utf8').split('\n> '));

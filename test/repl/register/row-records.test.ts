@@ -86,7 +86,7 @@ void test('tables grow and keep what they have; many rows come and go', () => {
   }
 });
 
-void test('a ballot is handed out once, to the same owners, before it is too old', () => {
+void test('a ballot is handed out once, to the same replicas, before it is too old', () => {
   const replicas = { current: [1, 2, 3], incoming: [] };
   const others = { current: [1, 2, 3], incoming: [] };
   const entry = { ballot: { stamp: 9, actor: 4 }, version: { stamp: 8, actor: 3 }, replicas, sinceMs: 100 };

@@ -47,7 +47,7 @@ function compare(replicas: readonly [Held, Held], limits: readonly [number, numb
 const held = fc.dictionary(fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'), fc.integer({ min: 1, max: 3 }));
 const limit = fc.integer({ min: 1, max: 4 });
 
-void test('a comparison tells each row that one owner lacks, or has in an older version, once', () => {
+void test('a comparison tells each row that one replica lacks, or has in an older version, once', () => {
   fc.assert(
     fc.property(held, held, limit, limit, (a, b, one, other) => {
       const replicas = [new Map(Object.entries(a)), new Map(Object.entries(b))] as const;
@@ -90,7 +90,7 @@ function moved(topology: Topology, slots: readonly number[], to: readonly number
 const view = { self: 3, isHealthy: () => true };
 const nobody = (): boolean => false;
 
-void test('a new owner is compared with each of the others once its slots have moved', () => {
+void test('a new replica is compared with each of the others once its slots have moved', () => {
   const open = new OpenSlots();
   const before = clusterOf(3);
   const [begun, done] = moved(before, [5, 6], [1, 2, 3]);
@@ -111,7 +111,7 @@ void test('a new owner is compared with each of the others once its slots have m
   assert.equal(first.size, 0, 'member 1 had everything');
 });
 
-void test('owners that remain are compared when another one took its hints with it', () => {
+void test('replicas that remain are compared when another one took its hints with it', () => {
   const [, three] = moved(clusterOf(4), [5], [1, 2, 3]);
   const [begun, done] = moved(three, [5], [1, 2, 4]);
   for (const [self, isGone, expected] of [
@@ -171,7 +171,7 @@ void test('a member that missed writes while it lost a slot is compared if the m
   assert.deepEqual(open.next(3, cancelled, here, 10), { member: 3, against: 1, slots: [5] });
 });
 
-void test('a node that does not own the slot has two owners compared', () => {
+void test('a node that does not own the slot has two replicas compared', () => {
   const [, topology] = moved(clusterOf(4), [5], [1, 2, 3]);
   const open = new OpenSlots();
   open.open(1, 5);
@@ -201,7 +201,7 @@ void test('a lacking row is brought after a moment, and again until it is there'
   assert.equal(lacking.next(999_999), undefined);
 });
 
-void test('few rows are brought at a time, and those of an owner can be dropped', () => {
+void test('few rows are brought at a time, and those of a replica can be dropped', () => {
   const lacking = new LackingRows();
   const names = Array.from({ length: 200 }, (_, i) => `\u0000${String.fromCharCode(i)}row`);
   for (const row of names) lacking.add({ row, version: version(1), to: 2 }, 0);
@@ -214,7 +214,7 @@ void test('few rows are brought at a time, and those of an owner can be dropped'
   assert.deepEqual([lacking.of(2), lacking.of(3)], [0, 1]);
 });
 
-void test('every write that an owner misses in one moment becomes a hint, or is given up by name', () => {
+void test('every write that a replica misses in one moment becomes a hint, or is given up by name', () => {
   const hinted: string[] = [];
   const givenUp: number[] = [];
   const reads: (() => void)[] = [];
@@ -238,7 +238,7 @@ void test('every write that an owner misses in one moment becomes a hint, or is 
   assert.deepEqual(givenUp, [7]);
 });
 
-void test('an owner out of reach that loses the slot gets no hints; it is given up in case it stays after all', () => {
+void test('a replica out of reach that loses the slot gets no hints; it is given up in case it stays after all', () => {
   const hinted: number[] = [];
   const givenUp: (readonly [number, number])[] = [];
   const missed = new MissedWrites({
@@ -306,7 +306,7 @@ void test('rows to copy count until every member in reach has said that it has n
   assert.deepEqual(new Set(asked), new Set([2, 3]));
 });
 
-void test('the rows of a slot that are still to come are those that another owner counts and this one does not', async () => {
+void test('the rows of a slot that are still to come are those that another replica counts and this one does not', async () => {
   let tick = (): void => undefined;
   const [, topology] = moved(clusterOf(4), [5, 6, 7], [1, 2, 3]);
   const counts = new Map([

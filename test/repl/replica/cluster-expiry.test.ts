@@ -29,7 +29,7 @@ function isIndexed(node: TestNode, deadlineMs: number, row: string): boolean {
   return node.store.get(key, key.length, new Found()) === lookup.FOUND;
 }
 
-void test('the first healthy owner ends rows whose deadline has passed', async () => {
+void test('the first healthy replica ends rows whose deadline has passed', async () => {
   const cluster = new TestCluster({ members: 3, topology: threeReplicas(), random: new Prng(1) });
   const { kernel } = cluster;
   let submitted = 0;

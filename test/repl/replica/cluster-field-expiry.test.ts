@@ -70,7 +70,7 @@ void test('due fields leave a state, the last one ends it', () => {
   assert.deepEqual(none.modified, VERSION);
 });
 
-void test('the first healthy owner removes fields whose deadline has passed', async () => {
+void test('the first healthy replica removes fields whose deadline has passed', async () => {
   const topology = threeMembers();
   const replicas = { current: [2, 3, 1], incoming: [] };
   const slots = topology.slots.map(({ since }) => ({ replicas, since }));

@@ -52,7 +52,7 @@ test('an entry is chosen up to the newest one of its journal, unless it was give
   assert.equal(outcomeOfEntry(at(4), at(2), opened), 'discarded', 'of a journal that was never chosen');
 });
 
-test('what a dead writer has proposed to one owner only does not pass for chosen when another node closes the journal', () => {
+test('what a dead writer has proposed to one replica only does not pass for chosen when another node closes the journal', () => {
   // The writer has gone on to 40, which only one replica has; whoever closes the journal finds 30.
   const settling = nextRevocationState(opened, undefined, at(50, CLOSER));
   assert.ok(settling.isOpen);

@@ -63,7 +63,7 @@ for (const [when, written, answer] of [
   ['before', ballot(1), 'accepted'],
   ['after', ballot(3), 'need'],
 ] as const) {
-  void test(`an entry that is proposed again, at an owner whose row was written ${when} it: ${answer}`, async () => {
+  void test(`an entry that is proposed again, at a replica whose row was written ${when} it: ${answer}`, async () => {
     const replica = benchReplica(new MemoryStore(), new BenchView(threeMembers()));
     assert.equal(accept(replica, ROW, stringState('other', written), written), 'accepted');
     assert.equal(acceptJournal(replica, nextRevocationState(OPEN, undefined, ballot(9)), ballot(9)), answer);
@@ -75,7 +75,7 @@ for (const [who, modified, closings] of [
   ['a move or a repair', OPEN.id, [[SLOT, OPEN.id]]],
   ['its writer', ballot(9), []],
 ] as const) {
-  void test(`an owner that cannot take an open journal from ${who} asks ${closings.length} times to close it`, async () => {
+  void test(`a replica that cannot take an open journal from ${who} asks ${closings.length} times to close it`, async () => {
     const hooks = new Hooks();
     const replica = benchReplica(new MemoryStore(), new BenchView(threeMembers()), undefined, undefined, hooks);
     const wanted: [number, Version][] = [];
@@ -112,7 +112,7 @@ for (const [what, closed, held] of [
   ['its writer gave it up', { ...CLOSED, chosen: ballot(3), discarded: [ENTRY.version] }, ZERO_VERSION],
   ['nothing was chosen', CLOSED, ZERO_VERSION],
 ] as const) {
-  void test(`an owner that has an entry only as a repetition in vain writes it if it was chosen: ${what}`, async () => {
+  void test(`a replica that has an entry only as a repetition in vain writes it if it was chosen: ${what}`, async () => {
     const replica = benchReplica(new MemoryStore(), new BenchView(threeMembers()));
     assert.equal(acceptJournal(replica, OPEN, ENTRY.version), 'accepted');
     assert.equal(acceptJournal(replica, REPEATED, REPEATED.id), 'accepted');
@@ -123,7 +123,7 @@ for (const [what, closed, held] of [
   });
 }
 
-void test('all listeners hear of a journal that is got back from other owners, though requests have waited for it', async () => {
+void test('all listeners hear of a journal that is got back from other replicas, though requests have waited for it', async () => {
   const state = new KeyspaceState();
   const replica = benchReplica(new MemoryStore(), new BenchView(threeMembers()), state);
   assert.equal(acceptJournal(replica, OPEN, ENTRY.version), 'accepted');
@@ -136,7 +136,7 @@ void test('all listeners hear of a journal that is got back from other owners, t
   await replica.close();
 });
 
-void test('an open journal stays as it is when the owner forgets what another slot has', async () => {
+void test('an open journal stays as it is when the replica forgets what another slot has', async () => {
   const replica = benchReplica(new MemoryStore(), new BenchView(threeMembers()));
   const { journals } = replica;
   assert.equal(acceptJournal(replica, OPEN, ENTRY.version), 'accepted');

@@ -272,7 +272,7 @@ class Run {
 }
 
 for (let seed = 1; seed <= SEEDS; seed++) {
-  void test(`an owner's rows survive every kind of end, seed ${seed}`, async () => {
+  void test(`a replica's rows survive every kind of end, seed ${seed}`, async () => {
     const run = new Run(seed);
     for (let life = 0; life < LIVES; life++) await run.live(life);
   });

@@ -85,7 +85,7 @@ class SickStore extends MemoryStore {
   }
 }
 
-void test('an owner that cannot read which slots are new to it says nothing, and tries again until it can', async () => {
+void test('a replica that cannot read which slots are new to it says nothing, and tries again until it can', async () => {
   const store = new SickStore();
   const replica = newReplica({ store });
   const read = { kind: 'read', row: ROW, digest: false } as const;

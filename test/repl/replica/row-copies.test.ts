@@ -132,7 +132,7 @@ async function turns(count = 50): Promise<void> {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-void test('an owner that never had a collection copies it, and takes the next change', async () => {
+void test('a replica that never had a collection copies it, and takes the next change', async () => {
   const source = new Copier();
   source.accept(ballot(1), collection(ballot(1)));
   const target = new Copier(source);
@@ -144,7 +144,7 @@ void test('an owner that never had a collection copies it, and takes the next ch
   assert.equal(source.store.openCursors, 0);
 });
 
-void test('a copy may be of the very version that an owner is asked to accept again', async () => {
+void test('a copy may be of the very version that a replica is asked to accept again', async () => {
   const source = new Copier();
   source.accept(ballot(1), collection(ballot(1)));
   const target = new Copier(source);
@@ -222,7 +222,7 @@ void test('a collection that has lost elements is not copied: others would take 
   assert.equal(target.accept(ballot(3), source.changed(ballot(3), 'third')), 'need');
 });
 
-void test('an owner that has forgotten something keeps what is left of a collection that nobody has whole', async () => {
+void test('a replica that has forgotten something keeps what is left of a collection that nobody has whole', async () => {
   const source = new Copier();
   const target = new Copier(source);
   for (const copier of [source, target]) {
@@ -248,7 +248,7 @@ void test('a copy that was given up while the disk was slow is not shown', async
   assert.equal(store.openCursors, 0);
 });
 
-void test('an owner that has a small collection in its head copies what has become of it in cells elsewhere', async () => {
+void test('a replica that has a small collection in its head copies what has become of it in cells elsewhere', async () => {
   const source = new Copier();
   const target = new Copier(source);
   source.accept(ballot(1), collection(ballot(1)));
@@ -298,7 +298,7 @@ void test('a copy that nobody uses is not listed, not counted, and collected in 
   assert.equal(store.size, before);
 });
 
-void test('an owner that lacks many collections copies a few at a time, and leaves the slots of all to others', async () => {
+void test('a replica that lacks many collections copies a few at a time, and leaves the slots of all to others', async () => {
   const source = new Copier();
   const target = new Copier(source);
   const rows = Array.from({ length: 10 }, (_, i) => rowOf(`key${i}`));

@@ -62,7 +62,7 @@ void test('a row of the system stays, also after the rows were counted anew', as
   assert.ok(isThere(SYSTEM_DATABASE));
 });
 
-void test('a row that the node wrote as an owner stays', () => {
+void test('a row that the node wrote as a replica stays', () => {
   const { store, state, hlc, flush, isThere } = machine();
   const replica = benchReplica(store, new BenchView(threeMembers()), state, hlc);
   const version = ballot(1);

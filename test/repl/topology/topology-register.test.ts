@@ -174,7 +174,7 @@ void test('a node alone lets nobody in while it has a row too large to be shared
   assert.equal(first.looks, looks);
 });
 
-void test('a node between two clusters has an owner to name for what was begun in the former one: itself', async () => {
+void test('a node between two clusters has a replica to name for what was begun in the former one: itself', async () => {
   const net = new TopologyNet(5);
   const [first] = (await cluster(net, 1)) as [TopologyNode];
   const { keeper } = first;

@@ -40,7 +40,7 @@ const firstSeed: Readonly<Record<string, number>> = {
   copiesMinority: 1,
 };
 
-void test(`seeds 1 to ${SEEDS}: registers are linearizable, nothing is lost or invented, owners converge`, () => {
+void test(`seeds 1 to ${SEEDS}: registers are linearizable, nothing is lost or invented, replicas converge`, () => {
   let answered = 0;
   let moves = 0;
   let crashes = 0;

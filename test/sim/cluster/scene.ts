@@ -270,7 +270,7 @@ class Scene {
     const { placement, nodes } = this.world;
     const replicas = placement.replicas(placement.latest, slotOfRow(row));
     const members = [...new Set([...replicas.current, ...replicas.incoming])];
-    const holder = from ?? must(nodes[this.random.pick(members)], 'owners are nodes');
+    const holder = from ?? must(nodes[this.random.pick(members)], 'replicas are nodes');
     const target = this.random.pick(members);
     const held = holder.store.read(row)?.held;
     if (!holder.up || target === holder.id || held === undefined) return;
@@ -298,7 +298,7 @@ class Scene {
     const others = nodes.map((node) => node.id).filter((id) => !replicas.current.includes(id));
     const to = [...replicas.current];
     const full = must(placement.replicas(0, slot), 'the first owners').current.length;
-    // Owners are given up, and nobody takes their place; later others do.
+    // Replicas are given up, and nobody takes their place; later others do.
     if (to.length < full) to.push(this.random.pick(others));
     else if (this.moves % 3 === 2) to.splice(this.random.below(to.length), this.random.between(1, 2));
     else if (this.random.chance(0.3)) to.splice(0, to.length, ...others, this.random.pick(replicas.current));

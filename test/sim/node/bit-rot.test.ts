@@ -78,7 +78,7 @@ for (const [part, text] of [
   ['elements of a collection', 'field33'],
   ['the index by deadline', '\x40\x00\x00\x00'],
 ] as const) {
-  scenario(`a damaged table heals from the other owners: ${part}`, async (seed) => {
+  scenario(`a damaged table heals from the other replicas: ${part}`, async (seed) => {
     const stage = await Stage.open({ nodes: 3, seed });
     const { loop, machines } = stage;
     const machine = must(machines[1], 'a machine');
@@ -129,7 +129,7 @@ scenario('what a table has lost is got back after a crash in the middle, too', a
   assert.deepEqual(stage.violations, []);
 });
 
-scenario('a damaged table stays where it is while an owner of its rows is away', async (seed) => {
+scenario('a damaged table stays where it is while a replica of its rows is away', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   const machine = must(machines[1], 'a machine');
@@ -226,7 +226,7 @@ for (const [name, words, part, fields] of [
   ['a read in slices', ['HGETALL', 'large'], `$field133 $${VALUE}`, SLICED_FROM + 100],
   ['EVAL_RO', ['EVAL_RO', "return redis.pcall('HGET', KEYS[1], 'field133')", '1', 'large'], `$${VALUE}`, 200],
 ] as const) {
-  scenario(`${name} that meets a damaged table gets the elements from other owners`, async (seed) => {
+  scenario(`${name} that meets a damaged table gets the elements from other replicas`, async (seed) => {
     const { stage, at } = await withDamagedField(seed, fields);
     const machine = must(stage.machines[at], 'a machine');
     const reply = (await stage.ask(at, ...words)) ?? 'no answer';

@@ -1,4 +1,4 @@
-/** Owners that drift apart without any event: only the comparison of their hash trees finds it. */
+/** Replicas that drift apart without any event: only the comparison of their hash trees finds it. */
 
 import assert from 'node:assert/strict';
 import { must } from '../../../src/util/assert.ts';
@@ -12,7 +12,7 @@ import { clusterOf, compared, knownSlots, repairOf, whole } from './inside-repai
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
-scenario('a row that one owner lacks is found and brought; equal owners exchange digests only', async (seed) => {
+scenario('a row that one replica lacks is found and brought; equal replicas exchange digests only', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   const keys = Array.from({ length: 200 }, (_, i) => `key${i}`);
@@ -94,7 +94,7 @@ scenario('KV.REPAIR directs the comparisons, and says whom they wait for', async
   assert.deepEqual(stage.violations, []);
 });
 
-scenario('an owner that has promised to refuse a write at level one gets it all the same', async (seed) => {
+scenario('a replica that has promised to refuse a write at level one gets it all the same', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   assert.equal(await stage.ask(0, 'SET', 'k', 'old'), '+OK');

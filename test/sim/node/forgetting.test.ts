@@ -31,7 +31,7 @@ scenario('a process that is killed, and a machine that stopped cleanly, have for
 });
 
 scenario(
-  'a repair that has lost records makes an owner suspect until it has them back, whatever the heads say',
+  'a repair that has lost records makes a replica suspect until it has them back, whatever the heads say',
   async (seed) => {
     const stage = await Stage.open({ nodes: 3, seed });
     const { loop, machines } = stage;

@@ -15,7 +15,7 @@ for (const [nodes, other, flush] of [
 ] as const) {
   scenario(`${flush} at any of ${nodes} nodes deletes the keys of a journal of ${KEY} and ${other}`, async (seed) => {
     const stage = await Stage.open({ nodes, seed });
-    const writer = must(stage.replicasOf(KEY)[0], 'an owner');
+    const writer = must(stage.replicasOf(KEY)[0], 'a replica');
     for (const index of stage.machines.keys()) {
       for (let tries = 0; !hasJournalFor(must(stage.machines[writer]?.node, 'it serves'), KEY); tries++) {
         assert.ok(tries < 500, 'a journal is opened');

@@ -93,7 +93,7 @@ scenario('another node goes on with the rows when the writer of the journal has 
   assert.deepEqual(stage.violations, []);
 });
 
-scenario('a journal that nobody uses is closed, and all owners have the same rows', async (seed) => {
+scenario('a journal that nobody uses is closed, and all replicas have the same rows', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   const { moved, writer } = await withJournal(stage);
   await stage.loop.advance(8_000);
@@ -104,16 +104,16 @@ scenario('a journal that nobody uses is closed, and all owners have the same row
   assert.deepEqual(stage.violations, []);
 });
 
-scenario('an owner that has missed changes of a large list takes the place of the dead writer', async (seed) => {
+scenario('a replica that has missed changes of a large list takes the place of the dead writer', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   const { writer } = await withJournal(stage);
   const [ahead, behind] = [(writer + 1) % 3, (writer + 2) % 3];
   const push = (index: number): Promise<string | undefined> => stage.ask(index, 'RPUSH', '{slot}list', 'x'.repeat(800));
-  must(stage.machines[behind], 'an owner').end('killed');
+  must(stage.machines[behind], 'a replica').end('killed');
   for (let length = 1; length <= 5; length++) assert.equal(await push(writer), `:${length}`);
   await stage.loop.advance(20);
   must(stage.machines[writer], 'the writer').end('killed');
-  must(stage.machines[behind], 'an owner').start();
+  must(stage.machines[behind], 'a replica').start();
   await stage.loop.advance(10_000);
   assert.equal(await push(ahead), ':6');
   assert.equal(await stage.ask(behind, 'LLEN', '{slot}list'), ':6');
@@ -195,12 +195,12 @@ async function expectHealed(stage: Stage, writer: number, key: string): Promise<
 }
 
 scenario(
-  'a version of an absent row that one owner alone has is repaired while the journal stays open',
+  'a version of an absent row that one replica alone has is repaired while the journal stays open',
   async (seed) => {
     const stage = await Stage.open({ nodes: 3, seed });
     const key = '{slot}never';
     const { coordinator, replica } = must(
-      clusterOf(must(stage.machines[stage.replicasOf(key)[2] ?? 0]?.node, 'an owner')),
+      clusterOf(must(stage.machines[stage.replicasOf(key)[2] ?? 0]?.node, 'a replica')),
       'its cluster',
     );
     const ballot = { stamp: coordinator.newestStamp + 1, actor: 1 };
@@ -214,10 +214,10 @@ scenario(
   },
 );
 
-scenario('an owner that has missed changes of a large list gets them while the journal stays open', async (seed) => {
+scenario('a replica that has missed changes of a large list gets them while the journal stays open', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   const { writer } = await withJournal(stage);
-  const behind = must(stage.machines[(writer + 1) % 3], 'an owner');
+  const behind = must(stage.machines[(writer + 1) % 3], 'a replica');
   behind.end('killed');
   for (let length = 1; length <= 5; length++)
     assert.equal(await stage.ask(writer, 'RPUSH', '{slot}list', 'x'.repeat(800)), `:${length}`);
@@ -227,7 +227,7 @@ scenario('an owner that has missed changes of a large list gets them while the j
 });
 
 scenario(
-  'an owner that has missed entries takes part again, though each of them changes a large list',
+  'a replica that has missed entries takes part again, though each of them changes a large list',
   async (seed) => {
     const stage = await withFastDisks(seed);
     const { writer } = await withJournal(stage);
@@ -237,9 +237,9 @@ scenario(
     const script = `for i = 1, ARGV[1] do redis.call('RPUSH', KEYS[1], ${element}) end return redis.call('INCR', KEYS[2])`;
     const push = (count: number): Promise<unknown> =>
       stage.ask(writer, 'EVAL', script, '2', '{slot}list', RIGHT, String(count));
-    must(stage.machines[behind], 'an owner').end('killed');
+    must(stage.machines[behind], 'a replica').end('killed');
     await push(5_000);
-    must(stage.machines[behind], 'an owner').start();
+    must(stage.machines[behind], 'a replica').start();
     for (let i = 0; i < 1_000; i++) {
       await push(1);
       await stage.loop.advance(5);

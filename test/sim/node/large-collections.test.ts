@@ -77,7 +77,7 @@ for (const [what, threshold] of [
   ['', '4000'],
   [', though it would take it whole,', '10mb'],
 ] as const) {
-  scenario(`changes wait for an owner that copies the collection${what} while another one is away`, async (seed) => {
+  scenario(`changes wait for a replica that copies the collection${what} while another one is away`, async (seed) => {
     const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 4_000 });
     const [first, late, away] = stage.replicasOf('hash') as [number, number, number];
     assert.equal(await stage.ask(late, 'CONFIG', 'SET', 'cluster-copy-threshold', threshold), '+OK');
@@ -92,7 +92,7 @@ for (const [what, threshold] of [
   });
 }
 
-scenario('owners that lack different rows of a slot do not send changes to and fro all the time', async (seed) => {
+scenario('replicas that lack different rows of a slot do not send changes to and fro all the time', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 4_000 });
   const [first, second, third] = stage.replicasOf('hash') as [number, number, number];
   stage.isolate(first, 'both');
@@ -121,7 +121,7 @@ scenario('owners that lack different rows of a slot do not send changes to and f
 });
 
 scenario(
-  'owners that all die while one has more than the others go on with a large collection at once',
+  'replicas that all die while one has more than the others go on with a large collection at once',
   async (seed) => {
     const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 4_000 });
     assert.deepEqual(await fill(stage, 0, 0, FIELDS), []);
@@ -204,7 +204,7 @@ const LOOKS = [
   ['SORT', 'mixed', 'ALPHA'],
 ] as const;
 
-scenario('collections of every type are the same at all owners after some have copied them', async (seed) => {
+scenario('collections of every type are the same at all replicas after some have copied them', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 4_000 });
   const random = new Prng(36);
   let count = 0;
@@ -236,7 +236,7 @@ scenario('collections of every type are the same at all owners after some have c
   assert.ok(rows > 3, `${rows} rows copied`);
 });
 
-scenario('changes of large collections find the new owners when slots move', async (seed) => {
+scenario('changes of large collections find the new replicas when slots move', async (seed) => {
   const stage = await Stage.open({ nodes: 2, seed, copyThreshold: 4_000, later: 1 });
   const { loop, machines } = stage;
   const keys = Array.from({ length: 6 }, (_, i) => `h${i}`);
@@ -352,7 +352,7 @@ scenario(
   },
 );
 
-scenario('a node without large collections has their owners read and change them', async (seed) => {
+scenario('a node without large collections has their replicas read and change them', async (seed) => {
   const stage = await Stage.open({ nodes: 4, seed, copyThreshold: 4_000 });
   const fields = Array.from({ length: 400 }, (_, i) => `member:${i}`);
   for (const key of ['set:1', 'set:2', 'set:3']) assert.equal(await stage.ask(0, 'SADD', key, ...fields), ':400');
@@ -373,7 +373,7 @@ scenario('a node without large collections has their owners read and change them
   assert.deepEqual(stage.violations, []);
 });
 
-scenario('a session that has read a large collection at one owner goes on without another one', async (seed) => {
+scenario('a session that has read a large collection at one replica goes on without another one', async (seed) => {
   const stage = await Stage.open({ nodes: 4, seed, copyThreshold: 4_000 });
   const others = Array.from({ length: 8 }, (_, i) => `other${i}`);
   for (const key of others) await stage.ask(0, 'SET', key, 'old');

@@ -18,7 +18,7 @@ async function changes(stage: Stage, indexes: readonly number[]): Promise<number
 }
 
 scenario(
-  'a newcomer gets copies of what the owners agree on: the rows themselves are not changed for that',
+  'a newcomer gets copies of what the replicas agree on: the rows themselves are not changed for that',
   async (seed) => {
     const stage = await Stage.open({ nodes: 2, seed, later: 1 });
     for (let i = 0; i < KEYS; i++) assert.equal(await stage.ask(i % 2, 'SET', `key${i}`, 'x'.repeat(i)), '+OK');

@@ -49,7 +49,7 @@ void test('without faults every operation is answered', async () => {
   assert.ok(result.operations > 100);
 });
 
-void test(`three nodes, seeds 1 to ${CLUSTER_SEEDS}: one key at a time, nothing lost or invented, owners converge`, async () => {
+void test(`three nodes, seeds 1 to ${CLUSTER_SEEDS}: one key at a time, nothing lost or invented, replicas converge`, async () => {
   let answered = 0;
   for (let seed = 1; seed <= CLUSTER_SEEDS; seed++) {
     const result = await runScene({ seed, nodes: 3 });
@@ -72,7 +72,7 @@ void test('a cluster without faults answers everything, and a seed replays exact
   assert.deepEqual(shapeOf(one), shapeOf(two));
 });
 
-scenario('a write that an owner misses while it is cut off comes to it as a hint', async (seed) => {
+scenario('a write that a replica misses while it is cut off comes to it as a hint', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   const replicas = stage.replicasOf('k');
   const [first, second, last] = replicas as [number, number, number];
@@ -87,7 +87,7 @@ scenario('a write that an owner misses while it is cut off comes to it as a hint
   assert.deepEqual(stage.violations, []);
 });
 
-scenario('one of three owners answers no quorum, and says so', async (seed) => {
+scenario('one of three replicas answers no quorum, and says so', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   assert.equal(await stage.ask(0, 'SET', 'k', 'v'), '+OK');
   stage.isolate(0, 'both');

@@ -12,7 +12,7 @@ async function stop(stage: Stage, machine: Machine): Promise<void> {
   machine.end('killed');
 }
 
-scenario('an owner on an older copy of its directory gets back what it had before it votes', async (seed) => {
+scenario('a replica on an older copy of its directory gets back what it had before it votes', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   const { loop, machines } = stage;
   const [first, second, third] = stage.replicasOf('k') as [number, number, number];
@@ -87,7 +87,7 @@ async function meetPaused(stage: Stage, image: ReturnType<SimDisk['image']>): Pr
 }
 
 scenario(
-  'an older copy does not vote in its first milliseconds either, with an owner that was paused',
+  'an older copy does not vote in its first milliseconds either, with a replica that was paused',
   async (seed) => {
     const stage = await Stage.open({ nodes: 3, seed });
     const { loop, machines } = stage;

@@ -17,7 +17,7 @@ function hasJournal(stage: Stage, index: number): boolean {
 async function openJournal(stage: Stage, other: string): Promise<boolean> {
   const replicas = stage.replicasOf(KEY);
   for (let i = 0; i < 100; i++) {
-    assert.equal(await stage.ask(must(replicas[0], 'an owner'), 'MSET', KEY, 'before', other, 'x'), '+OK');
+    assert.equal(await stage.ask(must(replicas[0], 'a replica'), 'MSET', KEY, 'before', other, 'x'), '+OK');
     if (replicas.every((index) => hasJournal(stage, index))) return true;
   }
   return false;
@@ -47,7 +47,7 @@ for (const [name, nodes, other] of [
       // At level `available` a write is answered from hints alone if the replica's disk stalls.
       const stage = (await Stage.open({ nodes, seed })).withFastDisks();
       const replicas = stage.replicasOf(KEY);
-      const left = must(replicas[survivor], 'an owner');
+      const left = must(replicas[survivor], 'a replica');
       const asked = [...stage.machines.keys()].find((index) => !replicas.includes(index)) ?? left;
       assert.ok(await openJournal(stage, other));
       // The last entry is still pending at a replica that is not the writer.

@@ -33,7 +33,7 @@ async function deleteBehindHint(stage: Stage, key: string): Promise<void> {
   assert.equal(await stage.ask(1, 'DEL', key), ':1');
 }
 
-scenario('a write that no owner has comes to them from its hint, though they were started since', async (seed) => {
+scenario('a write that no replica has comes to them from its hint, though they were started since', async (seed) => {
   const stage = await Stage.open({ nodes: 5, seed });
   const { loop, machines } = stage;
   const { key, replicas } = foreignKey(stage);

@@ -37,7 +37,7 @@ async function expectGone(stage: Stage, keys: readonly string[]): Promise<void> 
   assert.deepEqual(await stage.loop.settle(differingRows(nodes)), []);
 }
 
-scenario('deleted rows are removed at all owners, and rows written since stay', async (seed) => {
+scenario('deleted rows are removed at all replicas, and rows written since stay', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   await setAll(stage, KEYS);
   await deleteAll(stage, 1, KEYS);
@@ -82,7 +82,7 @@ scenario('a deleted row on which a transaction has left its lock is removed too'
 });
 
 scenario(
-  'an owner that is away keeps its deleted rows from being removed, and is named; it brings nothing back',
+  'a replica that is away keeps its deleted rows from being removed, and is named; it brings nothing back',
   async (seed) => {
     const stage = await Stage.open({ nodes: 3, seed });
     const { loop, machines } = stage;

@@ -78,8 +78,9 @@ async function hasOpenedJournal(stage: Stage, index: number): Promise<boolean> {
 }
 
 /**
- * Owners lose power at some moment in the life of a journal: while it is opened, written or closed, and perhaps once more while
- * they recover. Every key must be served again. If a majority of the disks lost nothing, no acknowledged write may be missing.
+ * Replicas lose power at some moment in the life of a journal: while it is opened, written or closed, and perhaps once
+ * more while they recover. Every key must be served again. If a majority of the disks lost nothing, no acknowledged
+ * write may be missing.
  */
 export async function powerLossWithJournal({ seed, nodes, journal }: PowerLoss): Promise<string | undefined> {
   const random = new Prng(seed).split('power loss');

@@ -138,7 +138,7 @@ export async function writtenBehindRepair(seed: number): Promise<string | undefi
   await stage.ask(0, 'SET', key, 'old');
   await stage.loop.advance(WRITTEN_MS);
   const replicas = stage.machines.map(clusterOf);
-  const { version, value } = must(replicas[0]?.replica.held(rowOf(key)), 'an owner has it');
+  const { version, value } = must(replicas[0]?.replica.held(rowOf(key)), 'a replica has it');
   const ballot = { stamp: version.stamp + (WRITTEN_MS + 300) * STAMPS_PER_MS, actor: version.actor };
   for (const { replica, keeper } of replicas.slice(1)) {
     replica.ask({ kind: 'accept', row: rowOf(key), ballot, value, next: ballot }, keeper.epoch, () => undefined);
@@ -158,7 +158,7 @@ export async function lateWrite(seed: number): Promise<string | undefined> {
   await stage.ask(0, 'SET', key, 'v');
   await loop.advance(WRITTEN_MS);
   const sender = clusterOf(must(machines[0], 'a machine'));
-  const { version, value } = must(sender.replica.held(row), 'an owner has it');
+  const { version, value } = must(sender.replica.held(row), 'a replica has it');
   await stage.ask(0, 'DEL', key);
   await loop.advance(WRITTEN_MS);
   await purge(stage);
@@ -216,7 +216,7 @@ export async function deletedInJournal(seed: number): Promise<string | undefined
   const [home] = stage.replicasOf('');
   const tag = must(
     KEYS.find((key) => stage.replicasOf(key)[0] !== home),
-    'slots have different first owners',
+    'slots have different first replicas',
   );
   const [early, late] = [`{${tag}}early`, `{${tag}}late`];
   const [writer] = stage.replicasOf(tag) as [number];
@@ -232,7 +232,7 @@ export async function deletedInJournal(seed: number): Promise<string | undefined
   await loop.advance(MOMENT_MS);
   await stage.ask(writer, 'DEL', late);
   const { coordinator, replica } = clusterOf(first);
-  const { stamp } = must(replica.held(rowOf(late)), 'an owner has it').version;
+  const { stamp } = must(replica.held(rowOf(late)), 'a replica has it').version;
   assert(coordinator.leases?.leaseholderOf(0) !== undefined, 'the journal is open');
   await loop.settle(purged);
   const floor = repairOf(first).floorOf(slotOfRow(rowOf(late)));

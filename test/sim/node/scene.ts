@@ -421,7 +421,7 @@ class Scene extends SimCluster {
     const byMember = new Map(nodes.map((node) => [memberOf(node), node]));
     for (const key of this.usedKeys) {
       const replicas = replicasOf(must(nodes[0], 'a node'), key).map((id) =>
-        must(byMember.get(id), 'owners are members'),
+        must(byMember.get(id), 'replicas are members'),
       );
       const held = await loop.settle(Promise.all(replicas.map((replica) => heldBy(replica, key))));
       if (new Set(held).size > 1) this.violation(`the owners of ${key} differ: ${held.join(' | ')}`);

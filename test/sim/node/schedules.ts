@@ -412,7 +412,7 @@ async function busyReturn(seed: number): Promise<string | undefined> {
   await loop.advance(NOTICED_MS);
   const untilUs = loop.nowUs + (WRITTEN_MS + NOTICED_MS) * 1000;
   const count = async (client: number): Promise<void> => {
-    const at = must(others[client % others.length], 'an owner');
+    const at = must(others[client % others.length], 'a replica');
     while (loop.nowUs < untilUs) replies.push((await stage.begin(at, 'INCR', 'n')) ?? 'no answer');
   };
   const clients = Array.from({ length: 12 }, (_, client) => count(client));

@@ -130,7 +130,7 @@ export class Stage extends SimCluster {
   replicasOf(key: string): number[] {
     const up = this.machines.flatMap(({ node }, index) => (node === undefined ? [] : [index]));
     const byMember = new Map(up.map((index) => [memberOf(this.nodeOf(index)), index]));
-    return replicasOf(this.nodeOf(0), key).map((id) => must(byMember.get(id), 'an owner is a machine'));
+    return replicasOf(this.nodeOf(0), key).map((id) => must(byMember.get(id), 'a replica is a machine'));
   }
 
   /** What this machine's node holds of a key. */

@@ -56,7 +56,7 @@ export interface Swarm {
   readonly padding: number;
   /** `cluster-copy-threshold` of the nodes: with a low one such collections are copied in parts. */
   readonly copyThreshold: number;
-  /** Owners make short changes themselves; else coordinators make all, as beside an earlier release. */
+  /** Replicas make short changes themselves; else coordinators make all, as beside an earlier release. */
   readonly isDirect: boolean;
   /** How long clients work, unless there are episodes: then they work until the last one has ended. */
   readonly runMs: number;

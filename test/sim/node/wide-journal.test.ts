@@ -96,7 +96,7 @@ scenario(
   },
 );
 
-scenario('a wide journal that nobody uses is closed, and all owners have the same rows', async (seed) => {
+scenario('a wide journal that nobody uses is closed, and all replicas have the same rows', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   const { moved, writer } = await withJournal(stage);
   await stage.loop.advance(8_000);
@@ -130,7 +130,7 @@ scenario(
   },
 );
 
-scenario('an owner that was cut off from the journal has its rows soon, though nobody reads them', async (seed) => {
+scenario('a replica that was cut off from the journal has its rows soon, though nobody reads them', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   const { writer } = await withJournal(stage);
   const nodes = stage.machines.map(({ node }) => must(node, 'it serves'));
@@ -152,7 +152,7 @@ scenario(
   'repairs close no journal: neither those that were held back while it was opened, nor a flood of them',
   async (seed) => {
     const stage = (await Stage.open({ nodes: 3, seed })).withFastDisks();
-    const { coordinator } = must(clusterOf(must(stage.machines[0]?.node, 'an owner')), 'its cluster');
+    const { coordinator } = must(clusterOf(must(stage.machines[0]?.node, 'a replica')), 'its cluster');
     let next = 0;
     const repair = (): void => coordinator.repairByNoOpWrite(rowOf(`row${next++ % 100}`));
     const timers = stage.loop.life();
