@@ -65,6 +65,8 @@ const FIRST_RELEASE = {
   claims: 'next',
   /** Answers EVENT_LOG and METRIC_LOG: modules/history/. */
   history: 'next',
+  /** Reads the engine's formats for large stores: engine/format-switch.ts. */
+  'large-store': 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
@@ -80,6 +82,7 @@ export const FEATURES = [
   'sibling-merges',
   'evictable-prefixes',
   'machines',
+  'large-store',
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];
 

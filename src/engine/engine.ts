@@ -20,6 +20,7 @@ import { SparseRanges } from './cursor/sparse-ranges.ts';
 import { DeadSpace } from './compaction/dead-space.ts';
 import { DiskSpace } from './disk-space.ts';
 import { EngineError } from './engine-error.ts';
+import { FormatSwitch } from './format-switch.ts';
 import { engineMetrics } from './metrics.ts';
 import { openManifestOf, openStore, startGeneration } from './open.ts';
 import type { OpenedStore } from './open.ts';
@@ -74,6 +75,7 @@ export class Engine implements Store {
   writeDelayMs = 0;
   refusal: Refusal | undefined = undefined;
   readonly log: Store['log'];
+  readonly formats: FormatSwitch;
 
   readonly #env: EngineOpen;
   readonly #options: EngineOptions;
@@ -125,6 +127,7 @@ export class Engine implements Store {
     this.#flushed = new FlushedMemtables(opened.pool, env.timers);
     this.#dropFlushedBytes = options.memtableBytes * DROP_FLUSHED_PART;
     this.#manifest = manifest;
+    this.formats = new FormatSwitch(manifest);
     const sparse = {
       limits: options.sparse,
       arena: () => this.#memtable.arena,
@@ -158,6 +161,7 @@ export class Engine implements Store {
       log: env.log,
       directory: env.directory,
       manifest,
+      formats: this.formats,
       threadModule: env.rules?.moduleUrl ?? DEFAULT_THREAD_MODULE,
       filterState: () => env.rules?.filterState?.(),
       prefix: env.rules?.prefix,

@@ -19,6 +19,7 @@ import { followingModule } from '../modules/following/module.ts';
 import { handoffModule } from '../modules/handoff/module.ts';
 import { historyModule } from '../modules/history/module.ts';
 import { indexesModule } from '../modules/indexes/module.ts';
+import { largeStoreModule } from '../modules/large-store/module.ts';
 import { largeValuesModule } from '../modules/large-values/module.ts';
 import { leasesModule } from '../modules/leases/module.ts';
 import { lookupsModule } from '../modules/lookups/module.ts';
@@ -47,6 +48,7 @@ export const MODULES: readonly Module[] = [
   historyModule,
   backgroundModule,
   backupsModule,
+  largeStoreModule,
   indexesModule,
   feedsModule,
   replicaModule,

@@ -18,6 +18,7 @@ import { debtBytes, deadTables, level0Backlog, pickCompaction, pickWholeLevel, t
 import type { Choice, PickerInput, PickerOptions } from './picker.ts';
 import { EngineError } from '../engine-error.ts';
 import type { EngineJob, EngineResult, ResultOf } from '../engine-thread.ts';
+import type { FormatSwitch } from '../format-switch.ts';
 import { FLUSH_TABLE_BYTES, flushNumbers } from './flush.ts';
 import { manifestFailure } from '../manifest/manifest.ts';
 import type { ManifestStore } from '../manifest/manifest.ts';
@@ -54,6 +55,7 @@ export type TreeOptions = {
   readonly log: Log;
   readonly directory: string;
   readonly manifest: ManifestStore;
+  readonly formats: FormatSwitch;
   /** Module that the threads run (engine-thread.ts). */
   readonly threadModule: string;
   /** State for the caller's filter, requested before each compaction. */

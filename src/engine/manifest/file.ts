@@ -199,7 +199,7 @@ function encodeContent({ state, values }: Content): Uint8Array {
   const bytes = new Uint8Array(HEADER_BYTES + body.length);
   const view = new DataView(bytes.buffer);
   bytes.set(MAGIC);
-  bytes[7] = manifestFormat(values.has(FEATURES_VALUE));
+  bytes[7] = manifestFormat(values.get(FEATURES_VALUE));
   bytes.set(body, HEADER_BYTES);
   view.setUint32(8, body.length, true);
   view.setUint32(12, contentChecksum(bytes), true);

@@ -4,6 +4,7 @@
  * ```
  * file               manifest.mdb (and manifest.mdb-lock)
  * key                value
+ * <NOTICE>           empty; from version 3 on
  * counters           counters
  * format             version of the format, a varint
  * table/<16 digits>  table
@@ -23,7 +24,7 @@
 import { crc32c } from '@node-rs/crc32';
 import { open, type RootDatabase } from 'lmdb';
 import { assert } from '../../util/assert.ts';
-import { concatBytes, copyOf, utf8 } from '../../util/bytes.ts';
+import { concatBytes, copyOf, EMPTY, utf8 } from '../../util/bytes.ts';
 import { DiskError, type Disk, messageOf } from '../../env/env.ts';
 import { lmdbDamage } from './lmdb-check.ts';
 import {
@@ -35,6 +36,7 @@ import {
   manifestDamage,
   FEATURES_VALUE,
   isKnownFormat,
+  LARGE_STORE_FORMAT,
   manifestFormat,
   MAX_NAMED_VALUE_BYTES,
   readCounters,
@@ -51,6 +53,8 @@ const COUNTERS = 'counters';
 const FORMAT = 'format';
 const TABLE = 'table/';
 const VALUE = 'value/';
+/** Earlier releases call any manifest that they cannot read damaged, but they print the key of an unknown record. */
+const NOTICE = '(not damage: this directory needs a later release of Kvorum; do not repair it with this one)';
 const TWO_32 = 0x1_0000_0000;
 
 /** LMDB's messages that say nothing about the content of the file, with their codes and the advice for each. */
@@ -138,7 +142,7 @@ export class LmdbManifest implements ManifestStore {
           ...edit.removed.map((number) => this.#database.remove(tableKey(number))),
           ...added.map(({ number, record }) => this.#put(tableKey(number), record)),
           this.#put(COUNTERS, counters),
-          this.#putFormat(this.#values.has(FEATURES_VALUE)),
+          ...this.#putFormat(this.#values.get(FEATURES_VALUE)),
         ];
       });
       for (const number of edit.removed) this.#words.delete(number);
@@ -156,10 +160,7 @@ export class LmdbManifest implements ManifestStore {
     const own = copyOf(value);
     return this.#next(async () => {
       const key = `${VALUE}${name}`;
-      await this.#transact(key, () => [
-        this.#put(key, own),
-        ...(name === FEATURES_VALUE ? [this.#putFormat(true)] : []),
-      ]);
+      await this.#transact(key, () => [this.#put(key, own), ...(name === FEATURES_VALUE ? this.#putFormat(own) : [])]);
       this.#values.set(name, own);
     });
   }
@@ -224,8 +225,10 @@ export class LmdbManifest implements ManifestStore {
     return this.#database.get(key)?.toString('latin1') ?? '';
   }
 
-  #putFormat(hasFeatures: boolean): Promise<boolean> {
-    return this.#put(FORMAT, new VarintWriter().number(manifestFormat(hasFeatures)).finish());
+  #putFormat(features: Uint8Array | undefined): Promise<boolean>[] {
+    const format = manifestFormat(features);
+    const written = this.#put(FORMAT, new VarintWriter().number(format).finish());
+    return format < LARGE_STORE_FORMAT ? [written] : [written, this.#put(NOTICE, EMPTY)];
   }
 
   #put(key: string, value: Uint8Array): Promise<boolean> {
@@ -303,7 +306,7 @@ function readRecords(database: Database, path: string): Records {
       const placed = readTable(new VarintReader(record));
       tables.push(placed);
       words.set(placed.table.number, tableWord(record));
-    } else throw manifestDamage(path, `unknown record ${key}`);
+    } else if (key !== NOTICE) throw manifestDamage(path, `unknown record ${key}`);
   }
   if (counters === undefined && tables.length === 0) return { state: emptyManifestState, values, words };
   if (counters === undefined) throw manifestDamage(path, 'its counters are missing');

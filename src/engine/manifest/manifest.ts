@@ -14,6 +14,7 @@
  */
 
 import { crc32c } from '@node-rs/crc32';
+import { textOf } from '../../util/bytes.ts';
 import { EngineError } from '../engine-error.ts';
 import { RangeTombstones } from '../table/range-tombstones.ts';
 import type { TableMeta } from '../table/format.ts';
@@ -23,16 +24,26 @@ import { LEVELS, Version, type Placed, type VersionEdit } from './version.ts';
 /** The named value that lists the features that the data uses (keyspace/rows/features.ts). */
 export const FEATURES_VALUE = 'features';
 
+/** The feature that covers the engine's formats for large stores (format-switch.ts). */
+export const LARGE_STORE = 'large-store';
+export const LARGE_STORE_FORMAT = 3;
+
 /**
- * The format version of a manifest. Version 2 has the same records as version 1. It marks a directory whose data uses
- * a feature, so that releases which do not know `FEATURES_VALUE` refuse to open it.
+ * The format version of a manifest with this `FEATURES_VALUE`. Version 2 marks a directory whose data uses a feature,
+ * so that releases which do not know that value refuse to open it. Version 3 marks one with `LARGE_STORE`: release
+ * 9acbb08 looks at the features only after its engine has begun to change the files.
  */
-export function manifestFormat(hasFeatures: boolean): number {
-  return hasFeatures ? 2 : 1;
+export function manifestFormat(features: Uint8Array | undefined): number {
+  if (features === undefined) return 1;
+  return textOf(features).split(' ').includes(LARGE_STORE) ? LARGE_STORE_FORMAT : 2;
 }
 
 export function isKnownFormat(format: number | undefined): boolean {
-  return format === 1 || format === 2;
+  return format !== undefined && format >= 1 && format <= LARGE_STORE_FORMAT;
+}
+
+export function isLargeStore(values: ReadonlyMap<string, Uint8Array>): boolean {
+  return manifestFormat(values.get(FEATURES_VALUE)) >= LARGE_STORE_FORMAT;
 }
 
 /** Largest named value: they are read at open and kept in memory. */

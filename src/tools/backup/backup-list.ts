@@ -6,13 +6,15 @@
  * { … }                                                  JSON, see `BackupList`
  * ```
  *
+ * The version is 2 if a node uses the feature `large-store`, so that earlier releases refuse the backup.
+ *
  * Valid if the first line has this form, the checksum holds and every field is there; anything else is not a backup.
  */
 
 import { crc32c } from '@node-rs/crc32';
 import { maxOf } from '../../util/arrays.ts';
 import { textOf, utf8 } from '../../util/bytes.ts';
-import { encodeTable, readTable } from '../../engine/manifest/manifest.ts';
+import { encodeTable, LARGE_STORE, readTable } from '../../engine/manifest/manifest.ts';
 import type { Placed } from '../../engine/manifest/version.ts';
 import { VarintReader } from '../../engine/varint.ts';
 import type { Policy } from '../../cluster/policy.ts';
@@ -21,6 +23,7 @@ import type { Topology } from '../../cluster/topology.ts';
 import { BACKUPS, type BackupPlace, TABLES } from './place.ts';
 
 const FORMAT = 'kvorum-backup 1';
+const LARGE_STORE_FORMAT = 'kvorum-backup 2';
 const SUFFIX = '.list';
 
 export interface ListedTable {
@@ -125,7 +128,8 @@ export function listFile(name: string): string {
 
 export function writeList(place: BackupPlace, name: string, list: BackupList): Promise<void> {
   const body = `${JSON.stringify(list)}\n`;
-  return place.write(listFile(name), utf8(`${FORMAT} ${checksum(body)}\n${body}`));
+  const format = list.nodes.some(({ features }) => features?.includes(LARGE_STORE)) ? LARGE_STORE_FORMAT : FORMAT;
+  return place.write(listFile(name), utf8(`${format} ${checksum(body)}\n${body}`));
 }
 
 /** Rejects with an error for the operator. */
@@ -135,7 +139,8 @@ export async function readList(place: BackupPlace, name: string): Promise<Backup
   const body = text.slice(end + 1);
   const damaged = `the file list of backup ${name} is damaged`;
   if (!text.startsWith('kvorum-backup ')) throw new Error(damaged);
-  if (!text.startsWith(`${FORMAT} `)) throw new Error(`backup ${name} was made by a newer release`);
+  if (![FORMAT, LARGE_STORE_FORMAT].some((format) => text.startsWith(`${format} `)))
+    throw new Error(`backup ${name} was made by a newer release`);
   if (text.slice(FORMAT.length + 1, end) !== checksum(body)) throw new Error(damaged);
   return JSON.parse(body) as BackupList;
 }
