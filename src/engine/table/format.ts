@@ -44,6 +44,10 @@ export interface TableMeta {
   readonly rangeTombstones: RangeTombstones;
   /** Wall clock when the records last went through a flush or a compaction. */
   readonly createdMs: number;
+  /** The bytes in blob files to which its records refer. Absent if there are none. */
+  readonly blobBytes?: number;
+  /** Set for a blob file, which holds only values. Its bounds are those of their keys, and `records` counts them. */
+  readonly isBlobFile?: true;
 }
 
 export function tableName(number: number): string {
