@@ -45,6 +45,8 @@ const CLOCK_MARGIN_MS = 2_000;
  */
 export interface Doubt<T> {
   readonly registers: readonly RowName[];
+  /** This node's id when it sent the write, which the receipts name. A node loses its id when it is forgotten. */
+  readonly origin: MemberId;
   /** If `registers` are the journals of leases, this is a key of the write, which those leases may cover. */
   readonly coveredRow: RowName | undefined;
   /** If the write took effect, the timestamp of its modification version is above `since` and at most `expiry`. */
@@ -70,7 +72,6 @@ export interface Fence {
 }
 
 export interface OutcomeFinderDeps {
-  self(): MemberId;
   nowMs(): number;
   sleep(ms: number): Promise<void>;
   /** Makes a no-op write of the register. Resolves to undefined if that fails. */
@@ -90,8 +91,8 @@ interface Known {
 export class OutcomeFinder {
   private readonly deps: OutcomeFinderDeps;
   private readonly looks = new Map<RowName, Promise<Fence | undefined>>();
-  /** The next query for the recent history of registers. Until it is sent, searches for other writes can join it. */
-  private next: { readonly doubts: Doubt<unknown>[]; readonly known: Promise<Known> } | undefined = undefined;
+  /** The next query for the recent history of registers, by origin. Until it is sent, other searches can join it. */
+  private readonly next = new Map<MemberId, { readonly doubts: Doubt<unknown>[]; readonly known: Promise<Known> }>();
   private isClosed = false;
 
   constructor(deps: OutcomeFinderDeps) {
@@ -143,17 +144,20 @@ export class OutcomeFinder {
   }
 
   private query(doubt: Doubt<unknown>): Promise<Known> {
-    if (this.next === undefined) {
+    const { origin } = doubt;
+    let next = this.next.get(origin);
+    if (next === undefined) {
       const doubts: Doubt<unknown>[] = [];
-      this.next = { doubts, known: this.deps.sleep(RETRY_MS).then(() => this.ask(doubts)) };
+      next = { doubts, known: this.deps.sleep(RETRY_MS).then(() => this.ask(origin, doubts)) };
+      this.next.set(origin, next);
     }
-    this.next.doubts.push(doubt);
-    return this.next.known;
+    next.doubts.push(doubt);
+    return next.known;
   }
 
-  private async ask(doubts: readonly Doubt<unknown>[]): Promise<Known> {
+  private async ask(origin: MemberId, doubts: readonly Doubt<unknown>[]): Promise<Known> {
     const { deps } = this;
-    this.next = undefined;
+    this.next.delete(origin);
     const lineages = new Map<RowName, Lineage>();
     let since = Number.MAX_SAFE_INTEGER;
     let beganMs = deps.nowMs();
@@ -163,7 +167,7 @@ export class OutcomeFinder {
       for (const row of doubt.registers) lineages.set(row, new Lineage());
     }
     const ageMs = deps.nowMs() - beganMs + CLOCK_MARGIN_MS;
-    const { edges, isComplete } = await deps.ask({ ageMs, origin: deps.self(), since, rows: new Set(lineages.keys()) });
+    const { edges, isComplete } = await deps.ask({ ageMs, origin, since, rows: new Set(lineages.keys()) });
     for (const edge of edges) lineages.get(edge.row)?.add(edge);
     return { lineages, isComplete };
   }

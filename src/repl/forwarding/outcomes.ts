@@ -172,7 +172,6 @@ export class Outcomes {
     };
     this.edges = new EdgeRecorder({ view, hlc, nowMs, send });
     this.finder = new OutcomeFinder({
-      self: () => view.self,
       nowMs,
       sleep: (ms) => sleep(env.timers, Math.ceil(ms)),
       look: (row, deadlineMs) => this.registers().writeNothing(row, deadlineMs),
@@ -191,7 +190,9 @@ export class Outcomes {
    * to be sent without them. Otherwise the caller must call `release` when it stops waiting for the answer.
    */
   track(target: MemberId, row: RowName, kind: WriteKind, postponed: number): Tracking | undefined {
-    const id = postponed < MAX_POSTPONED && this.isAble(target) ? this.newId() : undefined;
+    // All nodes that are not members have the id 0, so one of them could take another's receipt for its own.
+    const isMember = this.deps.view.self !== 0;
+    const id = isMember && postponed < MAX_POSTPONED && this.isAble(target) ? this.newId() : undefined;
     if (id === undefined) return undefined;
     const windowMs = (WINDOW_MS + WINDOW_ROUND_TRIPS * this.deps.view.remoteRttMs()) * 2 ** postponed;
     const beganMs = this.nowMs();
@@ -261,6 +262,7 @@ export class Outcomes {
     const nowMs = this.nowMs();
     const outcome = await this.finder.find({
       registers: [...new Set(runs.map(({ register }) => register))],
+      origin: this.deps.view.self,
       coveredRow: newest.coveredRow,
       since,
       expiry: runs.reduce((most, { modified }) => Math.max(most, modified.stamp), 0),

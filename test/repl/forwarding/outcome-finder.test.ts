@@ -34,7 +34,6 @@ async function find(
   let nowMs = 0;
   let looks = 0;
   const finder = new OutcomeFinder({
-    self: () => ORIGIN,
     nowMs: () => nowMs,
     sleep: (ms) => Promise.resolve(void (nowMs += ms)),
     look: () => {
@@ -45,6 +44,7 @@ async function find(
   });
   return await finder.find({
     registers: [ROW],
+    origin: ORIGIN,
     coveredRow: undefined,
     since: ID,
     expiry: EXPIRY,

@@ -1,9 +1,11 @@
 /** The acknowledged writes that only one node has survive its removal from the cluster, and reach a backup. */
 
 import assert from 'node:assert/strict';
+import { must } from '../../../src/util/assert.ts';
 import { runTool } from './cluster-tool.ts';
 import { addressOf, RebalanceScene } from './rebalance-scene.ts';
 import { scenario } from './scenario.ts';
+import { machineName } from './setting.ts';
 import type { Stage } from './stage.ts';
 
 const LEAVER = 2;
@@ -113,4 +115,20 @@ scenario('a node keeps what it has delivered until all nodes have fixed the mome
   await stage.ask(LEAVER, 'KV.BACKUP', 'RELEASE');
   await stage.loop.advance(100);
   assert.equal(await stage.ask(LEAVER, 'KV.REBALANCE', 'LEAVE'), ':0');
+});
+
+scenario('a node that is forgotten while it looks for the outcome of a write does not repeat it', async (seed) => {
+  const { stage } = await openDrained(seed);
+  const { network, loop } = stage;
+  const id = await idOfLeaver(stage);
+  const hostOf = (index: number) => must(network.hostOf(machineName(index)), 'a host');
+  stage.isolate(LEAVER, 'in');
+  const reply = stage.begin(LEAVER, 'INCR', 'counter');
+  await loop.advance(50);
+  for (const other of [0, 1]) network.resetBetween(hostOf(LEAVER), hostOf(other));
+  network.mendAll();
+  await loop.advance(150);
+  assert.equal(await stage.ask(0, 'CLUSTER', 'FORGET', id), '+OK');
+  assert.equal(await loop.settle(reply), ':1');
+  assert.equal(await stage.ask(0, 'GET', 'counter'), '$1');
 });
