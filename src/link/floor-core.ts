@@ -55,6 +55,11 @@ export function fenceFor({ progress }: CentreRecord, wanted: number): number {
   return Math.max(wanted, progress.announcedStamp);
 }
 
+/** A new policy may link keys that are already stored, which only a comparison finds. */
+export function withPolicies(record: CentreRecord, policies: string): CentreRecord {
+  return policies === record.policies ? record : nextGeneration({ ...record, policies });
+}
+
 export function nextGeneration(record: CentreRecord): CentreRecord {
   return withProgress(record, { generation: record.progress.generation + 1, clean: 0 });
 }

@@ -15,7 +15,7 @@ import type { Server } from '../run/server-state.ts';
 import { latin1 } from '../util/bytes.ts';
 import { type Beat, type CentreRecord, NO_BEAT, type Peer, withPeer } from './centre-record.ts';
 import { Channel } from './channel.ts';
-import { nextGeneration } from './floor-core.ts';
+import { nextGeneration, withPolicies } from './floor-core.ts';
 import { Greetings } from './greetings.ts';
 import { lastBeat, withBeat } from './history.ts';
 import type { LinkDeps } from './link-deps.ts';
@@ -167,6 +167,11 @@ export class Links implements LinkControl {
 
   async compare(): Promise<void> {
     if (this.isInUse) await this.change(nextGeneration);
+  }
+
+  async recordPolicies(): Promise<void> {
+    const { records, greetings } = this.deps;
+    if (await this.hasPeers()) await records.change((record) => withPolicies(record, greetings.policies));
   }
 
   async hasPeers(): Promise<boolean> {

@@ -10,7 +10,7 @@ import type { CentreId } from '../keyspace/rows/centre.ts';
 import { type Hlc, STAMPS_PER_MS } from '../keyspace/versions/hlc.ts';
 import type { LinkState } from '../run/link-control.ts';
 import { type CentreRecord, continues } from './centre-record.ts';
-import { afterGreetings, afterRound, fenceFor, nextGeneration, type NodeReport } from './floor-core.ts';
+import { afterGreetings, afterRound, fenceFor, type NodeReport, withPolicies } from './floor-core.ts';
 import { lastBeat, withBeat } from './history.ts';
 import type { LinkDeps } from './link-deps.ts';
 import { LINK_ROUND } from './node-requests.ts';
@@ -46,7 +46,6 @@ export class WatermarkPoll {
   async lead(base: CentreRecord): Promise<void> {
     const { server, site, records, greetings } = this.deps;
     const { epoch } = site;
-    const { policies } = greetings;
     const nodes = site.nodes();
     const fence = fenceFor(base, (server.env.clock.wallMs() - MARGIN_MS) * STAMPS_PER_MS);
     const answers = await Promise.all(nodes.map((node) => this.ask(node, base, epoch, fence)));
@@ -55,10 +54,8 @@ export class WatermarkPoll {
     this.haveAllAnswered = silent.length === 0;
     await records.change((record) => {
       if (!continues(record, base)) return record;
-      let next = record;
-      // A new policy may link keys that are already stored, which only a comparison finds.
-      if (policies !== record.policies) next = nextGeneration({ ...record, policies });
-      else if (silent.length === 0) next = afterRound(record, { base, fence, reports });
+      let next = withPolicies(record, greetings.policies);
+      if (next === record && silent.length === 0) next = afterRound(record, { base, fence, reports });
       next = withBeat(greetings.withSeenBeats(afterGreetings(next, greetings.heard)), this.deps.incarnation());
       // The nodes of a cluster have fsynced `base` in this round. A single node fsyncs each record before it is used.
       const durableBeat = lastBeat(site.isShared ? base : next);

@@ -62,6 +62,11 @@ export interface LinkControl {
   forget(name: string): Promise<void>;
   pause(name: string, isPaused: boolean): Promise<void>;
   compare(): Promise<void>;
+  /**
+   * Must be called before the policies change. Rounds look at them only once a second, and would not notice one that
+   * is removed and set again in between. The keys that were written without it would then never be sent.
+   */
+  recordPolicies(): Promise<void>;
   /** Drops this node's copy of the centre's record, after a restore has replaced the stored one. */
   forgetRecord(): void;
   /** Whether the centre has a link. In a cluster it asks a quorum, because this node's copy may be outdated. */

@@ -134,6 +134,7 @@ async function changePolicies(
   server: Server,
   change: (before: readonly Policy[]) => readonly Policy[],
 ): Promise<Reply> {
+  await server.links?.recordPolicies();
   if (server.rows !== undefined) return await server.rows.changePolicies(change);
   await server.localPolicies.change(change);
   return OK;

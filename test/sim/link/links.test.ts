@@ -70,6 +70,21 @@ scenario('a link needs the same secret and policies, and then forbids flushes', 
   assert.equal(await world.ask(a, 'FLUSHALL'), 'OK');
 });
 
+for (const isCluster of [false, true]) {
+  const where = isCluster ? 'a cluster' : 'a standalone node';
+  scenario(`a write is sent although its policy was removed for only a moment, in ${where}`, async (seed) => {
+    const { world, a, b } = await pair(seed, isCluster);
+    const link = ['KV.POLICY', 'SET', 'brief:', 'conflict', 'crdt'];
+    for (const centre of [a, b]) await world.insist(centre, ...link);
+    await world.converge([a, b]);
+    await world.insist(a, 'KV.POLICY', 'DEL', 'brief:');
+    await world.insist(a, 'SET', 'brief:key', 'value');
+    await world.insist(a, ...link);
+    await world.converge([a, b]);
+    assert.equal(await world.ask(b, 'GET', 'brief:key'), 'value');
+  });
+}
+
 scenario('a centre either has links or follows a source', async (seed) => {
   const world = new World(seed);
   const [a, b, source] = [await world.open('a'), await world.open('b'), await world.open('source')];
