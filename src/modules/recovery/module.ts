@@ -5,6 +5,7 @@ import { defineClusterModule } from '../../kernel/module.ts';
 import { ceilingVersion } from '../../keyspace/versions/version.ts';
 import { DamagedTables } from '../../repl/recovery/damaged-tables.ts';
 import { SlotRecovery } from '../../repl/recovery/slot-recovery.ts';
+import { watchUnwritableEntries } from '../../repl/recovery/unwritable-entries.ts';
 import type { Replica } from '../../repl/replica/replica.ts';
 import { visitRows } from '../../repl/replica/slot-walk.ts';
 import { latin1 } from '../../util/bytes.ts';
@@ -36,6 +37,12 @@ export const recoveryModule = defineClusterModule({
         });
       },
     });
+    const recover = (slots: readonly number[]): void => {
+      replica.recall.markRecovering(slots);
+      recovery.lost(slots, ceilingVersion(identity.hlc.newest));
+      void recovery.run();
+    };
+    watchUnwritableEntries({ env, view, replica, recover });
     const damage = new DamagedTables({
       env,
       store,
@@ -43,9 +50,7 @@ export const recoveryModule = defineClusterModule({
       view,
       replica,
       lost: (slots) => {
-        replica.recall.markRecovering(slots);
-        recovery.lost(slots, ceilingVersion(identity.hlc.newest));
-        void recovery.run();
+        recover(slots);
         server.backups.mayLackWrites = true;
       },
       regained: () => {

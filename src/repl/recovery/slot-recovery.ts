@@ -172,7 +172,7 @@ export class SlotRecovery {
   }
 
   /**
-   * Records that these slots have lost records to a damaged SSTable. `promised` must be at least every ballot that this
+   * Records that these slots have lost records while this process ran. `promised` must be at least every ballot that this
    * node has promised for them.
    */
   lost(slots: readonly number[], promised: Version): void {
@@ -368,7 +368,8 @@ export class SlotRecovery {
       if (reply?.kind !== 'held') return false;
       copies.push(journalCopy(reply.version, reply.value));
     }
-    const rows = [...rowsToJudge(copies)].filter((each) => replica.recall.isSlotRecovering(slotOfRow(each)));
+    const own = { entry: replica.journals.unwritableEntries().get(home) };
+    const rows = [...rowsToJudge([...copies, own])].filter((each) => replica.recall.isSlotRecovering(slotOfRow(each)));
     for (const from of attempt.sources) {
       const owned = rows.filter((each) => this.replicasAmong(attempt, each).includes(from));
       if (!(await inWindows(owned, (each) => this.copyRow(from, each, undefined, attempt)))) return false;

@@ -49,7 +49,7 @@ export function journalCopy(version: Version, value: Uint8Array | undefined): Jo
  * states. They are the rows that an entry changes by a delta, and all rows of an entry that was proposed more than
  * once. `writeChosen` and `newest` check the local versions of these rows.
  */
-export function rowsToJudge(copies: readonly JournalCopy[]): ReadonlySet<RowName> {
+export function rowsToJudge(copies: readonly Pick<JournalCopy, 'entry'>[]): ReadonlySet<RowName> {
   const rows = new Set<RowName>();
   for (const { entry } of copies) {
     for (const [row, state] of entry?.writes ?? []) {

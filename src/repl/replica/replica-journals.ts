@@ -60,6 +60,8 @@ interface Open {
    */
   readonly slots: readonly number[];
   pending: Entry | undefined;
+  /** The last pending entry that was known to be chosen, but could not be written to the rows. */
+  unwritable?: Entry;
   /**
    * The reads that wait until the journal's undecided entry (`pending`) has been applied to the rows. They run before
    * the next entry is accepted.
@@ -126,8 +128,6 @@ export class ReplicaJournals implements RowListener {
    * revoke a lease does this to get a majority of the other replicas (lease/lease-revoker.ts).
    */
   readonly abstaining = new Set<number>();
-
-  // lease/leases.ts sets these four callbacks.
 
   private readonly watcher: Hooked<JournalWatcher>;
 
@@ -228,6 +228,14 @@ export class ReplicaJournals implements RowListener {
   /** The journals that are open at this replica. */
   get opened(): readonly { readonly home: number; readonly id: Version }[] {
     return [...this.open.values()];
+  }
+
+  /** The chosen entries, by home slot, that cannot be written because this replica lacks the base of a delta. */
+  unwritableEntries(): Map<number, Entry> {
+    const entries = new Map<number, Entry>();
+    for (const { home, pending, unwritable } of this.open.values())
+      if (pending !== undefined && pending === unwritable) entries.set(home, pending);
+    return entries;
   }
 
   isPending(slot: number, row: RowName): boolean {
@@ -382,6 +390,7 @@ export class ReplicaJournals implements RowListener {
       isHeld = equalVersions(pending.version, versionOfEntry(journal.last));
       const chosen = isHeld ? undefined : asChosen(pending, open.id, journal);
       const blocker = chosen === undefined ? undefined : this.entries.write(chosen);
+      if (blocker === 'lacking') open.unwritable = pending;
       if (blocker !== undefined) return blocker;
       if (chosen !== undefined) open.pending = undefined;
     }

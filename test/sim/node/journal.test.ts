@@ -252,3 +252,38 @@ scenario(
     assert.deepEqual(stage.violations, []);
   },
 );
+
+scenario(
+  'a replica recovers if a restart loses the fetched list on which its pending entry builds',
+  async (seed) => {
+    const stage = await withFastDisks(seed);
+    const { writer } = await withJournal(stage);
+    const behind = must(stage.machines[(writer + 1) % 3], 'a replica');
+    const script = `for i = 1, ARGV[1] do redis.call('RPUSH', KEYS[1], string.rep('x', 250)) end redis.call('INCR', KEYS[2])`;
+    const push = (count = 1): Promise<unknown> =>
+      stage.ask(writer, 'EVAL', script, '2', '{slot}list', RIGHT, String(count));
+    behind.end('killed');
+    await push(5_000);
+    behind.start();
+    while (behind.node === undefined) await push();
+    const { journals } = must(clusterOf(behind.node), 'its cluster').replica;
+    // The notice that the entry is chosen does not arrive before the crash.
+    journals.chosen = () => false;
+    const list = rowOf('{slot}list');
+    for (let i = 0; !journals.isPending(slotOfRow(list), list); i++) {
+      assert.ok(i < 500, 'the replica accepts an entry');
+      await push();
+      await stage.loop.advance(10);
+    }
+    await stage.loop.advance(5);
+    behind.end('killed');
+    assert.equal(await stage.ask(writer, 'SET', '{slot}list', 'no list'), '+OK');
+    await stage.loop.advance(8_000);
+    behind.start();
+    await stage.loop.advance(20_000);
+    const nodes = stage.machines.map(({ node }) => must(node, 'it serves'));
+    assert.deepEqual(await stage.loop.settle(differingRows(nodes)), []);
+    assert.deepEqual(stage.violations, []);
+  },
+  3,
+);
