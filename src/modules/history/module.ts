@@ -16,7 +16,7 @@ const STOPPED = 'the node has stopped';
 export const historyModule = defineModule({
   name: 'history',
   methods: [EVENT_LOG, METRIC_LOG],
-  create({ env, config, jobs, peers, cluster, server, events: feed }) {
+  create({ env, config, engine, jobs, peers, cluster, server, events: feed }) {
     const directory = resolve(config.get('dir'), 'history');
     const events = new EventLog(env, directory);
     const samples = openMetricLog(env, directory);
@@ -29,8 +29,14 @@ export const historyModule = defineModule({
 
     let isClosed = false;
     feed.listen((event) => isClosed || events.record(event));
+    let writes = engine.writeCount;
     const endPeriod = (): void => {
-      samples.append(sampler.take());
+      const sample = sampler.take();
+      const [, commandsPerSecond] = sample;
+      // An idle node leaves its disk alone.
+      if (commandsPerSecond === 0 && writes === engine.writeCount && samples.unwrittenBytes === 0) samples.hold(sample);
+      else samples.append(sample);
+      writes = engine.writeCount;
       events.endPeriod();
     };
     jobs.every({ name: 'history', intervalMs: SAMPLE_INTERVAL_MS }, endPeriod);
@@ -44,6 +50,7 @@ export const historyModule = defineModule({
       },
       close() {
         endPeriod();
+        samples.flush();
         events.record({ timeMs: env.clock.wallMs(), kind: 'node', level: 'info', message: STOPPED, fields: {} });
         isClosed = true;
       },

@@ -29,6 +29,7 @@ export class RecordRing<T> {
   private readonly path: string;
   private readonly oldPath: string;
   private unwritten = '';
+  private isRefused = false;
 
   constructor(options: RingOptions<T>) {
     this.options = options;
@@ -36,15 +37,21 @@ export class RecordRing<T> {
     this.oldPath = join(options.directory, `${options.name}.old.jsonl`);
   }
 
+  /** The bytes that wait in memory because the disk refuses them. */
   get unwrittenBytes(): number {
-    return Buffer.byteLength(this.unwritten);
+    return this.isRefused ? Buffer.byteLength(this.unwritten) : 0;
   }
 
   append(record: T): void {
+    this.hold(record);
+    this.flush();
+  }
+
+  /** Adds a record that waits in memory until the next one is written. */
+  hold(record: T): void {
     this.unwritten += `${JSON.stringify(record)}\n`;
     const excess = this.unwritten.length - this.options.fileBytes;
     if (excess > 0) this.unwritten = this.unwritten.slice(this.unwritten.indexOf('\n', excess - 1) + 1);
-    this.flush();
   }
 
   /** Writes the records that wait in memory, if the disk takes them. */
@@ -57,9 +64,11 @@ export class RecordRing<T> {
       if (isNew) disk.makeDirectory(directory);
       const size = appendAndClose(disk.open(this.path, isNew ? 'create' : 'write'), this.unwritten);
       this.unwritten = '';
+      this.isRefused = false;
       if (size >= fileBytes) disk.rename(this.path, this.oldPath);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
+      this.isRefused = true;
     }
   }
 

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { IDLE_MS } from '../../../src/keyspace/versions/hlc.ts';
+import { SAMPLE_INTERVAL_MS } from '../../../src/modules/history/metric-log.ts';
 import { machineAt, restart } from './restart-steps.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
@@ -14,7 +15,7 @@ for (const nodes of [1, 3]) {
     const stage = await Stage.open({ nodes, seed });
     const { loop, machines } = stage;
     assert.equal(await stage.ask(0, 'SET', 'k', '1'), '+OK');
-    await loop.advance(IDLE_MS + 15_000);
+    await loop.advance(IDLE_MS + SAMPLE_INTERVAL_MS);
     const operations = (): number[] => machines.map(({ disk }) => disk.operations);
     const before = operations();
     await loop.advance(WATCHED_MS);
