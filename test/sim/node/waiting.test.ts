@@ -8,6 +8,7 @@ import type { ReplyText } from './operation.ts';
 import { sendPipeline } from './pipeline-schedules.ts';
 import { insist, machineAt, restart } from './restart-steps.ts';
 import { scenario } from './scenario.ts';
+import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
 import { CHECK_ROWS, ROW_CHANGED, WANT_ROWS } from '../../../src/repl/feeds/row-interest.ts';
 
@@ -156,11 +157,15 @@ scenario('a wake-up arrives although its proposer dies before it sends the notic
   const stage = await open(5, seed);
   const waiting = await block(stage, 0, isRemote(stage));
   dropNotices(stage, 1, ROW_CHANGED.number);
+  // A periodic check must not report the writes yet. A pop that is forwarded to a node as it dies may be uncertain.
+  for (const replica of [2, 3, 4]) stage.network.lag(machineName(replica), machineName(0), 200_000);
+  stage.network.lag(machineName(0), machineName(1), 200_000);
   await stage.askAll(
     1,
     waiting.map(({ wake }) => wake),
   );
   machineAt(stage, 1).end('killed');
+  for (const replica of [2, 3, 4]) stage.network.lag(machineName(replica), machineName(0), 0);
   for (const each of waiting) await assertWoken(stage, each, RECOVERED_MS);
 });
 
