@@ -61,7 +61,7 @@ class Run {
  * valid.
  */
 export function checkLevelOrder(options: LevelOrderOptions): string | undefined {
-  const [level0 = [], ...deeper] = options.version.levels;
+  const [level0 = [], ...deeper] = options.version.levels.map((tables) => tables.slice());
   const runs = [...level0.map((table) => [table]), ...deeper.filter((tables) => tables.length > 0)];
   const all = runs.map((tables) => new Run(options, tables));
   try {

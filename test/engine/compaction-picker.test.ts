@@ -69,7 +69,7 @@ function checkChoice(input: PickerInput, choice: Choice): void {
       .sort(compareBytes)
       .at(-1) ?? assert.fail('something is chosen');
   if (choice.reason === 'within-level-0') {
-    const ages = chosen.map((table) => (version.levels[0] ?? []).indexOf(table));
+    const ages = chosen.map((table) => version.level(0).slice().indexOf(table));
     assert.deepEqual(
       ages,
       ages.map((_, i) => (ages[0] as number) + i),
@@ -78,11 +78,11 @@ function checkChoice(input: PickerInput, choice: Choice): void {
     assert.deepEqual([choice.inputLevel, choice.outputLevel, choice.move, choice.bottommost], [0, 0, false, false]);
     return;
   }
-  for (const table of version.levels[choice.outputLevel] ?? []) {
+  for (const table of version.level(choice.outputLevel).slice()) {
     if (overlaps(table, lower, upper)) assert.ok(numbers.has(table.number), 'all it overlaps below is taken along');
   }
   if (choice.inputLevel === 0) {
-    const level0 = version.levels[0] ?? [];
+    const level0 = version.level(0).slice();
     const fromLevel0 = level0.filter((table) => numbers.has(table.number));
     for (const [age, table] of level0.entries()) {
       if (numbers.has(table.number)) continue;
@@ -99,7 +99,10 @@ function checkChoice(input: PickerInput, choice: Choice): void {
   }
   let below = false;
   for (let level = choice.outputLevel + 1; level < LEVELS; level++) {
-    below ||= (version.levels[level] ?? []).some((table) => overlaps(table, lower, upper));
+    below ||= version
+      .level(level)
+      .slice()
+      .some((table) => overlaps(table, lower, upper));
   }
   assert.equal(choice.bottommost, !below);
   if (choice.move) assert.equal(chosen.length, 1);
@@ -186,13 +189,13 @@ test('level 0 stays small around a damaged table, wherever that is, and nothing 
         cursors[choice.inputLevel] = choice.runs[0]?.at(-1)?.upper;
         version = choice.reason === 'within-level-0' ? mergedWithin(version, choice) : carryOut(version, choice);
       }
-      longest.level0 = Math.max(longest.level0, (version.levels[0] ?? []).length);
+      longest.level0 = Math.max(longest.level0, version.level(0).slice().length);
       longest.backlog = Math.max(longest.backlog, level0Backlog(version, excluded));
     }
     assert.ok(longest.level0 <= 14 && longest.backlog < 8, `level ${level}: ${JSON.stringify(longest)}`);
     assert.ok(reasons.has('within-level-0') || level === 2, [...reasons].join());
     // Once it is repaired, everything goes down.
-    const left = (version.levels[0] ?? []).length;
+    const left = version.level(0).slice().length;
     const rest = pickWholeLevel(inputOf(version), 0);
     assert.ok(left === 0 || (rest !== undefined && rest.outputLevel > 0 && rest.runs.length >= left));
   }
@@ -212,7 +215,7 @@ function mergedWithin(version: Version, choice: Choice): Version {
 test('in level 0 what is older than a damaged table goes down, what is newer does not', () => {
   const tables = [0, 1, 2, 3, 4, 5].map(() => ({ level: 0, table: tableAt(0, 50) }));
   const version = Version.of(tables);
-  const [newest, , , damaged, older, oldest] = version.levels[0] ?? [];
+  const [newest, , , damaged, older, oldest] = version.level(0).slice();
   const input = inputOf(version, { excluded: new Set([damaged?.number ?? 0]) });
   const choice = pickCompaction(input) ?? assert.fail('the older ones can go');
   checkChoice(input, choice);

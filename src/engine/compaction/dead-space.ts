@@ -19,7 +19,7 @@
 
 import { type Log, type Timer, type Timers, tickEnd } from '../../env/env.ts';
 import { EngineError } from '../engine-error.ts';
-import { LEVELS, type Placed, totalBytes, type Version } from '../manifest/version.ts';
+import { LEVELS, type Placed, type Version } from '../manifest/version.ts';
 import { hashKey } from '../table/bloom-filter.ts';
 import type { TableMeta } from '../table/format.ts';
 import { isDead, MEMTABLES, needsFlush, planReclaim, tablesToCompact } from './reclaim-plan.ts';
@@ -118,7 +118,7 @@ export class DeadSpace {
   /** Surveys the store once, and compacts what is worth it. Returns whether that has changed any table. */
   async #reclaim(limits: ReclaimLimits): Promise<boolean> {
     const deps = this.#deps;
-    if (totalBytes(this.#version.levels.flat()) < limits.minBytes) {
+    if (this.#version.tables.bytes < limits.minBytes) {
       this.deadBytes = 0;
       return false;
     }
@@ -144,9 +144,8 @@ export class DeadSpace {
     const reader = versions.retain();
     try {
       const { version } = reader;
-      const placed = version.placed();
-      const bytes = totalBytes(version.levels.flat());
-      const found = await this.#sample(version, locate(placed, this.#offsets(SURVEY_SAMPLES, bytes)));
+      const { bytes } = version.tables;
+      const found = await this.#sample(version, locate(version, this.#offsets(SURVEY_SAMPLES, bytes)));
       const suspects = found
         .map((table) => ({ ...table, deadBytes: (table.samples.filter(isDead).length * bytes) / SURVEY_SAMPLES }))
         .filter(({ deadBytes }) => deadBytes > 0);
@@ -232,16 +231,18 @@ interface Located extends Placed {
 }
 
 /** Turns ascending offsets in the concatenation of the tables into offsets in each table. */
-function locate(tables: readonly Placed[], offsets: readonly number[]): Located[] {
-  const located: Located[] = [];
+function locate(version: Version, offsets: readonly number[]): Located[] {
+  const located: (Placed & { offsets: number[] })[] = [];
   let start = 0;
-  let next = 0;
-  for (const placed of tables) {
-    const inside: number[] = [];
-    const end = start + placed.table.bytes;
-    for (; (offsets[next] ?? end) < end; next++) inside.push((offsets[next] as number) - start);
-    if (inside.length > 0) located.push({ ...placed, offsets: inside });
-    start = end;
+  for (const [level, tables] of version.levels.entries()) {
+    for (const inStore of offsets.filter((offset) => offset >= start)) {
+      const found = tables.locate(inStore - start);
+      if (found === undefined) break;
+      const last = located.at(-1);
+      if (last?.table === found.table) last.offsets.push(found.offset);
+      else located.push({ level, table: found.table, offsets: [found.offset] });
+    }
+    start += tables.bytes;
   }
   return located;
 }

@@ -16,10 +16,12 @@
  * tables that are neighbours in age.
  */
 
-import { pushAll } from '../../util/arrays.ts';
 import { compareBytes } from '../../util/bytes.ts';
 import type { TableMeta } from '../table/format.ts';
-import { LEVELS, overlaps, totalBytes, type Version } from '../manifest/version.ts';
+import { newestVisible } from '../table/range-tombstones.ts';
+import { coveredSpans } from './covered-spans.ts';
+import type { Level } from '../manifest/level.ts';
+import { LEVELS, overlaps, totalBytes, type Placed, type Version } from '../manifest/version.ts';
 
 export interface PickerOptions {
   /** Tables of level 0 at which it is due. */
@@ -86,13 +88,16 @@ const MANY_TOMBSTONES = 10_000;
 /** A compaction rewrites about this many bytes in the time in which a scan passes one tombstone. */
 const BYTES_PER_TOMBSTONE = 256;
 
+/** An edit drops at most so many dead tables, so that it stays short after a FLUSHALL. */
+const MAX_DEAD_TABLES = 32;
+
 function targetBytes(level: number, options: PickerOptions): number {
   return options.level1Bytes * options.levelFactor ** (level - 1);
 }
 
 /**
  * The size of the tables that a compaction writes to a level. It doubles in each of levels 3 to 5, since every table
- * takes memory, and time in each change of the manifest.
+ * takes memory and a file descriptor.
  */
 export function tableBytesOf(level: number, options: PickerOptions): number {
   return options.tableBytes * 2 ** Math.min(Math.max(level - 2, 0), 3);
@@ -100,7 +105,7 @@ export function tableBytesOf(level: number, options: PickerOptions): number {
 
 /** Size of a level relative to its target; it is due from 1 on. */
 export function score(version: Version, level: number, options: PickerOptions): number {
-  if (level === 0) return (version.levels[0] ?? []).length / options.level0Tables;
+  if (level === 0) return version.level0.length / options.level0Tables;
   return version.bytesIn(level) / targetBytes(level, options);
 }
 
@@ -138,7 +143,10 @@ export function pickWholeLevel(input: PickerInput, level: number): Choice | unde
   const tables =
     level === 0
       ? movableLevel0(input)
-      : (input.version.levels[level] ?? []).filter((table) => !input.excluded.has(table.number));
+      : input.version
+          .level(level)
+          .slice()
+          .filter((table) => !input.excluded.has(table.number));
   if (tables.length === 0) return undefined;
   if (level === 0) return choiceOf(input, 'manual', 0, 1, tables);
   return choiceOf(input, 'manual', level, Math.min(level + 1, LEVELS - 1), tables);
@@ -146,7 +154,7 @@ export function pickWholeLevel(input: PickerInput, level: number): Choice | unde
 
 /** The tables of level 0 that may go down: those that are older than every excluded one. */
 function movableLevel0({ version, excluded }: PickerInput): readonly TableMeta[] {
-  const all = version.levels[0] ?? [];
+  const all = version.level0;
   return excluded.size === 0 ? all : all.slice(all.findLastIndex((table) => excluded.has(table.number)) + 1);
 }
 
@@ -186,7 +194,7 @@ function pickWithinLevel0({ version, options, excluded }: PickerInput): Choice |
  * together.
  */
 function mergeableLevel0(version: Version, excluded: ReadonlySet<number>): readonly TableMeta[] {
-  const all = version.levels[0] ?? [];
+  const all = version.level0;
   let best: readonly TableMeta[] = [];
   for (let from = 0; from + best.length < all.length; from++) {
     let bytes = 0;
@@ -203,16 +211,16 @@ function mergeableLevel0(version: Version, excluded: ReadonlySet<number>): reado
 
 /** The number of tables that compaction can remove from level 0: writers are held back by this. */
 export function level0Backlog(version: Version, excluded: ReadonlySet<number>): number {
-  return excluded.size === 0 ? (version.levels[0] ?? []).length : mergeableLevel0(version, excluded).length;
+  return excluded.size === 0 ? version.level0.length : mergeableLevel0(version, excluded).length;
 }
 
 /** The first table behind the level's cursor for which there is a choice. */
 function pickRoundRobin(input: PickerInput, level: number): Choice | undefined {
-  const tables = input.version.levels[level] ?? [];
+  const tables = input.version.level(level);
   const cursor = input.cursors[level];
-  const from = cursor === undefined ? 0 : tables.findIndex((table) => compareBytes(table.lower, cursor) >= 0);
+  const from = cursor === undefined ? 0 : tables.firstFrom(cursor);
   for (let i = 0; i < tables.length; i++) {
-    const table = tables[(Math.max(from, 0) + i) % tables.length] as TableMeta;
+    const table = tables.get((from + i) % tables.length) as TableMeta;
     const choice = choiceOf(input, 'size', level, level + 1, [table]);
     if (choice !== undefined) return choice;
   }
@@ -222,23 +230,32 @@ function pickRoundRobin(input: PickerInput, level: number): Choice | undefined {
 /** Tables that are worth a compaction of their own. */
 function pickSingles(input: PickerInput): Choice | undefined {
   const { version, options, nowMs } = input;
+  const marked = [...(input.marked ?? [])].flatMap((number) => version.find(number) ?? []);
+  const mayHaveReason = ({ hasRangeTombstones, tombstonePart, createdMs }: Level): boolean =>
+    hasRangeTombstones || tombstonePart >= options.tombstonePart || isOld(createdMs);
   for (let level = LEVELS - 1; level >= 0; level--) {
-    for (const table of version.levels[level] ?? []) {
-      const reason = reasonFor(input, table, level);
-      if (reason === undefined) continue;
-      const choice =
-        level === 0
-          ? pickLevel0(input, reason)
-          : choiceOf(input, reason, level, singleOutputLevel(version, table, level), [table]);
-      if (choice !== undefined) return choice;
-    }
+    let choice: Choice | undefined;
+    for (const each of marked) if (each.level === level) choice ??= choiceFor(each.table, level);
+    choice ??= version.level(level).pick(mayHaveReason, (table) => choiceFor(table, level));
+    if (choice !== undefined) return choice;
   }
   return undefined;
+
+  function isOld(createdMs: number): boolean {
+    return options.maxAgeMs > 0 && nowMs - createdMs >= options.maxAgeMs;
+  }
+
+  function choiceFor(table: TableMeta, level: number): Choice | undefined {
+    const reason = reasonFor(input, table, level);
+    if (reason === undefined) return undefined;
+    if (level === 0) return pickLevel0(input, reason);
+    return choiceOf(input, reason, level, singleOutputLevel(version, table, level), [table]);
+  }
 
   function reasonFor(from: PickerInput, table: TableMeta, level: number): Reason | undefined {
     if (from.excluded.has(table.number)) return undefined;
     if (from.marked?.has(table.number) === true) return 'dead-bytes';
-    if (options.maxAgeMs > 0 && nowMs - table.createdMs >= options.maxAgeMs) return 'age';
+    if (isOld(table.createdMs)) return 'age';
     // As long as a snapshot needs the tombstones, rewriting would not remove them.
     if (from.oldestSnapshot !== undefined && table.maxSequence > from.oldestSnapshot) return undefined;
     const isDense = table.records > 0 && table.tombstones / table.records >= options.tombstonePart;
@@ -260,15 +277,17 @@ function pickSingles(input: PickerInput): Choice | undefined {
 function killsMoreThanItCosts(version: Version, table: TableMeta): boolean {
   const { rangeTombstones } = table;
   if (rangeTombstones.count === 0) return false;
-  let killed = 0;
-  let rewritten = 0;
-  for (const [level, tables] of version.levels.entries()) {
-    for (const older of tables) {
-      const covering = rangeTombstones.coveringSequence(older.lower, 0, older.lower.length, Number.MAX_SAFE_INTEGER);
-      if (covering > older.maxSequence) killed += older.bytes;
-      else if (level <= 1) rewritten += older.bytes;
-    }
-  }
+  const kills = ({ lower, maxSequence }: TableMeta): boolean =>
+    rangeTombstones.coveringSequence(lower, 0, lower.length, Number.MAX_SAFE_INTEGER) > maxSequence;
+  const killedIn = (tables: Level): number =>
+    coveredSpans(tables, rangeTombstones).reduce((sum, { from, to }) => {
+      // Only the last table of a span can reach beyond the tombstone, and have newer records there.
+      const end = kills(tables.get(to - 1) as TableMeta) ? to : to - 1;
+      return sum + tables.bytesBefore(end) - tables.bytesBefore(from);
+    }, 0);
+  let killed = totalBytes(version.level0.filter(kills)) + killedIn(version.level(1));
+  const rewritten = version.bytesIn(0) + version.bytesIn(1) - killed;
+  for (const tables of version.levels.slice(2)) killed += killedIn(tables);
   return killed > 0 && killed >= rewritten;
 }
 
@@ -331,22 +350,25 @@ function boundsOf(tables: readonly TableMeta[]): { lower: Uint8Array; upper: Uin
 export function deadTables(input: PickerInput): number[] {
   const { version, excluded, oldestSnapshot } = input;
   const visibleAt = oldestSnapshot ?? Number.MAX_SAFE_INTEGER;
-  const runs: (readonly TableMeta[])[] = (version.levels[0] ?? []).map((table) => [table]);
-  pushAll(runs, version.levels.slice(1));
-  const dead: number[] = [];
-  const newer: TableMeta[] = [];
-  for (const run of runs) {
-    for (const table of run) {
-      if (excluded.has(table.number)) continue;
-      const killer = newer.find((each) =>
-        each.rangeTombstones.coversAll(table.lower, table.upper, table.maxSequence, visibleAt),
-      );
-      if (killer !== undefined) dead.push(table.number);
+  const dead = new Set<number>();
+  for (const [level, killers] of version.levels.entries()) {
+    for (const killer of killers.covering()) {
+      for (const { number, lower, upper, maxSequence } of beneath(version, { level, table: killer }, visibleAt)) {
+        if (excluded.has(number) || !killer.rangeTombstones.coversAll(lower, upper, maxSequence, visibleAt)) continue;
+        if (dead.add(number).size === MAX_DEAD_TABLES) return [...dead];
+      }
     }
-    pushAll(
-      newer,
-      run.filter((table) => table.rangeTombstones.count > 0),
-    );
   }
-  return dead;
+  return [...dead];
+}
+
+/** The older tables that the range tombstones of a table may delete completely. */
+function* beneath(version: Version, { level, table }: Placed, visibleAt: number): Generator<TableMeta> {
+  if (level === 0) yield* version.level0.slice(version.level0.indexOf(table) + 1);
+  for (const tables of version.levels.slice(level + 1)) {
+    for (const { from, to, fragment } of coveredSpans(tables, table.rangeTombstones)) {
+      if (newestVisible(fragment, visibleAt) < 0) continue;
+      for (let i = from; i < to; i++) yield tables.get(i) as TableMeta;
+    }
+  }
 }

@@ -8,13 +8,15 @@
 
 import type { Clock, Thread, Threads, Timer, Timers } from '../../env/env.ts';
 import type { EngineJob, EngineResult, VerifyResult } from '../engine-thread.ts';
+import type { Level } from '../manifest/level.ts';
 import type { TableMeta } from '../table/format.ts';
 import { toWire } from './table-wire.ts';
 
 const PERIOD_MS = 7 * 86_400_000;
 
-/** How often to look for a table that is due. */
+/** How often to look for a table that is due, and at how many tables. */
 const LOOK_MS = 60_000;
+const LOOK_TABLES = 512;
 
 /** Bytes read a second at least; more if everything could not be read twice in a period otherwise. */
 const MIN_BYTES_PER_SECOND = 1 << 20;
@@ -25,16 +27,18 @@ export interface ScrubOptions {
   readonly threads: Threads;
   readonly threadModule: string;
   readonly directory: string;
-  /** The tables of the store that are not known to be damaged. */
-  readonly tables: () => readonly TableMeta[];
+  readonly tables: () => Level;
+  readonly isDamaged: (table: TableMeta) => boolean;
   /** The table was read twice, and is damaged. */
   readonly onDamage: (table: TableMeta, message: string) => void;
 }
 
 export class Scrub {
   private readonly options: ScrubOptions;
-  /** When tables were read last, by number. */
-  private readonly readMs = new Map<number, number>();
+  /** When tables were read last. */
+  private readonly readMs = new WeakMap<TableMeta, number>();
+  /** The index of the table that was considered last. */
+  private position: number;
   private readonly timer: Timer;
   private thread: Thread<EngineJob, EngineResult> | undefined = undefined;
   private running: Promise<void> | undefined = undefined;
@@ -43,31 +47,37 @@ export class Scrub {
 
   constructor(options: ScrubOptions) {
     this.options = options;
+    this.position = Math.floor(options.clock.wallMs());
     this.timer = options.timers.every(LOOK_MS, () => this.look());
   }
 
   /** Reads a table that is due, unless one is being read. */
   look(): void {
     if (this.running !== undefined) return;
-    const { clock, tables } = this.options;
-    const all = tables();
-    const nowMs = clock.wallMs();
-    const due = all.filter(({ number, createdMs }) => nowMs - (this.readMs.get(number) ?? createdMs) >= PERIOD_MS);
-    const table = due[Math.floor(nowMs / LOOK_MS) % due.length];
+    const all = this.options.tables();
+    const table = this.nextDue(all);
     if (table === undefined) return;
-    const bytes = all.reduce((sum, each) => sum + each.bytes, 0);
-    for (const number of this.readMs.keys())
-      if (!all.some((each) => each.number === number)) this.readMs.delete(number);
-    const bytesPerSecond = Math.max(MIN_BYTES_PER_SECOND, (2 * bytes) / (PERIOD_MS / 1_000));
+    const bytesPerSecond = Math.max(MIN_BYTES_PER_SECOND, (2 * all.bytes) / (PERIOD_MS / 1_000));
     this.running = this.read(table, bytesPerSecond).finally(() => {
       this.running = undefined;
     });
   }
 
+  private nextDue(all: Level): TableMeta | undefined {
+    const { clock, isDamaged } = this.options;
+    const nowMs = clock.wallMs();
+    for (let left = Math.min(all.length, LOOK_TABLES); left > 0; left--) {
+      this.position = (this.position + 1) % all.length;
+      const table = all.get(this.position) as TableMeta;
+      if (nowMs - (this.readMs.get(table) ?? table.createdMs) >= PERIOD_MS && !isDamaged(table)) return table;
+    }
+    return undefined;
+  }
+
   /** Reads all tables one after another, without rests. */
   async all(): Promise<void> {
     await this.running;
-    for (const table of this.options.tables()) await this.read(table, 0);
+    for (const table of this.options.tables().slice()) if (!this.options.isDamaged(table)) await this.read(table, 0);
   }
 
   /** Never rejects: what cannot be read now is read later. */
@@ -80,7 +90,7 @@ export class Scrub {
       // One bad transfer does not mean a bad table.
       if (damage !== '') ({ damage } = (await thread.run({ ...job, bytesPerSecond: 0 })) as VerifyResult);
       if (damage !== '') onDamage(table, damage);
-      this.readMs.set(table.number, clock.wallMs());
+      this.readMs.set(table, clock.wallMs());
       this.counts.tables++;
       this.counts.bytes += table.bytes;
     } catch {

@@ -40,6 +40,9 @@ import { Scrub } from './scrub.ts';
 /** A table is closed before it overlaps more than so many tables two levels down. */
 const GRANDPARENT_TABLES = 10;
 
+/** From so many tables on, the manifest's copy should be a log of edits (manifest/copy.ts). */
+const MANY_TABLES = 256;
+
 /** Delay after a failed compaction; doubled each time. */
 const RETRY_MS = 1000;
 const MAX_RETRY_MS = 60_000;
@@ -133,17 +136,19 @@ export class Tree {
     this.#look = options.timers.every(LOOK_INTERVAL_MS, () => this.compactIfDue());
     this.scrub = new Scrub({
       ...options,
-      tables: () => this.#tables().filter(({ number }) => !this.#damaged.has(number)),
+      tables: () => this.#manifest.state.version.tables,
+      isDamaged: ({ number }) => this.#damaged.has(number),
       onDamage: ({ number }, message) => this.cache.quarantine(number, new EngineError('corruption', message)),
     });
   }
 
-  #tables(): TableMeta[] {
-    return this.#manifest.state.version.placed().map(({ table }) => table);
+  /** Those of these tables that the store still has. */
+  #tablesOf(numbers: ReadonlySet<number>): TableMeta[] {
+    return [...numbers].flatMap((number) => this.#manifest.state.version.find(number)?.table ?? []);
   }
 
   get level0Tables(): number {
-    return (this.#manifest.state.version.levels[0] ?? []).length;
+    return this.#manifest.state.version.level0.length;
   }
 
   /** Tables of level 0 that compaction could move down. */
@@ -153,7 +158,7 @@ export class Tree {
 
   /** Damaged tables that the store still has. */
   get damagedTables(): readonly TableMeta[] {
-    return this.#damaged.size === 0 ? [] : this.#tables().filter(({ number }) => this.#damaged.has(number));
+    return this.#tablesOf(this.#damaged);
   }
 
   get debtBytes(): number {
@@ -232,6 +237,7 @@ export class Tree {
     }
     for (const number of edit.removed) this.#damaged.delete(number);
     this.versions.install(this.#manifest.state.version);
+    if (this.#manifest.state.version.tableCount >= MANY_TABLES) this.#options.formats.request();
     this.#options.onChange();
   }
 
@@ -383,7 +389,7 @@ export class Tree {
     if (numbers.size === 0) return;
     this.#marked = numbers;
     this.compactIfDue();
-    while (this.#compacting !== undefined && this.#tables().some(({ number }) => numbers.has(number))) {
+    while (this.#compacting !== undefined && this.#tablesOf(numbers).length > 0) {
       await this.#compacting;
     }
     this.#marked = new Set();
@@ -431,7 +437,7 @@ export class Tree {
    */
   async salvage(number: number): Promise<SavedTable | undefined> {
     const { directory, format, clock } = this.#options;
-    const placed = this.#manifest.state.version.placed().find(({ table }) => table.number === number);
+    const placed = this.#manifest.state.version.find(number);
     if (placed === undefined || this.#busy.has(number) || this.#closed) return undefined;
     this.#busy.add(number);
     try {
@@ -454,7 +460,7 @@ export class Tree {
   async replace({ damaged, saved }: SavedTable): Promise<void> {
     const { number } = damaged;
     try {
-      const placed = this.#manifest.state.version.placed().find(({ table }) => table.number === number);
+      const placed = this.#manifest.state.version.find(number);
       const { level } = must(placed, 'the damaged SSTable must still be in the manifest');
       await this.#commit({ added: saved === undefined ? [] : [{ level, table: saved }], removed: [number] });
     } finally {
@@ -471,7 +477,7 @@ export class Tree {
   #noteDamage(number: number, error: EngineError): void {
     if (this.#damaged.has(number)) return;
     // Only readers of an old state can still meet a table that was dropped meanwhile.
-    const isNamed = this.#manifest.state.version.placed().some(({ table }) => table.number === number);
+    const isNamed = this.#manifest.state.version.find(number) !== undefined;
     if (isNamed) this.#damaged.add(number);
     this.#options.log.error(
       'an SSTable is damaged; until it is repaired, this node returns an error for keys that it may contain',

@@ -83,7 +83,8 @@ export class LmdbManifest implements ManifestStore {
   readonly #path: string;
   #state: ManifestState;
   /** What each table's record adds to the sum of the counters. */
-  readonly #words = new Map<number, number>();
+  readonly #words: Map<number, number>;
+  #sum: number;
   readonly #values: Map<string, Uint8Array>;
   /** The change that is being made; the next one waits for it. */
   #running: Promise<void> = Promise.resolve();
@@ -117,7 +118,8 @@ export class LmdbManifest implements ManifestStore {
     this.#path = path;
     const records = readRecords(database, path);
     this.#values = records.values;
-    for (const [number, word] of records.words) this.#words.set(number, word);
+    this.#words = records.words;
+    this.#sum = sumOf(records.words);
     this.#state = records.state;
   }
 
@@ -133,10 +135,10 @@ export class LmdbManifest implements ManifestStore {
     return this.#next(async () => {
       const after = applyEdit(this.#state, edit);
       const added = edit.added.map((placed) => ({ number: placed.table.number, record: encodeTable(placed) }));
-      const words = new Map(this.#words);
-      for (const number of edit.removed) words.delete(number);
-      for (const { number, record } of added) words.set(number, tableWord(record));
-      const counters = encodeCounters(countersOf(after, sumOf(words)));
+      let sum = this.#sum;
+      for (const number of new Set(edit.removed)) sum = (sum + TWO_32 - (this.#words.get(number) as number)) % TWO_32;
+      for (const { record } of added) sum = (sum + tableWord(record)) % TWO_32;
+      const counters = encodeCounters(countersOf(after, sum));
       await this.#transact(COUNTERS, () => {
         return [
           ...edit.removed.map((number) => this.#database.remove(tableKey(number))),
@@ -146,7 +148,8 @@ export class LmdbManifest implements ManifestStore {
         ];
       });
       for (const number of edit.removed) this.#words.delete(number);
-      for (const { number } of added) this.#words.set(number, words.get(number) as number);
+      for (const { number, record } of added) this.#words.set(number, tableWord(record));
+      this.#sum = sum;
       this.#state = after;
     });
   }

@@ -9,7 +9,6 @@ import { must } from '../../util/assert.ts';
 import { compareRanges } from '../../util/bytes.ts';
 import { BlockHit } from '../table/block-reader.ts';
 import { hashKey } from '../table/bloom-filter.ts';
-import { KeyIndex } from '../table/key-index.ts';
 import { MergeIterator, NO_RECORDS, type MergeInput } from '../cursor/merge-iterator.ts';
 import { RangeTombstones } from '../table/range-tombstones.ts';
 import type { Source } from '../cursor/source.ts';
@@ -18,21 +17,14 @@ import { tableAnswer, type Table } from '../table/reader.ts';
 import { Found, lookup, type Lookup } from '../store.ts';
 import type { TableCache } from '../table/cache.ts';
 import { TableSource } from '../table/source.ts';
+import { Level } from './level.ts';
 import type { Version } from './version.ts';
 
-interface Level {
-  readonly tables: readonly Table[];
-  /** The `upper` of each table. */
-  readonly uppers: KeyIndex;
-  readonly covering: readonly RangeTombstones[];
-}
-
-function levelOf(metas: readonly TableMeta[], cache: TableCache): Level {
-  return {
-    tables: metas.map((meta) => cache.table(meta)),
-    uppers: KeyIndex.ofKeys(metas.map((meta) => meta.upper)),
-    covering: metas.map((meta) => meta.rangeTombstones).filter((tombstones) => tombstones.count > 0),
-  };
+/** Tables that do not overlap. */
+interface Run {
+  readonly tables: Level;
+  /** Set if there is just one. */
+  readonly only: Table | undefined;
 }
 
 export interface WalkOptions {
@@ -61,28 +53,16 @@ export class VersionReader {
   references = 0;
   readonly #cache: TableCache;
   /** Each table of level 0 as a level of its own, then the deeper levels that have tables. */
-  readonly #levels: readonly Level[];
-  /** The same, by what they were made of: the next version shares most of them. */
-  readonly #levelOf = new Map<readonly TableMeta[] | TableMeta, Level>();
-  readonly #covering: readonly RangeTombstones[];
+  readonly #levels: readonly Run[];
   /** What the last `get` has missed, until a `fetch` takes it. */
   #missed: Missed | undefined;
 
-  /** `before`: the reader of the previous version, if any. */
-  constructor(version: Version, cache: TableCache, before?: VersionReader) {
+  constructor(version: Version, cache: TableCache) {
     this.version = version;
     this.#cache = cache;
-    const levels: Level[] = [];
-    const known = before === undefined ? undefined : before.#levelOf;
-    const add = (source: readonly TableMeta[] | TableMeta, metas: readonly TableMeta[]): void => {
-      const level = known?.get(source) ?? levelOf(metas, cache);
-      this.#levelOf.set(source, level);
-      levels.push(level);
-    };
-    for (const table of version.levels[0] ?? []) add(table, [table]);
-    for (const tables of version.levels.slice(1)) if (tables.length > 0) add(tables, tables);
-    this.#levels = levels;
-    this.#covering = levels.flatMap((level) => level.covering);
+    this.#levels = [...version.level0.map((table) => Level.ofOne(table)), ...version.levels.slice(1)]
+      .filter((tables) => tables.length > 0)
+      .map((tables) => ({ tables, only: tables.length === 1 ? cache.table(tables.get(0) as TableMeta) : undefined }));
   }
 
   /**
@@ -93,14 +73,14 @@ export class VersionReader {
     const hash = hashKey(key, 0, keyLength);
     const levels = this.#levels;
     for (let i = 0; i < levels.length; i++) {
-      const level = levels[i] as Level;
+      const { tables, only } = levels[i] as Run;
       // A level of one table mostly spans all keys: its filter says more than its bounds, and sooner.
-      if (level.tables.length === 1 && (level.tables[0] as Table).denies(hash)) continue;
-      const at = level.uppers.firstAbove(key, 0, keyLength);
-      if (at === level.uppers.count) continue;
-      const table = level.tables[at] as Table;
-      const { lower, rangeTombstones } = table.meta;
+      if (only?.denies(hash) === true) continue;
+      const meta = tables.tableAbove(key, keyLength);
+      if (meta === undefined) continue;
+      const { lower, rangeTombstones } = meta;
       if (compareRanges(lower, 0, lower.length, key, 0, keyLength) > 0) continue;
+      const table = only ?? this.#cache.table(meta);
       let answer = table.get(key, keyLength, hash, sequence, hit);
       if (answer === tableAnswer.MISS) {
         const { missing } = table;
@@ -158,7 +138,8 @@ export class VersionReader {
   /** Sequence of the newest range tombstone up to `limit` that covers bytes[start, end); -1: none. */
   coveringSequence(bytes: Uint8Array, start: number, end: number, limit: number): number {
     let newest = -1;
-    for (const tombstones of this.#covering) {
+    for (const { tables } of this.#levels) {
+      const tombstones = tables.get(tables.firstAbove(bytes, start, end))?.rangeTombstones ?? RangeTombstones.NONE;
       newest = Math.max(newest, tombstones.coveringSequence(bytes, start, end, limit));
     }
     return newest;
@@ -172,17 +153,13 @@ export class VersionReader {
     const { sequence, reverse, lower, upper, showsDead } = options;
     const inputs: MergeInput[] = [];
     let prefixHash: number | undefined;
-    for (const level of this.#levels) {
-      const from = lower === undefined ? 0 : level.uppers.firstAbove(lower, 0, lower.length);
-      let to = from;
-      while (to < level.tables.length && beginsBefore(level.tables[to] as Table, upper)) to++;
-      if (from === to) continue;
+    for (const { tables } of this.#levels) {
+      const from = lower === undefined ? 0 : tables.firstAbove(lower, 0, lower.length);
+      const to = upper === undefined ? tables.length : tables.firstFrom(upper);
+      if (from >= to) continue;
       if (inputs.length === 0) prefixHash = this.#prefixHash(lower, upper);
-      const whole = to - from === level.tables.length;
-      const tables = whole ? level.tables : level.tables.slice(from, to);
-      const uppers = whole ? level.uppers : KeyIndex.ofKeys(tables.map((table) => table.meta.upper));
-      const source = new TableSource({ cache: this.#cache, tables, uppers, sequence, reverse, prefixHash });
-      const fragments = tables.flatMap((table) => table.meta.rangeTombstones.fragments);
+      const source = new TableSource({ cache: this.#cache, tables, from, to, sequence, reverse, prefixHash });
+      const fragments = tables.covering(from, to).flatMap((table) => table.rangeTombstones.fragments);
       const tombstones = fragments.length === 0 ? RangeTombstones.NONE : new RangeTombstones(fragments);
       inputs.push({ source, tombstones });
     }
@@ -209,8 +186,4 @@ function isWithinPrefix(key: Uint8Array, end: number, upper: Uint8Array): boolea
   const behind = key.slice(0, last + 1);
   behind[last] = (behind[last] as number) + 1;
   return compareRanges(upper, 0, upper.length, behind, 0, behind.length) <= 0;
-}
-
-function beginsBefore(table: Table, upper: Uint8Array | undefined): boolean {
-  return upper === undefined || compareRanges(table.meta.lower, 0, table.meta.lower.length, upper, 0, upper.length) < 0;
 }

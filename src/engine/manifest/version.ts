@@ -1,5 +1,6 @@
 /**
- * Versions: which tables make up the store, by level, as immutable values.
+ * Versions: which tables make up the store, by level, as immutable values. Successive versions share most of their
+ * memory (level.ts), so an edit costs what it changes.
  *
  * Invariants of a `Version`, checked whenever one is made:
  * - Level 0 holds flushed memtables, newest first; their ranges may overlap, their sequences do not.
@@ -8,9 +9,10 @@
  * - No table is in two places.
  */
 
-import { assert } from '../../util/assert.ts';
+import { assert, must } from '../../util/assert.ts';
 import { compareBytes } from '../../util/bytes.ts';
 import type { TableMeta } from '../table/format.ts';
+import { Level, type TableOrder } from './level.ts';
 
 /** Level 6 is 10^6 times as large as level 0: more than a disk. */
 export const LEVELS = 7;
@@ -34,11 +36,20 @@ export interface VersionEdit {
 }
 
 export class Version {
-  static readonly EMPTY = new Version(Array.from({ length: LEVELS }, () => []));
-  readonly levels: readonly (readonly TableMeta[])[];
+  static readonly EMPTY = new Version(
+    Array.from({ length: LEVELS }, () => Level.EMPTY),
+    Level.EMPTY,
+  );
+  readonly levels: readonly Level[];
+  /** The tables of all levels, by number. */
+  readonly tables: Level;
+  /** Writers are held back before this list becomes long. */
+  readonly level0: readonly TableMeta[];
 
-  private constructor(levels: readonly (readonly TableMeta[])[]) {
+  private constructor(levels: readonly Level[], tables: Level) {
     this.levels = levels;
+    this.tables = tables;
+    this.level0 = this.level(0).slice();
   }
 
   /** The version with these tables, in any order. Throws an assertion error if they break an invariant. */
@@ -49,74 +60,102 @@ export class Version {
   /** The version after `edit`. Throws an assertion error if that would break an invariant. */
   with(edit: Pick<VersionEdit, 'added' | 'removed'>): Version {
     const leaving = new Set(edit.removed);
-    const arriving = new Set(edit.added.map(({ table }) => table.number));
-    assert(arriving.size === edit.added.length, 'an SSTable must appear only once in a version');
-    let left = 0;
-    const levels = this.levels.map((tables, level) => {
-      const staying = tables.filter(({ number }) => !leaving.has(number));
-      left += tables.length - staying.length;
-      const twice = staying.find(({ number }) => arriving.has(number));
-      assert(twice === undefined, `SSTable ${twice?.number} must appear only once in a version`);
-      const added = edit.added.filter((each) => each.level === level).map((each) => each.table);
-      if (added.length === 0 && staying.length === tables.length) return tables;
-      // Both parts are sorted, or nearly so: sorting merges them.
-      const all = [...staying, ...added].sort(level === 0 ? newestFirst : ascending);
-      if (level > 0) checkDisjoint(all, level);
-      return all;
+    const removed = [...leaving].map((number) =>
+      must(this.find(number), 'an SSTable that is removed from a version must be in it'),
+    );
+    const arriving = new Set<number>();
+    for (const {
+      table: { number },
+    } of edit.added) {
+      const isNew = !arriving.has(number) && (leaving.has(number) || this.#table(number) === undefined);
+      assert(isNew, `SSTable ${number} must appear only once in a version`);
+      arriving.add(number);
+    }
+    const levels = this.levels.map((before, level) => {
+      const added = tablesOf(edit.added, level);
+      const after = before.with(added, tablesOf(removed, level), orderOf(level));
+      if (level > 0) for (const table of added) checkDisjoint(after, table, level);
+      return after;
     });
-    assert(left === leaving.size, 'an SSTable that is removed from a version must be in it');
-    return new Version(levels);
+    return new Version(levels, this.tables.with(tablesOf(edit.added), tablesOf(removed), byNumber));
   }
 
   get tableCount(): number {
-    let count = 0;
-    for (const tables of this.levels) count += tables.length;
-    return count;
+    return this.tables.length;
   }
 
-  /** Every table with its level. */
+  level(level: number): Level {
+    return this.levels[level] ?? Level.EMPTY;
+  }
+
+  find(number: number): Placed | undefined {
+    const table = this.#table(number);
+    if (table === undefined) return undefined;
+    const level = this.levels.findIndex((tables, i) => tables.get(indexIn(tables, table, orderOf(i))) === table);
+    return { level, table };
+  }
+
+  #table(number: number): TableMeta | undefined {
+    const table = this.tables.get(this.tables.search((each) => each.number >= number));
+    return table?.number === number ? table : undefined;
+  }
+
+  /** Every table with its level. That takes milliseconds in a large store, so flushes and compactions do without it. */
   placed(): Placed[] {
-    return this.levels.flatMap((tables, level) => tables.map((table) => ({ level, table })));
+    return this.levels.flatMap((tables, level) => tables.slice().map((table) => ({ level, table })));
   }
 
   bytesIn(level: number): number {
-    return totalBytes(this.levels[level] ?? []);
+    return this.level(level).bytes;
   }
 
   /** The tables of a level that overlap [lower, upper). */
   overlapping(level: number, lower: Uint8Array, upper: Uint8Array): TableMeta[] {
-    return (this.levels[level] ?? []).filter((table) => overlaps(table, lower, upper));
+    if (level === 0) return this.level0.filter((table) => overlaps(table, lower, upper));
+    const tables = this.level(level);
+    return tables.slice(tables.firstAbove(lower, 0, lower.length), tables.firstFrom(upper));
   }
 
   /** The tables of a level whose key range includes this key, newest first. Only level 0 can have several. */
   spanning(level: number, key: Uint8Array): TableMeta[] {
-    const tables = this.levels[level] ?? [];
     const spans = ({ lower, upper }: TableMeta): boolean =>
       compareBytes(lower, key) <= 0 && compareBytes(key, upper) < 0;
-    if (level === 0) return tables.filter(spans);
-    let low = 0;
-    for (let high = tables.length; low < high;) {
-      const middle = (low + high) >> 1;
-      if (compareBytes((tables[middle] as TableMeta).upper, key) <= 0) low = middle + 1;
-      else high = middle;
-    }
-    return tables.slice(low, low + 1).filter(spans);
+    if (level === 0) return this.level0.filter(spans);
+    const table = this.level(level).tableAbove(key, key.length);
+    return table !== undefined && spans(table) ? [table] : [];
   }
 
   /** Whether no level deeper than `level` has a table that overlaps [lower, upper). */
   isBottommost(level: number, lower: Uint8Array, upper: Uint8Array): boolean {
-    for (let deeper = level + 1; deeper < LEVELS; deeper++) {
-      if ((this.levels[deeper] ?? []).some((table) => overlaps(table, lower, upper))) return false;
-    }
-    return true;
+    return this.levels.slice(level + 1).every((tables) => {
+      const table = tables.tableAbove(lower, lower.length);
+      return table === undefined || !overlaps(table, lower, upper);
+    });
   }
 }
 
-function checkDisjoint(tables: readonly TableMeta[], level: number): void {
-  const isDisjoint = tables.every(
-    (table, i) => i === 0 || compareBytes((tables[i - 1] as TableMeta).upper, table.lower) <= 0,
-  );
+function tablesOf(placed: readonly Placed[], level?: number): TableMeta[] {
+  return placed.filter((each) => level === undefined || each.level === level).map(({ table }) => table);
+}
+
+function indexIn(tables: Level, table: TableMeta, order: TableOrder): number {
+  return tables.search((each) => order(each, table) >= 0);
+}
+
+function checkDisjoint(tables: Level, table: TableMeta, level: number): void {
+  const at = indexIn(tables, table, ascending);
+  const isDisjoint =
+    compareBytes(tables.get(at - 1)?.upper ?? table.lower, table.lower) <= 0 &&
+    compareBytes(table.upper, tables.get(at + 1)?.lower ?? table.upper) <= 0;
   assert(isDisjoint, `SSTables of level ${level} must not overlap`);
+}
+
+function orderOf(level: number): TableOrder {
+  return level === 0 ? newestFirst : ascending;
+}
+
+function byNumber(a: TableMeta, b: TableMeta): number {
+  return a.number - b.number;
 }
 
 function newestFirst(a: TableMeta, b: TableMeta): number {
@@ -124,7 +163,7 @@ function newestFirst(a: TableMeta, b: TableMeta): number {
 }
 
 function ascending(a: TableMeta, b: TableMeta): number {
-  return compareBytes(a.lower, b.lower);
+  return compareBytes(a.lower, b.lower) || byNumber(a, b);
 }
 
 export function overlaps(table: TableMeta, lower: Uint8Array, upper: Uint8Array): boolean {

@@ -72,8 +72,7 @@ export class TableCache {
   readonly #files: OpenFiles;
   readonly #loading = new Map<string, Promise<void>>();
   readonly #spare: ArrayBufferLike[] = [];
-  /** Uses of blocks of tables that were forgotten. */
-  #forgottenUses = 0;
+  readonly #uses = { count: 0 };
   #isClosed = false;
   #turnBytes = 0;
   readonly #newTurn = (): void => {
@@ -102,16 +101,15 @@ export class TableCache {
 
   /** Reads of blocks that found them in memory. Reading a block again after loading it is not a hit. */
   get blockHits(): number {
-    let uses = this.#forgottenUses;
-    for (const table of this.#tables.values()) uses += table.uses;
-    return Math.max(0, uses - this.blocks.misses - this.#looks);
+    return Math.max(0, this.#uses.count - this.blocks.misses - this.#looks);
   }
 
   /** The table with this description. */
   table(meta: TableMeta): Table {
     const known = this.#tables.get(meta.number);
     if (known !== undefined) return known;
-    const table = new Table(meta);
+    const table = new Table(meta, this.#uses);
+    table.isForgotten = this.#isClosed;
     this.#tables.set(meta.number, table);
     return table;
   }
@@ -122,7 +120,6 @@ export class TableCache {
     if (table === undefined) return;
     this.#tables.delete(number);
     table.isForgotten = true;
-    this.#forgottenUses += table.uses;
     this.blocks.drop(table.blocks);
     this.indexes.drop(table.pages);
     this.#files.close(table);

@@ -45,13 +45,14 @@ export class Table {
   damage: EngineError | undefined = undefined;
   /** No version names the table any more. */
   isForgotten = false;
-  /** How often a data block was asked for and was in memory. */
-  uses = 0;
+  /** How often a data block was asked for and was in memory. All tables of a cache share the counter. */
+  readonly #uses: { count: number };
   /** After MISS: the part that is missing. */
   missing = SUMMARY_PART;
   #summary: CachedBlock | undefined = undefined;
 
-  constructor(meta: TableMeta) {
+  constructor(meta: TableMeta, uses = { count: 0 }) {
+    this.#uses = uses;
     this.meta = meta;
   }
 
@@ -122,7 +123,7 @@ export class Table {
 
   block(ordinal: number): CachedBlock | undefined {
     const block = this.#use(this.blocks, ordinal);
-    if (block !== undefined) this.uses++;
+    if (block !== undefined) this.#uses.count++;
     return block;
   }
 

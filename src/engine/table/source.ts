@@ -8,7 +8,7 @@
 import { compareRanges } from '../../util/bytes.ts';
 import type { CachedBlock } from './block-cache.ts';
 import { BlockCursor } from './block-reader.ts';
-import type { KeyIndex } from './key-index.ts';
+import type { Level } from '../manifest/level.ts';
 import type { Kind } from '../log/record.ts';
 import type { Source } from '../cursor/source.ts';
 import { SUMMARY_PART, type Table } from './reader.ts';
@@ -30,9 +30,10 @@ type Entry = (typeof entry)[keyof typeof entry];
 export interface TableSourceOptions {
   readonly cache: TableCache;
   /** Ascending, not overlapping. */
-  readonly tables: readonly Table[];
-  /** The `upper` of each table. */
-  readonly uppers: KeyIndex;
+  readonly tables: Level;
+  /** The walk stays within the tables [from, to). */
+  readonly from: number;
+  readonly to: number;
   readonly sequence: number;
   readonly reverse: boolean;
   /** Hash of the one prefix to which all keys of the walk belong. Undefined if there is none. */
@@ -41,8 +42,9 @@ export interface TableSourceOptions {
 
 export class TableSource implements Source {
   readonly #cache: TableCache;
-  readonly #tables: readonly Table[];
-  readonly #uppers: KeyIndex;
+  readonly #tables: Level;
+  readonly #from: number;
+  readonly #to: number;
   readonly #sequence: number;
   readonly #reverse: boolean;
   readonly #prefixHash: number | undefined;
@@ -74,7 +76,8 @@ export class TableSource implements Source {
   constructor(options: TableSourceOptions) {
     this.#cache = options.cache;
     this.#tables = options.tables;
-    this.#uppers = options.uppers;
+    this.#from = options.from;
+    this.#to = options.to;
     this.#sequence = options.sequence;
     this.#reverse = options.reverse;
     this.#prefixHash = options.prefixHash;
@@ -193,11 +196,16 @@ export class TableSource implements Source {
     while (this.#heldPages.length > 0) this.#heldPages.pop()?.();
   }
 
+  #currentTable(): Table | undefined {
+    const meta = this.#table >= this.#from && this.#table < this.#to ? this.#tables.get(this.#table) : undefined;
+    return meta === undefined ? undefined : this.#cache.table(meta);
+  }
+
   #seekForth(key: Uint8Array | undefined, start: number, end: number): Lookup {
-    this.#table = key === undefined ? 0 : this.#uppers.firstAbove(key, start, end);
+    this.#table = Math.max(this.#from, key === undefined ? 0 : this.#tables.firstAbove(key, start, end));
     this.#ordinal = 0;
     this.#entry = entry.FIRST;
-    const table = this.#tables[this.#table];
+    const table = this.#currentTable();
     if (key === undefined || table === undefined) return this.#walkForth();
     if (compareRanges(key, start, end, table.meta.lower, 0, table.meta.lower.length) <= 0) return this.#walkForth();
     const summary = this.#summaryOf(table);
@@ -224,7 +232,7 @@ export class TableSource implements Source {
         this.#entry = entry.FIRST;
         this.#growReadAhead();
       }
-      const table = this.#tables[this.#table];
+      const table = this.#currentTable();
       if (table === undefined) return this.#end();
       const summary = this.#summaryOf(table);
       if (summary === undefined) return lookup.MISS;
@@ -250,11 +258,11 @@ export class TableSource implements Source {
 
   #seekBack(key: Uint8Array | undefined, start: number, end: number): Lookup {
     // The key is in the last table that begins at or before it, if anywhere.
-    this.#table = this.#tables.length - 1;
-    if (key !== undefined) this.#table = Math.min(this.#table, this.#uppers.firstAbove(key, start, end));
+    this.#table = this.#to - 1;
+    if (key !== undefined) this.#table = Math.min(this.#table, this.#tables.firstAbove(key, start, end));
     this.#entry = entry.LAST;
     this.#ordinal = -1;
-    const table = this.#tables[this.#table];
+    const table = this.#currentTable();
     if (key === undefined || table === undefined) return this.#walkBack();
     if (compareRanges(key, start, end, table.meta.upper, 0, table.meta.upper.length) >= 0) return this.#walkBack();
     if (compareRanges(key, start, end, table.meta.lower, 0, table.meta.lower.length) < 0) {
@@ -284,7 +292,7 @@ export class TableSource implements Source {
         while (this.#cursor.previous()) if (this.#cursor.newestOfKey(this.#sequence)) return lookup.FOUND;
         this.#leaveBlockBack();
       }
-      const table = this.#tables[this.#table];
+      const table = this.#currentTable();
       if (table === undefined) return this.#end();
       const summary = this.#summaryOf(table);
       if (summary === undefined) return lookup.MISS;
