@@ -60,6 +60,7 @@ export function engineMetrics(parts: MetricParts): Readonly<Record<string, numbe
     flushes: tree.flushCount,
     flushed_bytes: tree.flushedBytes,
     compactions: tree.compactionCount,
+    compactions_urgent: tree.compactors.urgentCount,
     compaction_running: tree.isCompacting ? 1 : 0,
     compaction_read_bytes: tree.compactionReadBytes,
     compaction_written_bytes: tree.compactionWrittenBytes,

@@ -25,6 +25,8 @@ export type EngineOptions = {
   readonly sparse: SparseLimits;
   /** Bytes a second that compaction writes at most; 0: no limit. */
   readonly compactionBytesPerSecond: number;
+  /** The same while compaction has no backlog (compaction/pacing.ts). */
+  readonly pacedBytesPerSecond: number;
   readonly blockCacheBytes: number;
   /** Filters and indexes of tables in memory. */
   readonly indexCacheBytes: number;
@@ -55,6 +57,7 @@ export function engineOptions(given: Partial<EngineOptions> = {}): EngineOptions
     stall: defaultStallLimits,
     sparse: defaultSparseLimits,
     compactionBytesPerSecond: 0,
+    pacedBytesPerSecond: 64 << 20,
     ...defaultTableCacheOptions,
     diskReserveBytes: RESERVED_MEMTABLES * memtableBytes,
     closeFlushBytes: memtableBytes / 8,

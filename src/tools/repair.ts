@@ -247,7 +247,7 @@ class Repair {
         createdMs: this.#nowMs,
         filterState: undefined,
         bytesPerSecond: 0,
-        cancel: undefined,
+        control: undefined,
       },
       disk,
       () => false,

@@ -124,7 +124,7 @@ export class LevelStore {
       createdMs: 1_700_000_000_000,
       filterState: undefined,
       bytesPerSecond: 0,
-      cancel: undefined,
+      control: undefined,
     };
   }
 

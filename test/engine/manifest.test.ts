@@ -13,6 +13,7 @@ import { FileManifest } from '../../src/engine/manifest/file.ts';
 import { lmdbDamage } from '../../src/engine/manifest/lmdb-check.ts';
 import { LmdbManifest } from '../../src/engine/manifest/lmdb.ts';
 import { encodeTable, readTable, type ManifestStore } from '../../src/engine/manifest/manifest.ts';
+import { BLOB_LEVEL, Version } from '../../src/engine/manifest/version.ts';
 import { RangeTombstones } from '../../src/engine/table/range-tombstones.ts';
 import { VarintReader } from '../../src/engine/varint.ts';
 import { MemoryDisk } from '../support/memory-disk.ts';
@@ -128,6 +129,14 @@ test('a table record keeps all that is known of a table', () => {
   const rangeTombstones = RangeTombstones.of([rangeDelete('a', 'f', 2 ** 50), rangeDelete('c', 'z', 7)]);
   const placed = { level: 6, table: tableMeta(2 ** 40, { rangeTombstones, maxSequence: Number.MAX_SAFE_INTEGER }) };
   assert.deepEqual(readTable(new VarintReader(encodeTable(placed))), placed);
+  const file = { level: BLOB_LEVEL, table: tableMeta(1, { isBlobFile: true }) };
+  const referring = { level: 1, table: tableMeta(2, { blobBytes: 700 }) };
+  const version = Version.of([file, referring].map((each) => readTable(new VarintReader(encodeTable(each)))));
+  assert.deepEqual(version.placed(), [referring, file]);
+  assert.deepEqual(
+    [version.blobFile(1), version.blobFile(2), version.referencedBlobBytes],
+    [file.table, undefined, 700],
+  );
 });
 
 test('a manifest in files: damage of the newest one stops the open, wherever it is', async () => {

@@ -13,6 +13,7 @@ import { RangeTombstones } from '../table/range-tombstones.ts';
 import type { Kind, StoredRecord } from '../log/record.ts';
 import { RecordSieve, sieveTombstones, type Filter } from './record-sieve.ts';
 import type { KeyPrefix, TableFormat } from '../table/writer.ts';
+import { control } from './pacing.ts';
 import { TableOutput } from './table-output.ts';
 import { TableScan } from '../table/scan.ts';
 import { toWire, type WireTable } from './table-wire.ts';
@@ -42,8 +43,8 @@ export interface CompactJob {
   readonly filterState: unknown;
   /** Bytes written per second at most; 0: no limit. */
   readonly bytesPerSecond: number;
-  /** The first word becomes nonzero when the job is cancelled. */
-  readonly cancel: Int32Array | undefined;
+  /** Shared with the event loop: see pacing.ts. */
+  readonly control: Int32Array | undefined;
 }
 
 export interface CompactResult {
@@ -213,22 +214,28 @@ class Pace {
   isOver(bytes: number, output: TableOutput): boolean {
     this.#bytes += bytes;
     if (++this.#records < SLICE_RECORDS && this.#bytes < SLICE_BYTES) return false;
+    if (this.#job.control !== undefined) Atomics.add(this.#job.control, control.RECORDS, this.#records);
     this.#records = 0;
     this.#bytes = 0;
     return this.isStopped() || this.#pay(output.byteLength);
   }
 
   isStopped(): boolean {
-    const { cancel } = this.#job;
-    return this.#stopped() || (cancel !== undefined && Atomics.load(cancel, 0) !== 0);
+    return this.#stopped() || this.#shared(control.CANCEL) !== 0;
+  }
+
+  #shared(word: number): number {
+    return this.#job.control === undefined ? 0 : Atomics.load(this.#job.control, word);
   }
 
   /** Sleeps in proportion to what was written; the writing itself takes time too, so the limit is an upper bound. */
   #pay(bytes: number): boolean {
-    const { bytesPerSecond } = this.#job;
-    if (bytesPerSecond === 0) return false;
     while (bytes - this.#paidBytes >= SLICE_BYTES) {
-      Atomics.wait(this.#sleeper, 0, 0, (SLICE_BYTES / bytesPerSecond) * 1000);
+      const bytesPerSecond = Math.min(
+        this.#job.bytesPerSecond || Infinity,
+        1024 * this.#shared(control.PACE) || Infinity,
+      );
+      if (bytesPerSecond < Infinity) Atomics.wait(this.#sleeper, 0, 0, (SLICE_BYTES / bytesPerSecond) * 1000);
       this.#paidBytes += SLICE_BYTES;
       if (this.isStopped()) return true;
     }

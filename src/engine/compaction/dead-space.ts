@@ -118,7 +118,7 @@ export class DeadSpace {
   /** Surveys the store once, and compacts what is worth it. Returns whether that has changed any table. */
   async #reclaim(limits: ReclaimLimits): Promise<boolean> {
     const deps = this.#deps;
-    if (this.#version.tables.bytes < limits.minBytes) {
+    if (this.#version.levelBytes < limits.minBytes) {
       this.deadBytes = 0;
       return false;
     }
@@ -144,7 +144,7 @@ export class DeadSpace {
     const reader = versions.retain();
     try {
       const { version } = reader;
-      const { bytes } = version.tables;
+      const bytes = version.levelBytes;
       const found = await this.#sample(version, locate(version, this.#offsets(SURVEY_SAMPLES, bytes)));
       const suspects = found
         .map((table) => ({ ...table, deadBytes: (table.samples.filter(isDead).length * bytes) / SURVEY_SAMPLES }))

@@ -11,9 +11,11 @@
 
 import { must } from '../../util/assert.ts';
 import { DiskError } from '../../env/env.ts';
-import type { Clock, Disk, Log, Thread, Threads, Timers } from '../../env/env.ts';
+import type { Clock, Disk, Log, Threads, Timers } from '../../env/env.ts';
 import { compactionNumbers } from './compaction.ts';
 import type { CompactJob } from './compaction.ts';
+import { CompactionThreads, type JobThread } from './compaction-threads.ts';
+import { pacingOf, type PacingLimits } from './pacing.ts';
 import { debtBytes, deadTables, level0Backlog, pickCompaction, pickWholeLevel, tableBytesOf } from './picker.ts';
 import type { Choice, PickerInput, PickerOptions } from './picker.ts';
 import { EngineError } from '../engine-error.ts';
@@ -50,7 +52,7 @@ const MAX_RETRY_MS = 60_000;
 /** How often to check for compactions that are due because of time: age, released snapshots. */
 const LOOK_INTERVAL_MS = 1000;
 
-export type TreeOptions = {
+export type TreeOptions = PacingLimits & {
   readonly disk: Disk;
   readonly threads: Threads;
   readonly clock: Clock;
@@ -80,8 +82,6 @@ export type TreeOptions = {
   readonly onFatal: (error: EngineError) => void;
 };
 
-type JobThread = Thread<EngineJob, EngineResult>;
-
 /** What can be read of a damaged table, in a new one that the store does not have yet. */
 export interface SavedTable {
   readonly damaged: TableMeta;
@@ -93,6 +93,7 @@ export interface SavedTable {
 export class Tree {
   readonly versions: VersionSet;
   readonly cache: TableCache;
+  readonly compactors: CompactionThreads;
   /** Counters for metrics. */
   flushCount = 0;
   flushedBytes = 0;
@@ -111,10 +112,7 @@ export class Tree {
   #marked: ReadonlySet<number> = new Set();
   #nextFileNumber: number;
   #flushThread: JobThread | undefined;
-  #compactThread: JobThread | undefined;
   #compacting: Promise<void> | undefined;
-  /** Shared with the running compaction: non-zero cancels it. */
-  readonly #cancel = new Int32Array(new SharedArrayBuffer(4));
   #retryAtUs = 0;
   #retryMs = RETRY_MS;
   /** A manual compaction runs: nothing else is picked. */
@@ -127,6 +125,7 @@ export class Tree {
   constructor(options: TreeOptions) {
     this.#options = options;
     this.#manifest = options.manifest;
+    this.compactors = new CompactionThreads(options.threads, options.threadModule);
     this.cache = new TableCache({
       ...options,
       onDamage: (meta, error) => this.#noteDamage(meta.number, error),
@@ -238,7 +237,14 @@ export class Tree {
     for (const number of edit.removed) this.#damaged.delete(number);
     this.versions.install(this.#manifest.state.version);
     if (this.#manifest.state.version.tableCount >= MANY_TABLES) this.#options.formats.request();
+    this.#pace();
     this.#options.onChange();
+  }
+
+  #pace(): void {
+    const pacing = pacingOf(this.level0Backlog, this.debtBytes, this.#options);
+    // A client waits for a manual compaction.
+    this.compactors.pace(this.#manual ? { ...pacing, bytesPerSecond: 0 } : pacing);
   }
 
   /** Starts the most urgent compaction unless one runs. */
@@ -321,7 +327,9 @@ export class Tree {
   async #merge(choice: Choice): Promise<void> {
     const { clock, log } = this.#options;
     const startUs = clock.monotonicUs();
-    const result = await runJob(this.#startCompactThread(), this.#jobFor(choice));
+    const records = choice.runs.flat().reduce((sum, table) => sum + table.records, 0);
+    this.#pace();
+    const result = await this.compactors.run(records, (thread) => runJob(thread, this.#jobFor(choice)));
     if (result.outcome === 'stopped') throw new EngineError('closed', 'the compaction was stopped');
     if (result.outcome === 'damaged') {
       this.#judge(result.damagedTable, new EngineError('corruption', result.message));
@@ -377,7 +385,7 @@ export class Tree {
       createdMs: clock.wallMs(),
       filterState: filterState(),
       bytesPerSecond: compactionBytesPerSecond,
-      cancel: this.#cancel,
+      control: this.compactors.control,
     };
   }
 
@@ -400,7 +408,7 @@ export class Tree {
     tables: readonly { readonly table: TableMeta; readonly offsets: readonly number[] }[],
   ): Promise<readonly (readonly SampledRecord[])[]> {
     const { directory, pinned, filterState } = this.#options;
-    const { records } = await runJob(this.#startCompactThread(), {
+    const { records } = await runJob(this.compactors.yielding(), {
       kind: 'sample',
       directory,
       tables: tables.map(({ table, offsets }) => ({ table: toWire(table), offsets })),
@@ -413,6 +421,7 @@ export class Tree {
   /** Compacts everything, level by level. Rejects when a compaction fails. */
   async compactAll(): Promise<void> {
     this.#manual = true;
+    this.#pace();
     try {
       for (let level = 0; level < LEVELS - 1; level++) {
         while (this.#compacting !== undefined) await this.#compacting;
@@ -441,7 +450,7 @@ export class Tree {
     if (placed === undefined || this.#busy.has(number) || this.#closed) return undefined;
     this.#busy.add(number);
     try {
-      const { added, lost } = await runJob(this.#startCompactThread(), {
+      const { added, lost } = await runJob(this.compactors.yielding(), {
         kind: 'salvage',
         directory,
         number,
@@ -493,7 +502,7 @@ export class Tree {
     if (this.#closed || numbers.length === 0) return;
     const { directory, log } = this.#options;
     const paths = numbers.map((number) => tablePath(directory, number));
-    runJob(this.#startCompactThread(), { kind: 'remove', paths }).then(
+    runJob(this.compactors.yielding(), { kind: 'remove', paths }).then(
       ({ left }) => {
         if (left.length > 0) log.warn('failed to remove some obsolete SSTables', { paths: left });
       },
@@ -502,19 +511,14 @@ export class Tree {
     );
   }
 
-  #startCompactThread(): JobThread {
-    this.#compactThread ??= this.#options.threads.start(this.#options.threadModule, 'compaction', { yields: true });
-    return this.#compactThread;
-  }
-
   /** Cancels a running compaction, waits for running work, and closes threads, files and manifest. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#look.cancel();
-    Atomics.store(this.#cancel, 0, 1);
+    this.compactors.cancel();
     await this.scrub.close();
     await this.#compacting;
-    await Promise.all([this.#flushThread?.close(), this.#compactThread?.close()]);
+    await Promise.all([this.#flushThread?.close(), this.compactors.close()]);
     this.cache.close();
     await this.#manifest.close();
   }

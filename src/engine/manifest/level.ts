@@ -19,34 +19,38 @@ export class Level {
   static readonly EMPTY: Level = new Level([], []);
   readonly length: number = 0;
   readonly bytes: number = 0;
+  /** The bytes in blob files to which the tables refer. */
+  readonly blobBytes: number = 0;
   readonly hasRangeTombstones: boolean = false;
   /** The largest part of a table's records that are tombstones. */
   readonly tombstonePart: number = 0;
   /** When the oldest table was created. */
   readonly createdMs: number = Number.POSITIVE_INFINITY;
   /** The tables of a leaf, or the last table of each child. */
-  readonly #tables: readonly TableMeta[];
-  readonly #children: readonly Level[];
+  private readonly tables: readonly TableMeta[];
+  private readonly children: readonly Level[];
   /** The number of tables before each child. */
-  readonly #starts: number[] = [];
-  readonly #height: number = 0;
-  #uppers: KeyIndex | undefined = undefined;
+  private readonly starts: number[] = [];
+  private readonly height: number = 0;
+  private uppers: KeyIndex | undefined = undefined;
 
   private constructor(tables: readonly TableMeta[], children: readonly Level[]) {
-    this.#tables = children.length === 0 ? tables : children.map((child) => child.#tables.at(-1) as TableMeta);
-    this.#children = children;
+    this.tables = children.length === 0 ? tables : children.map((child) => child.tables.at(-1) as TableMeta);
+    this.children = children;
     for (const table of tables) {
       this.length++;
       this.bytes += table.bytes;
+      this.blobBytes += table.blobBytes ?? 0;
       this.hasRangeTombstones ||= table.rangeTombstones.count > 0;
       this.tombstonePart = Math.max(this.tombstonePart, table.tombstones / Math.max(1, table.records));
       this.createdMs = Math.min(this.createdMs, table.createdMs);
     }
     for (const child of children) {
-      this.#starts.push(this.length);
-      this.#height = child.#height + 1;
+      this.starts.push(this.length);
+      this.height = child.height + 1;
       this.length += child.length;
       this.bytes += child.bytes;
+      this.blobBytes += child.blobBytes;
       this.hasRangeTombstones ||= child.hasRangeTombstones;
       this.tombstonePart = Math.max(this.tombstonePart, child.tombstonePart);
       this.createdMs = Math.min(this.createdMs, child.createdMs);
@@ -59,63 +63,60 @@ export class Level {
 
   /** Requires: `removed` are objects of this list, and every change of a list uses the same order. */
   with(added: readonly TableMeta[], removed: readonly TableMeta[], order: TableOrder): Level {
-    let nodes = this.#changed(added.toSorted(order), removed.toSorted(order), order);
+    let nodes = this.changed(added.toSorted(order), removed.toSorted(order), order);
     while (nodes.length > 1) nodes = split(nodes).map((children) => new Level([], children));
     let root = nodes[0] ?? Level.EMPTY;
-    while (root.#children.length === 1) root = root.#children[0] as Level;
+    while (root.children.length === 1) root = root.children[0] as Level;
     return root;
   }
 
   /** Returns the nodes that replace this one. It may empty both lists, which must be sorted. */
-  #changed(added: TableMeta[], removed: TableMeta[], order: TableOrder): Level[] {
+  private changed(added: TableMeta[], removed: TableMeta[], order: TableOrder): Level[] {
     if (added.length + removed.length === 0) return [this];
-    if (this.#height === 0) {
-      const tables = this.#tables.filter((table) => !removed.includes(table)).concat(added);
+    if (this.height === 0) {
+      const tables = this.tables.filter((table) => !removed.includes(table)).concat(added);
       return split(tables.sort(order)).map((part) => new Level(part, []));
     }
     const children: Level[] = [];
-    this.#children.forEach((child, i) => {
-      const last = i + 1 < this.#children.length ? this.#tables[i] : undefined;
-      for (const node of child.#changed(takeUpTo(added, last, order), takeUpTo(removed, last, order), order)) {
+    this.children.forEach((child, i) => {
+      const last = i + 1 < this.children.length ? this.tables[i] : undefined;
+      for (const node of child.changed(takeUpTo(added, last, order), takeUpTo(removed, last, order), order)) {
         const left = children.at(-1);
-        if (left === undefined || left.#tables.length + node.#tables.length > MAX_WIDTH / 2) children.push(node);
-        else children[children.length - 1] = left.#joined(node);
+        if (left === undefined || left.tables.length + node.tables.length > MAX_WIDTH / 2) children.push(node);
+        else children[children.length - 1] = left.joined(node);
       }
     });
     return split(children).map((part) => new Level([], part));
   }
 
-  #joined(right: Level): Level {
-    return new Level(
-      this.#height === 0 ? this.#tables.concat(right.#tables) : [],
-      this.#children.concat(right.#children),
-    );
+  private joined(right: Level): Level {
+    return new Level(this.height === 0 ? this.tables.concat(right.tables) : [], this.children.concat(right.children));
   }
 
   /** Returns undefined outside of the list, also for a negative index. */
   get(index: number): TableMeta | undefined {
     if (index < 0 || index >= this.length) return undefined;
-    if (this.#height === 0) return this.#tables[index];
-    const at = this.#childWith(index);
-    return (this.#children[at] as Level).get(index - (this.#starts[at] as number));
+    if (this.height === 0) return this.tables[index];
+    const at = this.childWith(index);
+    return (this.children[at] as Level).get(index - (this.starts[at] as number));
   }
 
-  #childWith(index: number): number {
-    let at = this.#starts.length - 1;
-    while ((this.#starts[at] as number) > index) at--;
+  private childWith(index: number): number {
+    let at = this.starts.length - 1;
+    while ((this.starts[at] as number) > index) at--;
     return at;
   }
 
   /** The index of the first table that passes, or `length`. Requires: all later tables pass too. */
   search(passes: (table: TableMeta) => boolean): number {
     let low = 0;
-    for (let high = this.#tables.length; low < high;) {
+    for (let high = this.tables.length; low < high;) {
       const middle = (low + high) >> 1;
-      if (passes(this.#tables[middle] as TableMeta)) high = middle;
+      if (passes(this.tables[middle] as TableMeta)) high = middle;
       else low = middle + 1;
     }
-    if (low === this.#tables.length) return this.length;
-    return this.#height === 0 ? low : (this.#starts[low] as number) + (this.#children[low] as Level).search(passes);
+    if (low === this.tables.length) return this.length;
+    return this.height === 0 ? low : (this.starts[low] as number) + (this.children[low] as Level).search(passes);
   }
 
   /** The index of the first table that begins at or after the key. This and the next two need a list in key order. */
@@ -125,36 +126,36 @@ export class Level {
 
   /** The index of the first table that ends after key[start, end). */
   firstAbove(key: Uint8Array, start: number, end: number): number {
-    const at = this.#index().firstAbove(key, start, end);
-    if (at === this.#tables.length) return this.length;
-    if (this.#height === 0) return at;
-    return (this.#starts[at] as number) + (this.#children[at] as Level).firstAbove(key, start, end);
+    const at = this.index().firstAbove(key, start, end);
+    if (at === this.tables.length) return this.length;
+    if (this.height === 0) return at;
+    return (this.starts[at] as number) + (this.children[at] as Level).firstAbove(key, start, end);
   }
 
   /** The table at `firstAbove`, found in one descent. */
   tableAbove(key: Uint8Array, keyLength: number): TableMeta | undefined {
-    const at = this.#index().firstAbove(key, 0, keyLength);
-    if (at === this.#tables.length) return undefined;
-    return this.#height === 0 ? this.#tables[at] : (this.#children[at] as Level).tableAbove(key, keyLength);
+    const at = this.index().firstAbove(key, 0, keyLength);
+    if (at === this.tables.length) return undefined;
+    return this.height === 0 ? this.tables[at] : (this.children[at] as Level).tableAbove(key, keyLength);
   }
 
-  #index(): KeyIndex {
-    return (this.#uppers ??= KeyIndex.ofKeys(this.#tables.map(({ upper }) => upper)));
+  private index(): KeyIndex {
+    return (this.uppers ??= KeyIndex.ofKeys(this.tables.map(({ upper }) => upper)));
   }
 
   /** The size of the tables before this index. */
   bytesBefore(index: number): number {
     if (index >= this.length) return this.bytes;
-    const at = this.#height === 0 ? index : this.#childWith(index);
-    let bytes = this.#children[at]?.bytesBefore(index - (this.#starts[at] as number)) ?? 0;
-    for (const part of (this.#height === 0 ? this.#tables : this.#children).slice(0, at)) bytes += part.bytes;
+    const at = this.height === 0 ? index : this.childWith(index);
+    let bytes = this.children[at]?.bytesBefore(index - (this.starts[at] as number)) ?? 0;
+    for (const part of (this.height === 0 ? this.tables : this.children).slice(0, at)) bytes += part.bytes;
     return bytes;
   }
 
   /** Turns an offset in the concatenation of the tables into one in a table. Returns undefined beyond the end. */
   locate(offset: number): { readonly table: TableMeta; readonly offset: number } | undefined {
     let rest = offset;
-    for (const part of this.#height === 0 ? this.#tables : this.#children) {
+    for (const part of this.height === 0 ? this.tables : this.children) {
       if (rest < part.bytes) return part instanceof Level ? part.locate(rest) : { table: part, offset: rest };
       rest -= part.bytes;
     }
@@ -169,13 +170,13 @@ export class Level {
     to = this.length,
   ): T | undefined {
     if (from >= this.length || !mayHave(this)) return undefined;
-    const isLeaf = this.#height === 0;
-    for (let i = isLeaf ? from : this.#childWith(from); i < this.#tables.length; i++) {
-      const start = isLeaf ? i : (this.#starts[i] as number);
+    const isLeaf = this.height === 0;
+    for (let i = isLeaf ? from : this.childWith(from); i < this.tables.length; i++) {
+      const start = isLeaf ? i : (this.starts[i] as number);
       if (start >= to) break;
       const result = isLeaf
-        ? pick(this.#tables[i] as TableMeta)
-        : (this.#children[i] as Level).pick(mayHave, pick, Math.max(0, from - start), to - start);
+        ? pick(this.tables[i] as TableMeta)
+        : (this.children[i] as Level).pick(mayHave, pick, Math.max(0, from - start), to - start);
       if (result !== undefined) return result;
     }
     return undefined;
@@ -201,11 +202,11 @@ export class Level {
   /** The tables whose numbers only one of the lists has. It does not visit the subtrees that they share. */
   static difference(before: Level, after: Level): { dropped: TableMeta[]; brought: TableMeta[] } {
     let [old, fresh] = [[before], [after]];
-    for (let height = Math.max(before.#height, after.#height); height > 0; height--) {
-      const opened = (node: Level): readonly Level[] => (node.#height === height ? node.#children : [node]);
+    for (let height = Math.max(before.height, after.height); height > 0; height--) {
+      const opened = (node: Level): readonly Level[] => (node.height === height ? node.children : [node]);
       [old, fresh] = unshared(old.flatMap(opened), fresh.flatMap(opened), (node) => node);
     }
-    const tablesOf = (leaves: Level[]): TableMeta[] => leaves.flatMap((leaf) => leaf.#tables);
+    const tablesOf = (leaves: Level[]): TableMeta[] => leaves.flatMap((leaf) => leaf.tables);
     const [dropped, brought] = unshared(tablesOf(old), tablesOf(fresh), ({ number }) => number);
     return { dropped, brought };
   }

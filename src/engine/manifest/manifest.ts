@@ -5,12 +5,12 @@
  *
  * ```
  * table     level | number | bytes | tail bytes | records | tombstones | smallest, largest sequence | created ms |
- *           lower | upper | n, n × range tombstone { start | end | sequence }
+ *           lower | upper | n, n × range tombstone { start | end | sequence } | bytes in blob files, if any
  * counters  next file number | oldest WAL | flushed sequence | number of tables | sum of the checksums of the tables mod 2^32
  * ```
  *
  * Numbers are varints, byte strings have their length before them (varint.ts). The last two counters prove that no
- * table record is missing or left over.
+ * table record is missing or left over. A blob file has the record of a table, at `BLOB_LEVEL`.
  */
 
 import { crc32c } from '@node-rs/crc32';
@@ -19,7 +19,7 @@ import { EngineError } from '../engine-error.ts';
 import { RangeTombstones } from '../table/range-tombstones.ts';
 import type { TableMeta } from '../table/format.ts';
 import { VarintReader, VarintWriter } from '../varint.ts';
-import { LEVELS, Version, type Placed, type VersionEdit } from './version.ts';
+import { BLOB_LEVEL, Version, type Placed, type VersionEdit } from './version.ts';
 
 /** The named value that lists the features that the data uses (keyspace/rows/features.ts). */
 export const FEATURES_VALUE = 'features';
@@ -116,6 +116,7 @@ export function writeTable(writer: VarintWriter, { level, table }: Placed): void
   writer.number(table.minSequence).number(table.maxSequence).number(table.createdMs);
   writer.string(table.lower).string(table.upper).number(tombstones.length);
   for (const { start, end, sequence } of tombstones) writer.string(start).string(end).number(sequence);
+  if (table.blobBytes !== undefined) writer.number(table.blobBytes);
 }
 
 export function encodeTable(placed: Placed): Uint8Array {
@@ -124,10 +125,10 @@ export function encodeTable(placed: Placed): Uint8Array {
   return writer.finish();
 }
 
-/** Reads one table record. Throws when the bytes are none. */
+/** Reads a table record that ends where the reader does. Throws when the bytes are none. */
 export function readTable(reader: VarintReader): Placed {
   const level = reader.number();
-  if (level >= LEVELS) throw new RangeError(`level ${level}`);
+  if (level > BLOB_LEVEL) throw new RangeError(`level ${level}`);
   const numbers = {
     number: reader.number(),
     bytes: reader.number(),
@@ -144,7 +145,14 @@ export function readTable(reader: VarintReader): Placed {
   for (let count = reader.number(); count > 0; count--) {
     list.push({ start: reader.string(), end: reader.string(), sequence: reader.number() });
   }
-  const table: TableMeta = { ...numbers, lower, upper, rangeTombstones: RangeTombstones.of(list) };
+  const table: TableMeta = {
+    ...numbers,
+    lower,
+    upper,
+    rangeTombstones: RangeTombstones.of(list),
+    ...(reader.at < reader.end && { blobBytes: reader.number() }),
+    ...(level === BLOB_LEVEL && { isBlobFile: true }),
+  };
   return { level, table };
 }
 

@@ -17,6 +17,9 @@ import { Level, type TableOrder } from './level.ts';
 /** Level 6 is 10^6 times as large as level 0: more than a disk. */
 export const LEVELS = 7;
 
+/** Where blob files are placed. It is not one of `Version.levels`. */
+export const BLOB_LEVEL = LEVELS;
+
 export interface Placed {
   readonly level: number;
   readonly table: TableMeta;
@@ -37,17 +40,23 @@ export interface VersionEdit {
 
 export class Version {
   static readonly EMPTY = new Version(
-    Array.from({ length: LEVELS }, () => Level.EMPTY),
+    Array.from({ length: BLOB_LEVEL + 1 }, () => Level.EMPTY),
     Level.EMPTY,
   );
   readonly levels: readonly Level[];
-  /** The tables of all levels, by number. */
+  /** By number. Their key ranges may overlap. */
+  readonly blobFiles: Level;
+  /** The levels, and then the blob files. */
+  readonly #places: readonly Level[];
+  /** The tables of all levels and the blob files, by number. */
   readonly tables: Level;
   /** Writers are held back before this list becomes long. */
   readonly level0: readonly TableMeta[];
 
-  private constructor(levels: readonly Level[], tables: Level) {
-    this.levels = levels;
+  private constructor(places: readonly Level[], tables: Level) {
+    this.#places = places;
+    this.levels = places.slice(0, LEVELS);
+    this.blobFiles = this.level(BLOB_LEVEL);
     this.tables = tables;
     this.level0 = this.level(0).slice();
   }
@@ -71,10 +80,10 @@ export class Version {
       assert(isNew, `SSTable ${number} must appear only once in a version`);
       arriving.add(number);
     }
-    const levels = this.levels.map((before, level) => {
+    const levels = this.#places.map((before, level) => {
       const added = tablesOf(edit.added, level);
       const after = before.with(added, tablesOf(removed, level), orderOf(level));
-      if (level > 0) for (const table of added) checkDisjoint(after, table, level);
+      if (orderOf(level) === ascending) for (const table of added) checkDisjoint(after, table, level);
       return after;
     });
     return new Version(levels, this.tables.with(tablesOf(edit.added), tablesOf(removed), byNumber));
@@ -85,14 +94,28 @@ export class Version {
   }
 
   level(level: number): Level {
-    return this.levels[level] ?? Level.EMPTY;
+    return this.#places[level] ?? Level.EMPTY;
   }
 
   find(number: number): Placed | undefined {
     const table = this.#table(number);
     if (table === undefined) return undefined;
-    const level = this.levels.findIndex((tables, i) => tables.get(indexIn(tables, table, orderOf(i))) === table);
+    const level = this.#places.findIndex((tables, i) => tables.get(indexIn(tables, table, orderOf(i))) === table);
     return { level, table };
+  }
+
+  blobFile(number: number): TableMeta | undefined {
+    const table = this.#table(number);
+    return table?.isBlobFile === true ? table : undefined;
+  }
+
+  get referencedBlobBytes(): number {
+    return this.tables.blobBytes;
+  }
+
+  /** The size of all levels, without the blob files. */
+  get levelBytes(): number {
+    return this.tables.bytes - this.blobFiles.bytes;
   }
 
   #table(number: number): TableMeta | undefined {
@@ -102,7 +125,7 @@ export class Version {
 
   /** Every table with its level. That takes milliseconds in a large store, so flushes and compactions do without it. */
   placed(): Placed[] {
-    return this.levels.flatMap((tables, level) => tables.slice().map((table) => ({ level, table })));
+    return this.#places.flatMap((tables, level) => tables.slice().map((table) => ({ level, table })));
   }
 
   bytesIn(level: number): number {
@@ -151,6 +174,7 @@ function checkDisjoint(tables: Level, table: TableMeta, level: number): void {
 }
 
 function orderOf(level: number): TableOrder {
+  if (level === BLOB_LEVEL) return byNumber;
   return level === 0 ? newestFirst : ascending;
 }
 
