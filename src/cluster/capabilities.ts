@@ -67,6 +67,8 @@ const FIRST_RELEASE = {
   history: 'next',
   /** Reads the engine's formats for large stores: engine/format-switch.ts. */
   'large-store': 'next',
+  /** Keeps the keys under a policy with ORDERED in one order, and answers RANGE: modules/order/. */
+  'ordered-prefixes': 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
@@ -83,6 +85,7 @@ export const FEATURES = [
   'evictable-prefixes',
   'machines',
   'large-store',
+  'ordered-prefixes',
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];
 

@@ -19,15 +19,27 @@ export interface Policy {
   readonly ttlMs?: number;
   /** Once a cluster has had such a policy, only the keys under one are evicted. */
   readonly evictable?: boolean;
+  /** Each node keeps the keys in one order, whatever the policies of longer prefixes say. */
+  readonly ordered?: boolean;
   readonly fsync?: 'always' | 'everysec' | 'no';
+}
+
+/**
+ * Whether ORDERED is the policy's only option. Such a policy does not hide that of a shorter prefix, so that making ranges
+ * faster cannot change how keys are replicated, merged or expired.
+ */
+export function isOnlyOrdered(policy: Policy): boolean {
+  if (policy.ordered !== true) return false;
+  for (const name in policy) if (name !== 'prefix' && name !== 'ordered') return false;
+  return true;
 }
 
 /** Returns the policy with the longest prefix of `key` (latin1), or undefined if none matches. */
 export function policyOf(policies: readonly Policy[], key: string): Policy | undefined {
   let best: Policy | undefined;
   for (const policy of policies) {
-    if (key.startsWith(policy.prefix) && (best === undefined || policy.prefix.length > best.prefix.length))
-      best = policy;
+    if (!key.startsWith(policy.prefix) || isOnlyOrdered(policy)) continue;
+    if (best === undefined || policy.prefix.length > best.prefix.length) best = policy;
   }
   return best;
 }

@@ -434,7 +434,7 @@ export const options = {
   'index-backfill-rate': integer({
     initial: 50_000,
     min: 1,
-    summary: 'maximum keys per second that are added to a new search index in the background',
+    summary: 'maximum keys per second that are added to a new search index or ordered prefix in the background',
   }),
   'compaction-rate-limit': memory({
     initial: 0,

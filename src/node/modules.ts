@@ -27,6 +27,7 @@ import { machineEventsModule } from '../modules/machine-events/module.ts';
 import { memberModule } from '../modules/member/module.ts';
 import { memoryModule } from '../modules/memory/module.ts';
 import { movesModule } from '../modules/moves/module.ts';
+import { orderModule } from '../modules/order/module.ts';
 import { pubsubModule } from '../modules/pubsub/module.ts';
 import { purgeModule } from '../modules/purge/module.ts';
 import { recoveryModule } from '../modules/recovery/module.ts';
@@ -71,6 +72,7 @@ export const MODULES: readonly Module[] = [
   pubsubModule,
   machineEventsModule,
   searchModule,
+  orderModule,
   followingModule,
   shardReachModule,
   clusterLogModule,

@@ -101,7 +101,9 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
 /** Loads the indexes, and counts the rows again if a repair has lost records. */
 export async function loadKeyspace({ engine, state, keyspace }: NodeStorage, log: Log): Promise<void> {
   await mending(engine, log, () => keyspace.indexes.load(mustRecount(engine)));
+  await mending(engine, log, () => keyspace.order.load());
   if (!mustRecount(engine)) return;
+  state.order?.rebuild();
   await mending(engine, log, async () => {
     log.warn('records were lost in a repair; counting the keys again');
     const { rows, isDurable } = await recountRows(engine, state, keyspace);

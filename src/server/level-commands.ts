@@ -28,7 +28,7 @@ import { MapReply, OK, type Reply } from '../commands/reply.ts';
 import { container, FAST, integerOf, plainRow, type PlainRow } from './server-row.ts';
 import { LEVEL, REPLICAS } from '../commands/syntax-words.ts';
 import type { Feature } from '../cluster/capabilities.ts';
-import type { Policy } from '../cluster/policy.ts';
+import { isOnlyOrdered, type Policy } from '../cluster/policy.ts';
 import type { Server } from '../run/server-state.ts';
 
 const NO_CLUSTER = 'ERR this node is not in a cluster';
@@ -147,11 +147,13 @@ async function enable({ keyspace }: Server, feature: Feature): Promise<void> {
 
 async function setPolicy(_view: View, args: Args, { server }: ServerContext): Promise<Reply> {
   const policy = policyAt(args, 2);
-  const { conflict, evictable, prefix: _prefix, ...others } = policy;
+  const { conflict, evictable, ordered, prefix: _prefix, ...others } = policy;
   const isStandalone = server.rows === undefined;
-  // Without replicas, a policy can only link keys with other centres, make them evictable, or exempt a longer prefix.
+  // Without replicas, a policy can only link keys with other centres, make them evictable or ordered, or
+  // exempt a longer prefix.
   if (isStandalone && Object.keys(others).length > 0) throw new CommandError(NO_CLUSTER);
-  if (conflict === 'crdt' || isStandalone) await enable(server, 'linked');
+  if (ordered === true) await enable(server, 'ordered-prefixes');
+  if (conflict === 'crdt' || (isStandalone && !isOnlyOrdered(policy))) await enable(server, 'linked');
   if (evictable === true) await enable(server, 'evictable-prefixes');
   return await changePolicies(server, (before) => [...before.filter((each) => each.prefix !== policy.prefix), policy]);
 }
@@ -193,10 +195,10 @@ const POLICY_ROWS: readonly PlainRow[] = [
   {
     name: 'set',
     arity: -4,
-    syntax: `prefix [LEVEL (${LEVEL})] ${REPLICAS} [CONFLICT (REGISTER|SIBLINGS|CRDT)] [TTL milliseconds:i] [EVICTABLE]`,
+    syntax: `prefix [LEVEL (${LEVEL})] ${REPLICAS} [CONFLICT (REGISTER|SIBLINGS|CRDT)] [TTL milliseconds:i] [EVICTABLE] [ORDERED]`,
     flags: ['admin'],
     since: '0.1.0',
-    summary: 'Sets the policy of the keys with a prefix: LEVEL, R, W, CONFLICT, TTL, EVICTABLE.',
+    summary: 'Sets the policy of the keys with a prefix: LEVEL, R, W, CONFLICT, TTL, EVICTABLE, ORDERED.',
     run: setPolicy,
   },
   {
@@ -296,7 +298,7 @@ export const levelCommands: readonly ServerCommand[] = [
     summary: 'Manages the policies of key prefixes.',
     subcommands: POLICY_ROWS.map((row) => plainRow('server', row)),
     help: [
-      'SET <prefix> [LEVEL <level>] [R <owners>] [W <owners>] [CONFLICT register|siblings|crdt] [TTL <ms>] [EVICTABLE]',
+      'SET <prefix> [LEVEL <level>] [R <owners>] [W <owners>] [CONFLICT register|siblings|crdt] [TTL <ms>] [EVICTABLE] [ORDERED]',
       '    Sets the policy of the keys with this prefix; the longest matching prefix applies.',
       'GET <prefix>',
       '    Returns the policy of a prefix.',

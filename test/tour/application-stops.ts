@@ -47,8 +47,11 @@ export const APPLICATION_STOPS: Stops = {
       MSET key:1 a key:2 b => OK
       RENAME key:2 key:3 => OK
       KV.RANGE [key: [key:9 => [key:1 key:3]
+      KV.POLICY SET key: ORDERED => OK
+      KV.RANGE [key: [key:9 REV LIMIT 1 => [key:3]
       MOVE key:3 1 => 1
-      KEYS key:* => [key:1]`);
+      KEYS key:* => [key:1]
+      KV.POLICY DEL key: => 1`);
     await tour.play('SELECT 1 => OK\nGET key:3 => b\nFLUSHDB => OK\nGET key:3 => nil', await tour.connect());
   },
 

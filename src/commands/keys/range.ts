@@ -5,12 +5,12 @@
  * an array of keys; with WITHVALUES each key is followed by its value, in RESP3 as pairs (a map would lose the order
  * in most clients). With REV the greatest keys come first. Keys that the user may not read are left out.
  *
- * Rows are in key order only within a slot. So the walk visits every slot that has rows; with a LIMIT it keeps the
- * best n keys so far, and leaves a slot at the first key that is not among them. If both bounds begin with the same
- * hash tag, only its slot is visited.
+ * Within an ordered prefix, the walk reads just the keys that it returns. Elsewhere rows are in key order only within a
+ * slot. So the walk visits every slot that has rows; with a LIMIT it keeps the best n keys so far, and leaves a slot at
+ * the first key that is not among them. If both bounds begin with the same hash tag, only its slot is visited.
  */
 
-import { compareBytes, copyOf } from '../../util/bytes.ts';
+import { compareBytes, copyOf, latin1 } from '../../util/bytes.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { boundAt, type RowScan, type ScanOptions, scanStep } from '../../keyspace/rows/row-scan.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
@@ -24,6 +24,8 @@ import { optionName, syntaxError } from '../options.ts';
 import type { Reply } from '../reply.ts';
 import { SLICE_CELLS, slotOfPrefix } from './scan.ts';
 import type { Sliced } from '../sliced.ts';
+import { containsRange, isEmptyRange, keyAfter, type KeyRange } from '../../keyspace/order/key-range.ts';
+import { walkInOrder } from './ordered-walk.ts';
 
 /** Most keys in one reply, and most bytes of keys and values; for more the client has to ask in parts. */
 const RANGE_KEYS_MAX = 1_000_000;
@@ -51,7 +53,7 @@ export const rangeCommands: readonly Command[] = [
     doc: keyDoc(
       'Returns the keys in a lexicographic range, in order.',
       '0.1.0',
-      'O(S+N) for S slots and N keys in the range',
+      'O(N) for N keys returned from an ordered prefix, and otherwise O(S+N) for S slots and N keys in the range',
     ),
     runSliced: range,
   }),
@@ -84,14 +86,46 @@ function* range(view: View, args: Args, context: Context): Sliced<Reply> {
   const max = endOf(args, 2);
   const options = rangeOptions(args);
   if (options.limit === 0 || min.infinite > 0 || max.infinite < 0) return [];
-  const rows = view.scan({ ...scanOptions(min, max), reverse: options.reverse, budget: SLICE_CELLS });
-  let keys: Uint8Array[];
-  try {
-    keys = yield* bestKeys(rows, options, context);
-  } finally {
-    rows.close();
+  let keys = yield* orderedKeys(view, keyRangeOf(min, max), options, context);
+  if (keys === undefined) {
+    const rows = view.scan({ ...scanOptions(min, max), reverse: options.reverse, budget: SLICE_CELLS });
+    try {
+      keys = yield* bestKeys(rows, options, context);
+    } finally {
+      rows.close();
+    }
   }
   return options.withValues ? yield* withValues(view, keys, context.protocol) : keys;
+}
+
+function keyRangeOf(min: End, max: End): KeyRange {
+  const textOf = (key: Uint8Array, isAfter: boolean): string => (isAfter ? keyAfter(latin1(key)) : latin1(key));
+  return {
+    from: min.key === undefined ? '' : textOf(min.key, !min.inclusive),
+    to: max.key && textOf(max.key, max.inclusive),
+  };
+}
+
+/** Returns the keys of the reply if they all lie in the ordered prefix in which the walk begins, and otherwise undefined. */
+function* orderedKeys(
+  view: View,
+  whole: KeyRange,
+  { limit, reverse }: RangeOptions,
+  context: Context,
+): Sliced<Uint8Array[] | undefined> {
+  if (isEmptyRange(whole)) return [];
+  const part = view.keyspace.order.leadingPart(whole, reverse);
+  if (part === undefined) return undefined;
+  const isWhole = containsRange(part, whole);
+  if (!isWhole && limit > RANGE_KEYS_MAX) return undefined;
+  const keys: Uint8Array[] = [];
+  const walk = { range: part, reverse, needsTypes: false, wanted: limit, mostEntries: Infinity };
+  const end = yield* walkInOrder(view, walk, (key) => {
+    if (context.mayRead('kv.range', key)) keys.push(key);
+    if (keys.length > RANGE_KEYS_MAX) throw tooMuch(`${RANGE_KEYS_MAX} keys`);
+    return keys.length < limit;
+  });
+  return end !== undefined && (isWhole || keys.length === limit) ? keys : undefined;
 }
 
 /** Argument i as one end. Throws `CommandError`. */

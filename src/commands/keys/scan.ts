@@ -4,10 +4,13 @@
  * A SCAN cursor is a position in the physical order of rows, which never changes for a key. So every key that exists
  * from the first call to the last is returned, whatever is written meanwhile, and none twice unless a token was
  * forgotten (scan-tokens.ts). COUNT limits the rows and cells visited, not only the matching ones.
+ *
+ * If the pattern's literal prefix is ordered, a SCAN walks in key order instead. Its cursors then name slot 0, and their
+ * tokens stand for entries of that order. If the token or the order is lost, the SCAN therefore starts over, slot by slot.
  */
 
 import { SLOT_COUNT, slotOf } from '../../cluster/slot.ts';
-import { databaseOfHead, slotOfHead } from '../../keyspace/rows/row-key.ts';
+import { databaseOfHead, keyOfHead, ORDER_PREFIX, slotOfHead } from '../../keyspace/rows/row-key.ts';
 import { type RowScan, type ScanOptions, scanStep } from '../../keyspace/rows/row-scan.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
@@ -21,6 +24,10 @@ import type { Reply } from '../reply.ts';
 import { cursorOfSlot, type ScanTokens, slotOfCursor } from './scan-tokens.ts';
 import type { Sliced } from '../sliced.ts';
 import { Pacer } from '../../util/budget.ts';
+import { copyOf, latin1 } from '../../util/bytes.ts';
+import { isEmptyRange, type KeyRange, rangeAfter, rangeOfPrefix } from '../../keyspace/order/key-range.ts';
+import { entryKey } from '../../keyspace/order/order-keys.ts';
+import { walkInOrder } from './ordered-walk.ts';
 
 /** COUNT when none is given, as in Redis. */
 export const DEFAULT_SCAN_COUNT = 10;
@@ -84,9 +91,12 @@ function* scan(view: View, args: Args, context: Context): Sliced<Reply> {
   const { scanTokens } = context;
   const cursor = cursorOf(args);
   const filter = scanFilter(args);
+  const limit = Math.max(filter.count * CELLS_PER_COUNT, MIN_CELLS);
+  const range = orderedRest(view, cursor, filter, scanTokens);
+  const reply = range && (yield* scanInOrder(view, { range, limit }, filter, context));
+  if (reply !== undefined) return reply;
   const options = scanStart(view, cursor, filter, scanTokens);
   if (options === undefined) return ['0', []];
-  const limit = Math.max(filter.count * CELLS_PER_COUNT, MIN_CELLS);
   const budget = Math.min(limit, SLICE_CELLS);
   const rows = view.scan({ ...options, budget, wanted: filter.count });
   try {
@@ -94,6 +104,46 @@ function* scan(view: View, args: Args, context: Context): Sliced<Reply> {
   } finally {
     rows.close();
   }
+}
+
+/** The keys that a SCAN in key order has left. Returns undefined if this SCAN goes slot by slot. Throws `Miss`. */
+function orderedRest(view: View, cursor: number, { pattern }: ScanFilter, tokens: ScanTokens): KeyRange | undefined {
+  if (pattern === undefined || slotOfCursor(cursor) > 0) return undefined;
+  const range = rangeOfPrefix(latin1(literalPrefix(pattern)));
+  // A walk over all keys gains little from the order, and slot by slot it loses less if a node restarts.
+  if (range.from === '') return undefined;
+  if (cursor === 0) return range;
+  const after = tokens.find(cursor);
+  if (after === undefined || slotOfHead(after) !== ORDER_PREFIX) return undefined;
+  if (databaseOfHead(after) !== view.physicalDatabase(view.database)) return undefined;
+  return rangeAfter(range, latin1(keyOfHead(after)), false);
+}
+
+/** Returns undefined if the range is not ordered. */
+function* scanInOrder(
+  view: View,
+  { range, limit }: { range: KeyRange; limit: number },
+  filter: ScanFilter,
+  context: Context,
+): Sliced<Reply | undefined> {
+  if (isEmptyRange(range)) return ['0', []];
+  const found: Reply[] = [];
+  let seen = 0;
+  const walk = {
+    range,
+    reverse: false,
+    needsTypes: filter.type !== undefined,
+    wanted: filter.count,
+    mostEntries: limit,
+  };
+  const end = yield* walkInOrder(view, walk, (key, type) => {
+    if (isWanted({ key, type }, filter) && context.mayList('scan', key)) found.push(key);
+    return ++seen < filter.count;
+  });
+  if (end === undefined) return undefined;
+  if (end.last === undefined) return ['0', found];
+  const entry = copyOf(entryKey(view.physicalDatabase(view.database), end.last));
+  return [String(context.scanTokens.cursorAfter(0, entry)), found];
 }
 
 function* scanRows(
@@ -185,7 +235,7 @@ export function readScanOption(bounds: ScanBounds, name: string, args: Args, i: 
   return true;
 }
 
-function isWanted(rows: RowScan, filter: ScanFilter): boolean {
+function isWanted(rows: Pick<RowScan, 'key' | 'type'>, filter: ScanFilter): boolean {
   if (filter.type !== undefined && typeName(rows.type).toLowerCase() !== filter.type) return false;
   return filter.pattern === undefined || globMatchesInTime(filter.pattern, rows.key);
 }
@@ -193,10 +243,20 @@ function isWanted(rows: RowScan, filter: ScanFilter): boolean {
 function* keys(view: View, args: Args, context: Context): Sliced<Reply> {
   const pattern = args.at(1);
   const all = matchesAll(pattern);
+  const found: Reply[] = [];
+  const take = (key: Uint8Array): true => {
+    if ((!all && !globMatchesInTime(pattern, key)) || !context.mayList('keys', key)) return true;
+    if (found.length === KEYS_MAX) throw new CommandError(`ERR more than ${KEYS_MAX} keys match: use SCAN`);
+    found.push(key);
+    return true;
+  };
+  const range = rangeOfPrefix(latin1(literalPrefix(pattern)));
+  const walk = { range, reverse: false, needsTypes: false, wanted: Infinity, mostEntries: Infinity };
+  if ((yield* walkInOrder(view, walk, take)) !== undefined) return found;
+  found.length = 0;
   const only = slotOfPattern(pattern);
   const slots = only === undefined ? {} : { slot: only, endSlot: only + 1 };
   const rows = view.scan({ ...slots, budget: SLICE_CELLS });
-  const found: Reply[] = [];
   const pacer = new Pacer();
   try {
     for (;;) {
@@ -205,12 +265,7 @@ function* keys(view: View, args: Args, context: Context): Sliced<Reply> {
       if (step === scanStep.MISS) yield rows.load();
       else if (step === scanStep.PAUSE) yield undefined;
       else if (step === scanStep.ABSENT) return found;
-      else {
-        const key = rows.key;
-        if ((!all && !globMatchesInTime(pattern, key)) || !context.mayList('keys', key)) continue;
-        if (found.length === KEYS_MAX) throw new CommandError(`ERR more than ${KEYS_MAX} keys match: use SCAN`);
-        found.push(key);
-      }
+      else take(rows.key);
     }
   } finally {
     rows.close();

@@ -7,6 +7,7 @@ import { fieldsRead } from '../../search/read-document.ts';
 import { scatteredKey, scatterHash } from '../cells/scattered-key.ts';
 import { rowType, type RowType } from '../rows/head.ts';
 import { headKey, keyOfHead } from '../rows/row-key.ts';
+import { outermost } from '../order/key-range.ts';
 
 /** Where the user's key begins in a head key. */
 export const KEY_AT = 3;
@@ -22,12 +23,7 @@ export class CoveredRows {
   constructor(definition: IndexDefinition) {
     this.definition = definition;
     this.type = definition.on === 'hash' ? rowType.HASH : rowType.JSON;
-    const shortest: ByteText[] = [];
-    for (const prefix of definition.prefixes.toSorted()) {
-      const last = shortest.at(-1);
-      if (last === undefined || !prefix.startsWith(last)) shortest.push(prefix);
-    }
-    this.prefixes = shortest.map((prefix) => headKey(0, bytesOf(prefix)).slice(KEY_AT, -1));
+    this.prefixes = outermost(definition.prefixes).map(escapedPrefix);
     this.fields = new Map(definition.on === 'hash' ? fieldsRead(definition).map((name) => [name, fieldKey(name)]) : []);
   }
 
@@ -46,9 +42,16 @@ export function coveredRowsOf(definition: IndexDefinition): CoveredRows {
   return rows;
 }
 
-export function hasPrefix(head: Bytes, length: number, prefix: Uint8Array): boolean {
-  if (length <= KEY_AT + prefix.length) return false;
-  for (let i = 0; i < prefix.length; i++) if (head[KEY_AT + i] !== prefix[i]) return false;
+/** Returns the prefix as it appears in head keys. */
+export function escapedPrefix(prefix: ByteText): Uint8Array {
+  return headKey(0, bytesOf(prefix)).slice(KEY_AT, -1);
+}
+
+/** Whether the key of the row head[start, end) begins with an escaped prefix. */
+export function hasPrefix(head: Bytes, end: number, prefix: Uint8Array, start = 0): boolean {
+  const at = start + KEY_AT;
+  if (end <= at + prefix.length) return false;
+  for (let i = 0; i < prefix.length; i++) if (head[at + i] !== prefix[i]) return false;
   return true;
 }
 

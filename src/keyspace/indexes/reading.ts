@@ -15,7 +15,7 @@ export const cost = { STEP: 1, CURSOR: 24, SEEK: 12, LOOKUP: 12, DOCUMENT: 8, NA
 const SLICE_COST = 4_000;
 
 /** Tombstones that a cursor skips in one tick. */
-const MAX_PASSED = 5_000;
+export const MAX_PASSED = 5_000;
 
 /** Thrown when a slice has done its share of work. */
 const REST = new Miss(() => Promise.resolve());

@@ -1,11 +1,12 @@
 /** Decides which keys are linked with other centres, from the policies that this node knows. */
 
 import { bytesOf } from '../../util/bytes.ts';
-import type { Policy } from '../../cluster/policy.ts';
+import { isOnlyOrdered, type Policy } from '../../cluster/policy.ts';
 import type { Centre } from '../rows/centre.ts';
 import { type Head, hasElements, headFlag, isAbsentType, isLinkedType, rowType } from '../rows/head.ts';
 import { databaseOfHead, headKey, SYSTEM_DATABASE } from '../rows/row-key.ts';
 import { readMetaStamp } from '../cells/element-pack.ts';
+import { Emitter } from '../../util/emitter.ts';
 
 /**
  * The longest string, field or member of a linked key, in bytes. An element is sent whole, together with the concurrent
@@ -30,6 +31,8 @@ const KEY_AT = 3;
 
 export class LinkedKeys {
   policies: readonly Policy[] = [];
+  /** Called when `policies` may have changed. */
+  readonly onPolicies = new Emitter<[]>();
   /** The epoch of the topology that `policies` are from. */
   epoch = NO_EPOCH;
   /** Longest first. Empty unless some policy could link a key. */
@@ -47,13 +50,15 @@ export class LinkedKeys {
     this.epoch = epoch;
     if (policies === this.policies) return;
     this.policies = policies;
-    const prefixes = policies.map(({ prefix, conflict }): Prefix => ({
+    const deciding = policies.filter((policy) => !isOnlyOrdered(policy));
+    const prefixes = deciding.map(({ prefix, conflict }): Prefix => ({
       plain: bytesOf(prefix),
       escaped: headKey(0, bytesOf(prefix)).slice(KEY_AT, -1),
       conflict: conflict === 'register' ? undefined : conflict,
     }));
     const mayLink = prefixes.some(({ conflict }) => conflict !== undefined);
     this.prefixes = mayLink ? prefixes.sort((a, b) => b.plain.length - a.plain.length) : [];
+    this.onPolicies.emit();
   }
 
   /** Whether some policy could link a key. */

@@ -28,11 +28,15 @@ import type { LinkedKeys } from '../linked/linked-keys.ts';
 import { RowEdits } from '../linked/row-edits.ts';
 import type { Centre } from './centre.ts';
 import { SeenRows, headText } from './seen-rows.ts';
+import type { KeyOrder } from '../order/key-order.ts';
+import type { KeyPages, OrderedQuery } from '../order/key-range.ts';
+import { withStagedRows } from '../order/staged-pages.ts';
 
 /** The part of the keyspace that a view uses. */
 interface ViewedKeyspace extends ScannedKeyspace {
   readonly counts: CountedRows;
   readonly features: Features;
+  readonly order: Pick<KeyOrder, 'isBuilt' | 'pages' | 'leadingPart'>;
   readonly centre: Centre;
   readonly linkedKeys: LinkedKeys;
   readonly pieceSizes: PieceSizes;
@@ -243,6 +247,18 @@ export class DatabaseView {
     if (source === undefined) return new StoredRows(this, this.store, options);
     if (source.scan === undefined) throw new WholeDatabase();
     return source.scan(options);
+  }
+
+  /** Like `scan`, but in the order of the keys. Returns undefined unless an ordered prefix contains the range. */
+  keysInOrder({ range, reverse, needsTypes }: OrderedQuery): KeyPages | undefined {
+    const { source, keyspace, expiryMs } = this;
+    const database = this.physicalDatabase(this.database);
+    if (this.flushes.has(database) || !keyspace.order.isBuilt(range)) return undefined;
+    const query = { range, reverse, needsTypes, database, expiryMs };
+    this.hasSeenAll = true;
+    if (source !== undefined) return source.keysInOrder?.(query);
+    this.saw(this.store.lastSequence);
+    return withStagedRows(keyspace.order.pages(query), this.staged(), query);
   }
 
   /** Prefetches these keys. The caller awaits the promise, if there is one, before it looks them up one by one. */

@@ -39,6 +39,8 @@ export interface FlushMarks {
 /** The part of the keyspace that a sweep uses. */
 export interface DueState extends FlushMarks {
   readonly firstDue: FirstDue;
+  /** The bounds that running sweeps have taken out of `firstDue` while they read. */
+  readonly suspendedDue: number[];
 }
 
 export interface DeadlineIndex {
@@ -134,6 +136,22 @@ export function moveEntry(
   }
 }
 
+/** `mayHaveDueRows` gives up after this many deleted entries. */
+const MAX_PROBED = 64;
+
+/** Returns false if no stored row has a deadline up to `nowMs`. It never waits for the disk. Throws `EngineError`. */
+export function mayHaveDueRows(store: Store, { firstDue, suspendedDue }: DueState, nowMs: number): boolean {
+  const fromMs = Math.min(firstDue.rows, ...suspendedDue);
+  if (fromMs > nowMs) return false;
+  const lower = indexEntry(rowDeadlines, fromMs, EMPTY);
+  const cursor = store.cursor({ lower, upper: indexEntry(rowDeadlines, nowMs + 1, EMPTY), mostPassed: MAX_PROBED });
+  try {
+    return cursor.next() !== lookup.ABSENT;
+  } finally {
+    cursor.close();
+  }
+}
+
 /**
  * How the sweep proceeds after a row: go on to the next, revisit this one because more of it is due, or stop for now.
  */
@@ -202,6 +220,8 @@ export class DueWalk {
     if (fromMs > nowMs) return [];
     // Writes made while the sweep waits for the disk lower this bound again.
     first[index.of] = Infinity;
+    const { suspendedDue } = this.state;
+    suspendedDue.push(fromMs);
     let leastMs = fromMs;
     try {
       const entries = await firstKeys(store, { lower: indexEntry(index, fromMs, EMPTY), upper }, most);
@@ -209,6 +229,7 @@ export class DueWalk {
       return entries;
     } finally {
       first[index.of] = Math.min(first[index.of], leastMs);
+      suspendedDue.splice(suspendedDue.indexOf(fromMs), 1);
     }
   }
 

@@ -36,7 +36,7 @@ import {
   writeStamp,
 } from './row-key.ts';
 import { RowCounts } from './row-counts.ts';
-import type { IndexHook } from './row-writer.ts';
+import type { IndexHook, OrderHook } from './row-writer.ts';
 import {
   decodeMarkRecord,
   encodeMarkRecord,
@@ -89,10 +89,13 @@ export class KeyspaceState {
   readonly lateMarks = new Set<number>();
   readonly databases = Uint8Array.from({ length: 256 }, (_, i) => i);
   readonly firstDue: FirstDue = { rows: 0, fields: 0, garbage: 0 };
+  readonly suspendedDue: number[] = [];
   /** Is called after each write that changes an unsent mark of a linked row. */
   readonly onUnsent = new Emitter<Parameters<UnsentListener>>();
   /** Undefined while the node has no secondary index. */
   indexes: IndexHook | undefined = undefined;
+  /** Undefined while the node has no ordered prefix. */
+  order: OrderHook | undefined = undefined;
   private readonly listeners: RowListener[] = [];
   /**
    * The purge watermark of each slot. All replicas have the tombstones up to this stamp, and no older write can come

@@ -36,6 +36,7 @@ import { LinkedKeys } from '../linked/linked-keys.ts';
 import type { Timers } from '../../env/env.ts';
 import { hook, Hooks } from '../../util/hooks.ts';
 import { Emitter } from '../../util/emitter.ts';
+import { KeyOrder } from '../order/key-order.ts';
 
 /** Physical databases are one byte; number 255 is for Kvorum's own rows. */
 export const DATABASE_LIMIT = 255;
@@ -61,6 +62,7 @@ export class Keyspace {
   private readonly hlc: Hlc;
   private readonly actor: number;
   readonly indexes: LocalIndexes;
+  readonly order: KeyOrder;
   readonly expected: ExpectedRows;
   private readonly garbage: CellGarbage;
   private readonly expiry: LocalExpiry;
@@ -115,6 +117,7 @@ export class Keyspace {
     this.actor = options.actor;
     this.writer = new RowWriter(options.store, options.state);
     this.indexes = new LocalIndexes(options.store, options.state, () => this.features.isOn('search'));
+    this.order = new KeyOrder(options.store, options.state);
     this.garbage = new CellGarbage(options.store);
     this.expiry = new LocalExpiry(this, options.state);
   }
@@ -363,6 +366,7 @@ export class Keyspace {
     for (let database = 0; database < 256; database++) {
       const flushed = databases.has(database);
       if (!flushed) left += counts.total(database);
+      else if (counts.total(database) > 0) this.state.order?.putFlush(batch, database);
       writeStamp(marks, database * 8, flushed ? stamp : (flushMarks[database] as number));
     }
     // If no rows are left anywhere, a range delete frees the space at once. Otherwise compaction drops the flushed

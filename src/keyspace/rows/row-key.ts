@@ -7,6 +7,7 @@
  * expiry index       0x4000 u16 BE | see deadline-index.ts
  * rows of this node  0x4001 u16 BE | name                                            (flush markers, counts, …)
  * secondary indexes  from 0x5000 u16 BE | see indexes/index-keys.ts
+ * key order          from 0xd000 u16 BE | see order/order-keys.ts
  * ```
  *
  * A zero byte in the key is escaped as 0x00 0xff, as in FoundationDB's tuple encoding. So rows are in key order within
@@ -30,6 +31,9 @@ export const LOCAL_PREFIX = 0x4001;
 
 /** First two bytes of the first secondary index. All later keys belong to indexes. */
 export const FIRST_INDEX_PREFIX = 0x5000;
+
+/** First two bytes of the entries of ordered prefixes, which follow the last secondary index. */
+export const ORDER_PREFIX = 0xd000;
 
 /** Element tag of a string's bytes when they do not fit into the head. */
 const STRING_ELEMENT = 0x01;

@@ -5,6 +5,7 @@
 import type { Head } from './head.ts';
 import type { CountedRows } from './row-counts.ts';
 import type { RowScan, ScanOptions } from './row-scan.ts';
+import type { KeyPages, OrderedQuery } from '../order/key-range.ts';
 
 export interface RowSource {
   /** Whether what the view stages is proposed to replicas, instead of being committed locally. */
@@ -18,6 +19,8 @@ export interface RowSource {
   fill(head: Uint8Array, headLength: number, before: Head): void;
   /** Scans the live rows of the view's database. Present only if the source covers the whole database. */
   scan?(options: ScanOptions): RowScan;
+  /** Like `scan`, for a range within an ordered prefix. */
+  keysInOrder?(query: OrderedQuery): KeyPages;
   /** Whether the row head[0, headLength) keeps concurrent values (siblings), which are never stored in pieces. */
   keepsSiblings?(head: Uint8Array, headLength: number): boolean;
   /** Prefetches rows by name, if reading them concurrently is faster. */

@@ -8,8 +8,8 @@
  *              longer collection are cells of a generation
  * old value    its element is deleted, and the cells become garbage, unless the row still has them
  * head         BORN or DIED records the change in the number of rows
- * indexes      the expiry index entries are updated (deadline-index.ts), and so are the secondary indexes (`IndexHook`)
- *              and those of linked rows (linked/link-index.ts)
+ * indexes      the expiry index entries are updated (deadline-index.ts), and so are the secondary indexes (`IndexHook`),
+ *              the key order (`OrderHook`) and the indexes of linked rows (linked/link-index.ts)
  * ```
  *
  * Usage: call `clear`. For each row call `begin`, set the fields of `after`, call at most one method for the value, and
@@ -79,12 +79,25 @@ export interface IndexHook {
   rebuild(): void;
 }
 
+/** Keeps the entries of ordered prefixes in step with the rows (order/key-order.ts). It reads nothing. */
+export interface OrderHook {
+  /** Adds to the batch that the row head[start, end) appears or disappears. */
+  putKey(batch: Batch, head: Bytes, start: number, end: number, isLive: boolean): void;
+  /** Adds to the batch that all rows of a physical database disappear. */
+  putFlush(batch: Batch, database: number): void;
+  /** Must be called, in the same tick, before rows of these slots vanish in any other way. Throws `EngineError`. */
+  markStale(slots: readonly number[]): void;
+  /** Discards all entries and builds them again, for rows that have appeared in any other way. Throws `EngineError`. */
+  rebuild(): void;
+}
+
 /** The part of the keyspace's state that the writer uses. */
 export interface WriterState {
   readonly firstDue: FirstDue;
   readonly counts: { readonly sizes: RowSizes | undefined };
   /** Undefined while the node has no secondary index. */
   readonly indexes: IndexHook | undefined;
+  readonly order: OrderHook | undefined;
   readonly onUnsent: Emitter<Parameters<UnsentListener>>;
 }
 
@@ -228,6 +241,7 @@ export class RowWriter implements WrittenRow {
     indexRow(batch, firstDue, key, keyLength, before, after);
     if (isLinkedType(before.type) || isLinkedType(after.type))
       indexLinkedRow(batch, firstDue, { head: pooledCopy(key, 0, keyLength), before, after }, this.markChanges);
+    if (isLive !== wasLive) this.state.order?.putKey(batch, key, 0, keyLength, isLive);
     if (indexes === undefined) return;
     indexes.putRow(batch, this);
     this.forgetValue();

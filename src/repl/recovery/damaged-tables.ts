@@ -124,6 +124,7 @@ export class DamagedTables {
       // The damaged SSTable may hold entries of secondary indexes, or tombstones of such entries, so the indexes are
       // rebuilt.
       if (mayReplace) state.indexes?.rebuild();
+      if (mayReplace) state.order?.rebuild();
       isReplaced = mayReplace;
     } finally {
       if (!isReplaced) await store.endSalvage(saved, false);
@@ -136,6 +137,8 @@ export class DamagedTables {
     await store.endSalvage(saved, true);
     for (const slot of slots) state.upset(slot);
     state.indexes?.markStale(slots);
+    // Rows whose tombstones were lost have reappeared just now, possibly behind the backfill.
+    state.order?.rebuild();
     this.lacksLocal ||= losesMoreThanRows(saved);
     // Writing the key counts also invalidates the row caches, because they discard their entries when the store's write
     // count changes unexpectedly.

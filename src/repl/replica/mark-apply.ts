@@ -110,8 +110,11 @@ export class MarkApply {
     assert(this.loading === undefined, 'the rows above a flush marker must be counted before it is written');
     const { slot, marks, left } = this;
     const key = slotMarkKey(slot);
-    // If the flush may delete rows (`left` lists the affected databases), the slot's secondary indexes become stale.
-    if (left.length > 0) this.state.indexes?.markStale([slot]);
+    // If the flush may delete rows (`left` lists the affected databases), the slot's index entries become stale.
+    if (left.length > 0) {
+      this.state.indexes?.markStale([slot]);
+      this.state.order?.markStale([slot]);
+    }
     const sequence = this.rows.apply(version, state, { key, value: encodeMarkRecord(marks, left) });
     this.state.slotMarks.raise(slot, marks);
     this.state.freshMarks.add(slot);

@@ -180,6 +180,7 @@ export class PlainRequests {
     if (!equalVersions(modified, ballot)) head.flags |= headFlag.MODIFIED;
     head.valueEnd = end - valueStart;
     this.putHead(bytes, nameStart, nameEnd, valueStart, end);
+    if (before.type === rowType.DELETED) state.order?.putKey(this.batch, bytes, nameStart, nameEnd, true);
     remembered.noteOtherWrites();
     try {
       this.sequence = this.store.write(this.batch);

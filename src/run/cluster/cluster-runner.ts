@@ -198,7 +198,8 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       pending,
     });
     this.reader = reader;
-    this.keyspace = new ClusterKeyspace({ server, coordinator, reader, lists, requestTimeoutMs });
+    const replicas = { env: server.env, view, peers, requestTimeoutMs };
+    this.keyspace = new ClusterKeyspace({ server, coordinator, reader, lists, replicas });
     this.systemRows = new SystemRows(server, view, coordinator);
     const { clock, timers } = server.env;
     this.systemChanges = new SystemChanges({

@@ -1,7 +1,7 @@
 /**
  * The policies of a standalone node. It has no topology document, so it keeps them in its manifest, where a cluster that
  * it founds later picks them up. A restored cluster backup puts its policies in the same place. Without
- * replicas, they only decide which keys are linked and which may be evicted.
+ * replicas, they only decide which keys are linked or ordered, and which may be evicted.
  */
 
 import { textOf, utf8 } from '../../util/bytes.ts';

@@ -36,6 +36,7 @@ import { INDEXED_DATABASE } from '../../../keyspace/indexes/local-indexes.ts';
 import { overTicks } from '../../../commands/sliced.ts';
 import { WholeRows } from './whole-rows.ts';
 import { coverageOf, flushCoverageOf, type CoversSlot } from '../layout/shard.ts';
+import type { ChoiceDeps } from '../search/choice-rounds.ts';
 
 /** How many queries on whole databases, such as KEYS, one script may make. The script restarts after each query. */
 const MAX_DATABASE_QUERIES = 1_000;
@@ -53,20 +54,20 @@ export class ClusterKeyspace {
   private readonly coordinator: Coordinator;
   private readonly reader: RowReader;
   private readonly lists: RowLists;
-  private readonly requestTimeoutMs: () => number;
+  private readonly replicas: ChoiceDeps;
 
   constructor(options: {
     server: Server;
     coordinator: Coordinator;
     reader: RowReader;
     lists: RowLists;
-    requestTimeoutMs(): number;
+    replicas: ChoiceDeps;
   }) {
     this.server = options.server;
     this.coordinator = options.coordinator;
     this.reader = options.reader;
     this.lists = options.lists;
-    this.requestTimeoutMs = () => options.requestTimeoutMs();
+    this.replicas = options.replicas;
   }
 
   /**
@@ -86,7 +87,7 @@ export class ClusterKeyspace {
   private async reply(client: Client, command: AnyCommand, args: Args, logical: number): Promise<Reply> {
     if (command.needsUnsharedRows === true) return new ErrorReply(NO_SWAP);
     const { keyspace, env, cluster, search } = this.server;
-    const { lists, reader } = this;
+    const { lists, reader, replicas } = this;
     // At a shard port, two kinds of command cover only the slots of which this node is shown as master: those that name
     // a slot, and those that Redis Cluster clients send to every node. Clients do that if COMMAND lists a
     // `request_policy` tip for the command.
@@ -97,7 +98,7 @@ export class ClusterKeyspace {
     const deadlineMs = (): number => this.deadlineMs();
     const database = keyspace.physicalDatabase(logical);
     const count = (): Promise<Uint32Array> => covered(this.counts(command, args, database), covers);
-    const rows = new WholeRows({ lists, reader, database, covers, count, wallMs, deadlineMs });
+    const rows = new WholeRows({ lists, reader, replicas, database, covers, count, wallMs, deadlineMs });
     const view = new View(keyspace, keyspace.store, rows);
     view.waitsForHeld = false;
     const reply = await this.runHandler(view, command, args, client.context, logical);
@@ -177,7 +178,7 @@ export class ClusterKeyspace {
   }
 
   private deadlineMs(): number {
-    return this.coordinator.nowMs() + this.requestTimeoutMs();
+    return this.coordinator.nowMs() + this.replicas.requestTimeoutMs();
   }
 
   // --- flushes -----------------------------------------------------------------------------------------------------

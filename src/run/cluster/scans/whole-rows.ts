@@ -6,7 +6,6 @@
 import { GivenRows } from '../../../keyspace/state/given-rows.ts';
 import { QUORUM } from '../../../repl/coordinator/level.ts';
 import type { RowLists } from '../../../repl/reads/row-lists.ts';
-import type { RowReader } from '../../../repl/reads/row-reader.ts';
 import { type ListedRow, MAX_LISTED } from '../../../repl/replica/slot-list.ts';
 import type { RowName } from '../../../keyspace/rows/row-name.ts';
 import { type Head, type RowType, rowType } from '../../../keyspace/rows/head.ts';
@@ -26,6 +25,8 @@ import { SLOT_COUNT } from '../../../cluster/slot.ts';
 import { CommandError } from '../../../commands/errors.ts';
 import { readFailureText, UNLISTED } from '../../../commands/errors-cluster.ts';
 import type { CoversSlot } from '../layout/shard.ts';
+import type { KeyPages, OrderedQuery } from '../../../keyspace/order/key-range.ts';
+import { QuorumPages, type QuorumPagesDeps } from './quorum-pages.ts';
 
 /**
  * How many slots a scan's first request covers. Each time the scan has listed all keys of the requested slots, its next
@@ -39,17 +40,10 @@ const FIRST_WINDOW_SLOTS = 1_024;
  */
 const FIRST_ROWS = 32;
 
-interface WholeRowsOptions {
+interface WholeRowsOptions extends QuorumPagesDeps {
   readonly lists: RowLists;
-  readonly reader: RowReader;
-  /** The physical number of the database. */
-  readonly database: number;
-  /** Returns the slots that the command covers, or undefined for all slots. */
-  covers(): CoversSlot | undefined;
   /** Counts the keys in each covered slot. */
   count(): Promise<Uint32Array>;
-  wallMs(): number;
-  deadlineMs(): number;
 }
 
 export class WholeRows implements RowSource {
@@ -71,6 +65,10 @@ export class WholeRows implements RowSource {
 
   scan(options: ScanOptions): RowScan {
     return new ListedRows(this.options, options);
+  }
+
+  keysInOrder(query: OrderedQuery): KeyPages {
+    return new QuorumPages(this.options, query);
   }
 
   fill(head: Uint8Array, headLength: number, before: Head): void {

@@ -3,7 +3,7 @@
  * buckets instead of slots, and replicas count their matches by bucket. So the cost of a query does not depend on the
  * number of slots.
  *
- * Every node must derive the same buckets from the same topology, so the following rule is part of the SEARCH protocol.
+ * Every node must derive the same buckets from the same topology, so the following rule is part of SEARCH and RANGE.
  * The distinct replica sets (*groups*) are numbered in the order of their first slots. Each group gets the same number
  * of consecutive buckets. The slot number modulo that number selects one of the group's buckets.
  */

@@ -20,7 +20,8 @@ import type { ListRequest, ReplicaList } from '../../search/replica-lists.ts';
 import { awaited } from '../../search/waiting.ts';
 import type { ClusterLevels } from '../cluster-levels.ts';
 import { KeyReads, type KeyReadsDeps } from './key-reads.ts';
-import { type AskDeps, type Demand, ReplicaAsks } from './replica-asks.ts';
+import type { Demand } from './choice-rounds.ts';
+import { type AskDeps, ReplicaAsks } from './replica-asks.ts';
 import type { ReplicaChoice } from './replica-choice.ts';
 import { addStatistics } from '../../../search/statistics.ts';
 

@@ -1,10 +1,9 @@
-/** Chooses the replicas that a search query asks about each bucket, that is, each group of slots (bucket-layout.ts). */
+/** Chooses the replicas that a query asks about each bucket, that is, each group of slots (bucket-layout.ts). */
 
 import type { MemberId } from '../../../cluster/member.ts';
 import { slotOfKey } from '../../../keyspace/indexes/coverage.ts';
 import { type Tally, tallyOf } from '../../../repl/register/quorum.ts';
 import type { ByteText } from '../../../search/byte-text.ts';
-import type { IndexDefinition } from '../../../search/definition.ts';
 import type { Buckets } from '../../search/replica-lists.ts';
 import type { BucketLayout, BucketRange } from './bucket-layout.ts';
 
@@ -15,7 +14,7 @@ export type IsEnough = (tally: Tally, mask: number) => boolean;
 
 export class ReplicaChoice implements Buckets {
   readonly layout: BucketLayout;
-  /** The buckets that can contain keys of the index, in ascending order. Undefined if any bucket can. */
+  /** The buckets that can contain keys of the query, in ascending order. Undefined if any bucket can. */
   private readonly wanted: readonly number[] | undefined;
   /**
    * The replicas to ask, by the number of their replica set in `layout.groups`. Sets without a wanted bucket are
@@ -30,16 +29,16 @@ export class ReplicaChoice implements Buckets {
   }
 
   /**
-   * Chooses replicas for every bucket that can contain keys of the index. `ranking` lists the available members, most
-   * preferred first. Returns undefined if some bucket has too few available replicas.
+   * Chooses replicas for every bucket that can contain keys with these prefixes. `ranking` lists the available members,
+   * most preferred first. Returns undefined if some bucket has too few available replicas.
    */
   static of(
     layout: BucketLayout,
-    definition: IndexDefinition,
+    prefixes: readonly ByteText[],
     ranking: readonly MemberId[],
     isEnough: IsEnough,
   ): ReplicaChoice | undefined {
-    const wanted = taggedBuckets(layout, definition);
+    const wanted = taggedBuckets(layout, prefixes);
     const byGroup = new Map<number, readonly MemberId[]>();
     for (const group of wanted?.map((bucket) => layout.groupOf(bucket)) ?? layout.groups.keys()) {
       const chosen = fewestOf(tallyOf(layout.groups[group] as BucketLayout['groups'][number]), ranking, isEnough);
@@ -95,10 +94,10 @@ function fewestOf(tally: Tally, ranking: readonly MemberId[], isEnough: IsEnough
 const HASH_TAG = /^[^{]*\{[^}]+\}/;
 
 /**
- * If every key prefix of the index contains a complete hash tag, the index has keys only in the slots of those tags.
+ * If every prefix contains a complete hash tag, their keys are only in the slots of those tags.
  * Returns the buckets of those slots in that case, and undefined otherwise.
  */
-function taggedBuckets(layout: BucketLayout, { prefixes }: IndexDefinition): number[] | undefined {
+function taggedBuckets(layout: BucketLayout, prefixes: readonly ByteText[]): number[] | undefined {
   if (!prefixes.every((prefix) => HASH_TAG.test(prefix))) return undefined;
   const buckets = new Set(prefixes.map((prefix) => layout.ofSlot[slotOfKey(prefix)] as number));
   return [...buckets].sort((a, b) => a - b);
