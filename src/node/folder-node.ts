@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { Config } from '../config/config.ts';
 import type { ManifestStore } from '../engine/manifest/manifest.ts';
 import { isWalName } from '../engine/log/wal.ts';
+import { isCopyName } from '../engine/manifest/copy.ts';
 import { UNFINISHED_COPY } from '../engine/open.ts';
 import { tableNumber } from '../engine/table/format.ts';
 import { type Disk, type Env, removeTree } from '../env/env.ts';
@@ -47,11 +48,8 @@ export function stateOfFolder(disk: Disk, directory: string): 'empty' | 'unfinis
   return names.some(isData) ? 'data' : 'empty';
 }
 
-/** Matches the manifest and the files of its second copy (engine/manifest/copy.ts). */
-const MANIFESTS = /^(?:manifest|table-list-|named-values-)/;
-
 function isData(name: string): boolean {
-  return MANIFESTS.test(name) || isWalName(name) || tableNumber(name) !== undefined;
+  return name.startsWith('manifest') || isCopyName(name) || isWalName(name) || tableNumber(name) !== undefined;
 }
 
 /** Creates and returns the scratch directory for an import, after removing the remains of an earlier one. */

@@ -1,13 +1,14 @@
 /**
  * Restores the state of a lost manifest from its copy beside the tables (engine/manifest/copy.ts).
  *
- * If both files of the copy are valid, the newer one is right, unless it names missing tables while the older one
- * does not: then it describes a change that failed because the disk was full. If one file is damaged, the other may
+ * If the copy is undamaged, its newest state is right, unless it names missing tables while the older one
+ * does not: then it describes a change that failed because the disk was full. If the copy is damaged, it may
  * be one change behind. It is used only if the WALs continue where its tables end, and reach as far as every table
  * that it does not name, so that nothing can be missing.
  */
 
-import { isCopyName, readCopy, type ReadCopy } from '../engine/manifest/copy.ts';
+import { isCopyName, readCopy } from '../engine/manifest/copy.ts';
+import type { ReadCopy } from '../engine/manifest/copy-format.ts';
 import type { ManifestState } from '../engine/manifest/manifest.ts';
 import { tablePath } from '../engine/table/format.ts';
 import { describeTable } from '../engine/table/describe.ts';

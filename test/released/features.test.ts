@@ -7,8 +7,12 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
+import { LmdbManifest } from '../../src/engine/manifest/lmdb.ts';
+import { FEATURES_VALUE, LARGE_STORE } from '../../src/engine/manifest/manifest.ts';
+import { NodeDisk } from '../../src/env/disk.ts';
+import { runProgram } from '../support/redis-process.ts';
 import { needs } from '../support/programs.ts';
-import { type ServerProcess, type StartOptions, startKvorum } from '../support/server-process.ts';
+import { KVORUM_MAIN, type ServerProcess, type StartOptions, startKvorum } from '../support/server-process.ts';
 import { releasedMain } from './release.ts';
 
 const LONG = 'x'.repeat(5_000);
@@ -41,6 +45,27 @@ void test('preserve-downgrade keeps a directory readable; a feature locks the re
   });
   await assert.rejects(startKvorum({ directory, main: old() }), /unknown format version 2/);
 });
+
+void test(
+  'the last release refuses a directory and a backup with large-store, and says why',
+  needs('tar'),
+  async (t) => {
+    const root = mkdtempSync(join(tmpdir(), 'kvorum-features-'));
+    t.after(() => rmSync(root, { recursive: true, force: true }));
+    const [directory, place, main] = [join(root, 'data'), join(root, 'backups'), releasedMain('9acbb08', 'features')];
+    await withNode({ directory, main }, async (client) => void (await client.set('key', 'value')));
+    const manifest = LmdbManifest.open(new NodeDisk(), directory);
+    await manifest.setValue(FEATURES_VALUE, Buffer.from(LARGE_STORE));
+    await manifest.close();
+    await assert.rejects(startKvorum({ directory, main }), /this directory needs a later release/);
+    await withNode({ directory }, async (client, { address }) => {
+      assert.equal(await client.get('key'), 'value');
+      assert.equal((await runProgram(process.execPath, [KVORUM_MAIN, 'backup', '--cluster', address, place])).code, 0);
+      const { stdout, stderr } = await runProgram(process.execPath, [main, 'restore', place, '--cluster', address]);
+      assert.match(stdout + stderr, /made by a newer release/);
+    });
+  },
+);
 
 void test('a member of an earlier release holds a feature back', needs('tar'), async () => {
   await withNode({ flags: ['--cluster-enabled', 'yes'] }, async (client, { port }) => {

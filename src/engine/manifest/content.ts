@@ -1,5 +1,5 @@
 /**
- * A whole manifest as one string of bytes, for files that are replaced as a whole (manifest/file.ts, manifest/copy.ts).
+ * A whole manifest as one string of bytes, for files that are replaced as a whole (manifest/file.ts, manifest/whole-copy.ts).
  *
  * ```
  * tables   counters | n, n × table          (each a byte string; see manifest.ts)

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { must } from '../../../src/util/assert.ts';
+import type { Engine } from '../../../src/engine/engine.ts';
 import type { Features } from '../../../src/keyspace/rows/features.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
@@ -43,5 +44,18 @@ scenario('a feature stays off without a majority of the voters, and then makes n
   assert.match(features.refusal('json') ?? 'it is on', /too few voters/);
   stage.network.mendAll();
   await stage.until(() => features.refusal('json') === undefined, 'an attempt in the background succeeds', 100);
+  assert.deepEqual(stage.violations, []);
+});
+
+scenario('an engine gets its new formats when it asks, unless preserve-downgrade is set', async (seed) => {
+  const stage = await open(seed);
+  const formats = stage.machines.map(
+    ({ node }) => (must(node, 'the node is running').server.keyspace.store as Engine).formats,
+  );
+  featuresOf(stage, 0).isHeld = true;
+  assert.equal(formats[0]?.request(), false);
+  await stage.loop.advance(1_000);
+  assert.equal(formats[1]?.request(), false);
+  await stage.until(() => formats.every(({ isOn }) => isOn), 'every engine may write them', 10);
   assert.deepEqual(stage.violations, []);
 });
