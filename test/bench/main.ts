@@ -22,6 +22,8 @@
  *     waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
  *     load               many keys on one node, read and checked meanwhile: throughput, latency, memory, restart
  *     mixed              1 kB values and 80 % reads at a fixed rate: p99 warm and cold, the sustainable rate, overload
+ *     deep               30 GB on one node, beside Kvrocks: write amplification, disk, restart, sustainable rate
+ *     manifest           how long flushes and compactions hold the event loop of a store of 1 TB
  *     budget             peak resident memory of a node with a memory-budget of 256 MiB and 10 GB of data
  *     linked             two linked centres: local latency, CPU of a write, lag, catching up, unlinked keys
  *     eviction           cache use beside redis-server: hit rate, stored bytes, stalls and disk space, by policy
@@ -55,6 +57,8 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   waiting: () => import('./waiting.ts'),
   load: () => import('./load.ts'),
   mixed: () => import('./mixed.ts'),
+  deep: () => import('./deep.ts'),
+  manifest: () => import('./manifest.ts'),
   budget: () => import('./budget.ts'),
   linked: () => import('./linked.ts'),
   eviction: () => import('./eviction.ts'),
@@ -88,6 +92,8 @@ const HELP = `npm run bench -- [MODE] [options]
   waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
   load               many keys on one node, read and checked meanwhile
   mixed              1 kB values and 80 % reads at a fixed rate: p99 warm and cold, the sustainable rate, overload
+  deep               30 GB on one node, beside Kvrocks: write amplification, disk, restart, sustainable rate
+  manifest           how long flushes and compactions hold the event loop of a store of 1 TB
   budget             peak resident memory of a node with a memory-budget of 256 MiB and 10 GB of data
   linked             two linked centres: local latency, CPU of a write, lag, catching up, unlinked keys
   eviction           cache use beside redis-server: hit rate, stored bytes, stalls and disk space

@@ -12,7 +12,7 @@ import { RespError } from '../support/resp-decoder.ts';
 import type { ServerProcess, StartOptions } from '../support/server-process.ts';
 import type { DataSet } from './fixed-rate-load.ts';
 import { startKvrocks } from './kvrocks.ts';
-import { cpuUs, deviceReadBytes, residentBytes, takePeakResidentBytes } from './process-cpu.ts';
+import { cpuUs, deviceReadBytes, deviceWrittenBytes, residentBytes, takePeakResidentBytes } from './process-cpu.ts';
 
 /** A server has finished its flushes and compactions once each of its processes uses less than this share of a core. */
 const IDLE_CORE_SHARE = 0.1;
@@ -24,7 +24,7 @@ const KVROCKS_FLAGS = ['--rocksdb.block_cache_size', '128'];
 
 export type KvorumOptions = Pick<StartOptions, 'flags' | 'nodeFlags' | 'main'>;
 
-interface Kind {
+export interface Kind {
   readonly title: string;
   readonly isKvorum?: true;
   /** The command that compacts all data. A server without one keeps its data in memory. */
@@ -96,6 +96,14 @@ export class MixedServer {
     return this.processes.reduce((sum, { pid }) => sum + deviceReadBytes(pid), 0);
   }
 
+  get deviceWrittenBytes(): number {
+    return this.processes.reduce((sum, { pid }) => sum + deviceWrittenBytes(pid), 0);
+  }
+
+  get diskBytes(): number {
+    return 1024 * Number.parseInt(spawnSync('du', ['-sk', this.directory], { encoding: 'utf8' }).stdout, 10);
+  }
+
   /** That of the largest process. */
   get residentBytes(): number {
     return this.processes.reduce((most, { pid }) => Math.max(most, residentBytes(pid)), 0);
@@ -132,13 +140,17 @@ export class MixedServer {
     await Promise.all(this.processes.map((process) => process.stop()));
   }
 
-  async untilIdle(): Promise<void> {
-    for (let waitedMs = 0; waitedMs < IDLE_WITHIN_MS; waitedMs += IDLE_CHECK_MS) {
+  async kill(): Promise<void> {
+    await Promise.all(this.processes.map((process) => process.kill()));
+  }
+
+  async untilIdle(withinMs = IDLE_WITHIN_MS): Promise<void> {
+    for (let waitedMs = 0; waitedMs < withinMs; waitedMs += IDLE_CHECK_MS) {
       const limitsUs = this.processes.map(({ pid }) => cpuUs(pid) + IDLE_CORE_SHARE * IDLE_CHECK_MS * 1000);
       await sleep(IDLE_CHECK_MS);
       if (this.processes.every(({ pid }, i) => cpuUs(pid) < (limitsUs[i] as number))) return;
     }
-    console.error(`${this.kind.title} is still busy after ${IDLE_WITHIN_MS / 1000} s without load`);
+    console.error(`${this.kind.title} is still busy after ${withinMs / 1000} s without load`);
   }
 
   /** Sends a command to every process, and waits for the replies. */

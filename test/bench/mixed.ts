@@ -50,11 +50,11 @@ ${KVROCKS_HELP}
 
 const ROWS = ['filled', 'warm', 'cold', 'zipf', 'warm-limit', 'cold-limit', 'overload', 'compaction'];
 
-const TARGET_P99_MS = 10;
+export const TARGET_P99_MS = 10;
 
 /** The search doubles the rate until the target is missed, and then halves the interval this many times. */
 const BISECTIONS = 3;
-const LOWEST_RATE = 500;
+export const LOWEST_RATE = 500;
 
 /** Load before the first row on a reused directory, so that Node has compiled the code. */
 const WARM_UP_SECONDS = 8;
@@ -324,7 +324,10 @@ class ServerRun {
 }
 
 /** Returns 0 if not even the lowest rate meets the target. */
-async function highestRate(start: number, meetsTarget: (perSecond: number) => Promise<boolean>): Promise<number> {
+export async function highestRate(
+  start: number,
+  meetsTarget: (perSecond: number) => Promise<boolean>,
+): Promise<number> {
   let [good, bad] = [0, Infinity];
   for (let rate = start; good === 0 || bad === Infinity; rate = good === 0 ? rate / 2 : rate * 2) {
     if (rate < LOWEST_RATE) return 0;

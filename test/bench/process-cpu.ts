@@ -35,3 +35,8 @@ function statusBytes(pid: number, field: string): number {
 export function deviceReadBytes(pid: number): number {
   return Number(/^read_bytes: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))?.[1]);
 }
+
+/** Bytes that a process has written to files, counted in pages as they become dirty. */
+export function deviceWrittenBytes(pid: number): number {
+  return Number(/^write_bytes: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))?.[1]);
+}

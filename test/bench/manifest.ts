@@ -1,0 +1,183 @@
+/**
+ * How long flushes and compactions hold the event loop of a large store. The engine, its WAL and its manifest are real.
+ * The SSTables exist only in the manifest, and the threads answer each job with descriptions of plausible results.
+ */
+
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import { defaultPickerOptions, tableBytesOf } from '../../src/engine/compaction/picker.ts';
+import { fromWire, type WireTable } from '../../src/engine/compaction/table-wire.ts';
+import type { EngineJob } from '../../src/engine/engine-thread.ts';
+import { Engine } from '../../src/engine/engine.ts';
+import { LmdbManifest } from '../../src/engine/manifest/lmdb.ts';
+import { FEATURES_VALUE, LARGE_STORE } from '../../src/engine/manifest/manifest.ts';
+import type { Placed } from '../../src/engine/manifest/version.ts';
+import { openManifestOf } from '../../src/engine/open.ts';
+import type { EngineOpen } from '../../src/engine/options.ts';
+import { silentLog, type Threads } from '../../src/env/env.ts';
+import { createNodeEnv } from '../../src/env/node-env.ts';
+import { collectGarbage } from '../../src/env/v8-flags.ts';
+import { maxOf, pushAll } from '../../src/util/arrays.ts';
+import { utf8 } from '../../src/util/bytes.ts';
+import { commandLine, refuse } from '../support/command-line.ts';
+import { fixed, machine, markdownTable, whole } from './statistics.ts';
+import { measureTicks } from './tick-times.ts';
+
+const HELP = `npm run bench -- manifest [options]
+  --gigabytes LIST       sizes of the store (default 10,1000)
+  --seconds N            of flushes and compactions at each size (default 10)
+  --preserve-downgrade   with the copy of the manifest that earlier releases read
+`;
+
+const HEADER = ['GB', 'SSTables', 'open ms', 'flushes', 'compactions', 'ticks over 1 ms', 'over 2 ms', 'longest ms'];
+const KEY_SPACE = 2 ** 48;
+const KEY_BYTES = 24;
+const FLUSH_BYTES = 64 << 20;
+const WARM_UP_MS = 2_000;
+
+export async function run(words: readonly string[]): Promise<void> {
+  const options = {
+    gigabytes: { type: 'string', default: '10,1000' },
+    seconds: { type: 'string', default: '10' },
+    'preserve-downgrade': { type: 'boolean', default: false },
+  } as const;
+  const { values } = commandLine(HELP, { args: words, options }, ['seconds']);
+  const sizes = values.gigabytes.split(',').map(Number);
+  if (!sizes.every((size) => size > 0)) refuse('--gigabytes takes positive numbers');
+  const env = createNodeEnv({ log: { ...silentLog, error: console.error } });
+  const rows: string[][] = [];
+  for (const gigabytes of sizes) {
+    const directory = mkdtempSync(join(tmpdir(), 'kvorum-manifest-'));
+    const open: EngineOpen = {
+      ...env,
+      directory,
+      threads,
+      openManifest: (path) => LmdbManifest.open(env.disk, path),
+      options: { memtableBytes: 1 << 16, picker: defaultPickerOptions },
+    };
+    try {
+      const tables = await writeManifest(open, gigabytes * 1e9, values['preserve-downgrade']);
+      rows.push([whole(gigabytes), whole(tables), ...(await measure(open, Number(values.seconds)))]);
+    } finally {
+      rmSync(directory, { recursive: true });
+    }
+  }
+  console.log(`${await machine()}\n\n${markdownTable(HEADER, rows)}`);
+  console.log('\nA tick includes garbage collection and system calls, but not waiting for a processor.');
+}
+
+/** Fills each level up to its target, and returns the number of tables. */
+async function writeManifest(open: EngineOpen, bytes: number, isOldFormat: boolean): Promise<number> {
+  const { level1Bytes, levelFactor } = defaultPickerOptions;
+  const added: Placed[] = [];
+  for (let level = 1, left = bytes, target = level1Bytes; left > 0; level++, left -= target, target *= levelFactor) {
+    const tables = runOf(
+      added.length + 1,
+      [0, KEY_SPACE - 1],
+      Math.min(left, target),
+      tableBytesOf(level, defaultPickerOptions),
+    );
+    pushAll(
+      added,
+      tables.map((table) => ({ level, table: fromWire(table) })),
+    );
+  }
+  const manifest = await openManifestOf(open)(open.directory);
+  if (!isOldFormat) await manifest.setValue(FEATURES_VALUE, utf8(LARGE_STORE));
+  await manifest.commit({ added, removed: [], nextFileNumber: added.length + 1, oldestWal: 1 });
+  await manifest.close();
+  return added.length;
+}
+
+async function measure(open: EngineOpen, seconds: number): Promise<string[]> {
+  const startMs = performance.now();
+  const engine = await Engine.open(open);
+  const openMs = performance.now() - startMs;
+  const count = (name: string): number => engine.metrics()[name] as number;
+  const stop = new AbortController();
+  const flushing = (async () => {
+    while (!stop.signal.aborted) {
+      await sleep(5);
+      if (count('compaction_running') === 1) continue;
+      const batch = engine.newBatch();
+      batch.put(keyAt(0), keyAt(0));
+      engine.write(batch);
+      await engine.flush();
+    }
+  })();
+  collectGarbage();
+  await sleep(WARM_UP_MS);
+  const [flushes, compactions] = [count('flushes'), count('compactions')];
+  const { held } = await measureTicks(
+    1000 * seconds,
+    () => {},
+    () => {},
+  );
+  const jobs = [count('flushes') - flushes, count('compactions') - compactions];
+  stop.abort();
+  await flushing;
+  await engine.close();
+  const over = [1, 2].map((ms) => (held.perMilleOver(ms) * held.ticks) / 1000);
+  return [...[openMs, ...jobs, ...over].map(whole), fixed(held.longestMs, 2)];
+}
+
+/** Jobs and results are cloned, as they are between real threads. */
+const threads: Threads = {
+  start: <Job, Result>() => ({
+    async run(job: Job) {
+      const sent = structuredClone(job) as EngineJob;
+      const result = await sleep(1).then(() => resultOf(sent));
+      await sleep(1);
+      return structuredClone(result) as Result;
+    },
+    async close() {},
+  }),
+};
+
+function resultOf(job: EngineJob): object {
+  if (job.kind === 'flush')
+    return { outcome: 'done', added: runOf(job.firstNumber, [0, KEY_SPACE - 1], FLUSH_BYTES, FLUSH_BYTES) };
+  if (job.kind !== 'compact') return { left: [], records: [] };
+  const inputs = job.runs.flat();
+  const bytes = inputs.reduce((sum, table) => sum + table.bytes, 0);
+  const from = inputs.reduce((least, { lower }) => Math.min(least, positionOf(lower)), KEY_SPACE);
+  const to = maxOf(inputs.map(({ upper }) => positionOf(upper)));
+  return {
+    outcome: 'done',
+    added: runOf(job.firstNumber, [from, to], bytes, job.tableBytes),
+    bytesRead: bytes,
+    bytesWritten: bytes,
+  };
+}
+
+/** Tables of equal size that divide a range of keys among them. */
+function runOf(first: number, [from, to]: readonly [number, number], bytes: number, tableBytes: number): WireTable[] {
+  const count = Math.ceil(bytes / tableBytes);
+  const bound = (i: number): Uint8Array => keyAt(from + Math.floor((to - from) * (i / count)));
+  return Array.from({ length: count }, (_, i) => ({
+    number: first + i,
+    bytes: Math.floor(bytes / count),
+    tailBytes: 1 << 16,
+    lower: bound(i),
+    upper: bound(i + 1),
+    records: Math.ceil(bytes / count / 1000),
+    tombstones: 0,
+    minSequence: 0,
+    maxSequence: 0,
+    fragments: [],
+    createdMs: Date.now(),
+  }));
+}
+
+function keyAt(position: number): Uint8Array {
+  const key = Buffer.alloc(KEY_BYTES);
+  key.writeUIntBE(position, 0, 6);
+  return new Uint8Array(key);
+}
+
+function positionOf(key: Uint8Array): number {
+  return Buffer.from(key).readUIntBE(0, 6);
+}
