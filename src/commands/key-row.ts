@@ -29,6 +29,11 @@ export function rowAt(view: View, args: Args, i: number, database = view.databas
   return view.rowIn(args.bytes, args.starts[i] as number, args.ends[i] as number, database);
 }
 
+/** Like `rowAt`, for a command that does not need the row's value. See `View.rowWithoutValue`. */
+export function bareRowAt(view: View, args: Args, i: number): Row {
+  return view.rowWithoutValue(args.bytes, args.starts[i] as number, args.ends[i] as number);
+}
+
 /** Argument i as a C int. Returns undefined if it is not one. */
 export function int32Of(args: Args, i: number): number | undefined {
   const value = parseSafeInteger(args.bytes, args.starts[i] as number, args.ends[i] as number);

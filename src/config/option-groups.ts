@@ -70,6 +70,7 @@ export const optionGroups: readonly OptionGroup[] = [
       'index-backfill-rate',
       'compaction-rate-limit',
       'compression',
+      'blob-min-value-size',
     ],
   },
   { topic: 'cache', title: 'Cache use', names: evictionOptionNames },

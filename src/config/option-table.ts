@@ -441,11 +441,16 @@ export const options = {
     change: 'start',
     summary: 'maximum bytes per second that compaction writes; 0: no limit',
   }),
+  'blob-min-value-size': memory({
+    initial: 512,
+    change: 'start',
+    summary: 'bytes from which a value is stored in a blob file, where compaction does not rewrite it; 0: never',
+  }),
   compression: choice({
     initial: 'none',
     choices: ['none', 'lz4'],
     change: 'start',
-    summary: 'compression of SSTable blocks: none or lz4',
+    summary: 'compression of SSTable blocks and of the values in blob files: none or lz4',
   }),
   ...searchOptions,
   ...serviceOptions,

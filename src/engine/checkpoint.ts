@@ -3,7 +3,7 @@
  * only those named values that are passed in, since a store opened from a copy has another identity.
  *
  * Requires: the version is retained until this resolves, so that no table is unlinked meanwhile. A failed checkpoint
- * leaves a directory without a manifest, which does not open as a store.
+ * leaves a directory without a complete manifest, which does not open as a store.
  */
 
 import { tickEnd, type Disk, type Timers } from '../env/env.ts';
@@ -13,6 +13,9 @@ import type { Version } from './manifest/version.ts';
 
 /** Links made in one tick; each may take the file system some 50 microseconds. */
 const LINKS_A_TICK = 32;
+
+/** A larger edit of the manifest would hold up the event loop. */
+const TABLES_PER_EDIT = 128;
 
 export type CheckpointOptions = {
   readonly disk: Disk;
@@ -38,6 +41,9 @@ export async function writeCheckpoint(options: CheckpointOptions): Promise<void>
   const manifest = await options.openManifest(target);
   try {
     for (const [name, value] of options.values) await manifest.setValue(name, value);
+    while (placed.length > TABLES_PER_EDIT)
+      await manifest.commit({ added: placed.splice(-TABLES_PER_EDIT), removed: [] });
+    // The manifest counts as empty until this last edit has given it an oldest WAL.
     await manifest.commit({ added: placed, removed: [], ...state });
   } finally {
     await manifest.close();

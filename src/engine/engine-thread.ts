@@ -16,6 +16,8 @@ import { isCorruption } from './engine-error.ts';
 import { type LostKeys, salvageTable } from './table/salvage.ts';
 import { verifyTable } from './table/scan.ts';
 import type { KeyPrefix, TableFormat } from './table/writer.ts';
+import { type CensusJob, type CensusResult, runCensus } from './blob/census.ts';
+import type { HeaderRule } from './blob/reference.ts';
 
 /** Most blocks are about so large. */
 const BLOCK_BYTES = 4_096;
@@ -43,6 +45,7 @@ export interface SalvageJob {
   readonly newNumber: number;
   readonly createdMs: number;
   readonly format: TableFormat;
+  readonly damagedFiles: ReadonlySet<number>;
 }
 
 export interface SalvageResult {
@@ -66,7 +69,7 @@ export interface VerifyResult {
   readonly damage: string;
 }
 
-export type EngineJob = FlushJob | CompactJob | RemoveJob | TouchJob | SalvageJob | VerifyJob | SampleJob;
+export type EngineJob = FlushJob | CompactJob | RemoveJob | TouchJob | SalvageJob | VerifyJob | SampleJob | CensusJob;
 export type EngineResult =
   | FlushResult
   | CompactResult
@@ -74,12 +77,15 @@ export type EngineResult =
   | TouchResult
   | SalvageResult
   | VerifyResult
-  | SampleResult;
+  | SampleResult
+  | CensusResult;
 
 export interface EngineThreadRules {
   /** Makes the filter for one compaction from the job's `filterState`. */
   readonly createFilter?: (state: unknown) => Filter;
   readonly prefix?: KeyPrefix;
+  /** Without it, no value is written to a blob file. */
+  readonly headerBytes?: HeaderRule;
 }
 
 /** The result of a job has its kind. */
@@ -90,14 +96,15 @@ export type EngineThread = <Job extends EngineJob>(job: Job, disk: Disk, stopped
 /** A thread function with the caller's rules. */
 export function engineThread(rules: EngineThreadRules): EngineThread {
   const run = (job: EngineJob, disk: Disk, stopped: () => boolean): EngineResult => {
-    if (job.kind === 'flush') return runFlush(job, disk, stopped, rules.prefix);
+    if (job.kind === 'flush') return runFlush(job, disk, stopped, rules.prefix, rules.headerBytes);
     if (job.kind === 'remove') return runRemove(job, disk);
     if (job.kind === 'touch') return runTouch(job);
     if (job.kind === 'salvage') return runSalvage(job, disk, rules.prefix);
     if (job.kind === 'verify') return runVerify(job, disk, stopped);
+    if (job.kind === 'census') return runCensus(job, disk, stopped);
     const filter = job.filterState === undefined ? undefined : rules.createFilter?.(job.filterState);
     if (job.kind === 'sample') return runSample(job, disk, filter);
-    return runCompaction(job, disk, stopped, filter, rules.prefix);
+    return runCompaction(job, disk, stopped, filter, rules.prefix, rules.headerBytes);
   };
   return run as EngineThread;
 }
@@ -123,8 +130,8 @@ function runVerify({ directory, table, bytesPerSecond }: VerifyJob, disk: Disk, 
   const sleeper = new Int32Array(new SharedArrayBuffer(4));
   let owedMs = 0;
   /** Called before each block. */
-  const rest = (): boolean => {
-    if (bytesPerSecond > 0) owedMs += (1_000 * BLOCK_BYTES) / bytesPerSecond;
+  const rest = (bytes = BLOCK_BYTES): boolean => {
+    if (bytesPerSecond > 0) owedMs += (1_000 * bytes) / bytesPerSecond;
     if (owedMs >= MIN_REST_MS) {
       Atomics.wait(sleeper, 0, 0, owedMs);
       owedMs = 0;
@@ -142,4 +149,4 @@ function runVerify({ directory, table, bytesPerSecond }: VerifyJob, disk: Disk, 
   }
 }
 
-export default engineThread({});
+export default engineThread({ headerBytes: () => 0 });

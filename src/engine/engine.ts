@@ -213,16 +213,17 @@ export class Engine implements Store {
     return this.#wal.durableSequence;
   }
 
-  get(key: Uint8Array, keyLength: number, found: Found): Lookup {
+  get(key: Uint8Array, keyLength: number, found: Found, headerOnly = false): Lookup {
+    found.omitted = 0;
     const memtable = this.#memtable;
     const hash = memtable.hash(key, 0, keyLength);
     const first = memtable.getHashed(hash, key, keyLength, found);
     if (first !== answer.UNKNOWN) return first;
-    return this.#getOlder(hash, key, keyLength, found);
+    return this.#getOlder(hash, key, keyLength, found, headerOnly);
   }
 
   /** Looks the key up where the active memtable has nothing. All memtables use the same hash. */
-  #getOlder(hash: number, key: Uint8Array, keyLength: number, found: Found): Lookup {
+  #getOlder(hash: number, key: Uint8Array, keyLength: number, found: Found, headerOnly: boolean): Lookup {
     const frozen = this.#frozen;
     for (let i = frozen.length - 1; i >= 0; i--) {
       const older = (frozen[i] as Generation).memtable.getHashed(hash, key, keyLength, found);
@@ -232,7 +233,7 @@ export class Engine implements Store {
     const said = flushed === undefined ? answer.UNKNOWN : flushed.getHashed(hash, key, keyLength, found);
     found.sequence = 0;
     if (said !== answer.UNKNOWN) return said;
-    return this.#tree.versions.current.get(key, keyLength, PRESENT, found);
+    return this.#tree.versions.current.get(key, keyLength, PRESENT, found, headerOnly);
   }
 
   getAt(snapshot: Snapshot, key: Uint8Array, keyLength: number, found: Found): Lookup {
@@ -250,14 +251,14 @@ export class Engine implements Store {
     return said;
   }
 
-  async fetch(key: Uint8Array): Promise<void> {
+  async fetch(key: Uint8Array, headerOnly = false): Promise<void> {
     const limits = [...this.#missedAt];
     // Even an empty set allocates when it is cleared.
     if (limits.length > 0) this.#missedAt.clear();
     const { versions } = this.#tree;
     const reader = versions.retain();
     try {
-      await reader.fetch(key, PRESENT);
+      await reader.fetch(key, PRESENT, headerOnly);
       for (const limit of limits) await reader.fetch(key, limit);
     } finally {
       versions.release(reader);

@@ -7,6 +7,7 @@ import type { Memtable } from './memtable/memtable.ts';
 import type { Tree } from './compaction/tree.ts';
 import { LEVELS } from './manifest/version.ts';
 import type { Wal } from './log/wal.ts';
+import { garbageBytes } from './blob/collector.ts';
 
 export type MetricParts = {
   readonly tree: Tree;
@@ -34,7 +35,12 @@ export function engineMetrics(parts: MetricParts): Readonly<Record<string, numbe
     levels[`level${level}_bytes`] = bytes;
     tableBytes += bytes;
   }
-  const deepest = maxOf(Object.values(levels), 1);
+  const { version } = tree.versions.current;
+  const blobBytes = version.blobFiles.bytes;
+  const deepest = maxOf(
+    version.levels.map((level) => level.bytes + level.blobBytes),
+    1,
+  );
   const tableWrites = tree.flushedBytes + tree.compactionWrittenBytes;
   return {
     memtable_bytes: memtable.arena.end,
@@ -51,10 +57,14 @@ export function engineMetrics(parts: MetricParts): Readonly<Record<string, numbe
     wal_sync_max_us: wal.syncMaxMicroseconds,
     wal_syncs_late: wal.lateSyncCount,
     level0_tables: tree.level0Tables,
-    tables_bytes: tableBytes,
-    tables_dead_bytes: parts.deadBytes,
+    tables_bytes: tableBytes + blobBytes,
+    tables_dead_bytes: parts.deadBytes + garbageBytes(version),
+    blob_files: version.blobFiles.length,
+    blob_files_bytes: blobBytes,
+    blob_garbage_bytes: garbageBytes(version),
+    blob_relocated_bytes: tree.blobs.relocatedBytes,
     ...levels,
-    tables_damaged: tree.damagedTables.length,
+    tables_damaged: tree.damagedTables.length + tree.blobs.damagedFiles.size,
     tables_scrubbed: tree.scrub.counts.tables,
     scrubbed_bytes: tree.scrub.counts.bytes,
     flushes: tree.flushCount,
@@ -69,7 +79,7 @@ export function engineMetrics(parts: MetricParts): Readonly<Record<string, numbe
     compaction_debt_bytes: tree.debtBytes,
     // The WAL not counted, as LevelDB and RocksDB report it.
     write_amplification: userBytes === 0 ? 0 : tableWrites / userBytes,
-    space_amplification: tableBytes / deepest,
+    space_amplification: (tableBytes + blobBytes) / deepest,
     // Places a look-up may have to ask: tables of level 0 and levels.
     read_amplification:
       tree.level0Tables +

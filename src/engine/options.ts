@@ -13,6 +13,7 @@ import type { FsyncPolicy, StoreHooks } from './store.ts';
 import { defaultTableCacheOptions } from './table/cache.ts';
 import { defaultStallLimits } from './write-stall.ts';
 import type { StallLimits } from './write-stall.ts';
+import { type CollectorOptions, defaultCollectorOptions } from './blob/collector.ts';
 
 export type EngineOptions = {
   /** Bytes of records after which a memtable is frozen and written out. */
@@ -21,6 +22,7 @@ export type EngineOptions = {
   readonly format: TableFormat;
   readonly picker: PickerOptions;
   readonly reclaim: ReclaimOptions;
+  readonly collector: CollectorOptions;
   readonly stall: StallLimits;
   readonly sparse: SparseLimits;
   /** Bytes a second that compaction writes at most; 0: no limit. */
@@ -54,6 +56,7 @@ export function engineOptions(given: Partial<EngineOptions> = {}): EngineOptions
     // Level 1 takes about what level 0 has when it is due.
     picker: { ...defaultPickerOptions, level1Bytes: defaultPickerOptions.level0Tables * memtableBytes },
     reclaim: defaultReclaimOptions,
+    collector: defaultCollectorOptions,
     stall: defaultStallLimits,
     sparse: defaultSparseLimits,
     compactionBytesPerSecond: 0,

@@ -33,6 +33,8 @@ export class Found {
    * Sequence of the record; 0 if it was read from a table (and so is durable). On ABSENT: that of the deletion, or 0.
    */
   sequence = 0;
+  /** Set by a look-up with `headerOnly`: the number of bytes of the value that were left out after `end`. */
+  omitted = 0;
 }
 
 /** Writes that are applied together or not at all. Reusable after `clear`. */
@@ -75,6 +77,8 @@ export interface Cursor {
   /** The key or value without its first bytes. That creates one view, where `subarray` would create a second. */
   keyFrom(start: number): Bytes;
   valueFrom(start: number): Bytes;
+  /** The length of the whole value, also if `value` is only its header. */
+  readonly valueLength: number;
   /** Steps to the first or next pair. After MISS: `await load()`, then step again. */
   next(): Lookup;
   /**
@@ -101,6 +105,8 @@ export interface CursorOptions {
   readonly mostPassed?: number;
   /** The cursor may leave out puts for which `StoreHooks.isTombstone` holds. It does so where an earlier one met many. */
   readonly skipsTombstones?: boolean;
+  /** A value that is in a blob file is not read, and the cursor shows only its header (`HeaderRule`). */
+  readonly headersOnly?: boolean;
 }
 
 /** Whether a put of key[keyStart, keyEnd), whose value begins at value[valueStart], marks something as deleted. */
@@ -132,15 +138,15 @@ export interface Store {
   readonly writeDelayMs: number;
   readonly refusal: Refusal | undefined;
 
-  /** Looks up key[0, keyLength). On FOUND fills `found`. */
-  get(key: Uint8Array, keyLength: number, found: Found): Lookup;
+  /** Looks up key[0, keyLength). On FOUND fills `found`. For `headerOnly`, see `CursorOptions.headersOnly`. */
+  get(key: Uint8Array, keyLength: number, found: Found, headerOnly?: boolean): Lookup;
   /** Like `get`, in a snapshot. */
   getAt(snapshot: Snapshot, key: Uint8Array, keyLength: number, found: Found): Lookup;
   /**
    * Loads the blocks that a `get` or `getAt` of this key missed. They stay until the callers of this tick have run
    * again. Concurrent calls run in parallel, and read each block only once.
    */
-  fetch(key: Uint8Array): Promise<void>;
+  fetch(key: Uint8Array, headerOnly?: boolean): Promise<void>;
 
   /**
    * Announces a `get` or `write` of the key bytes[start, start + keyLength). `touchExpected` then fetches the memory

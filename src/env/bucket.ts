@@ -84,6 +84,7 @@ function objectUrl(options: Pick<BucketOptions, 'endpoint' | 'addressing' | 'buc
 interface Request {
   readonly method: 'GET' | 'PUT' | 'DELETE';
   readonly url: URL;
+  readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Blob;
   /** SHA-256 of the body, so that the store refuses one that was changed on its way. */
   readonly sha256?: string;
@@ -137,13 +138,18 @@ export class S3Bucket {
     await this.put(name, await openAsBlob(path), hash.digest('hex'));
   }
 
-  async download(name: string, path: string): Promise<void> {
-    await this.send(this.get(name), async (response) => {
+  async download(name: string, path: string, part?: { readonly start: number; readonly end: number }): Promise<void> {
+    const headers = part === undefined ? {} : { Range: `bytes=${part.start}-${part.end - 1}` };
+    await this.send({ ...this.get(name), headers }, async (response) => {
       const { body } = response;
       // A try that was cut off has left a part.
       const file = createWriteStream(path, { flags: 'w' });
       await pipeline(body === null ? Readable.from([]) : Readable.fromWeb(body), file);
       if (file.bytesWritten <= MAX_ERROR_BYTES) throwIfErrorDocument(response, await readFile(path));
+      if (part !== undefined && file.bytesWritten !== part.end - part.start)
+        throw new Refused(
+          `the store sent ${file.bytesWritten} bytes for a range of ${part.end - part.start} in ${name}`,
+        );
     });
   }
 
@@ -182,12 +188,12 @@ export class S3Bucket {
     }
   }
 
-  private async sendOnce({ method, url, body, sha256 }: Request): Promise<Response> {
+  private async sendOnce({ method, url, body, sha256, headers }: Request): Promise<Response> {
     const { accessKeyId, secretAccessKey, sessionToken, region } = this.options;
     const signed = await new AwsV4Signer({
       method,
       url: url.toString(),
-      headers: { 'X-Amz-Content-Sha256': sha256 ?? 'UNSIGNED-PAYLOAD' },
+      headers: { ...headers, 'X-Amz-Content-Sha256': sha256 ?? 'UNSIGNED-PAYLOAD' },
       accessKeyId,
       secretAccessKey,
       ...(sessionToken === undefined ? {} : { sessionToken }),

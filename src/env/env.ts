@@ -93,13 +93,16 @@ export interface DiskFile {
   closeInBackground?(): void;
 }
 
+/** A file that is only read at random. */
+export type LookupFile = Pick<DiskFile, 'read' | 'readCached' | 'prefetch' | 'close'>;
+
 export interface Disk {
   /** `read`: must exist, not writable. `create`: must not exist. `write`: must exist, read and write. */
   open(path: string, mode: 'read' | 'create' | 'write'): DiskFile;
   /** Like `open`, but waits while the process has no descriptor left. For callers that cannot try again later. */
   openWhenPossible?(path: string, mode: 'read' | 'create' | 'write'): Promise<DiskFile>;
   /** Opens a file in the background, for small reads at random positions. */
-  openForLookups?(path: string): Promise<DiskFile>;
+  openForLookups?(path: string): Promise<LookupFile>;
   /** Opens a file whose `readSync` reads from the device, and neither uses nor changes the page cache. */
   openUncached?(path: string): DiskFile;
   exists(path: string): boolean;

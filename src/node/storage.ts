@@ -118,13 +118,19 @@ function mustRecount(engine: Engine): boolean {
 
 /** The engine's part of the configuration. */
 function engineSettings(config: Config, machine: Machine): Partial<EngineOptions> {
+  const compression = config.get('compression');
+  const minValueBytes = config.get('blob-min-value-size');
   const spareFiles = Math.floor((machine.fileLimit - config.get('maxclients')) / 2);
   return {
     ...engineMemory(planMemory(config, machine.memoryLimitBytes)),
     // Compactions do not shrink with the memory budget, so neither does the space that is reserved for them.
     diskReserveBytes: RESERVED_MEMTABLES * (config.get('memtable-size') || MAX_MEMTABLE_BYTES),
     maxOpenFiles: Math.max(1, Math.min(spareFiles, MAX_OPEN_TABLES)),
-    format: { ...defaultTableFormat, compression: config.get('compression') },
+    format: {
+      ...defaultTableFormat,
+      compression,
+      blobs: minValueBytes === 0 ? undefined : { minValueBytes, compression },
+    },
     compactionBytesPerSecond: config.get('compaction-rate-limit'),
     fsync: config.get('appendfsync'),
   };

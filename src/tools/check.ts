@@ -16,6 +16,8 @@ import { type Log, messageOf } from '../env/env.ts';
 import { checkLevelOrder } from './level-order.ts';
 import { ReadOnlyDisk } from './read-only-disk.ts';
 import { counted, dataFiles, type ToolParts } from './tool.ts';
+import { referencedFiles } from '../engine/blob/reference.ts';
+import { readProperties } from '../engine/table/describe.ts';
 
 /** Prints what it finds and returns the number of problems. */
 export async function check(parts: ToolParts, directory: string): Promise<number> {
@@ -74,6 +76,12 @@ class Check {
     for (const { table } of placed) {
       try {
         verifyTable(disk, this.#directory, table);
+        for (const file of referencedFiles(readProperties(disk, this.#directory, table.number))) {
+          if (version.blobFile(file) === undefined)
+            this.#problem(
+              `table ${tableName(table.number)} refers to ${tableName(file)}, which is not in the manifest`,
+            );
+        }
       } catch (error) {
         sound = false;
         this.#problem(messageOf(error));

@@ -11,13 +11,22 @@ import { TableScan } from '../engine/table/scan.ts';
 import { textOf, bytesText } from '../util/bytes.ts';
 import { counted, dataFiles, printable, type ToolParts } from './tool.ts';
 import { readWalFile, type WalFileContent } from './wal-file.ts';
+import { BYTES_BY_BLOCK, BYTES_BY_FILE, Reference } from '../engine/blob/reference.ts';
+import type { BlockCursor } from '../engine/table/block-reader.ts';
 
 export interface DumpOptions {
   /** Print each record of tables and WALs. */
   readonly records: boolean;
 }
 
-const kindNames = { [kind.PUT]: 'put', [kind.DELETE]: 'delete', [kind.DELETE_RANGE]: 'delete range' };
+const kindNames = {
+  [kind.PUT]: 'put',
+  [kind.DELETE]: 'delete',
+  [kind.DELETE_RANGE]: 'delete range',
+  [kind.REFERENCE]: 'put',
+};
+
+const BINARY_PROPERTIES = new Set(['lower', 'upper', BYTES_BY_FILE, BYTES_BY_BLOCK]);
 
 /** Prints the content and returns the number of things that could not be read. */
 export async function dump(parts: ToolParts, directory: string, options: DumpOptions): Promise<number> {
@@ -61,6 +70,8 @@ async function dumpManifest(parts: ToolParts, directory: string): Promise<[table
       if (tables.length === 0) continue;
       print(`  level ${level}: ${counted(tables.length, 'table')}, ${bytesText(version.bytesIn(level))}`);
     }
+    const { length, bytes } = version.blobFiles;
+    if (length > 0) print(`  ${counted(length, 'blob file')}, ${bytesText(bytes)}`);
     return version.placed().map(({ level, table }) => [table.number, level]);
   } finally {
     await manifest.close();
@@ -76,6 +87,12 @@ function dumpTable(parts: ToolParts, directory: string, options: TableDump): voi
   const { disk, print } = parts;
   const { number, level } = options;
   const meta = describeTable(disk, directory, number);
+  if (meta.isBlobFile) {
+    print(
+      `${tableName(number)}: blob file, ${level === undefined ? 'not in the manifest, ' : ''}${bytesText(meta.bytes)}`,
+    );
+    return;
+  }
   const place = level === undefined ? 'not in the manifest' : `level ${level}`;
   print(`${tableName(number)}: ${place}, ${bytesText(meta.bytes)}, ${countsOf(meta)}`);
   print(`  keys ${printable(meta.lower)} to ${printable(meta.upper)} (exclusive)`);
@@ -84,7 +101,7 @@ function dumpTable(parts: ToolParts, directory: string, options: TableDump): voi
   }
   const scan = new TableScan(disk, directory, meta);
   try {
-    const properties = [...scan.tail.properties].filter(([name]) => name !== 'lower' && name !== 'upper');
+    const properties = [...scan.tail.properties].filter(([name]) => !BINARY_PROPERTIES.has(name));
     print(`  ${properties.map(([name, value]) => `${name}=${textOf(value)}`).join(' ')}`);
     if (options.records) dumpRecords(parts, scan);
   } finally {
@@ -101,10 +118,15 @@ function dumpRecords({ print }: ToolParts, scan: TableScan): void {
   const { cursor } = scan;
   while (scan.next()) {
     const key = printable(cursor.keyBytes.subarray(cursor.keyStart, cursor.keyEnd));
-    const value =
-      cursor.kind === kind.PUT ? ` = ${printable(cursor.block.subarray(cursor.valueStart, cursor.valueEnd))}` : '';
+    const value = cursor.kind === kind.DELETE ? '' : ` = ${valueText(cursor)}`;
     print(`  ${cursor.sequence} ${kindNames[cursor.kind]} ${key}${value}`);
   }
+}
+
+function valueText({ kind: recordKind, block, valueStart, valueEnd }: BlockCursor): string {
+  if (recordKind === kind.PUT) return printable(block.subarray(valueStart, valueEnd));
+  const { file, offset, valueLength, headerStart } = new Reference().read(block, valueStart);
+  return `${printable(block.subarray(headerStart, valueEnd))}… (${valueLength} bytes in ${tableName(file)} at ${offset})`;
 }
 
 function dumpWal({ print }: ToolParts, wal: WalFileContent, { records }: DumpOptions): void {

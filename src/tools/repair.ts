@@ -4,6 +4,7 @@
  *
  * - A damaged table is replaced by a new one with its valid blocks. For keys of the others, older values in deeper
  *   levels may reappear; these key ranges are reported.
+ * - The readable values of a damaged blob file move into the tables that refer to them. The others are lost likewise.
  * - A damaged WAL is cut at the damage, and later WALs, whose records would leave a gap, are removed.
  * - A missing, empty or damaged manifest is restored from its copy (restore-manifest.ts).
  * - If the copy is lost too, all tables are merged into one level, the newest record of each key wins, and the
@@ -17,18 +18,18 @@
  * the next one begins.
  */
 
-import { bytesText } from '../util/bytes.ts';
+import { bytesText, utf8 } from '../util/bytes.ts';
 import { runCompaction } from '../engine/compaction/compaction.ts';
 import { CopiedManifest } from '../engine/manifest/copy.ts';
-import type { ManifestStore } from '../engine/manifest/manifest.ts';
+import { FEATURES_VALUE, LARGE_STORE, type ManifestStore } from '../engine/manifest/manifest.ts';
 import { readWals } from '../engine/log/recovery.ts';
 import { tableName, type TableMeta } from '../engine/table/format.ts';
 import { defaultTableFormat } from '../engine/table/writer.ts';
-import { describeTable } from '../engine/table/describe.ts';
+import { describeTable, readProperties } from '../engine/table/describe.ts';
 import { type LostKeys, salvageTable } from '../engine/table/salvage.ts';
 import { verifyTable } from '../engine/table/scan.ts';
 import { fromWire, toWire } from '../engine/compaction/table-wire.ts';
-import { LEVELS, type Placed } from '../engine/manifest/version.ts';
+import { LEVELS, placeAt, type Placed } from '../engine/manifest/version.ts';
 import { messageOf, silentLog } from '../env/env.ts';
 import { RECOUNT } from '../keyspace/rows/recount.ts';
 import { BOOT, LOST_RECORDS } from '../repl/recovery/slot-recovery.ts';
@@ -36,6 +37,7 @@ import { ReadOnlyDisk } from './read-only-disk.ts';
 import { copiedState, renewedValues } from './restore-manifest.ts';
 import { counted, dataFiles, LOST_DIRECTORY, printable, type DataFiles, type ToolParts } from './tool.ts';
 import { repairWals, walsToKeep } from './wal-repair.ts';
+import { referencedFiles } from '../engine/blob/reference.ts';
 
 /** Size of the tables of a rebuilt level. */
 const REBUILT_TABLE_BYTES = 8 << 20;
@@ -57,6 +59,8 @@ class Repair {
   #nextNumber = 1;
   #changes = 0;
   #hasLost = false;
+  /** The blob files that have been verified. References to any other file are resolved or dropped. */
+  readonly #soundFiles = new Set<number>();
 
   constructor(parts: ToolParts, directory: string, nowMs: number) {
     this.#parts = parts;
@@ -126,16 +130,17 @@ class Repair {
 
   /** Replaces the damaged tables of the manifest. */
   async #repairTables(manifest: ManifestStore): Promise<void> {
-    const { disk, progress } = this.#parts;
+    const { progress } = this.#parts;
     const placed = manifest.state.version.placed();
     progress.begin(
       'tables',
       placed.reduce((sum, { table }) => sum + table.bytes, 0),
     );
     const damaged: Placed[] = [];
-    for (const each of placed) {
+    const isBlobFile = ({ table }: Placed): number => Number(table.isBlobFile === true);
+    for (const each of placed.sort((a, b) => isBlobFile(b) - isBlobFile(a))) {
       try {
-        verifyTable(disk, this.#directory, each.table);
+        this.#verify(each.table);
       } catch (error) {
         this.#did(messageOf(error));
         damaged.push(each);
@@ -143,8 +148,9 @@ class Repair {
       progress.advance(each.table.bytes);
     }
     progress.end();
-    for (const { level, table } of damaged) {
-      const salvaged = this.#salvage(table.number);
+    // A blob file is removed only after the tables have taken its values.
+    for (const { level, table } of damaged.sort((a, b) => isBlobFile(a) - isBlobFile(b))) {
+      const salvaged = table.isBlobFile ? undefined : this.#salvage(table.number);
       await this.#markLosses(manifest);
       await manifest.commit({
         added: salvaged === undefined ? [] : [{ level, table: salvaged }],
@@ -153,6 +159,17 @@ class Repair {
       });
       this.#takeOut([tableName(table.number)]);
     }
+  }
+
+  /** Throws if the file has to be replaced. Requires: the blob files come first. */
+  #verify(table: TableMeta): void {
+    const { disk } = this.#parts;
+    verifyTable(disk, this.#directory, table);
+    if (table.isBlobFile) this.#soundFiles.add(table.number);
+    const files = referencedFiles(readProperties(disk, this.#directory, table.number));
+    const unsound = files.find((file) => !this.#soundFiles.has(file));
+    if (unsound !== undefined)
+      throw new Error(`table ${tableName(table.number)} refers to ${tableName(unsound)}, which is damaged or missing`);
   }
 
   /** Records are gone, or older ones have reappeared: the row counts and the other replicas depend on it. */
@@ -170,6 +187,7 @@ class Repair {
       directory: this.#directory,
       number,
       newNumber,
+      damagedFiles: { has: (file) => !this.#soundFiles.has(file) },
       createdMs: this.#nowMs,
     });
     for (const keys of lost) print(`lost: ${tableName(number)}, ${lostText(keys)}`);
@@ -183,11 +201,12 @@ class Repair {
     const { disk, print, openManifest } = this.#parts;
     this.#did(`rebuilt the manifest from ${counted(tables.length, 'table')}`);
     const metas: TableMeta[] = [];
-    for (const number of tables) {
+    const blobFiles: TableMeta[] = [];
+    for (const number of new Set([...tables.filter((each) => this.#isBlobFile(each)), ...tables])) {
       try {
         const meta = describeTable(disk, this.#directory, number);
-        verifyTable(disk, this.#directory, meta);
-        metas.push(meta);
+        this.#verify(meta);
+        (meta.isBlobFile ? blobFiles : metas).push(meta);
       } catch (error) {
         this.#did(messageOf(error));
         const meta = this.#salvage(number);
@@ -199,22 +218,32 @@ class Repair {
     const wals = walsToKeep(disk, this.#directory, flushed);
     this.#takeOut(manifests);
     const manifest = await openManifest(this.#directory);
-    await this.#setValues(manifest, new Map());
+    await this.#setValues(manifest, new Map(blobFiles.length > 0 ? [[FEATURES_VALUE, utf8(LARGE_STORE)]] : []));
     this.#hasLost = true;
     await this.#markLosses(manifest);
     await manifest.commit({
-      added: merged.map((table) => ({ level: LEVELS - 1, table })),
+      added: [...merged, ...blobFiles].map((table) => placeAt(LEVELS - 1, table)),
       removed: [],
       nextFileNumber: this.#nextNumber,
       ...wals,
     });
     print('lost: the node metadata in the manifest, so the node restarts with a new identity');
-    const names = [...new Set([...tables, ...metas.map(({ number }) => number)])].map(tableName);
+    const names = [...new Set([...tables, ...metas.map(({ number }) => number)])]
+      .filter((number) => !this.#soundFiles.has(number))
+      .map(tableName);
     this.#takeOut(names.filter((name) => disk.exists(`${this.#directory}/${name}`)));
     return manifest;
   }
 
-  /** Merges all tables into new ones that do not overlap, with the newest record of each key. */
+  #isBlobFile(number: number): boolean {
+    try {
+      return describeTable(this.#parts.disk, this.#directory, number).isBlobFile === true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Merges all tables into new ones that do not overlap, with the newest record of each key. Requires: oldest first. */
   #merge(metas: readonly TableMeta[]): TableMeta[] {
     if (metas.length === 0) return [];
     const { disk, print, progress } = this.#parts;
@@ -229,8 +258,9 @@ class Repair {
     const firstNumber = this.#nextNumber;
     this.#nextNumber += numbers;
     progress.begin('merging', bytes);
-    // Records in old tables of the deepest level may have the same sequence; then the one in the newer file counts.
-    const newestFirst = [...metas].sort((a, b) => b.number - a.number);
+    // Records in old tables of the deepest level may have the same sequence; then the one in the newer file counts. A
+    // salvaged table has a new number, but the age of its original.
+    const newestFirst = metas.toReversed();
     const result = runCompaction(
       {
         kind: 'compact',
@@ -326,6 +356,7 @@ class Repair {
 function lostText({ after, upTo, what, why }: LostKeys): string {
   if (what === 'range tombstones') return `all range tombstones: ${why}`;
   if (upTo === undefined) return `everything: ${why}`;
+  if (what === 'values') return `values of keys from ${printable(after ?? upTo)} to ${printable(upTo)}: ${why}`;
   const from = after === undefined ? 'keys' : `keys after ${printable(after)}`;
   return `${from} up to ${printable(upTo)}: ${why}`;
 }

@@ -77,6 +77,16 @@ after(async () => {
   await new Promise((resolve) => server.close(resolve));
 });
 
+void test('a part of an object is asked for as a range, and any other length is refused', async () => {
+  const path = join(directory, 'part');
+  trouble.push((response) => response.writeHead(206).end('cde'));
+  await bucket.download('tables/a', path, { start: 2, end: 5 });
+  assert.equal(seen.at(-1)?.headers.range, 'bytes=2-4');
+  assert.equal(readFileSync(path, 'utf8'), 'cde');
+  trouble.push((response) => response.end('abcdefg'));
+  await assert.rejects(bucket.download('tables/a', path, { start: 2, end: 5 }), /sent 7 bytes for a range of 3/);
+});
+
 void test('what is written can be listed, read and removed', async () => {
   await bucket.write('backups/one', Buffer.from('1'));
   const path = join(directory, 'file');

@@ -11,6 +11,8 @@ import type { EngineProfile } from './engine-profile.ts';
 import { drawChanges, drawValue } from './engine-profile.ts';
 import type { EventLoop, Life } from './event-loop.ts';
 import type { Prng } from './prng.ts';
+import { FEATURES_VALUE, LARGE_STORE } from '../../src/engine/manifest/manifest.ts';
+import type { Engine } from '../../src/engine/engine.ts';
 
 /** The engine did what it never may. */
 export class Violation extends Error {
@@ -49,7 +51,7 @@ interface PinnedState {
 }
 
 export class EngineLife {
-  readonly #engine: Store;
+  readonly #engine: Engine;
   readonly #around: Surroundings;
   readonly #random: Prng;
   readonly #pinned: PinnedState[] = [];
@@ -59,7 +61,7 @@ export class EngineLife {
   #policySince = 0;
   #writing = true;
 
-  constructor(engine: Store, around: Surroundings) {
+  constructor(engine: Engine, around: Surroundings) {
     this.#engine = engine;
     this.#around = around;
     this.#random = around.random;
@@ -288,6 +290,10 @@ export class EngineLife {
   async #administerOnce(profile: EngineProfile): Promise<void> {
     const engine = this.#engine;
     const random = this.#random;
+    if (profile.options.format?.blobs !== undefined && !engine.formats.isOn && random.chance(0.5)) {
+      await engine.setValue(FEATURES_VALUE, Buffer.from(LARGE_STORE));
+      this.#around.note('blob files are allowed');
+    }
     if (random.chance(profile.policyChangeChance)) {
       this.noteDurable();
       this.#policy = random.pick(['always', 'everysec', 'no'] as const);

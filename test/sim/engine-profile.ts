@@ -9,6 +9,7 @@ import type { FsyncPolicy } from '../../src/engine/store.ts';
 import type { Change } from './batch-history.ts';
 import { noFaults, type DiskFaults } from './disk.ts';
 import type { Prng } from './prng.ts';
+import { defaultCollectorOptions } from '../../src/engine/blob/collector.ts';
 
 export interface EngineProfile {
   readonly policy: FsyncPolicy;
@@ -73,6 +74,7 @@ function drawFaults(random: Prng): DiskFaults {
 /** Everything small, so that a few hundred batches make several levels of several tables of several blocks. */
 function drawOptions(random: Prng): Partial<EngineOptions> {
   const memtableBytes = random.pick([4, 16, 64]) * 1024;
+  const blobs = random.split('blobs');
   return {
     memtableBytes,
     blockCacheBytes: random.pick([200, 4096]) * 1024,
@@ -86,6 +88,18 @@ function drawOptions(random: Prng): Partial<EngineOptions> {
       compression: random.pick(['none', 'lz4']),
       lz4FromLevel: random.pick([0, 1, 2]),
       filterBitsPerKey: random.pick([0, 2, 10]),
+      blobs: blobs.chance(0.4)
+        ? undefined
+        : { minValueBytes: blobs.pick([1, 60, 2_000]), compression: blobs.pick(['none', 'lz4']) },
+    },
+    collector: {
+      ...defaultCollectorOptions,
+      garbagePart: blobs.pick([0.02, 0.3]),
+      idleMs: 2_000,
+      minGarbageBytes: blobs.pick([1, 4_096]),
+      settleMs: blobs.pick([0, 500]),
+      smallFiles: blobs.pick([2, 64]),
+      roundBytes: blobs.pick([8, 1_024]) * 1024,
     },
     picker: {
       ...defaultPickerOptions,

@@ -283,6 +283,10 @@ class MemoryCursor implements Cursor {
     this.next_ = this.reverse ? this.end - 1 : this.first;
   }
 
+  get valueLength(): number {
+    return this.value.length;
+  }
+
   keyFrom(start: number): Uint8Array {
     return this.key.subarray(start);
   }

@@ -4,7 +4,17 @@ import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError, NO_SUCH_KEY, SAME_OBJECT } from '../errors.ts';
-import { ALL_KEYS, databaseAt, FIRST_KEY, keyCommand, keyDoc, rowAt, TWO_KEYS, typeName } from '../key-row.ts';
+import {
+  ALL_KEYS,
+  databaseAt,
+  FIRST_KEY,
+  keyCommand,
+  keyDoc,
+  rowAt,
+  TWO_KEYS,
+  typeName,
+  bareRowAt,
+} from '../key-row.ts';
 import { optionName, syntaxError } from '../options.ts';
 import { OK, type Reply, SimpleString } from '../reply.ts';
 import { moves, stores } from '../events.ts';
@@ -127,18 +137,18 @@ export const plainKeyCommands: readonly Command[] = [
 
 function remove(view: View, args: Args): Reply {
   let removed = 0;
-  for (let i = 1; i < args.count; i++) if (view.remove(rowAt(view, args, i))) removed++;
+  for (let i = 1; i < args.count; i++) if (view.remove(bareRowAt(view, args, i))) removed++;
   return removed;
 }
 
 function countLive(view: View, args: Args): Reply {
   let live = 0;
-  for (let i = 1; i < args.count; i++) if (rowAt(view, args, i).live) live++;
+  for (let i = 1; i < args.count; i++) if (bareRowAt(view, args, i).live) live++;
   return live;
 }
 
 function type(view: View, args: Args): Reply {
-  return new SimpleString(typeName(rowAt(view, args, 1).type));
+  return new SimpleString(typeName(bareRowAt(view, args, 1).type));
 }
 
 function rename(view: View, args: Args): Reply {

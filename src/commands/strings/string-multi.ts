@@ -14,6 +14,7 @@ import { rowAt, setUnlessPast, stringCommand, stringDoc } from './string-row.ts'
 import { stringReply } from './string-whole.ts';
 import { setsEach, setsWithDeadline } from './string-events.ts';
 import { EXPIRATION } from '../syntax-words.ts';
+import { bareRowAt } from '../key-row.ts';
 
 const PAIRS: KeyRange = { first: 1, last: -1, step: 2 };
 
@@ -112,7 +113,7 @@ function allOf(misses: readonly Miss[]): Miss {
 function setMany(view: View, args: Args): Reply {
   if (args.count % 2 === 0) throw new CommandError(wrongArity('mset'));
   view.expect(args, 1, 2);
-  for (let i = 1; i < args.count; i += 2) view.setString(rowAt(view, args, i), args.at(i + 1), 0);
+  for (let i = 1; i < args.count; i += 2) view.setString(bareRowAt(view, args, i), args.at(i + 1), 0);
   return OK;
 }
 

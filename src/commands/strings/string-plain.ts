@@ -14,6 +14,7 @@ import { stores } from '../events.ts';
 import { getsAndExpires, setWithDeadline } from './string-events.ts';
 import { EXPIRATION } from '../syntax-words.ts';
 import { hasWord } from '../key-flags.ts';
+import { bareRowAt } from '../key-row.ts';
 
 export const plainStringCommands: readonly Command[] = [
   stringCommand({
@@ -125,7 +126,7 @@ export const plainStringCommands: readonly Command[] = [
 
 function set(view: View, args: Args): Reply {
   if (args.count > 3) return setWithOptions(view, args, stringOptions(args, 3, 'set'));
-  setArgument(view, rowAt(view, args, 1), args.at(2), 0);
+  setArgument(view, bareRowAt(view, args, 1), args.at(2), 0);
   return OK;
 }
 
@@ -138,7 +139,7 @@ function looksAtOldValue(args: Args): boolean {
 function setWithOptions(view: View, args: Args, options: StringOptions): Reply {
   const deadlineMs = deadlineOfOptions(view, args, options, 'set');
   const looksAtValue = options.get || options.comparison !== undefined;
-  const row = looksAtValue ? stringRowAt(view, args, 1) : rowAt(view, args, 1);
+  const row = looksAtValue ? stringRowAt(view, args, 1) : bareRowAt(view, args, 1);
   const holds = conditionHolds(view, row, args, options);
   if (holds && options.get) writeAhead(view, row, args.at(2));
   const old = options.get && row.live ? stringReply(view, row) : null;
@@ -200,7 +201,7 @@ function setIfAbsent(view: View, args: Args): Reply {
 
 function setExpiring(view: View, args: Args, unit: ExpiryUnit, command: string): Reply {
   const deadlineMs = positiveDeadlineOf(args, 2, unit, view.nowMs, command);
-  setArgument(view, rowAt(view, args, 1), args.at(3), deadlineMs);
+  setArgument(view, bareRowAt(view, args, 1), args.at(3), deadlineMs);
   return OK;
 }
 

@@ -10,7 +10,7 @@ import { compareRanges, EMPTY } from '../../util/bytes.ts';
 import type { Disk } from '../../env/env.ts';
 import { isCorruption } from '../engine-error.ts';
 import { RangeTombstones } from '../table/range-tombstones.ts';
-import type { Kind, StoredRecord } from '../log/record.ts';
+import { kind, type Kind, type StoredRecord } from '../log/record.ts';
 import { RecordSieve, sieveTombstones, type Filter } from './record-sieve.ts';
 import type { KeyPrefix, TableFormat } from '../table/writer.ts';
 import { control } from './pacing.ts';
@@ -18,6 +18,9 @@ import { TableOutput } from './table-output.ts';
 import { TableScan } from '../table/scan.ts';
 import { toWire, type WireTable } from './table-wire.ts';
 import { Heap } from '../../util/heap.ts';
+import { type HeaderRule, Reference, refersToAny } from '../blob/reference.ts';
+import { Relocation } from '../blob/relocation.ts';
+import { readProperties } from '../table/describe.ts';
 
 /** A run of tables that do not overlap, ascending: one table of level 0, or the chosen part of a deeper level. */
 export type InputRun = readonly WireTable[];
@@ -41,6 +44,8 @@ export interface CompactJob {
   readonly createdMs: number;
   /** State for the caller's filter, cloned into the thread. Undefined if nothing is filtered. */
   readonly filterState: unknown;
+  /** The blob files whose values are written anew. References to all others are copied. */
+  readonly emptiedFiles?: readonly number[];
   /** Bytes written per second at most; 0: no limit. */
   readonly bytesPerSecond: number;
   /** Shared with the event loop: see pacing.ts. */
@@ -59,6 +64,11 @@ export interface CompactResult {
   readonly recordsRead: number;
   readonly recordsDropped: number;
   readonly recordsFiltered: number;
+  /** The bytes that were read from `emptiedFiles`. */
+  readonly relocatedBytes: number;
+  /** Those of them that have damaged values, with the reason, and the new tables that still refer to such values. */
+  readonly damagedFiles: ReadonlyMap<number, string>;
+  readonly incompleteTables: readonly number[];
 }
 
 /** Bytes and records read between two checks of `stopped` and the rate limit. */
@@ -280,6 +290,7 @@ export function runCompaction(
   stopped: () => boolean,
   filter: Filter | undefined,
   prefix: KeyPrefix | undefined,
+  headerBytes?: HeaderRule,
 ): CompactResult {
   const tombstones = RangeTombstones.of(
     job.runs.flat().flatMap(({ fragments }) => new RangeTombstones(fragments).list()),
@@ -287,7 +298,10 @@ export function runCompaction(
   const { snapshots, bottommost } = job;
   const sieve = new RecordSieve({ snapshots, tombstones, bottommost, filter });
   const surviving = sieveTombstones({ snapshots, tombstones, bottommost });
-  const output = new TableOutput({ ...job, disk, tombstones: surviving, prefix });
+  const output = new TableOutput({ ...job, disk, tombstones: surviving, prefix, headerBytes });
+  const relocation = new Relocation(disk, job.directory, new Set(job.emptiedFiles));
+  const isIncomplete = (table: number): boolean =>
+    relocation.damaged.size > 0 && refersToAny(readProperties(disk, job.directory, table), relocation.damaged);
   const scans = job.runs.map((run) => new RunScan(disk, job.directory, run));
   const merge = new RunMerge(scans);
   const pace = new Pace(job, stopped);
@@ -297,15 +311,18 @@ export function runCompaction(
     added,
     damagedTable: damaged?.table ?? 0,
     message: damaged?.message ?? '',
-    bytesRead: job.runs.flat().reduce((sum, table) => sum + table.bytes, 0),
+    bytesRead: job.runs.flat().reduce((sum, table) => sum + table.bytes, relocation.bytesRead),
     bytesWritten: added.reduce((sum, table) => sum + table.bytes, 0),
     recordsRead: scans.reduce((sum, scan) => sum + scan.records, 0),
     recordsDropped: sieve.shadowed,
     recordsFiltered: sieve.filteredCount,
+    relocatedBytes: relocation.bytesRead,
+    damagedFiles: relocation.damaged,
+    incompleteTables: added.map(({ number }) => number).filter(isIncomplete),
   });
   try {
     merge.open();
-    if (!mergeRecords(merge, sieve, output, new GrandparentLimit(job), pace)) {
+    if (!mergeRecords(merge, sieve, output, new GrandparentLimit(job), pace, relocation)) {
       output.abandon();
       return report('stopped', []);
     }
@@ -329,8 +346,10 @@ function mergeRecords(
   output: TableOutput,
   limit: GrandparentLimit,
   pace: Pace,
+  relocation: Relocation,
 ): boolean {
   const lastKey = new KeyMemory();
+  const reference = new Reference();
   for (let record = merge.first; record !== undefined; record = merge.first) {
     const { keyBytes, keyStart, keyEnd } = record;
     if (pace.isOver(keyEnd - keyStart + record.valueEnd - record.valueStart, output)) return false;
@@ -343,7 +362,16 @@ function mergeRecords(
       }
       const { valueBytes, valueStart } = record;
       const valueEnd = sieve.filtered ? valueStart : record.valueEnd;
-      output.add(keyBytes, keyStart, keyEnd, sieve.kind, sieve.sequence, valueBytes, valueStart, valueEnd);
+      const mayMove = sieve.kind === kind.REFERENCE && relocation.files.size !== 0;
+      const moves = mayMove && relocation.files.has(reference.read(valueBytes, valueStart).file);
+      // A damaged value keeps its reference, so that its key goes on returning an error.
+      const value = moves ? relocation.read(reference) : undefined;
+      if (value === undefined) {
+        output.add(keyBytes, keyStart, keyEnd, sieve.kind, sieve.sequence, valueBytes, valueStart, valueEnd);
+      } else {
+        output.add(keyBytes, keyStart, keyEnd, kind.PUT, sieve.sequence, value, 0, value.length);
+        if (pace.isOver(value.length, output)) return false;
+      }
     }
     merge.step();
   }

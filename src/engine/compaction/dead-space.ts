@@ -21,7 +21,7 @@ import { type Log, type Timer, type Timers, tickEnd } from '../../env/env.ts';
 import { EngineError } from '../engine-error.ts';
 import { LEVELS, type Placed, type Version } from '../manifest/version.ts';
 import { hashKey } from '../table/bloom-filter.ts';
-import type { TableMeta } from '../table/format.ts';
+import { bytesWithValues, type TableMeta } from '../table/format.ts';
 import { isDead, MEMTABLES, needsFlush, planReclaim, tablesToCompact } from './reclaim-plan.ts';
 import type { ReclaimLimits, Sample, SampledTable } from './reclaim-plan.ts';
 import type { Tree } from './tree.ts';
@@ -118,7 +118,7 @@ export class DeadSpace {
   /** Surveys the store once, and compacts what is worth it. Returns whether that has changed any table. */
   async #reclaim(limits: ReclaimLimits): Promise<boolean> {
     const deps = this.#deps;
-    if (this.#version.levelBytes < limits.minBytes) {
+    if (this.#version.tables.bytes < limits.minBytes) {
       this.deadBytes = 0;
       return false;
     }
@@ -144,7 +144,7 @@ export class DeadSpace {
     const reader = versions.retain();
     try {
       const { version } = reader;
-      const bytes = version.levelBytes;
+      const bytes = version.levelBytes + version.referencedBlobBytes;
       const found = await this.#sample(version, locate(version, this.#offsets(SURVEY_SAMPLES, bytes)));
       const suspects = found
         .map((table) => ({ ...table, deadBytes: (table.samples.filter(isDead).length * bytes) / SURVEY_SAMPLES }))
@@ -155,7 +155,7 @@ export class DeadSpace {
       suspects.sort((a, b) => b.deadBytes - a.deadBytes || spread(a) - spread(b));
       const closer = suspects
         .slice(0, MAX_VERIFIED_TABLES)
-        .map((suspect) => ({ ...suspect, offsets: this.#offsets(TABLE_SAMPLES, suspect.table.bytes) }));
+        .map((suspect) => ({ ...suspect, offsets: this.#offsets(TABLE_SAMPLES, bytesWithValues(suspect.table)) }));
       return await this.#sample(version, closer);
     } finally {
       versions.release(reader);
@@ -242,7 +242,7 @@ function locate(version: Version, offsets: readonly number[]): Located[] {
       if (last?.table === found.table) last.offsets.push(found.offset);
       else located.push({ level, table: found.table, offsets: [found.offset] });
     }
-    start += tables.bytes;
+    start += tables.bytes + tables.blobBytes;
   }
   return located;
 }

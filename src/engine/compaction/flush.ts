@@ -19,8 +19,9 @@ import {
 } from '../log/record.ts';
 import { RecordSieve, sieveTombstones } from './record-sieve.ts';
 import type { KeyPrefix, TableFormat } from '../table/writer.ts';
-import { TableOutput } from './table-output.ts';
+import { BLOB_FILE_BYTES, TableOutput } from './table-output.ts';
 import { toWire, type WireTable } from './table-wire.ts';
+import type { HeaderRule } from '../blob/reference.ts';
 
 /** Limit of one table of level 0. */
 export const FLUSH_TABLE_BYTES = 1 << 30;
@@ -46,11 +47,13 @@ export interface FlushResult {
   readonly outcome: 'done' | 'stopped';
   readonly added: readonly WireTable[];
   readonly records: number;
+  /** The bytes of the values that belong in blob files. */
+  readonly largeValueBytes: number;
 }
 
 /** How many file numbers a flush of that many bytes may need. */
 export function flushNumbers(bytes: number): number {
-  return Math.ceil(bytes / FLUSH_TABLE_BYTES) + 2;
+  return Math.ceil(bytes / FLUSH_TABLE_BYTES) + Math.floor(bytes / BLOB_FILE_BYTES) + 2;
 }
 
 /** A record of an arena in the shape that the sieve takes. */
@@ -110,6 +113,7 @@ export function runFlush(
   disk: Disk,
   stopped: () => boolean,
   prefix: KeyPrefix | undefined,
+  headerBytes?: HeaderRule,
 ): FlushResult {
   const ordered = orderRecords(job);
   const tombstones = RangeTombstones.of(
@@ -130,15 +134,17 @@ export function runFlush(
     tableBytes: FLUSH_TABLE_BYTES,
     tombstones: sieveTombstones({ snapshots, tombstones, bottommost: false }),
     prefix,
+    headerBytes,
   });
   try {
     const record = new ArenaRecord(ordered.bytes, ordered.words, job.firstSequence);
     if (!writeRecords(ordered.offsets, record, sieve, output, stopped)) {
       output.abandon();
-      return { kind: 'flush', outcome: 'stopped', added: [], records: 0 };
+      return { kind: 'flush', outcome: 'stopped', added: [], records: 0, largeValueBytes: 0 };
     }
     const added = output.finish(() => false);
-    return { kind: 'flush', outcome: 'done', added: added.map(toWire), records: job.recordCount };
+    const { largeValueBytes } = output;
+    return { kind: 'flush', outcome: 'done', added: added.map(toWire), records: job.recordCount, largeValueBytes };
   } catch (error) {
     output.abandon();
     throw error;

@@ -7,6 +7,9 @@
  * those that are marked because of dead bytes (dead-space.ts), those with many tombstones, and those old enough for the
  * caller's filter to see them again.
  *
+ * If most values go to blob files, a flush makes a very small table, and merging four of those into level 1 would rewrite
+ * that level far too often. Level 0 is then *tiered*: its newest tables are merged with each other until it is large enough.
+ *
  * Damaged tables are excluded: nothing may be merged with them, nor end up below a newer one of them. Tables that are
  * stuck for that reason gather in level 0 and are merged within it (RocksDB's "intra-L0"), by similar size, so that
  * their number grows only with the logarithm of what is written until the store is repaired.
@@ -60,7 +63,15 @@ export interface PickerInput {
   readonly oldestSnapshot: number | undefined;
 }
 
-export type Reason = 'level-0' | 'within-level-0' | 'size' | 'dead-bytes' | 'tombstones' | 'age' | 'manual';
+export type Reason =
+  | 'level-0'
+  | 'within-level-0'
+  | 'size'
+  | 'dead-bytes'
+  | 'tombstones'
+  | 'age'
+  | 'blob-files'
+  | 'manual';
 
 /** What to do: merge `runs` (newest first) into `outputLevel`, or `move` the one table there as it is. */
 export interface Choice {
@@ -81,6 +92,13 @@ const MOVE_GRANDPARENT_TABLES = 10;
  * together.
  */
 const WITHIN_LEVEL0_FACTOR = 2;
+
+/** Level 0 is tiered below this part of the size of level 1, and with at most so many tables besides its newest tier. */
+const TIERED_PART = 2 / 3;
+const MAX_OLDER_TIERS = 5;
+
+/** Like `WITHIN_LEVEL0_FACTOR`. Just above 1, it makes each tier twice as large as the one before. */
+const TIER_FACTOR = 1.2;
 
 /** A scan passes fewer tombstones than this in a few milliseconds. */
 const MANY_TOMBSTONES = 10_000;
@@ -105,7 +123,7 @@ export function tableBytesOf(level: number, options: PickerOptions): number {
 
 /** Size of a level relative to its target; it is due from 1 on. */
 export function score(version: Version, level: number, options: PickerOptions): number {
-  if (level === 0) return version.level0.length / options.level0Tables;
+  if (level === 0) return (newestTier(version) ?? version.level0).length / options.level0Tables;
   return version.bytesIn(level) / targetBytes(level, options);
 }
 
@@ -129,7 +147,9 @@ export function pickCompaction(input: PickerInput): Choice | undefined {
   due.sort((a, b) => b.score - a.score || a.level - b.level);
   for (const { level } of due) {
     const choice =
-      level === 0 ? (pickLevel0(input, 'level-0') ?? pickWithinLevel0(input)) : pickRoundRobin(input, level);
+      level === 0
+        ? (pickTier(input) ?? pickLevel0(input, 'level-0') ?? pickWithinLevel0(input))
+        : pickRoundRobin(input, level);
     if (choice !== undefined) return choice;
   }
   return pickSingles(input);
@@ -174,10 +194,36 @@ function pickLevel0(input: PickerInput, reason: Reason): Choice | undefined {
   return choiceOf(input, reason, 0, 1, chosen);
 }
 
+/** Returns the newest tables of level 0 that are worth merging, or undefined if that level is not tiered. */
+function newestTier(version: Version): readonly TableMeta[] | undefined {
+  const { bytes, blobBytes } = version.level(0);
+  if (blobBytes <= bytes || bytes >= TIERED_PART * version.bytesIn(1)) return undefined;
+  const tier: TableMeta[] = [];
+  for (const table of version.level0) {
+    if (tier.length > 0 && table.bytes > TIER_FACTOR * totalBytes(tier)) break;
+    tier.push(table);
+  }
+  return version.level0.length - tier.length > MAX_OLDER_TIERS ? undefined : tier;
+}
+
+function pickTier({ version, excluded }: PickerInput): Choice | undefined {
+  const tier = newestTier(version) ?? [];
+  return tier.length < 2 || tier.some(({ number }) => excluded.has(number)) ? undefined : withinLevel0(tier);
+}
+
+/** Rewrites one table within its level, to move its values out of some blob files. */
+export function pickInPlace(version: Version, { level, table }: Placed): Choice {
+  const bottommost = level > 0 && version.isBottommost(level, table.lower, table.upper);
+  return { ...withinLevel0([table]), reason: 'blob-files', inputLevel: level, outputLevel: level, bottommost };
+}
+
 /** Merges tables of level 0 that cannot move down into one that stays there. */
 function pickWithinLevel0({ version, options, excluded }: PickerInput): Choice | undefined {
   const chosen = mergeableLevel0(version, excluded);
-  if (chosen.length < Math.max(2, options.level0Tables)) return undefined;
+  return chosen.length < Math.max(2, options.level0Tables) ? undefined : withinLevel0(chosen);
+}
+
+function withinLevel0(chosen: readonly TableMeta[]): Choice {
   return {
     reason: 'within-level-0',
     inputLevel: 0,
@@ -211,7 +257,9 @@ function mergeableLevel0(version: Version, excluded: ReadonlySet<number>): reado
 
 /** The number of tables that compaction can remove from level 0: writers are held back by this. */
 export function level0Backlog(version: Version, excluded: ReadonlySet<number>): number {
-  return excluded.size === 0 ? version.level0.length : mergeableLevel0(version, excluded).length;
+  return excluded.size === 0
+    ? (newestTier(version) ?? version.level0).length
+    : mergeableLevel0(version, excluded).length;
 }
 
 /** The first table behind the level's cursor for which there is a choice. */

@@ -61,7 +61,9 @@ export function planReclaim(version: Version, tables: readonly SampledTable[], l
 function wasteful(tables: readonly SampledTable[], part: number, counts: (sample: Sample) => boolean): SampledTable[] {
   return tables.flatMap((table) => {
     const samples = table.samples.filter(counts);
-    return samples.length > 0 && samples.length >= part * table.samples.length ? [{ ...table, samples }] : [];
+    // A table whose values are mostly in blob files is cheap to rewrite for what that frees.
+    const least = (table.table.blobBytes ?? 0) > table.table.bytes ? part / 2 : part;
+    return samples.length > 0 && samples.length >= least * table.samples.length ? [{ ...table, samples }] : [];
   });
 }
 

@@ -13,8 +13,12 @@
 
 import { RangeTombstones, type TombstoneFragment } from '../table/range-tombstones.ts';
 import { kind, type Kind, type StoredRecord } from '../log/record.ts';
+import { Reference } from '../blob/reference.ts';
 
-/** The caller's rule about a live record, key[keyStart, keyEnd) and value[valueStart, valueEnd). */
+/**
+ * The caller's rule about a live record, key[keyStart, keyEnd) and value[valueStart, valueEnd).
+ * Of a value in a blob file it sees the header.
+ */
 export type Filter = (
   key: Uint8Array,
   keyStart: number,
@@ -34,6 +38,8 @@ export interface SieveOptions {
   readonly bottommost: boolean;
   readonly filter: Filter | undefined;
 }
+
+const reference = new Reference();
 
 export class RecordSieve {
   /** How a kept record is written. */
@@ -71,9 +77,10 @@ export class RecordSieve {
     this.kind = record.kind;
     this.sequence = record.sequence;
     this.filtered = false;
-    if (filter !== undefined && this.kind === kind.PUT && stripe === snapshots.length) {
+    if (filter !== undefined && this.kind !== kind.DELETE && stripe === snapshots.length) {
       const { keyBytes, keyStart, keyEnd, valueBytes, valueStart, valueEnd } = record;
-      if (filter(keyBytes, keyStart, keyEnd, valueBytes, valueStart, valueEnd, bottommost) === 'drop') {
+      const start = this.kind === kind.REFERENCE ? reference.read(valueBytes, valueStart).headerStart : valueStart;
+      if (filter(keyBytes, keyStart, keyEnd, valueBytes, start, valueEnd, bottommost) === 'drop') {
         this.kind = kind.DELETE;
         this.filtered = true;
         this.filteredCount++;

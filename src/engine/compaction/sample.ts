@@ -1,9 +1,10 @@
 /**
  * Reads the records at given positions of tables, in the thread, for the estimate of dead bytes (dead-space.ts). A
- * position is a byte of the file, so a record is found in proportion to the space that it takes.
+ * position is a byte of the file, so a record is found in proportion to the space that it takes. Positions beyond the
+ * file's end count the bytes to which the table refers in blob files.
  */
 
-import { copyOf, equalBytes } from '../../util/bytes.ts';
+import { copyOf, EMPTY, equalBytes } from '../../util/bytes.ts';
 import type { Disk } from '../../env/env.ts';
 import { isCorruption } from '../engine-error.ts';
 import type { BlockCursor } from '../table/block-reader.ts';
@@ -12,6 +13,9 @@ import { TableScan } from '../table/scan.ts';
 import { OWN_BLOCK_BYTES } from '../table/writer.ts';
 import { type Filter, RecordSieve } from './record-sieve.ts';
 import type { WireTable } from './table-wire.ts';
+import { BYTES_BY_BLOCK, Reference } from '../blob/reference.ts';
+import { kind as recordKind } from '../log/record.ts';
+import { VarintReader } from '../varint.ts';
 
 /**
  * How much one job reads of values that have a block of their own. Beyond this, such a record is known by its key in
@@ -43,6 +47,8 @@ export interface SampleResult {
 interface WeighedRecord extends SampledRecord {
   /** The bytes of the keys and values in its block, up to and including its own. */
   readonly end: number;
+  /** The same for the bytes in blob files. */
+  readonly blobEnd: number;
 }
 
 export function runSample(job: SampleJob, disk: Disk, filter: Filter | undefined): SampleResult {
@@ -53,7 +59,9 @@ export function runSample(job: SampleJob, disk: Disk, filter: Filter | undefined
     let scan: TableScan | undefined;
     try {
       scan = new TableScan(disk, job.directory, table);
-      return sampleTable(scan, offsets, sieve, budget);
+      const inTable = offsets.filter((offset) => offset < table.bytes);
+      const inBlobs = offsets.slice(inTable.length).map((offset) => offset - table.bytes);
+      return [...sampleTable(scan, inTable, sieve, budget), ...sampleReferences(scan, inBlobs, sieve)];
     } catch (error) {
       // Readers, compactions and the scrub report damage.
       if (isCorruption(error)) return [];
@@ -80,7 +88,7 @@ function sampleTable(
     if (block.offset !== blockOffset) {
       blockOffset = block.offset;
       const cost = block.length >= OWN_BLOCK_BYTES ? block.length : 0;
-      if (cost > 0 && budget.bytes <= 0) records = [{ key: block.indexKey, isDead: false, end: 1 }];
+      if (cost > 0 && budget.bytes <= 0) records = [{ key: block.indexKey, isDead: false, end: 1, blobEnd: 0 }];
       else records = weigh(scan.readAlone(block), sieve);
       budget.bytes -= cost;
     }
@@ -91,6 +99,21 @@ function sampleTable(
   return sampled;
 }
 
+function sampleReferences(scan: TableScan, offsets: readonly number[], sieve: RecordSieve): SampledRecord[] {
+  const byBlock = new VarintReader(scan.tail.properties.get(BYTES_BY_BLOCK) ?? EMPTY);
+  let ordinal = -1;
+  let start = 0;
+  let end = 0;
+  return offsets.flatMap((offset) => {
+    for (; end <= offset; ordinal++) {
+      start = end;
+      end += byBlock.number();
+    }
+    const record = weigh(scan.readAlone(scan.blockAt(ordinal)), sieve).find(({ blobEnd }) => start + blobEnd > offset);
+    return record === undefined ? [] : [{ key: record.key, isDead: record.isDead }];
+  });
+}
+
 function weigh(cursor: BlockCursor, sieve: RecordSieve): WeighedRecord[] {
   const records: WeighedRecord[] = [];
   while (cursor.next()) {
@@ -99,7 +122,9 @@ function weigh(cursor: BlockCursor, sieve: RecordSieve): WeighedRecord[] {
     const last = records.at(-1);
     const record = { keyBytes, keyStart, keyEnd, kind, sequence, valueBytes, valueStart, valueEnd };
     const isDead = !sieve.keeps(record, last !== undefined && equalBytes(last.key, key)) || sieve.filtered;
-    records.push({ key, isDead, end: (last?.end ?? 0) + key.length + valueEnd - valueStart });
+    const blobBytes = kind === recordKind.REFERENCE ? new Reference().read(valueBytes, valueStart).length : 0;
+    const end = (last?.end ?? 0) + key.length + valueEnd - valueStart;
+    records.push({ key, isDead, end, blobEnd: (last?.blobEnd ?? 0) + blobBytes });
   }
   return records;
 }

@@ -42,6 +42,7 @@ export class Scrub {
   private readonly timer: Timer;
   private thread: Thread<EngineJob, EngineResult> | undefined = undefined;
   private running: Promise<void> | undefined = undefined;
+  private isClosed = false;
   /** Since the start. */
   readonly counts = { tables: 0, bytes: 0 };
 
@@ -58,8 +59,11 @@ export class Scrub {
     const table = this.nextDue(all);
     if (table === undefined) return;
     const bytesPerSecond = Math.max(MIN_BYTES_PER_SECOND, (2 * all.bytes) / (PERIOD_MS / 1_000));
+    const readBefore = this.counts.tables;
     this.running = this.read(table, bytesPerSecond).finally(() => {
       this.running = undefined;
+      // A large store has more files than a period has looks.
+      if (all.length > PERIOD_MS / LOOK_MS / 4 && this.counts.tables > readBefore && !this.isClosed) this.look();
     });
   }
 
@@ -102,6 +106,7 @@ export class Scrub {
   }
 
   async close(): Promise<void> {
+    this.isClosed = true;
     this.timer.cancel();
     await this.thread?.close();
     await this.running;

@@ -16,7 +16,15 @@ import { compactionNumbers } from './compaction.ts';
 import type { CompactJob } from './compaction.ts';
 import { CompactionThreads, type JobThread } from './compaction-threads.ts';
 import { pacingOf, type PacingLimits } from './pacing.ts';
-import { debtBytes, deadTables, level0Backlog, pickCompaction, pickWholeLevel, tableBytesOf } from './picker.ts';
+import {
+  debtBytes,
+  deadTables,
+  level0Backlog,
+  pickCompaction,
+  pickInPlace,
+  pickWholeLevel,
+  tableBytesOf,
+} from './picker.ts';
 import type { Choice, PickerInput, PickerOptions } from './picker.ts';
 import { EngineError } from '../engine-error.ts';
 import type { EngineJob, EngineResult, ResultOf } from '../engine-thread.ts';
@@ -26,24 +34,30 @@ import { manifestFailure } from '../manifest/manifest.ts';
 import type { ManifestStore } from '../manifest/manifest.ts';
 import type { TouchJob } from '../memtable/memory-ahead.ts';
 import type { Memtable } from '../memtable/memtable.ts';
-import { tablePath } from '../table/format.ts';
+import { bytesWithValues, tablePath } from '../table/format.ts';
 import { formatOfLevel } from '../table/writer.ts';
 import type { KeyPrefix, TableFormat } from '../table/writer.ts';
 import { TableCache } from '../table/cache.ts';
 import { fromWire, toWire } from './table-wire.ts';
-import { LEVELS } from '../manifest/version.ts';
+import { LEVELS, placeAt } from '../manifest/version.ts';
 import type { VersionEdit } from '../manifest/version.ts';
 import { VersionSet } from '../manifest/version-set.ts';
 import type { TableMeta } from '../table/format.ts';
 import type { LostKeys } from '../table/salvage.ts';
 import type { SampledRecord } from './sample.ts';
 import { Scrub } from './scrub.ts';
+import type { CensusJob, CensusResult } from '../blob/census.ts';
+import { BlobCollector, type CollectorOptions } from '../blob/collector.ts';
+import { BLOB_FILE_BYTES } from './table-output.ts';
 
 /** A table is closed before it overlaps more than so many tables two levels down. */
 const GRANDPARENT_TABLES = 10;
 
 /** From so many tables on, the manifest's copy should be a log of edits (manifest/copy.ts). */
 const MANY_TABLES = 256;
+
+/** Blob files are asked for when a flush has large values of this part of level 1, which is an eighth of a memtable. */
+const MANY_VALUES_PART = 1 / 32;
 
 /** Delay after a failed compaction; doubled each time. */
 const RETRY_MS = 1000;
@@ -67,6 +81,7 @@ export type TreeOptions = PacingLimits & {
   readonly filterState: () => unknown;
   readonly format: TableFormat;
   readonly picker: PickerOptions;
+  readonly collector: CollectorOptions;
   readonly compactionBytesPerSecond: number;
   readonly blockCacheBytes: number;
   readonly indexCacheBytes: number;
@@ -93,6 +108,7 @@ export interface SavedTable {
 export class Tree {
   readonly versions: VersionSet;
   readonly cache: TableCache;
+  readonly blobs: BlobCollector;
   readonly compactors: CompactionThreads;
   /** Counters for metrics. */
   flushCount = 0;
@@ -113,6 +129,8 @@ export class Tree {
   #nextFileNumber: number;
   #flushThread: JobThread | undefined;
   #compacting: Promise<void> | undefined;
+  /** Whether the last piece of work was a step of `blobs`, which takes turns with the compactions. */
+  #hasCollected = false;
   #retryAtUs = 0;
   #retryMs = RETRY_MS;
   /** A manual compaction runs: nothing else is picked. */
@@ -129,6 +147,14 @@ export class Tree {
     this.cache = new TableCache({
       ...options,
       onDamage: (meta, error) => this.#noteDamage(meta.number, error),
+      onDamagedValue: (table, file, error) => this.blobs.noteDamage(file, error.message, table.number),
+    });
+    this.blobs = new BlobCollector({
+      ...options,
+      version: () => this.#manifest.state.version,
+      census: (job) => this.#census(job),
+      drop: (files) => this.#drop(files),
+      rewrite: (placed) => this.#compact(pickInPlace(this.#manifest.state.version, placed)),
     });
     this.versions = new VersionSet(options.manifest.state.version, this.cache, (numbers) => this.#unlink(numbers));
     this.#nextFileNumber = options.manifest.state.nextFileNumber;
@@ -136,8 +162,11 @@ export class Tree {
     this.scrub = new Scrub({
       ...options,
       tables: () => this.#manifest.state.version.tables,
-      isDamaged: ({ number }) => this.#damaged.has(number),
-      onDamage: ({ number }, message) => this.cache.quarantine(number, new EngineError('corruption', message)),
+      isDamaged: ({ number }) => this.#damaged.has(number) || this.blobs.damagedFiles.has(number),
+      onDamage: ({ number, isBlobFile }, message) =>
+        isBlobFile
+          ? this.blobs.noteDamage(number, message)
+          : this.cache.quarantine(number, new EngineError('corruption', message)),
     });
   }
 
@@ -155,9 +184,9 @@ export class Tree {
     return level0Backlog(this.#manifest.state.version, this.#damaged);
   }
 
-  /** Damaged tables that the store still has. */
+  /** Damaged tables that the store still has, and those that refer to a damaged value. */
   get damagedTables(): readonly TableMeta[] {
-    return this.#tablesOf(this.#damaged);
+    return this.#tablesOf(new Set([...this.#damaged, ...this.blobs.incompleteTables]));
   }
 
   get debtBytes(): number {
@@ -174,7 +203,7 @@ export class Tree {
 
   /** Turns a frozen memtable into tables, durably. Rejects with a `DiskError` if the disk refuses: try again later. */
   async flush(memtable: Memtable): Promise<void> {
-    const { directory, format, clock, pinned } = this.#options;
+    const { directory, formats, picker, clock, pinned } = this.#options;
     const { arena } = memtable;
     const numbers = flushNumbers(arena.end);
     const result = await runJob(this.#flusher(), {
@@ -187,12 +216,13 @@ export class Tree {
       snapshots: pinned(),
       firstNumber: this.#takeNumbers(numbers),
       numbers,
-      format: formatOfLevel(format, 0),
+      format: this.#formatOf(0),
       createdMs: clock.wallMs(),
     });
     if (result.outcome === 'stopped') throw new EngineError('closed', 'the flush was stopped');
-    const added = result.added.map((wire) => ({ level: 0, table: fromWire(wire) }));
+    const added = result.added.map((wire) => placeAt(0, fromWire(wire)));
     await this.#commit({ added, removed: [], oldestWal: arena.number + 1, flushedSequence: arena.lastSequence });
+    if (result.largeValueBytes >= MANY_VALUES_PART * picker.level1Bytes) formats.request();
     this.flushCount++;
     for (const { table } of added) this.flushedBytes += table.bytes;
     this.compactIfDue();
@@ -208,6 +238,12 @@ export class Tree {
   #flusher(): JobThread {
     const { threads, threadModule } = this.#options;
     return (this.#flushThread ??= threads.start<EngineJob, EngineResult>(threadModule, 'flush'));
+  }
+
+  #formatOf(level: number): TableFormat {
+    const format = formatOfLevel(this.#options.format, level);
+    if (format.blobs === undefined || this.#options.formats.isOn) return format;
+    return { ...format, blobs: { ...format.blobs, isDryRun: true } };
   }
 
   #takeNumbers(count: number): number {
@@ -236,13 +272,17 @@ export class Tree {
     }
     for (const number of edit.removed) this.#damaged.delete(number);
     this.versions.install(this.#manifest.state.version);
+    this.blobs.noteEdit(edit.removed, edit.oldestWal !== undefined);
     if (this.#manifest.state.version.tableCount >= MANY_TABLES) this.#options.formats.request();
     this.#pace();
     this.#options.onChange();
   }
 
   #pace(): void {
-    const pacing = pacingOf(this.level0Backlog, this.debtBytes, this.#options);
+    // A sweep of the blob files goes at least at the pace of a level 0 that is due.
+    const backlog = Math.max(this.level0Backlog, this.blobs.isSweeping ? this.#options.picker.level0Tables : 0);
+    const usual = pacingOf(backlog, this.debtBytes, this.#options);
+    const pacing = this.blobs.isBehind ? { ...usual, bytesPerSecond: 0, isUrgent: true } : usual;
     // A client waits for a manual compaction.
     this.compactors.pace(this.#manual ? { ...pacing, bytesPerSecond: 0 } : pacing);
   }
@@ -259,7 +299,17 @@ export class Tree {
       return;
     }
     const choice = pickCompaction(input);
-    if (choice !== undefined) this.#run(this.#compact(choice));
+    const step = choice === undefined || !this.#hasCollected ? this.blobs.step(input.excluded) : undefined;
+    this.#hasCollected = step !== undefined;
+    if (step !== undefined) this.#run(step);
+    else if (choice !== undefined) this.#run(this.#compact(choice));
+  }
+
+  async #census(job: CensusJob): Promise<CensusResult> {
+    const result = await runJob(this.compactors.yielding(), job);
+    const { unreadable } = result;
+    if (unreadable !== undefined) this.#judge(unreadable.table, new EngineError('corruption', unreadable.message));
+    return result;
   }
 
   #pickerInput(): PickerInput {
@@ -308,7 +358,7 @@ export class Tree {
   async #compact(choice: Choice): Promise<void> {
     const tables = choice.runs.flat();
     const last = tables.at(-1);
-    if (choice.inputLevel > 0 && last !== undefined)
+    if (choice.inputLevel > 0 && choice.reason !== 'blob-files' && last !== undefined)
       this.#cursors[choice.inputLevel] = must(choice.runs[0], 'a compaction must have an input run').at(-1)?.upper;
     if (choice.move) {
       const table = must(tables[0], 'a trivial move must have an SSTable');
@@ -336,8 +386,9 @@ export class Tree {
       return;
     }
     const removed = choice.runs.flat().map((table) => table.number);
-    const added = result.added.map((wire) => ({ level: choice.outputLevel, table: fromWire(wire) }));
+    const added = result.added.map((wire) => placeAt(choice.outputLevel, fromWire(wire)));
     await this.#commit({ added, removed });
+    this.blobs.noteCompaction(result);
     const tookUs = clock.monotonicUs() - startUs;
     this.compactionCount++;
     this.compactionReadBytes += result.bytesRead;
@@ -366,10 +417,14 @@ export class Tree {
   }
 
   #jobFor(choice: Choice): CompactJob {
-    const { directory, picker, format, clock, pinned, filterState, compactionBytesPerSecond } = this.#options;
+    const { directory, picker, clock, pinned, filterState, compactionBytesPerSecond } = this.#options;
     const inputBytes = choice.runs.flat().reduce((sum, table) => sum + table.bytes, 0);
-    const tableBytes = choice.outputLevel === 0 ? FLUSH_TABLE_BYTES : tableBytesOf(choice.outputLevel, picker);
-    const numbers = compactionNumbers(inputBytes, tableBytes, choice.grandparents.length);
+    // A full table that is rewritten alone may grow a little, and would then leave a tiny second one.
+    const slack = choice.reason === 'blob-files' ? 2 : 1;
+    const tableBytes = choice.outputLevel === 0 ? FLUSH_TABLE_BYTES : slack * tableBytesOf(choice.outputLevel, picker);
+    const valueBytes = choice.runs.flat().reduce((sum, table) => sum + bytesWithValues(table), 0);
+    const numbers =
+      compactionNumbers(inputBytes, tableBytes, choice.grandparents.length) + Math.floor(valueBytes / BLOB_FILE_BYTES);
     return {
       kind: 'compact',
       directory,
@@ -381,9 +436,10 @@ export class Tree {
       tableBytes,
       firstNumber: this.#takeNumbers(numbers),
       numbers,
-      format: formatOfLevel(format, choice.outputLevel),
+      format: this.#formatOf(choice.outputLevel),
       createdMs: clock.wallMs(),
       filterState: filterState(),
+      emptiedFiles: this.blobs.emptiedFiles,
       bytesPerSecond: compactionBytesPerSecond,
       control: this.compactors.control,
     };
@@ -434,9 +490,21 @@ export class Tree {
         this.#run(work);
         await work;
       }
+      await this.#collectAll();
     } finally {
       this.#manual = false;
       this.compactIfDue();
+    }
+  }
+
+  async #collectAll(): Promise<void> {
+    this.blobs.requestCensus();
+    for (;;) {
+      while (this.#compacting !== undefined) await this.#compacting;
+      const step = this.#closed ? undefined : this.blobs.step(this.#pickerInput().excluded, true);
+      if (step === undefined) return;
+      this.#run(step);
+      await step;
     }
   }
 
@@ -454,6 +522,7 @@ export class Tree {
         kind: 'salvage',
         directory,
         number,
+        damagedFiles: new Set(this.blobs.damagedFiles),
         newNumber: this.#takeNumbers(1),
         createdMs: clock.wallMs(),
         format: formatOfLevel(format, placed.level),

@@ -50,13 +50,14 @@ export class CursorState {
   }
 
   /** Looks a key up. The value stays valid until `release`. After MISS: `await fetch(key)`. */
-  get(key: Bytes, found: Found): Lookup {
+  get(key: Bytes, found: Found, headerOnly: boolean): Lookup {
+    found.omitted = 0;
     const { memtables, tables, limit } = this.#options;
     for (const memtable of memtables) {
       const said = memtable.getAt(limit, key, key.length, found);
       if (said !== answer.UNKNOWN) return said;
     }
-    const said = tables?.get(key, key.length, limit, found) ?? lookup.ABSENT;
+    const said = tables?.get(key, key.length, limit, found, headerOnly) ?? lookup.ABSENT;
     if (said !== lookup.FOUND) return said;
     // The block may leave the cache when this tick ends.
     found.bytes = pooledCopy(found.bytes, found.start, found.end);
@@ -65,10 +66,10 @@ export class CursorState {
     return said;
   }
 
-  async fetch(key: Bytes): Promise<void> {
+  async fetch(key: Bytes, headerOnly: boolean): Promise<void> {
     this.#users++;
     try {
-      await this.#options.tables?.fetch(key, this.limit);
+      await this.#options.tables?.fetch(key, this.limit, headerOnly);
     } finally {
       this.release();
     }

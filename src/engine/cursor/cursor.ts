@@ -21,6 +21,8 @@ import { positionAfter, positionBefore, precedes } from './position.ts';
 import type { SparseRange } from './sparse-range.ts';
 import { type SparseRanges, TOMBSTONES_PER_KEY } from './sparse-ranges.ts';
 import { Survey } from './survey.ts';
+import { Reference } from '../blob/reference.ts';
+import { kind } from '../log/record.ts';
 
 const leg = { NONE: 0, MERGE: 1, SPARSE: 2, ENDED: 3 } as const;
 type Leg = (typeof leg)[keyof typeof leg];
@@ -33,6 +35,7 @@ export interface Sparse {
 
 const keys = new Viewer();
 const values = new Viewer();
+const reference = new Reference();
 
 export class StoreCursor implements Cursor {
   isResting = false;
@@ -42,6 +45,7 @@ export class StoreCursor implements Cursor {
   readonly #upper: Bytes | undefined;
   readonly #reverse: boolean;
   readonly #mostPassed: number;
+  readonly #headersOnly: boolean;
   #leg: Leg = leg.NONE;
   /** Where the present or next leg begins (position.ts). Undefined: at the end of all keys. */
   #position: Bytes | undefined;
@@ -56,13 +60,16 @@ export class StoreCursor implements Cursor {
   #changes = 0;
   #index = 0;
   #endIndex = 0;
-  /** In a sparse range: the last key shown and its value, and the key whose lookup has missed. */
-  #listedKey: Bytes | undefined;
+  /** The value at the cursor. */
   readonly #found = new Found();
+  /** In a sparse range: the last key shown, and the key whose lookup has missed. */
+  #listedKey: Bytes | undefined;
   #missedKey: Bytes | undefined;
   /** Key of the last seek, if it missed. */
   #missedSeek: Uint8Array | undefined;
   #isOnKey = false;
+  /** Whether the merge is at a key whose value has not been loaded from its blob file yet. */
+  #owesValue = false;
   #closed = false;
 
   constructor(state: CursorState, options: CursorOptions, sparse?: Sparse) {
@@ -72,6 +79,7 @@ export class StoreCursor implements Cursor {
     this.#upper = options.upper;
     this.#reverse = options.reverse === true;
     this.#mostPassed = options.mostPassed ?? Infinity;
+    this.#headersOnly = options.headersOnly === true;
     this.#position = this.#reverse ? options.upper : options.lower;
   }
 
@@ -93,9 +101,12 @@ export class StoreCursor implements Cursor {
   valueFrom(start: number): Bytes {
     if (!this.#isOnKey) return EMPTY;
     const found = this.#found;
-    if (this.#leg === leg.SPARSE) return values.view(found.bytes, Math.min(found.start + start, found.end), found.end);
-    const { valueBytes, valueStart, valueEnd } = (this.#merged as MergedKeys).current;
-    return values.view(valueBytes, Math.min(valueStart + start, valueEnd), valueEnd);
+    return values.view(found.bytes, Math.min(found.start + start, found.end), found.end);
+  }
+
+  get valueLength(): number {
+    const { start, end, omitted } = this.#found;
+    return this.#isOnKey ? end - start + omitted : 0;
   }
 
   next(): Lookup {
@@ -124,7 +135,7 @@ export class StoreCursor implements Cursor {
   async load(): Promise<void> {
     if (this.isResting) await tickEnd(this.#state.timers);
     else if (this.#leg === leg.MERGE) await this.#merged?.load();
-    else if (this.#missedKey !== undefined) await this.#state.fetch(this.#missedKey);
+    else if (this.#missedKey !== undefined) await this.#state.fetch(this.#missedKey, this.#headersOnly);
   }
 
   close(): void {
@@ -152,7 +163,7 @@ export class StoreCursor implements Cursor {
     for (;;) {
       if (this.#leg === leg.NONE) this.#beginLeg();
       if (this.#leg === leg.ENDED) return lookup.ABSENT;
-      const found = this.#leg === leg.SPARSE ? this.#nextListed() : this.#nextMerged(this.#mostPassed);
+      const found = this.#leg === leg.SPARSE ? this.#nextListed() : this.#nextWithValue();
       this.#isOnKey = found === lookup.FOUND;
       if (found !== lookup.ABSENT) return found;
       this.#survey?.finish(this.#stop);
@@ -165,6 +176,7 @@ export class StoreCursor implements Cursor {
     this.#finishSurvey();
     if (this.#leg === leg.MERGE) this.#range = undefined;
     this.#leg = leg.NONE;
+    this.#owesValue = false;
     this.#position = next;
     this.#listedKey = undefined;
     this.#missedKey = undefined;
@@ -222,7 +234,7 @@ export class StoreCursor implements Cursor {
     for (; (this.#endIndex - this.#index) * step > 0; this.#index += step) {
       if (!range.mayBeLive(this.#index, this.#state.limit)) continue;
       const key = range.keyAt(this.#index);
-      const said = this.#state.get(key, found);
+      const said = this.#state.get(key, found, this.#headersOnly);
       this.#missedKey = said === lookup.MISS ? key : undefined;
       if (said === lookup.MISS) return said;
       if (said === lookup.FOUND) {
@@ -233,6 +245,30 @@ export class StoreCursor implements Cursor {
       ranges.passedCount++;
     }
     return lookup.ABSENT;
+  }
+
+  #nextWithValue(): Lookup {
+    const said = this.#owesValue ? lookup.FOUND : this.#nextMerged(this.#mostPassed);
+    if (said !== lookup.FOUND) return said;
+    const { current } = this.#merged as MergedKeys;
+    const found = this.#found;
+    found.bytes = current.valueBytes;
+    found.start = current.valueStart;
+    found.end = current.valueEnd;
+    found.omitted = 0;
+    if (current.kind !== kind.REFERENCE) return said;
+    if (this.#headersOnly) {
+      reference.read(found.bytes, found.start).narrowToHeader(found);
+      return said;
+    }
+    this.#owesValue = true;
+    const value = current.resolve?.();
+    if (value === undefined) return lookup.MISS;
+    this.#owesValue = false;
+    found.bytes = value;
+    found.start = 0;
+    found.end = value.length;
+    return said;
   }
 
   #nextMerged(mostPassed: number): Lookup {

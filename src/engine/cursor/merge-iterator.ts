@@ -139,6 +139,12 @@ export class MergeIterator implements Source {
     return this.#show();
   }
 
+  resolve(): Uint8Array | undefined {
+    const value = this.#current.resolve?.();
+    if (value === undefined) this.#missed = [this.#current];
+    return value;
+  }
+
   async load(): Promise<void> {
     const missed = this.#missed;
     this.#missed = [];
@@ -170,10 +176,10 @@ export class MergeIterator implements Source {
           continue;
         }
       }
-      const isLive = source.kind === kind.PUT && (this.#covering.length === 0 || !this.#isDead(source, age));
+      const isLive = source.kind !== kind.DELETE && (this.#covering.length === 0 || !this.#isDead(source, age));
       if (isLive || this.#showsDead) {
         this.#current = source;
-        this.#kind = isLive ? kind.PUT : kind.DELETE;
+        this.#kind = isLive ? source.kind : kind.DELETE;
         return lookup.FOUND;
       }
       if (this.#isPastEnd(source)) return lookup.ABSENT;

@@ -91,7 +91,7 @@ export class MergedKeys {
   /** Whether the current key has a value. */
   get isLive(): boolean {
     const { current } = this;
-    if (current.kind !== kind.PUT) return false;
+    if (current.kind === kind.DELETE) return false;
     for (const memtable of this.#memtables) if (memtable.hides(current, this.#limit)) return false;
     return true;
   }

@@ -16,6 +16,11 @@ export interface Source extends StoredRecord {
   seek(key: Uint8Array | undefined): Lookup;
   /** Moves to the next key in the source's direction. After MISS: `await load()`, then step again. */
   step(): Lookup;
+  /**
+   * At a record of kind REFERENCE: returns the value, which is valid until the next call. After undefined: `await load()`,
+   * then call this again.
+   */
+  resolve?(): Uint8Array | undefined;
   load(): Promise<void>;
   close(): void;
 }

@@ -98,6 +98,7 @@ export class SparseRanges {
 
   /** Whether this put counts as a deletion. */
   isCallersTombstone(put: StoredRecord): boolean {
+    if (put.kind === kind.REFERENCE) return false;
     return this.#options.isTombstone?.(put.keyBytes, put.keyStart, put.keyEnd, put.valueBytes, put.valueStart) === true;
   }
 

@@ -12,13 +12,13 @@
  *
  * Numbers are little-endian, and so must the machine be: a record starts at a multiple of 4, and its header is read
  * through a `Uint32Array`. For a range delete the key is the lower bound and the value the exclusive upper bound.
- * Kinds are append-only; 3 is free.
+ * Kinds are append-only; 3 does not occur in a WAL.
  */
 
 import { assert } from '../../util/assert.ts';
 
-/** What a record does; the first two are also the kinds of internal keys in tables. */
-export const kind = { DELETE: 0, PUT: 1, DELETE_RANGE: 2 } as const;
+/** What a record does. Tables have the first two, and REFERENCE: a put whose value is in a blob file. */
+export const kind = { DELETE: 0, PUT: 1, DELETE_RANGE: 2, REFERENCE: 3 } as const;
 export type Kind = (typeof kind)[keyof typeof kind];
 
 /** Bytes before the key. */

@@ -152,12 +152,16 @@ export class Level {
     return bytes;
   }
 
-  /** Turns an offset in the concatenation of the tables into one in a table. Returns undefined beyond the end. */
+  /**
+   * Turns an offset in the concatenation of the tables, each followed by its values in blob files, into one in a table.
+   * Returns undefined beyond the end.
+   */
   locate(offset: number): { readonly table: TableMeta; readonly offset: number } | undefined {
     let rest = offset;
     for (const part of this.height === 0 ? this.tables : this.children) {
-      if (rest < part.bytes) return part instanceof Level ? part.locate(rest) : { table: part, offset: rest };
-      rest -= part.bytes;
+      const bytes = part.bytes + (part.blobBytes ?? 0);
+      if (rest < bytes) return part instanceof Level ? part.locate(rest) : { table: part, offset: rest };
+      rest -= bytes;
     }
     return undefined;
   }

@@ -12,13 +12,15 @@ import { hashKey } from '../table/bloom-filter.ts';
 import { MergeIterator, NO_RECORDS, type MergeInput } from '../cursor/merge-iterator.ts';
 import { RangeTombstones } from '../table/range-tombstones.ts';
 import type { Source } from '../cursor/source.ts';
-import type { TableMeta } from '../table/format.ts';
+import { tableDamage, type TableMeta } from '../table/format.ts';
 import { tableAnswer, type Table } from '../table/reader.ts';
 import { Found, lookup, type Lookup } from '../store.ts';
-import type { TableCache } from '../table/cache.ts';
+import type { Extent, TableCache } from '../table/cache.ts';
 import { TableSource } from '../table/source.ts';
 import { Level } from './level.ts';
 import type { Version } from './version.ts';
+import { Reference } from '../blob/reference.ts';
+import { kind } from '../log/record.ts';
 
 /** Tables that do not overlap. */
 interface Run {
@@ -41,11 +43,13 @@ export interface WalkOptions {
 interface Missed {
   readonly table: Table;
   readonly part: number;
+  readonly extent: Extent;
   readonly hash: number;
   readonly sequence: number;
 }
 
 const hit = new BlockHit();
+const reference = new Reference();
 
 export class VersionReader {
   readonly version: Version;
@@ -56,6 +60,11 @@ export class VersionReader {
   readonly #levels: readonly Run[];
   /** What the last `get` has missed, until a `fetch` takes it. */
   #missed: Missed | undefined;
+  readonly #blobFile = (number: number): Table => {
+    const meta = this.#cache.known(number)?.meta ?? this.version.blobFile(number);
+    if (meta === undefined) throw tableDamage(number, 0, 'the blob file is not in the manifest');
+    return this.#cache.table(meta);
+  };
 
   constructor(version: Version, cache: TableCache) {
     this.version = version;
@@ -69,7 +78,7 @@ export class VersionReader {
    * Looks up key[0, keyLength) as of `sequence`. On FOUND fills `found` (with sequence 0: tables are durable). After
    * MISS: `fetch`. Throws `corruption` if a damaged table may have the key.
    */
-  get(key: Uint8Array, keyLength: number, sequence: number, found: Found): Lookup {
+  get(key: Uint8Array, keyLength: number, sequence: number, found: Found, headerOnly = false): Lookup {
     const hash = hashKey(key, 0, keyLength);
     const levels = this.#levels;
     for (let i = 0; i < levels.length; i++) {
@@ -85,7 +94,7 @@ export class VersionReader {
       if (answer === tableAnswer.MISS) {
         const { missing } = table;
         if (!this.#cache.loadNow(table, missing)) {
-          this.#missed = { table, part: missing, hash, sequence };
+          this.#missed = { table, part: missing, extent: 0, hash, sequence };
           return lookup.MISS;
         }
         if (missing >= 0) answer = table.find(missing, key, keyLength, sequence, hit);
@@ -104,16 +113,41 @@ export class VersionReader {
       found.start = hit.valueStart;
       found.end = hit.valueEnd;
       found.sequence = 0;
+      found.omitted = 0;
+      if (hit.kind !== kind.REFERENCE) return lookup.FOUND;
+      reference.read(hit.block, hit.valueStart);
+      if (!headerOnly) return this.#resolve(table, hash, sequence, found);
+      reference.narrowToHeader(found);
       return lookup.FOUND;
     }
     return lookup.ABSENT;
+  }
+
+  /** Follows `reference`, which a `get` has just found in `table`. */
+  #resolve(table: Table, hash: number, sequence: number, found: Found): Lookup {
+    const { offset, length } = reference;
+    const file = this.#blobFile(reference.file);
+    let value = file.block(offset)?.bytes;
+    if (value === undefined) {
+      this.#cache.checkValue(table, file, offset);
+      const extent = [offset + length];
+      if (this.#cache.loadNow(file, offset, extent)) value = file.block(offset)?.bytes;
+      if (value === undefined) {
+        this.#missed = { table: file, part: offset, extent, hash, sequence };
+        return lookup.MISS;
+      }
+    }
+    found.bytes = value;
+    found.start = 0;
+    found.end = value.length;
+    return lookup.FOUND;
   }
 
   /**
    * Loads everything that a `get` of this key misses; the blocks stay until the second tick end from then. Parts
    * already loaded are held until the last is there; otherwise a small cache could evict one for the other forever.
    */
-  async fetch(key: Uint8Array, sequence: number): Promise<void> {
+  async fetch(key: Uint8Array, sequence: number, headerOnly = false): Promise<void> {
     const found = new Found();
     const holds: (() => void)[] = [];
     try {
@@ -123,10 +157,10 @@ export class VersionReader {
         last?.sequence === sequence &&
         last.hash === hashKey(key, 0, key.length) &&
         last.table.peek(last.part) === undefined;
-      for (; isMissing || this.get(key, key.length, sequence, found) === lookup.MISS; isMissing = false) {
-        const { table, part } = must(this.#missed, 'a look-up that misses must say what is missing');
+      for (; isMissing || this.get(key, key.length, sequence, found, headerOnly) === lookup.MISS; isMissing = false) {
+        const { table, part, extent } = must(this.#missed, 'a look-up that misses must say what is missing');
         this.#missed = undefined;
-        await this.#cache.load(table, part);
+        await this.#cache.load(table, part, extent);
         holds.push(this.#cache.hold(table, part));
         if (part >= 0) this.#cache.discountUse(table, part);
       }
@@ -158,7 +192,16 @@ export class VersionReader {
       const to = upper === undefined ? tables.length : tables.firstFrom(upper);
       if (from >= to) continue;
       if (inputs.length === 0) prefixHash = this.#prefixHash(lower, upper);
-      const source = new TableSource({ cache: this.#cache, tables, from, to, sequence, reverse, prefixHash });
+      const source = new TableSource({
+        cache: this.#cache,
+        blobFiles: this.#blobFile,
+        tables,
+        from,
+        to,
+        sequence,
+        reverse,
+        prefixHash,
+      });
       const fragments = tables.covering(from, to).flatMap((table) => table.rangeTombstones.fragments);
       const tombstones = fragments.length === 0 ? RangeTombstones.NONE : new RangeTombstones(fragments);
       inputs.push({ source, tombstones });

@@ -25,6 +25,11 @@ export interface Placed {
   readonly table: TableMeta;
 }
 
+/** Places a file that a job has written for this level. */
+export function placeAt(level: number, table: TableMeta): Placed {
+  return { level: table.isBlobFile ? BLOB_LEVEL : level, table };
+}
+
 /** A change of the store, made durable as one. Absent numbers stay as they were. */
 export interface VersionEdit {
   readonly added: readonly Placed[];

@@ -15,6 +15,11 @@ function u32At(bytes: Uint8Array, at: number): number {
   );
 }
 
+function kindOf(tag: number, valueLength: number): Kind {
+  if ((tag & TAG_PUT) !== 0) return kind.PUT;
+  return valueLength === 0 ? kind.DELETE : kind.REFERENCE;
+}
+
 /** Where a search ended: the record's kind, sequence and, in the block, value. */
 export class BlockHit {
   /** Set by the caller of `findInBlock`, if it passes the hit on. */
@@ -74,6 +79,7 @@ export function findInBlock(
       if (at === keyEnd) {
         if (matched === keyLength && isVisible(block, payload, tag, sequence, hit)) {
           hit.valueEnd = payloadEnd;
+          hit.kind = kindOf(tag, payloadEnd - hit.valueStart);
           return true;
         }
       } else if (matched === keyLength || (block[at] as number) > (key[matched] as number)) {
@@ -86,7 +92,7 @@ export function findInBlock(
   return false;
 }
 
-/** Whether a record is visible at `sequence`; then `hit` has everything but the end of its value. */
+/** Whether a record is visible at `sequence`; then `hit` has its sequence and the start of its value. */
 function isVisible(block: Uint8Array, payload: number, tag: number, sequence: number, hit: BlockHit): boolean {
   hit.sequence = 0;
   hit.valueStart = payload;
@@ -94,7 +100,6 @@ function isVisible(block: Uint8Array, payload: number, tag: number, sequence: nu
     hit.sequence = varintAt(block, payload);
     hit.valueStart = varintEnd(block, payload);
   }
-  hit.kind = (tag & TAG_PUT) === 0 ? kind.DELETE : kind.PUT;
   return hit.sequence <= sequence;
 }
 
@@ -309,7 +314,6 @@ export class BlockCursor {
 
   #readPayload(tag: number, payload: number): void {
     const block = this.block;
-    this.kind = (tag & TAG_PUT) === 0 ? kind.DELETE : kind.PUT;
     this.valueEnd = payload + (tag >>> TAG_SHIFT);
     if ((tag & TAG_SEQUENCE) === 0) {
       this.sequence = 0;
@@ -318,6 +322,7 @@ export class BlockCursor {
       this.sequence = varintAt(block, payload);
       this.valueStart = varintEnd(block, payload);
     }
+    this.kind = kindOf(tag, this.valueEnd - this.valueStart);
   }
 
   #compare(key: Uint8Array, start: number, end: number): number {

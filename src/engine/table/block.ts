@@ -21,6 +21,8 @@
  * Keys are stored apart from values because a search then touches two or three cache lines of keys instead of one for
  * each record that it steps over.
  *
+ * A record that is not a put is a deletion if its value is empty. Otherwise its value is a reference (blob/reference.ts).
+ *
  * The first record is a restart point; a block has at least one record.
  */
 

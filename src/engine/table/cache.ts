@@ -1,7 +1,7 @@
 /**
  * The table cache: a `Table` for every live table, and the loading of the parts that readers have missed.
  *
- * Data blocks go into the block cache. Summaries and the pages of filters and indexes go into the index cache, so that
+ * Data blocks and values go into the block cache. Summaries and the pages of filters and indexes go into the index cache, so that
  * reads of cold data do not evict them. A part is read on the event loop only if the operating system has it in its
  * page cache, and in the background otherwise.
  *
@@ -36,6 +36,8 @@ export interface TableCacheOptions {
   readonly prefix?: KeyPrefix | undefined;
   /** Called once for each table found to be damaged. */
   readonly onDamage: (meta: TableMeta, error: EngineError) => void;
+  /** Called each time that a reader follows a reference in `table` to a damaged value in `file`. */
+  readonly onDamagedValue?: (table: TableMeta, file: number, error: EngineError) => void;
 }
 
 /** How often data that looks damaged is read again before its table counts as damaged. */
@@ -48,6 +50,15 @@ const SPARE_BUFFERS = 8;
 
 /** The reads of one tick copy at most this much from the page cache, which takes a few milliseconds. */
 const MAX_TICK_BYTES = 4 << 20;
+
+/** A damaged value that has been forgotten is only read once more. */
+const MAX_DAMAGED_VALUES = 1024;
+
+/**
+ * How much to read. In an SSTable it is a limit for the bytes of a block and those that follow it. In a blob file, which
+ * has no index, it lists where the value and those that follow it end.
+ */
+export type Extent = number | readonly number[];
 
 /** One read from a table's file. */
 interface Read extends Handle {
@@ -114,6 +125,27 @@ export class TableCache {
     return table;
   }
 
+  /** Returns the table with this number if `table` has been called for it. */
+  known(number: number): Table | undefined {
+    return this.#tables.get(number);
+  }
+
+  /**
+   * Throws `corruption` if the value to which `table` refers is known to be damaged. The `load` of such a value resolves
+   * without loading it, so a reader must call this whenever it misses one.
+   */
+  checkValue(table: Table, file: Table, offset: number): void {
+    const damage = file.damagedValues?.get(offset);
+    if (damage === undefined) return;
+    this.#options.onDamagedValue?.(table.meta, file.meta.number, damage);
+    throw withRemedy(damage);
+  }
+
+  /** Asks the operating system to read a range into its page cache, unless the device is busy. */
+  prefetch(table: Table, offset: number, length: number): void {
+    if (this.loadCount < MAX_DEVICE_READS) this.#files.prefetch(table, offset, length);
+  }
+
   /** Forgets a table that no version names any more, and its cached data. */
   forget(number: number): void {
     const table = this.#tables.get(number);
@@ -131,17 +163,17 @@ export class TableCache {
   }
 
   /**
-   * Loads a part (`Table.missing`) in the background, with up to `readAheadBytes` of the blocks that follow it. Rejects
+   * Loads a part (`Table.missing`) in the background. Rejects
    * with `corruption` if it is damaged, with a `DiskError` if it cannot be read, and with `closed` after `close`.
    */
-  load(table: Table, part: number, readAheadBytes = 0): Promise<void> {
+  load(table: Table, part: number, extent: Extent = 0): Promise<void> {
     // Readers load until they no longer miss, so a load that succeeded without loading would block the event loop.
     if (this.#isClosed) return Promise.reject(new EngineError('closed', 'the engine is closed'));
     if (table.damage !== undefined) return Promise.reject(table.damage);
     const name = loadName(table, part);
     const running = this.#loading.get(name);
     if (running !== undefined) return running;
-    const load = this.#loadInBackground(table, part, readAheadBytes).finally(() => this.#loading.delete(name));
+    const load = this.#loadInBackground(table, part, extent).finally(() => this.#loading.delete(name));
     this.#loading.set(name, load);
     return load;
   }
@@ -162,18 +194,19 @@ export class TableCache {
     if (block !== undefined) block.frequency--;
   }
 
-  async #loadInBackground(table: Table, part: number, readAheadBytes: number): Promise<void> {
+  async #loadInBackground(table: Table, part: number, extent: Extent): Promise<void> {
     // The attempt that missed has started the device. A busy tick takes longer than that read, and if the page cache has
     // the part by its end, the trip through the thread pool is saved.
     if (this.#files.offersReadCached(table)) {
       await tickEnd(this.#options.timers);
-      if (table.peek(part) !== undefined || this.#loadCached(table, part, readAheadBytes)) return;
+      if (table.peek(part) !== undefined || this.#loadCached(table, part, extent)) return;
     }
     let failures = 0;
     let letGo: (() => void) | undefined;
     try {
-      while (!table.isForgotten && table.peek(part) === undefined) {
-        const read = nextRead(table, part, readAheadBytes);
+      while (!table.isForgotten && table.peek(part) === undefined && table.damagedValues?.has(part) !== true) {
+        // A value must not count as damaged because of one that follows it.
+        const read = nextRead(table, part, failures > 0 && typeof extent !== 'number' ? extent.slice(0, 1) : extent);
         const frame = this.#frameFor(read);
         const bytes = frame?.bytes ?? this.#memoryFor(read);
         try {
@@ -185,7 +218,7 @@ export class TableCache {
           // The summary must not be evicted while the page of the index is read, or the load might never end.
           if (read.part === SUMMARY_PART && part >= 0) letGo ??= this.hold(table, SUMMARY_PART);
         } catch (error) {
-          this.#judge(table, error, ++failures);
+          this.#judge(table, part, error, ++failures);
         } finally {
           this.#release(table, read, bytes, frame);
         }
@@ -199,16 +232,16 @@ export class TableCache {
    * Like `load`, but on the event loop, if that needs no device. Returns false if the caller must use `load`, which
    * also deals with any failure. Throws `corruption` if the table is known to be damaged.
    */
-  loadNow(table: Table, part: number, readAheadBytes = 0): boolean {
+  loadNow(table: Table, part: number, extent: Extent = 0): boolean {
     const isLoading = this.loadCount > 0 && this.#loading.has(loadName(table, part));
-    return !isLoading && this.#loadCached(table, part, readAheadBytes);
+    return !isLoading && this.#loadCached(table, part, extent);
   }
 
-  #loadCached(table: Table, part: number, readAheadBytes: number): boolean {
+  #loadCached(table: Table, part: number, extent: Extent): boolean {
     if (table.isForgotten) return false;
     if (table.damage !== undefined) throw table.damage;
     for (;;) {
-      const read = nextRead(table, part, readAheadBytes);
+      const read = nextRead(table, part, extent);
       if (read.length > MAX_BYTES_NOW || this.#turnBytes >= MAX_TICK_BYTES) return false;
       const frame = this.#frameFor(read);
       const bytes = frame?.bytes ?? this.#memoryFor(read);
@@ -289,8 +322,9 @@ export class TableCache {
   #insertBlocks(table: Table, { part, offset }: Read, ends: readonly number[], bytes: Uint8Array): void {
     let start = offset;
     for (const [i, end] of ends.entries()) {
-      if (table.peek(part + i) === undefined)
-        this.#insertCopy(table, part + i, openPiece(bytes, start - offset, end - offset, table.meta.number, start));
+      const each = table.meta.isBlobFile ? start : part + i;
+      if (table.peek(each) === undefined)
+        this.#insertCopy(table, each, openPiece(bytes, start - offset, end - offset, table.meta.number, start));
       start = end;
     }
   }
@@ -305,10 +339,15 @@ export class TableCache {
   }
 
   /** After a failed load: returns if it should be tried again, since one bad transfer does not mean a bad table. */
-  #judge(table: Table, error: unknown, failures: number): void {
+  #judge(table: Table, part: number, error: unknown, failures: number): void {
     const damage = damageOf(error, table.meta.number);
     if (damage === undefined) throw error;
     if (failures < READ_ATTEMPTS) return;
+    if (table.meta.isBlobFile) {
+      const damaged = (table.damagedValues ??= new Map<number, EngineError>()).set(part, damage);
+      if (damaged.size > MAX_DAMAGED_VALUES) damaged.delete(damaged.keys().next().value as number);
+      return;
+    }
     this.#quarantine(table, damage);
     throw table.damage ?? damage;
   }
@@ -321,14 +360,14 @@ export class TableCache {
 
   #quarantine(table: Table, damage: EngineError): void {
     if (table.damage !== undefined) return;
-    // The error names the remedy, since clients see it.
-    table.damage = new EngineError(
-      'corruption',
-      `${damage.message}; stop the server and run \`kvorum repair\``,
-      damage,
-    );
+    table.damage = withRemedy(damage);
     this.#options.onDamage(table.meta, damage);
   }
+}
+
+/** The error names the remedy, since clients see it. */
+function withRemedy(damage: EngineError): EngineError {
+  return new EngineError('corruption', `${damage.message}; stop the server and run \`kvorum repair\``, damage);
 }
 
 function loadName(table: Table, part: number): string {
@@ -336,7 +375,11 @@ function loadName(table: Table, part: number): string {
 }
 
 /** The read that loads a part, or the summary or page of the index that is needed to find the part. */
-function nextRead(table: Table, part: number, readAheadBytes: number): Read {
+function nextRead(table: Table, part: number, extent: Extent): Read {
+  if (typeof extent !== 'number') {
+    const length = (extent.at(-1) as number) - part;
+    return extent.length === 1 ? { part, offset: part, length } : { part, offset: part, length, ends: extent };
+  }
   const summary = table.peek(SUMMARY_PART)?.decoded as TableSummary | undefined;
   if (summary === undefined || part === SUMMARY_PART) {
     const { bytes, tailBytes } = table.meta;
@@ -352,7 +395,7 @@ function nextRead(table: Table, part: number, readAheadBytes: number): Read {
   const first = part % summary.blocksPerPage;
   const offset = index.offset(first);
   let end = first + 1;
-  while (end < index.count && index.offset(end + 1) - offset <= readAheadBytes) end++;
+  while (end < index.count && index.offset(end + 1) - offset <= extent) end++;
   const length = index.offset(end) - offset;
   if (end === first + 1) return { part, offset, length };
   // The page of the index may be evicted, and its memory reused, before the read ends.

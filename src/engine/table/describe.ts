@@ -3,8 +3,21 @@
 import { textOf } from '../../util/bytes.ts';
 import type { Disk } from '../../env/env.ts';
 import { RangeTombstones } from './range-tombstones.ts';
-import { decodeFooter, decodeRangeTombstones, FOOTER_BYTES, tableDamage, tablePath, type TableMeta } from './format.ts';
+import {
+  decodeFooter,
+  decodeProperties,
+  openPiece,
+  type Properties,
+  VALUES_CHECKSUM,
+  decodeRangeTombstones,
+  FOOTER_BYTES,
+  tableDamage,
+  tablePath,
+  type TableMeta,
+} from './format.ts';
 import { parseTail } from './tail.ts';
+import { openTable } from './scan.ts';
+import { BLOB_BYTES } from '../blob/reference.ts';
 
 /**
  * The same as `TableWriter.finish` returned for this table. Only the tail is read; `verifyTable` checks the rest
@@ -39,7 +52,24 @@ export function describeTable(disk: Disk, directory: string, number: number): Ta
       rangeTombstones:
         tail.rangeTombstones === undefined ? RangeTombstones.NONE : decodeRangeTombstones(tail.rangeTombstones),
       createdMs: numeric('created-ms'),
+      ...(tail.properties.has(BLOB_BYTES) ? { blobBytes: numeric(BLOB_BYTES) } : {}),
+      ...(tail.properties.has(VALUES_CHECKSUM) ? { isBlobFile: true } : {}),
     };
+  } finally {
+    file.close();
+  }
+}
+
+/** Reads only the footer and the properties. Throws like `describeTable`, and `corruption` if the file is missing. */
+export function readProperties(disk: Disk, directory: string, number: number): Properties {
+  const file = openTable(disk, directory, number);
+  try {
+    const bytes = file.size();
+    const footer = new Uint8Array(Math.min(FOOTER_BYTES, bytes));
+    file.readSync(footer, bytes - footer.length);
+    const { offset, length } = decodeFooter(footer, number, bytes).properties;
+    const piece = new Uint8Array(length);
+    return decodeProperties(openPiece(piece, 0, file.readSync(piece, offset), number, offset));
   } finally {
     file.close();
   }

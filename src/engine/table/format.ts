@@ -23,6 +23,7 @@ export const encoding = { RAW: 0, LZ4: 1 } as const;
 export const PARTITION_BLOCKS = 512;
 
 const MAGIC = utf8('KVORSST\x01');
+const VERSION_WITH_BLOBS = 2;
 const FLAG_TWO_LEVEL = 1;
 const TWO_32 = 0x1_0000_0000;
 
@@ -46,8 +47,13 @@ export interface TableMeta {
   readonly createdMs: number;
   /** The bytes in blob files to which its records refer. Absent if there are none. */
   readonly blobBytes?: number;
-  /** Set for a blob file, which holds only values. Its bounds are those of their keys, and `records` counts them. */
+  /** Set for a blob file, which holds values but no records. Its bounds are empty. */
   readonly isBlobFile?: true;
+}
+
+/** The size of an SSTable together with the values to which it refers. */
+export function bytesWithValues({ bytes, blobBytes = 0 }: TableMeta): number {
+  return bytes + blobBytes;
 }
 
 export function tableName(number: number): string {
@@ -140,7 +146,7 @@ export interface Footer {
   readonly properties: Handle;
 }
 
-export function encodeFooter(footer: Footer): Uint8Array {
+export function encodeFooter(footer: Footer, usesBlobs = false): Uint8Array {
   const bytes = new Uint8Array(FOOTER_BYTES);
   const view = new DataView(bytes.buffer);
   const wide = (at: number, value: number): void => {
@@ -157,6 +163,7 @@ export function encodeFooter(footer: Footer): Uint8Array {
   view.setUint32(80, footer.twoLevel ? FLAG_TWO_LEVEL : 0, true);
   view.setUint32(84, footer.tailBytes, true);
   bytes.set(MAGIC, 96);
+  if (usesBlobs) bytes[103] = VERSION_WITH_BLOBS;
   view.setUint32(88, footerChecksum(bytes), true);
   return bytes;
 }
@@ -170,7 +177,8 @@ export function decodeFooter(bytes: Uint8Array, fileNumber: number, fileBytes: n
   const damage = (what: string): EngineError => tableDamage(fileNumber, fileBytes - FOOTER_BYTES, what);
   if (bytes.length !== FOOTER_BYTES) throw damage('the file is shorter than a footer');
   for (let i = 0; i < 7; i++) if (bytes[96 + i] !== MAGIC[i]) throw damage('not an SSTable: wrong magic number');
-  if (bytes[103] !== MAGIC[7]) throw damage(`unknown format version ${bytes[103]}`);
+  if (bytes[103] !== MAGIC[7] && bytes[103] !== VERSION_WITH_BLOBS)
+    throw damage(`unknown format version ${bytes[103]}`);
   if (u32(bytes, 88) !== footerChecksum(bytes)) throw damage('checksum mismatch in the footer');
   const wide = (at: number): number => u32(bytes, at) + u32(bytes, at + 4) * TWO_32;
   const handle = (i: number): Handle => ({ offset: wide(16 + 16 * i), length: wide(24 + 16 * i) });
@@ -190,6 +198,9 @@ export function decodeFooter(bytes: Uint8Array, fileNumber: number, fileBytes: n
 
 /** Properties by name; numbers are decimal text, so that a dump is readable. */
 export type Properties = ReadonlyMap<string, Uint8Array>;
+
+/** The property that makes a table a blob file: the CRC32C of everything before its tail. */
+export const VALUES_CHECKSUM = 'values-checksum';
 
 /** Properties are stored as a block whose keys are their names. */
 export function encodeProperties(properties: Properties): Uint8Array {

@@ -3,7 +3,7 @@
  * number of reads that the device has been asked for.
  */
 
-import type { Disk, DiskFile } from '../../env/env.ts';
+import type { Disk, LookupFile } from '../../env/env.ts';
 import { tablePath } from './format.ts';
 import type { Table } from './reader.ts';
 
@@ -18,7 +18,7 @@ export class OpenFiles {
   readonly #directory: string;
   readonly #limit: number;
   /** In the order of their last use, once half of the allowed files are open. */
-  readonly #files = new Map<Table, DiskFile>();
+  readonly #files = new Map<Table, LookupFile>();
   #reading = 0;
   /** Reads that wait until another one has ended, oldest first. */
   readonly #waiting = new Set<() => void>();
@@ -42,6 +42,11 @@ export class OpenFiles {
     return this.#openNow(table)?.readCached?.(target, position, startsRead) === true;
   }
 
+  /** Does nothing unless the file is open. */
+  prefetch(table: Table, position: number, length: number): void {
+    this.#files.get(table)?.prefetch?.(position, length);
+  }
+
   async read(table: Table, target: Uint8Array, position: number): Promise<number> {
     if (this.#reading < MAX_DEVICE_READS) this.#reading++;
     else await new Promise<void>((resolve) => this.#waiting.add(resolve));
@@ -60,7 +65,7 @@ export class OpenFiles {
   }
 
   async #openAndRead(table: Table, target: Uint8Array, position: number): Promise<number> {
-    const file = await (this.#disk.openForLookups?.(this.#path(table)) as Promise<DiskFile>);
+    const file = await (this.#disk.openForLookups?.(this.#path(table)) as Promise<LookupFile>);
     const reading = file.read(target, position);
     // Another read may have opened the file meanwhile. A file is closed only when its reads have ended.
     if (table.isForgotten || this.#files.has(table)) file.close();
@@ -74,7 +79,7 @@ export class OpenFiles {
   }
 
   /** Returns the file if it is open, or if the disk has no asynchronous way to open it. */
-  #openNow(table: Table): DiskFile | undefined {
+  #openNow(table: Table): LookupFile | undefined {
     let file = this.#files.get(table);
     // Their order matters only once there are many.
     if (file !== undefined && this.#files.size <= this.#limit >> 1) return file;
@@ -85,7 +90,7 @@ export class OpenFiles {
     return file;
   }
 
-  #add(table: Table, file: DiskFile): void {
+  #add(table: Table, file: LookupFile): void {
     this.#files.set(table, file);
     if (this.#files.size > this.#limit) this.close(this.#files.keys().next().value as Table);
   }

@@ -2,7 +2,8 @@
  * Reads one table on the event loop: what is in memory is answered at once, anything else is reported as missing.
  *
  * A *part* of a table is something that is loaded and cached as a unit, and is named by a number: a data block by its
- * ordinal, and the summary and the pages of the filter and the index by negative numbers.
+ * ordinal, and the summary and the pages of the filter and the index by negative numbers. The parts of a blob file are its
+ * values, which are named by their offsets.
  *
  * Invariant: `damage` is never unset; from then on every look-up throws it, unless a cached page of the filter excludes
  * the key.
@@ -43,6 +44,8 @@ export class Table {
   readonly blocks: Slots = new Map();
   readonly pages: Slots = new Map();
   damage: EngineError | undefined = undefined;
+  /** In a blob file: the values that were found to be damaged, by their offsets. The others can still be read. */
+  damagedValues: Map<number, EngineError> | undefined = undefined;
   /** No version names the table any more. */
   isForgotten = false;
   /** How often a data block was asked for and was in memory. All tables of a cache share the counter. */
@@ -95,7 +98,7 @@ export class Table {
     if (block === undefined) return tableAnswer.MISS;
     hit.block = block;
     if (!findInBlock(block, key, keyLength, sequence, hit)) return tableAnswer.ABSENT;
-    return hit.kind === kind.PUT ? tableAnswer.FOUND : tableAnswer.DELETED;
+    return hit.kind === kind.DELETE ? tableAnswer.DELETED : tableAnswer.FOUND;
   }
 
   /**

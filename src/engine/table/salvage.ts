@@ -14,6 +14,9 @@ import {
 } from './format.ts';
 import { defaultTableFormat, type KeyPrefix, type TableFormat, TableWriter } from './writer.ts';
 import { type Disk, type DiskFile, messageOf } from '../../env/env.ts';
+import { Reference } from '../blob/reference.ts';
+import { type FileSet, Relocation } from '../blob/relocation.ts';
+import { kind } from '../log/record.ts';
 
 export interface SalvageOptions {
   readonly disk: Disk;
@@ -24,16 +27,18 @@ export interface SalvageOptions {
   readonly createdMs: number;
   readonly format?: TableFormat;
   readonly prefix?: KeyPrefix | undefined;
+  /** Damaged blob files. The new table has their readable values itself, and lacks the records of the others. */
+  readonly damagedFiles?: FileSet;
 }
 
 /** Records that are lost, or deletions: older records of these keys may have reappeared. */
 export interface LostKeys {
-  /** The lost keys are above this one. If undefined, they start at the table's first key. */
+  /** The lost keys are above this one, or for `values` begin with it. If undefined, they start at the table's first key. */
   readonly after: Uint8Array | undefined;
   /** The lost keys go up to this one. If undefined, they go to the table's last key. */
   readonly upTo: Uint8Array | undefined;
   /** What is lost of them. */
-  readonly what: 'records' | 'range tombstones';
+  readonly what: 'records' | 'values' | 'range tombstones';
   readonly why: string;
 }
 
@@ -68,7 +73,8 @@ function writeSaved(options: SalvageOptions, from: DiskFile, tail: SavedTail, lo
   const { disk, directory, newNumber, createdMs, format = defaultTableFormat, prefix } = options;
   const writer = new TableWriter({ disk, directory, number: newNumber, format, createdMs, prefix });
   try {
-    new LenientReader(from, options.number, tail, lost).readAll(writer);
+    const values = new Relocation(disk, directory, options.damagedFiles ?? new Set());
+    new LenientReader(from, options.number, tail, lost, values).readAll(writer);
     writer.setRangeTombstones(tail.rangeTombstones);
     if (!writer.isEmpty) return writer.finish();
     writer.abandon();
@@ -115,10 +121,15 @@ class LenientReader {
   readonly #tail: SavedTail;
   readonly #lost: LostKeys[];
   readonly #cursor = new BlockCursor();
+  readonly #values: Relocation;
+  readonly #reference = new Reference();
+  /** Whether the last value that was read from a blob file is lost. */
+  #isLosingValues = false;
   /** Index key of the previous block. */
   #before: Uint8Array | undefined;
 
-  constructor(file: DiskFile, number: number, tail: SavedTail, lost: LostKeys[]) {
+  constructor(file: DiskFile, number: number, tail: SavedTail, lost: LostKeys[], values: Relocation) {
+    this.#values = values;
     this.#file = file;
     this.#number = number;
     this.#tail = tail;
@@ -143,11 +154,27 @@ class LenientReader {
       if (block === undefined) continue;
       const cursor = this.#cursor;
       cursor.open(block);
-      while (cursor.next()) {
-        const { keyBytes, keyStart, keyEnd, kind, sequence, valueStart, valueEnd } = cursor;
-        writer.add(keyBytes, keyStart, keyEnd, kind, sequence, block, valueStart, valueEnd);
-      }
+      while (cursor.next()) this.#copyRecord(writer);
     }
+  }
+
+  #copyRecord(writer: TableWriter): void {
+    const { keyBytes, keyStart, keyEnd, kind: recordKind, sequence, block, valueStart, valueEnd } = this.#cursor;
+    const reference = this.#reference;
+    if (recordKind !== kind.REFERENCE || !this.#values.files.has(reference.read(block, valueStart).file)) {
+      writer.add(keyBytes, keyStart, keyEnd, recordKind, sequence, block, valueStart, valueEnd);
+      return;
+    }
+    const value = this.#values.read(reference);
+    if (value === undefined) this.#loseValue(keyBytes.slice(keyStart, keyEnd), reference.file);
+    else writer.add(keyBytes, keyStart, keyEnd, kind.PUT, sequence, value, 0, value.length);
+    this.#isLosingValues = value === undefined;
+  }
+
+  /** Successive losses are one entry, since a missing file has tens of thousands of values. */
+  #loseValue(key: Uint8Array, file: number): void {
+    const previous = this.#isLosingValues && this.#lost.at(-1)?.what === 'values' ? this.#lost.pop() : undefined;
+    this.#lost.push({ after: key, what: 'values', why: this.#values.damaged.get(file) ?? '', ...previous, upTo: key });
   }
 
   /** The piece to which entry `i` of an index refers; undefined if it is damaged, which is noted. */

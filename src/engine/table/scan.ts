@@ -3,15 +3,26 @@
  * are not used, and every checksum is verified.
  */
 
-import { compareBytes, compareRanges, EMPTY } from '../../util/bytes.ts';
+import { crc32c } from '@node-rs/crc32';
+import { compareBytes, compareRanges, EMPTY, equalBytes, textOf } from '../../util/bytes.ts';
 import type { Disk, DiskFile } from '../../env/env.ts';
 import { DiskError } from '../../env/env.ts';
 import { BlockCursor } from './block-reader.ts';
 import { hashKey, mayContain } from './bloom-filter.ts';
 import { KeyIndex } from './key-index.ts';
 import { kind } from '../log/record.ts';
-import { decodeRangeTombstones, openPiece, tableDamage, tablePath, type Handle, type TableMeta } from './format.ts';
+import {
+  decodeRangeTombstones,
+  PARTITION_BLOCKS,
+  VALUES_CHECKSUM,
+  openPiece,
+  tableDamage,
+  tablePath,
+  type Handle,
+  type TableMeta,
+} from './format.ts';
 import { parseTail, type TableTail } from './tail.ts';
+import { ReferenceTotals } from '../blob/reference.ts';
 
 /** Bytes read at a time; a larger block is read on its own. */
 const READ_BYTES = 256 * 1024;
@@ -76,6 +87,27 @@ export class TableScan {
     while (offset >= index.offset(this.#next + 1)) this.#next++;
     const start = index.offset(this.#next);
     return { offset: start, length: index.offset(this.#next + 1) - start, indexKey: index.key(this.#next) };
+  }
+
+  /** Finds a block by its ordinal, without reading it. Requires: `next` and `skipTo` are not used afterwards. */
+  blockAt(ordinal: number): Handle {
+    const partition = this.tail.twoLevel ? Math.floor(ordinal / PARTITION_BLOCKS) : 0;
+    if (partition !== this.#partition) this.#index = this.#readPartition((this.#partition = partition));
+    const at = ordinal - partition * PARTITION_BLOCKS;
+    return { offset: this.#index.offset(at), length: this.#index.offset(at + 1) - this.#index.offset(at) };
+  }
+
+  /** Checks all values of a blob file against their common checksum. `stopped` is told the size of each read. */
+  verifyValues(stopped: (bytes: number) => boolean): void {
+    const { number, bytes, tailBytes } = this.#table;
+    let checksum = 0;
+    for (let offset = 0; offset < bytes - tailBytes; offset += this.#chunk.length) {
+      if (stopped(READ_BYTES)) return;
+      this.#readChunk(offset, offset);
+      checksum = crc32c(this.#chunk, checksum);
+    }
+    if (String(checksum) !== textOf(this.tail.properties.get(VALUES_CHECKSUM) ?? EMPTY))
+      throw tableDamage(number, 0, 'checksum mismatch in the values of a blob file');
   }
 
   /** Reads one block without the blocks after it, and returns `cursor`, which is before its first record. */
@@ -146,7 +178,8 @@ export class TableScan {
   }
 }
 
-function openTable(disk: Pick<Disk, 'open'>, directory: string, number: number): DiskFile {
+/** Throws `corruption` if the file is missing. */
+export function openTable(disk: Pick<Disk, 'open'>, directory: string, number: number): DiskFile {
   try {
     return disk.open(tablePath(directory, number), 'read');
   } catch (error) {
@@ -165,11 +198,12 @@ export function verifyTable(
   disk: Pick<Disk, 'open'>,
   directory: string,
   meta: TableMeta,
-  stopped?: () => boolean,
+  stopped: (bytes?: number) => boolean = () => false,
 ): void {
   const scan = new TableScan(disk, directory, meta);
   try {
-    new Verification(meta, scan).run(stopped ?? (() => false));
+    if (meta.isBlobFile) scan.verifyValues(stopped);
+    else new Verification(meta, scan).run(stopped);
   } finally {
     scan.close();
   }
@@ -182,6 +216,7 @@ export function verifyTable(
 class Verification {
   readonly #meta: TableMeta;
   readonly #scan: TableScan;
+  readonly #references = new ReferenceTotals();
   #lastKey = new Uint8Array(256);
   #lastLength = 0;
   #lastSequence = 0;
@@ -232,10 +267,13 @@ class Verification {
     this.#minSequence = Math.min(this.#minSequence, sequence);
     this.#maxSequence = Math.max(this.#maxSequence, sequence);
     this.#records++;
-    if (this.#scan.cursor.kind === kind.DELETE) this.#tombstones++;
+    const { cursor } = this.#scan;
+    if (cursor.kind === kind.DELETE) this.#tombstones++;
+    else if (cursor.kind === kind.REFERENCE) this.#references.add(cursor.block, cursor.valueStart);
   }
 
   #checkBlockEnd(indexKey: Uint8Array): void {
+    this.#references.endBlock();
     if (compareRanges(this.#lastKey, 0, this.#lastLength, indexKey, 0, indexKey.length) > 0) {
       throw this.#damage('a record cannot be found through the index');
     }
@@ -252,6 +290,7 @@ class Verification {
   #checkTotals(blocks: number): void {
     const meta = this.#meta;
     this.#checkRangeTombstones();
+    this.#checkReferences();
     if (blocks !== this.#scan.tail.blockCount) throw this.#damage('the number of blocks is wrong');
     if (this.#records !== meta.records || this.#tombstones !== meta.tombstones) {
       throw this.#damage(`it has ${this.#records} records, but ${meta.records} were written`);
@@ -259,6 +298,16 @@ class Verification {
     if (this.#minSequence !== meta.minSequence || this.#maxSequence !== meta.maxSequence) {
       throw this.#damage('its sequence numbers differ from those that were written');
     }
+  }
+
+  /** Blob files are deleted on the strength of these properties. */
+  #checkReferences(): void {
+    const { properties } = this.#scan.tail;
+    const same = [...this.#references.properties()].every(([name, value]) =>
+      equalBytes(value, properties.get(name) ?? EMPTY),
+    );
+    if (!same || this.#references.bytes !== (this.#meta.blobBytes ?? 0))
+      throw this.#damage('its references to blob files differ from those that were written');
   }
 
   #checkRangeTombstones(): void {

@@ -15,6 +15,7 @@ import { SUMMARY_PART, type Table } from './reader.ts';
 import type { TableSummary } from './summary.ts';
 import { lookup, type Lookup } from '../store.ts';
 import type { TableCache } from './cache.ts';
+import { type BlobFiles, ValueLoader } from '../blob/value-loader.ts';
 
 /** Read-ahead starts with this at the second block and doubles up to the limit. */
 const FIRST_READ_AHEAD_BYTES = 16 * 1024;
@@ -29,6 +30,7 @@ type Entry = (typeof entry)[keyof typeof entry];
 
 export interface TableSourceOptions {
   readonly cache: TableCache;
+  readonly blobFiles: BlobFiles;
   /** Ascending, not overlapping. */
   readonly tables: Level;
   /** The walk stays within the tables [from, to). */
@@ -42,6 +44,9 @@ export interface TableSourceOptions {
 
 export class TableSource implements Source {
   readonly #cache: TableCache;
+  readonly #blobFiles: BlobFiles;
+  #values: ValueLoader | undefined;
+  #missesValue = false;
   readonly #tables: Level;
   readonly #from: number;
   readonly #to: number;
@@ -75,6 +80,7 @@ export class TableSource implements Source {
 
   constructor(options: TableSourceOptions) {
     this.#cache = options.cache;
+    this.#blobFiles = options.blobFiles;
     this.#tables = options.tables;
     this.#from = options.from;
     this.#to = options.to;
@@ -148,7 +154,15 @@ export class TableSource implements Source {
     return found;
   }
 
+  resolve(): Uint8Array | undefined {
+    this.#values ??= new ValueLoader(this.#cache, this.#blobFiles, this.#reverse);
+    const value = this.#values.valueAt(this.#currentTable() as Table, this.#cursor.block, this.#cursor.valueStart);
+    this.#missesValue = value === undefined;
+    return value;
+  }
+
   load(): Promise<void> {
+    if (this.#missesValue) return (this.#values as ValueLoader).load();
     const table = this.#missedTable;
     if (table === undefined) return Promise.resolve();
     this.#missedTable = undefined;
@@ -184,6 +198,7 @@ export class TableSource implements Source {
   }
 
   close(): void {
+    this.#values?.close();
     this.#ended = true;
     this.#letGo();
     if (this.#standing !== undefined) this.#cache.blocks.leave(this.#standing);
@@ -346,6 +361,7 @@ export class TableSource implements Source {
 
   #miss(table: Table, missing: number): Lookup {
     this.#missedTable = table;
+    this.#missesValue = false;
     this.#missed = missing;
     return lookup.MISS;
   }

@@ -1,5 +1,5 @@
 /**
- * SSTables: immutable files of records in order. Format, version 1.
+ * SSTables: immutable files of records in order. Format, versions 1 and 2.
  *
  * ```
  * file     data block* | index partition* | tail
@@ -12,7 +12,7 @@
  *          84  u32  length of the tail
  *          88  u32  CRC32C of bytes 0 to 88 and 92 to 104
  *          92  u32  0
- *          96  "KVORSST" and the version of the format, 0x01
+ *          96  "KVORSST" and the version of the format: 2 for a blob file or a table with references, else 1
  * ```
  *
  * All numbers are little-endian; every piece but the footer has the trailer shown at `piece`, which its length
@@ -20,6 +20,9 @@
  * or, with two levels, to partitions of 512 entries that do. The filter (bloom-filter.ts) has the hash of every key
  * and, if the caller gave an extractor, of every key prefix. Range tombstones and properties are blocks; `TableMeta`
  * describes the properties.
+ *
+ * A *blob file* is a table without records. In place of data blocks it has one piece for each value, and other tables
+ * refer to these by their offsets (blob/reference.ts). Its property `values-checksum` lets it be verified without them.
  *
  * The checksum of a piece is CRC32C(payload, encoding) XOR a word made from table number and offset, so a block
  * written to or read from the wrong place counts as damage. A file is a table only if its footer is valid and has
@@ -30,6 +33,7 @@
  * Invariants: records come in order (block.ts); a key's records are in one block.
  */
 
+import { crc32c } from '@node-rs/crc32';
 import { assert } from '../../util/assert.ts';
 import { compareBytes, copyOf, EMPTY, utf8 } from '../../util/bytes.ts';
 import type { Disk, DiskFile } from '../../env/env.ts';
@@ -50,9 +54,11 @@ import {
   pieceChecksum,
   tablePath,
   TRAILER_BYTES,
+  VALUES_CHECKSUM,
   type Handle,
   type TableMeta,
 } from './format.ts';
+import { ReferenceTotals } from '../blob/reference.ts';
 
 /**
  * A data block is closed at this payload, as in LevelDB and RocksDB. 20,000 hot keys of 100 bytes among 3 million
@@ -77,6 +83,17 @@ export interface TableFormat {
   readonly lz4FromLevel?: number;
   /** 0: no filter. */
   readonly filterBitsPerKey: number;
+  /** Without it, all values are written into the SSTables. */
+  readonly blobs?: BlobFormat | undefined;
+}
+
+export interface BlobFormat {
+  /** Values of at least this length are written to blob files. */
+  readonly minValueBytes: number;
+  /** Applies to each value, whatever the level of its key, since a value is rarely written again. */
+  readonly compression: 'none' | 'lz4';
+  /** If set, such values are only counted, because blob files may not be written yet. */
+  readonly isDryRun?: boolean;
 }
 
 export const defaultTableFormat: TableFormat = {
@@ -118,6 +135,9 @@ const spareBuffers: Uint8Array[] = [];
 const spareHashes: Uint32Array[] = [];
 const NO_HASHES = new Uint32Array(0);
 
+/** A job writes an SSTable and a blob file at the same time. */
+const MAX_SPARES = 2;
+
 /** Larger arrays of hashes are not kept; tables of ordinary size have fewer. */
 const KEPT_HASHES = 1 << 20;
 
@@ -145,6 +165,10 @@ export class TableWriter {
   #minSequence = Number.MAX_SAFE_INTEGER;
   #maxSequence = 0;
   #rangeTombstones = RangeTombstones.NONE;
+  readonly #references = new ReferenceTotals();
+  #isBlobFile = false;
+  /** In a blob file: the checksum of the bytes that were written. */
+  #checksum = 0;
 
   constructor(options: TableWriterOptions) {
     this.#options = options;
@@ -153,6 +177,10 @@ export class TableWriter {
     // Left behind by a process that crashed; its number was never used.
     if (options.disk.exists(this.#temporaryPath)) options.disk.unlink(this.#temporaryPath);
     this.#file = options.disk.open(this.#temporaryPath, 'create');
+  }
+
+  get number(): number {
+    return this.#options.number;
   }
 
   get records(): number {
@@ -165,7 +193,7 @@ export class TableWriter {
   }
 
   get isEmpty(): boolean {
-    return this.#records === 0 && this.#rangeTombstones.count === 0;
+    return this.#records === 0 && this.#rangeTombstones.count === 0 && !this.#isBlobFile;
   }
 
   add(
@@ -191,10 +219,19 @@ export class TableWriter {
     block.add(keyBytes, keyStart, keyEnd, recordKind, sequence, valueBytes, valueStart, valueEnd);
     this.#records++;
     if (recordKind === kind.DELETE) this.#tombstones++;
+    else if (recordKind === kind.REFERENCE) this.#references.add(valueBytes, valueStart);
     this.#keyBytes += keyLength;
     this.#valueBytes += valueLength;
     if (sequence < this.#minSequence) this.#minSequence = sequence;
     if (sequence > this.#maxSequence) this.#maxSequence = sequence;
+  }
+
+  /** Adds a value, which makes this a blob file. Requires: it gets neither records nor range tombstones. */
+  addValue(value: Uint8Array): Handle {
+    this.#isBlobFile = true;
+    this.#minSequence = 0;
+    this.#valueBytes += value.length;
+    return this.#writePiece(value, this.#options.format.blobs?.compression === 'lz4' && this.#isHopeful());
   }
 
   /** Requires: at most once, before `finish`. */
@@ -230,8 +267,8 @@ export class TableWriter {
   /** Returns the buffers for reuse. May be called again. */
   #giveBack(): void {
     if (this.#hashes === NO_HASHES) return;
-    if (this.#buffer.length === BUFFER_BYTES && spareBuffers.length === 0) spareBuffers.push(this.#buffer);
-    if (this.#hashes.length <= KEPT_HASHES && spareHashes.length === 0) spareHashes.push(this.#hashes);
+    if (this.#buffer.length === BUFFER_BYTES && spareBuffers.length < MAX_SPARES) spareBuffers.push(this.#buffer);
+    if (this.#hashes.length <= KEPT_HASHES && spareHashes.length < MAX_SPARES) spareHashes.push(this.#hashes);
     this.#buffer = EMPTY;
     this.#hashes = NO_HASHES;
   }
@@ -243,6 +280,8 @@ export class TableWriter {
       lastKey = this.#block.lastKey.slice(0, this.#block.lastKeyLength);
       this.#finishBlock(lastKey);
     }
+    if (this.#isBlobFile) this.#flushBuffer();
+    const blobBytes = this.#references.bytes;
     const twoLevel = this.#index.count > PARTITION_BLOCKS;
     const index = twoLevel ? this.#finishPartitions() : this.#index.finish(this.#blockOffset);
     const tailOffset = this.#offset();
@@ -257,16 +296,19 @@ export class TableWriter {
     const properties = this.#writePiece(encodeProperties(this.#properties(bounds)));
     const fileBytes = this.#offset() + FOOTER_BYTES;
     this.#append(
-      encodeFooter({
-        fileNumber: number,
-        fileBytes,
-        tailBytes: fileBytes - tailOffset,
-        twoLevel,
-        filter,
-        rangeTombstones: tombstones,
-        index: indexHandle,
-        properties,
-      }),
+      encodeFooter(
+        {
+          fileNumber: number,
+          fileBytes,
+          tailBytes: fileBytes - tailOffset,
+          twoLevel,
+          filter,
+          rangeTombstones: tombstones,
+          index: indexHandle,
+          properties,
+        },
+        this.#isBlobFile || blobBytes > 0,
+      ),
     );
     return {
       bytes: fileBytes,
@@ -277,10 +319,13 @@ export class TableWriter {
       minSequence: this.#minSequence,
       maxSequence: this.#maxSequence,
       rangeTombstones: this.#rangeTombstones,
+      ...(blobBytes > 0 ? { blobBytes } : {}),
+      ...(this.#isBlobFile ? { isBlobFile: true } : {}),
     };
   }
 
   #bounds(lastKey: Uint8Array): { lower: Uint8Array; upper: Uint8Array } {
+    if (this.#isBlobFile) return { lower: new Uint8Array(0), upper: new Uint8Array(0) };
     let lower = this.#firstKey;
     let upper: Uint8Array | undefined;
     if (this.#records > 0) {
@@ -312,8 +357,10 @@ export class TableWriter {
     const properties = new Map<string, Uint8Array>([
       ['lower', bounds.lower],
       ['upper', bounds.upper],
-      ['compression', utf8(format.compression)],
+      ['compression', utf8((this.#isBlobFile ? (format.blobs ?? format) : format).compression)],
+      ...this.#references.properties(),
     ]);
+    if (this.#isBlobFile) properties.set(VALUES_CHECKSUM, utf8(String(this.#checksum)));
     if (this.#options.prefix !== undefined) properties.set('prefix', utf8(this.#options.prefix.name));
     for (const [name, value] of Object.entries(numbers)) properties.set(name, utf8(String(value)));
     return properties;
@@ -341,6 +388,7 @@ export class TableWriter {
     this.#closePiece(length, this.#options.format.compression === 'lz4' && this.#isHopeful());
     this.#blockOffset = this.#offset();
     this.#block.clear();
+    this.#references.endBlock();
   }
 
   #isHopeful(): boolean {
@@ -386,10 +434,10 @@ export class TableWriter {
     return this.#written + this.#buffered;
   }
 
-  #writePiece(payload: Uint8Array): Handle {
+  #writePiece(payload: Uint8Array, compress = false): Handle {
     this.#reserve(payload.length + TRAILER_BYTES);
     this.#buffer.set(payload, this.#buffered);
-    return this.#closePiece(payload.length, false);
+    return this.#closePiece(payload.length, compress);
   }
 
   /** Makes a piece of the payload that follows the buffered data, with room for a trailer. */
@@ -430,6 +478,7 @@ export class TableWriter {
     this.#file.writeSync(this.#buffer.subarray(0, this.#buffered), this.#written);
     // Otherwise the final sync would send the whole file to the device at once, and reads would queue behind it.
     this.#file.startWriteBack?.();
+    if (this.#isBlobFile) this.#checksum = crc32c(this.#buffer.subarray(0, this.#buffered), this.#checksum);
     this.#written += this.#buffered;
     this.#buffered = 0;
     if (this.#buffer.length > BUFFER_BYTES) this.#buffer = new Uint8Array(BUFFER_BYTES);

@@ -88,7 +88,9 @@ export class DatabaseView {
   /** The long change of this view's command, if it has run. */
   long: LongRun | undefined = undefined;
 
-  /** With a `source`, rows are read from there instead of from the store. */
+  /** With a `source`, rows are read from there instead of from the store. */ /** Set during `rowWithoutValue`. */
+  private skipsValue = false;
+
   constructor(keyspace: ViewedKeyspace, store: Store, source?: RowSource) {
     this.keyspace = keyspace;
     this.store = store;
@@ -133,7 +135,26 @@ export class DatabaseView {
   rowIn(bytes: Uint8Array, start: number, end: number, database = this.database): Row {
     const physical = this.physicalDatabase(database);
     const kept = this.seen.isUnused ? this.takeKept(bytes, start, end, physical) : undefined;
-    return kept ?? this.seen.rowOf(bytes, start, end, physical, this);
+    const row = kept ?? this.seen.rowOf(bytes, start, end, physical, this);
+    // An earlier command of this view has skipped the value, and then left it in place.
+    if (row.live && row.before.bytes === undefined && !row.replaced && this.source === undefined)
+      this.readHead(row, false);
+    return row;
+  }
+
+  /**
+   * Like `rowIn`, but a string is not read from its blob file. Requires: the caller does not read the row's value, and
+   * changes the row only by replacing or removing it.
+   */
+  rowWithoutValue(bytes: Uint8Array, start: number, end: number): Row {
+    const physical = this.physicalDatabase(this.database);
+    const kept = this.seen.isUnused ? this.takeKept(bytes, start, end, physical) : undefined;
+    this.skipsValue = true;
+    try {
+      return kept ?? this.seen.rowOf(bytes, start, end, physical, this);
+    } finally {
+      this.skipsValue = false;
+    }
   }
 
   /** Reads a row that the view has not seen yet. Only `SeenRows` calls it. Throws `Miss`. */
@@ -280,16 +301,28 @@ export class DatabaseView {
       return;
     }
     if (this.waitsForHeld && this.keyspace.held.size > 0) this.missHeld(row);
+    if (this.readHead(row, this.skipsValue)) this.judge(row);
+  }
+
+  /** Fills `row.before` from the store. Returns false if that has no such row. Throws `Miss`. */
+  private readHead(row: Row, headerOnly: boolean): boolean {
+    const { head, headLength, before } = row;
     const found = this.found;
-    const outcome = this.store.get(head, headLength, found);
-    if (outcome === lookup.ABSENT) return;
+    const outcome = this.store.get(head, headLength, found, headerOnly);
+    if (outcome === lookup.ABSENT) return false;
     if (outcome === lookup.MISS) {
       const key = head.slice(0, headLength);
-      throw new Miss(() => this.store.fetch(key));
+      throw new Miss(() => this.store.fetch(key, headerOnly));
     }
     if (found.sequence > this.sequenceSeen) this.sequenceSeen = found.sequence;
-    readHead(row.before, found.bytes, found.start, found.end);
-    this.judge(row);
+    readHead(before, found.bytes, found.start, found.end);
+    if (!headerOnly || found.omitted === 0) return true;
+    // The commit looks into the old value of an indexed document or a linked key.
+    if (before.type !== rowType.STRING || this.keyspace.linkedKeys.covers(head, headLength))
+      return this.readHead(row, false);
+    before.bytes = undefined;
+    before.valueEnd += found.omitted;
+    return true;
   }
 
   private missHeld(row: Row): void {

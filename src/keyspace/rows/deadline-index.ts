@@ -38,6 +38,8 @@ export interface FlushMarks {
 
 /** The part of the keyspace that a sweep uses. */
 export interface DueState extends FlushMarks {
+  /** Undefined if the node has no secondary index. */
+  readonly indexes: object | undefined;
   readonly firstDue: FirstDue;
   /** The bounds that running sweeps have taken out of `firstDue` while they read. */
   readonly suspendedDue: number[];
@@ -194,7 +196,7 @@ export class DueWalk {
       const key = entry.subarray(index.prefix.length + 8);
       if (await this.isReadable(key)) {
         if (store.refusal !== undefined || !mayWrite()) return false;
-        const outcome = store.get(key, key.length, found);
+        const outcome = store.get(key, key.length, found, this.skipsValues);
         if (outcome === lookup.MISS) return true;
         // Drop a stale entry in this tick: by the next one the row may exist again with the same deadline, and need it.
         const isDue = outcome === lookup.FOUND && this.isDue(entry, key);
@@ -233,11 +235,17 @@ export class DueWalk {
     }
   }
 
+  /** Removing a row needs only its header, unless an index looks into the old value. */
+  private get skipsValues(): boolean {
+    return this.state.indexes === undefined;
+  }
+
   /** Loads a row into memory. Returns false if it may be in a damaged SSTable. */
   private async isReadable(key: Uint8Array): Promise<boolean> {
     const { store, found } = this;
     try {
-      while (store.get(key, key.length, found) === lookup.MISS) await store.fetch(key);
+      while (store.get(key, key.length, found, this.skipsValues) === lookup.MISS)
+        await store.fetch(key, this.skipsValues);
       return true;
     } catch (error) {
       if (isCorruption(error)) return false;
@@ -248,7 +256,7 @@ export class DueWalk {
   /** Whether the row that was found still has the deadline of this entry. */
   private isDue(entry: Uint8Array, key: Uint8Array): boolean {
     const { found, head, index, state } = this;
-    readHead(head, found.bytes, found.start, found.end);
+    readHead(head, found.bytes, found.start, found.end + found.omitted);
     if (index.dueMs(head) !== readStamp(entry, index.prefix.length)) return false;
     return !state.isFlushed(databaseOfHead(key), slotOfHead(key), head.stamp, head.actor);
   }

@@ -9,7 +9,7 @@ const MAX_PASSED = 10_000;
 /** Returns copies of up to `most` keys, in order. Waits for blocks that are not in memory. Throws `EngineError`. */
 export async function firstKeys(store: Store, range: CursorOptions, most: number): Promise<Uint8Array[]> {
   const keys: Uint8Array[] = [];
-  const cursor = store.cursor({ mostPassed: MAX_PASSED, ...range });
+  const cursor = store.cursor({ mostPassed: MAX_PASSED, ...range, headersOnly: true });
   try {
     while (keys.length < most) {
       const step = cursor.next();

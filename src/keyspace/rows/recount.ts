@@ -38,7 +38,7 @@ export async function recountRows(store: Store, state: KeyspaceState, keyspace: 
     else isDurable = false;
     batch.clear();
   };
-  const cursor = store.cursor({ upper: Uint8Array.of(EXPIRY_PREFIX >> 8, EXPIRY_PREFIX & 0xff) });
+  const cursor = store.cursor({ upper: Uint8Array.of(EXPIRY_PREFIX >> 8, EXPIRY_PREFIX & 0xff), headersOnly: true });
   try {
     for (let step = cursor.next(); step !== lookup.ABSENT; step = cursor.next()) {
       if (step === lookup.MISS) {

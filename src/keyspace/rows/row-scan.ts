@@ -324,6 +324,7 @@ export class StoredRows implements RowScan {
       upper: databaseStart(this.endSlot, 0),
       reverse: this.reverse,
       skipsTombstones: true,
+      headersOnly: true,
     });
   }
 

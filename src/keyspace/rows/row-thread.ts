@@ -2,8 +2,10 @@
 
 import { engineThread } from '../../engine/engine-thread.ts';
 import { createFilter, type RowFilterState } from './row-filter.ts';
+import { headerBytes } from './row-header.ts';
 
 export default engineThread({
+  headerBytes,
   createFilter(state) {
     const filter = createFilter(state as RowFilterState);
     return (key, keyStart, keyEnd, value, valueStart, valueEnd, bottommost) =>

@@ -75,7 +75,11 @@ export class TreeBuilder {
     const { trees, walk } = this.options;
     const end = Math.min(slot + SLOTS_AHEAD, SLOT_COUNT);
     let filled = slot;
-    const cursor = walk.store.cursor({ lower: databaseStart(slot, 0), upper: databaseStart(end, 0) });
+    const cursor = walk.store.cursor({
+      lower: databaseStart(slot, 0),
+      upper: databaseStart(end, 0),
+      headersOnly: true,
+    });
     try {
       const step = cursor.next();
       if (step === lookup.ABSENT) filled = end;

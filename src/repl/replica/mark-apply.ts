@@ -134,7 +134,11 @@ export class MarkApply {
    * read.
    */
   private countAbove(slot: number, database: number, mark: Version): number | undefined {
-    const cursor = this.store.cursor({ lower: databaseStart(slot, database), upper: databaseEnd(slot, database) });
+    const cursor = this.store.cursor({
+      lower: databaseStart(slot, database),
+      upper: databaseEnd(slot, database),
+      headersOnly: true,
+    });
     let count = 0;
     try {
       for (;;) {

@@ -126,7 +126,7 @@ export class MarkReclaim {
   private async systemCells(slots: readonly number[]): Promise<Map<number, Cell[]>> {
     const { store, timers } = this.options;
     const cells = new Map<number, Cell[]>();
-    const cursor = store.cursor({ lower: databaseStart(0, 0), upper: databaseStart(SLOT_COUNT, 0) });
+    const cursor = store.cursor({ lower: databaseStart(0, 0), upper: databaseStart(SLOT_COUNT, 0), headersOnly: true });
     try {
       for (const [i, slot] of slots.entries()) {
         if (i % SLOTS_PER_TICK === SLOTS_PER_TICK - 1) await tickEnd(timers);

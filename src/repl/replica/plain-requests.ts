@@ -128,10 +128,10 @@ export class PlainRequests {
     const { name, found, stored } = this;
     if (nameEnd - nameStart > MAX_NAME_BYTES || this.isCopying()) return undefined;
     try {
-      const outcome = this.store.get(name, copyInto(name, 0, bytes, nameStart, nameEnd), found);
+      const outcome = this.store.get(name, copyInto(name, 0, bytes, nameStart, nameEnd), found, true);
       if (outcome === lookup.MISS) return undefined;
       stored.reset();
-      if (outcome === lookup.FOUND) readHead(stored, found.bytes, found.start, found.end);
+      if (outcome === lookup.FOUND) readHead(stored, found.bytes, found.start, found.end + found.omitted);
     } catch (thrown) {
       if (!(thrown instanceof EngineError)) throw thrown;
       return undefined;

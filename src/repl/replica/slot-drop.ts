@@ -149,7 +149,7 @@ export class SlotDrop {
     const wanted = this.urgentCount > 0 ? this.urgent.slice() : this.waits.slice();
     const first = wanted.indexOf(1);
     const upper = databaseStart(SLOT_COUNT, 0);
-    const cursor = this.store.cursor({ lower: databaseStart(first, 0), upper });
+    const cursor = this.store.cursor({ lower: databaseStart(first, 0), upper, headersOnly: true });
     const batch = this.store.newBatch();
     const dropped: number[] = [];
     try {
@@ -201,7 +201,11 @@ export class SlotDrop {
 
   private async holdsAnything(): Promise<boolean> {
     if (this.state.flushMarks.some((mark) => mark > 0)) return true;
-    const cursor = this.store.cursor({ lower: databaseStart(0, 0), upper: databaseStart(SLOT_COUNT, 0) });
+    const cursor = this.store.cursor({
+      lower: databaseStart(0, 0),
+      upper: databaseStart(SLOT_COUNT, 0),
+      headersOnly: true,
+    });
     try {
       const holds = (await seekSlot(cursor, 0)) < SLOT_COUNT;
       this.isWhole = holds;

@@ -30,7 +30,7 @@ export class SlotFill {
     this.isScanned = true;
     const names = new Set<number>();
     const range = { lower: databaseStart(this.slot, 0), upper: databaseStart(this.slot + 1, 0) };
-    const cursor = store.cursor({ ...range, mostPassed: MAX_SCANNED });
+    const cursor = store.cursor({ ...range, mostPassed: MAX_SCANNED, headersOnly: true });
     try {
       for (let records = 0; records < MAX_SCANNED; records++) {
         const step = cursor.next();

@@ -58,7 +58,10 @@ export async function visitRows(deps: WalkDeps, slot: number, visit: RowVisitor,
   }
 }
 
-/** Returns false to stop the scan. The key and the head are valid only during the call. */
+/**
+ * Returns false to stop the scan. The key and the head are valid only during the call. The head has the length of its
+ * value, but its bytes may end after the header (keyspace/rows/row-header.ts).
+ */
 export type RowVisitor = (key: Uint8Array, head: Head) => boolean;
 
 class Walk {
@@ -87,6 +90,7 @@ class Walk {
     this.cursor = deps.store.cursor({
       lower: begin,
       upper: last === undefined ? begin : databaseStart(last.end, 0),
+      headersOnly: true,
     });
   }
 
@@ -155,7 +159,7 @@ class Walk {
     const { flushMarks, slotMarks } = this.deps.state;
     const value = this.cursor.value;
     this.stepped = 0;
-    readHead(head, value, 0, value.length);
+    readHead(head, value, 0, this.cursor.valueLength);
     if (isAbsentType(head.type) && !this.request.deleted) return;
     if (this.visit === undefined && this.deps.state.isGone(slot, head)) return;
     const database = databaseOfHead(key);

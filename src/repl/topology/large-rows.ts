@@ -39,7 +39,7 @@ export async function findLargeRow(
 ): Promise<LargeRow | undefined> {
   const { store, timers, keyspace } = deps;
   const head = new Head();
-  const cursor = store.cursor({ upper: Uint8Array.of(EXPIRY_PREFIX >> 8, EXPIRY_PREFIX & 0xff) });
+  const cursor = store.cursor({ upper: Uint8Array.of(EXPIRY_PREFIX >> 8, EXPIRY_PREFIX & 0xff), headersOnly: true });
   let bytes = 0;
   let isLive = false;
   try {
@@ -58,7 +58,7 @@ export async function findLargeRow(
             head.type !== rowType.DELETED && !hasElements(head.type) && database !== SYSTEM_DATABASE && !isFlushed;
           bytes = 0;
         }
-        bytes += key.length - end + value.length;
+        bytes += key.length - end + cursor.valueLength;
         if (isLive && bytes > maxBytes) {
           return { database: databaseOfHead(key), key: textOf(keyOfHead(key.subarray(0, end))), bytes };
         }

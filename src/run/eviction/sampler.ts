@@ -151,7 +151,13 @@ export class Sampler {
     let target: Uint8Array | undefined = this.resumeAt ?? databaseStart(slot, 0);
     if (this.cursor === undefined) {
       this.written.fill(0);
-      this.cursor = store.cursor({ lower: target, upper: END, skipsTombstones: true, mostPassed: WORK_PER_TICK });
+      this.cursor = store.cursor({
+        lower: target,
+        upper: END,
+        skipsTombstones: true,
+        mostPassed: WORK_PER_TICK,
+        headersOnly: true,
+      });
     }
     const { cursor } = this;
     let isThere = ahead !== undefined && slotOfHead(ahead) >= slot;
@@ -175,7 +181,7 @@ export class Sampler {
         return false;
       } else {
         cells = 0;
-        target = this.examine(key, cursor.value, visit);
+        target = this.examine(key, cursor, visit);
       }
       if (++this.work < this.restsAtWork) continue;
       this.restsAtWork = this.work + WORK_PER_TICK;
@@ -184,9 +190,9 @@ export class Sampler {
   }
 
   /** Visits the row if it is evictable. Returns the key to seek to, if the rows that follow are not. */
-  private examine(key: Bytes, value: Bytes, visit: SampleVisitor): Uint8Array | undefined {
+  private examine(key: Bytes, { value, valueLength }: Cursor, visit: SampleVisitor): Uint8Array | undefined {
     const { head, rule, slot } = this;
-    readHead(head, value, 0, value.length);
+    readHead(head, value, 0, valueLength);
     this.work += (value.length + head.apartLength) / BYTES_PER_UNIT;
     const database = databaseOfHead(key);
     if (head.type === rowType.DELETED || this.deps.state.isFlushed(database, slot, head.stamp, head.actor)) {

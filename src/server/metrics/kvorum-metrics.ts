@@ -99,8 +99,16 @@ const FIELDS: Readonly<Record<string, Described>> = {
   },
   wal_bytes: { type: 'gauge', help: 'size of the WAL' },
   wal_written_bytes: { name: 'wal_written_bytes_total', type: 'counter', help: 'bytes written to the WAL' },
-  tables_bytes: { type: 'gauge', help: 'total size of the SSTables' },
-  tables_damaged: { type: 'gauge', help: 'SSTables with a checksum error' },
+  tables_bytes: { type: 'gauge', help: 'total size of the SSTables and blob files' },
+  blob_files: { type: 'gauge', help: 'number of blob files' },
+  blob_files_bytes: { type: 'gauge', help: 'total size of the blob files' },
+  blob_garbage_bytes: { type: 'gauge', help: 'bytes in blob files to which no SSTable refers' },
+  blob_relocated_bytes: {
+    name: 'blob_relocated_bytes_total',
+    type: 'counter',
+    help: 'bytes of values that garbage collection has moved',
+  },
+  tables_damaged: { type: 'gauge', help: 'SSTables and blob files with a checksum error' },
   compaction_debt_bytes: { type: 'gauge', help: 'bytes that compaction still has to rewrite' },
   compaction_written_bytes: {
     name: 'compaction_written_bytes_total',

@@ -1,7 +1,7 @@
 /** Backups of a cluster in a bucket. A table passes through a file on this machine, where it is checked. */
 
 import type { Disk } from '../../env/env.ts';
-import type { BackupPlace } from './place.ts';
+import type { BackupPlace, FilePart } from './place.ts';
 
 /** A folder of a store of objects that speaks S3. Each call tries again while the store is unreachable, for a while. */
 export interface Bucket {
@@ -12,8 +12,8 @@ export interface Bucket {
   write(name: string, bytes: Uint8Array): Promise<void>;
   /** Like `write`, with the content of a file. */
   upload(name: string, path: string): Promise<void>;
-  /** Writes the content to a file. */
-  download(name: string, path: string): Promise<void>;
+  /** Writes the content, or a part of it, to a file. */
+  download(name: string, path: string, part?: FilePart): Promise<void>;
   remove(name: string): Promise<void>;
 }
 
@@ -56,6 +56,10 @@ export class BucketPlace implements BackupPlace {
   async fetch(name: string, scratch: string): Promise<string> {
     await this.bucket.download(name, scratch);
     return scratch;
+  }
+
+  fetchPart(name: string, scratch: string, part: FilePart): Promise<void> {
+    return this.bucket.download(name, scratch, part);
   }
 
   remove(name: string): Promise<void> {

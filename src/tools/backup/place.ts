@@ -13,6 +13,12 @@
 export const BACKUPS = 'backups';
 export const TABLES = 'tables';
 
+/** The bytes in [start, end) of a file. */
+export interface FilePart {
+  readonly start: number;
+  readonly end: number;
+}
+
 export interface BackupPlace {
   /** For messages. */
   readonly name: string;
@@ -26,6 +32,8 @@ export interface BackupPlace {
   put(name: string, scratch: string): Promise<void>;
   /** The path of a file on this machine with this content: the file itself, or a copy at `scratch`. */
   fetch(name: string, scratch: string): Promise<string>;
+  /** Copies a part of a file to `scratch`. Absent if `fetch` copies nothing. */
+  fetchPart?(name: string, scratch: string, part: FilePart): Promise<void>;
   remove(name: string): Promise<void>;
   /** Bytes that still fit. Returns undefined if that is unknown. */
   freeBytes(): number | undefined;

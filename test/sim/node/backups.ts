@@ -9,15 +9,20 @@ import {
 import { noProgress } from '../../../src/tools/progress.ts';
 import { Machine, type MachineWorld } from './machine.ts';
 import { argumentsOf, CLIENT_PORT, machineName } from './setting.ts';
+import { must } from '../../../src/util/assert.ts';
+import type { MemoryBucket } from './memory-bucket.ts';
 
 /** Above the indexes of a cluster's machines. */
-const FIRST_INDEX = 100;
+export const FIRST_INDEX = 100;
 
 export class Backups {
   private readonly world: MachineWorld;
+  private readonly bucket: MemoryBucket | undefined;
   private count = 0;
 
-  constructor(world: MachineWorld) {
+  /** Without a bucket, each backup goes to a new folder. */
+  constructor(world: MachineWorld, bucket?: MemoryBucket) {
+    this.bucket = bucket;
     this.world = world;
   }
 
@@ -36,16 +41,15 @@ export class Backups {
         print: (line) => this.world.note(`backup: ${line}`),
         progress: noProgress,
         lock: () => Promise.resolve({ release: () => {} }),
-        openBucket: () => {
-          throw new Error('the simulation has no buckets');
-        },
+        openBucket: () => must(this.bucket, 'there is a bucket').open(disk),
         temporary: '/tmp',
         isTerminal: false,
       };
+      const target = this.bucket === undefined ? '/backups' : 's3://backups';
       const cluster = { at: [{ host: member, port: CLIENT_PORT }], login: { user: '', password: '' } };
-      await runClusterBackup({ ...cluster, target: '/backups', keep: undefined, force: false, rate: 0 }, parts);
+      await runClusterBackup({ ...cluster, target, keep: undefined, force: false, rate: 0 }, parts);
       disk.makeDirectory('/data');
-      await restoreCluster('/backups', undefined, '/data', parts);
+      await restoreCluster(target, undefined, '/data', parts);
     });
     return machine;
   }

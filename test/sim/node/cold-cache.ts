@@ -45,13 +45,14 @@ export class ColdCache {
   cover(store: Store): void {
     const [get, getAt, fetch] = [store.get.bind(store), store.getAt.bind(store), store.fetch.bind(store)];
     const [cursor, write] = [store.cursor.bind(store), store.write.bind(store)];
-    store.get = (key, length, found) => (this.misses(latin1(key, 0, length)) ? lookup.MISS : get(key, length, found));
+    store.get = (key, length, found, headerOnly) =>
+      this.misses(latin1(key, 0, length)) ? lookup.MISS : get(key, length, found, headerOnly);
     store.getAt = (snapshot, key, length, found) =>
       this.misses(latin1(key, 0, length)) ? lookup.MISS : getAt(snapshot, key, length, found);
-    store.fetch = async (key) => {
+    store.fetch = async (key, headerOnly) => {
       const copy = key.slice();
       await this.load(latin1(copy));
-      await fetch(copy);
+      await fetch(copy, headerOnly);
     };
     store.cursor = (options) => new ColdCursor(this, cursor(options), options);
     store.write = (batch, frees) => {
@@ -115,6 +116,10 @@ class ColdCursor implements Cursor {
 
   get value(): Uint8Array {
     return this.inner.value;
+  }
+
+  get valueLength(): number {
+    return this.inner.valueLength;
   }
 
   get isResting(): boolean {

@@ -89,6 +89,7 @@ export function drawCombination(seed: number): Partial<Swarm> {
     // Longer than a write below quorum takes.
     purgeMarginsMs: [1_200, 2_000],
     missChance: random.pick([0, 0, 0.02, 0.3]),
+    blobValueBytes: new Prng(seed).split('blob files').pick([undefined, undefined, undefined, 16, 100]),
     // The plain runs have these faults. Beside an episode they could destroy the last copy of a write.
     disk: noFaults(),
     joins: false,

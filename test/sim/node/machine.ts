@@ -22,6 +22,8 @@ import { withJobs } from '../../../src/util/scheduler.ts';
 import type { Module } from '../../../src/kernel/module.ts';
 import { MODULES } from '../../../src/node/modules.ts';
 
+const FLUSH_INTERVAL_MS = 700;
+
 export interface MachineWorld {
   readonly loop: EventLoop;
   readonly network: SimNetwork;
@@ -63,6 +65,8 @@ export class Machine {
   diskFaults: DiskFaults = noFaults();
   /** The chance that a lookup of something that was not used lately misses (cold-cache.ts). It counts from the next start. */
   missChance = 0;
+  /** Whether the node writes blob files however little data it has. It counts from the next start. */
+  usesBlobFiles = false;
   misses = 0;
   life: Life;
   lives = 0;
@@ -131,6 +135,7 @@ export class Machine {
         if (!life.alive) return;
         this.node = node;
         if (this.missChance > 0) this.chill(node, life);
+        if (this.usesBlobFiles) this.flushOften(node, life);
         world.note(`${this.name} serves`);
         for (const listener of this.listeners) listener();
       },
@@ -246,6 +251,19 @@ export class Machine {
     this.disk.crashAtOperation = Number.POSITIVE_INFINITY;
     this.clock.heal();
     this.resume();
+  }
+
+  private flushOften({ storage: { engine } }: Node, life: Life): void {
+    let flushes = 0;
+    let writeCount = 0;
+    life.every(FLUSH_INTERVAL_MS, () => {
+      if (engine.refusal !== undefined || engine.writeCount === writeCount || !engine.formats.request()) return;
+      ({ writeCount } = engine);
+      // A manual compaction also collects the garbage. Either fails if the node stops meanwhile.
+      (++flushes % 4 === 0 ? engine.compact() : engine.flush()).catch((error: unknown) => {
+        if (engine.refusal === undefined) throw error;
+      });
+    });
   }
 
   private chill(node: Node, life: Life): void {

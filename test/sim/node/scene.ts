@@ -251,7 +251,10 @@ class Scene extends SimCluster {
       args: argumentsOf({
         ...swarm,
         hasSmallPieces: swarm.companies.includes('pieces'),
-        directives: swarm.companies.includes('cache') ? CACHE_DIRECTIVES : {},
+        directives: {
+          ...(swarm.companies.includes('cache') ? CACHE_DIRECTIVES : {}),
+          ...(swarm.blobValueBytes === undefined ? {} : { 'blob-min-value-size': String(swarm.blobValueBytes) }),
+        },
         index,
         seeds: names.filter((each) => each !== name),
       }),
@@ -260,6 +263,7 @@ class Scene extends SimCluster {
       image: formation?.images[index],
     });
     machine.missChance = swarm.missChance;
+    machine.usesBlobFiles = swarm.blobValueBytes !== undefined;
   }
 
   /** All machines come up while nothing goes wrong. */

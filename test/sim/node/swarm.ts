@@ -74,6 +74,8 @@ export interface Swarm {
   readonly disk: DiskFaults;
   /** The chance that a lookup misses the cache: see cold-cache.ts. */
   readonly missChance: number;
+  /** `blob-min-value-size` for a run whose nodes flush often, so that they read from blob files. */
+  readonly blobValueBytes?: number | undefined;
   /** Mean time between troubles. */
   readonly troubleMs: number;
   readonly kills: boolean;
