@@ -238,7 +238,8 @@ export class RowWriter implements WrittenRow {
     const isCounted = ((flags | before.flags) & (headFlag.BORN | headFlag.DIED)) !== 0;
     if (mayReplace && !isCounted) batch.replaceLast();
     const { firstDue, indexes } = this.state;
-    indexRow(batch, firstDue, key, keyLength, before, after);
+    // A flush may have deleted the entries of the old head, so a new row cannot keep them.
+    indexRow(batch, firstDue, key, keyLength, isLive && !wasLive ? undefined : before, after);
     if (isLinkedType(before.type) || isLinkedType(after.type))
       indexLinkedRow(batch, firstDue, { head: pooledCopy(key, 0, keyLength), before, after }, this.markChanges);
     if (isLive !== wasLive) this.state.order?.putKey(batch, key, 0, keyLength, isLive);
