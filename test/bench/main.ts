@@ -18,6 +18,7 @@
  *     cluster            three nodes beside one redis-server and beside three
  *     app                one connection of ioredis and of node-redis, on every shape, with and without delay
  *     order              what the order of pipelined commands costs at three and five nodes
+ *     ranges             ranges in an ordered prefix on one node and on three, and what the order adds to a new key
  *     shards             --shards 2 beside one process: CPU of an operation, with cluster-aware and plain clients
  *     waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
  *     load               many keys on one node, read and checked meanwhile: throughput, latency, memory, restart
@@ -53,6 +54,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   cluster: () => import('./cluster.ts'),
   app: () => import('./app.ts'),
   order: () => import('./order.ts'),
+  ranges: () => import('./ranges.ts'),
   shards: () => import('./shards.ts'),
   waiting: () => import('./waiting.ts'),
   load: () => import('./load.ts'),
@@ -88,6 +90,7 @@ const HELP = `npm run bench -- [MODE] [options]
   cluster            three nodes beside one redis-server and beside three
   app                one connection of ioredis and of node-redis, on every shape, with and without delay
   order              what the order of pipelined commands costs at three and five nodes
+  ranges             ranges in an ordered prefix on one node and on three, and what the order adds to a new key
   shards             --shards 2 beside one process: CPU of an operation, by the kind of client
   waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
   load               many keys on one node, read and checked meanwhile

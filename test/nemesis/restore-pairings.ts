@@ -24,6 +24,7 @@ const WRITES: Word[][] = [
   ['KV.POLICY', 'SET', 'cart:', 'CONFLICT', 'siblings'],
   ['KV.POLICY', 'SET', 'likes:', 'CONFLICT', 'crdt'],
   ['KV.POLICY', 'SET', 'cache:', 'EVICTABLE'],
+  ['KV.POLICY', 'SET', '', 'ORDERED'],
   ['ACL', 'SETUSER', 'reader', 'on', '>secret', '~bike:*', '+@read'],
   ['FUNCTION', 'LOAD', "#!lua name=l\nredis.register_function('twice', function(k, a) return 2 * a[1] end)"],
   ['FT.CREATE', 'bikes', 'PREFIX', 1, 'bike:', 'STOPWORDS', 1, 'red', 'SCHEMA', 'about', 'TEXT'],
@@ -43,6 +44,7 @@ const READS: Word[][] = [
   ['FT.SEARCH', 'cycles', 'quick @price:[5 5]', 'NOCONTENT'],
   ['GET', 'likes:1'],
   ['DBSIZE'],
+  ['KV.RANGE', '-', '+'],
 ];
 
 interface Running {

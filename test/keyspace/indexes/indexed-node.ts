@@ -1,4 +1,4 @@
-/** A standalone keyspace with commands and indexes, over the real engine on a simulated disk. */
+/** A standalone keyspace with commands, indexes and ordered prefixes, over the real engine on a simulated disk. */
 
 import { bytesOf } from '../../../src/util/bytes.ts';
 import { overTicks, type Sliced } from '../../../src/commands/sliced.ts';
@@ -26,6 +26,7 @@ import { Prng } from '../../sim/prng.ts';
 import { argsOf, show } from '../../support/command-runner.ts';
 import { silent } from '../../support/silent-log.ts';
 import { type JobGroup, withJobs } from '../../../src/util/scheduler.ts';
+import { Upkeep } from '../../../src/modules/order/upkeep.ts';
 
 const ROW_THREAD = new URL('../../../src/keyspace/rows/row-thread.js', import.meta.url).href;
 
@@ -134,12 +135,14 @@ export class IndexedNode {
     const parts = withJobs({ clock: loop.clock, timers: life, random, log: silent });
     this.jobs = parts.jobs;
     const env = parts as Partial<Env> as Env;
-    const server = new Server({ env, keyspace });
+    const server = new Server({ env, keyspace, values: store });
     this.dispatcher = new Dispatcher(server, allCommands(server));
     server.setCommands(this.dispatcher.table.rows);
     const connection = { isOpen: true } as ClientConnection;
     this.client = new Client({ id: 1, server, connection, nowMs: this.nowMs, authenticated: true });
     await loop.settle(keyspace.indexes.load(hasLostRecords));
+    await loop.settle(keyspace.order.load());
+    new Upkeep(env, keyspace, () => this.keysPerSecond).start();
     keyspace.indexes.start({ env, keysPerSecond: () => this.keysPerSecond });
   }
 }

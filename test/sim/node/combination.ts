@@ -27,6 +27,9 @@ const COMPANY_CHANCES = {
   cache: 0.15,
 } as const satisfies Partial<Record<CompanyName, number>>;
 
+/** The share of the seeds in which keys are ordered, those of the other companies too. */
+const RANGES_CHANCE = 0.35;
+
 export function hasLinkedCentres(seed: number): boolean {
   return new Prng(seed).split('shape').chance(0.2);
 }
@@ -60,7 +63,8 @@ export function drawCombination(seed: number): Partial<Swarm> {
   const keepsWeakWrites = !forgets && !losesWrites;
   const names = Object.keys(COMPANY_CHANCES) as (keyof typeof COMPANY_CHANCES)[];
   const hasTrouble = random.chance(0.5);
-  const drawn = names.filter((name) => random.chance(COMPANY_CHANCES[name]));
+  const drawn: CompanyName[] = names.filter((name) => random.chance(COMPANY_CHANCES[name]));
+  if (new Prng(seed).split('ranges').chance(RANGES_CHANCE)) drawn.push('ranges');
   // These two episodes need transactions to judge. Without a majority nothing is evicted, so a minority could not write.
   const needsAccounts = episodes.includes('shrink') || episodes.includes('backup');
   const companies = [...new Set([...drawn, ...(needsAccounts ? (['accounts'] as const) : [])])].filter(

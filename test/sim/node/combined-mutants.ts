@@ -50,6 +50,20 @@ export const combinedMutants: Readonly<Record<string, CombinedMutant>> = {
     replace: '!row.replaced',
     needs: 'policies',
   },
+  rangeTrustsAnyReplica: {
+    why: 'a range has every key that some replica lists, also one whose deletion that replica has missed',
+    file: 'run/cluster/scans/quorum-pages.js',
+    find: 'each.votes < askedFor(each.key)',
+    replace: 'false',
+    needs: 'ranges',
+  },
+  flushKeepsOrderEntries: {
+    why: 'a replica goes on trusting the entries of ordered keys that a flush or a move has removed',
+    file: 'keyspace/order/key-order.js',
+    find: 'this.stale.mark(this.store, slots);',
+    replace: '',
+    needs: 'ranges',
+  },
 };
 
 /** All mutants that the combined runs must catch. Some are in mutants.ts, since other runs catch them too. */

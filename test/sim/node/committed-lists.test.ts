@@ -65,6 +65,17 @@ scenario('every list and count shows a committed transaction that still holds it
   assert.deepEqual(stage.violations, []);
 });
 
+for (const isCommitted of [true, false]) {
+  scenario(`an ordered range shows a transaction only if it is committed (${isCommitted})`, async (seed) => {
+    const stage = await Stage.open({ nodes: 3, seed });
+    await stage.loop.advance(1_000);
+    assert.equal(await stage.ask(0, 'KV.POLICY', 'SET', '', 'ORDERED'), '+OK');
+    await stage.loop.advance(READY_MS);
+    await lockAndDecide(stage, isCommitted);
+    assert.equal(await stage.ask(1, 'KV.RANGE', '-', '+'), isCommitted ? '[$new ${new}2]' : '[$old]');
+  });
+}
+
 scenario('a count neither shows nor waits for a transaction that is undecided', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   await stage.loop.advance(READY_MS);

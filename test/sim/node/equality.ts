@@ -14,6 +14,7 @@ import { memberOf, topologyOf, partsOf } from './inside.ts';
 import { Failed } from '../../../src/cluster/rpc.ts';
 import { replicaEndpointModule } from '../../../src/modules/replica-endpoint/module.ts';
 import { repairOf } from './inside-repair.ts';
+import { wrongEntries } from '../../keyspace/order/order-checks.ts';
 
 const PAGE_ROWS = 4_096;
 
@@ -47,6 +48,7 @@ export async function differingRows(nodes: readonly Node[]): Promise<string[]> {
     const rows = await rowsOf(node, topology);
     held.set(memberOf(node), rows);
     differing.push(...wrongTrees(node, rows));
+    differing.push(...(await wrongEntries(node.server.keyspace)).slice(0, SHOWN));
   }
   const names = new Set([...held.values()].flatMap((rows) => [...rows.keys()]));
   for (const name of names) {

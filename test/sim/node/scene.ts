@@ -39,6 +39,7 @@ import { TokensCompany } from './tokens-company.ts';
 import { Purging } from './purging.ts';
 import { Episodes } from './episodes.ts';
 import { FlushesCompany } from './flushes-company.ts';
+import { RangesCompany } from './ranges-company.ts';
 import { ListingsCompany } from './listings-company.ts';
 import { ChurnCompany } from './churn-company.ts';
 import { PiecesCompany } from './pieces-company.ts';
@@ -98,6 +99,7 @@ const companyOf = {
   pipelines: PipelinesCompany,
   tallies: TalliesCompany,
   listings: ListingsCompany,
+  ranges: RangesCompany,
   flushes: FlushesCompany,
   pieces: PiecesCompany,
   churn: ChurnCompany,

@@ -27,6 +27,7 @@ export type CompanyName =
   | 'pipelines'
   | 'tallies'
   | 'listings'
+  | 'ranges'
   | 'flushes'
   | 'queries'
   | 'policies'
