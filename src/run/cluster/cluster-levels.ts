@@ -8,7 +8,7 @@
 import { must } from '../../util/assert.ts';
 import { latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
-import { type Policy, policyOf } from '../../cluster/policy.ts';
+import { isOnlyOrdered, type Policy, policyOf } from '../../cluster/policy.ts';
 import type { Config } from '../../config/config.ts';
 import {
   type Level,
@@ -50,6 +50,7 @@ export class ClusterLevels implements RowPolicies {
   /** The policies from which `anyShapes` was computed. */
   private followed: readonly Policy[] = NO_POLICIES;
   private anyShapes = false;
+  private filtered = { from: NO_POLICIES, kept: NO_POLICIES };
 
   constructor(options: { view: ClusterView; runs: LevelRunner; config: Config; changePolicies: ChangePolicies }) {
     this.view = options.view;
@@ -62,6 +63,14 @@ export class ClusterLevels implements RowPolicies {
 
   get policies(): readonly Policy[] {
     return this.view.topology?.policies ?? NO_POLICIES;
+  }
+
+  /** The policies that can change how a key is read or written. */
+  private get deciding(): readonly Policy[] {
+    const { policies } = this;
+    if (policies !== this.filtered.from)
+      this.filtered = { from: policies, kept: policies.filter((each) => !isOnlyOrdered(each)) };
+    return this.filtered.kept;
   }
 
   levelOf(client: Client, row: RowName, isRead: boolean): Level {
@@ -78,7 +87,7 @@ export class ClusterLevels implements RowPolicies {
 
   /** Returns the level of the policy with the longest prefix of the key, or else the server's default. */
   private levelOfKey(row: RowName): Level {
-    const { policies } = this;
+    const policies = this.deciding;
     if (policies.length === 0) return this.defaultLevel;
     return levelOfPolicy(policyOf(policies, keyTextOf(row))) ?? this.defaultLevel;
   }
@@ -112,7 +121,7 @@ export class ClusterLevels implements RowPolicies {
   /** Whether the client's current command may run at a level that names a number of replicas. */
   countsReplicas({ cluster: { named } }: Client): boolean {
     if (named !== undefined) return replicasAskedFor(named) > 0;
-    return this.policies.length > 0 || replicasAskedFor(this.defaultLevel) > 0;
+    return this.deciding.length > 0 || replicasAskedFor(this.defaultLevel) > 0;
   }
 
   /**
@@ -139,7 +148,7 @@ export class ClusterLevels implements RowPolicies {
 
   /** Whether the key's policy keeps the values of concurrent writes side by side (siblings, as in Dynamo). */
   keepsSiblings(row: RowName): boolean {
-    const { policies } = this;
+    const policies = this.deciding;
     return policies.length > 0 && policyOf(policies, keyTextOf(row))?.conflict === 'siblings';
   }
 
