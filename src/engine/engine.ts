@@ -236,7 +236,8 @@ export class Engine implements Store {
     return this.#tree.versions.current.get(key, keyLength, PRESENT, found, headerOnly);
   }
 
-  getAt(snapshot: Snapshot, key: Uint8Array, keyLength: number, found: Found): Lookup {
+  getAt(snapshot: Snapshot, key: Uint8Array, keyLength: number, found: Found, headerOnly = false): Lookup {
+    found.omitted = 0;
     const limit = snapshot.sequence;
     const first = this.#memtable.getAt(limit, key, keyLength, found);
     if (first !== answer.UNKNOWN) return first;
@@ -246,7 +247,7 @@ export class Engine implements Store {
       if (older !== answer.UNKNOWN) return older;
     }
     found.sequence = 0;
-    const said = this.#tree.versions.current.get(key, keyLength, limit, found);
+    const said = this.#tree.versions.current.get(key, keyLength, limit, found, headerOnly);
     if (said === lookup.MISS) this.#missedAt.add(limit);
     return said;
   }
@@ -259,7 +260,7 @@ export class Engine implements Store {
     const reader = versions.retain();
     try {
       await reader.fetch(key, PRESENT, headerOnly);
-      for (const limit of limits) await reader.fetch(key, limit);
+      for (const limit of limits) await reader.fetch(key, limit, headerOnly);
     } finally {
       versions.release(reader);
     }

@@ -141,7 +141,7 @@ export interface Store {
   /** Looks up key[0, keyLength). On FOUND fills `found`. For `headerOnly`, see `CursorOptions.headersOnly`. */
   get(key: Uint8Array, keyLength: number, found: Found, headerOnly?: boolean): Lookup;
   /** Like `get`, in a snapshot. */
-  getAt(snapshot: Snapshot, key: Uint8Array, keyLength: number, found: Found): Lookup;
+  getAt(snapshot: Snapshot, key: Uint8Array, keyLength: number, found: Found, headerOnly?: boolean): Lookup;
   /**
    * Loads the blocks that a `get` or `getAt` of this key missed. They stay until the callers of this tick have run
    * again. Concurrent calls run in parallel, and read each block only once.

@@ -73,6 +73,10 @@ void test('a member of an earlier release holds a feature back', needs('tar'), a
       while (!(await client.cluster('INFO')).includes('cluster_known_nodes:2')) await sleep(20);
       const refused = /the feature json cannot be switched on yet: .*the member 127.0.0.1:\d+/;
       await assert.rejects(client.call('JSON.SET', 'doc', '$', '1'), refused);
+      await assert.rejects(
+        client.call('KV.POLICY', 'SET', 'k', 'ORDERED'),
+        /ordered-prefixes cannot be switched on yet/,
+      );
     });
   });
 });

@@ -32,6 +32,17 @@ test('a machine with two shards', async (context) => {
     assert.deepEqual([await call(port, 'DBSIZE'), await storedKeys(machine)], [KEYS, KEYS]);
   });
 
+  await context.test('orders the keys of all shards, and lists only its own at the port of a shard', async () => {
+    const keysAt = async (each: number): Promise<string[]> => (await call(each, 'KEYS', '*')) as string[];
+    const ports = [port, ...shardPorts];
+    const sorted = (await Promise.all(ports.map(keysAt))).map((keys) => keys.sort());
+    assert.deepEqual(await call(port, 'KV.POLICY', 'SET', '', 'ORDERED'), OK);
+    await until('both shards are ready', async () => String(await call(port, 'KV.RANGEINFO')).endsWith('ready,2'));
+    assert.deepEqual(await Promise.all(ports.map(keysAt)), sorted);
+    for (const each of ports)
+      assert.deepEqual(await call(each, 'KV.RANGE', '-', '+', 'LIMIT', 9), sorted[0]?.slice(0, 9));
+  });
+
   await context.test('hands its connections to both shards, and lists and kills them as one server', async () => {
     const clients: RawClient[] = [];
     const shards = new Set<string>();

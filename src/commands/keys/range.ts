@@ -34,6 +34,9 @@ const RANGE_BYTES_MAX = 256 * 1024 * 1024;
 /** Values read in one slice. */
 const SLICE_VALUES = 200;
 
+/** If a value needs the disk, so many of the next ones are loaded at the same time. */
+const VALUES_AHEAD = 32;
+
 const OPEN_PARENTHESIS = 0x28;
 const OPEN_BRACKET = 0x5b;
 const PLUS = 0x2b;
@@ -220,13 +223,18 @@ function* bestKeys(rows: RowScan, { limit, reverse }: RangeOptions, context: Con
 function* withValues(view: View, keys: readonly Uint8Array[], protocol: 2 | 3): Sliced<Reply> {
   const reply: Reply[] = [];
   let bytes = 0;
+  let loadingUpTo = 0;
+  const readAhead = (from: number): void => {
+    view.readAhead(keys.slice(Math.max(from, loadingUpTo), from + VALUES_AHEAD));
+    loadingUpTo = from + VALUES_AHEAD;
+  };
   for (let i = 0; i < keys.length; i++) {
     if (i % SLICE_VALUES === 0) {
       const coming = view.bring(keys.slice(i, i + SLICE_VALUES));
       if (coming !== undefined || i > 0) yield coming;
     }
     const key = keys[i] as Uint8Array;
-    const value = yield* valueOf(view, key);
+    const value = yield* valueOf(view, key, () => readAhead(i + 1));
     // Deleted since the walk passed it.
     if (value === undefined) continue;
     bytes += key.length + (value?.length ?? 0);
@@ -239,7 +247,7 @@ function* withValues(view: View, keys: readonly Uint8Array[], protocol: 2 | 3): 
 }
 
 /** Returns a copy of the value, null if it is not a string, or undefined if the key is gone. */
-function* valueOf(view: View, key: Uint8Array): Sliced<Uint8Array | null | undefined> {
+function* valueOf(view: View, key: Uint8Array, onMiss: () => void): Sliced<Uint8Array | null | undefined> {
   for (;;) {
     try {
       const row = view.row(key);
@@ -247,6 +255,7 @@ function* valueOf(view: View, key: Uint8Array): Sliced<Uint8Array | null | undef
       return row.type === rowType.STRING ? copyOf(view.string(row)) : null;
     } catch (thrown) {
       if (!(thrown instanceof Miss)) throw thrown;
+      onMiss();
       yield thrown.load();
       // A head from an earlier tick may not match the value's records any more.
       view.forgetUnchanged();

@@ -25,7 +25,7 @@ const viewer = new Viewer();
 /** The records of the store as of some moment. */
 export interface Records {
   /** Returns a value that is valid within this tick, or undefined if there is none. Throws `Miss`. */
-  get(key: Uint8Array, length: number): Bytes | undefined;
+  get(key: Uint8Array, length: number, headerOnly?: boolean): Bytes | undefined;
 }
 
 /** The records of a snapshot, or else the current ones. */
@@ -39,13 +39,14 @@ export class StoredRecords implements Records {
     this.at = snapshot;
   }
 
-  get(key: Uint8Array, length: number): Bytes | undefined {
+  get(key: Uint8Array, length: number, headerOnly = false): Bytes | undefined {
     const { store, at, found } = this;
-    const outcome = at === undefined ? store.get(key, length, found) : store.getAt(at, key, length, found);
+    const outcome =
+      at === undefined ? store.get(key, length, found, headerOnly) : store.getAt(at, key, length, found, headerOnly);
     if (outcome === lookup.FOUND) return viewer.view(found.bytes, found.start, found.end);
     if (outcome === lookup.ABSENT) return undefined;
     const missed = key.slice(0, length);
-    throw new Miss(() => store.fetch(missed));
+    throw new Miss(() => store.fetch(missed, headerOnly));
   }
 }
 

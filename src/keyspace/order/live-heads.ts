@@ -1,4 +1,4 @@
-/** Looks up the rows of entries that cannot be trusted. */
+/** Looks up the rows of entries that cannot be trusted, without reading values from blob files. */
 
 import type { Records } from '../indexes/reading.ts';
 import type { FlushMarks } from '../rows/deadline-index.ts';
@@ -33,7 +33,7 @@ export function lookUpSome(
   for (const key of keys) {
     if (left-- === 0) break;
     try {
-      const value = records.get(key, key.length);
+      const value = records.get(key, key.length, true);
       found(key, value && liveHead(marks, key, value));
       keys.delete(key);
     } catch (thrown) {

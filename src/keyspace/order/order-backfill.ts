@@ -61,7 +61,7 @@ async function readHeads(
   from: Uint8Array,
 ): Promise<{ heads: Uint8Array[]; position: Uint8Array }> {
   const heads: Uint8Array[] = [];
-  const cursor = store.cursor({ lower: from, upper: ROWS_END, mostPassed: MAX_PASSED });
+  const cursor = store.cursor({ lower: from, upper: ROWS_END, mostPassed: MAX_PASSED, headersOnly: true });
   try {
     let target: Uint8Array | undefined;
     for (let records = 0; ;) {

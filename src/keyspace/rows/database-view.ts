@@ -288,6 +288,13 @@ export class DatabaseView {
     return this.source?.bring?.(keys.map((key) => latin1(headKey(physical, key))));
   }
 
+  /** Starts to load these keys from this node's disk. A failure is left for the lookup of the key to report. */
+  readAhead(keys: readonly Uint8Array[]): void {
+    if (this.source !== undefined) return;
+    const physical = this.physicalDatabase(this.database);
+    for (const key of keys) this.store.fetch(headKey(physical, key)).catch(() => undefined);
+  }
+
   /** Returns the rows that this view changes. */
   staged(): Row[] {
     return this.rows.filter((row, i) => i < this.rowCount && row.dirty);

@@ -124,8 +124,10 @@ export class IndexedNode {
     const opening = openSimEngine({ loop, life, disk, random, engine: this.options, hooks: state.hooks, rules });
     const store = (this.engine = await loop.settle(opening));
     const get = store.get.bind(store);
-    store.get = (key, length, found) =>
-      slotOfHead(key) >= FIRST_INDEX_PREFIX && random.chance(this.coldShare) ? lookup.MISS : get(key, length, found);
+    store.get = (key, length, found, headerOnly) =>
+      slotOfHead(key) >= FIRST_INDEX_PREFIX && random.chance(this.coldShare)
+        ? lookup.MISS
+        : get(key, length, found, headerOnly);
     await loop.settle(state.load(store));
     const persist = (ceiling: number): void => {
       this.ceiling = ceiling;

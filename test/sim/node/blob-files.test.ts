@@ -70,6 +70,19 @@ scenario('commands that need no value do not read it, and the others get all of 
   assert.equal(await stage.ask(0, 'EVAL', script, '1', '{k}4'), `$${valueOf(4)}`);
 });
 
+scenario('ordering a prefix and listing its keys by type reads no value', async (seed) => {
+  const [stage, machine] = await filled(seed, 1);
+  const before = metric(machine, 'block_cache_misses');
+  await stage.ask(0, 'KV.POLICY', 'SET', '{k}', 'ORDERED');
+  await stage.loop.advance(1_000);
+  assert.match((await stage.ask(0, 'KV.RANGEINFO')) ?? '', /percent :100/);
+  const listed = await stage.ask(0, 'SCAN', '0', 'MATCH', '{k}*', 'COUNT', '1000', 'TYPE', 'string');
+  assert.equal(listed?.match(/\{k\}/g)?.length, INDEXES.length);
+  assert.ok(metric(machine, 'block_cache_misses') - before < 10);
+  const pairs = await stage.ask(0, 'KV.RANGE', '[{k}0', '[{k}1', 'WITHVALUES');
+  assert.equal(pairs, `[\${k}0 $${valueOf(0)} \${k}1 $${valueOf(1)}]`);
+});
+
 scenario('the size that eviction counts includes the values in blob files', async (seed) => {
   const [stage] = await filled(seed, 1);
   assert.equal(

@@ -47,8 +47,8 @@ export class ColdCache {
     const [cursor, write] = [store.cursor.bind(store), store.write.bind(store)];
     store.get = (key, length, found, headerOnly) =>
       this.misses(latin1(key, 0, length)) ? lookup.MISS : get(key, length, found, headerOnly);
-    store.getAt = (snapshot, key, length, found) =>
-      this.misses(latin1(key, 0, length)) ? lookup.MISS : getAt(snapshot, key, length, found);
+    store.getAt = (snapshot, key, length, found, headerOnly) =>
+      this.misses(latin1(key, 0, length)) ? lookup.MISS : getAt(snapshot, key, length, found, headerOnly);
     store.fetch = async (key, headerOnly) => {
       const copy = key.slice();
       await this.load(latin1(copy));
