@@ -74,3 +74,8 @@ export class ReplicasBySlot {
     return this.distinct[this.places[slot] as number] as Replicas;
   }
 }
+
+/** Whether a slot that moves between these replicas gains a copy, or replaces one that is unreachable. */
+export function addsRedundancy({ current, incoming }: Replicas, isHealthy: (id: MemberId) => boolean): boolean {
+  return incoming.filter(isHealthy).length > current.filter(isHealthy).length;
+}

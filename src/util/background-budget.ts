@@ -29,7 +29,7 @@ const LEVELS = {
 
 export type Level = (typeof LEVELS)[keyof typeof LEVELS];
 
-const WEIGHTS: Readonly<Record<JobPriority, number>> = { high: 8, normal: 4, low: 1 };
+const WEIGHTS: Readonly<Record<JobPriority, number>> = { urgent: 8, high: 8, normal: 4, low: 1 };
 
 /** Work of high priority grows with the clients' writes, so its share never falls below this. Redis gives expiry the same. */
 const HIGH_MIN_SHARE = 0.25;
@@ -81,7 +81,8 @@ export class BackgroundBudget {
     return this.waiters.length;
   }
 
-  level(): Level {
+  /** Urgent work gives way to clients only when they overload the node. */
+  level(priority: JobPriority = 'normal'): Level {
     const { load } = this;
     const nowMs = monotonicMs(this.env.clock);
     if (nowMs - this.sampledMs >= SAMPLE_MS) {
@@ -92,13 +93,13 @@ export class BackgroundBudget {
       this.sampledRequests = requests;
     }
     if (load.isOverloaded() || load.writeDelayMs() > 0) return LEVELS.overloaded;
-    return this.isServing ? LEVELS.serving : LEVELS.idle;
+    return this.isServing && priority !== 'urgent' ? LEVELS.serving : LEVELS.idle;
   }
 
   /** Charges a step, and calls `resume` when the job may take its next one. */
   wait(account: Account, priority: JobPriority, workedMs: number, resume: () => void): void {
     const { clock, timers } = this.env;
-    const { share } = this.level();
+    const { share } = this.level(priority);
     const nowMs = monotonicMs(clock);
     const chargedMs = Math.min(workedMs, MAX_CHARGED_MS);
     const pauseMs = chargedMs * (1 / (priority === 'high' ? Math.max(share, HIGH_MIN_SHARE) : share) - 1);

@@ -1,7 +1,10 @@
 /** How a part of a node runs work in the background (docs/design/background.md). scheduler.ts implements it. */
 
-/** `high` is for work that must keep up with clients, `normal` for work that someone awaits, and `low` for the rest. */
-export type JobPriority = 'high' | 'normal' | 'low';
+/**
+ * `urgent` is for work that restores lost redundancy, `high` for work that must keep up with clients, `normal` for work
+ * that someone awaits, and `low` for the rest.
+ */
+export type JobPriority = 'urgent' | 'high' | 'normal' | 'low';
 
 export interface JobSpec {
   /** In lower case, with hyphens. Jobs with the same name share their statistics and their part of the budget. */

@@ -89,7 +89,7 @@ export class JobGroup implements Jobs {
     const { budget, env } = this.scheduler;
     const stats = this.scheduler.statsOf(name);
     const unpaidMs = (stats.unpaidMs += workedMs);
-    if (unpaidMs < budget.level().sliceMs) return tickEnd(env.timers);
+    if (unpaidMs < budget.level(priority).sliceMs) return tickEnd(env.timers);
     stats.unpaidMs = 0;
     return new Promise((resolve) => budget.wait(stats, priority, unpaidMs, resolve));
   }
@@ -190,8 +190,8 @@ class ScheduledJob implements Job, JobContext {
   readonly rest = (): Promise<void> => {
     const { budget, env } = this.scheduler;
     const workedMs = monotonicMs(env.clock) - this.resumedMs;
-    if (!this.signal.aborted && workedMs < budget.level().sliceMs) return Promise.resolve();
     const { priority = 'normal' } = this.definition.spec;
+    if (!this.signal.aborted && workedMs < budget.level(priority).sliceMs) return Promise.resolve();
     return this.suspend((resume) => {
       budget.wait(this.stats, priority, workedMs, resume);
       return undefined;

@@ -69,6 +69,11 @@ void test('priorities divide the budget by weight, and none starves', async () =
   assertNear(await new Rig().shares('low'), [0.2]);
 });
 
+void test('urgent work gives way to clients only when they overload the node', async () => {
+  assertNear(await new Rig(SERVING).shares('urgent'), [0.75]);
+  assertNear(await new Rig(OVERLOADED).shares('urgent'), [0.1]);
+});
+
 void test('a periodic job is not delayed by the budget, and does not overlap itself', async () => {
   const rig = new Rig({ writeDelayMs: () => 5_000 });
   const runs = { quick: 0, slow: 0 };

@@ -39,8 +39,8 @@ export const movesModule = defineClusterModule({
     const { repair } = needs;
     const { keyspace } = server;
     const progress = new RebalanceProgress({ env, keeper, peers });
-    const ends = { env, store, replica, trees, know: repair.know };
-    const source = new BulkSource({ ...ends, state, peers, view: keeper, newId: () => identity.hlc.next() });
+    const ends = { env, view: keeper, store, replica, trees, know: repair.know };
+    const source = new BulkSource({ ...ends, state, peers, newId: () => identity.hlc.next() });
     const target = new BulkTarget({ ...ends, keyspace });
     const copied = (slot: number, bytes: number): void => progress.copied(slot, bytes);
     const deps = moveDeps({ env, keeper, coordinator, replica, repair, peers, copied });

@@ -33,7 +33,7 @@ import {
 import { BULK_IDLE_MS, PART_BYTES, PART_TIMEOUT_MS, PartBuffers, BULK_PART } from './bulk-part.ts';
 import { SnapshotReader } from './snapshot-reader.ts';
 import type { Peers } from '../../cluster/peers.ts';
-import { MOVE_JOB } from './move-pace.ts';
+import { copyJobOf } from './move-pace.ts';
 
 /** A request sends parts, or builds missing Merkle trees, for at most this long, so that it does not time out. */
 const WORK_MS = 500;
@@ -46,7 +46,7 @@ const MAX_SNAPSHOTS = 16;
 
 export interface BulkSourceOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
-  readonly view: Pick<ClusterView, 'topology' | 'supports'>;
+  readonly view: Pick<ClusterView, 'topology' | 'supports' | 'replicas' | 'isHealthy'>;
   readonly store: Store;
   readonly state: KeyspaceState;
   readonly replica: Replica;
@@ -134,14 +134,14 @@ export class BulkSource implements RowListener {
   }
 
   private async buildTrees(slots: readonly number[]): Promise<void> {
-    const { env, trees } = this.options;
+    const { env, view, trees } = this.options;
     const untilMs = monotonicMs(env.clock) + WORK_MS;
     for (const slot of slots) {
       if (trees.isKnown(slot)) continue;
       if (this.isClosed || monotonicMs(env.clock) > untilMs) return;
       const beganMs = monotonicMs(env.clock);
       await this.options.know(slot);
-      await env.jobs.pace(MOVE_JOB, monotonicMs(env.clock) - beganMs);
+      await env.jobs.pace(copyJobOf(view, slot), monotonicMs(env.clock) - beganMs);
     }
   }
 
@@ -206,6 +206,7 @@ export class BulkSource implements RowListener {
     const untilMs = monotonicMs(clock) + WORK_MS;
     const sent = new Map<number, number>();
     const answers: Promise<boolean>[] = [];
+    const job = copyJobOf(this.options.view, slots[0] ?? 0);
     let left = bytes;
     do {
       const beganMs = monotonicMs(clock);
@@ -218,7 +219,7 @@ export class BulkSource implements RowListener {
       left -= part.length;
       if (!this.snapshots.has(open.id)) return undefined;
       answers.push(this.deliver(open, part, { target, epoch }));
-      await jobs.pace(MOVE_JOB, monotonicMs(clock) - beganMs);
+      await jobs.pace(job, monotonicMs(clock) - beganMs);
       if (answers.length === WINDOW_PARTS && (await answers.shift()) === false) return undefined;
     } while (left > 0 && reader.nextSlot < SLOT_COUNT && monotonicMs(clock) < untilMs);
     const isStored = !(await Promise.all(answers)).includes(false);

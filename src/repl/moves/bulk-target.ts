@@ -9,6 +9,8 @@
  */
 
 import { ByteReader, DamagedError } from '../../cluster/byte-cursor.ts';
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { JobSpec } from '../../util/jobs.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
@@ -18,7 +20,7 @@ import type { HashTrees } from '../replica/hash-trees.ts';
 import type { Replica } from '../replica/replica.ts';
 import { BULK_IDLE_MS, PART_TIMEOUT_MS, PartBuffers } from './bulk-part.ts';
 import { PartLoader } from './part-loader.ts';
-import { MOVE_JOB } from './move-pace.ts';
+import { copyJobOf, MOVE_JOB } from './move-pace.ts';
 
 /** Further parts are refused while this many bytes wait. The driver starts fewer copies than would reach the limit. */
 const MAX_WAITING_BYTES = 16 * 1024 * 1024;
@@ -29,6 +31,7 @@ const STALL_POLL_MS = 10;
 
 export interface BulkTargetOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
+  readonly view: Pick<ClusterView, 'replicas' | 'isHealthy'>;
   readonly store: Store;
   readonly keyspace: Pick<Keyspace, 'cellsAhead' | 'endCellsAhead'>;
   readonly replica: Pick<Replica, 'loader' | 'journals' | 'isThere' | 'votesOn' | 'whenAllDurable'>;
@@ -97,6 +100,8 @@ class ArrivingCopy {
   /** When the current step began, and until when the current part may wait. */
   private resumedMs = 0;
   private untilMs = 0;
+  /** All slots of a copy have the same replicas, so the first one decides. */
+  private job: JobSpec | undefined = undefined;
   private readonly loader: PartLoader;
 
   constructor(options: BulkTargetOptions, epoch: number, onEnd: () => void) {
@@ -155,12 +160,13 @@ class ArrivingCopy {
     const { clock, timers, jobs } = this.options.env;
     const nowMs = monotonicMs(clock);
     // A part that has waited long goes ahead, because its request would otherwise time out.
-    await (nowMs < this.untilMs ? jobs.pace(MOVE_JOB, nowMs - this.resumedMs) : tickEnd(timers));
+    await (nowMs < this.untilMs ? jobs.pace(this.job ?? MOVE_JOB, nowMs - this.resumedMs) : tickEnd(timers));
     this.resumedMs = monotonicMs(clock);
   }
 
   private checkSlot(slot: number): void {
-    const { replica } = this.options;
+    const { view, replica } = this.options;
+    this.job ??= copyJobOf(view, slot);
     if (replica.isThere(slot) && replica.votesOn(slot, this.epoch)) return;
     throw new EngineError('refused', `this node does not serve slot ${slot} in the epoch of the move`);
   }

@@ -8,12 +8,21 @@
  * because several run at once.
  */
 
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { addsRedundancy } from '../../cluster/replicas.ts';
+import type { JobSpec } from '../../util/jobs.ts';
 import { monotonicMs, sleep, type Env } from '../../env/env.ts';
 
 /** A burst takes about half a millisecond. It lists one page of rows, or copies up to this many rows. */
 export const BURST_COPIES = 12;
 
 export const MOVE_JOB = { name: 'move' } as const;
+const REFILL_JOB = { name: 'refill', priority: 'urgent' } as const;
+
+/** The job that pays for a slot's bulk copy. A refill hurries, because the slot has too few copies until it ends. */
+export function copyJobOf(view: Pick<ClusterView, 'replicas' | 'isHealthy'>, slot: number): JobSpec {
+  return addsRedundancy(view.replicas(slot), (id) => view.isHealthy(id)) ? REFILL_JOB : MOVE_JOB;
+}
 
 const MIN_PAUSE_MS = 1;
 

@@ -23,7 +23,7 @@
 
 import { minOf, pushAll } from '../../util/arrays.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
-import { hasQuorumWithout, type Replicas, sameList, sameMembers } from '../../cluster/replicas.ts';
+import { addsRedundancy, hasQuorumWithout, type Replicas, sameList, sameMembers } from '../../cluster/replicas.ts';
 import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import { planMoves, planVoters, type Move, type Topology, type TopologyChange } from '../../cluster/topology.ts';
 import { obstaclesTo } from './rebalance-plan.ts';
@@ -88,7 +88,7 @@ export interface RebalancerView {
   readonly movesFor?: (topology: Topology) => readonly Move[] | undefined;
   /** The size of the first batch of the moves that `movesFor` has returned, judged by their data. */
   readonly firstSlots?: number | undefined;
-  /** A limit on the slots that move at once, for the sake of clients. */
+  /** A limit on the slots that move at once, for the sake of clients. A refill ignores it. */
   readonly maxSlots?: number;
 }
 
@@ -298,7 +298,7 @@ export class RebalancerCore {
     const finish = finishes ? new Map(this.finished) : new Map<number, number>();
     if (isMoved && !finishes) return;
     if (finish.size > 0) this.pace(nowMs - this.begunMs);
-    this.batch = Math.min(this.batch, view.maxSlots ?? Infinity);
+    if (!this.isRefilling(view)) this.batch = Math.min(this.batch, view.maxSlots ?? Infinity);
     const room = isPaused ? 0 : this.batch - this.moving + finish.size;
     // Start new moves only when there is room for half a batch, because each start costs a new topology document.
     const start = finishes || 2 * room >= this.batch ? this.nextMoves(view, room) : [];
@@ -312,6 +312,12 @@ export class RebalancerCore {
     this.effects.push({ kind: 'change', plan });
     this.cancelling = cancel.size > 0;
     if (this.cancelling) this.dropPlan();
+  }
+
+  private isRefilling({ topology, isHealthy }: RebalancerView): boolean {
+    const current = (slot: number): readonly MemberId[] => topology.slots[slot]?.replicas.current ?? [];
+    const next = this.planned?.slice(0, this.batch) ?? [];
+    return next.some(({ slot, to }) => addsRedundancy({ current: current(slot), incoming: to }, isHealthy));
   }
 
   private dropPlan(): void {

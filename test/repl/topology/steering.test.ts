@@ -159,6 +159,11 @@ void test('no more slots move at once than the clients can bear', () => {
   assert.equal(movingIn(after(joined, startOf(joined, movesTo([1, 2, 4], 0, 10), 0, 3))), 3);
 });
 
+void test('that limit does not slow down the replacement of a replica that is down', () => {
+  const joined = after(STEERED, joining(4));
+  assert.equal(movingIn(after(joined, startOf(joined, movesTo([1, 2, 4], 0, 10), 3, 3))), 5);
+});
+
 void test('a slot does not shrink to replicas that lack a healthy majority', () => {
   const lowered = after(STEERED, rearranging({ replicas: 2, members: [] }));
   const next = after(lowered, startOf(lowered, [...movesTo([1, 3], 0, 2), ...movesTo([1, 2], 2, 3)], 3));
