@@ -8,6 +8,9 @@ import { Pacer } from '../../util/budget.ts';
 import { bytesOf } from '../../util/bytes.ts';
 import type { Sliced } from '../sliced.ts';
 
+/** Bounds are sent to the replicas, so a range with longer ones goes slot by slot. */
+const MAX_BOUNDS_BYTES = 256 * 1024;
+
 export interface OrderedWalk extends OrderedQuery {
   /** Roughly how many keys the caller wants. */
   readonly wanted: number;
@@ -25,6 +28,8 @@ export function* walkInOrder(
   walk: OrderedWalk,
   visit: (key: Uint8Array, type: RowType) => boolean,
 ): Sliced<{ readonly last: ByteText | undefined } | undefined> {
+  const { from, to = '' } = walk.range;
+  if (from.length + to.length > MAX_BOUNDS_BYTES) return undefined;
   const pages = view.keysInOrder(walk);
   if (pages === undefined) return undefined;
   const pacer = new Pacer();

@@ -32,7 +32,7 @@ const KEY_AT = 3;
 export class LinkedKeys {
   policies: readonly Policy[] = [];
   /** Called when `policies` may have changed. */
-  readonly onPolicies = new Emitter<[]>();
+  readonly onPolicies = new Emitter();
   /** The epoch of the topology that `policies` are from. */
   epoch = NO_EPOCH;
   /** Longest first. Empty unless some policy could link a key. */

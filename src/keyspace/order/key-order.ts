@@ -39,7 +39,7 @@ export class KeyOrder implements OrderHook {
   readonly state: KeyspaceState;
   readonly stale = new StaleSlots();
   /** Called when there is something to build or to sweep, possibly in the middle of a write. */
-  readonly onWork = new Emitter<[]>();
+  readonly onWork = new Emitter();
   /** Grows whenever entries are deleted in bulk. What a backfill has read before that is void. */
   generation = 0;
   /** While a backfill reads, the names of the rows that writes have deleted since its snapshot. */

@@ -42,5 +42,7 @@ export function lookUpSome(
     }
   }
   if (misses.length === 0) return undefined;
-  return new Miss(async () => void (await Promise.all(misses.map((miss) => miss.load()))));
+  return new Miss(async () => {
+    await Promise.all(misses.map((miss) => miss.load()));
+  });
 }

@@ -104,6 +104,7 @@ scenario('every caller gets the keys in order, and a SCAN goes on at any node', 
     ]),
     '[$k0]',
   );
+  assert.equal(await stage.ask(0, 'KV.RANGE', '[k3'.padEnd(300_000, 'x'), '(l'), '[$k4]');
   let cursor = '0';
   for (const [index, expected] of ['$k0 $k1', '$k2 $k3', '$k4'].entries()) {
     const reply = /^\[\$(\d+) \[(.*)\]\]$/.exec(
