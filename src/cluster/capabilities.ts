@@ -69,6 +69,8 @@ const FIRST_RELEASE = {
   'large-store': 'next',
   /** Keeps the keys under a policy with ORDERED in one order, and answers RANGE: modules/order/. */
   'ordered-prefixes': 'next',
+  /** Runs KV.DELOLDER, and continues the deletions of KV.DELPREFIX: modules/deletions/. */
+  'prefix-deletion': 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
@@ -86,6 +88,7 @@ export const FEATURES = [
   'machines',
   'large-store',
   'ordered-prefixes',
+  'prefix-deletion',
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];
 

@@ -212,6 +212,8 @@ export interface CommandRow {
   readonly needsAllKeys?: (args: Args) => string | undefined;
   /** It changes whole databases, so its user needs the permission to write every key (FLUSHALL). */
   readonly changesAllKeys?: true;
+  /** Its user needs the permission to write every key that begins with this argument (KV.DELPREFIX). */
+  readonly changesPrefixAt?: number;
   /** ACL categories without the `@`; `slow` or `fast` and `read` or `write` follow from the flags. */
   readonly categories: readonly string[];
   readonly doc: CommandDoc;

@@ -35,6 +35,7 @@ const EVERY_FIELD: Readonly<Record<keyof Command, undefined>> = {
   isPlainWithTwo: undefined,
   needsAllKeys: undefined,
   changesAllKeys: undefined,
+  changesPrefixAt: undefined,
   categories: undefined,
   doc: undefined,
   syntax: undefined,

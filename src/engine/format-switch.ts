@@ -11,7 +11,7 @@ import { isLargeStore, type ManifestStore } from './manifest/manifest.ts';
 
 export class FormatSwitch {
   /** Called each time that `request` returns false. */
-  readonly onWanted = new Emitter<[]>();
+  readonly onWanted = new Emitter();
   readonly #manifest: Pick<ManifestStore, 'values'>;
 
   constructor(manifest: Pick<ManifestStore, 'values'>) {

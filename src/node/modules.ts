@@ -10,6 +10,7 @@ import { blockingModule } from '../modules/blocking/module.ts';
 import { clusterFacadeModule } from '../modules/cluster-facade/module.ts';
 import { clusterLogModule } from '../modules/cluster-log/module.ts';
 import { coordinatorModule } from '../modules/coordinator/module.ts';
+import { deletionsModule } from '../modules/deletions/module.ts';
 import { eventualModule } from '../modules/eventual/module.ts';
 import { clusterEvictionModule } from '../modules/eviction/cluster-module.ts';
 import { evictionModule } from '../modules/eviction/module.ts';
@@ -85,6 +86,7 @@ export const MODULES: readonly Module[] = [
   clusterEvictionModule,
   evictionModule,
   expiryModule,
+  deletionsModule,
   linksModule,
   transferModule,
   consoleModule,

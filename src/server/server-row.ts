@@ -9,7 +9,15 @@ import { type Reply, SimpleString } from '../commands/reply.ts';
 
 export interface PlainRow extends Pick<
   ServerCommand,
-  'syntax' | 'keyFlags' | 'events' | 'tips' | 'isNeverQueued' | 'isForSubscribers' | 'selectsDatabase' | 'tellsMisses'
+  | 'syntax'
+  | 'keyFlags'
+  | 'events'
+  | 'tips'
+  | 'isNeverQueued'
+  | 'isForSubscribers'
+  | 'selectsDatabase'
+  | 'tellsMisses'
+  | 'changesPrefixAt'
 > {
   readonly name: string;
   readonly arity: number;

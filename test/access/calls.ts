@@ -67,6 +67,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   restore: ['app:string 0 payload REPLACE'],
   'kv.xrestore': ['app:stream 1'],
   'kv.linkwrite': ['app:string TIDY'],
+  'kv.delolder': ['app:string 1 0'],
   migrate: ['127.0.0.1 0 app:string 0 1', '127.0.0.1 0 "" 0 1 AUTH KEYS KEYS app:string'],
   'kv.with': ['one GET app:string'],
   'kv.set': ['app:string "" 1'],

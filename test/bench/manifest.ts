@@ -17,7 +17,7 @@ import { FEATURES_VALUE, LARGE_STORE } from '../../src/engine/manifest/manifest.
 import type { Placed } from '../../src/engine/manifest/version.ts';
 import { openManifestOf } from '../../src/engine/open.ts';
 import type { EngineOpen } from '../../src/engine/options.ts';
-import { silentLog, type Threads } from '../../src/env/env.ts';
+import { silentLog, type Thread, type Threads } from '../../src/env/env.ts';
 import { createNodeEnv } from '../../src/env/node-env.ts';
 import { collectGarbage } from '../../src/env/v8-flags.ts';
 import { maxOf, pushAll } from '../../src/util/arrays.ts';
@@ -126,7 +126,7 @@ async function measure(open: EngineOpen, seconds: number): Promise<string[]> {
 
 /** Jobs and results are cloned, as they are between real threads. */
 const threads: Threads = {
-  start: <Job, Result>() => ({
+  start: <Job, Result>(): Thread<Job, Result> => ({
     async run(job: Job) {
       const sent = structuredClone(job) as EngineJob;
       const result = await sleep(1).then(() => resultOf(sent));

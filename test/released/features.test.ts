@@ -53,7 +53,7 @@ void test(
     const root = mkdtempSync(join(tmpdir(), 'kvorum-features-'));
     t.after(() => rmSync(root, { recursive: true, force: true }));
     const [directory, place, main] = [join(root, 'data'), join(root, 'backups'), releasedMain('9acbb08', 'features')];
-    await withNode({ directory, main }, async (client) => void (await client.set('key', 'value')));
+    await withNode({ directory, main }, async (client) => assert.equal(await client.set('key', 'value'), 'OK'));
     const manifest = LmdbManifest.open(new NodeDisk(), directory);
     await manifest.setValue(FEATURES_VALUE, Buffer.from(LARGE_STORE));
     await manifest.close();

@@ -116,6 +116,12 @@ export const OPERATOR_STOPS: Stops = {
     await tour.play('KV.LINK FORGET west => OK');
   },
 
+  async 'deleting by prefix'(tour) {
+    await tour.play('MSET gone:1 a gone:2 b => OK\nKV.DELPREFIX START gone: => OK\nSET gone:2 later => OK');
+    await tour.soon('KV.DELPREFIX STATUS => [[prefix gone: database 0 state done …]]');
+    await tour.play('KEYS gone:* => [gone:2]');
+  },
+
   async eviction(tour) {
     await tour.play('KV.POLICY SET cache: EVICTABLE => OK\nMSET cache:1 a cache:2 b => OK');
     await tour.configure('eviction yes maxmemory-policy allkeys-lru maxmemory 1');

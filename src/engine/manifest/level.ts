@@ -223,8 +223,9 @@ function unshared<T>(a: readonly T[], b: readonly T[], identity: (item: T) => un
 
 /** Removes and returns the tables up to `last`, or all if that is undefined. */
 function takeUpTo(sorted: TableMeta[], last: TableMeta | undefined, order: TableOrder): TableMeta[] {
+  if (last === undefined) return sorted;
   let count = 0;
-  while (count < sorted.length && (last === undefined || order(sorted[count] as TableMeta, last) <= 0)) count++;
+  while (count < sorted.length && order(sorted[count] as TableMeta, last) <= 0) count++;
   return sorted.splice(0, count);
 }
 

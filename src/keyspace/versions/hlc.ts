@@ -147,6 +147,11 @@ export class Hlc {
     return true;
   }
 
+  /** How far a stamp is behind the wall clock, in ms. */
+  ageMs(stamp: number): number {
+    return this.wallMs() - msOfStamp(stamp);
+  }
+
   /** The newest ceiling that is durable. */
   get durableCeiling(): number {
     return this.ceiling;

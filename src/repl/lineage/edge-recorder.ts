@@ -12,6 +12,7 @@
  * are then found only if no later write leaves a gap in the lineage.
  */
 
+import { STAMP_MS } from '../register/ballot-cache.ts';
 import { type Bytes, pooledCopy } from '../../util/bytes.ts';
 import { ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -67,7 +68,7 @@ export interface ProposedRun {
 
 export interface EdgeRecorderDeps {
   readonly view: Pick<ClusterView, 'replicas' | 'self' | 'onTopology'>;
-  readonly hlc: Pick<Hlc, 'observe'>;
+  readonly hlc: Pick<Hlc, 'observe' | 'ageMs'>;
   nowMs(): number;
   /**
    * Sends encoded edges (records of this node's proposals) to a member. Does nothing if the member is unhealthy, or
@@ -123,7 +124,9 @@ export class EdgeRecorder implements RowListener {
     // A flush marker must have its ballot as its version. A flush is never forwarded, so it needs no fresh stamp.
     if (isMarkRow(row)) return false;
     const { stamp } = modifiedOf(state);
-    if (stamp < ballot.stamp) return ballot.stamp <= this.newestRequest;
+    // After a slow round, a ballot that has just been promised may be much older than the write that uses it.
+    if (stamp < ballot.stamp)
+      return ballot.stamp <= this.newestRequest || this.deps.hlc.ageMs(ballot.stamp) >= STAMP_MS;
     this.deps.hlc.observe(stamp);
     return true;
   }

@@ -23,7 +23,7 @@ const CACHED_BALLOT_MS = 3_600_000;
  * lose under last-write-wins to an earlier eventual write that arrives later as a hint. The limit is about as large as
  * the clock skew that is tolerated anyway.
  */
-const STAMP_MS = 250;
+export const STAMP_MS = 250;
 
 /**
  * The capacity of the ballot cache. Entries take about 72 bytes each, and the oldest are evicted.

@@ -240,6 +240,12 @@ class Permissions {
 
   private keyDenial(name: string, command: Command<never>, args: Args): Denial | undefined {
     if (this.hasAllKeys) return undefined;
+    const prefixAt = command.changesPrefixAt;
+    if (
+      prefixAt !== undefined &&
+      !this.keys.some((each) => each.writes && matchesAllWith(each.pattern, args.at(prefixAt)))
+    )
+      return { reason: 'key', object: `${args.text(prefixAt)}*` };
     for (const [position, i] of keyIndexes(command, args).entries()) {
       const flags = keyFlagsOfCall(command, args, position);
       if (flags.includes('not_key')) continue;

@@ -8,7 +8,7 @@ const MAX_WORD_BYTES = 128;
 
 const COMMANDS_BY_KIND = {
   config: 'config|set config|rewrite config|resetstat acl|setuser acl|deluser acl|load kv.policy|set kv.policy|del',
-  data: 'flushall flushdb swapdb ft.create ft.alter ft.dropindex function|load function|delete function|flush function|restore',
+  data: 'flushall flushdb swapdb kv.delprefix|start kv.delprefix|cancel ft.create ft.alter ft.dropindex function|load function|delete function|flush function|restore',
   member: 'cluster|meet cluster|forget kv.forgetcentre',
   move: 'kv.rebalance|apply kv.rebalance|pause kv.rebalance|resume kv.rebalance|cancel kv.rebalance|limit',
   repair: 'kv.repair|start kv.repair|pause kv.repair|resume kv.repair|cancel',

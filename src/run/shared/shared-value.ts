@@ -125,13 +125,16 @@ export class SharedValue<T> {
     }
   }
 
-  /** Changes the value atomically, and resolves to the result. Rejects like `read`, or with what `change` throws. */
-  async change(change: SharedChange<T>): Promise<T> {
+  /**
+   * Changes the value atomically, and resolves to the result. Rejects like `read`, or with what `change` throws. A quiet
+   * change is not announced.
+   */
+  async change(change: SharedChange<T>, { isQuiet = false } = {}): Promise<T> {
     const { deps, spec } = this;
     // A new value would be newer than the one that the backup brings.
     if (deps.isRestoring() && !CLUSTER_STATE_KEYS.includes(spec.name)) throw new CommandError(RESTORING);
     const own = this.registers ? undefined : await this.whileAlone(() => this.changeOwn(change));
-    if (own === undefined) return await this.changeRegister(change);
+    if (own === undefined) return await this.changeRegister(change, isQuiet);
     await syncStore(deps.keyspace.store);
     return own.result;
   }
@@ -192,7 +195,7 @@ export class SharedValue<T> {
     throw new CommandError(unreadError ?? `NOQUORUM too few replicas could be reached in time to read '${name}'`);
   }
 
-  private async changeRegister(change: SharedChange<T>): Promise<T> {
+  private async changeRegister(change: SharedChange<T>, isQuiet: boolean): Promise<T> {
     const { spec } = this;
     const registers = must(this.deps.registers.provider, 'a node that is not alone is in a cluster');
     let failure: { readonly thrown: unknown } | undefined;
@@ -211,7 +214,7 @@ export class SharedValue<T> {
       }
     });
     if (failure !== undefined) throw failure.thrown;
-    const announced = mayHaveChanged && spec.isAnnounced !== false ? registers.announce() : undefined;
+    const announced = mayHaveChanged && !isQuiet && spec.isAnnounced !== false ? registers.announce() : undefined;
     // The result cannot become the copy: changes that are proposed together share a version, but only the last is
     // stored.
     await Promise.all([this.refresh(), announced]);

@@ -32,8 +32,9 @@ export class SharedValues {
   }
 
   /** Defines a value that is stored as JSON, and is `initial` until its first change. */
-  json<T>(name: string, initial: T): SharedValue<T> {
+  json<T>(name: string, initial: T, options: Pick<SharedSpec<T>, 'isPolled'> = {}): SharedValue<T> {
     return this.define<T>({
+      ...options,
       name,
       encode: (value) => utf8(JSON.stringify(value)),
       decode: (bytes) => (bytes === undefined ? initial : (JSON.parse(Buffer.from(bytes).toString('utf8')) as T)),

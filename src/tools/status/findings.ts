@@ -9,6 +9,7 @@ import { HOT_PER_SECOND } from '../../config/hot-keys.ts';
 import { counted } from '../tool.ts';
 import { ofBusExposure } from './bus-exposure.ts';
 import { ofCentres } from './centres.ts';
+import { ofDeletions } from './deletions.ts';
 import { cli, clusterTool, type Finding, notice, problem } from './finding.ts';
 import { ofFollowing } from './following.ts';
 import { ofLinks } from './links.ts';
@@ -63,6 +64,7 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
     ...ofVoters(facts),
     ...ofFewCopies(facts),
     ...ofComparing(nodes),
+    ...(asked === undefined ? [] : ofDeletions(asked)),
     ...ofBackups(facts, nowMs),
   ].sort((a, b) => Number(b.isProblem) - Number(a.isProblem));
 }

@@ -13,6 +13,13 @@ export interface CombinedMutant extends Patch {
 }
 
 export const combinedMutants: Readonly<Record<string, CombinedMutant>> = {
+  deletesLaterWrites: {
+    why: 'a deletion by prefix also takes the keys that were written after its reply',
+    file: 'modules/deletions/commands.js',
+    find: 'row.mark.stamp <= cutoff',
+    replace: 'true',
+    needs: 'deletions',
+  },
   expiresRefill: {
     why: 'a centre deletes an expired key at the floor, with the members that another centre has added since',
     file: 'commands/linked/garbage.js',

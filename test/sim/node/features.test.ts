@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { must } from '../../../src/util/assert.ts';
-import type { Engine } from '../../../src/engine/engine.ts';
+import { Engine } from '../../../src/engine/engine.ts';
 import type { Features } from '../../../src/keyspace/rows/features.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
@@ -49,9 +49,11 @@ scenario('a feature stays off without a majority of the voters, and then makes n
 
 scenario('an engine gets its new formats when it asks, unless preserve-downgrade is set', async (seed) => {
   const stage = await open(seed);
-  const formats = stage.machines.map(
-    ({ node }) => (must(node, 'the node is running').server.keyspace.store as Engine).formats,
-  );
+  const formats = stage.machines.map(({ node }) => {
+    const store = node?.server.keyspace.store;
+    assert.ok(store instanceof Engine);
+    return store.formats;
+  });
   featuresOf(stage, 0).isHeld = true;
   assert.equal(formats[0]?.request(), false);
   await stage.loop.advance(1_000);

@@ -38,6 +38,7 @@ import { Talker } from './talker.ts';
 import { TokensCompany } from './tokens-company.ts';
 import { Purging } from './purging.ts';
 import { Episodes } from './episodes.ts';
+import { DeletionsCompany } from './deletions-company.ts';
 import { FlushesCompany } from './flushes-company.ts';
 import { RangesCompany } from './ranges-company.ts';
 import { ListingsCompany } from './listings-company.ts';
@@ -100,6 +101,7 @@ const companyOf = {
   tallies: TalliesCompany,
   listings: ListingsCompany,
   ranges: RangesCompany,
+  deletions: DeletionsCompany,
   flushes: FlushesCompany,
   pieces: PiecesCompany,
   churn: ChurnCompany,

@@ -29,6 +29,7 @@ export type CompanyName =
   | 'listings'
   | 'ranges'
   | 'flushes'
+  | 'deletions'
   | 'queries'
   | 'policies'
   | 'cache';
