@@ -14,7 +14,7 @@ import type { EngineJob } from '../../src/engine/engine-thread.ts';
 import { Engine } from '../../src/engine/engine.ts';
 import { LmdbManifest } from '../../src/engine/manifest/lmdb.ts';
 import { FEATURES_VALUE, LARGE_STORE } from '../../src/engine/manifest/manifest.ts';
-import type { Placed } from '../../src/engine/manifest/version.ts';
+import { placeAt, type Placed } from '../../src/engine/manifest/version.ts';
 import { openManifestOf } from '../../src/engine/open.ts';
 import type { EngineOpen } from '../../src/engine/options.ts';
 import { silentLog, type Thread, type Threads } from '../../src/env/env.ts';
@@ -29,37 +29,46 @@ import { measureTicks } from './tick-times.ts';
 const HELP = `npm run bench -- manifest [options]
   --gigabytes LIST       sizes of the store (default 10,1000)
   --seconds N            of flushes and compactions at each size (default 10)
+  --blob-files           with most bytes in blob files, as for values of 1 kB
   --preserve-downgrade   with the copy of the manifest that earlier releases read
 `;
 
-const HEADER = ['GB', 'SSTables', 'open ms', 'flushes', 'compactions', 'ticks over 1 ms', 'over 2 ms', 'longest ms'];
+const HEADER = ['GB', 'files', 'open ms', 'flushes', 'compactions', 'ticks over 1 ms', 'over 2 ms', 'longest ms'];
 const KEY_SPACE = 2 ** 48;
 const KEY_BYTES = 24;
 const FLUSH_BYTES = 64 << 20;
+const BLOB_BYTES_PER_TABLE_BYTE = 15;
 const WARM_UP_MS = 2_000;
 
 export async function run(words: readonly string[]): Promise<void> {
   const options = {
     gigabytes: { type: 'string', default: '10,1000' },
     seconds: { type: 'string', default: '10' },
+    'blob-files': { type: 'boolean', default: false },
     'preserve-downgrade': { type: 'boolean', default: false },
   } as const;
   const { values } = commandLine(HELP, { args: words, options }, ['seconds']);
   const sizes = values.gigabytes.split(',').map(Number);
   if (!sizes.every((size) => size > 0)) refuse('--gigabytes takes positive numbers');
   const env = createNodeEnv({ log: { ...silentLog, error: console.error } });
+  const blobFactor = values['blob-files'] ? BLOB_BYTES_PER_TABLE_BYTE : 0;
   const rows: string[][] = [];
   for (const gigabytes of sizes) {
     const directory = mkdtempSync(join(tmpdir(), 'kvorum-manifest-'));
     const open: EngineOpen = {
       ...env,
       directory,
-      threads,
+      threads: threadsOf(blobFactor),
       openManifest: (path) => LmdbManifest.open(env.disk, path),
       options: { memtableBytes: 1 << 16, picker: defaultPickerOptions },
     };
     try {
-      const tables = await writeManifest(open, gigabytes * 1e9, values['preserve-downgrade']);
+      const tables = await writeManifest(
+        open,
+        (gigabytes * 1e9) / (1 + blobFactor),
+        blobFactor,
+        values['preserve-downgrade'],
+      );
       rows.push([whole(gigabytes), whole(tables), ...(await measure(open, Number(values.seconds)))]);
     } finally {
       rmSync(directory, { recursive: true });
@@ -70,7 +79,12 @@ export async function run(words: readonly string[]): Promise<void> {
 }
 
 /** Fills each level up to its target, and returns the number of tables. */
-async function writeManifest(open: EngineOpen, bytes: number, isOldFormat: boolean): Promise<number> {
+async function writeManifest(
+  open: EngineOpen,
+  bytes: number,
+  blobFactor: number,
+  isOldFormat: boolean,
+): Promise<number> {
   const { level1Bytes, levelFactor } = defaultPickerOptions;
   const added: Placed[] = [];
   for (let level = 1, left = bytes, target = level1Bytes; left > 0; level++, left -= target, target *= levelFactor) {
@@ -82,7 +96,7 @@ async function writeManifest(open: EngineOpen, bytes: number, isOldFormat: boole
     );
     pushAll(
       added,
-      tables.map((table) => ({ level, table: fromWire(table) })),
+      withBlobFiles(tables, blobFactor).map((table) => placeAt(level, fromWire(table))),
     );
   }
   const manifest = await openManifestOf(open)(open.directory);
@@ -125,32 +139,51 @@ async function measure(open: EngineOpen, seconds: number): Promise<string[]> {
 }
 
 /** Jobs and results are cloned, as they are between real threads. */
-const threads: Threads = {
+const threadsOf = (blobFactor: number): Threads => ({
   start: <Job, Result>(): Thread<Job, Result> => ({
     async run(job: Job) {
       const sent = structuredClone(job) as EngineJob;
-      const result = await sleep(1).then(() => resultOf(sent));
+      const result = await sleep(1).then(() => resultOf(sent, blobFactor));
       await sleep(1);
       return structuredClone(result) as Result;
     },
     async close() {},
   }),
-};
+});
 
-function resultOf(job: EngineJob): object {
+function resultOf(job: EngineJob, blobFactor: number): object {
   if (job.kind === 'flush')
-    return { outcome: 'done', added: runOf(job.firstNumber, [0, KEY_SPACE - 1], FLUSH_BYTES, FLUSH_BYTES) };
-  if (job.kind !== 'compact') return { left: [], records: [] };
+    return {
+      outcome: 'done',
+      added: withBlobFiles(
+        runOf(job.firstNumber, [0, KEY_SPACE - 1], FLUSH_BYTES / (1 + blobFactor), FLUSH_BYTES),
+        blobFactor,
+      ),
+    };
+  if (job.kind !== 'compact') return { left: [], records: [], unused: [], victims: [], referrers: [], endangered: [] };
   const inputs = job.runs.flat();
   const bytes = inputs.reduce((sum, table) => sum + table.bytes, 0);
   const from = inputs.reduce((least, { lower }) => Math.min(least, positionOf(lower)), KEY_SPACE);
   const to = maxOf(inputs.map(({ upper }) => positionOf(upper)));
   return {
     outcome: 'done',
-    added: runOf(job.firstNumber, [from, to], bytes, job.tableBytes),
+    added: referring(runOf(job.firstNumber, [from, to], bytes, job.tableBytes), blobFactor),
+    relocatedBytes: 0,
+    damagedFiles: [],
+    incompleteTables: [],
     bytesRead: bytes,
     bytesWritten: bytes,
   };
+}
+
+function referring(tables: WireTable[], blobFactor: number): WireTable[] {
+  return blobFactor === 0 ? tables : tables.map((table) => ({ ...table, blobBytes: blobFactor * table.bytes }));
+}
+
+function withBlobFiles(tables: WireTable[], blobFactor: number): WireTable[] {
+  const bytes = tables.reduce((sum, table) => sum + blobFactor * table.bytes, 0);
+  const files = runOf(maxOf(tables.map(({ number }) => number)) + 1, [0, 0], bytes, FLUSH_BYTES);
+  return [...referring(tables, blobFactor), ...files.map((file) => ({ ...file, isBlobFile: true as const }))];
 }
 
 /** Tables of equal size that divide a range of keys among them. */
