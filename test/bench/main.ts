@@ -4,6 +4,7 @@
  *     single (default)   one node beside the real redis-server, driven by redis-benchmark
  *     engine             the engine in process beside classic-level (LevelDB) and lmdb
  *     stalls             how long the engine holds the event loop under a mixed load
+ *     blobs              the engine with and without blob files, scaled down
  *     amplification      bytes written for each byte put, beside classic-level
  *     growth             cost of an operation, memory and open time as the data grows
  *     types              all data types: redis-benchmark's default run and EVAL; with --nodes 3 updates and transactions
@@ -66,6 +67,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   eviction: () => import('./eviction.ts'),
   engine: () => import('./engine.ts'),
   stalls: () => import('./stalls.ts'),
+  blobs: () => import('./blobs.ts'),
   amplification: () => import('./amplification.ts'),
   growth: () => import('./growth.ts'),
   repair: () => import('./repair.ts'),
@@ -102,6 +104,7 @@ const HELP = `npm run bench -- [MODE] [options]
   eviction           cache use beside redis-server: hit rate, stored bytes, stalls and disk space
   engine             the engine beside classic-level (LevelDB), lmdb and rocksdb
   stalls             how long the engine holds the event loop
+  blobs              the engine with and without blob files, scaled down
   amplification      bytes written for each byte put
   growth             cost, memory and open time as the data grows
   repair             how copies heal at three nodes

@@ -148,6 +148,18 @@ test('many small blob files are merged', async () => {
   assert.deepEqual(await store.differences(), {});
 });
 
+test('a census counts every file of a store with more files than it lists in one tick', async () => {
+  const store = await BlobStore.empty();
+  for (let index = 0; index < 1_100; index++) {
+    await store.put(index, 5_000);
+    await store.settle(store.engine.flush());
+  }
+  await store.remove((index) => index % 10 === 0);
+  await store.settle(store.engine.compact());
+  assert.equal(store.metric('blob_files'), 990);
+  assert.deepEqual((await store.scan({})).values, valuesOf(store));
+});
+
 test('the victims are the emptiest files that fit, unless rewriting the SSTables would cost too much', () => {
   const files = [60, 10, 90, 30].map((liveBytes, number) => ({ number, bytes: 100, liveBytes }));
   const limits = {

@@ -26,10 +26,10 @@ export interface CensusJob {
   readonly kind: 'census';
   readonly directory: string;
   /** The numbers of the SSTables that have references. */
-  readonly tables: readonly number[];
+  readonly tables: Float64Array;
   /** The numbers of the blob files, and the bytes of the values in each. */
-  readonly files: readonly number[];
-  readonly fileBytes: readonly number[];
+  readonly files: Float64Array;
+  readonly fileBytes: Float64Array;
   readonly damagedFiles: readonly number[];
   readonly limits: VictimLimits;
 }
@@ -55,13 +55,13 @@ export interface CountedFile {
 
 export function runCensus(job: CensusJob, disk: Disk, stopped: () => boolean): CensusResult {
   const nothing = { kind: 'census', unused: [], victims: [], referrers: [], endangered: [] } as const;
-  const files = job.files.map((number, i) => ({ number, bytes: job.fileBytes[i] as number, liveBytes: 0 }));
+  const files = Array.from(job.files, (number, i) => ({ number, bytes: job.fileBytes[i] as number, liveBytes: 0 }));
   const byNumber = new Map(files.map((file) => [file.number, file]));
   const damaged = new Set(job.damagedFiles);
   let reading = 0;
   const propertiesOf = (table: number): Properties => readProperties(disk, job.directory, (reading = table));
   const referrersOf = (chosen: ReadonlySet<number>): number[] =>
-    chosen.size === 0 ? [] : job.tables.filter((table) => refersToAny(propertiesOf(table), chosen));
+    chosen.size === 0 ? [] : [...job.tables].filter((table) => refersToAny(propertiesOf(table), chosen));
   try {
     for (const table of job.tables) {
       if (stopped()) return nothing;

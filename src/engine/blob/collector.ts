@@ -16,7 +16,7 @@
  * - Each step runs in place of a compaction, and all compactions during a sweep empty the victims too.
  */
 
-import { type Clock, type Disk, type Log, monotonicMs } from '../../env/env.ts';
+import { type Clock, type Disk, type Log, monotonicMs, tickEnd, type Timers } from '../../env/env.ts';
 import type { CompactResult } from '../compaction/compaction.ts';
 import type { Placed, Version } from '../manifest/version.ts';
 import { tablePath } from '../table/format.ts';
@@ -64,8 +64,12 @@ const THOROUGH_GARBAGE_PART = 0.02;
 /** A larger edit of the manifest would hold up the event loop. */
 const FILES_PER_EDIT = 32;
 
+/** So would listing more files than this for a census in one tick. */
+const FILES_PER_TICK = 1_024;
+
 export interface CollectorDeps {
   readonly clock: Clock;
+  readonly timers: Pick<Timers, 'atTickEnd'>;
   readonly disk: Pick<Disk, 'freeBytes'>;
   readonly log: Log;
   readonly directory: string;
@@ -200,7 +204,7 @@ export class BlobCollector {
     this.#mustCount = false;
     this.#counted = { version, isIdle: this.#isIdle };
     // Victims to which an excluded SSTable refers would stay, so moving their other values would only take more space.
-    const job = this.#censusJob(version, excluded.size === 0, isThorough);
+    const job = await this.#censusJob(version, excluded.size === 0, isThorough);
     const { unused, victims, referrers, endangered } = await this.#deps.census(job);
     const unchecked = endangered.filter((number) => !this.incompleteTables.has(number) && !excluded.has(number));
     this.#unused = [...unused];
@@ -215,10 +219,9 @@ export class BlobCollector {
     this.#mustCount = true;
   }
 
-  #censusJob(version: Version, mayMove: boolean, isThorough: boolean): CensusJob {
-    const { disk, directory, collector } = this.#deps;
-    const tables = version.levels.flatMap((level) => level.slice()).filter(({ blobBytes }) => blobBytes !== undefined);
-    const files = version.blobFiles.slice();
+  async #censusJob(version: Version, mayMove: boolean, isThorough: boolean): Promise<CensusJob> {
+    const { disk, directory, timers, collector } = this.#deps;
+    const { tableBytes, ...lists } = await listFiles(version, timers);
     const freeBytes = disk.freeBytes(directory);
     const isEager = this.#isIdle || freeBytes < garbageBytes(version);
     const garbagePart = isEager ? collector.idleGarbagePart : collector.garbagePart;
@@ -226,20 +229,43 @@ export class BlobCollector {
     return {
       kind: 'census',
       directory,
-      tables: tables.map(({ number }) => number),
-      files: files.map(({ number }) => number),
-      fileBytes: files.map(({ bytes, tailBytes }) => bytes - tailBytes),
+      ...lists,
       damagedFiles: [...this.damagedFiles],
       limits: {
         garbagePart: isThorough ? THOROUGH_GARBAGE_PART : garbagePart,
         minGarbageBytes: isThorough ? 0 : collector.minGarbageBytes,
-        tableBytes: tables.reduce((sum, { bytes }) => sum + bytes, 0),
+        tableBytes,
         smallBytes: collector.smallBytes,
-        maxSmallFiles: collector.smallFiles + 2 * tables.length,
+        maxSmallFiles: collector.smallFiles + 2 * lists.tables.length,
         maxMovedBytes: mayMove ? Math.min(roundBytes, freeBytes / 2) : 0,
       },
     };
   }
+}
+
+type FileLists = Pick<CensusJob, 'tables' | 'files' | 'fileBytes'> & { readonly tableBytes: number };
+
+async function listFiles(version: Version, timers: Pick<Timers, 'atTickEnd'>): Promise<FileLists> {
+  const files = new Float64Array(version.blobFiles.length);
+  const fileBytes = new Float64Array(files.length);
+  const tables = new Float64Array(version.tableCount - files.length);
+  let [fileCount, tableCount, tableBytes] = [0, 0, 0];
+  for (let from = 0; from < version.tableCount; from += FILES_PER_TICK) {
+    if (from > 0) await tickEnd(timers);
+    for (const { number, bytes, tailBytes, blobBytes, isBlobFile } of version.tables.slice(
+      from,
+      from + FILES_PER_TICK,
+    )) {
+      if (isBlobFile) {
+        files[fileCount] = number;
+        fileBytes[fileCount++] = bytes - tailBytes;
+      } else if (blobBytes !== undefined) {
+        tables[tableCount++] = number;
+        tableBytes += bytes;
+      }
+    }
+  }
+  return { files, fileBytes, tables: tables.slice(0, tableCount), tableBytes };
 }
 
 /** The bytes of the blob files to which no SSTable refers, including their tails. */
