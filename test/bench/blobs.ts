@@ -49,6 +49,7 @@ async function open(directory: string, scale: number, minValueBytes: number): Pr
     options: {
       ...usual,
       blockCacheBytes: 8 << 20,
+      maxOpenFiles: 16_384,
       picker: { ...picker, tableBytes: picker.tableBytes / scale },
       format: { ...format, blobs: minValueBytes === 0 ? undefined : { minValueBytes, compression: 'none' } },
       collector: { ...collector, smallBytes: collector.smallBytes / scale, roundBytes: collector.roundBytes / scale },

@@ -150,3 +150,13 @@ test('the blocks of a table that is gone are not counted any more', () => {
   for (let slot = 0; slot < 60; slot++) more.read(slot);
   assert.ok(more.cache.bytes > 0 && more.cache.bytes <= more.cache.budgetBytes);
 });
+
+test('a cache that is full of pinned blocks does not search them again for each new one', () => {
+  const cache = new BlockCache(1_000, { atTickEnd: () => {} });
+  const slots: Slots = new Map();
+  cache.insert(slots, 0, new Uint8Array(100));
+  let looks = 0;
+  Object.defineProperty(slots.get(0), 'holds', { get: () => ++looks });
+  for (let slot = 1; slot < 100; slot++) cache.insert(slots, slot, new Uint8Array(100));
+  assert.equal(looks, 1);
+});

@@ -120,6 +120,8 @@ export class BlockCache {
   readonly #ghosts = new Queue();
   #turn = 0;
   #turnsToCount = 0;
+  /** The tick in which only pinned blocks were left to evict. Looking again for each new block would take quadratic time. */
+  #stuckTurn = -1;
   readonly #frames: BlockFrames;
   /** Frames of blocks dropped in this tick, and in the previous one. */
   #leaving: Frame[] = [];
@@ -189,7 +191,7 @@ export class BlockCache {
     this.#pin(entry);
     this.#enter(entry, wasGhost ? place.MAIN : place.SMALL);
     this.misses++;
-    this.#shrink();
+    if (this.#stuckTurn !== this.#turn) this.#shrink();
   }
 
   /** Keeps a block until `letGo`, and from then on until the second tick end. */
@@ -232,6 +234,7 @@ export class BlockCache {
       const kept = fromSmall && this.#small.count > 0 ? this.#shiftSmall() : this.#shiftMain();
       pinned = kept ? pinned + 1 : 0;
     }
+    if (this.bytes > this.budgetBytes) this.#stuckTurn = this.#turn;
     while (this.#ghosts.count > this.#main.count + this.#small.count) {
       const ghost = this.#ghosts.shift();
       if (ghost?.place === place.GHOST && ghost.slots.get(ghost.slot) === ghost) ghost.slots.delete(ghost.slot);
