@@ -46,6 +46,9 @@ const ROCKSDB = {
   max_write_buffer_number: 4,
   cache_index_and_filter_blocks: 'yes',
   compression: 'no',
+  // By default it keeps up to 16 GB of old WALs for its replicas.
+  wal_ttl_seconds: 0,
+  wal_size_limit_mb: 0,
 };
 
 /** The default threshold of 4 KiB would leave these values in the SSTables. */
