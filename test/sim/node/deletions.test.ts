@@ -96,7 +96,9 @@ scenario('a deletion can be cancelled at another node, and counts what it has de
 });
 
 scenario('a write that joins a slow one does not get its old timestamp', async (seed) => {
-  const stage = await filled(3, seed, 0);
+  // A direct write has a ballot of its own.
+  const stage = (await Stage.open({ nodes: 3, seed, isDirect: false })).withFastDisks();
+  await stage.loop.advance(1_000);
   const first = stage.replicasOf('slow')[0] as number;
   const others = stage.machines.filter((_, index) => index !== first);
   for (const other of others) other.pause();
@@ -107,6 +109,6 @@ scenario('a write that joins a slow one does not get its old timestamp', async (
   const later = stage.begin(first, 'INCR', 'slow');
   await stage.loop.advance(10);
   for (const other of others) other.resume();
-  await stage.loop.settle(Promise.all([slow, later]));
+  assert.deepEqual(await stage.loop.settle(Promise.all([slow, later])), [':1', ':2']);
   assert.equal(await stage.ask(first, 'KV.DELOLDER', 'slow', String(cutoff), '0'), ':0');
 });
