@@ -25,7 +25,7 @@ const HELP = `npm run bench -- blobs [options]
   --gb N           size of the store that is modelled (default 30)
   --scale N        the factor by which everything is smaller (default 64)
   --overwrite N    random overwrites after the fill, for each key (default 0.333)
-  --threshold N    blob-min-value-size; may be repeated (default 0 and 512)
+  --threshold N    blob-min-value-size; may be repeated (default 512); a run with 0 takes ten times as long
 `;
 
 const KEY_BYTES = 16;
@@ -131,7 +131,7 @@ export async function run(words: readonly string[]): Promise<void> {
       gb: { type: 'string', default: '30' },
       scale: { type: 'string', default: '64' },
       overwrite: { type: 'string', default: '0.333' },
-      threshold: { type: 'string', multiple: true, default: ['0', '512'] },
+      threshold: { type: 'string', multiple: true, default: ['512'] },
     },
   });
   const scale = Number(values.scale);
