@@ -8,13 +8,12 @@ import { RawClient } from '../support/raw-client.ts';
 import { must } from '../../src/util/assert.ts';
 import { cpuUs } from './process-cpu.ts';
 import { measureWords } from './redis-benchmark.ts';
-import { fixed, machine, markdownTable, median, quantile, ratios, whole } from './statistics.ts';
+import { fixed, machine, markdownTable, median, quantile, whole } from './statistics.ts';
 
 const HELP = `npm run bench -- ranges [options]
   --nodes LIST     sizes of the clusters (default 1,3)
   --keys N         keys in the end, divided by the number of nodes; ranges are also timed at a tenth (default 1000000)
   --bytes N        size of a value (default 100)
-  --rounds N       fills with and without the policy, in turns and on new nodes (default 2)
   --requests N     timed requests of each kind (default 1000)
 `;
 
@@ -24,8 +23,10 @@ const KEY_NUMBERS = 2_000_000_000;
 /** Without the order, a request reads every slot or every key. */
 const UNORDERED_REQUESTS = 1;
 
+/** The two clusters are filled in turns, so that a busy machine slows both alike. The first part warms them up. */
+const PARTS = 10;
+
 interface Options {
-  readonly nodes: number;
   readonly keys: number;
   readonly bytes: number;
   readonly requests: number;
@@ -38,7 +39,6 @@ export async function run(words: readonly string[]): Promise<void> {
       nodes: { type: 'string', default: '1,3' },
       keys: { type: 'string', default: '1000000' },
       bytes: { type: 'string', default: '100' },
-      rounds: { type: 'string', default: '2' },
       requests: { type: 'string', default: '1000' },
     },
   });
@@ -46,14 +46,19 @@ export async function run(words: readonly string[]): Promise<void> {
   const reads: string[][] = [];
   const writes: string[][] = [];
   for (const nodes of values.nodes.split(',').map(Number)) {
-    const shape = { nodes, keys: Number(values.keys) / nodes, bytes: Number(values.bytes) };
-    const plain: number[] = [];
-    const ordered: number[] = [];
-    for (let round = 0; round < Number(values.rounds); round++) {
-      plain.push(await measure({ ...shape, requests: round === 0 ? UNORDERED_REQUESTS : 0 }, false, reads));
-      ordered.push(await measure({ ...shape, requests: round === 0 ? Number(values.requests) : 0 }, true, reads));
+    const options = {
+      keys: Number(values.keys) / nodes,
+      bytes: Number(values.bytes),
+      requests: Number(values.requests),
+    };
+    const clusters: ClusterProcess[] = [];
+    try {
+      while (clusters.length < 2) clusters.push(await startNodes({ nodes, flags: ['--request-timeout', '30000'] }));
+      const [plainUs = 0, orderedUs = 0] = await compare(clusters, options, reads);
+      writes.push([String(nodes), fixed(plainUs, 1), fixed(orderedUs, 1), fixed(orderedUs / plainUs, 2)]);
+    } finally {
+      await Promise.all(clusters.map((cluster) => cluster.stop()));
     }
-    writes.push([String(nodes), ...[plain, ordered, ratios(ordered, plain)].map((all) => fixed(median(all), 2))]);
   }
   console.log(markdownTable(['nodes', 'keys', 'ordered', 'LIMIT 10', 'REV', 'WITHVALUES', 'KEYS'], reads));
   console.log('\nMilliseconds at one client, median / p99. The pattern of KEYS matches at most about ten keys.\n');
@@ -61,32 +66,33 @@ export async function run(words: readonly string[]): Promise<void> {
   console.log('\nPipelined SETs in random order; CPU is summed over all threads and nodes.');
 }
 
-/** Fills new nodes, and adds their latencies to `lines`. Returns the CPU time of a new key after the first tenth. */
-async function measure(options: Options, isOrdered: boolean, lines: string[][]): Promise<number> {
-  const cluster = await startNodes({ nodes: options.nodes });
-  try {
-    const client = await RawClient.connect(must(cluster.nodes[0], 'a node'));
-    if (isOrdered) assert.equal(String(await client.call('KV.POLICY', 'SET', 'user:', 'ORDERED')), 'OK');
-    let usPerKey = 0;
-    for (const share of [0.1, 0.9]) {
-      usPerKey = await fill(cluster, Math.round(share * options.keys), options.bytes);
-      if (options.requests === 0) continue;
+/** Orders the keys of the second cluster, and adds the latencies of both to `lines`. Returns their CPU for a new key. */
+async function compare(clusters: readonly ClusterProcess[], options: Options, lines: string[][]): Promise<number[]> {
+  const clients = await Promise.all(clusters.map((cluster) => RawClient.connect(cluster.node(0))));
+  assert.equal(String(await clients[1]?.callRaw('KV.POLICY', 'SET', 'user:', 'ORDERED')), '+OK\r\n');
+  const requests = Math.round(options.keys / PARTS);
+  const usPerKey = clusters.map(() => 0);
+  for (let part = 1; part <= PARTS; part++) {
+    for (const [i, cluster] of clusters.entries()) {
+      const us = await fill(cluster, part, requests, options.bytes);
+      if (part > 1) usPerKey[i] = (usPerKey[i] ?? 0) + us / (PARTS - 1);
+      if (part > 1 && part < PARTS) continue;
+      const client = must(clients[i], 'a client');
       const keys = Number(await client.call('DBSIZE'));
-      const cells = await latencies(client, keys, options.requests);
-      lines.push([String(options.nodes), whole(keys), isOrdered ? 'yes' : 'no', ...cells]);
+      const cells = await latencies(client, keys, i === 1 ? options.requests : UNORDERED_REQUESTS);
+      lines.push([String(cluster.nodes.length), whole(keys), i === 1 ? 'yes' : 'no', ...cells]);
     }
-    await client.close();
-    return usPerKey;
-  } finally {
-    await cluster.stop();
   }
+  await Promise.all(clients.map((client) => client.close()));
+  return usPerKey;
 }
 
-async function fill({ nodes }: ClusterProcess, requests: number, valueBytes: number): Promise<number> {
+async function fill({ nodes }: ClusterProcess, part: number, requests: number, valueBytes: number): Promise<number> {
   const usedUs = (): number => nodes.reduce((sum, { pid }) => sum + cpuUs(pid), 0);
   const beforeUs = usedUs();
   const shape = { requests, valueBytes, keys: KEY_NUMBERS, clients: 16, pipeline: 32 };
-  await measureWords(must(nodes[0], 'a node'), shape, ['SET', 'user:__rand_int__', 'v'.repeat(valueBytes)]);
+  // Two runs of redis-benchmark may draw the same numbers, so each part has its own suffix.
+  await measureWords(must(nodes[0], 'a node'), shape, ['SET', `user:__rand_int__:${part}`, 'v'.repeat(valueBytes)]);
   // Flushes and compactions are a part of the cost, so wait until the nodes are nearly idle.
   for (let lastUs = beforeUs; usedUs() - lastUs > 20_000 * nodes.length; await sleep(250)) lastUs = usedUs();
   return (usedUs() - beforeUs) / requests;
