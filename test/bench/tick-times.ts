@@ -59,6 +59,15 @@ export class ProcessorWait {
     return Number(this.#text.toString('latin1', start, this.#text.indexOf(32, start)));
   }
 
+  /** A thread often loses its processor as a read returns. That wait would be on the clock, but not yet in the count. */
+  readWithClock(): { readonly waited: number; readonly now: number } {
+    for (;;) {
+      const waited = this.read();
+      const now = performance.now();
+      if (Object.is(waited, this.read())) return { waited, now };
+    }
+  }
+
   close(): void {
     if (this.#fd !== undefined) closeSync(this.#fd);
   }
@@ -78,8 +87,7 @@ export async function measureTicks(
   for (let before = performance.now(); before < end;) {
     work();
     await new Promise((resolve) => setImmediate(resolve));
-    const waited = wait.read();
-    const now = performance.now();
+    const { waited, now } = wait.readWithClock();
     const ms = now - before;
     const heldMs = Number.isNaN(waited) ? ms : Math.max(0, ms - (waited - waitedNs) / 1e6);
     clock.add(ms);
