@@ -119,10 +119,13 @@ export function writeTable(writer: VarintWriter, { level, table }: Placed): void
   if (table.blobBytes !== undefined) writer.number(table.blobBytes);
 }
 
+/** Allocating a writer takes longer than encoding a table. */
+const tableWriter = new VarintWriter();
+
 export function encodeTable(placed: Placed): Uint8Array {
-  const writer = new VarintWriter();
-  writeTable(writer, placed);
-  return writer.finish();
+  tableWriter.length = 0;
+  writeTable(tableWriter, placed);
+  return tableWriter.finish();
 }
 
 /** Reads a table record that ends where the reader does. Throws when the bytes are none. */
