@@ -107,6 +107,8 @@ export interface CursorOptions {
   readonly skipsTombstones?: boolean;
   /** A value that is in a blob file is not read, and the cursor shows only its header (`HeaderRule`). */
   readonly headersOnly?: boolean;
+  /** The values in blob files are read once, and need not be cached. The caller limits the work of each tick. */
+  readonly isBulk?: boolean;
 }
 
 /** Whether a put of key[keyStart, keyEnd), whose value begins at value[valueStart], marks something as deleted. */

@@ -88,7 +88,7 @@ async function get(engine: Engine, keys: readonly Uint8Array[]): Promise<void> {
 }
 
 async function scan(engine: Engine, headersOnly: boolean): Promise<void> {
-  const cursor = engine.cursor({ headersOnly });
+  const cursor = engine.cursor({ headersOnly, isBulk: true });
   for (let step = cursor.next(), i = 0; step !== lookup.ABSENT; step = cursor.next()) {
     if (step === lookup.MISS) await cursor.load();
     else if (++i % 500 === 0) await setImmediate();

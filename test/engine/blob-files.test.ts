@@ -68,6 +68,19 @@ for (const reverse of [false, true]) {
   });
 }
 
+for (const chance of [1, 0.7]) {
+  test(`a bulk scan verifies each value and caches few, with ${chance} of the reads in the page cache`, async () => {
+    const store = await BlobStore.filled();
+    await store.settle(store.engine.compact());
+    store.isCached = () => store.on.random.chance(chance);
+    store.damage(KEYS - 1);
+    const { values } = await store.scan({ isBulk: true, upper: key(KEYS - 1) });
+    assert.deepEqual(values, valuesOf(store).slice(0, -1));
+    if (chance === 1) assertAtMost(store.metric('block_cache_misses'), KEYS / 2);
+    await assert.rejects(store.scan({ isBulk: true }), /checksum mismatch/);
+  });
+}
+
 test('values are compressed when they are flushed, and keep their length', async () => {
   const store = await BlobStore.filled('lz4');
   await store.reopen();

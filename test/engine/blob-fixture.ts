@@ -22,6 +22,8 @@ export class BlobStore {
   readonly on = machine(1);
   readonly model = new Map<number, Buffer>();
   engine!: Engine;
+  /** Whether the next read finds its bytes in the page cache. */
+  isCached = (): boolean => false;
   private serial = 0;
 
   static async empty(compression: BlobFormat['compression'] = 'none'): Promise<BlobStore> {
@@ -58,7 +60,14 @@ export class BlobStore {
         roundBytes: 200_000,
       },
     };
-    this.engine = await loop.settle(openSimEngine({ loop, life, disk: sim.mount(life), random, engine }));
+    const disk = sim.mount(life);
+    const open = disk.open.bind(disk);
+    disk.open = (path, mode) => {
+      const file = open(path, mode);
+      file.readCached = (target, at) => this.isCached() && file.readSync(target, at) === target.length;
+      return file;
+    };
+    this.engine = await loop.settle(openSimEngine({ loop, life, disk, random, engine }));
   }
 
   settle<T>(work: Promise<T>): Promise<T> {

@@ -14,6 +14,7 @@ import type { TableCache } from '../table/cache.ts';
 import { MAX_BYTES_NOW } from '../table/open-files.ts';
 import type { Table } from '../table/reader.ts';
 import { Reference } from './reference.ts';
+import { ValueWindows } from './value-windows.ts';
 
 const MAX_AHEAD_BYTES = 512 * 1024;
 
@@ -38,6 +39,7 @@ export class ValueLoader {
   #shownCount = 0;
   /** The value that was last shown or loaded, which stays in the cache. */
   #held: CachedBlock | undefined;
+  #windows: ValueWindows | undefined;
   #isClosed = false;
 
   constructor(cache: TableCache, fileOf: BlobFiles, reverse: boolean) {
@@ -50,12 +52,16 @@ export class ValueLoader {
    * Returns the value for the reference at block[start] of `table`. It is valid until the next call. After undefined:
    * `await load()`, and call this again. Throws `corruption`.
    */
-  valueAt(table: Table, block: Uint8Array, start: number): Uint8Array | undefined {
+  valueAt(table: Table, block: Uint8Array, start: number, isBulk: boolean): Uint8Array | undefined {
     const { file: number, offset, headerStart } = current.read(block, start);
     const file = this.#fileOf(number);
     let value = file.block(offset);
     if (value === undefined) {
       this.#cache.checkValue(table, file, offset);
+      if (isBulk && !this.#reverse && this.#shownCount >= LONG_WALK_VALUES) {
+        const bytes = (this.#windows ??= new ValueWindows(this.#cache)).read(file, current);
+        if (bytes !== undefined) return bytes;
+      }
       this.#locate(block, headerStart);
       if (!this.#cache.loadNow(file, offset, this.#runFrom(this.#missed, this.#aheadEnd()))) return undefined;
       value = file.block(offset);

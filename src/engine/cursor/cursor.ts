@@ -46,6 +46,7 @@ export class StoreCursor implements Cursor {
   readonly #reverse: boolean;
   readonly #mostPassed: number;
   readonly #headersOnly: boolean;
+  readonly #isBulk: boolean;
   #leg: Leg = leg.NONE;
   /** Where the present or next leg begins (position.ts). Undefined: at the end of all keys. */
   #position: Bytes | undefined;
@@ -80,6 +81,7 @@ export class StoreCursor implements Cursor {
     this.#reverse = options.reverse === true;
     this.#mostPassed = options.mostPassed ?? Infinity;
     this.#headersOnly = options.headersOnly === true;
+    this.#isBulk = options.isBulk === true;
     this.#position = this.#reverse ? options.upper : options.lower;
   }
 
@@ -262,7 +264,7 @@ export class StoreCursor implements Cursor {
       return said;
     }
     this.#owesValue = true;
-    const value = current.resolve?.();
+    const value = current.resolve?.(this.#isBulk);
     if (value === undefined) return lookup.MISS;
     this.#owesValue = false;
     found.bytes = value;

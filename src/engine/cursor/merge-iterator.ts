@@ -139,8 +139,8 @@ export class MergeIterator implements Source {
     return this.#show();
   }
 
-  resolve(): Uint8Array | undefined {
-    const value = this.#current.resolve?.();
+  resolve(isBulk: boolean): Uint8Array | undefined {
+    const value = this.#current.resolve?.(isBulk);
     if (value === undefined) this.#missed = [this.#current];
     return value;
   }

@@ -20,7 +20,7 @@ export interface Source extends StoredRecord {
    * At a record of kind REFERENCE: returns the value, which is valid until the next call. After undefined: `await load()`,
    * then call this again.
    */
-  resolve?(): Uint8Array | undefined;
+  resolve?(isBulk: boolean): Uint8Array | undefined;
   load(): Promise<void>;
   close(): void;
 }

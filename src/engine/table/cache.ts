@@ -141,6 +141,13 @@ export class TableCache {
     throw withRemedy(damage);
   }
 
+  /** Fills `target` from the page cache, and neither verifies nor keeps it. Returns false if that needs the device. */
+  readCached(table: Table, target: Uint8Array, offset: number): boolean {
+    const isRead = this.#files.readCached(table, target, offset, this.loadCount < MAX_DEVICE_READS);
+    if (isRead) this.readsNow++;
+    return isRead;
+  }
+
   /** Asks the operating system to read a range into its page cache, unless the device is busy. */
   prefetch(table: Table, offset: number, length: number): void {
     if (this.loadCount < MAX_DEVICE_READS) this.#files.prefetch(table, offset, length);

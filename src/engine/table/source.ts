@@ -154,9 +154,14 @@ export class TableSource implements Source {
     return found;
   }
 
-  resolve(): Uint8Array | undefined {
+  resolve(isBulk: boolean): Uint8Array | undefined {
     this.#values ??= new ValueLoader(this.#cache, this.#blobFiles, this.#reverse);
-    const value = this.#values.valueAt(this.#currentTable() as Table, this.#cursor.block, this.#cursor.valueStart);
+    const value = this.#values.valueAt(
+      this.#currentTable() as Table,
+      this.#cursor.block,
+      this.#cursor.valueStart,
+      isBulk,
+    );
     this.#missesValue = value === undefined;
     return value;
   }

@@ -73,7 +73,11 @@ export class SnapshotReader {
    * Rejects with an `EngineError`.
    */
   async read(part: ByteWriter, bytes: number, sent: Map<number, number>): Promise<void> {
-    const cursor = (this.cursor ??= this.store.cursor({ snapshot: this.snapshot, mostPassed: PART_RECORDS }));
+    const cursor = (this.cursor ??= this.store.cursor({
+      snapshot: this.snapshot,
+      mostPassed: PART_RECORDS,
+      isBulk: true,
+    }));
     const room = { length: part.length + bytes, records: PART_RECORDS };
     while (this.ranges.length > 0) {
       const slot = this.nextSlot;
