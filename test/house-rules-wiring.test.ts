@@ -42,8 +42,9 @@ const STATE: Readonly<Record<string, readonly string[]>> = {
     'keyspace/rows/database-view.ts long',
     'run/scripts/busy-script.ts',
   ],
-  'what exists only while there are indexes, or while eviction is on': [
+  'what exists only while there are indexes or ordered prefixes, or while eviction is on': [
     'keyspace/rows/keyspace-state.ts indexes',
+    'keyspace/rows/keyspace-state.ts order',
     'keyspace/rows/row-counts.ts sizes',
   ],
 };

@@ -51,7 +51,8 @@ export const APPLICATION_STOPS: Stops = {
       KV.RANGE [key: [key:9 REV LIMIT 1 => [key:3]
       MOVE key:3 1 => 1
       KEYS key:* => [key:1]
-      KV.POLICY DEL key: => 1`);
+      KV.POLICY DEL key: => 1
+      KV.RANGEINFO => []`);
     await tour.play('SELECT 1 => OK\nGET key:3 => b\nFLUSHDB => OK\nGET key:3 => nil', await tour.connect());
   },
 

@@ -11,6 +11,7 @@
  * (field-deadlines.ts). Flushed rows may leave stale entries, which the sweep drops when they are due.
  */
 
+import { minOf } from '../../util/arrays.ts';
 import { type Bytes, compareBytes, EMPTY } from '../../util/bytes.ts';
 import { isCorruption } from '../../engine/engine-error.ts';
 import { type Batch, Found, lookup, type Store } from '../../engine/store.ts';
@@ -143,7 +144,7 @@ const MAX_PROBED = 64;
 
 /** Returns false if no stored row has a deadline up to `nowMs`. It never waits for the disk. Throws `EngineError`. */
 export function mayHaveDueRows(store: Store, { firstDue, suspendedDue }: DueState, nowMs: number): boolean {
-  const fromMs = Math.min(firstDue.rows, ...suspendedDue);
+  const fromMs = minOf(suspendedDue, firstDue.rows);
   if (fromMs > nowMs) return false;
   const lower = indexEntry(rowDeadlines, fromMs, EMPTY);
   const cursor = store.cursor({ lower, upper: indexEntry(rowDeadlines, nowMs + 1, EMPTY), mostPassed: MAX_PROBED });

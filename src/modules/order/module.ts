@@ -7,6 +7,7 @@ import { defineModule } from '../../kernel/module.ts';
 import { RANGE } from '../../run/cluster/scans/range-message.ts';
 import { single } from '../../server/metrics/exposition.ts';
 import { ADMIN, plainRow } from '../../server/server-row.ts';
+import { minOf } from '../../util/arrays.ts';
 import { bytesOf } from '../../util/bytes.ts';
 import { replicaModule } from '../replica/module.ts';
 import { ReplicaRange } from './replica-range.ts';
@@ -34,7 +35,7 @@ export const orderModule = defineModule({
     const ranges = cluster && replica && new ReplicaRange({ timers: env.timers, view: cluster.keeper, replica, order });
     peers.serve(RANGE, (request, { epoch }) => ranges?.answer(request, epoch) ?? new Failed('this node is no replica'));
     peers.serve(ORDER_PROGRESS, (prefixes) => prefixes.map((prefix) => order.progressOf(prefix)));
-    const progress = (): number => Math.min(1, ...upkeep.prefixes.map((prefix) => order.progressOf(prefix)));
+    const progress = (): number => Math.min(1, minOf(upkeep.prefixes.map((prefix) => order.progressOf(prefix))));
     return {
       start: () => upkeep.start(),
       async describe(): Promise<Reply> {
@@ -45,7 +46,7 @@ export const orderModule = defineModule({
           const shares = answers.map((answer) => answer[i] ?? 0);
           return new MapReply([
             ['prefix', bytesOf(prefix)],
-            ['percent', Math.floor(100 * Math.min(...shares))],
+            ['percent', Math.floor(100 * minOf(shares))],
             ['nodes', nodes],
             ['ready', shares.filter((share) => share === 1).length],
           ]);
