@@ -58,7 +58,7 @@ export class ValueLoader {
     let value = file.block(offset);
     if (value === undefined) {
       this.#cache.checkValue(table, file, offset);
-      if (isBulk && !this.#reverse && this.#shownCount >= LONG_WALK_VALUES) {
+      if (isBulk && !this.#reverse) {
         const bytes = (this.#windows ??= new ValueWindows(this.#cache)).read(file, current);
         if (bytes !== undefined) return bytes;
       }
