@@ -581,8 +581,8 @@ export class Engine implements Store {
   /** Decides again whether, and how fast, writes are accepted. */
   #weigh(): void {
     // Next to a damaged table part of level 0 has to stay: holding writers back for that would not help.
-    const { level0Backlog, debtBytes } = this.#tree;
-    const { delayMs, stop } = stallOf(this.#frozen.length, level0Backlog, debtBytes, this.#options.stall);
+    const { stallingBacklog, debtBytes } = this.#tree;
+    const { delayMs, stop } = stallOf(this.#frozen.length, stallingBacklog, debtBytes, this.#options.stall);
     const nowUs = this.#env.clock.monotonicUs();
     if (this.#isHeld) this.#stallUs += nowUs - this.#stallStartUs;
     this.#stallStartUs = nowUs;

@@ -100,6 +100,9 @@ const MAX_OLDER_TIERS = 5;
 /** Like `WITHIN_LEVEL0_FACTOR`. Just above 1, it makes each tier twice as large as the one before. */
 const TIER_FACTOR = 1.2;
 
+/** Tables of references have many records for their size, so dozens of flushes arrive during one merge into level 1. */
+const REFERENCE_TABLES_PER_TABLE = 3;
+
 /** A scan passes fewer tombstones than this in a few milliseconds. */
 const MANY_TOMBSTONES = 10_000;
 
@@ -255,11 +258,17 @@ function mergeableLevel0(version: Version, excluded: ReadonlySet<number>): reado
   return best;
 }
 
-/** The number of tables that compaction can remove from level 0: writers are held back by this. */
+/** The number of tables that compaction can remove from level 0. */
 export function level0Backlog(version: Version, excluded: ReadonlySet<number>): number {
   return excluded.size === 0
     ? (newestTier(version) ?? version.level0).length
     : mergeableLevel0(version, excluded).length;
+}
+
+/** The backlog by which writers are held back. */
+export function stallingBacklog(version: Version, excluded: ReadonlySet<number>): number {
+  const { bytes, blobBytes } = version.level(0);
+  return Math.ceil(level0Backlog(version, excluded) / (blobBytes > bytes ? REFERENCE_TABLES_PER_TABLE : 1));
 }
 
 /** The first table behind the level's cursor for which there is a choice. */

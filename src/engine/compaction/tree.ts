@@ -23,6 +23,7 @@ import {
   pickCompaction,
   pickInPlace,
   pickWholeLevel,
+  stallingBacklog,
   tableBytesOf,
 } from './picker.ts';
 import type { Choice, PickerInput, PickerOptions } from './picker.ts';
@@ -182,6 +183,10 @@ export class Tree {
   /** Tables of level 0 that compaction could move down. */
   get level0Backlog(): number {
     return level0Backlog(this.#manifest.state.version, this.#damaged);
+  }
+
+  get stallingBacklog(): number {
+    return stallingBacklog(this.#manifest.state.version, this.#damaged);
   }
 
   /** Damaged tables that the store still has, and those that refer to a damaged value. */
