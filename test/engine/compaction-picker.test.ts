@@ -10,6 +10,7 @@ import {
   pickCompaction,
   pickWholeLevel,
   score,
+  stallingBacklog,
   tableBytesOf,
   type Choice,
   type PickerInput,
@@ -371,4 +372,12 @@ test('a version refuses what breaks its invariants', () => {
 test('tables grow with the depth of their level, up to eight times', () => {
   const mebibytes = [1, 2, 3, 4, 5, 6].map((level) => tableBytesOf(level, defaultPickerOptions) >> 20);
   assert.deepEqual(mebibytes, [8, 8, 16, 32, 64, 64]);
+});
+
+void test('tables of references hold writers back a third as much as others', () => {
+  const backlogOf = (changed: Partial<TableMeta>): number => {
+    const placed = Array.from({ length: 12 }, () => ({ level: 0, table: tableAt(0, 100, changed) }));
+    return stallingBacklog(Version.of(placed), new Set());
+  };
+  assert.deepEqual([backlogOf({}), backlogOf({ blobBytes: 20_000 })], [12, 4]);
 });
