@@ -166,8 +166,8 @@ class ArrivingCopy {
 
   private checkSlot(slot: number): void {
     const { view, replica } = this.options;
+    if (!replica.isThere(slot) || !replica.votesOn(slot, this.epoch))
+      throw new EngineError('refused', `this node does not serve slot ${slot} in the epoch of the move`);
     this.job ??= copyJobOf(view, slot);
-    if (replica.isThere(slot) && replica.votesOn(slot, this.epoch)) return;
-    throw new EngineError('refused', `this node does not serve slot ${slot} in the epoch of the move`);
   }
 }
