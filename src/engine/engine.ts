@@ -10,7 +10,7 @@
  */
 
 import { assert, must } from '../util/assert.ts';
-import { DiskError } from '../env/env.ts';
+import { DiskError, isDiskFull } from '../env/env.ts';
 import { GROUP_HEADER_BYTES } from './log/arena.ts';
 import type { ArenaPool } from './memtable/arena-pool.ts';
 import { writeCheckpoint } from './checkpoint.ts';
@@ -493,8 +493,7 @@ export class Engine implements Store {
     try {
       await this.#manifest.setValue(name, value);
     } catch (error) {
-      const isFull = error instanceof DiskError && error.code === 'ENOSPC';
-      if (!isFull && this.#closing === undefined) this.#fail(manifestFailure(error));
+      if (!isDiskFull(error) && this.#closing === undefined) this.#fail(manifestFailure(error));
       throw error;
     }
   }

@@ -65,6 +65,10 @@ export class DiskError extends Error {
   }
 }
 
+export function isDiskFull(error: unknown): boolean {
+  return error instanceof DiskError && error.code === 'ENOSPC';
+}
+
 /** An open file. Positions and lengths are in bytes. Every failure is a `DiskError`. */
 export interface DiskFile {
   readonly path: string;

@@ -10,7 +10,7 @@
  */
 
 import { must } from '../../util/assert.ts';
-import { DiskError } from '../../env/env.ts';
+import { isDiskFull } from '../../env/env.ts';
 import type { Clock, Disk, Log, Threads, Timers } from '../../env/env.ts';
 import { compactionNumbers } from './compaction.ts';
 import type { CompactJob } from './compaction.ts';
@@ -266,7 +266,7 @@ export class Tree {
     try {
       await this.#manifest.commit({ ...edit, nextFileNumber: this.#nextFileNumber });
     } catch (error) {
-      if (error instanceof DiskError && error.code === 'ENOSPC') {
+      if (isDiskFull(error)) {
         const leaving = new Set(edit.removed);
         this.#unlink(edit.added.map(({ table }) => table.number).filter((number) => !leaving.has(number)));
         throw error;

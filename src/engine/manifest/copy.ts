@@ -19,12 +19,12 @@
  */
 
 import { copyOf } from '../../util/bytes.ts';
-import { DiskError, type Disk } from '../../env/env.ts';
+import { DiskError, isDiskFull, type Disk } from '../../env/env.ts';
 import { EngineError } from '../engine-error.ts';
 import { isLargeStore, type ManifestState, type ManifestStore } from './manifest.ts';
 import type { NamedValues } from './content.ts';
 import type { CopyWriter, ReadCopy } from './copy-format.ts';
-import { EDIT_LOG, EditLog, hasEditLog, isEditLogOf, isFull, readEditLog } from './edit-log.ts';
+import { EDIT_LOG, EditLog, hasEditLog, isEditLogOf, readEditLog } from './edit-log.ts';
 import type { VersionEdit } from './version.ts';
 import { isWholeCopyOf, openWholeCopy, readWholeCopy, WHOLE_COPY_NAMES } from './whole-copy.ts';
 
@@ -128,7 +128,7 @@ export class CopiedManifest implements ManifestStore {
         this.#remove(WHOLE_COPY_NAMES);
       } catch (error) {
         // The old files are overwritten in place, so they serve until there is room for the log.
-        if (!isFull(error) || hasEditLog(this.#disk, this.#directory)) throw error;
+        if (!isDiskFull(error) || hasEditLog(this.#disk, this.#directory)) throw error;
       }
     }
     if (this.#copy === undefined) {

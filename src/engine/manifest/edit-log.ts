@@ -6,7 +6,7 @@
  */
 
 import { concatBytes, EMPTY } from '../../util/bytes.ts';
-import { type Disk, DiskError, type DiskFile } from '../../env/env.ts';
+import { type Disk, isDiskFull, type DiskFile } from '../../env/env.ts';
 import type { NamedValues } from './content.ts';
 import type { CopyWriter, ReadCopy } from './copy-format.ts';
 import {
@@ -95,7 +95,7 @@ export class EditLog implements CopyWriter {
       await apply();
     } catch (error) {
       // The caller deletes the files of a refused edit. After another failure the manifest may have the change.
-      if (isFull(error)) await file.write(encodeRecord(end, EMPTY), end).then(() => file.sync());
+      if (isDiskFull(error)) await file.write(encodeRecord(end, EMPTY), end).then(() => file.sync());
       throw error;
     }
     this.#log.end = next;
@@ -143,7 +143,7 @@ async function rewrite(disk: Disk, directory: string, main: ManifestStore): Prom
     return { file, end, rewriteAt: rewriteAt(end), values };
   } catch (error) {
     file.close();
-    if (isFull(error)) disk.unlink(temporary);
+    if (isDiskFull(error)) disk.unlink(temporary);
     throw error;
   }
 }
@@ -214,16 +214,12 @@ async function syncDirectory(disk: Disk, directory: string): Promise<void> {
   else await disk.syncDirectoryInBackground(directory);
 }
 
-export function isFull(error: unknown): boolean {
-  return error instanceof DiskError && error.code === 'ENOSPC';
-}
-
 /** For work that can wait until the disk has room again. */
 async function unlessFull<T>(work: Promise<T>): Promise<T | undefined> {
   try {
     return await work;
   } catch (error) {
-    if (!isFull(error)) throw error;
+    if (!isDiskFull(error)) throw error;
     return undefined;
   }
 }

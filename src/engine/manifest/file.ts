@@ -16,7 +16,7 @@
 import { crc32c } from '@node-rs/crc32';
 import { assert } from '../../util/assert.ts';
 import { copyOf, utf8 } from '../../util/bytes.ts';
-import { DiskError, type Disk, type DiskFile } from '../../env/env.ts';
+import { DiskError, isDiskFull, type Disk, type DiskFile } from '../../env/env.ts';
 import {
   applyEdit,
   emptyManifestState,
@@ -150,7 +150,7 @@ export class FileManifest implements ManifestStore {
       }
     } catch (error) {
       // A file that found no room and has no name yet has changed nothing.
-      if (!(error instanceof DiskError && error.code === 'ENOSPC')) this.#failure = error;
+      if (!isDiskFull(error)) this.#failure = error;
       throw error;
     }
     this.#publish(content);

@@ -6,7 +6,7 @@
  */
 
 import type { Log, Timer, Timers } from '../../env/env.ts';
-import { DiskError } from '../../env/env.ts';
+import { isDiskFull } from '../../env/env.ts';
 import { EngineError } from '../engine-error.ts';
 import type { Memtable } from './memtable.ts';
 import type { Tree } from '../compaction/tree.ts';
@@ -113,7 +113,7 @@ export class Flusher {
     log.error('failed to flush a memtable; will retry', { cause: String(error) });
     this.#retry = timers.after(this.#retryMs, () => this.retry());
     this.#retryMs = Math.min(this.#retryMs * 2, MAX_RETRY_MS);
-    if (error instanceof DiskError && error.code === 'ENOSPC') onFull(error);
+    if (isDiskFull(error)) onFull(error);
     onChange();
   }
 
