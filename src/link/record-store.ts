@@ -7,7 +7,7 @@
 
 import { CommandError } from '../commands/errors.ts';
 import { NOT_JOINED } from '../commands/errors-cluster.ts';
-import { featureError } from '../commands/features.ts';
+import { enableFeature } from '../commands/features.ts';
 import { RESTORING } from '../run/restore/node-restore.ts';
 import type { Server } from '../run/server-state.ts';
 import { must } from '../util/assert.ts';
@@ -71,8 +71,7 @@ export class RecordStore {
     if (site.nodes().length === 0) throw new CommandError(NOT_JOINED);
     // The change would be refused, so the feature stays off.
     if (server.restore?.isOn === true) throw new CommandError(RESTORING);
-    const obstacle = await server.keyspace.features.enable('linked');
-    if (obstacle !== undefined) throw featureError('linked', obstacle);
+    await enableFeature(server.keyspace.features, 'linked');
     const value = await this.value.change((stored) => {
       const before = stored ?? this.firstRecord();
       const after = change(before);

@@ -20,14 +20,13 @@ import { orderOf } from '../run/cluster/pipeline/pipeline-order.ts';
 import type { Args } from '../commands/args.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError, wrongArity } from '../commands/errors.ts';
-import { featureError } from '../commands/features.ts';
+import { enableFeature } from '../commands/features.ts';
 import { levelAt } from './level-words.ts';
 import { optionName, syntaxError } from '../commands/options.ts';
 import { policyAt, policyReply } from './policy-words.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
 import { container, FAST, integerOf, plainRow, type PlainRow } from './server-row.ts';
 import { LEVEL, REPLICAS } from '../commands/syntax-words.ts';
-import type { Feature } from '../cluster/capabilities.ts';
 import { isOnlyOrdered, type Policy } from '../cluster/policy.ts';
 import type { Server } from '../run/server-state.ts';
 
@@ -140,11 +139,6 @@ async function changePolicies(
   return OK;
 }
 
-async function enable({ keyspace }: Server, feature: Feature): Promise<void> {
-  const reason = await keyspace.features.enable(feature);
-  if (reason !== undefined) throw featureError(feature, reason);
-}
-
 async function setPolicy(_view: View, args: Args, { server }: ServerContext): Promise<Reply> {
   const policy = policyAt(args, 2);
   const { conflict, evictable, ordered, prefix: _prefix, ...others } = policy;
@@ -152,9 +146,10 @@ async function setPolicy(_view: View, args: Args, { server }: ServerContext): Pr
   // Without replicas, a policy can only link keys with other centres, make them evictable or ordered, or
   // exempt a longer prefix.
   if (isStandalone && Object.keys(others).length > 0) throw new CommandError(NO_CLUSTER);
-  if (ordered === true) await enable(server, 'ordered-prefixes');
-  if (conflict === 'crdt' || (isStandalone && !isOnlyOrdered(policy))) await enable(server, 'linked');
-  if (evictable === true) await enable(server, 'evictable-prefixes');
+  if (ordered === true) await enableFeature(server.keyspace.features, 'ordered-prefixes');
+  if (conflict === 'crdt' || (isStandalone && !isOnlyOrdered(policy)))
+    await enableFeature(server.keyspace.features, 'linked');
+  if (evictable === true) await enableFeature(server.keyspace.features, 'evictable-prefixes');
   return await changePolicies(server, (before) => [...before.filter((each) => each.prefix !== policy.prefix), policy]);
 }
 

@@ -10,7 +10,7 @@ import { SLOT_COUNT } from '../cluster/slot.ts';
 import { readPolicies } from '../cluster/topology-codec.ts';
 import type { Args } from '../commands/args.ts';
 import { CommandError } from '../commands/errors.ts';
-import { featureError } from '../commands/features.ts';
+import { enableFeature } from '../commands/features.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import { ZERO_VERSION } from '../keyspace/versions/version.ts';
@@ -56,8 +56,7 @@ async function setup(_view: View, args: Args, context: ServerContext): Promise<R
   const features = Array.from({ length: args.count - 4 }, (_, i) => args.text(4 + i));
   for (const feature of features) {
     if (!isFeature(feature)) throw new CommandError(`ERR the feature ${feature} needs a later release`);
-    const obstacle = await keyspace.features.enable(feature);
-    if (obstacle !== undefined) throw featureError(feature, obstacle);
+    await enableFeature(keyspace.features, feature);
   }
   const inForce = new Set(cluster?.topology?.policies.map((policy) => JSON.stringify(policy)));
   if (policies.every((policy) => inForce.has(JSON.stringify(policy)))) return OK;

@@ -88,9 +88,10 @@ export class DatabaseView {
   /** The long change of this view's command, if it has run. */
   long: LongRun | undefined = undefined;
 
-  /** With a `source`, rows are read from there instead of from the store. */ /** Set during `rowWithoutValue`. */
+  /** Set during `rowWithoutValue`. */
   private skipsValue = false;
 
+  /** With a `source`, rows are read from there instead of from the store. */
   constructor(keyspace: ViewedKeyspace, store: Store, source?: RowSource) {
     this.keyspace = keyspace;
     this.store = store;

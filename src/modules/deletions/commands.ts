@@ -3,7 +3,7 @@
 import type { Args } from '../../commands/args.ts';
 import { CommandError, NOT_AN_INTEGER } from '../../commands/errors.ts';
 import { stores } from '../../commands/events.ts';
-import { featureError } from '../../commands/features.ts';
+import { enableFeature } from '../../commands/features.ts';
 import { FIRST_KEY, bareRowAt } from '../../commands/key-row.ts';
 import { MapReply, OK, type Reply } from '../../commands/reply.ts';
 import type { View } from '../../keyspace/rows/view.ts';
@@ -120,8 +120,7 @@ function targetOf(view: View, args: Args): Target {
 
 async function start({ list, hlc }: Parts, target: Target, { server }: ServerContext): Promise<Reply> {
   const { keyspace, env } = server;
-  const obstacle = await keyspace.features.enable('prefix-deletion');
-  if (obstacle !== undefined) throw featureError('prefix-deletion', obstacle);
+  await enableFeature(keyspace.features, 'prefix-deletion');
   const cutoff = await takeCutoff(hlc, env.timers, list.registers !== undefined);
   if (server.restore?.isOn === true) throw new CommandError(RESTORING);
   await list.change((all) => withStarted(all, target, cutoff));
