@@ -100,7 +100,8 @@ export class WriteBatch implements Batch {
       throw new EngineError('too-large', `a batch of ${needed} bytes is larger than ${MAX_BATCH_BYTES}`);
     }
     const old = this.bytes.subarray(0, this.byteLength);
-    this.#resize(Math.min(MAX_BATCH_BYTES, Math.max((needed + 7) & ~7, this.bytes.length * 2)));
+    // Small records follow a large value, and must not cause another copy of it.
+    this.#resize(Math.min(MAX_BATCH_BYTES, Math.max((needed + (needed >> 3) + 7) & ~7, this.bytes.length * 2)));
     this.bytes.set(old);
   }
 

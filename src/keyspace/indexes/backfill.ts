@@ -57,6 +57,8 @@ export class Backfill {
       // The caller may be in the middle of a write, so even the first round waits.
       for (let delayMs: number | undefined = 1; delayMs !== undefined;) {
         await sleep(delayMs);
+        // Timers fire before sockets are read. Clients that have waited for a large write go first.
+        await tickEnd(this.options.env.timers);
         this.isWoken = false;
         delayMs = (await this.round()) ?? (this.isWoken || this.indexes.hasWork ? 1 : undefined);
       }

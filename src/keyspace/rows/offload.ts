@@ -237,6 +237,9 @@ class Offload {
   }
 
   private async answerOf(host: OffloadHost, job: PackedJob): Promise<Uint8Array> {
+    // Sending copies the inputs once more, so clients get a whole tick between the two copies.
+    await tickEnd(host.timers);
+    await tickEnd(host.timers);
     try {
       return await (this.thread ??= host.startThread()).run(job);
     } catch (error) {
