@@ -1,16 +1,13 @@
 /** The rows that an index covers, in the terms of the keyspace: their type, head keys and fields. */
 
-import { type Bytes, bytesOf, latin1 } from '../../util/bytes.ts';
+import { type Bytes, bytesOf } from '../../util/bytes.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import type { IndexDefinition } from '../../search/definition.ts';
 import { fieldsRead } from '../../search/read-document.ts';
 import { scatteredKey, scatterHash } from '../cells/scattered-key.ts';
 import { rowType, type RowType } from '../rows/head.ts';
-import { headKey, keyOfHead } from '../rows/row-key.ts';
+import { escapedPrefix, hasPrefix } from '../rows/row-key.ts';
 import { outermost } from '../order/key-range.ts';
-
-/** Where the user's key begins in a head key. */
-export const KEY_AT = 3;
 
 export class CoveredRows {
   readonly definition: IndexDefinition;
@@ -40,25 +37,6 @@ export function coveredRowsOf(definition: IndexDefinition): CoveredRows {
   let rows = known.get(definition);
   if (rows === undefined) known.set(definition, (rows = new CoveredRows(definition)));
   return rows;
-}
-
-/** Returns the prefix as it appears in head keys. */
-export function escapedPrefix(prefix: ByteText): Uint8Array {
-  return headKey(0, bytesOf(prefix)).slice(KEY_AT, -1);
-}
-
-/** Whether the key of the row head[start, end) begins with an escaped prefix. */
-export function hasPrefix(head: Bytes, end: number, prefix: Uint8Array, start = 0): boolean {
-  const at = start + KEY_AT;
-  if (end <= at + prefix.length) return false;
-  for (let i = 0; i < prefix.length; i++) if (head[at + i] !== prefix[i]) return false;
-  return true;
-}
-
-/** The user's key of the row head[0, length). */
-export function keyText(head: Bytes, length: number): ByteText {
-  for (let at = KEY_AT; at < length - 1; at++) if (head[at] === 0) return latin1(keyOfHead(head.subarray(0, length)));
-  return latin1(head, KEY_AT, length - 1);
 }
 
 export function fieldKey(name: ByteText): Uint8Array {

@@ -9,9 +9,9 @@ import { ELEMENT } from '../cells/elements.ts';
 import { fieldDeadlines } from '../rows/deadline-index.ts';
 import { DEADLINE } from '../rows/field-deadlines.ts';
 import { ELEMENT_HEADER, hasElements, type Head, headFlag, rowType, shownType } from '../rows/head.ts';
-import { elementKey, readStamp } from '../rows/row-key.ts';
+import { elementKey, readStamp, keyText } from '../rows/row-key.ts';
 import type { UnwrittenValue } from '../rows/row-writer.ts';
-import { type CoveredRows, keyText } from './covered-rows.ts';
+import type { CoveredRows } from './covered-rows.ts';
 import type { Records } from './reading.ts';
 import type { StoredValue } from './document-job.ts';
 
@@ -133,7 +133,9 @@ export class RowDocument implements StoredValue {
     if (this.cells?.has(name) === true) return this.cells.get(name);
     const key = this.rows.fields.get(name) as Uint8Array;
     const value = this.hasDueFields && this.isExpired(key) ? undefined : this.element(ELEMENT, key);
-    if (this.packed === undefined && (value?.length ?? 0) <= MAX_KEPT_FIELD_BYTES)
+    // A write is never read again in a later tick.
+    const mayMiss = this.packed === undefined && this.unwritten === NOTHING_UNWRITTEN;
+    if (mayMiss && (value?.length ?? 0) <= MAX_KEPT_FIELD_BYTES)
       (this.cells ??= new Map()).set(name, value && copyOf(value));
     return value;
   }

@@ -5,7 +5,8 @@ import { ELEMENT } from '../cells/elements.ts';
 import { earliestDeadline, fieldDeadline } from '../rows/field-deadlines.ts';
 import type { Row } from '../rows/row.ts';
 import type { View } from '../rows/view.ts';
-import { coveredRowsOf, fieldKey, keyText } from './covered-rows.ts';
+import { coveredRowsOf, fieldKey } from './covered-rows.ts';
+import { keyText } from '../rows/row-key.ts';
 import { type DocumentTask, runTask } from './document-job.ts';
 
 /** Runs a task on the row's value. Returns undefined if the index does not cover the row. Throws as `runTask` does. */

@@ -4,7 +4,7 @@ import { bytesOf } from '../../util/bytes.ts';
 import { isOnlyOrdered, type Policy } from '../../cluster/policy.ts';
 import type { Centre } from '../rows/centre.ts';
 import { type Head, hasElements, headFlag, isAbsentType, isLinkedType, rowType } from '../rows/head.ts';
-import { databaseOfHead, headKey, SYSTEM_DATABASE } from '../rows/row-key.ts';
+import { databaseOfHead, escapedPrefix, hasPrefix, SYSTEM_DATABASE } from '../rows/row-key.ts';
 import { readMetaStamp } from '../cells/element-pack.ts';
 import { Emitter } from '../../util/emitter.ts';
 
@@ -25,9 +25,6 @@ interface Prefix {
   readonly escaped: Uint8Array;
   readonly conflict: LinkedConflict | undefined;
 }
-
-/** Slot and database. */
-const KEY_AT = 3;
 
 export class LinkedKeys {
   policies: readonly Policy[] = [];
@@ -53,7 +50,7 @@ export class LinkedKeys {
     const deciding = policies.filter((policy) => !isOnlyOrdered(policy));
     const prefixes = deciding.map(({ prefix, conflict }): Prefix => ({
       plain: bytesOf(prefix),
-      escaped: headKey(0, bytesOf(prefix)).slice(KEY_AT, -1),
+      escaped: escapedPrefix(prefix),
       conflict: conflict === 'register' ? undefined : conflict,
     }));
     const mayLink = prefixes.some(({ conflict }) => conflict !== undefined);
@@ -69,8 +66,7 @@ export class LinkedKeys {
   /** How the policy of the row head[0, length) merges concurrent writes, or undefined if it does not. */
   conflictOf(head: Uint8Array, length: number): LinkedConflict | undefined {
     if (databaseOfHead(head) === SYSTEM_DATABASE) return undefined;
-    for (const { escaped, conflict } of this.prefixes)
-      if (startsWith(head, KEY_AT, length - 1, escaped)) return conflict;
+    for (const { escaped, conflict } of this.prefixes) if (hasPrefix(head, length, escaped)) return conflict;
     return undefined;
   }
 

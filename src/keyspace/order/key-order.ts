@@ -13,9 +13,8 @@ import { readU16 } from '../../cluster/big-endian.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { type Batch, lookup, type Store } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import { escapedPrefix, hasPrefix } from '../indexes/covered-rows.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
-import { databaseStart, slotOfHead, SYSTEM_DATABASE } from '../rows/row-key.ts';
+import { databaseStart, slotOfHead, SYSTEM_DATABASE, escapedPrefix, hasPrefix } from '../rows/row-key.ts';
 import type { OrderHook } from '../rows/row-writer.ts';
 import {
   containsRange,

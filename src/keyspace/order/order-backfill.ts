@@ -7,7 +7,6 @@ import { compareBytes, concatBytes, copyOf, latin1, pooledCopy } from '../../uti
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { lookup } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import { escapedPrefix, hasPrefix } from '../indexes/covered-rows.ts';
 import { MAX_PASSED, StoredRecords } from '../indexes/reading.ts';
 import {
   databaseEnd,
@@ -17,6 +16,8 @@ import {
   rowEnd,
   slotOfHead,
   SYSTEM_DATABASE,
+  escapedPrefix,
+  hasPrefix,
 } from '../rows/row-key.ts';
 import { BUILT, type KeyOrder } from './key-order.ts';
 import { liveHead, lookUpSome } from './live-heads.ts';

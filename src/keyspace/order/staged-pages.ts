@@ -1,8 +1,7 @@
 /** Shows a transaction or script its own writes among the stored keys of a range. */
 
-import { keyText } from '../indexes/covered-rows.ts';
 import type { Sliced } from '../indexes/reading.ts';
-import { databaseOfHead } from '../rows/row-key.ts';
+import { databaseOfHead, keyText } from '../rows/row-key.ts';
 import type { Row } from '../rows/row.ts';
 import { hasKey, isPassed, type KeyPage, type KeyPages, sortKeys } from './key-range.ts';
 import type { StoredPages, StoredQuery } from './stored-pages.ts';

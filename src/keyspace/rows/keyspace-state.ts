@@ -36,7 +36,7 @@ import {
   writeStamp,
 } from './row-key.ts';
 import { RowCounts } from './row-counts.ts';
-import type { IndexHook, OrderHook } from './row-writer.ts';
+import type { DerivedEntries, IndexHook, OrderHook } from './row-writer.ts';
 import {
   decodeMarkRecord,
   encodeMarkRecord,
@@ -96,6 +96,15 @@ export class KeyspaceState {
   indexes: IndexHook | undefined = undefined;
   /** Undefined while the node has no ordered prefix. */
   order: OrderHook | undefined = undefined;
+  /** The entries of both indexes and ordered prefixes. */
+  readonly derived: DerivedEntries = {
+    markStale: (slots) => {
+      for (const entries of [this.indexes, this.order]) entries?.markStale(slots);
+    },
+    rebuild: () => {
+      for (const entries of [this.indexes, this.order]) entries?.rebuild();
+    },
+  };
   private readonly listeners: RowListener[] = [];
   /**
    * The purge watermark of each slot. All replicas have the tombstones up to this stamp, and no older write can come

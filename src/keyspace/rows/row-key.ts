@@ -15,7 +15,7 @@
  * expiry index sorts after all slots. It is derived from the heads, and never sent to another node.
  */
 
-import { copyOf } from '../../util/bytes.ts';
+import { type Bytes, bytesOf, copyOf, latin1 } from '../../util/bytes.ts';
 import { crc16, OPEN_BRACE, SLOT_MASK, slotOf } from '../../cluster/slot.ts';
 
 export const SYSTEM_DATABASE = 255;
@@ -40,6 +40,9 @@ const STRING_ELEMENT = 0x01;
 
 /** Element tag of the cells of a large collection: see element-cells.ts. */
 export const CELL_ELEMENT = 0x02;
+
+/** Where the user's key begins in a head key. */
+export const KEY_AT = 3;
 
 /** Bytes of a head key besides the escaped key. */
 export const HEAD_OVERHEAD = 4;
@@ -128,6 +131,25 @@ export function keyOfHead(physical: Uint8Array, start = 0): Uint8Array {
     if (byte === 0) i++;
   }
   return key.subarray(0, length);
+}
+
+/** Returns the prefix as it appears in head keys. */
+export function escapedPrefix(prefix: string): Uint8Array {
+  return headKey(0, bytesOf(prefix)).slice(KEY_AT, -1);
+}
+
+/** Whether the key of the row head[start, end) begins with an escaped prefix. */
+export function hasPrefix(head: Bytes, end: number, prefix: Uint8Array, start = 0): boolean {
+  const at = start + KEY_AT;
+  if (end <= at + prefix.length) return false;
+  for (let i = 0; i < prefix.length; i++) if (head[at + i] !== prefix[i]) return false;
+  return true;
+}
+
+/** The user's key of the row head[0, length). */
+export function keyText(head: Bytes, length: number): string {
+  for (let at = KEY_AT; at < length - 1; at++) if (head[at] === 0) return latin1(keyOfHead(head.subarray(0, length)));
+  return latin1(head, KEY_AT, length - 1);
 }
 
 /** First physical key of a slot and database. */

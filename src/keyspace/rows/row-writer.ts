@@ -65,30 +65,30 @@ export interface WrittenRow extends UnwrittenValue {
   readonly after: Head;
 }
 
+/** Entries that are derived from the rows, and must hear of changes that bypass the row writer. */
+export interface DerivedEntries {
+  /** Must be called, in the same tick, before rows of these slots vanish. Throws `EngineError`. */
+  markStale(slots: readonly number[]): void;
+  /** Discards all entries and builds them again, for rows that have appeared or changed. Throws `EngineError`. */
+  rebuild(): void;
+}
+
 /** Keeps the secondary indexes in step with the rows (indexes/local-indexes.ts). No method throws `Miss`. */
-export interface IndexHook {
+export interface IndexHook extends DerivedEntries {
   /** Forgets the rows of a batch that was never written. */
   beginBatch(): void;
   /** Adds the changes of the row's index entries to the batch. */
   putRow(batch: Batch, row: WrittenRow): void;
   /** Writes the batch, like `Store.write`. */
   write(batch: Batch, frees: boolean): number;
-  /** Must be called before rows of these slots change or vanish without the row writer. Throws `EngineError`. */
-  markStale(slots: readonly number[]): void;
-  /** Like `markStale` for all slots, but it also discards all entries. Throws `EngineError`. */
-  rebuild(): void;
 }
 
 /** Keeps the entries of ordered prefixes in step with the rows (order/key-order.ts). It reads nothing. */
-export interface OrderHook {
+export interface OrderHook extends DerivedEntries {
   /** Adds to the batch that the row head[start, end) appears or disappears. */
   putKey(batch: Batch, head: Bytes, start: number, end: number, isLive: boolean): void;
   /** Adds to the batch that all rows of a physical database disappear. */
   putFlush(batch: Batch, database: number): void;
-  /** Must be called, in the same tick, before rows of these slots vanish in any other way. Throws `EngineError`. */
-  markStale(slots: readonly number[]): void;
-  /** Discards all entries and builds them again, for rows that have appeared in any other way. Throws `EngineError`. */
-  rebuild(): void;
 }
 
 /** The part of the keyspace's state that the writer uses. */

@@ -121,10 +121,8 @@ export class DamagedTables {
       await store.setValue(RECOUNT, Uint8Array.of(1));
       await store.setValue(HEALING, Uint8Array.of(1));
       const mayReplace = !this.job.signal.aborted && this.mayHeal(table);
-      // The damaged SSTable may hold entries of secondary indexes, or tombstones of such entries, so the indexes are
-      // rebuilt.
-      if (mayReplace) state.indexes?.rebuild();
-      if (mayReplace) state.order?.rebuild();
+      // The damaged SSTable may hold entries of indexes or ordered prefixes, or tombstones of such entries.
+      if (mayReplace) state.derived.rebuild();
       isReplaced = mayReplace;
     } finally {
       if (!isReplaced) await store.endSalvage(saved, false);
@@ -136,9 +134,8 @@ export class DamagedTables {
     lost(slots);
     await store.endSalvage(saved, true);
     for (const slot of slots) state.upset(slot);
-    state.indexes?.markStale(slots);
     // Rows whose tombstones were lost have reappeared just now, possibly behind the backfill.
-    state.order?.rebuild();
+    state.derived.rebuild();
     this.lacksLocal ||= losesMoreThanRows(saved);
     // Writing the key counts also invalidates the row caches, because they discard their entries when the store's write
     // count changes unexpectedly.

@@ -112,8 +112,7 @@ export class MarkApply {
     const key = slotMarkKey(slot);
     // If the flush may delete rows (`left` lists the affected databases), the slot's index entries become stale.
     if (left.length > 0) {
-      this.state.indexes?.markStale([slot]);
-      this.state.order?.markStale([slot]);
+      this.state.derived.markStale([slot]);
     }
     const sequence = this.rows.apply(version, state, { key, value: encodeMarkRecord(marks, left) });
     this.state.slotMarks.raise(slot, marks);

@@ -192,8 +192,7 @@ export class SlotDrop {
       batch.delete(slotMarkKey(slot));
     }
     batch.put(DROPPED_KEY, names);
-    this.state.indexes?.markStale(dropped);
-    this.state.order?.markStale(dropped);
+    this.state.derived.markStale(dropped);
     this.store.write(batch);
     for (const slot of dropped) this.forget(slot);
     for (const slot of dropped) this.unmark(slot);
@@ -220,8 +219,7 @@ export class SlotDrop {
     batch.deleteRange(databaseStart(0, 0), databaseStart(SLOT_COUNT, 0));
     batch.deleteRange(slotMarkKey(0), slotMarkKey(SLOT_COUNT));
     batch.put(FLUSH_KEY, new Uint8Array(256 * 8));
-    this.state.indexes?.rebuild();
-    this.state.order?.rebuild();
+    this.state.derived.rebuild();
     this.store.write(batch);
     for (let slot = 0; slot < SLOT_COUNT; slot++) this.forget(slot);
     this.state.flushMarks.fill(0);
