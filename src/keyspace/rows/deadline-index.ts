@@ -105,15 +105,17 @@ export function indexRow(
   before: Head | undefined,
   after: Head,
 ): void {
+  // A flush may have deleted the entries of the old head, so a new row cannot rely on those with the same deadline.
+  const isNew = (after.flags & headFlag.BORN) !== 0;
   const old = before === undefined ? 0 : before.expiresAtMs;
   const due = after.expiresAtMs;
-  if (old !== due) {
+  if (old !== due || isNew) {
     moveEntry(batch, rowDeadlines, old, due, key, keyLength);
     if (due !== 0 && due < first.rows) first.rows = due;
   }
   const oldFields = before === undefined ? 0 : fieldDeadlines.dueMs(before);
   const fields = fieldDeadlines.dueMs(after);
-  if (oldFields !== fields) {
+  if (oldFields !== fields || isNew) {
     moveEntry(batch, fieldDeadlines, oldFields, fields, key, keyLength);
     if (fields !== 0 && fields < first.fields) first.fields = fields;
   }
@@ -129,7 +131,7 @@ export function moveEntry(
   keyLength: number,
 ): void {
   const length = entryLength(index, keyLength);
-  if (old !== 0) {
+  if (old !== 0 && old !== now) {
     const offset = batch.reserveDelete(length);
     writeEntry(batch.bytes, offset, index, old, key, keyLength);
   }

@@ -239,8 +239,6 @@ export class RowWriter implements WrittenRow {
     if (mayReplace && !isCounted) batch.replaceLast();
     const { firstDue, indexes } = this.state;
     indexRow(batch, firstDue, key, keyLength, before, after);
-    // A flush may have deleted the entries of the old head, so a new row cannot rely on those with the same deadline.
-    if (isLive && !wasLive && !isAbsentType(before.type)) indexRow(batch, firstDue, key, keyLength, undefined, after);
     if (isLinkedType(before.type) || isLinkedType(after.type))
       indexLinkedRow(batch, firstDue, { head: pooledCopy(key, 0, keyLength), before, after }, this.markChanges);
     if (isLive !== wasLive) this.state.order?.putKey(batch, key, 0, keyLength, isLive);
