@@ -569,7 +569,11 @@ export class Coordinator {
     const nowMs = this.nowMs();
     // A replica that refused the ACCEPT because it has promised a higher ballot may need a hint too. It does not have
     // this version, and the proposer of the higher ballot may never send the write that would bring it up to date.
-    const lacks = kind === 'conflict' && request.kind === 'accept' && compareVersions(answer.held, request.ballot) < 0;
+    // A later state of a journal does not replace this one, since it lacks this entry's rows.
+    const lacks =
+      kind === 'conflict' &&
+      request.kind === 'accept' &&
+      (compareVersions(answer.held, request.ballot) < 0 || isJournalRow(request.row));
     if (request.kind === 'accept' && (lacks || kind === 'unsent' || kind === 'unable' || kind === 'need')) {
       if (isOver) this.missed.late(to, request.row);
       else if (kind !== 'need') this.missed.undecided(to, request, nowMs);

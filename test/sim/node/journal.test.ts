@@ -1,6 +1,8 @@
 /** Transactions on rows of one slot, which change together in its journal, and what becomes of it when a node dies. */
 
 import assert from 'node:assert/strict';
+import { lookup } from '../../../src/engine/store.ts';
+import { latin1 } from '../../../src/util/bytes.ts';
 import { must } from '../../../src/util/assert.ts';
 import { thresholds } from '../../../src/repl/lease/lease-demand.ts';
 import { journalRowOf, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
@@ -287,3 +289,25 @@ scenario(
   },
   3,
 );
+
+scenario('a replica gets the rows of an entry that a later one overtook while it waited for the disk', async (seed) => {
+  const stage = await withFastDisks(seed);
+  const { writer } = await withJournal(stage);
+  // A comparison that is still due would repair the key too.
+  await expectHealed(stage, writer, RIGHT);
+  const slow = (writer + 1) % 3;
+  const { engine } = must(stage.machines[slow]?.node, 'a replica').storage;
+  const [get, fetch] = [engine.get.bind(engine), engine.fetch.bind(engine)];
+  const fetches: (() => void)[] = [];
+  engine.get = (key, length, ...rest) =>
+    latin1(key, 0, length) === rowOf('{slot}cold') ? lookup.MISS : get(key, length, ...rest);
+  engine.fetch = () => new Promise((resolve) => fetches.push(resolve));
+  for (const key of ['{slot}cold', '{slot}overtaken']) assert.equal(await stage.ask(writer, 'SET', key, 'v'), '+OK');
+  await stage.loop.advance(5);
+  assert.ok(fetches.length > 0, 'the second entry waits until the first is written');
+  Object.assign(engine, { get, fetch });
+  await move(stage, writer);
+  await stage.loop.advance(5);
+  for (const resolve of fetches) resolve();
+  await expectHealed(stage, writer, '{slot}overtaken');
+});
