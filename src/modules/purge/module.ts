@@ -36,6 +36,8 @@ export const purgeModule = defineClusterModule({
       isFilling: (slot) => replica.isFilling(slot),
       endLock: (row, lock) => coordinator.endLock(row, lock),
     });
+    // A crash or a recovery can leave such tombstones at this replica alone, where the driver does not see them.
+    needs.repair.builder.onGoneRows.listen((slot) => gone.add([{ from: slot, end: slot + 1 }]));
     const floors = new PurgeWatermarks({ inForce: state.floors, values: engine });
     const steps = new PurgeSteps({
       env,

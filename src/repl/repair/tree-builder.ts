@@ -4,6 +4,7 @@
  */
 
 import { EngineError } from '../../engine/engine-error.ts';
+import { Emitter } from '../../util/emitter.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { lookup } from '../../engine/store.ts';
@@ -29,6 +30,8 @@ export interface TreeBuilderOptions {
 }
 
 export class TreeBuilder {
+  /** Names a slot that still stores tombstones at or below its purge watermark. */
+  readonly onGoneRows = new Emitter<[slot: number]>();
   private readonly options: TreeBuilderOptions;
   private readonly building = new Map<number, Promise<boolean>>();
 
@@ -115,11 +118,13 @@ export class TreeBuilder {
     const found = new RowHasher(new Uint32Array(SLOT_WORDS));
     const { state } = walk;
     let deleted = 0;
+    let gone = 0;
     trees.begin(slot);
     try {
       await visitRows(walk, slot, (key, head) => {
         if (head.type === rowType.DELETED) deleted++;
-        if (!state.isGone(slot, head)) found.toggle(key, 0, key.length, head, 0);
+        if (state.isGone(slot, head)) gone++;
+        else found.toggle(key, 0, key.length, head, 0);
         return true;
       });
     } catch (error) {
@@ -128,6 +133,7 @@ export class TreeBuilder {
       return false;
     }
     trees.built(slot, found.words, deleted);
+    if (gone > 0) this.onGoneRows.emit(slot);
     return true;
   }
 }

@@ -124,6 +124,7 @@ scenario('an older copy of a directory brings back no row whose deletion is gone
   await loop.advance(15_000);
   assert.equal(stage.recoveringSlots(1), 0);
   await expectGone(stage, KEYS);
+  assert.deepEqual(machines.map(deletedRows), [0, 0, 0]);
   assert.equal(stage.violations.length, 1, 'it has ended by itself, once');
 });
 
