@@ -118,8 +118,10 @@ function getAll(view: View, args: Args): Reply {
 
 function set(view: View, args: Args, { server }: ServerContext): Reply {
   const { row, context } = siblingRow(view, args, server);
-  const dot = server.rows?.levelRunner.newVersion() ?? view.keyspace.newVersion(view.nowMs);
   const before = view.siblings(row);
+  // GET shows the value with the highest dot, and another node's clock may have been ahead of this one.
+  for (const sibling of before.values) server.rows?.levelRunner.follow(sibling.dot);
+  const dot = server.rows?.levelRunner.newVersion() ?? view.keyspace.newVersion(view.nowMs);
   const after = writeSibling(before, context, { dot, value: args.at(3).slice(), expiresAtMs: 0 });
   checkGrowth(before, after);
   store(view, row, after);

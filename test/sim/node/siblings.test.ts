@@ -5,6 +5,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
 import { must } from '../../../src/util/assert.ts';
 import { SIMULATION_FLAGS } from '../../check/steps.ts';
 import { type Versions, versionsOf } from '../../support/sibling-history.ts';
@@ -162,3 +163,21 @@ for (const [name, { seed }] of Object.entries(siblingMutants)) {
     assert.match(stdout, /^seed \d+ fails:\n {2}cart:/m);
   });
 }
+
+scenario('a value sorts after one whose dot is ahead of the version of its row', async (seed) => {
+  const stage = await open(3, seed);
+  // Such a dot is issued some time after the ballot, by a node whose clock is ahead.
+  let aheadMs = 200;
+  for (const { node } of stage.machines) {
+    const { levelRunner } = must(node?.server.rows, 'a cluster');
+    const newVersion = levelRunner.newVersion.bind(levelRunner);
+    levelRunner.newVersion = () => {
+      const { stamp, actor } = newVersion();
+      return { stamp: stamp + aheadMs * STAMPS_PER_MS, actor };
+    };
+  }
+  await stage.ask(0, 'KV.SET', 'cart:1', '', 'apples');
+  aheadMs = 0;
+  await stage.ask(1, 'KV.SET', 'cart:1', '', 'pears');
+  assert.deepEqual((await read(stage, 2, 'cart:1', 'quorum')).values, ['pears', 'apples']);
+});
