@@ -3,6 +3,8 @@
  *
  * Every write replaces a whole document. A query is no snapshot, so each key may be in any state that it could have had
  * at some moment of the query. A reply is right if some choice of one such state per key gives that page and total.
+ * The matches beyond a full page may be counted later than the page is read, so a key that has begun to match in
+ * between may be in the total without being on the page.
  */
 
 export interface Doc {
@@ -88,7 +90,10 @@ export class QueryHistory {
     const may = (...among: Place[]): number => places.filter((each) => among.some((p) => each.places.has(p))).length;
     if (must('before') > query.offset) return `at least ${must('before')} matches precede the page`;
     if (page.length > 0 && may('before') < query.offset) return `at most ${may('before')} matches precede the page`;
-    const [least, most] = [page.length + must('before', 'after'), page.length + may('before', 'after')];
+    const mayMatch = (key: string): boolean =>
+      this.statesOf(key, askedAt).some((doc) => doc !== undefined && query.matches(doc));
+    const least = page.length + must('before', 'after');
+    const most = page.length + (page.length === query.limit ? others.filter(mayMatch).length : may('before'));
     if (total !== undefined && (total < least || total > most)) return `the total is ${total}, not ${least} to ${most}`;
     for (const { key, version } of hits) this.took(key, version);
     return undefined;
