@@ -292,9 +292,10 @@ scenario(
 
 scenario('a replica gets the rows of an entry that a later one overtook while it waited for the disk', async (seed) => {
   const stage = await withFastDisks(seed);
+  // Periodic comparisons, and those that follow the cluster's formation, would repair the key too.
+  for (const index of [0, 1, 2]) assert.equal(await stage.ask(index, 'KV.REPAIR', 'PAUSE'), '+OK');
+  await stage.loop.advance(10_000);
   const { writer } = await withJournal(stage);
-  // A comparison that is still due would repair the key too.
-  await expectHealed(stage, writer, RIGHT);
   const slow = (writer + 1) % 3;
   const { engine } = must(stage.machines[slow]?.node, 'a replica').storage;
   const [get, fetch] = [engine.get.bind(engine), engine.fetch.bind(engine)];
@@ -309,5 +310,9 @@ scenario('a replica gets the rows of an entry that a later one overtook while it
   await move(stage, writer);
   await stage.loop.advance(5);
   for (const resolve of fetches) resolve();
-  await expectHealed(stage, writer, '{slot}overtaken');
+  await stage.loop.advance(50);
+  const versionAtSlow = (): Promise<string> => stage.versionAt(slow, '{slot}overtaken');
+  assert.equal(await versionAtSlow(), '0.0');
+  await stage.loop.advance(15_000);
+  assert.equal(await versionAtSlow(), await stage.versionAt(writer, '{slot}overtaken'));
 });
