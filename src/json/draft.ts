@@ -75,6 +75,17 @@ export function outermost(matches: readonly Match[]): readonly Match[] {
     .filter(({ parent, key }) => matched.get(parent?.value)?.delete(key));
 }
 
+/** Returns the matches so that each comes before those within which it lies. */
+export function innermostFirst(matches: readonly Match[]): readonly Match[] {
+  const depthOf = ({ parent }: Match): number => {
+    budget.spend(cost.VISIT);
+    return parent === undefined ? 0 : 1 + depthOf(parent);
+  };
+  const byDepth: Match[][] = [];
+  for (const match of matches) (byDepth[depthOf(match)] ??= []).push(match);
+  return byDepth.flat().reverse();
+}
+
 function keysByParent(matches: readonly Match[]): Map<Json | undefined, Set<number | string>> {
   const byParent = new Map<Json | undefined, Set<number | string>>();
   for (const { parent, key } of matches) {

@@ -1,6 +1,6 @@
 /** JSON.SET, MSET, MERGE, DEL, FORGET and CLEAR. */
 
-import { Draft, outermost } from '../../json/draft.ts';
+import { Draft, innermostFirst, outermost } from '../../json/draft.ts';
 import { isDefinite, type JsonPath } from '../../json/path.ts';
 import { FLOAT_FORMATS, type FloatFormat, roundArrays } from '../../json/float-arrays.ts';
 import { parseJson } from '../../json/parse.ts';
@@ -129,10 +129,14 @@ function addMember(draft: Draft, path: JsonPath, value: Json): boolean {
   if (!isDefinite(path)) throw new CommandError(NOT_STATIC);
   const last = path.steps.at(-1)?.selectors[0];
   if (last?.kind !== 'name') throw new CommandError(OUT_OF_BOUNDS);
-  const parent = locate(draft.root, { steps: path.steps.slice(0, -1) })[0]?.value;
+  const parent = parentIn(draft, path);
   if (!isObject(parent)) return false;
   parent.set(last.name, draft.copyOf(value));
   return true;
+}
+
+function parentIn(draft: Draft, { steps }: JsonPath): Json | undefined {
+  return locate(draft.root, { steps: steps.slice(0, -1) })[0]?.value;
 }
 
 /**
@@ -153,7 +157,8 @@ function setMany(documents: Documents, args: Args): Reply {
       const path = pathAt(args, i + 1);
       const value = valueAt(args, i + 2);
       draft ??= path.steps.length === 0 ? new Draft(null) : draftBelowRoot(key);
-      if (setIn(draft, path, value)) hasChanged = true;
+      const lacksParent = isDefinite(path) && parentIn(draft, path) === undefined;
+      if (!lacksParent && setIn(draft, path, value)) hasChanged = true;
       else isComplete = false;
     }
     if (draft !== undefined && hasChanged) texts.set(name, [key.argument, encodeDocument(draft.root)]);
@@ -171,9 +176,9 @@ function merge(documents: Documents, args: Args): Reply {
     return OK;
   }
   const draft = draftBelowRoot(key);
-  const matches = outermost(locate(draft.root, path));
+  const matches = innermostFirst(locate(draft.root, path));
   if (matches.length === 0 && !addMember(draft, path, patch)) return null;
-  for (const match of matches) draft.replace(match, mergePatch(match.value, draft.copyOf(patch)));
+  for (const match of matches) draft.replace(match, mergePatch(draft.valueAt(match), draft.copyOf(patch)));
   storeDocument(documents, key, draft.root);
   return OK;
 }
