@@ -63,9 +63,23 @@ function textAt(args: Args): ByteText {
   throw new CommandError(`ERR a suggestion may have at most ${MAX_PATTERN_BYTES} bytes, none of which is 0`);
 }
 
+/** Unicode's full case folding, in which ß is ss, and a final sigma is like any other. */
+function foldFully(text: ByteText): ByteText {
+  const lower = foldCase(text);
+  const decoded = decodeText(lower);
+  if (decoded === lower || encodeText(decoded) !== lower) return lower;
+  return encodeText(decoded.toUpperCase().toLowerCase().replaceAll('ς', 'σ'));
+}
+
+/** Release 9acbb08 stores a suggestion under its lower case. */
+function storedForms(text: ByteText): ByteText[] {
+  return [...new Set([foldFully(text), foldCase(text)])];
+}
+
 /** The member with this text, if the key in argument 1 has one. Throws `Miss`. */
 function find(view: View, args: Args, text: ByteText): Scored | undefined {
-  return sortedSetAt(view, args, 1)?.list(beginningWith(`${foldCase(text)}\0${text}\0`), 1)[0];
+  const set = sortedSetAt(view, args, 1);
+  return storedForms(text).flatMap((folded) => set?.list(beginningWith(`${folded}\0${text}\0`), 1) ?? [])[0];
 }
 
 function add(view: View, args: Args): Reply {
@@ -83,7 +97,7 @@ function add(view: View, args: Args): Reply {
   if (!Number.isFinite(weight)) throw new CommandError('ERR invalid score');
   const set = new SortedSet(elementsToFill(view, args, 1, rowType.SORTED_SET));
   if (found !== undefined) set.drop(found);
-  set.put(memberOf({ folded: foldCase(text), text, weight, payload: payload ?? before?.payload ?? '' }), 0);
+  set.put(memberOf({ folded: foldFully(text), text, weight, payload: payload ?? before?.payload ?? '' }), 0);
   return set.count;
 }
 
@@ -106,7 +120,8 @@ function beginsAlmostWith(text: ByteText, prefix: ByteText): boolean {
 }
 
 /** Short completions score higher than long ones, and an edit divides the score by e². Undefined if it does not match. */
-function scoreOf({ folded, weight }: Suggestion, prefix: ByteText): number | undefined {
+function scoreOf({ text, weight }: Suggestion, prefix: ByteText): number | undefined {
+  const folded = foldFully(text);
   const isEdited = !folded.startsWith(prefix);
   if (isEdited && !beginsAlmostWith(folded, prefix)) return undefined;
   if (folded === prefix) return EXACT_SCORE;
@@ -114,7 +129,8 @@ function scoreOf({ folded, weight }: Suggestion, prefix: ByteText): number | und
 }
 
 function* get(view: View, args: Args): Sliced<Reply> {
-  const prefix = foldCase(textAt(args));
+  const given = textAt(args);
+  const prefix = foldFully(given);
   const flags = new Set<string>();
   let count = DEFAULT_COUNT;
   for (let i = 3; i < args.count; i++) {
@@ -128,11 +144,13 @@ function* get(view: View, args: Args): Sliced<Reply> {
 
   const best: (Suggestion & { readonly score: number })[] = [];
   const trim = (): unknown => best.sort((a, b) => b.score - a.score || compareText(a.text, b.text)).splice(count);
-  yield* eachStepSliced(set.walk(beginningWith(flags.has('FUZZY') ? '' : prefix)), (key) => {
-    const suggestion = suggestionOf(memberOfOrder(key));
-    const score = suggestion && scoreOf(suggestion, prefix);
-    if (suggestion !== undefined && score !== undefined && best.push({ ...suggestion, score }) > 2 * count) trim();
-  });
+  for (const start of flags.has('FUZZY') ? [''] : storedForms(given)) {
+    yield* eachStepSliced(set.walk(beginningWith(start)), (key) => {
+      const suggestion = suggestionOf(memberOfOrder(key));
+      const score = suggestion && scoreOf(suggestion, prefix);
+      if (suggestion !== undefined && score !== undefined && best.push({ ...suggestion, score }) > 2 * count) trim();
+    });
+  }
   trim();
   return best.flatMap(({ text, score, payload }) => [
     bytesOf(text),
