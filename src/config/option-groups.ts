@@ -36,6 +36,7 @@ export const optionGroups: readonly OptionGroup[] = [
       'unixsocket',
       'unixsocketperm',
       'databases',
+      'reported-redis-version',
       'proto-max-bulk-len',
       'client-query-buffer-limit',
       'client-output-buffer-limit',

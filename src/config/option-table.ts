@@ -25,6 +25,9 @@ import {
   yesNo,
 } from './option.ts';
 
+/** The version of Redis that replies are compatible with. */
+export const REDIS_VERSION = '7.0.15';
+
 export type LogLevel = (typeof serviceOptions)['loglevel']['initial'];
 export type ClientClass = 'normal' | 'replica' | 'pubsub';
 
@@ -228,6 +231,13 @@ export const options = {
       return word;
     },
     format: (path) => resolve(path),
+  }),
+  'reported-redis-version': text({
+    initial: REDIS_VERSION,
+    summary: 'version of Redis that INFO and HELLO report; some libraries use JSON and search only from 8.0.0 on',
+    check(word) {
+      if (!/^\d{1,3}\.\d{1,3}\.\d{1,3}$/.test(word)) throw new OptionError('argument must be a version such as 8.4.0');
+    },
   }),
   databases: bounded(
     integer({

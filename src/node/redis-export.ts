@@ -6,7 +6,7 @@
 import { dirname, join } from 'node:path';
 import { removeTree } from '../env/env.ts';
 import { WritePace } from '../run/write-pace.ts';
-import { REDIS_VERSION } from '../run/server-state.ts';
+import { REDIS_VERSION } from '../config/option-table.ts';
 import { copyStore } from '../tools/copy-store.ts';
 import { noProgress } from '../tools/progress.ts';
 import { exportNode, type ExportOptions, type Exported } from '../transfer/file-export.ts';

@@ -1,5 +1,6 @@
 /** What all connections share: the state that commands, the dispatcher and INFO see. */
 
+import { REDIS_VERSION } from '../config/option-table.ts';
 import { Config } from '../config/config.ts';
 import type { Env } from '../env/env.ts';
 import type { Keyspace } from '../keyspace/rows/keyspace.ts';
@@ -44,9 +45,6 @@ import { SharedValues } from './shared/shared-values.ts';
 import { commandNames } from './command-names.ts';
 import { ServerStats } from './observe/server-stats.ts';
 import { announceExpiries, announceEviction } from './vanished-keys.ts';
-
-/** The version of Redis that replies are compatible with. */
-export const REDIS_VERSION = '7.0.15';
 
 export class Server extends NodeServices {
   readonly env: Env;

@@ -12,7 +12,7 @@ import { DEFAULT_USER } from '../run/acl/acl-users.ts';
 import { authenticate, isOpenToAll } from './password.ts';
 import { MapReply, OK, PONG, type Reply, SimpleString } from '../commands/reply.ts';
 import { EARLY, FAST, plainRow, type PlainRow } from './server-row.ts';
-import { REDIS_VERSION, type Server } from '../run/server-state.ts';
+import type { Server } from '../run/server-state.ts';
 import { forgetTransaction } from '../run/transaction.ts';
 
 const NO_PASSWORD_CONFIGURED =
@@ -80,7 +80,7 @@ function hello(_view: View, args: Args, { client, server }: ServerContext): Repl
   const mode = modeFor(server, client);
   return new MapReply([
     ['server', 'redis'],
-    ['version', REDIS_VERSION],
+    ['version', server.config.get('reported-redis-version')],
     ['proto', protocol],
     ['id', client.id],
     ['mode', mode],

@@ -9,7 +9,7 @@ import { typeOf } from '../run/client-list.ts';
 import type { Client } from '../run/client.ts';
 import { humanBytes, type InfoFields, percent, secondsOf } from './info-format.ts';
 import { topicKind } from '../run/pubsub/pubsub-topics.ts';
-import { REDIS_VERSION, type Server } from '../run/server-state.ts';
+import type { Server } from '../run/server-state.ts';
 import { modeFor } from './sentinel.ts';
 
 const SECONDS_A_DAY = 86_400;
@@ -20,7 +20,7 @@ export function serverFields(server: Server, client?: Client): InfoFields {
   const { config, machine, env } = server;
   const uptime = Math.floor((env.clock.wallMs() - server.startedMs) / 1000);
   return [
-    ['redis_version', REDIS_VERSION],
+    ['redis_version', config.get('reported-redis-version')],
     ['redis_git_sha1', '00000000'],
     ['redis_git_dirty', 0],
     ['redis_build_id', '0'],
