@@ -16,7 +16,7 @@ export class IndexFilter {
 
   /** Throws `SearchError`. */
   constructor(definition: IndexDefinition, text: ByteText) {
-    this.expression = compileExpression(text);
+    this.expression = compileExpression(text, undefined, true);
     for (const name of this.expression.properties) {
       const attribute = definition.attributes[attributeNamed(definition, name)];
       const source = { identifier: attribute?.identifier ?? name, isNumeric: attribute?.type === 'NUMERIC' };

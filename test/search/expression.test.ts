@@ -31,12 +31,16 @@ const RESULTS: readonly (readonly [string, Value])[] = [
   ['@n-1', 9],
   ['@a\\ b', 1],
   ['1 / 0 == inf', 1],
-  ['@s * 2', null],
-  ['@missing + 1', null],
+  ['"" + 1', 1],
+  ['sqrt(@s)', NaN],
+  ['upper(@n)', null],
+  ['year(-1)', null],
+  ['timefmt(-1)', '1969-12-31T23:59:59Z'],
   ['@digits < @n', 1],
   ["@digits < '10'", 0],
-  ['@missing < 1 || @missing >= 1', 0],
-  ['@missing == NULL && @n != NULL', 1],
+  ['NULL < 1 && @n != NULL && @s != 1', 1],
+  ['case(exists(@missing), @missing, 7)', 7],
+  ['exists(@missing) && @missing > 1', 0],
   ['0 && 0 || 1', 1],
   ['!(@n > 5)', 0],
   ['exists(@n) + exists(@missing)', 1],
@@ -46,7 +50,7 @@ const RESULTS: readonly (readonly [string, Value])[] = [
   ['startswith(lower(@s), "hello")', 1],
   ['contains("aaa", "aa") + contains("abc", "")', 6],
   ['substr(@s, 0, 3)', 'Hel'],
-  ['substr(@s, -2, -1)', 'ld'],
+  ['substr(@s, -2, -1)', 'l'],
   ['format("%s: %s%%", @s, @n)', 'Hello World: 10%'],
   ['split(" a, b ,,c")', ['a', 'b', 'c']],
   ['split("xax;b", ";", "x")', ['a', 'b']],
@@ -67,6 +71,26 @@ const RESULTS: readonly (readonly [string, Value])[] = [
 
 void test('operators and functions give what the manual says', () => {
   for (const [text, result] of RESULTS) assert.deepEqual(evaluate(text), result, text);
+});
+
+void test('a bad operand is an error in a query, but not in the filter of an index', () => {
+  const cases = [
+    ['@s * 2', /^Could not convert value to a number/, null],
+    ['-@s', /^Could not convert/, null],
+    ['@missing + 1', /consider using EXISTS if applicable for missing$/, null],
+    ['@missing < 1 || @missing >= 1', /EXISTS/, 0],
+    ['@missing == NULL && @n != NULL', /EXISTS/, 1],
+    ['@s < 1', /^Error converting string 'Hello World' to number/, 0],
+    ['to_number(@s) || 1', /^to_number: cannot convert string 'Hello World'/, 1],
+    ['split(@n)', /^Invalid type for argument 0 in function 'split'/, null],
+    ['substr(@s, "a", 1)', /^Invalid type for argument 1/, null],
+    ['format("%s %s", 1)', /^Not enough arguments for format/, null],
+    ['format("%d", 1)', /^Unknown format specifier/, null],
+  ] as const;
+  for (const [text, message, inFilter] of cases) {
+    assert.throws(() => evaluate(text), { message }, text);
+    assert.equal(compileExpression(text, undefined, true).evaluate(ROW), inFilter, text);
+  }
 });
 
 void test('numbers are written with twelve digits, and integers in full', () => {

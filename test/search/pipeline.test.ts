@@ -71,7 +71,7 @@ void test('each reducer gives its value, and skips rows without one', () => {
 });
 
 void test('a list puts its row into several groups, and a missing value into a group of its own', () => {
-  const { rows } = run('APPLY split(@g) AS g GROUPBY 1 @g REDUCE SUM 1 @n', [
+  const { rows } = run('APPLY case(exists(@g),split(@g),NULL) AS g GROUPBY 1 @g REDUCE SUM 1 @n', [
     { g: 'a,b', n: 1 },
     { g: 'b', n: 2 },
     { n: 4 },

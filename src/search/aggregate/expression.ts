@@ -6,7 +6,8 @@
  * operand = number | inf | NULL | 'string' | "string" | @property | $parameter | function(…) | (…)
  * ```
  *
- * An operand of the wrong type makes the result null. Conditions are 1 or 0.
+ * An operand that is missing or has the wrong type is an error, as in Redis. In the FILTER of an index it makes the
+ * result of its operator null instead, because a write must not fail. Conditions are 1 or 0.
  */
 
 import { parseNumber } from '../argument-reader.ts';
@@ -14,7 +15,7 @@ import type { ByteText } from '../byte-text.ts';
 import { notSupported, SearchError } from '../search-error.ts';
 import { FUNCTIONS } from './functions.ts';
 import { MAX_EXPRESSION_DEPTH, MAX_EXPRESSION_TOKENS } from './limits.ts';
-import { compareValues, isTrue, numberOf, scalarText, type Value } from './value.ts';
+import { compareValues, isTrue, numberOf, OperandError, operandOf, scalarText, type Value } from './value.ts';
 import { budget } from '../../util/budget.ts';
 import { cost } from '../limits.ts';
 
@@ -23,7 +24,7 @@ export interface Properties {
   get(name: ByteText): Value | undefined;
 }
 
-/** Charges the budget. Throws `SearchError` only if a function's result would be too long. */
+/** Charges the budget. Throws `SearchError`. */
 export type Evaluate = (properties: Properties) => Value;
 
 export interface Expression {
@@ -33,9 +34,13 @@ export interface Expression {
 }
 
 /** Throws `SearchError`, which names the position of a syntax error. */
-export function compileExpression(text: ByteText, parameters?: ReadonlyMap<ByteText, ByteText>): Expression {
+export function compileExpression(
+  text: ByteText,
+  parameters?: ReadonlyMap<ByteText, ByteText>,
+  isLenient = false,
+): Expression {
   budget.spend(text.length * cost.PARSED_BYTE);
-  const parser = new ExpressionParser(text, parameters);
+  const parser = new ExpressionParser(text, parameters, isLenient);
   const evaluate = parser.whole();
   const tokenWork = parser.tokens * cost.CLAUSE;
   return {
@@ -49,14 +54,14 @@ export function compileExpression(text: ByteText, parameters?: ReadonlyMap<ByteT
 
 interface Operator {
   readonly precedence: number;
-  readonly combine: (left: Evaluate, right: Evaluate) => Evaluate;
+  readonly combine: (left: Evaluate, right: Evaluate, isLenient: boolean) => Evaluate;
 }
 
 const OPERATORS: ReadonlyMap<string, Operator> = new Map<string, Operator>([
   ['||', { precedence: 1, combine: (a, b) => (row) => Number(isTrue(a(row)) || isTrue(b(row))) }],
   ['&&', { precedence: 2, combine: (a, b) => (row) => Number(isTrue(a(row)) && isTrue(b(row))) }],
-  ['==', comparison((order) => order === 0)],
-  ['!=', comparison((order) => order !== 0)],
+  ['==', equality(true)],
+  ['!=', equality(false)],
   ['<', comparison((order) => order < 0)],
   ['<=', comparison((order) => order <= 0)],
   ['>', comparison((order) => order > 0)],
@@ -70,18 +75,51 @@ const OPERATORS: ReadonlyMap<string, Operator> = new Map<string, Operator>([
 ]);
 
 function arithmetic(precedence: number, calculate: (a: number, b: number) => number): Operator {
+  return { precedence, combine: (left, right) => (row) => calculate(asNumber(left(row)), asNumber(right(row))) };
+}
+
+function asNumber(value: Value): number {
+  const number = operandOf(value);
+  if (number === undefined) throw new OperandError('Could not convert value to a number');
+  return number;
+}
+
+function equality(isEqual: boolean): Operator {
   return {
-    precedence,
-    combine: (left, right) => (row) => {
-      const a = numberOf(left(row));
-      const b = numberOf(right(row));
-      return a === undefined || b === undefined ? null : calculate(a, b);
-    },
+    precedence: 3,
+    combine: (left, right) => (row) => Number((orderOf(left(row), right(row)) === 0) === isEqual),
   };
 }
 
 function comparison(holds: (order: number) => boolean): Operator {
-  return { precedence: 3, combine: (left, right) => (row) => Number(holds(orderOf(left(row), right(row)))) };
+  return {
+    precedence: 3,
+    combine: (left, right, isLenient) => (row) =>
+      Number(holds((isLenient ? orderOf : strictOrderOf)(left(row), right(row)))),
+  };
+}
+
+/** Like `orderOf`, but null comes first, and a string beside a number must spell one. */
+function strictOrderOf(a: Value, b: Value): number {
+  if (a === null || b === null) return Number(b === null) - Number(a === null);
+  if (typeof a !== 'number' && typeof b !== 'number') return compareValues(a, b);
+  const [x, y] = [operandOf(a), operandOf(b)];
+  if (x !== undefined && y !== undefined) return orderOf(x, y);
+  const text = scalarText(x === undefined ? a : b) ?? '';
+  throw new OperandError(`Error converting string '${text.slice(0, QUOTED_BYTES)}' to number`);
+}
+
+/** Makes an error in an operand a null. */
+function orNull(evaluate: Evaluate): Evaluate {
+  return (row) => {
+    try {
+      return evaluate(row);
+    } catch (error) {
+      if (!(error instanceof OperandError)) throw error;
+      budget.spend(ERROR_COST);
+      return null;
+    }
+  };
 }
 
 /** Negative, zero or positive; NaN if the values have no order. Beside a number, a string counts as what it spells. */
@@ -92,6 +130,9 @@ function orderOf(a: Value, b: Value): number {
   if (x === undefined || y === undefined) return compareValues(scalarText(a) ?? a, scalarText(b) ?? b);
   return x === y ? 0 : x - y;
 }
+
+/** The work to throw an error and to catch it. */
+const ERROR_COST = 10_000;
 
 const SPACES = /[ \t\r\n]*/y;
 const OPERATOR = /\|\||&&|[=!<>]=|[<>+\-*/%^]/y;
@@ -108,10 +149,14 @@ class ExpressionParser {
   tokens = 0;
   private readonly text: ByteText;
   private readonly parameters: ReadonlyMap<ByteText, ByteText> | undefined;
+  private readonly isLenient: boolean;
+  /** For each reference to a property, a form that gives null if the property is missing. */
+  private readonly optional = new Map<Evaluate, Evaluate>();
   private at = 0;
   private depth = 0;
 
-  constructor(text: ByteText, parameters: ReadonlyMap<ByteText, ByteText> | undefined) {
+  constructor(text: ByteText, parameters: ReadonlyMap<ByteText, ByteText> | undefined, isLenient: boolean) {
+    this.isLenient = isLenient;
     this.text = text;
     this.parameters = parameters;
   }
@@ -130,8 +175,13 @@ class ExpressionParser {
       const operator = OPERATORS.get(symbol);
       if (operator === undefined || operator.precedence < lowest) return left;
       this.advance(symbol.length);
-      left = operator.combine(left, this.binary(operator.precedence + (symbol === '^' ? 0 : 1)));
+      const right = this.binary(operator.precedence + (symbol === '^' ? 0 : 1));
+      left = this.guarded(operator.combine(left, right, this.isLenient));
     }
+  }
+
+  private guarded(evaluate: Evaluate): Evaluate {
+    return this.isLenient ? orNull(evaluate) : evaluate;
   }
 
   private operand(): Evaluate {
@@ -152,11 +202,7 @@ class ExpressionParser {
     if (prefix === undefined) return undefined;
     const operand = this.operand();
     if (prefix === '!') return (row) => Number(!isTrue(operand(row)));
-    return (row) => {
-      const number = numberOf(operand(row));
-      if (number === undefined) return null;
-      return prefix === '-' ? -number : number;
-    };
+    return this.guarded((row) => (prefix === '-' ? -1 : 1) * asNumber(operand(row)));
   }
 
   private reference(): Evaluate | undefined {
@@ -164,13 +210,24 @@ class ExpressionParser {
     if (sigil === undefined) return undefined;
     const name = this.escapedWhile((character) => NAME_CHARACTER.test(character));
     if (name === '') this.fail('expected a name');
-    if (sigil === '@') {
-      this.properties.add(name);
-      return (row) => row.get(name) ?? null;
-    }
+    if (sigil === '@') return this.property(name);
     const value = this.parameters?.get(name);
     if (value === undefined) throw new SearchError(`No such parameter \`${name}\``);
     return () => value;
+  }
+
+  private property(name: ByteText): Evaluate {
+    this.properties.add(name);
+    const optional: Evaluate = (row) => row.get(name) ?? null;
+    const required: Evaluate = (row) => {
+      const value = row.get(name);
+      if (value !== undefined) return value;
+      throw new OperandError(
+        `Could not find the value for a parameter name, consider using EXISTS if applicable for ${name}`,
+      );
+    };
+    this.optional.set(required, optional);
+    return this.isLenient ? optional : required;
   }
 
   private literal(): Evaluate | undefined {
@@ -211,10 +268,18 @@ class ExpressionParser {
     if (operands.length < least || operands.length > most) {
       this.fail(`Function '${name}' cannot take ${operands.length} arguments`, start);
     }
-    return (row) => {
+    const given = name === 'exists' ? operands.map((operand) => this.optional.get(operand) ?? operand) : operands;
+    return this.guarded((row) => {
       budget.spend(cost.TERM);
-      return apply(operands.map((operand) => operand(row)));
-    };
+      if (apply !== undefined)
+        return apply(
+          given.map((operand) => operand(row)),
+          name,
+        );
+      // Only one branch of `case` is evaluated, so the other may use a property that is missing.
+      const [condition, ...branches] = given as [Evaluate, Evaluate, Evaluate];
+      return branches[isTrue(condition(row)) ? 0 : 1](row);
+    });
   }
 
   /** A backslash before a space or a punctuation mark makes that a part of the text. */

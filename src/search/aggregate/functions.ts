@@ -1,4 +1,7 @@
-/** The functions of expressions. An argument of the wrong type makes the result null. Lengths and offsets count bytes. */
+/**
+ * The functions of expressions. For an argument of the wrong type each does what Redis does: it fails, or gives
+ * null or NaN. Lengths and offsets count bytes.
+ */
 
 import { bytesText } from '../../util/bytes.ts';
 import { type ByteText, decodeText, encodeText, foldCase } from '../byte-text.ts';
@@ -7,21 +10,25 @@ import type { GeoPoint } from '../query.ts';
 import { SearchError } from '../search-error.ts';
 import { MAX_TEXT_BYTES } from './limits.ts';
 import { dateOf, dayOfYear, DEFAULT_TIME_FORMAT, formatTime, parseTime } from './time.ts';
-import { isTrue, numberOf, scalarText, type Value } from './value.ts';
+import { numberOf, OperandError, operandOf, scalarText, type Value } from './value.ts';
 import { budget } from '../../util/budget.ts';
 import { cost } from '../limits.ts';
 
+/** A value in an error message is cut to this length. */
+const QUOTED_BYTES = 64;
+
 interface BuiltIn {
   readonly arity: readonly [least: number, most: number];
-  readonly apply: (args: readonly Value[]) => Value;
+  /** Absent for `case`, which chooses the arguments to evaluate. */
+  readonly apply?: (args: readonly Value[], name: string) => Value;
 }
 
 export const FUNCTIONS: ReadonlyMap<string, BuiltIn> = new Map(
   Object.entries<BuiltIn>({
     exists: { arity: [1, 1], apply: ([value]) => Number(value !== null) },
-    case: { arity: [3, 3], apply: ([condition, then, otherwise]) => (isTrue(condition) ? then : otherwise) ?? null },
-    to_number: ofNumber((number) => number),
-    to_str: ofText((text) => text),
+    case: { arity: [3, 3] },
+    to_number: { arity: [1, 1], apply: toNumber },
+    to_str: { arity: [1, 1], apply: ([value]) => scalarText(value) ?? '' },
 
     abs: ofNumber(Math.abs),
     ceil: ofNumber(Math.ceil),
@@ -33,7 +40,7 @@ export const FUNCTIONS: ReadonlyMap<string, BuiltIn> = new Map(
 
     lower: ofText((text) => foldCase(charged(text, cost.READ_BYTE))),
     upper: ofText((text) => upperCase(charged(text, cost.FOLDED_BYTE))),
-    strlen: ofText((text) => text.length),
+    strlen: { arity: [1, 1], apply: (args, name) => stringAt(args, 0, name).length },
     startswith: ofTwoTexts((text, prefix) => Number(text.startsWith(charged(prefix, cost.READ_BYTE)))),
     contains: ofTwoTexts(occurrences),
     substr: { arity: [3, 3], apply: substring },
@@ -68,25 +75,40 @@ function ofOne<T>(convert: (value: Value | undefined) => T | undefined, apply: (
 }
 
 function ofNumber(apply: (number: number) => Value): BuiltIn {
-  return ofOne(numberOf, apply);
+  return ofOne((value) => operandOf(value) ?? NaN, apply);
 }
 
 function ofText(apply: (text: ByteText) => Value): BuiltIn {
-  return ofOne(scalarText, apply);
+  return ofOne((value) => (typeof value === 'string' ? value : undefined), apply);
 }
 
+/** As in Redis, a time before 1970 has no parts. */
 function ofDate(apply: (date: Date) => Value): BuiltIn {
-  return ofOne((value) => dateOf(numberOf(value)), apply);
+  return ofOne((value) => {
+    const seconds = operandOf(value) ?? -1;
+    return seconds < 0 ? undefined : dateOf(seconds);
+  }, apply);
 }
 
 function ofTwoTexts(apply: (a: ByteText, b: ByteText) => Value): BuiltIn {
-  return {
-    arity: [2, 2],
-    apply: (args) => {
-      const [a, b] = args.map(scalarText);
-      return a === undefined || b === undefined ? null : apply(a, b);
-    },
-  };
+  return { arity: [2, 2], apply: (args, name) => apply(stringAt(args, 0, name), stringAt(args, 1, name)) };
+}
+
+function wrongType(name: string, place: number, expected: string): OperandError {
+  return new OperandError(`Invalid type for argument ${place} in function '${name}'. Expected ${expected}`);
+}
+
+/** `absent` stands for an optional argument that is not given. */
+function stringAt(args: readonly Value[], place: number, name: string, absent?: ByteText): ByteText {
+  const value = place < args.length ? args[place] : absent;
+  if (typeof value !== 'string') throw wrongType(name, place, 'string');
+  return value;
+}
+
+function toNumber([value]: readonly Value[]): number {
+  const number = operandOf(value);
+  if (number !== undefined) return number;
+  throw new OperandError(`to_number: cannot convert string '${scalarText(value)?.slice(0, QUOTED_BYTES) ?? '(null)'}'`);
 }
 
 /** Charges the work that a function is about to do for each byte of a text. */
@@ -115,24 +137,25 @@ function occurrences(text: ByteText, part: ByteText): number {
   return count;
 }
 
-/** A negative offset counts from the end. A count of -1 takes the rest, -2 all of it but one byte, and so on. */
-function substring([value, ...numbers]: readonly Value[]): Value {
-  const text = scalarText(value);
-  const [offset, count] = numbers.map(numberOf);
-  if (text === undefined || offset === undefined || count === undefined) return null;
-  const rest = text.slice(offset);
-  return rest.slice(0, count < 0 ? Math.max(rest.length + count + 1, 0) : count);
+/** A negative offset counts from the end, and a negative count leaves out that many bytes at the end. */
+function substring([text, offset, count]: readonly Value[], name: string): Value {
+  if (typeof offset !== 'number') throw wrongType(name, 1, 'number');
+  if (typeof count !== 'number') throw wrongType(name, 2, 'number');
+  if (typeof text !== 'string') throw new OperandError('Invalid type for substr. Expected string');
+  return text.slice(offset).slice(0, count);
 }
 
 /** `%s` stands for the next argument and `%%` for a percent sign. */
-function format([template, ...args]: readonly Value[]): Value {
-  if (typeof template !== 'string') return null;
-  let next = 0;
+function format(args: readonly Value[], name: string): Value {
+  const template = stringAt(args, 0, name);
+  let next = 1;
   let text = '';
   for (const [piece] of template.matchAll(/%.?|[^%]+/gs)) {
     if (piece === '%s' && next < args.length) text += scalarText(args[next++]) ?? '(null)';
     else if (piece === '%%') text += '%';
-    else if (piece.startsWith('%')) return null;
+    else if (piece === '%') throw new OperandError('Bad format string!');
+    else if (piece === '%s') throw new OperandError('Not enough arguments for format');
+    else if (piece.startsWith('%')) throw new OperandError('Unknown format specifier passed');
     else text += piece;
     budget.spend(cost.WORD + piece.length);
     checkLength(text);
@@ -151,8 +174,10 @@ const SEPARATOR = 1;
 const STRIPPED = 2;
 
 /** Splits at any of the separators, strips any of the given characters from each part, and drops empty parts. */
-function split([text, separators = ',', stripped = ' ']: readonly Value[]): Value {
-  if (typeof text !== 'string' || typeof separators !== 'string' || typeof stripped !== 'string') return null;
+function split(args: readonly Value[], name: string): Value {
+  const text = stringAt(args, 0, name);
+  const separators = stringAt(args, 1, name, ',');
+  const stripped = stringAt(args, 2, name, ' ');
   charged(checkLength(text), cost.POSITION);
   const roles = ROLES.fill(0);
   charged(separators, cost.READ_BYTE);
@@ -171,15 +196,16 @@ function split([text, separators = ',', stripped = ' ']: readonly Value[]): Valu
   return parts;
 }
 
-function timeText([seconds, template = DEFAULT_TIME_FORMAT]: readonly Value[]): Value {
-  const date = dateOf(numberOf(seconds));
-  if (date === undefined || typeof template !== 'string') return null;
+function timeText(args: readonly Value[], name: string): Value {
+  const template = stringAt(args, 1, name, DEFAULT_TIME_FORMAT);
+  const date = dateOf(operandOf(args[0]));
+  if (date === undefined) return null;
   return checkLength(formatTime(date, charged(checkLength(template), cost.TERM)));
 }
 
-function timeOfText([value, template = DEFAULT_TIME_FORMAT]: readonly Value[]): Value {
-  const text = scalarText(value);
-  if (text === undefined || typeof template !== 'string') return null;
+function timeOfText(args: readonly Value[], name: string): Value {
+  const text = stringAt(args, 0, name);
+  const template = stringAt(args, 1, name, DEFAULT_TIME_FORMAT);
   return parseTime(charged(text, cost.READ_BYTE), charged(checkLength(template), cost.TERM)) ?? null;
 }
 

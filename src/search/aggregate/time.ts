@@ -26,9 +26,9 @@ function expand(template: string): string {
   return template.replaceAll(/%(.)/gs, (whole, letter: string) => COMPOSITES[letter] ?? whole);
 }
 
-/** The date of a Unix timestamp, rounded down to a second. Returns undefined if it is out of range. */
+/** The date of a Unix timestamp, without its fraction of a second. Returns undefined if it is out of range. */
 export function dateOf(seconds: number | undefined): Date | undefined {
-  const date = new Date(Math.floor(seconds ?? NaN) * 1000);
+  const date = new Date(Math.trunc(seconds ?? NaN) * 1000);
   return Number.isNaN(date.getTime()) ? undefined : date;
 }
 

@@ -3,6 +3,7 @@
 import { parseNumber } from '../argument-reader.ts';
 import { type ByteText, compareText } from '../byte-text.ts';
 import { budget } from '../../util/budget.ts';
+import { SearchError } from '../search-error.ts';
 import { cost } from '../limits.ts';
 
 export type Value = null | number | ByteText | readonly Value[];
@@ -81,4 +82,12 @@ export function identityOf(value: Value): string {
   budget.spend(cost.WORD + (typeof value === 'string' ? value.length * cost.READ_BYTE : 0));
   if (typeof value === 'string') return `${value.length}"${value}`;
   return isList(value) ? `[${value.map(identityOf).join('')}]` : `${value};`;
+}
+
+/** An operand of an expression is missing or has the wrong type. */
+export class OperandError extends SearchError {}
+
+/** Like `numberOf`, but as in Redis's arithmetic the empty string is 0. */
+export function operandOf(value: Value | undefined): number | undefined {
+  return value === '' ? 0 : numberOf(value);
 }
