@@ -71,6 +71,8 @@ const FIRST_RELEASE = {
   'ordered-prefixes': 'next',
   /** Runs KV.DELOLDER, and continues the deletions of KV.DELPREFIX: modules/deletions/. */
   'prefix-deletion': 'next',
+  /** It knows TEMPORARY, SKIPINITIALSCAN and Chinese in the definition of an index. */
+  'index-options': 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
@@ -89,6 +91,7 @@ export const FEATURES = [
   'large-store',
   'ordered-prefixes',
   'prefix-deletion',
+  'index-options',
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];
 

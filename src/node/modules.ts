@@ -40,6 +40,7 @@ import { restoreModule } from '../modules/restore/module.ts';
 import { rollbackModule } from '../modules/rollback/module.ts';
 import { runnerModule } from '../modules/runner/module.ts';
 import { searchModule } from '../modules/search/module.ts';
+import { temporaryIndexesModule } from '../modules/temporary-indexes/module.ts';
 import { shardReachModule } from '../modules/shard-reach/module.ts';
 import { syncsModule } from '../modules/syncs/module.ts';
 import { sharedValuesModule } from '../modules/shared-values/module.ts';
@@ -74,6 +75,7 @@ export const MODULES: readonly Module[] = [
   machineEventsModule,
   searchModule,
   orderModule,
+  temporaryIndexesModule,
   followingModule,
   shardReachModule,
   clusterLogModule,

@@ -45,8 +45,10 @@ interface Options {
 }
 
 export function parseAttribute(reader: ArgumentReader, on: IndexDefinition['on']): Attribute {
-  const identifier = reader.text('SCHEMA');
-  const name = reader.take('AS') ? reader.text('AS') : identifier;
+  const given = reader.text('SCHEMA');
+  const name = reader.take('AS') ? reader.text('AS') : given;
+  // In a schema, unlike in the JSON commands, Redis reads `$name` as `$.name`.
+  const identifier = on === 'json' ? given.replace(/^\$(?=[^.[])/, '$$.') : given;
   if (reader.isAtEnd) throw new SearchError(`Field \`${name}\` does not have a type`);
   if (reader.take('GEOSHAPE')) throw notSupported('GEOSHAPE');
   const type = TYPES.find((each) => reader.take(each));
@@ -58,6 +60,8 @@ export function parseAttribute(reader: ArgumentReader, on: IndexDefinition['on']
 
   const options = parseOptions(reader, type);
   const { flags, separator = on === 'hash' ? ',' : '', weight = 1, phonetic } = options;
+  // Redis never normalizes the sort values of JSON documents.
+  if (on === 'json') flags.add('UNF');
   const common = commonPart(identifier, name, options);
   const hasSuffixTrie = flags.has('WITHSUFFIXTRIE');
   switch (type) {

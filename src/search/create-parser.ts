@@ -7,11 +7,14 @@ import type { Attribute, IndexDefinition, IndexOption } from './definition.ts';
 import { ANALYZER_VERSION, languageNamed } from './languages.ts';
 import { MAX_ATTRIBUTES, MAX_PREFIXES, MAX_STOP_WORDS } from './limits.ts';
 import { checkDefinition } from './read-document.ts';
-import { notSupported, SearchError } from './search-error.ts';
+import { SearchError } from './search-error.ts';
 
 type Draft = { -readonly [Key in keyof IndexDefinition]: IndexDefinition[Key] };
 
-/** Parses what follows FT.CREATE, beginning with the name. Throws `SearchError`. */
+/**
+ * Parses what follows FT.CREATE, beginning with the name. SKIPINITIALSCAN gives a `skippedStamp` of 0, which the caller
+ * replaces. Throws `SearchError`.
+ */
 export function parseCreate(words: readonly ByteText[]): IndexDefinition {
   const reader = new ArgumentReader(words);
   const draft: Draft = {
@@ -31,13 +34,16 @@ export function parseCreate(words: readonly ByteText[]): IndexDefinition {
   return withAttributes(draft, reader);
 }
 
-/** Parses what follows FT.ALTER and the name, and returns the new definition. Throws `SearchError`. */
-export function alterDefinition(definition: IndexDefinition, words: readonly ByteText[]): IndexDefinition {
+/** Parses the arguments of FT.ALTER from SCHEMA on, and returns the new definition. Throws `SearchError`. */
+export function alterDefinition(
+  definition: IndexDefinition,
+  words: readonly ByteText[],
+  skippedStamp?: number,
+): IndexDefinition {
   const reader = new ArgumentReader(words);
-  if (reader.take('SKIPINITIALSCAN')) throw notSupported('SKIPINITIALSCAN');
   if (!reader.take('SCHEMA')) throw new SearchError('ALTER must be followed by SCHEMA');
   if (!reader.take('ADD')) throw new SearchError('Unknown action passed to ALTER SCHEMA');
-  return withAttributes(definition, reader);
+  return withAttributes(definition, reader, skippedStamp);
 }
 
 function parseOption(reader: ArgumentReader, draft: Draft): void {
@@ -91,8 +97,11 @@ function parseOption(reader: ArgumentReader, draft: Draft): void {
       }
       return;
     case 'TEMPORARY':
+      draft.idleSeconds = reader.integer(option, 1);
+      return;
     case 'SKIPINITIALSCAN':
-      throw notSupported(option);
+      draft.skippedStamp = 0;
+      return;
     default:
       throw new SearchError(`Unknown argument \`${word}\``);
   }
@@ -105,7 +114,7 @@ function limitedList(reader: ArgumentReader, option: string, limit: number): Byt
 }
 
 /** Appends the attributes that the remaining arguments declare. */
-function withAttributes(definition: IndexDefinition, reader: ArgumentReader): IndexDefinition {
+function withAttributes(definition: IndexDefinition, reader: ArgumentReader, skippedStamp?: number): IndexDefinition {
   if (reader.isAtEnd) throw new SearchError('Fields arguments are missing');
   const attributes: Attribute[] = [...definition.attributes];
   while (!reader.isAtEnd) {
@@ -114,7 +123,7 @@ function withAttributes(definition: IndexDefinition, reader: ArgumentReader): In
     if (attributes.some(({ name }) => name === attribute.name)) {
       throw new SearchError(`Duplicate field in schema - ${attribute.name}`);
     }
-    attributes.push(attribute);
+    attributes.push(skippedStamp === undefined ? attribute : { ...attribute, skippedStamp });
   }
   const extended = { ...definition, attributes };
   checkDefinition(extended);

@@ -28,6 +28,10 @@ export interface IndexDefinition {
   /** The version of the tokenizer and stemmers that derives the terms. Entries of one version are useless to another. */
   readonly analyzer: number;
   readonly options: readonly IndexOption[];
+  /** SKIPINITIALSCAN: a key is not indexed if it was last written at or before this timestamp. */
+  readonly skippedStamp?: number;
+  /** TEMPORARY: the index and its keys are deleted when it has not been used for this long. */
+  readonly idleSeconds?: number;
 }
 
 export interface SynonymGroup {
@@ -52,6 +56,8 @@ interface AttributeBase {
   readonly isIndexed: boolean;
   readonly indexesMissing: boolean;
   readonly indexesEmpty: boolean;
+  /** FT.ALTER SKIPINITIALSCAN: a key lacks the attribute if it was last written at or before this timestamp. */
+  readonly skippedStamp?: number;
 }
 
 export interface TagAttribute extends AttributeBase {
@@ -100,4 +106,9 @@ export function coversKey(definition: IndexDefinition, key: ByteText): boolean {
 /** The position of the attribute that queries know by this name, or -1. */
 export function attributeNamed(definition: IndexDefinition, name: ByteText): number {
   return definition.attributes.findIndex((attribute) => attribute.name === name);
+}
+
+/** Whether a document depends on when its key was written, and not only on its value. */
+export function skipsOldKeys({ skippedStamp, attributes }: IndexDefinition): boolean {
+  return skippedStamp !== undefined || attributes.some((attribute) => attribute.skippedStamp !== undefined);
 }

@@ -14,6 +14,8 @@ export type AttributeValue =
 export interface TextValue {
   readonly type: 'TEXT';
   readonly texts: readonly ByteText[];
+  /** The language of the document, which decides where words end. */
+  language?: string;
   /** Filled in by `wordsOf`, since most searches do not need it. */
   words: Words | undefined;
 }

@@ -52,9 +52,13 @@ export function excerptOf(search: Search, options: Excerpts, source: ByteText, t
   budget.spend(scored.length * cost.VALUE);
   const nodes = scored.flatMap((node) => (node.kind === 'text' && node.attributes.includes(position) ? [node] : []));
   const tokens: Token[] = [];
-  forEachWord(text, (word, start, end) => {
-    tokens.push({ start, end, isMatch: nodes.some((node) => matchesWord(node, attribute, word, language)) });
-  });
+  forEachWord(
+    text,
+    (word, start, end) => {
+      tokens.push({ start, end, isMatch: nodes.some((node) => matchesWord(node, attribute, word, language)) });
+    },
+    search.request.language ?? language,
+  );
   if (summary === undefined) return marked(text, { start: 0, end: text.length }, tokens, highlight);
   return fragmentsOf(tokens, summary)
     .map((fragment) => {

@@ -4,6 +4,7 @@ import { createRequire } from 'node:module';
 import { doubleMetaphone } from 'double-metaphone';
 import { stem as stemEnglish } from 'porter2';
 import { type ByteText, decodeText, encodeText } from './byte-text.ts';
+import { CHINESE } from './chinese.ts';
 import { notSupported, SearchError } from './search-error.ts';
 import { budget } from '../util/budget.ts';
 import { cost } from './limits.ts';
@@ -11,8 +12,11 @@ import { cost } from './limits.ts';
 /**
  * Stems and phonetic codes are stored in index entries, so package.json pins the exact versions of the packages that
  * compute them. An upgrade that changes their output, like a change to the tokenizer, needs a new version here.
+ *
+ * Version 2 needs the feature `index-options`. It knows Chinese, and refuses an empty array as a vector.
  */
-export const ANALYZER_VERSION = 1;
+export const ANALYZER_VERSION = 2;
+export const RELEASED_ANALYZER = 1;
 
 /** Shorter words are not stemmed, as in Redis. */
 export const MIN_STEM_LENGTH = 4;
@@ -35,10 +39,10 @@ const MODULES: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** Redis knows these too. */
-const UNSUPPORTED = ['basque', 'catalan', 'chinese', 'malay', 'tagalog', 'yiddish'];
+const UNSUPPORTED = ['basque', 'catalan', 'malay', 'tagalog', 'yiddish'];
 
-export function isLanguage(language: string): boolean {
-  return language === 'english' || MODULES.has(language);
+export function isLanguage(language: string, analyzer = ANALYZER_VERSION): boolean {
+  return language === 'english' || MODULES.has(language) || (language === CHINESE && analyzer > RELEASED_ANALYZER);
 }
 
 /** Returns the name in lower case. Throws `SearchError`, with the given message if Redis does not know it either. */
@@ -69,7 +73,7 @@ function stemmerOf(language: string): Stemmer {
 
 /** Requires: the word is in lower case, and `isLanguage(language)`. */
 export function stemOf(word: ByteText, language: string): ByteText {
-  if (word.length < MIN_STEM_LENGTH || word.length > MAX_STEM_LENGTH) return word;
+  if (word.length < MIN_STEM_LENGTH || word.length > MAX_STEM_LENGTH || language === CHINESE) return word;
   // A cached stem is charged too, so that the same request always costs the same.
   budget.spend(cost.STEM);
   const { stem, cache } = stemmerOf(language);

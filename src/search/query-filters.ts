@@ -11,7 +11,7 @@ import type { QueryScanner } from './query-scanner.ts';
 import type { Nearest, NumericNode, Pattern, QueryNode, VectorQuery } from './query.ts';
 import { notSupported, SearchError } from './search-error.ts';
 import { decodeVector, vectorBytes } from './vectors.ts';
-import { unescape } from './words.ts';
+import { unescapePunctuation } from './words.ts';
 
 export const NOTHING: QueryNode = { kind: 'none' };
 
@@ -123,7 +123,8 @@ export class FilterParser {
     if (wildcard !== undefined) return this.limited({ kind: 'wildcard', text: wildcard });
     const hasStarBefore = scanner.takeHere('*');
     const isQuoted = scanner.dialect > 1 && /["']/.test(scanner.text.charAt(scanner.at));
-    const text = isQuoted && scanner.closingQuote(scanner.at) > 0 ? unescape(scanner.quoted()) : this.tagWords();
+    const text =
+      isQuoted && scanner.closingQuote(scanner.at) > 0 ? unescapePunctuation(scanner.quoted()) : this.tagWords();
     return affixPattern(text, hasStarBefore, scanner.takeHere('*'));
   }
 
@@ -143,7 +144,7 @@ export class FilterParser {
     const { scanner } = this;
     const start = scanner.at;
     while (scanner.match(TAG_PART) !== undefined);
-    return scanner.at === start ? undefined : unescape(scanner.text.slice(start, scanner.at));
+    return scanner.at === start ? undefined : unescapePunctuation(scanner.text.slice(start, scanner.at));
   }
 
   /** Reads an operator such as `>=` and its number, if they follow `@name`. */

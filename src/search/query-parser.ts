@@ -18,6 +18,7 @@
  */
 
 import { type ByteText, foldCase } from './byte-text.ts';
+import { CHINESE, chineseWords } from './chinese.ts';
 import { attributeNamed, type IndexDefinition } from './definition.ts';
 import { soundOf, stemOf } from './languages.ts';
 import { cost, MAX_QUERY_DEPTH, MAX_QUERY_WORDS } from './limits.ts';
@@ -157,13 +158,13 @@ class QueryParser {
     const word = foldCase(parameter ?? scanner.word());
     const pattern = affixPattern(word, hasStarBefore, scanner.takeHere('*'));
     if (pattern.kind !== 'exact') return this.text(pattern);
-    return this.isDialect1 ? this.runOfWords(word) : this.word(word);
+    return this.isDialect1 ? this.runOfWords(word) : this.wordsIn(word);
   }
 
   /** In dialect 1, reads the plain words that follow the first one. */
   private runOfWords(first: ByteText): Clause {
     const { scanner } = this;
-    const parts = [this.word(first)];
+    const parts = [this.wordsIn(first)];
     while (scanner.peek() !== '' && scanner.isAtWord) {
       const start = scanner.at;
       const word = scanner.word();
@@ -171,7 +172,7 @@ class QueryParser {
         scanner.at = start;
         break;
       }
-      parts.push(this.word(foldCase(word)));
+      parts.push(this.wordsIn(foldCase(word)));
     }
     return this.allOf(parts);
   }
@@ -210,11 +211,15 @@ class QueryParser {
     if (text === '') return this.emptyText();
     if (!this.isDialect1 && /^w'.*'$/s.test(text)) return this.wildcard(text.slice(2, -1));
     const children: QueryNode[] = [];
-    forEachWord(text, (word, offset) => {
-      if (!this.isStopWord(word)) children.push(this.text({ kind: 'exact', text: word }));
-      // Clients such as redis-om explain this error of Redis to their users.
-      else if (this.isDialect1 && children.length === 0) scanner.fail('Syntax error', start + offset);
-    });
+    forEachWord(
+      text,
+      (word, offset) => {
+        if (!this.isStopWord(word)) children.push(this.text({ kind: 'exact', text: word }));
+        // Clients such as redis-om explain this error of Redis to their users.
+        else if (this.isDialect1 && children.length === 0) scanner.fail('Syntax error', start + offset);
+      },
+      this.language,
+    );
     if (children.length > 1) return { kind: 'and', children, proximity: { slop: 0, isInOrder: true } };
     const [only] = children;
     return only?.kind === 'text' && scanner.takeHere('*')
@@ -252,6 +257,19 @@ class QueryParser {
     return { kind: 'text', attributes, isScoped: this.scope !== undefined, pattern };
   }
 
+  private get language(): string {
+    return this.request.language ?? this.definition.language;
+  }
+
+  /** As in Redis, Chinese text without spaces matches any of its words. */
+  private wordsIn(text: ByteText): Clause {
+    if (this.language !== CHINESE || this.request.isVerbatim === true) return this.word(text);
+    const children = [...chineseWords(text, 0, text.length)].flatMap(
+      ([start, end]) => this.word(text.slice(start, end)) ?? [],
+    );
+    return children.length > 1 ? { kind: 'or', children } : children[0];
+  }
+
   /** A plain word also matches its synonyms, the words with its stem, and those that sound like it. */
   private word(word: ByteText): Clause {
     const { definition, request } = this;
@@ -264,7 +282,7 @@ class QueryParser {
     const node: TextNode = {
       ...plain,
       ...(attributes.some(({ isStemmed }) => isStemmed) && {
-        stem: stemOf(word, request.language ?? definition.language),
+        stem: stemOf(word, this.language),
       }),
       ...(sound !== undefined && { sound }),
     };

@@ -5,7 +5,7 @@ import type { ByteText } from './byte-text.ts';
 import { cost, MAX_QUERY_CLAUSES } from './limits.ts';
 import { SearchError } from './search-error.ts';
 import type { SearchRequest } from './search.ts';
-import { isWordByte, unescape, wordEnd } from './words.ts';
+import { isWordByte, unescape, unescapePunctuation, wordEnd } from './words.ts';
 import { budget } from '../util/budget.ts';
 
 const OPERATORS = '(){}[]|-~%*:;"';
@@ -103,7 +103,7 @@ export class QueryScanner {
     if (this.text.charAt(this.at) !== '$' || !this.isWordAt(this.at + 1)) return undefined;
     if (this.dialect === 1) this.fail();
     this.at++;
-    return this.valueOf(this.name());
+    return unescapePunctuation(this.valueOf(this.name()));
   }
 
   valueOf(parameter: ByteText): ByteText {

@@ -11,7 +11,7 @@ import type { Attribute, IndexDefinition, TagAttribute, VectorAttribute } from '
 import { type AttributeValue, type Document, IndexingFailure } from './document.ts';
 import { parsePoint } from './geo.ts';
 import { filterOf } from './index-filter.ts';
-import { isLanguage } from './languages.ts';
+import { isLanguage, RELEASED_ANALYZER } from './languages.ts';
 import { SearchError } from './search-error.ts';
 import { decodeVector, vectorBytes, vectorOf } from './vectors.ts';
 import { budget } from '../util/budget.ts';
@@ -25,30 +25,39 @@ export type DocumentSource =
 type Problem = string;
 
 /**
- * Returns undefined if the index's FILTER excludes the key. Whatever the key contains, this throws only what
- * `source.field` throws. Requires: the source is of the type that the index is on.
+ * Returns undefined if FILTER or SKIPINITIALSCAN excludes the key. `stamp` is the timestamp of its last write. Whatever
+ * the key contains, this throws only what `source.field` throws. Requires: the source is of the type that the index is
+ * on.
  */
 export function readDocument(
   definition: IndexDefinition,
   source: DocumentSource & { key(): ByteText },
+  stamp = Infinity,
 ): Document | IndexingFailure | undefined {
+  if (stamp <= (definition.skippedStamp ?? -1)) return undefined;
   const filter = filterOf(definition);
   if (filter?.accepts(source.key(), (identifier) => scalarAt(definition, source, identifier)) === false)
     return undefined;
+  const named = scalarAt(definition, source, definition.languageField)?.toLowerCase();
+  const language = named !== undefined && isLanguage(named, definition.analyzer) ? named : definition.language;
   const values: (AttributeValue | undefined)[] = [];
   for (const attribute of definition.attributes) {
+    if (stamp <= (attribute.skippedStamp ?? -1)) {
+      values.push(undefined);
+      continue;
+    }
     const value =
       source.on === 'hash'
         ? hashValue(attribute, source.field(attribute.identifier))
-        : jsonValue(attribute, selectAt(definition, source.root, attribute.identifier));
+        : jsonValue(attribute, selectAt(definition, source.root, attribute.identifier), definition.analyzer);
     if (typeof value === 'string') return new IndexingFailure(values.length, value);
+    if (value?.type === 'TEXT') value.language = language;
     values.push(value);
   }
-  const language = scalarAt(definition, source, definition.languageField)?.toLowerCase();
   const score = parseNumber(scalarAt(definition, source, definition.scoreField) ?? '');
   return {
     values,
-    language: language !== undefined && isLanguage(language) ? language : definition.language,
+    language,
     score: score !== undefined && Number.isFinite(score) && score >= 0 ? score : definition.score,
   };
 }
@@ -138,10 +147,14 @@ function hashValue(attribute: Attribute, bytes: Uint8Array | undefined): Attribu
 }
 
 /** An array among the selected values stands for its elements, and null for nothing. */
-function jsonValue(attribute: Attribute, selected: Json[] | Problem): AttributeValue | Problem | undefined {
+function jsonValue(
+  attribute: Attribute,
+  selected: Json[] | Problem,
+  analyzer: number,
+): AttributeValue | Problem | undefined {
   if (typeof selected === 'string') return selected;
   if (selected.length === 0) return undefined;
-  if (attribute.type === 'VECTOR') return jsonVectors(attribute, selected);
+  if (attribute.type === 'VECTOR') return jsonVectors(attribute, selected, analyzer);
   const texts: ByteText[] = [];
   const numbers: number[] = [];
   for (const value of selected) {
@@ -157,10 +170,15 @@ function jsonValue(attribute: Attribute, selected: Json[] | Problem): AttributeV
   return attribute.type === 'NUMERIC' ? { type: 'NUMERIC', numbers } : valueOfTexts(attribute, texts);
 }
 
-function jsonVectors(attribute: VectorAttribute, selected: readonly Json[]): AttributeValue | Problem {
+function jsonVectors(
+  attribute: VectorAttribute,
+  selected: readonly Json[],
+  analyzer: number,
+): AttributeValue | Problem {
   const vectors = [];
   for (const value of selected) {
-    for (const item of isArray(value) && !isNumber(value[0]) ? value : [value]) {
+    const isList = isArray(value) && !isNumber(value[0]) && (value.length > 0 || analyzer === RELEASED_ANALYZER);
+    for (const item of isList ? value : [value]) {
       budget.spend(attribute.dimensions * cost.CLAUSE);
       if (item === null) continue;
       if (!isArray(item) || item.length !== attribute.dimensions || !item.every(isNumber)) {

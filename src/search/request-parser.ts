@@ -7,7 +7,7 @@ import { languageNamed } from './languages.ts';
 import { MAX_LISTED, MAX_MARK_BYTES } from './limits.ts';
 import { SCORERS } from './scorers.ts';
 import { notSupported, SearchError } from './search-error.ts';
-import type { Scorer, SearchRequest } from './search.ts';
+import type { SearchRequest } from './search.ts';
 
 export const MAX_DIALECT = 4;
 
@@ -107,7 +107,7 @@ export function parseQueryOption(reader: ArgumentReader, options: QueryOptions):
       return true;
     }
     case 'SCORER':
-      request.scorer = scorerNamed(reader.text(option));
+      Object.assign(request, scorerNamed(reader.text(option)));
       return true;
     case 'TIMEOUT':
       options.timeoutMs = reader.integer(option);
@@ -145,11 +145,12 @@ function paramsOf(words: readonly ByteText[]): [ByteText, ByteText][] {
   return [...params];
 }
 
-function scorerNamed(word: ByteText): Scorer {
+export function scorerNamed(word: ByteText): Pick<SearchRequest, 'scorer' | 'normalizesScores'> {
   const name = word.toUpperCase();
+  if (name === 'BM25STD.NORM') return { scorer: 'BM25STD', normalizesScores: true };
   const scorer = SCORERS.find((each) => each === name);
-  if (scorer !== undefined) return scorer;
-  if (name === 'HAMMING' || name === 'BM25STD.NORM') throw notSupported(`SCORER ${name}`);
+  if (scorer !== undefined) return { scorer };
+  if (name === 'HAMMING') throw notSupported(`SCORER ${name}`);
   throw new SearchError(`No such scorer ${word}`);
 }
 

@@ -24,6 +24,8 @@ export interface SearchRequest {
   /** The arguments of each FILTER (attribute, min, max) and GEOFILTER (attribute, longitude, latitude, radius, unit). */
   readonly filters?: readonly (readonly ByteText[])[];
   readonly scorer?: Scorer;
+  /** BM25STD.NORM. The client's node divides the scores, and replicas ignore this. */
+  readonly normalizesScores?: boolean;
   /** The scores are shown, so they must be computed even if they do not decide the order. */
   readonly showsScores?: boolean;
   readonly sortBy?: { readonly name: ByteText; readonly isDescending: boolean };

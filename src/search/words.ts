@@ -1,5 +1,6 @@
 /** Splits text into words, by the rules of Redis. */
 
+import { CHINESE, chineseWords } from './chinese.ts';
 import { type ByteText, foldCase } from './byte-text.ts';
 import type { IndexDefinition } from './definition.ts';
 import type { Document, TextValue, Words } from './document.ts';
@@ -36,19 +37,31 @@ export function wordEnd(text: ByteText, start: number): number {
   return at;
 }
 
-export function unescape(text: ByteText): ByteText {
+export function unescape(text: ByteText, escapes = /\\(.)/gs): ByteText {
   if (!text.includes('\\')) return text;
   budget.spend(text.length * cost.PARSED_BYTE);
   budget.allocate(16 * text.length);
-  return text.replaceAll(/\\(.)/gs, '$1');
+  return text.replaceAll(escapes, '$1');
+}
+
+/** In a tag or a parameter, a backslash is an escape only before punctuation or white space. */
+export function unescapePunctuation(text: ByteText): ByteText {
+  return unescape(text, /\\([\t-\r -/:-@[-`{-~])/g);
 }
 
 /** Calls `visit` with each word, in lower case, and with its place in the text. Stop words are included. */
-export function forEachWord(text: ByteText, visit: (word: ByteText, start: number, end: number) => void): void {
+export function forEachWord(
+  text: ByteText,
+  visit: (word: ByteText, start: number, end: number) => void,
+  language?: string,
+): void {
   budget.spend(text.length * cost.FOLDED_BYTE);
   for (let start = 0; start < text.length; start++) {
     const end = wordEnd(text, start);
-    if (end > start) {
+    if (end > start && language === CHINESE) {
+      for (const [from, to] of chineseWords(text, start, end))
+        visit(foldCase(unescape(text.slice(from, to))), from, to);
+    } else if (end > start) {
       budget.spend(cost.WORD);
       visit(foldCase(unescape(text.slice(start, end))), start, end);
     }
@@ -81,7 +94,7 @@ export function wordsOf(definition: IndexDefinition, value: TextValue): Words {
   };
   for (const text of value.texts) {
     if (text === '') add(text);
-    else forEachWord(text, add);
+    else forEachWord(text, add, value.language);
     gaps += POSITION_GAP;
   }
   return (value.words = { positions, count });

@@ -24,8 +24,8 @@ test('a bad definition is refused, and an option that is not built is named', ()
     'ON JSON SCHEMA $.[ TAG': /^Invalid JSONPath/,
     [`${vector} 4 TYPE FLOAT32 DIM 2`]: /without specifying DISTANCE_METRIC/,
     [`${vector} 8 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2 M 4`]: 'Bad arguments for algorithm FLAT: M',
-    'TEMPORARY 10 SCHEMA a TAG': 'ERR TEMPORARY is not supported',
-    'LANGUAGE Chinese SCHEMA a TEXT': 'ERR LANGUAGE chinese is not supported',
+    'TEMPORARY 0 SCHEMA a TAG': 'Bad arguments for TEMPORARY: Value is outside acceptable bounds',
+    'LANGUAGE Basque SCHEMA a TEXT': 'ERR LANGUAGE basque is not supported',
     'SCHEMA a GEOSHAPE': 'ERR GEOSHAPE is not supported',
   };
   for (const [schema, message] of Object.entries(cases)) assert.throws(() => define(schema), { message }, schema);

@@ -6,7 +6,7 @@
 import { parseJson } from '../../json/parse.ts';
 import { JsonError } from '../../json/value.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import type { IndexDefinition } from '../../search/definition.ts';
+import { type IndexDefinition, skipsOldKeys } from '../../search/definition.ts';
 import { type Document, IndexingFailure } from '../../search/document.ts';
 import { type DocumentSource, fieldsRead, readDocument } from '../../search/read-document.ts';
 import { SearchError } from '../../search/search-error.ts';
@@ -19,6 +19,8 @@ export type Read = Document | IndexingFailure | undefined;
 
 /** The stored value of a key. Its methods may throw `Miss`. */
 export interface StoredValue {
+  /** The timestamp of the key's last write. It is undefined if that write is not stored yet. */
+  readonly stamp?: number | undefined;
   key(): ByteText;
   /** The text of a JSON document. */
   text(): Uint8Array;
@@ -44,6 +46,7 @@ interface JobSettings {
   readonly definition: IndexDefinition;
   readonly settings: unknown;
   readonly key: ByteText;
+  readonly stamp: number | undefined;
   /** The names of the inputs. It is absent if the only input is a JSON document. */
   readonly fields?: readonly ByteText[];
 }
@@ -71,7 +74,9 @@ class DocumentComputation<T> implements Computation<T> {
     const { task, value } = this;
     const { definition, settings } = task;
     const fields = task.fields ?? (definition.on === 'hash' ? fieldsRead(definition) : undefined);
-    const described: JobSettings = { definition, settings, key: value.key(), ...(fields && { fields }) };
+    // Equal jobs share their result, so the timestamp is left out unless it matters.
+    const stamp = skipsOldKeys(definition) ? value.stamp : undefined;
+    const described: JobSettings = { definition, settings, key: value.key(), stamp, ...(fields && { fields }) };
     const inputs = fields?.map((name) => value.field(name)) ?? [value.text()];
     return { task: task.name, settings: JSON.stringify(described), inputs };
   }
@@ -90,10 +95,15 @@ export function runTask<T>(task: DocumentTask<T>, value: StoredValue): T {
 
 /** The thread's side of `runTask`. */
 export function runDocumentJob(makers: Readonly<Record<string, TaskMaker>>, { task, settings, inputs }: Job): JobValue {
-  const { definition, key, fields = [], settings: own } = JSON.parse(settings) as JobSettings;
+  const { definition, key, stamp, fields = [], settings: own } = JSON.parse(settings) as JobSettings;
   const make = must(makers[task], 'the thread must know every task');
   const byName = new Map(fields.map((name, i) => [name, inputs[i]]));
-  const value = { key: () => key, text: () => inputs[0] as Uint8Array, field: (name: ByteText) => byName.get(name) };
+  const value = {
+    stamp,
+    key: () => key,
+    text: () => inputs[0] as Uint8Array,
+    field: (name: ByteText) => byName.get(name),
+  };
   try {
     return { result: make(definition, own as never).run(value) };
   } catch (error) {
@@ -110,7 +120,7 @@ export function sourceOf({ on }: IndexDefinition, value: StoredValue): DocumentS
 
 export function readValue(definition: IndexDefinition, value: StoredValue): Read {
   try {
-    return readDocument(definition, sourceOf(definition, value));
+    return readDocument(definition, sourceOf(definition, value), value.stamp);
   } catch (error) {
     // A replica must accept the write even if it cannot parse what another release has stored.
     if (error instanceof JsonError) return new IndexingFailure(0, error.message);

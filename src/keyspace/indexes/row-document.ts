@@ -3,6 +3,7 @@
 import { type Bytes, compareBytes, copyOf, EMPTY, equalBytes } from '../../util/bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { ByteText } from '../../search/byte-text.ts';
+import { skipsOldKeys } from '../../search/definition.ts';
 import { cellKey } from '../cells/element-cells.ts';
 import { PackedElements, readCollectionHead } from '../cells/element-pack.ts';
 import { ELEMENT } from '../cells/elements.ts';
@@ -35,6 +36,7 @@ export function firstDeadline(head: Head): number {
 export class RowDocument implements StoredValue {
   /** Whether the row is of the index's type and has not expired. Only then may its value be read. */
   isDocument = false;
+  stamp = 0;
   private readonly records: Records;
   private rows!: CoveredRows;
   private head: Bytes = EMPTY;
@@ -71,6 +73,7 @@ export class RowDocument implements StoredValue {
     this.head = key;
     this.headLength = keyLength;
     this.nowMs = nowMs;
+    this.stamp = head.modifiedStamp;
     this.unwritten = unwritten;
     this.hasElements = false;
     this.inline = this.packed = this.cells = undefined;
@@ -109,6 +112,7 @@ export class RowDocument implements StoredValue {
   /** Whether this row gives the same document as `other`, as far as is cheap to tell. Throws `Miss`. */
   isSameAs(other: RowDocument): boolean {
     if (!this.isDocument || !other.isDocument) return false;
+    if (this.stamp !== other.stamp && skipsOldKeys(this.rows.definition)) return false;
     if (this.rows.type !== rowType.HASH) return equalBytes(this.text(), other.text());
     const { packed } = this;
     if (packed === undefined && (other.packed !== undefined || this.generation !== other.generation)) return false;

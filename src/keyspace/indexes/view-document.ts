@@ -14,6 +14,7 @@ export function inspectRow<T>(view: View, row: Row, task: DocumentTask<T>): T | 
   const rows = coveredRowsOf(task.definition);
   if (!row.live || row.type !== rows.type || !rows.covers(row.head, row.headLength)) return undefined;
   return runTask(task, {
+    stamp: row.dirty ? undefined : row.before.modifiedStamp,
     key: () => keyText(row.head, row.headLength),
     text: () => view.string(row),
     field(name: ByteText) {

@@ -59,7 +59,7 @@ export class Keyspace {
   pieceSizes: PieceSizes;
   readonly pieceLoader: PieceLoader;
   readonly state: KeyspaceState;
-  private readonly hlc: Hlc;
+  readonly hlc: Hlc;
   private readonly actor: number;
   readonly indexes: LocalIndexes;
   readonly order: KeyOrder;

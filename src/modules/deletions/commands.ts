@@ -14,7 +14,7 @@ import type { SharedValue } from '../../run/shared/shared-value.ts';
 import type { ServerCommand, ServerContext } from '../../server/server-command.ts';
 import { container, integerOf, plainRow } from '../../server/server-row.ts';
 import { bytesOf } from '../../util/bytes.ts';
-import { takeCutoff } from './cutoff.ts';
+import { takeCutoff } from '../../run/cutoff.ts';
 import {
   type DeletionList,
   entryOf,

@@ -32,6 +32,8 @@ import { isStaging, OwnSource } from './own-source.ts';
 import { findPage, MatchWalk, type QuerySource } from './query-run.ts';
 import type { Caller, Index, Load, Matches, Page, PageRequest, SearchService } from './search-service.ts';
 import { awaited, untilLoaded } from './waiting.ts';
+import { Emitter } from '../../util/emitter.ts';
+import { normalizedMatches, normalizedPage } from './normalized-scores.ts';
 import { hook } from '../../util/hooks.ts';
 import { type LocalRunner, LOCAL_RUNNER } from '../local-runner.ts';
 import type { SharedValues } from '../shared/shared-values.ts';
@@ -74,6 +76,8 @@ export const CLUSTER_SOURCE = hook<NewSource>('cluster source', 'cluster');
 
 export class Searches implements SearchService {
   readonly catalog: CatalogStore;
+  /** Tells of each command that uses an index. */
+  readonly onUsed = new Emitter<[IndexDefinition]>();
   private readonly clusterSource: () => NewSource;
   private readonly runner: () => LocalRunner;
   private readonly server: SearchServer;
@@ -89,7 +93,9 @@ export class Searches implements SearchService {
   *find(caller: Caller, name: ByteText): Sliced<Index | undefined> {
     const catalog = yield* this.catalog.read(caller, (known) => findIndex(known, name) !== undefined);
     const index = findIndex(catalog, name);
-    if (index !== undefined) this.checkAccess(caller, index.definition);
+    if (index === undefined) return undefined;
+    this.checkAccess(caller, index.definition);
+    this.onUsed.emit(index.definition);
     return index;
   }
 
@@ -141,7 +147,10 @@ export class Searches implements SearchService {
   }
 
   search<T>(caller: Caller, index: Index, search: Search, page: PageRequest<T>): Sliced<Page<T>> {
-    return findPage(this.sourceFor(caller, index, search), search, page);
+    const found = findPage(this.sourceFor(caller, index, search), search, page);
+    return search.request.normalizesScores === true
+      ? normalizedPage({ service: this, index, search }, caller, found)
+      : found;
   }
 
   matches<T>(index: Index, search: Search, load: Load<T>): Matches<T> {
@@ -150,7 +159,8 @@ export class Searches implements SearchService {
       this.checkAccess(caller, index.definition);
       return this.sourceFor(caller, index, search);
     };
-    return new MatchWalk(sourceFor, search, load);
+    const walk = new MatchWalk(sourceFor, search, load);
+    return search.request.normalizesScores === true ? normalizedMatches({ service: this, index, search }, walk) : walk;
   }
 
   read<T>(caller: Caller, index: Index, keys: readonly ByteText[], load: Load<T>): Sliced<readonly T[]> {

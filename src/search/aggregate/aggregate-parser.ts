@@ -21,14 +21,23 @@ const DEFAULT_SORTED_ROWS = 10;
 
 type Compile = (definition: IndexDefinition, request: SearchRequest) => Search;
 
+/** What another command that has a pipeline adds to it. */
+interface Extension {
+  /** Consumes the next option and returns true, if it is one of that command. */
+  option(reader: ArgumentReader): boolean;
+  /** The properties that the command gives to the rows. */
+  properties(): readonly ByteText[];
+}
+
 /** Parses the arguments after the query, which `defaults` contains. Throws `SearchError` and `JsonError`. */
 export function parseAggregation(
   definition: IndexDefinition,
   defaults: QueryOptions,
   words: readonly ByteText[],
   compile: Compile = compileSearch,
+  extension?: Extension,
 ): Aggregation {
-  return new AggregateParser(definition, defaults, words).parse(compile);
+  return new AggregateParser(definition, defaults, words).parse(compile, extension);
 }
 
 /** A step that is completed when all arguments have been read, because PARAMS comes last. */
@@ -46,6 +55,8 @@ class AggregateParser {
   private readonly used = new Set<ByteText>();
   /** The properties that the query and the steps so far have made. */
   private made = new Set<ByteText>();
+  /** The properties of the first GROUPBY. */
+  private groupedBy: readonly ByteText[] | undefined = undefined;
   private isGrouped = false;
   private loadsAll = false;
   private countsAll = false;
@@ -59,16 +70,17 @@ class AggregateParser {
     this.reader = new ArgumentReader(words);
   }
 
-  parse(compile: Compile): Aggregation {
+  parse(compile: Compile, extension: Extension | undefined): Aggregation {
     const { reader, options, words } = this;
     while (!reader.isAtEnd) {
+      if (extension?.option(reader) === true) continue;
       if (this.ownOption() || this.step() || parseQueryOption(reader, options)) continue;
       throw new SearchError(
         `Unknown argument \`${words[reader.position]}\` at position ${reader.position + 1} for <main>`,
       );
     }
     const search = compile(this.definition, { ...options.request, isUnordered: true });
-    this.made = new Set(distanceNames(search));
+    this.made = new Set(extension?.properties() ?? distanceNames(search));
     if (options.request.showsScores === true) this.made.add(SCORE_PROPERTY);
     const steps = arranged(this.pending.map((complete) => complete()));
     const { loadsAll, countsAll, cursor } = this;
@@ -134,8 +146,9 @@ class AggregateParser {
 
   private expression(text: ByteText): Evaluate {
     const { evaluate, properties } = compileExpression(text, new Map(this.options.request.params));
-    for (const property of properties) this.use(property);
-    return evaluate;
+    const names = new Map(properties.map((property) => [property, this.use(property)]));
+    if (properties.every((property) => names.get(property) === property)) return evaluate;
+    return (row) => evaluate({ get: (name) => row.get(names.get(name) ?? name) });
   }
 
   private group(): PendingStep {
@@ -144,10 +157,11 @@ class AggregateParser {
     this.countPart(words.length);
     const bare = words.find((word) => !word.startsWith('@'));
     if (bare !== undefined) throw badArguments('GROUPBY', `Unknown property \`${bare}\`. Did you mean \`@${bare}\`?`);
+    this.groupedBy ??= words.map(withoutSigil);
     const reducers: (() => GroupStep['reducers'][number])[] = [];
     while (reader.take('REDUCE')) reducers.push(this.reducer());
     return () => {
-      const properties = words.map((word) => this.use(withoutSigil(word)));
+      const properties = words.map((word) => this.need(withoutSigil(word)));
       const step: GroupStep = { kind: 'group', properties, reducers: reducers.map((complete) => complete()) };
       this.isGrouped = true;
       this.made = new Set();
@@ -185,26 +199,38 @@ class AggregateParser {
     }
     // As in Redis, MAX 0 is the same as no MAX.
     const max = (this.reader.take('MAX') ? this.reader.integer('MAX') : 0) || Infinity;
-    return () => {
-      for (const { property } of keys) this.use(property);
-      return { kind: 'sort', keys, max };
-    };
+    return () => ({ kind: 'sort', keys: keys.map((key) => ({ ...key, property: this.use(key.property) })), max });
   }
 
   /** Checks that the rows can have this property at the current step. An attribute is loaded without being asked for. */
-  private use(name: ByteText): ByteText {
+  private need(name: ByteText): ByteText {
     if (this.made.has(name)) return name;
     if (this.isGrouped) throw new SearchError(`Property \`${name}\` not loaded nor in pipeline`);
-    this.used.add(name);
     if (this.sources.has(name)) return name;
     if (name === KEY_PROPERTY || attributeNamed(this.definition, name) >= 0) this.sources.set(name, name);
     else if (!this.loadsAll) throw new SearchError(`Property \`${name}\` not loaded nor in schema`);
     return name;
   }
 
-  /** Steps compute with the first match of a JSON path in every dialect. */
+  /**
+   * Returns the name under which a step finds the first match of a JSON path, with which it computes in every dialect.
+   * If GROUPBY needs all matches of the same path, that is a hidden property, which the grouping drops.
+   */
+  private use(name: ByteText): ByteText {
+    const source = this.sources.get(this.need(name));
+    if (this.made.has(name) || source === undefined) return name;
+    const first = this.showsArrays && this.groupedBy?.includes(name) === true ? `\0${name}` : name;
+    this.sources.set(first, source);
+    this.used.add(first);
+    return first;
+  }
+
+  private get showsArrays(): boolean {
+    return this.definition.on === 'json' && this.options.request.dialect >= ARRAY_DIALECT;
+  }
+
   private loads(): Load[] {
-    const showsArrays = this.options.request.dialect >= ARRAY_DIALECT;
+    const { showsArrays } = this;
     return [...this.sources].map(([name, source]) =>
       compileLoad(this.definition, {
         name,

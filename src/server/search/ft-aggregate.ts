@@ -132,7 +132,10 @@ function* read(call: Call, cursor: Cursor): Sliced<{ reply: Reply; isLast: boole
   return { reply: yield* resultsReply(call, results), isLast: results.isLast };
 }
 
-function* fill(caller: Caller, { pipeline, nextPage, count }: Cursor): Sliced<void> {
+export function* fill(
+  caller: Caller,
+  { pipeline, nextPage, count }: Pick<Cursor, 'pipeline' | 'nextPage' | 'count'>,
+): Sliced<void> {
   for (let signal = pipeline.advance(count); signal !== 'ready'; signal = pipeline.advance(count)) {
     if (signal === 'pause') yield undefined;
     else pipeline.supply(yield* nextPage(caller));
@@ -168,7 +171,7 @@ function pagesOf(server: Server, index: Index, aggregation: Aggregation): Cursor
   };
 }
 
-function loaderOf({ search, loads, loadsAll }: Aggregation): Load<ResultRow> {
+export function loaderOf({ search, loads, loadsAll }: Aggregation): Load<ResultRow> {
   const reader = new ContentReader(search.definition, search.request.dialect);
   const task = loadsTask(search.definition, loads);
   return (view, row) => {
@@ -186,12 +189,7 @@ function* resultsReply(call: Call, { total, rows }: Results): Sliced<Reply> {
   const replies = new ReplyRows(call);
   if (protocol === 2) replies.add(total);
   for (const { fields } of rows) {
-    const entries: [Reply, Reply][] = [];
-    for (const [name, value] of fields) {
-      entries.push([bulk(name), isList(value) ? yield* listReply(call, value) : valueReply(value)]);
-      if (replies.isDue) yield* replies.rest();
-    }
-    const map = new MapReply(entries);
+    const map = yield* fieldsReply(call, replies, fields);
     replies.add(
       protocol === 2
         ? map
@@ -203,6 +201,16 @@ function* resultsReply(call: Call, { total, rows }: Results): Sliced<Reply> {
     if (replies.isDue) yield* replies.rest();
   }
   return protocol === 2 ? replies.finish() : resultsMap(replies.finish(), total);
+}
+
+/** Returns the properties of a row that will be added to `replies`. */
+export function* fieldsReply(call: Call, replies: ReplyRows, fields: ResultRow['fields']): Sliced<Reply> {
+  const entries: [Reply, Reply][] = [];
+  for (const [name, value] of fields) {
+    entries.push([bulk(name), isList(value) ? yield* listReply(call, value) : valueReply(value)]);
+    if (replies.isDue) yield* replies.rest();
+  }
+  return new MapReply(entries);
 }
 
 function* listReply(call: Call, list: readonly Value[]): Sliced<Reply> {

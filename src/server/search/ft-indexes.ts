@@ -10,16 +10,19 @@ import { SearchError } from '../../search/search-error.ts';
 import { groupsByWord, withSynonyms } from '../../search/synonyms.ts';
 import type { ServerCommand } from '../server-command.ts';
 import { bulk, type Call, type FtRow, ftRow, indexNamed, textsOf } from './ft-row.ts';
+import { completed, stampToSkip } from './index-options.ts';
 
 function* create(call: Call): Sliced<Reply> {
   if (call.client.database !== 0) throw new CommandError('Cannot create index on db != 0');
-  yield* call.server.search.create(call, parseCreate(textsOf(call.args, 1)));
+  yield* call.server.search.create(call, yield* completed(call, parseCreate(textsOf(call.args, 1))));
   return OK;
 }
 
 function* alter(call: Call): Sliced<Reply> {
-  const words = textsOf(call.args, 2);
-  yield* call.server.search.alter(call, call.args.text(1), (before) => alterDefinition(before, words));
+  const skips = call.args.upper(2) === 'SKIPINITIALSCAN';
+  const words = textsOf(call.args, skips ? 3 : 2);
+  const stamp = skips ? yield* stampToSkip(call) : undefined;
+  yield* call.server.search.alter(call, call.args.text(1), (before) => alterDefinition(before, words, stamp));
   return OK;
 }
 
@@ -65,7 +68,7 @@ const rows: readonly FtRow[] = [
     syntax:
       'index [ON (HASH|JSON)] [PREFIX count:i prefix...] [FILTER expression] [LANGUAGE language] ' +
       '[LANGUAGE_FIELD field] [SCORE score:d] [SCORE_FIELD field] [PAYLOAD_FIELD field] [MAXTEXTFIELDS] [NOOFFSETS] ' +
-      `[NOHL] [NOFIELDS] [NOFREQS] [STOPWORDS count:i [word]...] SCHEMA ${SCHEMA}`,
+      `[NOHL] [NOFIELDS] [NOFREQS] [STOPWORDS count:i [word]...] [TEMPORARY seconds:i] [SKIPINITIALSCAN] SCHEMA ${SCHEMA}`,
     summary: 'Creates an index over hashes or JSON documents.',
     since: '1.0.0',
     complexity: BACKFILL,
@@ -75,7 +78,7 @@ const rows: readonly FtRow[] = [
   {
     name: 'ft.alter',
     arity: -5,
-    syntax: `index SCHEMA ADD ${SCHEMA}`,
+    syntax: `index [SKIPINITIALSCAN] SCHEMA ADD ${SCHEMA}`,
     summary: 'Adds attributes to an index.',
     since: '1.0.0',
     complexity: BACKFILL,

@@ -1,4 +1,4 @@
-/** FT.PROFILE: runs FT.SEARCH or FT.AGGREGATE, and adds its duration and plan to the reply. */
+/** FT.PROFILE: runs FT.SEARCH, FT.AGGREGATE or FT.HYBRID, and adds its duration and plan to the reply. */
 
 import { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
@@ -9,15 +9,22 @@ import { explain } from '../../search/explain.ts';
 import type { ServerCommand } from '../server-command.ts';
 import { prepareAggregation } from './ft-aggregate.ts';
 import { bulk, type Call, ftRow, indexNamed, labeled, textsOf } from './ft-row.ts';
+import { prepareHybrid } from './ft-hybrid.ts';
 import { prepareSearch } from './ft-search.ts';
 import { whenCompiled } from '../../run/search/waiting.ts';
+
+const PREPARERS = new Map([
+  ['SEARCH', prepareSearch],
+  ['AGGREGATE', prepareAggregation],
+  ['HYBRID', prepareHybrid],
+]);
 
 function* profile(call: Call): Sliced<Reply> {
   const { args, server } = call;
   const words = textsOf(args, 2);
   const reader = new ArgumentReader(words);
-  const isSearch = reader.take('SEARCH');
-  if (!isSearch && !reader.take('AGGREGATE')) throw new CommandError('No `SEARCH` or `AGGREGATE` provided');
+  const prepare = PREPARERS.get(reader.text('FT.PROFILE').toUpperCase());
+  if (prepare === undefined) throw new CommandError('No `SEARCH` or `AGGREGATE` provided');
   // It shortens the parts of Redis's reply that this one does not have.
   reader.take('LIMITED');
   if (!reader.take('QUERY') || reader.isAtEnd) throw new CommandError('The QUERY keyword is expected');
@@ -27,7 +34,6 @@ function* profile(call: Call): Sliced<Reply> {
   const startUs = clock.monotonicUs();
   const index = yield* indexNamed(call);
   const foundUs = clock.monotonicUs();
-  const prepare = isSearch ? prepareSearch : prepareAggregation;
   const query = yield* whenCompiled(() => prepare({ ...call, args: queryArgs }, index));
   if (query.hasCursor) throw new CommandError('FT.PROFILE does not support cursor');
   const parsedUs = clock.monotonicUs();
@@ -64,7 +70,7 @@ function milliseconds(microseconds: number): Reply {
 export const ftProfileCommand: ServerCommand = ftRow({
   name: 'ft.profile',
   arity: -5,
-  syntax: 'index (SEARCH|AGGREGATE) [LIMITED] QUERY query',
+  syntax: 'index (SEARCH|AGGREGATE|HYBRID) [LIMITED] QUERY query',
   summary: 'Runs FT.SEARCH or FT.AGGREGATE, and also returns its duration and plan.',
   since: '2.2.0',
   complexity: 'That of the query',

@@ -1,6 +1,7 @@
 import type { ServerCommand } from '../server-command.ts';
 import { ftAggregateCommands } from './ft-aggregate.ts';
 import { ftConfigCommand } from './ft-config.ts';
+import { ftHybridCommand } from './ft-hybrid.ts';
 import { ftIndexCommands } from './ft-indexes.ts';
 import { ftInfoCommands } from './ft-info.ts';
 import { ftProfileCommand } from './ft-profile.ts';
@@ -13,6 +14,7 @@ export const searchCommands: readonly ServerCommand[] = [
   ...ftInfoCommands,
   ...ftSearchCommands,
   ...ftAggregateCommands,
+  ftHybridCommand,
   ftProfileCommand,
   ftSpellcheckCommand,
   ftConfigCommand,

@@ -1,8 +1,8 @@
-/** Chooses the timestamp that separates the writes before a deletion from those after it (docs/design/deletion.md). */
+/** Chooses the timestamp that separates the writes before a command from those after it (docs/design/deletion.md). */
 
-import { sleep, type Timers } from '../../env/env.ts';
-import { type Hlc, MAX_AHEAD_MS, STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
-import { STAMP_MS } from '../../repl/register/ballot-cache.ts';
+import { sleep, type Timers } from '../env/env.ts';
+import { type Hlc, MAX_AHEAD_MS, STAMPS_PER_MS } from '../keyspace/versions/hlc.ts';
+import { STAMP_MS } from '../repl/register/ballot-cache.ts';
 
 /**
  * Writes that ended before the call are at or below the result, and those that begin after it resolves are above.
