@@ -73,6 +73,8 @@ const FIRST_RELEASE = {
   'prefix-deletion': 'next',
   /** It knows TEMPORARY, SKIPINITIALSCAN and Chinese in the definition of an index. */
   'index-options': 'next',
+  /** Stores search indexes as segments, and answers with tables of their values: keyspace/segments/. */
+  'search-segments': 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
@@ -92,6 +94,7 @@ export const FEATURES = [
   'ordered-prefixes',
   'prefix-deletion',
   'index-options',
+  'search-segments',
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];
 

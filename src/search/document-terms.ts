@@ -33,7 +33,8 @@ export function termsOf(definition: IndexDefinition, document: Document): Term[]
   return terms;
 }
 
-function termValues(attribute: Attribute, value: Exclude<AttributeValue, TextValue> | undefined): ByteText[] {
+/** The terms of a value that is not a text. They may repeat. */
+export function termValues(attribute: Attribute, value: Exclude<AttributeValue, TextValue> | undefined): ByteText[] {
   if (value === undefined) return attribute.indexesMissing ? [MISSING] : [];
   switch (value.type) {
     case 'TAG':

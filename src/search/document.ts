@@ -24,6 +24,8 @@ export interface Words {
   /** Each word with its positions, in ascending order. Stop words have no position. */
   readonly positions: ReadonlyMap<ByteText, readonly number[]>;
   readonly count: number;
+  /** The words of the next attribute are numbered on from this position. */
+  readonly span: number;
 }
 
 /** It owns its memory, so it stays valid after the tick in which the key was read. */

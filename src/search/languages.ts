@@ -13,7 +13,8 @@ import { cost } from './limits.ts';
  * Stems and phonetic codes are stored in index entries, so package.json pins the exact versions of the packages that
  * compute them. An upgrade that changes their output, like a change to the tokenizer, needs a new version here.
  *
- * Version 2 needs the feature `index-options`. It knows Chinese, and refuses an empty array as a vector.
+ * Version 2 needs the feature `index-options`. It knows Chinese, refuses an empty array as a vector, and numbers words as
+ * Redis does.
  */
 export const ANALYZER_VERSION = 2;
 export const RELEASED_ANALYZER = 1;

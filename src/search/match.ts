@@ -2,14 +2,14 @@
 
 import { unreachable } from '../util/assert.ts';
 import { type ByteText, foldCase } from './byte-text.ts';
-import type { IndexDefinition } from './definition.ts';
+import type { Attribute, IndexDefinition } from './definition.ts';
 import type { Document } from './document.ts';
 import { isInCircle } from './geo.ts';
 import { cost, MAX_SORT_BYTES } from './limits.ts';
 import { areClose, frequencyOf, POSITION_BYTES } from './occurrences.ts';
 import { matchesPattern } from './patterns.ts';
 import type { AndNode, NumericNode, QueryNode, TextNode, VectorQuery } from './query.ts';
-import { documentScore, scorerOf, wordScore } from './scorers.ts';
+import { FinalScorer, normOf, scorerOf, WordScorer } from './scorers.ts';
 import type { Match, Order, Search, SortValue, Statistics } from './search.ts';
 import { distanceBetween } from './vectors.ts';
 import { budget } from '../util/budget.ts';
@@ -26,7 +26,7 @@ export function matchDocument(
   const sum = evaluation.scoreOf(search.root, undefined);
   if (sum === undefined) return undefined;
   if (search.nearest !== undefined && !evaluation.isWithin(search.nearest, Infinity)) return undefined;
-  const score = search.isRanked ? documentScore(search, document, sum) : document.score;
+  const score = search.isRanked ? new FinalScorer(search).score(sum, document.score, evaluation.norm) : document.score;
   const { distances } = evaluation;
   return {
     key,
@@ -69,12 +69,15 @@ export function attributeSortValue({ attributes }: IndexDefinition, { values }: 
     return value.points.slice(0, 1).map((point) => `${point.longitude},${point.latitude}`)[0] ?? null;
   const text = value.type === 'TAG' ? value.first : value.texts[0];
   if (text === undefined) return null;
-  const isFolded = attributes[i]?.isSortable === true && !attributes[i].isUnnormalized;
   // The copy keeps a short sort value from holding on to the whole text.
-  return Buffer.from((isFolded ? foldCase(text) : text).slice(0, MAX_SORT_BYTES), 'latin1').toString('latin1');
+  return Buffer.from(textSortValue(attributes[i] as Attribute, text), 'latin1').toString('latin1');
 }
 
-function isInRange({ min, max, excludesMin, excludesMax }: NumericNode, value: number): boolean {
+export function textSortValue({ isSortable, isUnnormalized }: Attribute, text: ByteText): ByteText {
+  return (isSortable && !isUnnormalized ? foldCase(text) : text).slice(0, MAX_SORT_BYTES);
+}
+
+export function isInRange({ min, max, excludesMin, excludesMax }: NumericNode, value: number): boolean {
   return (excludesMin ? value > min : value >= min) && (excludesMax ? value < max : value <= max);
 }
 
@@ -84,11 +87,16 @@ class Evaluation {
   private readonly search: Search;
   private readonly document: Document;
   private readonly statistics: Statistics;
+  private knownNorm: number | undefined = undefined;
 
   constructor(search: Search, document: Document, statistics: Statistics) {
     this.search = search;
     this.document = document;
     this.statistics = statistics;
+  }
+
+  get norm(): number {
+    return (this.knownNorm ??= normOf(this.search, this.document));
   }
 
   /**
@@ -191,8 +199,6 @@ class Evaluation {
     const frequency = frequencyOf(search.definition, document, node, positions);
     if (frequency === undefined) return undefined;
     if (!search.isRanked) return 0;
-    budget.spend(search.scoredWords.length + cost.TERM);
-    const holders = statistics.frequencies[search.scoredWords.indexOf(node)] ?? 0;
-    return wordScore(search, statistics, document, { frequency, holders });
+    return new WordScorer(search, statistics, node).score(frequency, this.norm);
   }
 }

@@ -18,8 +18,17 @@ export function matchesWord(node: TextNode, attribute: TextAttribute, word: Byte
   return sound !== undefined && attribute.phonetic !== undefined && soundOf(word) === sound;
 }
 
-/** The positions in each attribute begin at a multiple of this, so that words of different attributes are never close. */
-const ATTRIBUTE_SPAN = 2 ** 32;
+/** As in Redis, the words of a document are numbered through all its indexed TEXT attributes. */
+function firstPositionOf(definition: IndexDefinition, { values }: Document, attribute: number): number {
+  let position = 0;
+  budget.spend(attribute * cost.FOLDED_BYTE);
+  for (let i = 0; i < attribute; i++) {
+    const value = values[i];
+    if (value?.type === 'TEXT' && definition.attributes[i]?.isIndexed === true)
+      position += wordsOf(definition, value).span;
+  }
+  return position;
+}
 
 /** Appending this many positions at once may double a long array. */
 const MANY_POSITIONS = 10_000;
@@ -45,15 +54,19 @@ export function frequencyOf(
     if (attribute?.type !== 'TEXT' || value?.type !== 'TEXT') continue;
     const words = wordsOf(definition, value).positions;
     const isVerbatim = node.pattern.kind === 'exact' && node.stem === undefined && node.sound === undefined;
+    let count = 0;
+    let first: number | undefined;
     for (const word of isVerbatim ? [node.pattern.text] : words.keys()) {
       const found = matchesWord(node, attribute, word, document.language) ? words.get(word) : undefined;
       if (found === undefined) continue;
-      frequency = (frequency ?? 0) + found.length * attribute.weight;
+      count += found.length;
       if (positions === undefined) continue;
       budget.spend(found.length * cost.POSITION);
       if (found.length > MANY_POSITIONS) budget.allocate(POSITION_BYTES * (positions.length + found.length));
-      for (const position of found) positions.push(i * ATTRIBUTE_SPAN + position);
+      first ??= firstPositionOf(definition, document, i);
+      for (const position of found) positions.push(first + position);
     }
+    if (count > 0) frequency = (frequency ?? 0) + count * attribute.weight;
   }
   return frequency;
 }
@@ -64,7 +77,7 @@ export function areClose(lists: readonly number[][], { slop, isInOrder }: Proxim
   for (const list of lists) {
     budget.spend(list.length * cost.WORD);
     budget.allocate(list.length * POSITION_BYTES);
-    list.sort((a, b) => a - b);
+    if (list.some((position, i) => i > 0 && position < (list[i - 1] as number))) list.sort((a, b) => a - b);
   }
   const width = slop + lists.length - 1;
   const next = lists.map(() => 0);

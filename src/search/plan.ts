@@ -4,7 +4,7 @@ import { unreachable } from '../util/assert.ts';
 import type { IndexDefinition } from './definition.ts';
 import { extentOf, isInCircle } from './geo.ts';
 import { fixedPrefixOf, matchesPattern } from './patterns.ts';
-import type { GeoNode, NumericNode, Pattern, QueryNode, TextNode } from './query.ts';
+import type { GeoNode, NumericNode, Pattern, QueryNode, TextNode, VectorRangeNode } from './query.ts';
 import type { Search } from './search.ts';
 import {
   afterPrefix,
@@ -162,4 +162,11 @@ function geoPlan(circle: GeoNode): Candidates {
     'or',
     bands.map((band) => range(meridianTerm(band, west), meridianTerm(band, east))),
   );
+}
+
+/** A range of vectors that every match lies in, if the query has one. */
+export function requiredVectorRange(node: QueryNode): VectorRangeNode | undefined {
+  if (node.kind === 'vector-range') return node;
+  if (node.kind === 'weight') return requiredVectorRange(node.child);
+  return node.kind === 'and' ? node.children.map(requiredVectorRange).find((range) => range !== undefined) : undefined;
 }

@@ -6,6 +6,7 @@ import type { IndexDefinition } from './definition.ts';
 import type { Document, TextValue, Words } from './document.ts';
 import { budget } from '../util/budget.ts';
 import { cost } from './limits.ts';
+import { RELEASED_ANALYZER } from './languages.ts';
 
 const DEFAULT_STOP_WORDS: ReadonlySet<ByteText> = new Set(
   (
@@ -14,8 +15,11 @@ const DEFAULT_STOP_WORDS: ReadonlySet<ByteText> = new Set(
   ).split(' '),
 );
 
-/** The distance between the values of a JSON array, so that a phrase does not span two. */
-const POSITION_GAP = 100;
+/** The unused positions after a value of a JSON array, so that a phrase does not span two, and after an attribute. */
+const GAPS = { value: 99, attribute: 0 };
+
+/** Nodes of release 9acbb08 must find the same matches in their indexes, where no phrase spans two attributes. */
+const RELEASED_GAPS = { value: 100, attribute: 2 ** 20 };
 
 const BACKSLASH = 0x5c;
 
@@ -84,6 +88,7 @@ export function wordsOf(definition: IndexDefinition, value: TextValue): Words {
   const stopWords = stopWordsOf(definition);
   const positions = new Map<ByteText, number[]>();
   let count = 0;
+  const gap = definition.analyzer === RELEASED_ANALYZER ? RELEASED_GAPS : GAPS;
   let gaps = 0;
   const add = (word: ByteText): void => {
     if (stopWords.has(word)) return;
@@ -95,9 +100,9 @@ export function wordsOf(definition: IndexDefinition, value: TextValue): Words {
   for (const text of value.texts) {
     if (text === '') add(text);
     else forEachWord(text, add, value.language);
-    gaps += POSITION_GAP;
+    gaps += gap.value;
   }
-  return (value.words = { positions, count });
+  return (value.words = { positions, count, span: count + Math.max(0, gaps - gap.value) + gap.attribute });
 }
 
 /** Calls `visit` for each indexed TEXT attribute that the document has. */

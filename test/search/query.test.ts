@@ -88,7 +88,8 @@ test('phrases and SLOP count the words in between, without stop words', () => {
     '"red running shoes"': 'a',
     '"red shoes"': '',
     '"shoes for the road"': 'a',
-    '"shoes light"': '',
+    // As in Redis, the positions run on from one attribute into the next.
+    '"shoes light"': 'a',
     "'red road'": 'b',
     '@title:(shoes red)=>{$slop: 1}': 'a',
     '@title:(shoes red)=>{$slop: 0}': '',

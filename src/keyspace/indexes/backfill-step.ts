@@ -13,15 +13,14 @@ import type { Store } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
 import { DocumentReader, DocumentScan, type TaskOf } from './document-reader.ts';
-import { IndexBatch } from './index-batch.ts';
+import { IndexBatch, type IndexChange } from './index-batch.ts';
 import { RECORD_KEY_AT, recordKey, recordKind } from './index-keys.ts';
 import { changeOf, readTerms } from './index-writer.ts';
 import { cost, Reading, type Sliced } from './reading.ts';
-import { type Indexed, indexedOf, termsTask } from './document-tasks.ts';
+import { type Indexed, NOT_INDEXED, termCountOf } from './record-header.ts';
 import { BEFORE_ALL_DEADLINES } from './row-document.ts';
 import { total } from './slot-totals.ts';
 import type { Changed, Position, StoredIndex } from './stored-index.ts';
-import { termCountOf, type TermsChange } from './terms-record.ts';
 
 /** The work that takes about a millisecond. */
 const COST_PER_MS = 1_000;
@@ -38,7 +37,7 @@ export class BackfillStep {
   private readonly reading: Reading;
   private readonly reader: DocumentReader;
   private readonly changed: Changed = { keys: new Set(), staleSlots: new Set() };
-  private readonly changes = new Map<ByteText, { readonly slot: number; readonly change: TermsChange }>();
+  private readonly changes = new Map<ByteText, { readonly slot: number; readonly change: IndexChange }>();
   private readonly finishedSlots: number[] = [];
   private maxCost = 0;
   private frontier: number;
@@ -148,7 +147,7 @@ export class BackfillStep {
     const next = (): boolean => scan.next();
     while (yield* reading.run(next)) {
       const { key } = scan;
-      const read = this.kept(key, scan.read);
+      const read = this.kept(scan.read);
       if (hasRecords) yield* reading.run(() => this.compare(slot, key, read));
       else this.stage(slot, key, undefined, read);
       if (this.isFull) return { slot, phase: 'rows', after: key };
@@ -158,15 +157,14 @@ export class BackfillStep {
   }
 
   private *checkKey(slot: number, key: ByteText): Sliced<void> {
-    const read = this.kept(key, yield* this.reading.run(() => this.reader.read(key, this.terms)));
+    const read = this.kept(yield* this.reading.run(() => this.reader.read(key, this.terms)));
     yield* this.reading.run(() => this.compare(slot, key, read));
   }
 
-  private readonly terms: TaskOf<Indexed> = (dueMs) => termsTask(this.index.rows.definition, dueMs);
+  private readonly terms: TaskOf<Indexed> = (dueMs) => this.index.task(dueMs);
 
   /** Returns what was read for the key last, with a record that stays valid. */
-  private kept(key: ByteText, read: Indexed | undefined): Indexed {
-    const indexed = read ?? indexedOf(this.index.rows.definition, key, undefined, this.reader.dueMs);
+  private kept(indexed = NOT_INDEXED): Indexed {
     return { ...indexed, record: indexed.record && pooledCopy(indexed.record) };
   }
 
@@ -178,14 +176,14 @@ export class BackfillStep {
   }
 
   private stage(slot: number, key: ByteText, before: Uint8Array | undefined, read: Indexed): void {
-    const change = changeOf(this.index, key, before, read);
+    const change = changeOf(this.index, key, before, read, this.reader.head.modifiedStamp);
     const { after } = change;
     this.changes.set(key, { slot, change });
     const terms = Math.max(
       before === undefined ? 0 : termCountOf(before),
       after === undefined ? 0 : termCountOf(after),
     );
-    this.reading.spend(ENTRY_COST * (terms + 2));
+    this.reading.spend((this.index.segments === undefined ? ENTRY_COST : cost.STEP) * (terms + 2));
   }
 
   private write(): void {

@@ -33,6 +33,8 @@ export interface BackfilledIndexes {
   readonly hasWork: boolean;
   /** Creates and drops the indexes that could not be created or dropped earlier. Returns false if some remain. */
   catchUp(): boolean;
+  /** Drops the indexes whose successors are filled. */
+  review(): void;
 }
 
 export class Backfill {
@@ -88,7 +90,7 @@ export class Backfill {
   }
 
   private mayRun(index: StoredIndex): boolean {
-    return this.job?.signal.aborted !== true && !index.isGone;
+    return this.job?.signal.aborted !== true && !index.isGone && index.segments?.isBehind !== true;
   }
 
   private async build(index: StoredIndex): Promise<void> {
@@ -98,7 +100,8 @@ export class Backfill {
     const { frontier } = index;
     const { keys } = await this.step(index, true);
     this.nextBuildMs = beganMs + (1000 * keys) / this.options.keysPerSecond();
-    if (index.isComplete && index.frontier !== frontier) {
+    if (index.isFilled && index.frontier !== frontier) {
+      this.indexes.review();
       log.info('finished building an index', {
         index: index.rows.definition.name,
         documents: index.totals.sum(total.DOCUMENTS),

@@ -6,17 +6,10 @@
 import { writeLatin1 } from '../../util/bytes.ts';
 import { SLOT_COUNT, slotOf } from '../../cluster/slot.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import { DUE, dueValue, timeOfDueValue } from './index-keys.ts';
 import { type Buckets, NOT_ASKED } from './local-search.ts';
-import { RangeWalk } from './range-walk.ts';
-import type { Reading, Sliced } from './reading.ts';
-import type { StoredIndex } from './stored-index.ts';
 
 /** Beyond this many pending and due keys, the slot of a due key is scanned instead. */
 const MAX_RECHECKED_KEYS = 20_000;
-
-/** Above every value of a term under DUE. */
-const AFTER_ALL_DEADLINES = '\xff'.repeat(7);
 
 /** The result of `slotOfEntry` for an entry that must be ignored. */
 export const IGNORED = -1;
@@ -28,15 +21,23 @@ export function slotOfKey(key: ByteText): number {
   return slotOf(bytes, 0, writeLatin1(bytes, 0, key));
 }
 
+/** See stored-index.ts. */
+interface Trust {
+  readonly frontier: number;
+  readonly stale: ReadonlySet<number>;
+  readonly pending: ReadonlyMap<ByteText, number>;
+}
+
 export class Coverage {
   private readonly buckets: Buckets | undefined;
+  private asksAll: boolean | undefined = undefined;
   private frontier: number;
   private readonly scanned: Set<number>;
   /** With their slots. */
   private readonly unsure: Map<ByteText, number>;
 
   /** Requires: it is called in the tick of the snapshot. */
-  constructor(index: StoredIndex | undefined, buckets: Buckets | undefined) {
+  constructor(index: Trust | undefined, buckets: Buckets | undefined) {
     this.buckets = buckets;
     this.frontier = index?.frontier ?? 0;
     this.scanned = new Set(index?.stale);
@@ -54,6 +55,11 @@ export class Coverage {
   /** Whether the entries of all slots are used. */
   get isWhole(): boolean {
     return this.buckets === undefined && !this.scansAnySlot;
+  }
+
+  /** Like `isWhole`, but there may be buckets. */
+  get usesAllSlots(): boolean {
+    return !this.scansAnySlot && (this.asksAll ??= this.buckets?.ofSlot.includes(NOT_ASKED) !== true);
   }
 
   isAsked(slot: number): boolean {
@@ -85,29 +91,15 @@ export class Coverage {
     return this.usesEntries(slot) ? slot : IGNORED;
   }
 
-  /** Finds the keys that have expired, or have an expired field. Requires: it begins in the tick of the snapshot. */
-  *findDue(reading: Reading, index: StoredIndex, nowMs: number): Sliced<void> {
-    let firstMs = index.firstDueMs;
-    if (nowMs < firstMs) return;
-    const range = { kind: 'range', attribute: DUE, from: dueValue(firstMs), to: AFTER_ALL_DEADLINES } as const;
-    const walk = new RangeWalk(reading, index.number, range);
-    const raise = index.watchDue();
-    try {
-      let foundMs = Infinity;
-      yield* reading.run(() => {
-        while (walk.next()) {
-          const dueMs = timeOfDueValue(walk.value);
-          foundMs = Math.min(foundMs, dueMs);
-          if (dueMs > nowMs) return;
-          if (this.unsure.size < MAX_RECHECKED_KEYS) this.unsure.set(walk.key, slotOfKey(walk.key));
-          else this.scanned.add(slotOfKey(walk.key));
-        }
-      });
-      firstMs = foundMs;
-    } finally {
-      raise?.(firstMs);
-      walk.close();
-    }
+  /** Has these keys read one by one. */
+  distrust(keys: Iterable<ByteText>): void {
+    for (const key of keys) this.unsure.set(key, slotOfKey(key));
+  }
+
+  /** Like `distrust`, but has the key's slot scanned if there are many such keys. */
+  addDue(key: ByteText): void {
+    if (this.unsure.size < MAX_RECHECKED_KEYS) this.unsure.set(key, slotOfKey(key));
+    else this.scanned.add(slotOfKey(key));
   }
 
   private isBuilt(slot: number): boolean {

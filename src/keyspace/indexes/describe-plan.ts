@@ -2,21 +2,24 @@
 
 import { unreachable } from '../../util/assert.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import type { IndexDefinition } from '../../search/definition.ts';
+import type { IndexDefinition, Attribute } from '../../search/definition.ts';
 import { candidatesOf } from '../../search/plan.ts';
 import type { Search } from '../../search/search.ts';
 import { MISSING, numberOfTerm, SOUND, STEM } from '../../search/term-format.ts';
 import type { Candidates, Plan, Term } from '../../search/term.ts';
-import { scoredTerms } from './entry-rankers.ts';
-import { sortedRangeOf } from './sorted-walk.ts';
+import { scoredTerms } from './entries/entry-rankers.ts';
+import { sortedRangeOf } from './entries/sorted-walk.ts';
 import type { StoredIndex } from './stored-index.ts';
+import { isStored } from '../segments/columns.ts';
+import type { Choice } from './index-choice.ts';
 
-export function describePlan(index: StoredIndex | undefined, search: Search): string[] {
+export function describePlan({ index, isExact }: Choice, search: Search): string[] {
   if (search.keys !== undefined) return [`READ the ${search.keys.size} keys of INKEYS`];
   if (index === undefined || index.frontier === 0) return ['SCAN all slots, since none is built yet'];
   const candidates = candidatesOf(search);
   const lines = linesOf(search.definition, candidates.plan, '');
-  lines.push(rankingOf(index, search, candidates));
+  if (!isExact) lines.push('READ each candidate, since the index lacks the new attributes yet');
+  else lines.push(index.segments === undefined ? rankingOf(index, search, candidates) : rankingInSegments(search));
   if (index.pending.size > 0) lines.push(`READ ${index.pending.size} keys whose entries are pending`);
   let unbuilt = 0;
   for (let slot = 0; slot < SLOT_COUNT; slot++) if (!index.isBuilt(slot)) unbuilt++;
@@ -68,4 +71,13 @@ function rankingOf(index: StoredIndex, search: Search, { plan, isExact }: Candid
   if (by === 'score' && scoredTerms(search) !== undefined) return 'RANK by score, from the word counts in the entries';
   if (sortedRangeOf(search, plan, index) === undefined) return 'READ each candidate, to rank it';
   return 'RANK in the order of the entries of the sort attribute, or READ the candidates if they are few';
+}
+
+function rankingInSegments({ order, definition }: Search): string {
+  if (order.by === 'key') return 'RANK by key, without reading the candidates';
+  if (order.by === 'score') return 'RANK by score, from the word counts in the entries';
+  if (order.by === 'distance') return 'RANK by the exact distance of the vectors in the entries';
+  return isStored(definition.attributes[order.attribute] as Attribute)
+    ? 'RANK by the stored values of the sort attribute'
+    : 'READ each candidate, to rank it';
 }

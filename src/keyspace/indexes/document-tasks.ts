@@ -2,27 +2,18 @@
 
 import { compileSearch } from '../../search/compile.ts';
 import type { IndexDefinition } from '../../search/definition.ts';
-import { type Document, IndexingFailure } from '../../search/document.ts';
+import { IndexingFailure } from '../../search/document.ts';
 import { matchDocument } from '../../search/match.ts';
 import type { Match, Search, SearchRequest, Statistics } from '../../search/search.ts';
 import { StatisticsCounter } from '../../search/statistics.ts';
-import type { Bytes } from '../../util/bytes.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { documentIn, type DocumentTask, failureOf, type Read, readValue, type TaskMaker } from './document-job.ts';
-import { encodeTerms } from './terms-record.ts';
+import { encodeTerms } from './entries/terms-record.ts';
 import { queryTask } from './query-job.ts';
+import type { Indexed } from './record-header.ts';
+import { analysisTask } from '../segments/analysis.ts';
 
-/** What the entries of a key are made from. */
-export interface Indexed {
-  /** The terms record. It is valid until the next one is made. */
-  readonly record: Bytes | undefined;
-  /** The document with only its vectors, which are not in the record. */
-  readonly document: Document | undefined;
-  /** Why the value does not fit the index. */
-  readonly failure: string | undefined;
-}
-
-export function indexedOf(definition: IndexDefinition, key: ByteText, read: Read, dueMs: number): Indexed {
+function indexedOf(definition: IndexDefinition, key: ByteText, read: Read, dueMs: number): Indexed {
   const record = encodeTerms(definition, key, read, dueMs);
   if (read instanceof IndexingFailure) return { record, document: undefined, failure: read.reason };
   if (read?.values.some((value) => value?.type === 'VECTOR') !== true) {
@@ -83,6 +74,7 @@ export function statisticsTask(search: Search): DocumentTask<Statistics> {
 export const DOCUMENT_TASKS: Readonly<Record<string, TaskMaker>> = {
   query: queryTask,
   terms: termsTask,
+  analysis: analysisTask,
   match: (definition, { request, order, isRanked, statistics }: MatchSettings) =>
     matchTask({ ...compileSearch(definition, request), order, isRanked }, statistics),
   statistics: (definition, request: SearchRequest) => statisticsTask(compileSearch(definition, request)),

@@ -1,250 +1,54 @@
 /**
- * Runs a search on one snapshot. Its answer is the one that `matchDocument` would give for every row; the entries only
- * save reading rows.
+ * Runs a search on one snapshot. Its answer is the one that `matchDocument` would give for every row; the index only saves
+ * reading rows.
  */
 
-import { SLOT_COUNT } from '../../cluster/slot.ts';
-import type { Store } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import { candidatesInSlices } from '../../search/plan.ts';
-import type { Match, SortValue } from '../../search/search.ts';
-import type { Candidates, Plan } from '../../search/term.ts';
-import { IGNORED, slotOfKey } from './coverage.ts';
-import { distanceRanker, type Ranker, requiredVectorRange, scoredTerms, scoreRanker } from './entry-rankers.ts';
-import { entryKey, EVERY_DOCUMENT } from './index-keys.ts';
-import { keyHash, type LocalMatches, type LocalSearch } from './local-search.ts';
-import { MatchCollector } from './match-collector.ts';
-import { KEY_OVERHEAD_BYTES } from './plan-streams.ts';
-import { cost, type Sliced } from './reading.ts';
-import { total } from './slot-totals.ts';
-import { type KeyVisitor, type SearchedStore, SnapshotSearch } from './snapshot-search.ts';
-import { firstBySortedWalk, type SortedRange, sortedRangeOf } from './sorted-walk.ts';
-import type { StoredIndex } from './stored-index.ts';
-import type { TaskOf } from './document-reader.ts';
+import { collectFromSegments } from '../segments/query/segment-search.ts';
+import { slotOfKey } from './coverage.ts';
 import { matchTask } from './document-tasks.ts';
-
-/** To read all documents of an index with more than this many, a scan is faster than a lookup for each. */
-const SCANNED_DOCUMENTS = 2 * SLOT_COUNT;
-
-/** The cost of reading and matching a small row. */
-const ROW_COST = 2 * (cost.LOOKUP + cost.DOCUMENT);
+import { EntryMatches } from './entries/entry-matches.ts';
+import type { Choice } from './index-choice.ts';
+import type { LocalMatches, LocalSearch } from './local-search.ts';
+import { MatchCollector } from './match-collector.ts';
+import type { Sliced } from './reading.ts';
+import { type SearchedStore, SnapshotSearch } from './snapshot-search.ts';
 
 export function* findMatches(
   searched: SearchedStore,
-  index: StoredIndex | undefined,
+  { index, isExact }: Choice,
   request: LocalSearch,
 ): Sliced<LocalMatches> {
+  const { search, statistics } = request;
+  const collector = new MatchCollector(request);
+  const task = matchTask(search, statistics);
   const snapshot = new SnapshotSearch(searched, index, request);
+  const { coverage, reading } = snapshot;
+  const read = (key: ByteText, slot: number): void => {
+    const match = snapshot.inspect(key, () => task);
+    if (match !== undefined) collector.add(key, slot, match.sortValue);
+  };
   try {
-    return yield* new MatchFinder(searched.store, snapshot, request).run(index);
-  } finally {
-    snapshot.close();
-  }
-}
-
-class MatchFinder {
-  private readonly store: Store;
-  private readonly snapshot: SnapshotSearch;
-  private readonly request: LocalSearch;
-  private readonly collector: MatchCollector;
-  private readonly match: TaskOf<Match | undefined>;
-  /** Whether the matches with trusted entries have been counted, or need not be. */
-  private isCounted: boolean;
-
-  constructor(store: Store, snapshot: SnapshotSearch, request: LocalSearch) {
-    this.store = store;
-    this.snapshot = snapshot;
-    this.request = request;
-    this.collector = new MatchCollector(request);
-    const task = matchTask(request.search, request.statistics);
-    this.match = () => task;
-    this.isCounted = !this.collector.isCounting;
-  }
-
-  *run(index: StoredIndex | undefined): Sliced<LocalMatches> {
-    const { snapshot, collector } = this;
-    const { coverage, reading } = snapshot;
-    const { search, nowMs } = this.request;
     if (search.keys !== undefined) {
       const keys = [...search.keys].map((key) => [key, slotOfKey(key)] as const);
-      yield* this.readKeys(keys.filter(([, slot]) => coverage.isAsked(slot)));
+      yield* snapshot.visitKeys(
+        keys.filter(([, slot]) => coverage.isAsked(slot)),
+        read,
+      );
       return yield* collector.finish(reading);
     }
     if (index !== undefined && coverage.usesAnyEntries) {
-      yield* coverage.findDue(reading, index, nowMs);
-      yield* this.searchEntries(index, yield* candidatesInSlices(search));
-      yield* this.readKeys(coverage.rechecked());
+      if (index.segments === undefined)
+        yield* new EntryMatches(searched, snapshot, request, collector).collect(index, isExact);
+      else yield* collectFromSegments(snapshot, index.segments, request, collector, isExact);
+      yield* snapshot.visitKeys(coverage.rechecked(), read);
     }
-    yield* snapshot.scan(this.match, (key, slot, { sortValue }) => collector.add(key, slot, sortValue));
+    yield* snapshot.scan(
+      () => task,
+      (key, slot, { sortValue }) => collector.add(key, slot, sortValue),
+    );
     return yield* collector.finish(reading);
+  } finally {
+    snapshot.close();
   }
-
-  private readonly fromRow: Ranker = (key) => this.snapshot.inspect(key, this.match)?.sortValue;
-
-  private readKeys(keys: readonly (readonly [ByteText, number])[]): Sliced<void> {
-    return this.snapshot.visitKeys(keys, (key, slot) => {
-      const sortValue = this.fromRow(key);
-      if (sortValue !== undefined) this.collector.add(key, slot, sortValue);
-      return true;
-    });
-  }
-
-  /** Whether every match has the same sort value, or none is returned. */
-  private get needsNoSortValues(): boolean {
-    const { search, limit, after } = this.request;
-    return search.order.by === 'key' || (limit === 0 && after === undefined);
-  }
-
-  private *searchEntries(index: StoredIndex, { plan, isExact }: Candidates): Sliced<void> {
-    if (plan.kind === 'all' && isExact && !this.isCounted) yield* this.countFromTotals(index);
-    const sorted = isExact && !this.needsNoSortValues ? sortedRangeOf(this.request.search, plan, index) : undefined;
-    if (sorted !== undefined && (yield* this.searchSorted(index, plan, sorted))) return;
-    const { snapshot } = this;
-    const { search, after } = this.request;
-    // Once the count is known, a search in key order ends with its last result.
-    const stopsEarly = this.isCounted && this.needsNoSortValues;
-    if (snapshot.isPlainRange(index, plan) && search.order.by !== 'score') {
-      yield* snapshot.visitRange(
-        index,
-        plan,
-        this.visitor(isExact && this.needsNoSortValues ? noSortValue : this.fromRow),
-      );
-      return;
-    }
-    const streams = snapshot.streamsOf(index);
-    const opened = yield* streams.open(plan);
-    const ranker = this.rankerOf(index, isExact && opened.isExact);
-    const readsAll = opened.stream === undefined && ranker === this.fromRow && !stopsEarly;
-    if (readsAll && index.totals.sum(total.DOCUMENTS) > SCANNED_DOCUMENTS) {
-      this.collector.forgetCounts();
-      snapshot.coverage.scanEverything();
-      return;
-    }
-    const stream = opened.stream ?? streams.everyDocument();
-    yield* snapshot.visitStream(stream, this.visitor(ranker, stopsEarly), stopsEarly ? after?.key : undefined);
-  }
-
-  private visitor(ranker: Ranker, stopsEarly = false): KeyVisitor {
-    const { collector } = this;
-    return (key, slot) => {
-      const sortValue = ranker(key);
-      if (sortValue === undefined) return true;
-      if (!this.isCounted) collector.count(key, slot);
-      collector.rank(key, sortValue);
-      return !stopsEarly || collector.last === undefined;
-    };
-  }
-
-  /** Chooses the cheapest way to rank the candidates. With `isExact` all of them match. */
-  private rankerOf({ number }: StoredIndex, isExact: boolean): Ranker {
-    const { search } = this.request;
-    const { reading } = this.snapshot;
-    if (isExact) {
-      if (this.needsNoSortValues) return noSortValue;
-      if (search.nearest !== undefined) return distanceRanker(reading, number, search, search.nearest);
-      const terms = search.order.by === 'score' ? scoredTerms(search) : undefined;
-      if (terms !== undefined) return scoreRanker(reading, number, terms, this.fromRow);
-    }
-    const range = requiredVectorRange(search.root);
-    if (range === undefined) return this.fromRow;
-    const distanceOf = distanceRanker(reading, number, search, range);
-    return (key) => ((distanceOf(key) ?? Infinity) > range.radius ? undefined : this.fromRow(key));
-  }
-
-  /** Counts all documents without walking over their entries, unless the totals have changed since the snapshot. */
-  private *countFromTotals(index: StoredIndex): Sliced<void> {
-    const { snapshot, collector } = this;
-    const { coverage, reading } = snapshot;
-    const { totals } = index;
-    if (this.store.lastSequence !== reading.snapshot.sequence) return;
-    this.isCounted = true;
-    if (coverage.isWhole) collector.countMany(0, totals.sum(total.DOCUMENTS), 0);
-    else {
-      for (let slot = 0; slot < SLOT_COUNT; slot++) {
-        const documents = totals.of(slot, total.DOCUMENTS);
-        if (documents === 0 || !coverage.usesEntries(slot)) continue;
-        collector.countMany(slot, documents, totals.of(slot, total.KEY_HASH));
-      }
-    }
-    const special = new Map(coverage.rechecked());
-    for (const key of this.request.watched ?? []) special.set(key, slotOfKey(key));
-    yield* snapshot.visitKeys([...special], (key, slot) => {
-      reading.begin(cost.LOOKUP);
-      const entry = entryKey(index.number, EVERY_DOCUMENT, '', key);
-      if (!coverage.usesEntries(slot) || reading.get(entry, entry.length) === undefined) return true;
-      collector.countMany(slot, -1, -keyHash(key));
-      if (coverage.slotOfEntry(key) !== IGNORED) collector.count(key, slot);
-      return true;
-    });
-  }
-
-  /**
-   * Counts the matches of an exact plan from its entries, and finds the first ones in the entries of the sort attribute.
-   * Returns false if the caller must still rank them.
-   */
-  private *searchSorted(index: StoredIndex, plan: Plan, sorted: SortedRange): Sliced<boolean> {
-    const { snapshot, collector, request } = this;
-    const { coverage, reading } = snapshot;
-    let isMatch = (key: ByteText): boolean => coverage.slotOfEntry(key) !== IGNORED;
-    let mostCost = Infinity;
-    const isEveryEntry = plan.kind === 'all' || plan === sorted.range;
-    if (!isEveryEntry || !this.isCounted) {
-      const counted = yield* this.countAndKeep(index, plan, isEveryEntry ? 0 : snapshot.limits.heldBytes);
-      if (counted === undefined) return false;
-      const { count, keys } = counted;
-      if (!isEveryEntry) {
-        const isTrusted = isMatch;
-        isMatch =
-          keys === undefined ? (key) => isTrusted(key) && this.fromRow(key) !== undefined : (key) => keys.has(key);
-        mostCost = (count * ROW_COST) / 2;
-        // If the matches are spread evenly over the entries, the walk needs this many steps.
-        const steps = ((request.limit + 1) * index.totals.sum(total.DOCUMENTS)) / count;
-        if (!sorted.isRequired && steps * cost.STEP > mostCost) mostCost = 0;
-      }
-    }
-    const first = yield* firstBySortedWalk({ ...sorted, reading, number: index.number, request, isMatch, mostCost });
-    if (first === undefined) return false;
-    let done = 0;
-    yield* reading.run(() => {
-      for (let match = first[done]; match !== undefined; match = first[++done]) {
-        reading.begin(2 * cost.STEP);
-        collector.rank(match.key, match.sortValue);
-      }
-    });
-    return true;
-  }
-
-  /** Counts the plan's keys, and keeps them if they fit in `bytes`. Returns undefined if that would need their rows. */
-  private *countAndKeep(
-    index: StoredIndex,
-    plan: Plan,
-    bytes: number,
-  ): Sliced<{ count: number; keys: ReadonlySet<ByteText> | undefined } | undefined> {
-    const { snapshot, collector } = this;
-    let keys: Set<ByteText> | undefined = new Set();
-    let free = bytes;
-    let count = 0;
-    const visit: KeyVisitor = (key, slot) => {
-      count++;
-      if (!this.isCounted) collector.count(key, slot);
-      free -= 2 * KEY_OVERHEAD_BYTES + key.length;
-      if (free < 0) keys = undefined;
-      keys?.add(key);
-      return true;
-    };
-    if (snapshot.isPlainRange(index, plan)) yield* snapshot.visitRange(index, plan, visit);
-    else {
-      const streams = snapshot.streamsOf(index);
-      const { stream, isExact } = yield* streams.open(plan);
-      if (isExact) yield* snapshot.visitStream(stream ?? streams.everyDocument(), visit);
-      snapshot.reading.closeCursors();
-      if (!isExact) return undefined;
-    }
-    this.isCounted = true;
-    return { count, keys };
-  }
-}
-
-function noSortValue(): SortValue {
-  return null;
 }

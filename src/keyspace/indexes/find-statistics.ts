@@ -1,6 +1,6 @@
 /**
- * Computes what a scorer needs to know about the asked slots. Pending and due keys count as their entries say, and a
- * word that entries cannot decide counts its candidates, since statistics may be estimates.
+ * Computes what a scorer needs to know about the asked slots. Pending and due keys count as the index says, and a
+ * word that the index cannot decide counts its candidates, since statistics may be estimates.
  */
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
@@ -14,6 +14,8 @@ import { type Total, total } from './slot-totals.ts';
 import { type SearchedStore, SnapshotSearch } from './snapshot-search.ts';
 import type { StoredIndex } from './stored-index.ts';
 import { statisticsTask } from './document-tasks.ts';
+import { SegmentSearch } from '../segments/query/segment-search.ts';
+import { EntryWalks } from './entries/entry-walks.ts';
 
 export function* findStatistics(
   searched: SearchedStore,
@@ -25,7 +27,7 @@ export function* findStatistics(
     let sum =
       index === undefined
         ? new StatisticsCounter(request.search).result()
-        : yield* fromEntries(snapshot, index, request);
+        : yield* fromIndex(searched, snapshot, index, request);
     const task = statisticsTask(request.search);
     yield* snapshot.scan(
       () => task,
@@ -37,23 +39,29 @@ export function* findStatistics(
   }
 }
 
-function* fromEntries(snapshot: SnapshotSearch, index: StoredIndex, { search }: StatisticsRequest): Sliced<Statistics> {
+function* fromIndex(
+  { limits }: SearchedStore,
+  snapshot: SnapshotSearch,
+  index: StoredIndex,
+  request: StatisticsRequest,
+): Sliced<Statistics> {
+  const { search } = request;
   const documents = sumOf(index, snapshot.coverage, total.DOCUMENTS);
   const totalLength = Math.max(0, sumOf(index, snapshot.coverage, total.TEXT_LENGTH));
   if (documents === 0) return { documents, totalLength, frequencies: search.scoredWords.map(() => 0) };
   const frequencies: number[] = [];
+  const segments = index.segments && new SegmentSearch(snapshot, index.segments, request);
   for (const word of search.scoredWords) {
-    const { stream } = yield* snapshot.streamsOf(index).open(planOf(search.definition, word).plan);
-    let frequency = stream === undefined ? documents : 0;
-    if (stream !== undefined) yield* snapshot.visitStream(stream, () => ++frequency > 0);
-    snapshot.reading.closeCursors();
-    frequencies.push(frequency);
+    const counting =
+      segments?.frequencyOf(word) ??
+      new EntryWalks(snapshot, limits).count(index, planOf(search.definition, word).plan);
+    frequencies.push((yield* counting) ?? documents);
   }
   return { documents, totalLength, frequencies };
 }
 
 function sumOf({ totals }: StoredIndex, coverage: Coverage, field: Total): number {
-  if (coverage.isWhole) return totals.sum(field);
+  if (coverage.usesAllSlots) return totals.sum(field);
   let sum = 0;
   for (let slot = 0; slot < SLOT_COUNT; slot++) if (coverage.usesEntries(slot)) sum += totals.of(slot, field);
   return sum;

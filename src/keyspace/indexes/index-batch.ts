@@ -1,4 +1,4 @@
-/** The changes of indexes in one batch. They reach the totals in memory only if the store accepts the batch. */
+/** The changes of indexes in one batch. They reach the totals and tails in memory only if the store accepts the batch. */
 
 import { type Bytes, copyInto, EMPTY, equalBytes } from '../../util/bytes.ts';
 import type { Batch, Store } from '../../engine/store.ts';
@@ -7,7 +7,11 @@ import { RECORD_KEY_AT, recordKey, recordKind, writeRecordKey } from './index-ke
 import { keyHash } from './local-search.ts';
 import { total } from './slot-totals.ts';
 import type { StoredIndex } from './stored-index.ts';
-import { putEntryChanges, termCountOf, termsKind, type TermsChange, textLengthOf } from './terms-record.ts';
+import { putEntryChanges, type TermsChange } from './entries/terms-record.ts';
+import { termCountOf, termsKind, textLengthOf } from './record-header.ts';
+import { type KeyChange, keyRecordOf, type LoggedChange, type SegmentSet } from '../segments/segment-set.ts';
+
+export type IndexChange = TermsChange & KeyChange;
 
 /** What one key adds to the totals of its slot. */
 interface TotalsChange {
@@ -26,6 +30,7 @@ export class IndexBatch {
   spent = 0;
   private readonly store: Store;
   private changes: TotalsChange[] = [];
+  private logged: [SegmentSet, LoggedChange][] = [];
   /** The written keys that were or are pending, or that a running step of the backfill must leave out. */
   private written: { readonly index: StoredIndex; readonly key: ByteText; readonly isPending: boolean }[] = [];
 
@@ -35,17 +40,18 @@ export class IndexBatch {
 
   clear(): void {
     this.spent = 0;
+    if (this.logged.length > 0) this.logged = [];
     if (this.changes.length > 0) this.changes = [];
     if (this.written.length > 0) this.written = [];
   }
 
-  /** Replaces a key's terms record and entries. The key is then no longer pending. */
-  putTerms(batch: Batch, index: StoredIndex, slot: number, change: TermsChange): void {
-    const { key, before, after } = change;
+  /** Replaces a key's record and what that names. The key is then no longer pending. */
+  putTerms(batch: Batch, index: StoredIndex, slot: number, change: IndexChange): void {
+    const { key, before } = change;
     const wasPending = index.pending.size > 0 && index.pending.has(key);
     if (wasPending) batch.delete(recordKey(index.number, recordKind.PENDING, slot, key));
     if (wasPending || index.changed !== undefined) this.written.push({ index, key, isPending: false });
-    putEntryChanges(batch, index, change);
+    const after = this.putContents(batch, index, change);
     if (before === undefined || after === undefined ? before === after : equalBytes(before, after)) return;
     const length = RECORD_KEY_AT + key.length;
     const offset = after === undefined ? batch.reserveDelete(length) : batch.reservePut(length, after.length);
@@ -79,12 +85,24 @@ export class IndexBatch {
       for (const change of changes) addToTotals(change, -1);
       throw error;
     }
+    for (const [segments, change] of this.logged.splice(0)) segments.apply(change);
     for (const index of indexes) index.isProgressUnwritten = false;
     for (const { index, key, isPending } of this.written) {
       if (!isPending) index.pending.delete(key);
       index.changed?.keys.add(key);
     }
     return sequence;
+  }
+
+  /** Returns the key's new record. */
+  private putContents(batch: Batch, index: StoredIndex, change: IndexChange): Bytes | undefined {
+    const { segments } = index;
+    const { before, after } = change;
+    if (segments === undefined) putEntryChanges(batch, index, change);
+    if (segments === undefined || (before ?? after) === undefined) return after;
+    const logged = segments.log(batch, change);
+    this.logged.push([segments, logged]);
+    return after && keyRecordOf(after, logged.serial);
   }
 
   private count(index: StoredIndex, slot: number, key: ByteText, before?: Bytes, after?: Bytes): void {

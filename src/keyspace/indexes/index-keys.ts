@@ -3,7 +3,7 @@
  * records, because the memtable sorts the keys of each prefix separately. Numbers are big-endian.
  *
  * ```
- * catalog    local row "search-index" | u16 n                       JSON: the id and the definition
+ * catalog    local row "search-index" | u16 n                       JSON: the id, the definition and `hasSegments`
  * entry      u16 0x5000 + 2n | term | key                           the term's payload (terms-record.ts)
  * progress   u16 0x5001 + 2n | 0x00 | u16 0                         see stored-index.ts
  * slot       u16 0x5001 + 2n | 0x01 | u16 slot                      see slot-totals.ts
@@ -13,6 +13,8 @@
  *
  * term       u16 attribute | value, escaped | 0x00
  * ```
+ *
+ * An index with segments has those in the place of its entries (segments/segment-keys.ts), and shorter records for its keys.
  *
  * In a value, 0x00 is escaped as 0x01 0x01, and 0x01 as 0x01 0x02. So entries sort by attribute, value and key, and the
  * first zero after the attribute ends the term.

@@ -10,21 +10,20 @@ import type { Bytes } from '../../util/bytes.ts';
 import { isCorruption } from '../../engine/engine-error.ts';
 import type { Batch, Store } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import type { IndexDefinition } from '../../search/definition.ts';
 import { type Head, shownType } from '../rows/head.ts';
 import { Miss } from '../rows/miss.ts';
 import { databaseOfHead, slotOfHead, keyText } from '../rows/row-key.ts';
 import type { WrittenRow } from '../rows/row-writer.ts';
-import { IndexBatch } from './index-batch.ts';
+import { IndexBatch, type IndexChange } from './index-batch.ts';
 import { RECORD_KEY_AT, recordKind, writeRecordKey } from './index-keys.ts';
 import { type Records, StoredRecords } from './reading.ts';
 import { BEFORE_ALL_DEADLINES, firstDeadline, RowDocument } from './row-document.ts';
 import { total } from './slot-totals.ts';
 import type { StoredIndex } from './stored-index.ts';
-import { type TermsChange, withDeadline } from './terms-record.ts';
+import { withDeadline } from './entries/terms-record.ts';
 import { offload } from '../rows/offload.ts';
 import { isExceeded, runTask } from './document-job.ts';
-import { type Indexed, indexedOf, termsTask } from './document-tasks.ts';
+import { type Indexed, NOT_INDEXED } from './record-header.ts';
 import { budget, work } from '../../util/budget.ts';
 
 /** Every search reads the pending keys. Beyond this many in one index, a key's slot becomes stale instead. */
@@ -41,10 +40,16 @@ export function readTerms(records: Records, index: StoredIndex, slot: number, ke
 }
 
 /** The change that gives a key the entries of what was read from its row. */
-export function changeOf(index: StoredIndex, key: ByteText, before: Bytes | undefined, indexed: Indexed): TermsChange {
+export function changeOf(
+  index: StoredIndex,
+  key: ByteText,
+  before: Bytes | undefined,
+  indexed: Indexed,
+  stamp: number,
+): IndexChange {
   const { record, document, failure } = indexed;
   if (failure !== undefined) index.lastFailure = { key, reason: failure };
-  return { key, before, after: record, document };
+  return { key, before, after: record, document, stamp };
 }
 
 /** A document that takes less work does not count against its batch, since its write has cost about as much. */
@@ -80,9 +85,10 @@ export class IndexWriter {
         continue;
       key ??= keyText(head, keyLength);
       const slot = slotOfHead(head);
-      let change: TermsChange | undefined;
+      let change: IndexChange | undefined;
       try {
-        change = this.changeOf(index, slot, key, row);
+        if (index.segments?.isBehind === true) this.postpone(batch, index, slot, key);
+        else change = this.changeOf(index, slot, key, row);
       } catch (thrown) {
         if (!(thrown instanceof Miss) && !isCorruption(thrown) && !isExceeded(thrown)) throw thrown;
         this.postpone(batch, index, slot, key, thrown);
@@ -92,7 +98,7 @@ export class IndexWriter {
   }
 
   /** Returns undefined if the entries stay as they are. Throws `Miss`. */
-  private changeOf(index: StoredIndex, slot: number, key: ByteText, row: WrittenRow): TermsChange | undefined {
+  private changeOf(index: StoredIndex, slot: number, key: ByteText, row: WrittenRow): IndexChange | undefined {
     const { rows, pending } = index;
     const { before, after } = row;
     const dueMs = shownType(after.type) === rows.type ? firstDeadline(after) : 0;
@@ -103,17 +109,18 @@ export class IndexWriter {
     if (isSame && dueMs === firstDeadline(before)) return undefined;
     const hasRecord = isInStep ? wasCovered : index.totals.of(slot, total.RECORDS) > 0;
     const record = hasRecord ? readTerms(this.records, index, slot, key) : undefined;
-    if (isSame && record !== undefined) {
-      return { key, before: record, after: withDeadline(record, dueMs), document: undefined };
+    const stamp = after.modifiedStamp;
+    if (isSame && record !== undefined && index.segments === undefined) {
+      return { key, before: record, after: withDeadline(record, dueMs), document: undefined, stamp };
     }
-    return changeOf(index, key, record, this.indexed(rows.definition, key, dueMs));
+    return changeOf(index, key, record, this.indexed(index, dueMs), stamp);
   }
 
   /** The large documents of one batch share the budget of a tick. Throws `Miss`, `OverBudget` and `OutOfMemory`. */
-  private indexed(definition: IndexDefinition, key: ByteText, dueMs: number): Indexed {
+  private indexed(index: StoredIndex, dueMs: number): Indexed {
     const { after, changes } = this;
-    if (!after.isDocument) return indexedOf(definition, key, undefined, dueMs);
-    const task = termsTask(definition, dueMs);
+    if (!after.isDocument) return NOT_INDEXED;
+    const task = index.task(dueMs);
     if (!offload.hasThread) return runTask(task, after);
     const start = budget.spent;
     try {
@@ -130,7 +137,7 @@ export class IndexWriter {
     return this.after.isSameAs(this.before);
   }
 
-  private postpone(batch: Batch, index: StoredIndex, slot: number, key: ByteText, cause: unknown): void {
+  private postpone(batch: Batch, index: StoredIndex, slot: number, key: ByteText, cause?: unknown): void {
     this.onUnfinished();
     if (index.pending.size >= MAX_PENDING_KEYS && !index.pending.has(key)) {
       index.markStale(batch, slot);

@@ -28,13 +28,26 @@ import {
   NOT_ASKED,
   type StatisticsRequest,
 } from './local-search.ts';
-import { DEFAULT_PLAN_LIMITS, type PlanLimits } from './plan-streams.ts';
+import { DEFAULT_PLAN_LIMITS, type PlanLimits } from './entries/plan-streams.ts';
 import type { Sliced } from './reading.ts';
 import { total } from './slot-totals.ts';
 import { StoredIndex } from './stored-index.ts';
+import type { IndexDefinition } from '../../search/definition.ts';
+import { groupBy } from '../../util/arrays.ts';
+import { assert } from '../../util/assert.ts';
+import { Emitter } from '../../util/emitter.ts';
+import { SegmentUpkeep } from '../segments/segment-upkeep.ts';
+import { chooseIndex, indexesFor, predecessorOf } from './index-choice.ts';
 
 /** Indexes cover this logical database, as in Redis. */
 export const INDEXED_DATABASE = 0;
+
+/** Says whether the data directory may contain the records of a feature yet. */
+type MayStore = (feature: 'search' | 'search-segments') => boolean;
+
+interface CatalogRecord extends IdentifiedIndex {
+  readonly hasSegments?: true;
+}
 
 export class LocalIndexes implements IndexHook {
   readonly store: Store;
@@ -42,14 +55,18 @@ export class LocalIndexes implements IndexHook {
   /** The array is replaced whenever it changes. */
   stored: readonly StoredIndex[] = [];
   limits: PlanLimits = DEFAULT_PLAN_LIMITS;
-  private readonly mayStore: () => boolean;
+  readonly upkeep: SegmentUpkeep;
+  /** Called when `stored` has been replaced. */
+  readonly onChanged = new Emitter<[]>();
+  private readonly mayStore: MayStore;
   private readonly writer: IndexWriter;
   private backfill: Backfill | undefined = undefined;
-  /** The indexes that should exist, for as long as the stored ones differ from them. */
+  /** The indexes that should exist, once the catalog has been read. */
   private wanted: readonly IdentifiedIndex[] | undefined = undefined;
+  private isCaughtUp = true;
 
-  /** `mayStore` says whether the data directory may contain indexes yet. */
-  constructor(store: Store, state: KeyspaceState, mayStore: () => boolean) {
+  constructor(store: Store, state: KeyspaceState, mayStore: MayStore) {
+    this.upkeep = new SegmentUpkeep(store);
     this.store = store;
     this.state = state;
     this.mayStore = mayStore;
@@ -63,7 +80,7 @@ export class LocalIndexes implements IndexHook {
 
   /** Whether the backfill has anything to do. */
   get hasWork(): boolean {
-    return this.wanted !== undefined || this.stored.some((index) => index.pending.size > 0 || !index.isComplete);
+    return !this.isCaughtUp || this.stored.some((index) => index.pending.size > 0 || !index.isComplete);
   }
 
   /**
@@ -76,76 +93,88 @@ export class LocalIndexes implements IndexHook {
     try {
       for (let step = cursor.next(); step !== lookup.ABSENT; step = cursor.next()) {
         if (step === lookup.MISS) await cursor.load();
-        else
-          stored.push(
-            new StoredIndex(numberOfCatalogKey(cursor.key), JSON.parse(textOf(cursor.value)) as IdentifiedIndex),
-          );
+        else {
+          const { hasSegments, ...identified } = JSON.parse(textOf(cursor.value)) as CatalogRecord;
+          stored.push(new StoredIndex(numberOfCatalogKey(cursor.key), identified, hasSegments && this.upkeep));
+        }
       }
     } finally {
       cursor.close();
     }
     if (!hasLostRecords) for (const index of stored) await index.load(this.store);
     this.install(stored);
-    if (hasLostRecords && (stored.length > 0 || this.mayStore())) this.rebuild();
+    if (hasLostRecords && (stored.length > 0 || this.mayStore('search'))) this.rebuild();
   }
 
-  /** Starts the backfill. */
+  /** Starts the background work. */
   start(options: BackfillOptions): void {
     this.backfill = new Backfill(this, options);
     this.install(this.stored);
+    this.upkeep.start(options.env);
   }
 
   /** Makes these the indexes of this node. If the store refuses that now, the backfill tries again. */
   follow(indexes: readonly IdentifiedIndex[]): void {
     this.wanted = indexes;
+    this.review();
+  }
+
+  /** Begins to convert the indexes that have entries, if segments are allowed, and drops those that have been succeeded. */
+  review(): void {
+    this.isCaughtUp = this.wanted === undefined;
     if (!this.catchUp()) this.backfill?.wake();
   }
 
   catchUp(): boolean {
-    const { wanted, stored } = this;
-    if (wanted === undefined) return true;
-    const wantedIds = new Set(wanted.map(({ id }) => id));
-    const kept = stored.filter((index) => wantedIds.has(index.identified.id));
-    const added = wanted.filter(({ id }) => this.find(id) === undefined);
-    if (added.length > 0 && !this.mayStore()) return false;
+    const { wanted = [], stored } = this;
+    if (this.isCaughtUp) return true;
     const batch = this.store.newBatch();
-    for (const { number, identified } of stored) {
-      if (wantedIds.has(identified.id)) continue;
+    const taken = new Set(stored.map(({ number }) => number));
+    const byName = groupBy(stored, ({ rows }) => rows.definition.name);
+    const kept = new Map<StoredIndex, IdentifiedIndex>();
+    for (const { id, definition } of wanted) {
+      const related = byName.get(definition.name) ?? [];
+      let index = indexesFor(related, definition).find(
+        ({ segments }) => segments !== undefined || this.host === undefined,
+      );
+      if (index === undefined && !this.mayStore('search')) return false;
+      index ??= this.create(batch, taken, { id, definition });
+      if (index.identified.id !== id) putCatalogRecord(batch, index, { id, definition });
+      const predecessor = index.isFilled ? undefined : predecessorOf(related, definition);
+      if (predecessor !== undefined) kept.set(predecessor, predecessor.identified);
+      kept.set(index, { id, definition });
+    }
+    for (const { number } of stored.filter((index) => !kept.has(index))) {
       batch.deleteRange(indexStart(number), indexStart(number + 1));
       batch.delete(catalogKey(number));
     }
-    const taken = new Set(stored.map(({ number }) => number));
-    let number = 0;
-    for (const { id, definition } of added) {
-      while (taken.has(number)) number++;
-      if (number < INDEX_NUMBERS) kept.push(this.create(batch, number++, { id, definition }));
-    }
     try {
-      if (batch.count > 0) this.store.write(batch, added.length === 0);
+      if (batch.count > 0) this.store.write(batch, taken.size === stored.length);
     } catch (error) {
       if (error instanceof EngineError) return false;
       throw error;
     }
-    this.wanted = undefined;
-    this.install(kept);
+    this.isCaughtUp = true;
+    for (const [index, identified] of kept) index.identified = identified;
+    this.install([...kept.keys()]);
     return true;
   }
 
   /** The generator takes its snapshot in its first slice. It throws `EngineError`, but never `Miss`. */
   *search(request: LocalSearch): Sliced<LocalMatches> {
-    return yield* findMatches(this, this.find(request.id), request);
+    return yield* findMatches(this, chooseIndex(this.stored, request.search), request);
   }
 
   *statistics(request: StatisticsRequest): Sliced<Statistics> {
-    return yield* findStatistics(this, this.find(request.id), request);
+    return yield* findStatistics(this, chooseIndex(this.stored, request.search).index, request);
   }
 
-  explain(id: string, search: Search): string[] {
-    return describePlan(this.find(id), search);
+  explain(search: Search): string[] {
+    return describePlan(chooseIndex(this.stored, search), search);
   }
 
-  figures(id: string, buckets?: Buckets): IndexFigures {
-    const index = this.find(id);
+  figures(definition: IndexDefinition, buckets?: Buckets): IndexFigures {
+    const [index] = indexesFor(this.stored, definition);
     const figures = { documents: 0, failures: 0, entries: 0, slots: 0, builtSlots: 0, lastFailure: index?.lastFailure };
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (buckets?.ofSlot[slot] === NOT_ASKED) continue;
@@ -182,19 +211,28 @@ export class LocalIndexes implements IndexHook {
   rebuild(): void {
     const batch = this.store.newBatch();
     batch.deleteRange(indexStart(0), indexStart(INDEX_NUMBERS));
-    const fresh = this.stored.map(({ number, identified }) => new StoredIndex(number, identified));
+    const fresh = this.stored.map(
+      ({ number, identified, segments }) => new StoredIndex(number, identified, segments && this.upkeep),
+    );
     for (const index of fresh) putCatalogRecord(batch, index);
     this.store.write(batch, true);
+    // An empty predecessor is of no use.
+    this.isCaughtUp = this.wanted === undefined;
     this.install(fresh);
   }
 
-  private find(id: string): StoredIndex | undefined {
-    return this.stored.find((index) => index.identified.id === id);
+  /** Undefined while new indexes must have entries. */
+  private get host(): SegmentUpkeep | undefined {
+    return this.mayStore('search-segments') ? this.upkeep : undefined;
   }
 
   /** An index over an empty database is built from the start. */
-  private create(batch: Batch, number: number, identified: IdentifiedIndex): StoredIndex {
-    const index = new StoredIndex(number, identified);
+  private create(batch: Batch, taken: Set<number>, identified: IdentifiedIndex): StoredIndex {
+    let number = 0;
+    while (taken.has(number)) number++;
+    assert(number < INDEX_NUMBERS, 'the catalog must limit the number of indexes');
+    taken.add(number);
+    const index = new StoredIndex(number, identified, this.host);
     index.frontier = this.state.counts.nextSlot(this.database, 0, SLOT_COUNT);
     index.putProgress(batch);
     putCatalogRecord(batch, index);
@@ -206,10 +244,13 @@ export class LocalIndexes implements IndexHook {
     for (const index of this.stored) index.isGone = !kept.has(index);
     this.stored = stored;
     this.state.indexes = stored.length === 0 ? undefined : this;
+    this.upkeep.follow(stored.flatMap(({ segments }) => segments ?? []));
     if (this.hasWork) this.backfill?.wake();
+    this.onChanged.emit();
   }
 }
 
-function putCatalogRecord(batch: Batch, { number, identified }: StoredIndex): void {
-  batch.put(catalogKey(number), utf8(JSON.stringify(identified)));
+function putCatalogRecord(batch: Batch, index: StoredIndex, identified = index.identified): void {
+  const record: CatalogRecord = { ...identified, ...(index.segments && { hasSegments: true }) };
+  batch.put(catalogKey(index.number), utf8(JSON.stringify(record)));
 }

@@ -21,8 +21,8 @@ export interface Buckets {
 }
 
 export interface StatisticsRequest {
-  /** If this replica has no entries for the index, it scans the keys instead. */
   readonly id: string;
+  /** If this replica has no index that fits its definition, it scans the keys instead. */
   readonly search: Search;
   /** By default all slots are asked, and form one bucket. */
   readonly buckets?: Buckets | undefined;

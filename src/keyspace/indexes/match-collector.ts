@@ -30,6 +30,17 @@ export class MatchCollector {
     return this.first.size > this.request.limit ? this.first.top : undefined;
   }
 
+  /** Whether enough matches precede this one. */
+  isTooLate(match: Ranked): boolean {
+    const { last } = this;
+    return last !== undefined && compareRanked(this.request.search.order, match, last) >= 0;
+  }
+
+  /** Whether some match with this sort value could still be among the first. */
+  mayKeep(sortValue: SortValue): boolean {
+    return sortValue === this.last?.sortValue || !this.isTooLate({ key: '', sortValue });
+  }
+
   add(key: ByteText, slot: number, sortValue: SortValue): void {
     this.count(key, slot);
     this.rank(key, sortValue);
@@ -63,7 +74,7 @@ export class MatchCollector {
     const { after, search } = this.request;
     const { last } = this;
     const match = { key, sortValue };
-    if (last !== undefined && compareRanked(search.order, match, last) >= 0) return;
+    if (this.isTooLate(match)) return;
     if (after !== undefined && compareRanked(search.order, match, after) <= 0) return;
     if (last === undefined) this.first.push(match);
     else this.first.replaceTop(match);

@@ -11,6 +11,8 @@ export type Sliced<T> = Generator<Promise<void> | undefined, T>;
 /** The costs of the steps of a read, in units of about 0.25 µs. */
 export const cost = { STEP: 1, CURSOR: 24, SEEK: 12, LOOKUP: 12, DOCUMENT: 8, NANOSECONDS: 250 } as const;
 
+const ITEMS_PER_STEP = 48;
+
 /** The work of one slice, which takes about a millisecond. */
 const SLICE_COST = 4_000;
 
@@ -65,9 +67,19 @@ export class Reading extends StoredRecords {
   /** The work done so far. */
   spent = 0;
 
-  constructor(store: Store, snapshot = store.snapshot()) {
+  /** What it reads is read only once, and need not be cached. */
+  readonly isBulk: boolean;
+
+  constructor(store: Store, { isBulk = false } = {}) {
+    const snapshot = store.snapshot();
     super(store, snapshot);
     this.snapshot = snapshot;
+    this.isBulk = isBulk;
+  }
+
+  /** Whether the slice is over. */
+  get isDue(): boolean {
+    return this.left <= 0 || this.pacer.isDue;
   }
 
   get openCursors(): number {
@@ -100,13 +112,18 @@ export class Reading extends StoredRecords {
 
   /** Accounts for work that is about to begin. Throws `Miss` instead if the slice is over. */
   begin(work: number): void {
-    if (this.left <= 0 || this.pacer.isDue) throw REST;
+    if (this.isDue) throw REST;
     this.spend(work);
   }
 
   spend(work: number): void {
     this.left -= work;
     this.spent += work;
+  }
+
+  /** Accounts for a loop over this many elements of a typed array. */
+  spendItems(count: number): void {
+    this.spend(cost.STEP + Math.floor(count / ITEMS_PER_STEP));
   }
 
   /** Calls `work` until it returns without a `Miss`. */
@@ -116,13 +133,24 @@ export class Reading extends StoredRecords {
         return work();
       } catch (thrown) {
         if (!(thrown instanceof Miss)) throw thrown;
-        yield thrown === REST ? undefined : thrown.load();
         // Waiting for a block need not end the tick, so only a rest begins a new slice.
-        if (thrown !== REST) continue;
-        this.left = SLICE_COST;
-        this.pacer.resume();
+        if (thrown === REST) yield* this.rest();
+        else yield thrown.load();
       }
     }
+  }
+
+  /** Lets others run, and begins a new slice. */
+  *rest(): Sliced<void> {
+    yield undefined;
+    this.left = SLICE_COST;
+    this.pacer.resume();
+  }
+
+  /** Returns the value, after a rest if one is due. */
+  *paced<T>(value: T): Sliced<T> {
+    if (this.isDue) yield* this.rest();
+    return value;
   }
 
   closeCursors(): void {

@@ -1,13 +1,13 @@
 /**
- * One index on this node: which of its entries can be trusted, and how far its backfill has come.
+ * One index on this node: for which keys it can be trusted, and how far its backfill has come.
  *
  * ```
  * progress   JSON: `frontier`, `position` and `severalValues`, as described below
  * ```
  *
  * Invariants:
- * - The entries are exactly those that the terms records list, and the totals are the sums over those records.
- * - In a built slot, every key that is not pending has the terms record that its row gives.
+ * - The index holds exactly what the records of its keys name, and the totals are the sums over those records.
+ * - In a built slot, every key that is not pending has the record that its row gives.
  * - Distrust is recorded in memory before it is written, and trust after. So a refused write leaves memory on the safe side.
  */
 
@@ -19,6 +19,11 @@ import { type CoveredRows, coveredRowsOf } from './covered-rows.ts';
 import { kindOfRecord, RECORD_KEY_AT, recordKey, recordKind, slotOfRecord } from './index-keys.ts';
 import type { IdentifiedIndex, IndexFigures } from './local-search.ts';
 import { SlotTotals } from './slot-totals.ts';
+import { analysisTask } from '../segments/analysis.ts';
+import { type SegmentHost, SegmentSet } from '../segments/segment-set.ts';
+import type { DocumentTask } from './document-job.ts';
+import { termsTask } from './document-tasks.ts';
+import type { Indexed } from './record-header.ts';
 
 /** Where the backfill stopped within a slot. It first checks the slot's terms records, and then its rows. */
 export interface Position {
@@ -42,7 +47,10 @@ export interface Changed {
 
 export class StoredIndex implements Progress {
   readonly number: number;
-  readonly identified: IdentifiedIndex;
+  /** It changes only to a definition with the same documents. */
+  identified: IdentifiedIndex;
+  /** Undefined if the index has entries instead. */
+  readonly segments: SegmentSet | undefined;
   readonly rows: CoveredRows;
   readonly totals = new SlotTotals();
   frontier = 0;
@@ -65,18 +73,30 @@ export class StoredIndex implements Progress {
   /** The index was dropped, or replaced by an empty one with the same number. */
   isGone = false;
 
-  constructor(number: number, identified: IdentifiedIndex) {
+  /** Without a host the index has entries. */
+  constructor(number: number, identified: IdentifiedIndex, host: SegmentHost | undefined) {
+    this.segments = host && new SegmentSet(host, number, identified.definition);
     this.number = number;
     this.identified = identified;
     this.rows = coveredRowsOf(identified.definition);
   }
 
+  /** Whether every slot has been built once. */
+  get isFilled(): boolean {
+    return this.frontier === SLOT_COUNT;
+  }
+
   get isComplete(): boolean {
-    return this.frontier === SLOT_COUNT && this.stale.size === 0;
+    return this.isFilled && this.stale.size === 0;
   }
 
   isBuilt(slot: number): boolean {
     return slot < this.frontier && (this.stale.size === 0 || !this.stale.has(slot));
+  }
+
+  /** The task that derives what this index stores of a value. `dueMs` is the row's first deadline, or 0. */
+  task(dueMs: number): DocumentTask<Indexed> {
+    return (this.segments === undefined ? termsTask : analysisTask)(this.rows.definition, dueMs);
   }
 
   markStale(batch: Batch, slot: number): void {
@@ -117,7 +137,7 @@ export class StoredIndex implements Progress {
     batch.put(recordKey(this.number, recordKind.PROGRESS), utf8(JSON.stringify(progress)));
   }
 
-  /** Reads the progress, the totals and the pending keys. Rejects with an `EngineError`. */
+  /** Reads the progress, the totals, the pending keys and the parts. Rejects with an `EngineError`. */
   async load(store: Store): Promise<void> {
     const { number } = this;
     const range = { lower: recordKey(number, recordKind.PROGRESS), upper: recordKey(number, recordKind.TERMS) };
@@ -130,6 +150,7 @@ export class StoredIndex implements Progress {
     } finally {
       cursor.close();
     }
+    await this.segments?.load();
   }
 
   private loadRecord(key: Uint8Array, value: Uint8Array): void {

@@ -116,7 +116,7 @@ export class Keyspace {
     this.hlc = options.hlc;
     this.actor = options.actor;
     this.writer = new RowWriter(options.store, options.state);
-    this.indexes = new LocalIndexes(options.store, options.state, () => this.features.isOn('search'));
+    this.indexes = new LocalIndexes(options.store, options.state, (feature) => this.features.isOn(feature));
     this.order = new KeyOrder(options.store, options.state);
     this.garbage = new CellGarbage(options.store);
     this.expiry = new LocalExpiry(this, options.state);

@@ -62,7 +62,7 @@ export class OwnSource implements QuerySource, Replicas {
   }
 
   figures(): Sliced<IndexFigures> {
-    return untilLoaded(() => this.keyspace.indexes.figures(this.query.id));
+    return untilLoaded(() => this.keyspace.indexes.figures(this.query.search.definition));
   }
 
   withReplicas<T>(work: (replicas: Replicas) => Sliced<T>): Sliced<T> {

@@ -1,7 +1,7 @@
 /** Implements what the FT.* handlers ask for (search-service.ts): checks permissions, and chooses where the work is done. */
 
 import { CommandError } from '../../commands/errors.ts';
-import { requireFeature } from '../../commands/features.ts';
+import { mayUseFeature, requireFeature } from '../../commands/features.ts';
 import { INDEXED_DATABASE } from '../../keyspace/indexes/local-indexes.ts';
 import { ErrorReply } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
@@ -119,6 +119,8 @@ export class Searches implements SearchService {
     const change = withIndex(this.newId(), definition);
     // Some clients try to create their indexes before every write. A trial run refuses that at the cost of a read.
     change(yield* this.catalog.read(caller, () => false), false);
+    // This comes first, so that no replica begins the index in the older format.
+    yield* untilLoaded(() => mayUseFeature(caller.view, 'search-segments'));
     yield* untilLoaded(() => requireFeature(caller.view, 'search'));
     yield* this.catalog.change(caller, change);
   }

@@ -48,7 +48,7 @@ function* profile(call: Call): Sliced<Reply> {
       'Iterators profile',
       labeled([
         ['Query', explain(query.search).map(bulk)],
-        ['Access', server.keyspace.indexes.explain(index.id, query.search).map(bulk)],
+        ['Access', server.keyspace.indexes.explain(query.search).map(bulk)],
       ]),
     ],
   ]);

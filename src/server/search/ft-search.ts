@@ -132,7 +132,7 @@ function* explanation(call: Call): Sliced<ByteText[]> {
   const showsAccess = call.args.count > 3 && call.args.upper(3) === 'WITHACCESS';
   const index = yield* indexNamed(call);
   const { search: compiled } = yield* whenCompiled(() => prepare(call, index, textsOf(call.args, showsAccess ? 4 : 3)));
-  const access = showsAccess ? call.server.keyspace.indexes.explain(index.id, compiled) : [];
+  const access = showsAccess ? call.server.keyspace.indexes.explain(compiled) : [];
   return [...explain(compiled), ...access, ''];
 }
 

@@ -15,7 +15,7 @@ import {
 import { keyHash, type LocalMatches, type LocalSearch, NOT_ASKED } from '../../../src/keyspace/indexes/local-search.ts';
 import { total } from '../../../src/keyspace/indexes/slot-totals.ts';
 import type { StoredIndex } from '../../../src/keyspace/indexes/stored-index.ts';
-import { putEntryChanges, termsKind } from '../../../src/keyspace/indexes/terms-record.ts';
+import { putEntryChanges } from '../../../src/keyspace/indexes/entries/terms-record.ts';
 import { inspectRow } from '../../../src/keyspace/indexes/view-document.ts';
 import type { Keyspace } from '../../../src/keyspace/rows/keyspace.ts';
 import { Miss } from '../../../src/keyspace/rows/miss.ts';
@@ -25,6 +25,10 @@ import { matchDocument } from '../../../src/search/match.ts';
 import { compareRanked, type Ranked } from '../../../src/search/search.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
 import { documentIn } from '../../../src/keyspace/indexes/document-job.ts';
+import { termsKind } from '../../../src/keyspace/indexes/record-header.ts';
+import { Reading, type Sliced } from '../../../src/keyspace/indexes/reading.ts';
+import { file } from '../../../src/keyspace/segments/columns.ts';
+import { type SegmentSet, serialOf } from '../../../src/keyspace/segments/segment-set.ts';
 
 /** The keys and values in [lower, upper), with one character per byte. */
 export async function recordsIn(store: Store, lower: Uint8Array, upper: Uint8Array): Promise<[string, string][]> {
@@ -38,31 +42,63 @@ export async function recordsIn(store: Store, lower: Uint8Array, upper: Uint8Arr
   return records;
 }
 
-/** The entries are those that the terms records list, and the totals count those records. */
-export async function assertRecordsAgree(store: Store, index: StoredIndex): Promise<void> {
-  const { number } = index;
-  const documents = new Int32Array(SLOT_COUNT);
-  for (let slot = 0; slot < SLOT_COUNT; slot++) documents[slot] = index.totals.of(slot, total.DOCUMENTS);
-  const recordCount = index.totals.sum(total.RECORDS);
-  const [entries, records] = await Promise.all([
-    recordsIn(store, indexStart(number), recordKey(number, recordKind.PROGRESS)),
-    recordsIn(store, recordKey(number, recordKind.TERMS), indexStart(number + 1)),
-  ]);
+/** The key and serial of each live document. */
+function* liveDocuments(store: Store, segments: SegmentSet): Sliced<string[]> {
+  const reading = new Reading(store);
+  const found: string[] = [];
+  for (const view of segments.views(reading)) {
+    const docs = yield* view.live(view.all);
+    const serials = yield* view.numbers(file.SERIAL, docs);
+    for (const [i, key] of (yield* view.keys(docs)).entries()) found.push(`${key} ${serials[i]}`);
+  }
+  reading.close();
+  return found.sort();
+}
+
+async function finished<T>(slices: Sliced<T>): Promise<T> {
+  for (;;) {
+    const step = slices.next();
+    if (step.done === true) return step.value;
+    await step.value;
+  }
+}
+
+async function entriesListedIn(records: readonly [string, string][], number: number): Promise<string[]> {
   const listed = new MemoryStore();
   const batch = listed.newBatch();
   const replica = { number, noteSeveralValues: () => {}, noteDue: () => {} };
   for (const [key, record] of records) {
-    const after = bytesOf(record);
-    putEntryChanges(batch, replica, { key: key.slice(RECORD_KEY_AT), before: undefined, after, document: undefined });
-    const slot = slotOfRecord(bytesOf(key));
-    if (after[0] === termsKind.DOCUMENT) documents[slot] = (documents[slot] as number) - 1;
+    putEntryChanges(batch, replica, {
+      key: key.slice(RECORD_KEY_AT),
+      before: undefined,
+      after: bytesOf(record),
+      document: undefined,
+    });
   }
   listed.write(batch);
-  const expected = await recordsIn(listed, indexStart(number), indexStart(number + 1));
-  assert.deepEqual(
-    entries.map(([key]) => key),
-    expected.map(([key]) => key),
-  );
+  return await entriesIn(listed, number);
+}
+
+async function entriesIn(store: Store, number: number): Promise<string[]> {
+  return (await recordsIn(store, indexStart(number), recordKey(number, recordKind.PROGRESS))).map(([key]) => key);
+}
+
+/** The live documents, or the entries, are those that the records of the keys name, and the totals count those records. */
+export async function assertRecordsAgree(store: Store, index: StoredIndex): Promise<void> {
+  const { number, segments } = index;
+  const documents = new Int32Array(SLOT_COUNT);
+  for (let slot = 0; slot < SLOT_COUNT; slot++) documents[slot] = index.totals.of(slot, total.DOCUMENTS);
+  const recordCount = index.totals.sum(total.RECORDS);
+  const [held, records] = await Promise.all([
+    segments === undefined ? entriesIn(store, number) : finished(liveDocuments(store, segments)),
+    recordsIn(store, recordKey(number, recordKind.TERMS), indexStart(number + 1)),
+  ]);
+  for (const [key, record] of records) {
+    const slot = slotOfRecord(bytesOf(key));
+    if (record.charCodeAt(0) === termsKind.DOCUMENT) documents[slot] = (documents[slot] as number) - 1;
+  }
+  const named = segments && records.map(([key, record]) => `${key.slice(RECORD_KEY_AT)} ${serialOf(bytesOf(record))}`);
+  assert.deepEqual(held, named?.sort() ?? (await entriesListedIn(records, number)));
   assert.equal(recordCount, records.length);
   assert.equal(
     documents.findIndex((count) => count !== 0),
@@ -127,4 +163,10 @@ export function assertAnswer(answer: LocalMatches, request: LocalSearch, documen
   const watchedMatches = all.map(({ key }) => key).filter((key) => watched?.has(key));
   assert.deepEqual(answer.watchedMatches.toSorted(), watchedMatches.toSorted(), what);
   return all.length;
+}
+
+/** The same request for an index that no node has, which is answered by a scan. */
+export function unindexed<R extends Pick<LocalSearch, 'search'>>(request: R): R {
+  const { search } = request;
+  return { ...request, search: { ...search, definition: { ...search.definition, name: 'not on this node' } } };
 }

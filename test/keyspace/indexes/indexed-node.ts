@@ -27,6 +27,7 @@ import { argsOf, show } from '../../support/command-runner.ts';
 import { silent } from '../../support/silent-log.ts';
 import { type JobGroup, withJobs } from '../../../src/util/scheduler.ts';
 import { Upkeep } from '../../../src/modules/order/upkeep.ts';
+import { DEFAULT_SEGMENT_LIMITS, type SegmentLimits } from '../../../src/keyspace/segments/merge-policy.ts';
 
 const ROW_THREAD = new URL('../../../src/keyspace/rows/row-thread.js', import.meta.url).href;
 
@@ -37,6 +38,9 @@ export class IndexedNode {
   keysPerSecond = 1_000_000;
   /** The share of lookups of current index records that miss, as with a cold cache and a slow disk. */
   coldShare = 0;
+  /** If false, new indexes have entries, as while `preserve-downgrade` is set. */
+  allowsSegments = true;
+  private segmentLimits = DEFAULT_SEGMENT_LIMITS;
   private readonly random: Prng;
   private readonly disk: SimDisk;
   private readonly options: Partial<EngineOptions>;
@@ -65,6 +69,10 @@ export class IndexedNode {
 
   get nowMs(): number {
     return this.loop.clock.wallMs();
+  }
+
+  limitSegments(limits: Partial<SegmentLimits>): void {
+    this.indexes.upkeep.limits = this.segmentLimits = { ...DEFAULT_SEGMENT_LIMITS, ...limits };
   }
 
   /** A power cut may lose the latest writes. With `hasLostRecords` the node starts as it does after `kvorum repair`. */
@@ -104,11 +112,7 @@ export class IndexedNode {
   }
 
   async untilBuilt(): Promise<void> {
-    for (
-      let waitedMs = 0;
-      this.indexes.stored.some((index) => !index.isComplete || index.pending.size > 0);
-      waitedMs += 20
-    ) {
+    for (let waitedMs = 0; this.indexes.hasWork || this.indexes.upkeep.isBusy; waitedMs += 20) {
       if (waitedMs > 600_000) throw new Error('the backfill does not end');
       await this.wait(20);
     }
@@ -134,6 +138,8 @@ export class IndexedNode {
     };
     const hlc = new Hlc({ wallMs: () => this.nowMs, ceiling: this.ceiling, persist });
     const keyspace = (this.keyspace = new Keyspace({ store, state, hlc, actor: 1 }));
+    keyspace.features.isOn = (feature) => feature !== 'search-segments' || this.allowsSegments;
+    keyspace.indexes.upkeep.limits = this.segmentLimits;
     const parts = withJobs({ clock: loop.clock, timers: life, random, log: silent });
     this.jobs = parts.jobs;
     const env = parts as Partial<Env> as Env;

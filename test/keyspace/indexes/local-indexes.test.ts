@@ -11,7 +11,7 @@ import { slotOfHead } from '../../../src/keyspace/rows/row-key.ts';
 import { compileSearch } from '../../../src/search/compile.ts';
 import { parseCreate } from '../../../src/search/create-parser.ts';
 import { NO_STATISTICS, type SearchRequest } from '../../../src/search/search.ts';
-import { assertRecordsAgree, recordsIn } from './index-checks.ts';
+import { assertRecordsAgree, recordsIn, unindexed } from './index-checks.ts';
 import { IndexedNode } from './indexed-node.ts';
 
 const SCHEMA = 'color TAG rank NUMERIC body TEXT v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2';
@@ -32,10 +32,13 @@ async function fill(node: IndexedNode, prefix = 'doc:'): Promise<void> {
   }
 }
 
-async function filledNode(): Promise<IndexedNode> {
+async function filledNode(allowsSegments = true): Promise<IndexedNode> {
   const node = await IndexedNode.start(1);
+  node.allowsSegments = allowsSegments;
+  node.limitSegments({ tailChanges: 128 });
   node.indexes.follow([INDEX]);
   await fill(node);
+  await node.untilBuilt();
   return node;
 }
 
@@ -74,8 +77,8 @@ function countWork({ engine }: IndexedNode): { rows: number; scans: number; step
   return work;
 }
 
-void test('searches read few rows, and selective ones few entries', async () => {
-  const node = await filledNode();
+void test('searches of entries read few rows, and selective ones few entries', async () => {
+  const node = await filledNode(false);
   const work = countWork(node);
   const sortBy = { name: 'rank', isDescending: true };
   for (const [query, more, keys, total, most] of [
@@ -97,15 +100,16 @@ void test('searches read few rows, and selective ones few entries', async () => 
   assert.equal(work.scans, 0);
 });
 
-void test('the statistics from entries are those of a scan', async () => {
-  const node = await filledNode();
+void test('the statistics from segments and entries are those of a scan', async () => {
   const request = {
+    id: INDEX.id,
     search: compileSearch(INDEX.definition, { query: 'common | fill*', dialect: 2 }),
-    nowMs: node.nowMs,
+    nowMs: 0,
   };
   const expected = { documents: DOCUMENTS, totalLength: 2 * DOCUMENTS, frequencies: [DOCUMENTS, (DOCUMENTS * 2) / 3] };
-  for (const id of [INDEX.id, 'unknown']) {
-    assert.deepEqual(await node.finish(node.indexes.statistics({ ...request, id })), expected);
+  for (const node of [await filledNode(true), await filledNode(false)]) {
+    for (const each of [request, unindexed(request)])
+      assert.deepEqual(await node.finish(node.indexes.statistics(each)), expected);
   }
 });
 
@@ -115,14 +119,14 @@ void test('a backfill keeps to its rate, and resumes within a slot after a resta
   node.keysPerSecond = 100;
   node.indexes.follow([INDEX]);
   await node.wait(3_000);
-  const { documents } = node.indexes.figures(INDEX.id);
+  const { documents } = node.indexes.figures(INDEX.definition);
   assert.ok(documents >= 250 && documents <= 400, `${documents} documents after 3 s`);
   assert.equal(await totalOf(node, '@color:{c1}'), DOCUMENTS / 2);
   await node.restart('kill');
-  assert.equal(node.indexes.figures(INDEX.id).documents, documents);
+  assert.equal(node.indexes.figures(INDEX.definition).documents, documents);
   await node.wait(4_000);
   assert.ok(storedOf(node).isComplete);
-  assert.equal(node.indexes.figures(INDEX.id).documents, DOCUMENTS);
+  assert.equal(node.indexes.figures(INDEX.definition).documents, DOCUMENTS);
 });
 
 void test('a restart rebuilds nothing, unless records were lost', async () => {
@@ -132,10 +136,10 @@ void test('a restart rebuilds nothing, unless records were lost', async () => {
   assert.ok(storedOf(node).isComplete);
   assert.equal(node.engine.writeCount, 0);
   await node.restart('stop', true);
-  assert.equal(node.indexes.figures(INDEX.id).builtSlots, 0);
+  assert.equal(node.indexes.figures(INDEX.definition).builtSlots, 0);
   assert.equal(await totalOf(node, '@color:{c1}'), DOCUMENTS / 2);
   await node.untilBuilt();
-  assert.equal(node.indexes.figures(INDEX.id).documents, DOCUMENTS);
+  assert.equal(node.indexes.figures(INDEX.definition).documents, DOCUMENTS);
 });
 
 void test('a write adds only the records that change, and a dropped index leaves none', async () => {
@@ -146,9 +150,9 @@ void test('a write adds only the records that change, and a dropped index leaves
     return node.engine.lastSequence - before;
   };
   node.indexes.follow([INDEX]);
-  // The head, two entries of attributes, the entry of every document, the terms record and the slot's totals.
-  assert.equal(await recordsOf('HSET', 'doc:1', 'color', 'red', 'rank', '1'), 6);
-  assert.equal(await recordsOf('HSET', 'doc:1', 'color', 'blue'), 4);
+  // The head, the change in the log, the key's record and the slot's totals.
+  assert.equal(await recordsOf('HSET', 'doc:1', 'color', 'red', 'rank', '1'), 4);
+  assert.equal(await recordsOf('HSET', 'doc:1', 'color', 'blue'), 3);
   assert.equal(await recordsOf('HSET', 'doc:1', 'color', 'blue', 'other', 'x'), 1);
   assert.equal(await recordsOf('HSET', 'other:1', 'color', 'blue'), 1);
   node.indexes.follow([]);
@@ -160,10 +164,10 @@ void test('a value that does not fit is counted, and the write succeeds', async 
   const node = await IndexedNode.start(1);
   node.indexes.follow([INDEX]);
   assert.equal(await node.run('HSET', 'doc:1', 'color', 'red', 'rank', 'first'), 2);
-  const { documents, failures, lastFailure } = node.indexes.figures(INDEX.id);
+  const { documents, failures, lastFailure } = node.indexes.figures(INDEX.definition);
   assert.deepEqual([documents, failures, lastFailure?.key], [0, 1, 'doc:1']);
   await node.run('HSET', 'doc:1', 'rank', '1');
-  assert.deepEqual([node.indexes.figures(INDEX.id).failures, await totalOf(node, '@color:{red}')], [0, 1]);
+  assert.deepEqual([node.indexes.figures(INDEX.definition).failures, await totalOf(node, '@color:{red}')], [0, 1]);
 });
 
 void test('beyond the limit of pending keys, the slot of a cold key becomes stale', async () => {
@@ -183,6 +187,7 @@ void test('beyond the limit of pending keys, the slot of a cold key becomes stal
 
 void test('a hash that is renamed in slices, and one with too many entries, are found', async () => {
   const node = await IndexedNode.start(1);
+  node.allowsSegments = false;
   node.indexes.follow([INDEX]);
   await node.run('HSET', 'source', 'color', 'large', ...Array.from({ length: 12_000 }, (_, i) => String(i)));
   await node.run('RENAME', 'source', 'doc:large');
@@ -190,7 +195,7 @@ void test('a hash that is renamed in slices, and one with too many entries, are 
   const longKey = `doc:${'k'.repeat(20_000)}`;
   await node.run('HSET', longKey, 'color', Array.from({ length: 1_000 }, (_, i) => `t${i}`).join(','));
   await node.run('EXPIRE', longKey, '1000');
-  assert.equal(node.indexes.figures(INDEX.id).entries, 1);
+  assert.equal(node.indexes.figures(INDEX.definition).entries, 1);
   assert.deepEqual([await totalOf(node, '@color:{t999}'), await totalOf(node, '*')], [1, 2]);
 });
 

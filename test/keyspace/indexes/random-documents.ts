@@ -2,23 +2,39 @@
 
 import { latin1 } from '../../../src/util/bytes.ts';
 import type { IdentifiedIndex } from '../../../src/keyspace/indexes/local-search.ts';
-import { parseCreate } from '../../../src/search/create-parser.ts';
+import { parseCreate, alterDefinition } from '../../../src/search/create-parser.ts';
 import type { SearchRequest } from '../../../src/search/search.ts';
 import type { Prng } from '../../sim/prng.ts';
+import { withSynonyms } from '../../../src/search/synonyms.ts';
+import { SCORERS } from '../../../src/search/scorers.ts';
 
 const VECTOR = 'VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2';
 
 /** All have the attributes tag, n, m, text, title, place and v. */
 const DEFINITIONS = [
-  `hashes PREFIX 3 doc: doc:1 {tag} SCORE_FIELD rank SCHEMA tag TAG INDEXMISSING n NUMERIC m NUMERIC text TEXT title TEXT WEIGHT 2 NOSTEM place GEO v ${VECTOR}`,
-  `all LANGUAGE_FIELD language SCHEMA tag TAG INDEXMISSING CASESENSITIVE n NUMERIC m NUMERIC text TEXT title TEXT WEIGHT 0.5 place GEO v ${VECTOR}`,
-  `json ON JSON PREFIX 2 doc: {tag} SCHEMA $.tag AS tag TAG INDEXMISSING $.n AS n NUMERIC $.m AS m NUMERIC $.text AS text TEXT $.title AS title TEXT $.place AS place GEO $.v AS v ${VECTOR}`,
+  `hashes PREFIX 3 doc: doc:1 {tag} SCORE_FIELD rank SCHEMA tag TAG INDEXMISSING n NUMERIC m NUMERIC text TEXT title TEXT WEIGHT 2 NOSTEM SORTABLE place GEO v ${VECTOR}`,
+  `all LANGUAGE_FIELD language SCHEMA tag TAG INDEXMISSING CASESENSITIVE n NUMERIC m NUMERIC text TEXT PHONETIC dm:en title TEXT WEIGHT 0.3 place GEO v ${VECTOR}`,
+  `json ON JSON PREFIX 2 doc: {tag} SCHEMA $.tag AS tag TAG INDEXMISSING $.n AS n NUMERIC $.m AS m NUMERIC $.text AS text TEXT $.title AS title TEXT SORTABLE $.place AS place GEO $.v AS v ${VECTOR}`,
 ].map((text) => parseCreate(text.split(' ')));
 
 /** The `generation`th index with one of the definitions. */
 export function indexOf(kind: number, generation = 0): IdentifiedIndex {
   const definition = DEFINITIONS[kind % DEFINITIONS.length] as IdentifiedIndex['definition'];
-  return { id: `${definition.name}-${generation}`, definition };
+  const name = `${definition.name}-${generation}`;
+  return { id: name, definition: { ...definition, name } };
+}
+
+/** The index after an FT.SYNUPDATE or an FT.ALTER. The field `other` is not always a number. */
+export function altered(random: Prng, { id, definition }: IdentifiedIndex): IdentifiedIndex {
+  const field = definition.on === 'hash' ? 'other' : '$.other';
+  const added = ['SCHEMA', 'ADD', field, 'AS', `a${id.length}`, random.pick(['TAG', 'TEXT', 'NUMERIC'])];
+  const isSynonym = random.chance(0.3);
+  return {
+    id: `${id}+`,
+    definition: isSynonym
+      ? withSynonyms(definition, id, ['fox', random.pick(WORDS)])
+      : alterDefinition(definition, added),
+  };
 }
 
 export const KEYS: readonly string[] = [
@@ -32,7 +48,10 @@ export const KEYS: readonly string[] = [
 ];
 
 const TAGS = ['red', 'Red', 'green', 'grey', 'blue', 'x'.repeat(300), `${'x'.repeat(300)}y`];
-const WORDS = ['run', 'running', 'runs', 'walk', 'walked', 'wall', 'the', 'fox', 'box', 'quick'];
+const WORDS = ['run', 'running', 'runs', 'walk', 'walked', 'wall', 'the', 'fox', 'box', 'quick', 'Phox', 'f\xc3\xb6x'];
+
+/** Their terms are cut to the same one. */
+const LONG_WORDS = ['wa'.repeat(150), `${'wa'.repeat(150)}x`];
 
 /** Large enough to move a hash into cells, or a JSON document out of its head. */
 const PADDING = 'p'.repeat(1100);
@@ -42,7 +61,9 @@ function number(random: Prng): number {
 }
 
 function text(random: Prng): string {
-  return Array.from({ length: 1 + random.below(4) }, () => random.pick(WORDS)).join(' ');
+  return Array.from({ length: 1 + random.below(4) }, () => random.pick(random.chance(0.02) ? LONG_WORDS : WORDS)).join(
+    ' ',
+  );
 }
 
 function place(random: Prng): string {
@@ -107,7 +128,7 @@ export function randomWrite(random: Prng, keys = KEYS): string[] {
 }
 
 function condition(random: Prng): string {
-  const word = random.pick(WORDS.filter((each) => each !== 'the'));
+  const word = random.pick([...WORDS, ...LONG_WORDS].filter((each) => each !== 'the'));
   const bound = (): string => `${random.chance(0.3) ? '(' : ''}${number(random)}`;
   const numeric = random.pick(['@n', '@m']);
   return random.pick([
@@ -122,7 +143,8 @@ function condition(random: Prng): string {
     word,
     word,
     `@title:${word}`,
-    `${word.slice(0, 2)}*`,
+    random.pick(['ru*', 'wa*', '*ox', '*al*']),
+    `%%${word}%%`,
     `%${word}%`,
     `"${word} ${random.pick(['fox', 'run', 'wall'])}"`,
   ]);
@@ -138,6 +160,8 @@ function clause(random: Prng, depth: number): string {
     `(-(${a}))`,
     `(${a} -(${b}))`,
     `(${a} ~(${b}))`,
+    `((${a} ${b})=>{$slop: ${random.pick([0, 1, 3, 100])}; $inorder: ${random.chance(0.5)}})`,
+    `((${a})=>{$weight: ${random.pick([0, 0.7, 3])}})`,
   ]);
 }
 
@@ -148,9 +172,9 @@ export function randomRequest(random: Prng): SearchRequest {
   if (dice < 10) return { ...base, query: `(${filter})=>[KNN 3 @v $q]` };
   if (dice < 15) return { ...base, query: `@v:[VECTOR_RANGE ${random.below(9)} $q] ${filter === '*' ? '' : filter}` };
   if (dice < 18) return { ...base, query: filter, inKeys: [random.pick(KEYS), random.pick(KEYS), random.pick(KEYS)] };
-  if (dice < 25) return { ...base, query: filter, scorer: random.pick(['TFIDF', 'DISMAX', 'BM25'] as const) };
+  if (dice < 25) return { ...base, query: filter, scorer: random.pick(SCORERS) };
   if (dice < 35) return { ...base, query: filter, isUnordered: true };
   if (dice < 65) return { ...base, query: filter };
-  const sortBy = { name: random.pick(['n', 'n', 'n', 'm', 'title']), isDescending: random.chance(0.5) };
+  const sortBy = { name: random.pick(['n', 'n', 'n', 'm', 'title', 'tag']), isDescending: random.chance(0.5) };
   return { ...base, query: filter, sortBy };
 }

@@ -1,5 +1,5 @@
 /**
- * Random writes, flushes, restarts, backfills and queries on one node. Every answer from the entries must be the one that
+ * Random writes, flushes, restarts, backfills and queries on one node. Every answer from an index must be the one that
  * matching every document gives, and so must the answer of a scan.
  *
  * KVORUM_INDEX_SEEDS sets the number of seeds, and KVORUM_INDEX_SEED the first one.
@@ -15,15 +15,15 @@ import {
   type LocalSearch,
   NOT_ASKED,
 } from '../../../src/keyspace/indexes/local-search.ts';
-import { DEFAULT_PLAN_LIMITS } from '../../../src/keyspace/indexes/plan-streams.ts';
+import { DEFAULT_PLAN_LIMITS } from '../../../src/keyspace/indexes/entries/plan-streams.ts';
 import { compileSearch } from '../../../src/search/compile.ts';
 import type { Document } from '../../../src/search/document.ts';
 import { Prng } from '../../sim/prng.ts';
-import { assertAnswer, assertRecordsAgree, documentsOf } from './index-checks.ts';
+import { assertAnswer, assertRecordsAgree, documentsOf, unindexed } from './index-checks.ts';
 import { IndexedNode } from './indexed-node.ts';
-import { indexOf, KEYS, randomRequest, randomWrite } from './random-documents.ts';
+import { altered, indexOf, KEYS, randomRequest, randomWrite } from './random-documents.ts';
 
-const SEEDS = Number(process.env['KVORUM_INDEX_SEEDS'] ?? 2);
+const SEEDS = Number(process.env['KVORUM_INDEX_SEEDS'] ?? 4);
 const FIRST_SEED = Number(process.env['KVORUM_INDEX_SEED'] ?? 1);
 const ROUNDS = 25;
 const QUERIES_PER_ROUND = 10;
@@ -40,7 +40,17 @@ const SOME_SLOTS: Buckets = {
 };
 
 /** How often the runs have met the states that matter. */
-const seen = { matches: 0, pending: 0, stale: 0, unbuilt: 0, complete: 0 };
+const seen = {
+  matches: 0,
+  pending: 0,
+  stale: 0,
+  unbuilt: 0,
+  complete: 0,
+  entries: 0,
+  segments: 0,
+  merges: 0,
+  predecessors: 0,
+};
 
 class Run {
   private readonly node: IndexedNode;
@@ -62,7 +72,11 @@ class Run {
       if (index.pending.size > 0) seen.pending++;
       if (index.stale.size > 0) seen.stale++;
       seen[index.isComplete ? 'complete' : 'unbuilt']++;
+      if (index.segments === undefined) seen.entries++;
+      else seen.segments += index.segments.segments.length;
     }
+    seen.merges += node.indexes.upkeep.counts.merges;
+    seen.predecessors += node.indexes.stored.length - this.wanted.length;
     await this.query(random.pick(this.wanted));
     const index = node.indexes.stored[random.below(3)];
     if (index !== undefined) await node.loop.settle(assertRecordsAgree(node.engine, index));
@@ -81,7 +95,10 @@ class Run {
     else if (dice < 52) await this.transaction([['SWAPDB', '0', '1'], randomWrite(random), ['SWAPDB', '1', '2']]);
     else if (dice < 54) await this.transaction([randomWrite(random), ['FLUSHDB'], randomWrite(random)]);
     else if (dice < 70) await node.loop.settle(node.engine.flush());
+    else if (dice < 82) this.wanted = this.wanted.map((index) => (random.chance(0.5) ? altered(random, index) : index));
     node.indexes.follow(this.wanted);
+    node.limitSegments({ tailChanges: random.pick([2, 4, 12]) });
+    node.indexes.upkeep.cache.maxBytes = random.pick([2_000, 1 << 20]);
     node.indexes.limits = random.chance(0.6) ? DEFAULT_PLAN_LIMITS : random.pick(TIGHT_LIMITS);
     node.coldShare = random.pick([0, 0.3, 1]);
     node.keysPerSecond = random.pick([200, 1_000_000]);
@@ -115,7 +132,7 @@ class Run {
     const early = node.begin(node.indexes.search(requests[0] as LocalSearch));
     const documents = await node.loop.settle(documentsOf(node.keyspace, definition, KEYS, nowMs));
     for (const request of requests.slice(1, 3)) await this.checkPages(request, documents);
-    const later = [{ ...(requests[0] as LocalSearch), id: 'not on this node' }, ...requests.slice(3)];
+    const later = [unindexed(requests[0] as LocalSearch), ...requests.slice(3)];
     const answers = later.map((request) => node.begin(node.indexes.search(request)));
     await this.write(3);
     for (const [i, answer] of (await node.loop.settle(Promise.all(answers))).entries()) {
@@ -154,17 +171,21 @@ for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
     const options = { memtableBytes: 64 * 1024, blockCacheBytes: random.pick([8 * 1024, 1 << 20]) };
     const node = await IndexedNode.start(seed, options);
     const run = new Run(node, random);
-    for (let round = 0; round < ROUNDS; round++) await run.round();
+    for (let round = 0; round < ROUNDS; round++) {
+      // Every other run begins with entries, and converts them.
+      node.allowsSegments = seed % 2 === 1 || round >= 0.7 * ROUNDS;
+      await run.round();
+    }
     await node.untilBuilt();
     for (const index of node.indexes.stored) {
-      const { id, definition } = index.identified;
+      const { definition } = index.identified;
       await node.loop.settle(assertRecordsAgree(node.engine, index));
       const documents = await node.loop.settle(documentsOf(node.keyspace, definition, KEYS, 0));
-      assert.equal(node.indexes.figures(id).documents, documents.size);
+      assert.equal(node.indexes.figures(definition).documents, documents.size);
     }
   });
 }
 
-void test('the runs have met matches, pending keys, and stale, unbuilt and complete indexes', () => {
+void test('the runs have met matches, pending keys, merges, and indexes of every format and state', () => {
   for (const [what, count] of Object.entries(seen)) assert.ok(count > 0, `${what}: ${JSON.stringify(seen)}`);
 });

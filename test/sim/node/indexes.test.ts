@@ -88,6 +88,10 @@ scenario('entries follow replicated writes, hints, copies in parts and slot move
   let copies = 0;
   for (const machine of stage.machines) copies += await assertIndexed(stage, machine);
   assert.ok(copies > 0);
+  assert.ok(
+    stage.machines.every(({ segmentMerges }) => segmentMerges > 0),
+    'every node has merged segments',
+  );
   assert.equal(await stage.ask(3, 'FT.SEARCH', 'idx', '*', 'LIMIT', '0', '0'), `[:${copies / 3}]`);
   assert.deepEqual(stage.violations, []);
 });
@@ -98,7 +102,7 @@ scenario('an index is built again after an SSTable with its entries was damaged'
   for (const [i, key] of KEYS.entries()) await stage.ask(0, 'HSET', key, 'color', COLORS[i % 3] as string);
   await stage.loop.advance(1_000);
   await stage.loop.settle(engineOf(machine).compact());
-  // Only entries and terms records have the byte that marks a term as a value.
+  // Only the index has the byte that marks a term as a value.
   const damaged = machine.disk.paths.filter((path) => {
     const at = path.endsWith('.sst') ? Buffer.from(machine.disk.contentOf(path)).indexOf('vblue') : -1;
     if (at >= 0) machine.disk.corrupt(path, at, 0x10);

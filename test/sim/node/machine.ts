@@ -82,6 +82,7 @@ export class Machine {
   private isRestored = false;
   /** Power cuts so far. */
   private boots = 0;
+  private readonly upkeepCounts: { readonly merges: number }[] = [];
   private readonly listeners: (() => void)[] = [];
 
   constructor(world: MachineWorld, options: MachineOptions) {
@@ -134,6 +135,7 @@ export class Machine {
       (node) => {
         if (!life.alive) return;
         this.node = node;
+        this.shrinkTails(node);
         if (this.missChance > 0) this.chill(node, life);
         if (this.usesBlobFiles) this.flushOften(node, life);
         world.note(`${this.name} serves`);
@@ -145,6 +147,18 @@ export class Machine {
         this.failed(life, `cannot start: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
       },
     );
+  }
+
+  /** Makes the few documents of a run go through many flushes and merges of segments. */
+  private shrinkTails({ server }: Node): void {
+    const { upkeep } = server.keyspace.indexes;
+    upkeep.limits = { ...upkeep.limits, tailChanges: 6 };
+    this.upkeepCounts.push(upkeep.counts);
+  }
+
+  /** The merges of the segments of search indexes, in all lives. */
+  get segmentMerges(): number {
+    return this.upkeepCounts.reduce((sum, { merges }) => sum + merges, 0);
   }
 
   /** The process dies, alone or with the power of its machine. */

@@ -25,12 +25,11 @@ import { bytesOf, latin1 } from '../../../util/bytes.ts';
 import { asFault } from '../../handler-faults.ts';
 import { INDEXED_DATABASE } from '../../../keyspace/indexes/local-indexes.ts';
 import { listLocally } from '../../search/local-lists.ts';
-import { awaited } from '../../search/waiting.ts';
+import { awaited, whenCompiled } from '../../search/waiting.ts';
 import type { Server } from '../../server-state.ts';
 import { layoutOf, type Selection } from './bucket-layout.ts';
 import type { ReplicaAnswer, ReplicaRequest } from './search-codec.ts';
 import { compileInTime } from '../../../keyspace/indexes/query-job.ts';
-import { whenCompiled } from '../../search/waiting.ts';
 import type { Handler } from '../../../cluster/peers.ts';
 
 /**
@@ -110,7 +109,8 @@ export class ReplicaSearch {
     if (view.topology !== topology || !replica.ownsAll(buckets.slots)) return this.refusal();
     const { keyspace } = server;
     const query: StatisticsRequest = { id, search, buckets, nowMs };
-    if (question.kind === 'figures') return { kind: 'figures', figures: keyspace.indexes.figures(id, buckets) };
+    if (question.kind === 'figures')
+      return { kind: 'figures', figures: keyspace.indexes.figures(search.definition, buckets) };
     if (question.kind === 'statistics') {
       return { kind: 'statistics', statistics: yield* keyspace.indexes.statistics(query) };
     }

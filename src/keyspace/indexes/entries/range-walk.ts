@@ -1,11 +1,11 @@
 /** A walk over the entries of a range of terms, in the order of their values. */
 
-import { compareRanges, copyOf, EMPTY, latin1 } from '../../util/bytes.ts';
-import type { Cursor } from '../../engine/store.ts';
-import type { ByteText } from '../../search/byte-text.ts';
-import type { TermRange } from '../../search/term.ts';
-import { entryKey, TERM_AT, termEnd, valueOfTerm } from './index-keys.ts';
-import { cost, type Reading } from './reading.ts';
+import { compareRanges, copyOf, EMPTY, latin1 } from '../../../util/bytes.ts';
+import type { Cursor } from '../../../engine/store.ts';
+import type { ByteText } from '../../../search/byte-text.ts';
+import type { TermRange } from '../../../search/term.ts';
+import { entryKey, TERM_AT, termEnd, valueOfTerm } from '../index-keys.ts';
+import { cost, type Reading } from '../reading.ts';
 
 /** After this many entries of a term that the range does not accept, the walk seeks the next term. */
 const STEPS_BEFORE_SEEK = 8;

@@ -1,17 +1,17 @@
 /** Ways to find the sort value of a candidate from the payloads of entries, so that its row need not be read. */
 
-import { latin1 } from '../../util/bytes.ts';
-import type { ByteText } from '../../search/byte-text.ts';
-import type { VectorAttribute } from '../../search/definition.ts';
-import { planOf } from '../../search/plan.ts';
-import type { QueryNode, VectorQuery, VectorRangeNode } from '../../search/query.ts';
-import { scorerOf } from '../../search/scorers.ts';
-import type { Search, SortValue } from '../../search/search.ts';
-import { VALUE } from '../../search/term-format.ts';
-import type { Plan, Term } from '../../search/term.ts';
-import { distanceBetween } from '../../search/vectors.ts';
+import { latin1 } from '../../../util/bytes.ts';
+import type { ByteText } from '../../../search/byte-text.ts';
+import type { VectorAttribute } from '../../../search/definition.ts';
+import { planOf } from '../../../search/plan.ts';
+import type { QueryNode, VectorQuery } from '../../../search/query.ts';
+import { scorerOf } from '../../../search/scorers.ts';
+import type { Search, SortValue } from '../../../search/search.ts';
+import { VALUE } from '../../../search/term-format.ts';
+import type { Plan, Term } from '../../../search/term.ts';
+import { distanceBetween } from '../../../search/vectors.ts';
 import { PostingList } from './key-streams.ts';
-import type { Reading } from './reading.ts';
+import type { Reading } from '../reading.ts';
 
 /**
  * Returns a candidate's sort value, or undefined if it does not match. Candidates come in ascending order. Throws `Miss`,
@@ -45,13 +45,6 @@ export function distanceRanker(
     }
     return distance;
   };
-}
-
-/** A range of vectors that every match lies in, if the query has one. */
-export function requiredVectorRange(node: QueryNode): VectorRangeNode | undefined {
-  if (node.kind === 'vector-range') return node;
-  if (node.kind === 'weight') return requiredVectorRange(node.child);
-  return node.kind === 'and' ? node.children.map(requiredVectorRange).find((range) => range !== undefined) : undefined;
 }
 
 /** Each of these terms takes a cursor. */

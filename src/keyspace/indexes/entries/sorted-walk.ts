@@ -1,14 +1,14 @@
 /** Finds the first matches of a search that sorts by a NUMERIC attribute, by walking that attribute's entries in order. */
 
-import type { ByteText } from '../../search/byte-text.ts';
-import type { Ranked, Search } from '../../search/search.ts';
-import { afterPrefix, numberOfTerm, VALUE } from '../../search/term-format.ts';
-import type { Plan, TermRange } from '../../search/term.ts';
-import type { LocalSearch } from './local-search.ts';
-import { MatchCollector } from './match-collector.ts';
+import type { ByteText } from '../../../search/byte-text.ts';
+import type { Ranked, Search } from '../../../search/search.ts';
+import { afterPrefix, numberOfTerm, VALUE } from '../../../search/term-format.ts';
+import type { Plan, TermRange } from '../../../search/term.ts';
+import type { LocalSearch } from '../local-search.ts';
+import { MatchCollector } from '../match-collector.ts';
 import { RangeWalk } from './range-walk.ts';
-import type { Reading, Sliced } from './reading.ts';
-import type { StoredIndex } from './stored-index.ts';
+import type { Reading, Sliced } from '../reading.ts';
+import type { StoredIndex } from '../stored-index.ts';
 
 export interface SortedRange {
   readonly range: TermRange;

@@ -1,11 +1,11 @@
 /** Sets of keys that are read in ascending order, and their intersection, union and difference. */
 
-import { type Bytes, concatBytes, bytesOf, latin1 } from '../../util/bytes.ts';
-import type { Cursor } from '../../engine/store.ts';
-import { type ByteText, compareText } from '../../search/byte-text.ts';
-import { Heap } from '../../util/heap.ts';
-import { entryKey } from './index-keys.ts';
-import { cost, type Reading } from './reading.ts';
+import { type Bytes, concatBytes, bytesOf, latin1 } from '../../../util/bytes.ts';
+import type { Cursor } from '../../../engine/store.ts';
+import { type ByteText, compareText } from '../../../search/byte-text.ts';
+import { Heap } from '../../../util/heap.ts';
+import { entryKey } from '../index-keys.ts';
+import { cost, type Reading } from '../reading.ts';
 
 export interface KeyStream {
   /**

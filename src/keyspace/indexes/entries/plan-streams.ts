@@ -6,13 +6,13 @@
  * then has more keys than the plan, and the caller must check them against their rows.
  */
 
-import { unreachable } from '../../util/assert.ts';
-import type { ByteText } from '../../search/byte-text.ts';
-import type { Plan, TermRange } from '../../search/term.ts';
-import { EVERY_DOCUMENT } from './index-keys.ts';
+import { unreachable } from '../../../util/assert.ts';
+import type { ByteText } from '../../../search/byte-text.ts';
+import type { Plan, TermRange } from '../../../search/term.ts';
+import { EVERY_DOCUMENT } from '../index-keys.ts';
 import { Difference, Intersection, type KeyStream, PostingList, SortedKeys, unionOf } from './key-streams.ts';
 import { RangeWalk } from './range-walk.ts';
-import { cost, type Reading, type Sliced } from './reading.ts';
+import { cost, type Reading, type Sliced } from '../reading.ts';
 
 export interface PlanLimits {
   /** The memory for the keys that one search holds. */

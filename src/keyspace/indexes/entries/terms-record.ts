@@ -3,9 +3,7 @@
  * new one to find the entries that it must delete and add, so it never needs the key's old value.
  *
  * ```
- * u8   1: a document; 2: a value does not fit its attribute; 0: neither, but that may change when a field expires
- * u32  the number of terms of the definition's attributes                                               big-endian
- * f64  the length of the document's text
+ * header (../record-header.ts)
  * each term, ascending:  term (index-keys.ts) | u8 length of the payload | payload
  * ```
  *
@@ -18,16 +16,16 @@
  * ```
  */
 
-import { type Bytes, compareRanges, copyInto, Viewer, writeLatin1 } from '../../util/bytes.ts';
-import { readU16, readU32, writeU32 } from '../../cluster/big-endian.ts';
-import type { Batch } from '../../engine/store.ts';
-import { writeVarint } from '../../engine/varint.ts';
-import { type ByteText, compareText } from '../../search/byte-text.ts';
-import type { IndexDefinition } from '../../search/definition.ts';
-import { type Document, IndexingFailure } from '../../search/document.ts';
-import { termsOf } from '../../search/document-terms.ts';
-import type { Term } from '../../search/term.ts';
-import { lengthOf } from '../../search/words.ts';
+import { type Bytes, compareRanges, copyInto, Viewer, writeLatin1 } from '../../../util/bytes.ts';
+import { readU16 } from '../../../cluster/big-endian.ts';
+import type { Batch } from '../../../engine/store.ts';
+import { writeVarint } from '../../../engine/varint.ts';
+import { type ByteText, compareText } from '../../../search/byte-text.ts';
+import type { IndexDefinition } from '../../../search/definition.ts';
+import { type Document, IndexingFailure } from '../../../search/document.ts';
+import { termsOf } from '../../../search/document-terms.ts';
+import type { Term } from '../../../search/term.ts';
+import { lengthOf } from '../../../search/words.ts';
 import {
   DUE,
   dueValue,
@@ -39,15 +37,10 @@ import {
   valueOfTerm,
   writeEntryPrefix,
   writeTerm,
-} from './index-keys.ts';
-import type { Read } from './document-job.ts';
-import { budget } from '../../util/budget.ts';
-
-export const termsKind = { OTHER: 0, DOCUMENT: 1, FAILURE: 2 } as const;
-
-const COUNT_AT = 1;
-const LENGTH_AT = 5;
-const HEADER_BYTES = 13;
+} from '../index-keys.ts';
+import type { Read } from '../document-job.ts';
+import { budget } from '../../../util/budget.ts';
+import { ALWAYS_DUE_MS, HEADER_BYTES, termCountOf, termsKind, writeHeader } from '../record-header.ts';
 
 /** Two varints, and the byte that holds their length. */
 const MAX_PAYLOAD_BYTES = 17;
@@ -60,7 +53,6 @@ const ENTRY_OVERHEAD_BYTES = 32;
  * instead, which makes every search read it.
  */
 const MAX_ENTRIES_BYTES = 4 << 20;
-const ALWAYS_DUE_MS = 1;
 
 /** The work to sort one entry and to store it. */
 const ENTRY_WORK = 1_500;
@@ -68,9 +60,6 @@ const ENTRY_WORK = 1_500;
 const SCRATCH_BYTES = 16 * 1024;
 
 const NO_TERMS: Term[] = [];
-
-const double = new DataView(new ArrayBuffer(8));
-const doubleBytes = new Uint8Array(double.buffer);
 
 /** Records are built here unless they are large. */
 const scratch = new Uint8Array(SCRATCH_BYTES);
@@ -98,10 +87,8 @@ export function encodeTerms(definition: IndexDefinition, key: ByteText, read: Re
   budget.spend(terms.length * ENTRY_WORK);
   const bytes = roomFor(isTooLarge ? FIXED_BYTES : room);
   const length = document === undefined ? 0 : lengthOf(definition, document);
-  bytes[0] = document !== undefined ? termsKind.DOCUMENT : read === undefined ? termsKind.OTHER : termsKind.FAILURE;
-  writeU32(bytes, COUNT_AT, terms.length);
-  double.setFloat64(0, length);
-  copyInto(bytes, LENGTH_AT, doubleBytes);
+  const kind = document !== undefined ? termsKind.DOCUMENT : read === undefined ? termsKind.OTHER : termsKind.FAILURE;
+  writeHeader(bytes, kind, terms.length, length);
   let at = HEADER_BYTES;
   if (document !== undefined) {
     const isUsual =
@@ -162,15 +149,6 @@ function ascending(terms: Term[]): readonly Term[] {
     if (compareTerms(terms[i - 1] as Term, terms[i] as Term) > 0) return terms.toSorted(compareTerms);
   }
   return terms;
-}
-
-export function termCountOf(record: Bytes): number {
-  return readU32(record, COUNT_AT);
-}
-
-export function textLengthOf(record: Bytes): number {
-  copyInto(doubleBytes, 0, record, LENGTH_AT, HEADER_BYTES);
-  return double.getFloat64(0);
 }
 
 /** The index whose entries change. */

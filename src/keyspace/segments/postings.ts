@@ -1,0 +1,168 @@
+/**
+ * Posting lists: the documents that have a term, in blocks of 128 that can be skipped. All numbers are varints.
+ *
+ * ```
+ * block      first document - last one of the previous block | last - first | highest frequency | least length
+ *            bytes of its positions | bytes of its postings | postings
+ * posting    4 * (document - previous one) + min(frequency, 3) | [frequency, from 3 on]
+ * positions  for each posting, the distance of each position from the previous one
+ * ```
+ *
+ * The frequency of a term that is not a word is 0. The length is that of the document's text, rounded down. The positions
+ * are kept apart from the blocks, since only phrases need them.
+ */
+
+import { EMPTY } from '../../util/bytes.ts';
+import { Decoder, Encoder } from './coding.ts';
+import { type Docs, seek } from './docs.ts';
+
+const BLOCK_POSTINGS = 128;
+
+/** A word that occurs more often in one attribute has no stored positions, so a phrase must read the row. */
+export const MAX_POSITIONS = 4096;
+
+const ESCAPED_FREQUENCY = 3;
+const MAX_LENGTH = 2 ** 30 - 1;
+
+export function storedPositions(frequency: number): number {
+  return frequency > MAX_POSITIONS ? 0 : frequency;
+}
+
+/** The blocks are bytes[start, end). The positions, if they were asked for, begin at positions[positionsAt]. */
+export interface PostingList {
+  readonly bytes: Uint8Array;
+  readonly start: number;
+  readonly end: number;
+  readonly positions: Uint8Array;
+  readonly positionsAt: number;
+}
+
+export class PostingWriter {
+  readonly blocks = new Encoder();
+  readonly positions = new Encoder();
+  count = 0;
+  private readonly block = new Encoder();
+  private previousLast = 0;
+  private first = 0;
+  private last = 0;
+  private maxFrequency = 0;
+  private minLength = 0;
+  private positionsAt = 0;
+
+  clear(): void {
+    this.blocks.clear();
+    this.positions.clear();
+    this.count = this.previousLast = 0;
+  }
+
+  /** Copies the posting's positions from `source`, which it advances. Requires: the documents ascend. */
+  add(doc: number, frequency: number, length: number, source: Decoder): void {
+    const { block } = this;
+    if (block.length === 0) {
+      this.first = this.last = doc;
+      this.maxFrequency = 0;
+      this.minLength = frequency === 0 ? 0 : MAX_LENGTH;
+      this.positionsAt = this.positions.length;
+    }
+    block.varint(4 * (doc - this.last) + Math.min(frequency, ESCAPED_FREQUENCY));
+    if (frequency >= ESCAPED_FREQUENCY) block.varint(frequency);
+    this.last = doc;
+    if (frequency > this.maxFrequency) this.maxFrequency = frequency;
+    if (length < this.minLength) this.minLength = length | 0;
+    for (let left = storedPositions(frequency); left > 0; left--) this.positions.varint(source.varint());
+    if (++this.count % BLOCK_POSTINGS === 0) this.endBlock();
+  }
+
+  /** Must also be called after the last posting. */
+  endBlock(): void {
+    const { blocks, block, first, last } = this;
+    if (block.length === 0) return;
+    blocks.varint(first - this.previousLast).varint(last - first);
+    blocks.varint(this.maxFrequency).varint(this.minLength);
+    blocks.varint(this.positions.length - this.positionsAt).varint(block.length);
+    blocks.raw(block.bytes, 0, block.length);
+    block.clear();
+    this.previousLast = last;
+  }
+}
+
+export class PostingReader {
+  /** The header of the current block. */
+  first = 0;
+  last = 0;
+  maxFrequency = 0;
+  minLength = 0;
+  /** The current posting: its place in the list that `next` was given, and its frequency. */
+  place = 0;
+  frequency = 0;
+  /** The number of postings and headers that were decoded since `open`. */
+  decoded = 0;
+  private readonly input = new Decoder(EMPTY);
+  private readonly positionInput = new Decoder(EMPTY);
+  private doc = 0;
+  private end = 0;
+  private blockEnd = 0;
+  private positionsEnd = 0;
+  /** The positions between `positionInput` and the end of those of the current posting. */
+  private unreadPositions = 0;
+
+  open({ bytes, start, end, positions, positionsAt }: PostingList): this {
+    this.input.bytes = bytes;
+    this.input.at = this.blockEnd = start;
+    this.end = end;
+    this.positionInput.bytes = positions;
+    this.positionsEnd = positionsAt;
+    this.last = this.place = this.decoded = 0;
+    return this;
+  }
+
+  /** Returns false at the end. */
+  nextBlock(): boolean {
+    const { input } = this;
+    input.at = this.blockEnd;
+    if (input.at >= this.end) return false;
+    this.doc = this.first = this.last + input.varint();
+    this.last = this.first + input.varint();
+    this.maxFrequency = input.varint();
+    this.minLength = input.varint();
+    this.positionInput.at = this.positionsEnd;
+    this.positionsEnd += input.varint();
+    this.blockEnd = input.varint() + input.at;
+    this.unreadPositions = 0;
+    this.decoded++;
+    return true;
+  }
+
+  /** Moves to the next posting whose document is in `docs`, skipping the blocks that have none. Returns false at the end. */
+  next(docs: Docs): boolean {
+    const { input } = this;
+    while (input.at < this.blockEnd || this.nextBlockWith(docs)) {
+      const code = input.varint();
+      const doc = (this.doc += code >> 2);
+      const frequency = (code & 3) === ESCAPED_FREQUENCY ? input.varint() : code & 3;
+      this.unreadPositions += storedPositions(frequency);
+      this.decoded++;
+      const place = (this.place = seek(docs, this.place, doc));
+      if (place === docs.length) return false;
+      this.frequency = frequency;
+      if (docs[place] === doc) return true;
+    }
+    return false;
+  }
+
+  /** Returns a decoder at the positions of the current posting. The caller must read all of them. */
+  positions(): Decoder {
+    this.positionInput.skipVarints(this.unreadPositions - storedPositions(this.frequency));
+    this.unreadPositions = 0;
+    return this.positionInput;
+  }
+
+  private nextBlockWith(docs: Docs): boolean {
+    while (this.nextBlock()) {
+      this.place = seek(docs, this.place, this.first);
+      if (this.place === docs.length) return false;
+      if ((docs[this.place] as number) <= this.last) return true;
+    }
+    return false;
+  }
+}

@@ -1,0 +1,183 @@
+/** Writes the blobs of a new segment from the live documents of some parts. A flush is a merge whose only input is a tail. */
+
+import type { Batch, Store } from '../../engine/store.ts';
+import { type ByteText, compareText } from '../../search/byte-text.ts';
+import type { IndexDefinition } from '../../search/definition.ts';
+import { assert } from '../../util/assert.ts';
+import { Heap } from '../../util/heap.ts';
+import { cost, type Reading, type Sliced } from '../indexes/reading.ts';
+import { type CellColumn, Cells, columnsOf, encodeNumbers, file, NUMBER_PAGE_DOCS } from './columns.ts';
+import type { TermCursor } from './dictionary.ts';
+import type { Docs } from './docs.ts';
+import { attributeOf, termOfAlias } from './fields.ts';
+import { leastOf, type PartView } from './part-view.ts';
+import { type PostingReader, PostingWriter } from './postings.ts';
+import { CHUNK_BYTES, chunkKey } from './segment-keys.ts';
+import { MAX_BLOBS, type SegmentOwner } from './segment.ts';
+import { TermsWriter } from './stored-terms.ts';
+
+/** The new segment has the documents of the first input, then those of the second, and so on. */
+export interface MergeInput {
+  readonly view: PartView;
+  readonly docs: Docs;
+}
+
+const BATCH_BYTES = 128 * 1024;
+
+/** A long list is copied in runs of about this many bytes, between which the merge may rest. */
+const RUN_BYTES = 16 * 1024;
+
+export class SegmentWriter {
+  readonly definition: IndexDefinition;
+  readonly reading: Reading;
+  readonly traits = new Set<string>();
+  /** The bytes that were put so far. */
+  bytes = 0;
+  private readonly store: Store;
+  private readonly index: number;
+  private readonly id: number;
+  private readonly batch: Batch;
+
+  constructor(store: Store, reading: Reading, owner: SegmentOwner, id: number) {
+    this.definition = owner.definition;
+    this.reading = reading;
+    this.store = store;
+    this.index = owner.number;
+    this.id = id;
+    this.batch = store.newBatch();
+  }
+
+  /** Stores a copy of a blob. Throws `EngineError`. */
+  readonly put = (ofFile: number, number: number, bytes: Uint8Array): void => {
+    assert(number < MAX_BLOBS, 'the blobs of a file must have distinct names in the cache');
+    for (let at = 0, chunk = 0; at <= bytes.length; at += CHUNK_BYTES) {
+      this.batch.put(chunkKey(this.index, this.id, ofFile, number, chunk++), bytes.subarray(at, at + CHUNK_BYTES));
+      if (this.batch.byteLength >= BATCH_BYTES) this.flush();
+    }
+    this.bytes += bytes.length;
+    this.reading.spend(cost.LOOKUP + (bytes.length >> 7));
+  };
+
+  flush(): void {
+    if (this.batch.count > 0) this.store.write(this.batch);
+    this.batch.clear();
+  }
+}
+
+/** Returns what the summary says about the blobs. Requires: the inputs have some document. Throws `EngineError`. */
+export function* writeSegment(
+  writer: SegmentWriter,
+  inputs: readonly MergeInput[],
+): Sliced<{ termBytes: number; firstDueMs: number }> {
+  for (const { view } of inputs) for (const name of view.part.traits) writer.traits.add(name);
+  yield* writeTerms(writer, inputs);
+  const termBytes = writer.bytes;
+  const { numbers, cells } = columnsOf(writer.definition);
+  for (const ofFile of numbers) yield* writeNumbers(writer, ofFile, yield* numbersOf(inputs, ofFile));
+  for (const column of cells) yield* writeCells(writer, inputs, column);
+  writer.flush();
+  return { termBytes, firstDueMs: leastOf(yield* numbersOf(inputs, file.DUE)) };
+}
+
+export function sizeOf(inputs: readonly MergeInput[]): number {
+  return inputs.reduce((sum, { docs }) => sum + docs.length, 0);
+}
+
+function* numbersOf(inputs: readonly MergeInput[], ofFile: number): Sliced<Float64Array> {
+  const values = new Float64Array(sizeOf(inputs));
+  let first = 0;
+  for (const { view, docs } of inputs) {
+    values.set(yield* view.numbers(ofFile, docs), first);
+    first += docs.length;
+  }
+  return values;
+}
+
+function* writeNumbers({ put, reading }: SegmentWriter, ofFile: number, values: Float64Array): Sliced<void> {
+  for (let at = 0; at < values.length; at += NUMBER_PAGE_DOCS) {
+    put(ofFile, at / NUMBER_PAGE_DOCS, encodeNumbers(values.subarray(at, at + NUMBER_PAGE_DOCS)));
+    reading.spendItems(4 * NUMBER_PAGE_DOCS);
+    if (reading.isDue) yield* reading.rest();
+  }
+}
+
+function* writeCells({ put }: SegmentWriter, inputs: readonly MergeInput[], column: CellColumn): Sliced<void> {
+  const cells = new Cells();
+  let page = 0;
+  for (const { view, docs } of inputs) {
+    yield* view.cells(column, docs, (_, bytes, start, end) => {
+      cells.output.raw(bytes, start, end);
+      cells.endCell();
+      if (cells.count === column.pageDocs) put(column.file, page++, cells.takePage());
+    });
+  }
+  if (cells.count > 0) put(column.file, page, cells.takePage());
+}
+
+interface Source extends MergeInput {
+  readonly cursor: TermCursor;
+  /** The new number of its first document. */
+  readonly first: number;
+}
+
+function* sourcesOf(inputs: readonly MergeInput[]): Sliced<Heap<Source>> {
+  const sources = new Heap<Source>(
+    (a, b) => compareText(a.cursor.term as ByteText, b.cursor.term as ByteText) || a.first - b.first,
+  );
+  let first = 0;
+  for (const { view, docs } of inputs) {
+    if (docs.length === 0) continue;
+    const cursor = yield* view.cursor();
+    yield* cursor.seek('');
+    sources.push({ view, docs, cursor, first });
+    first += docs.length;
+  }
+  return sources;
+}
+
+function* writeTerms({ put, reading, definition }: SegmentWriter, inputs: readonly MergeInput[]): Sliced<void> {
+  const lengths = yield* numbersOf(inputs, file.LENGTH);
+  const sources = yield* sourcesOf(inputs);
+  const terms = new TermsWriter(put);
+  const postings = new PostingWriter();
+  /** The words whose documents are all deleted. Their aliases go with them. */
+  const dropped = new Set<ByteText>();
+  for (let source = sources.top; source !== undefined; source = sources.top) {
+    const { view, cursor } = source;
+    const { entry } = cursor;
+    const { term } = entry;
+    const isAlias = entry.count === 0;
+    if (!isAlias) {
+      const reader = yield* view.postings(entry, true);
+      while (copyRun(reader, source, lengths, postings)) yield* reading.rest();
+    }
+    if (!cursor.step()) yield* cursor.nextBlock();
+    if (cursor.term === undefined) sources.pop();
+    else sources.replaceTop(source);
+    reading.spend(2 * cost.STEP);
+    if (sources.top?.cursor.term === term) continue;
+    postings.endBlock();
+    if (isAlias ? dropped.size === 0 || !dropped.has(termOfAlias(term)) : postings.count > 0) terms.add(term, postings);
+    else if (!isAlias && definition.attributes[attributeOf(term)]?.type === 'TEXT') dropped.add(term);
+    reading.spendItems(4 * postings.count + postings.positions.length);
+    postings.clear();
+    if (reading.isDue) yield* reading.rest();
+  }
+  terms.finish();
+}
+
+/** Returns false at the end of the list. */
+function copyRun(
+  reader: PostingReader,
+  { docs, first }: Source,
+  lengths: Float64Array,
+  postings: PostingWriter,
+): boolean {
+  const { blocks, positions } = postings;
+  for (const end = blocks.length + positions.length + RUN_BYTES; blocks.length + positions.length < end;) {
+    if (!reader.next(docs)) return false;
+    const doc = first + reader.place;
+    postings.add(doc, reader.frequency, lengths[doc] as number, reader.positions());
+  }
+  return true;
+}

@@ -1,0 +1,153 @@
+/**
+ * A segment: a part that is stored as blobs, which never change. Only its summary is kept in memory.
+ *
+ * ```
+ * summary    text: JSON of `Summary` | varint deleted documents | varint words of their bitset | the bitset, little-endian
+ *            to the end: the serials of further deleted documents, as varints
+ * ```
+ */
+
+import { EngineError } from '../../engine/engine-error.ts';
+import type { IndexDefinition } from '../../search/definition.ts';
+import { concatBytes, EMPTY } from '../../util/bytes.ts';
+import { cost, type Reading, type Sliced } from '../indexes/reading.ts';
+import type { BlobCache, Decoded, Shelf } from './blob-cache.ts';
+import { bytesIn, Decoder, Encoder } from './coding.ts';
+import { type CellColumn, type CellPage, decodeCells, decodeNumbers, file } from './columns.ts';
+import type { Dictionary } from './dictionary.ts';
+import type { Deletions, Part } from './part.ts';
+import type { PostingList } from './postings.ts';
+import { CHUNK_BYTES, chunkKey } from './segment-keys.ts';
+import { decodeBounds, decodeTerms } from './stored-terms.ts';
+
+/** What the segments of one index share. */
+export interface SegmentOwner {
+  /** The local number of the index. */
+  readonly number: number;
+  readonly definition: IndexDefinition;
+  readonly cache: BlobCache;
+}
+
+export interface Summary {
+  readonly id: number;
+  readonly size: number;
+  readonly firstSerial: number;
+  readonly endSerial: number;
+  /** The bytes of its dictionary and posting lists. */
+  readonly termBytes: number;
+  readonly traits: readonly string[];
+  /** Null if nothing expires. */
+  readonly firstDueMs: number | null;
+}
+
+/** The blobs of a file have numbers below this. */
+export const MAX_BLOBS = 2 ** 20;
+
+/** Copying and decoding this many bytes costs one step. */
+const BYTES_PER_STEP = 256;
+
+const LOST_BLOB = 'a part of a search index was lost with a damaged SSTable';
+
+export class Segment implements Part {
+  readonly definition: IndexDefinition;
+  readonly size: number;
+  readonly firstSerial: number;
+  readonly endSerial: number;
+  readonly traits: ReadonlySet<string>;
+  deletions: Deletions;
+  firstDueMs: number;
+  readonly summary: Summary;
+  private readonly owner: SegmentOwner;
+  private readonly shelf: Shelf = new Map();
+
+  constructor(owner: SegmentOwner, summary: Summary, deletions: Deletions) {
+    this.definition = owner.definition;
+    this.size = summary.size;
+    this.firstSerial = summary.firstSerial;
+    this.endSerial = summary.endSerial;
+    this.traits = new Set(summary.traits);
+    this.deletions = deletions;
+    this.firstDueMs = summary.firstDueMs ?? Infinity;
+    this.summary = summary;
+    this.owner = owner;
+  }
+
+  static decode(owner: SegmentOwner, record: Uint8Array): Segment {
+    const input = new Decoder(record);
+    const summary = JSON.parse(input.text()) as Summary;
+    const count = input.varint();
+    const bits = new Int32Array(input.varint());
+    bytesIn(bits).set(record.subarray(input.at, (input.at += bits.byteLength)));
+    const serials: number[] = [];
+    while (!input.isAtEnd) serials.push(input.varint());
+    return new Segment(owner, summary, { bits, count, serials });
+  }
+
+  encode(): Uint8Array {
+    const { bits, count, serials } = this.deletions;
+    const output = new Encoder().text(JSON.stringify(this.summary)).varint(count).varint(bits.length);
+    output.raw(bytesIn(bits));
+    for (const serial of serials) output.varint(serial);
+    return output.written;
+  }
+
+  /** Returns a copy that has its buffer to itself. Throws `EngineError`. */
+  *blob(reading: Reading, ofFile: number, number: number): Sliced<Uint8Array> {
+    const chunks: Uint8Array[] = [];
+    for (;;) {
+      if (reading.isDue) yield* reading.rest();
+      const key = chunkKey(this.owner.number, this.summary.id, ofFile, number, chunks.length);
+      const found = yield* reading.run(() => reading.get(key, key.length));
+      if (found === undefined) throw new EngineError('corruption', LOST_BLOB);
+      reading.spend(2 * cost.LOOKUP + Math.floor(found.length / BYTES_PER_STEP));
+      const chunk = new Uint8Array(found);
+      chunks.push(chunk);
+      if (chunk.length < CHUNK_BYTES) return chunks.length === 1 ? chunk : concatBytes(...chunks);
+    }
+  }
+
+  /** Requires: a blob is always decoded in the same way. */
+  *cached<T extends Decoded>(
+    reading: Reading,
+    ofFile: number,
+    number: number,
+    decode: (bytes: Uint8Array) => T,
+  ): Sliced<T> {
+    const { cache } = this.owner;
+    const name = ofFile * MAX_BLOBS + number;
+    const known = cache.get(this.shelf, name);
+    if (known !== undefined) return known as T;
+    const value = decode(yield* this.blob(reading, ofFile, number));
+    if (!reading.isBulk) cache.set(this.shelf, name, value);
+    return value;
+  }
+
+  /** Frees its share of the cache. Searches of earlier snapshots can still read it. */
+  release(): void {
+    this.owner.cache.clear(this.shelf);
+  }
+
+  *dictionary(reading: Reading): Sliced<Dictionary> {
+    const { bounds } = yield* this.cached(reading, file.FIRST_TERMS, 0, decodeBounds);
+    return { bounds, block: (number) => this.cached(reading, file.TERMS, number, decodeTerms) };
+  }
+
+  *longList(reading: Reading, number: number, withPositions: boolean): Sliced<PostingList> {
+    const { bytes } = yield* this.cached(reading, file.POSTINGS, number, asIs);
+    const positions = withPositions ? (yield* this.cached(reading, file.POSITIONS, number, asIs)).bytes : EMPTY;
+    return { bytes, start: 0, end: bytes.length, positions, positionsAt: 0 };
+  }
+
+  *numberPage(reading: Reading, ofFile: number, page: number): Sliced<Float64Array> {
+    return (yield* this.cached(reading, ofFile, page, decodeNumbers)).values;
+  }
+
+  *cellPage(reading: Reading, column: CellColumn, page: number): Sliced<CellPage> {
+    if (column.isCached) return yield* this.cached(reading, column.file, page, decodeCells);
+    return decodeCells(yield* this.blob(reading, column.file, page));
+  }
+}
+
+function asIs(bytes: Uint8Array): { bytes: Uint8Array; heldBytes: number } {
+  return { bytes, heldBytes: bytes.length };
+}
