@@ -71,6 +71,7 @@ export const optionGroups: readonly OptionGroup[] = [
       'compaction-rate-limit',
       'compression',
       'blob-min-value-size',
+      'ingest-min-size',
     ],
   },
   { topic: 'cache', title: 'Cache use', names: evictionOptionNames },

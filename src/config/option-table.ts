@@ -446,6 +446,11 @@ export const options = {
     change: 'start',
     summary: 'bytes from which a value is stored in a blob file, where compaction does not rewrite it; 0: never',
   }),
+  'ingest-min-size': memory({
+    initial: MIB,
+    change: 'start',
+    summary: 'bytes of sorted keys from which a new replica stores them as an SSTable, past the WAL; 0: never',
+  }),
   compression: choice({
     initial: 'none',
     choices: ['none', 'lz4'],

@@ -17,6 +17,7 @@ import { type LostKeys, salvageTable } from './table/salvage.ts';
 import { verifyTable } from './table/scan.ts';
 import type { KeyPrefix, TableFormat } from './table/writer.ts';
 import { type CensusJob, type CensusResult, runCensus } from './blob/census.ts';
+import { type RunJob, type RunResult, writeRun } from './ingest/run-job.ts';
 import type { HeaderRule } from './blob/reference.ts';
 
 /** Most blocks are about so large. */
@@ -69,7 +70,16 @@ export interface VerifyResult {
   readonly damage: string;
 }
 
-export type EngineJob = FlushJob | CompactJob | RemoveJob | TouchJob | SalvageJob | VerifyJob | SampleJob | CensusJob;
+export type EngineJob =
+  | FlushJob
+  | CompactJob
+  | RemoveJob
+  | TouchJob
+  | SalvageJob
+  | VerifyJob
+  | SampleJob
+  | CensusJob
+  | RunJob;
 export type EngineResult =
   | FlushResult
   | CompactResult
@@ -78,7 +88,8 @@ export type EngineResult =
   | SalvageResult
   | VerifyResult
   | SampleResult
-  | CensusResult;
+  | CensusResult
+  | RunResult;
 
 export interface EngineThreadRules {
   /** Makes the filter for one compaction from the job's `filterState`. */
@@ -97,6 +108,7 @@ export type EngineThread = <Job extends EngineJob>(job: Job, disk: Disk, stopped
 export function engineThread(rules: EngineThreadRules): EngineThread {
   const run = (job: EngineJob, disk: Disk, stopped: () => boolean): EngineResult => {
     if (job.kind === 'flush') return runFlush(job, disk, stopped, rules.prefix, rules.headerBytes);
+    if (job.kind === 'run') return writeRun(job, disk, rules);
     if (job.kind === 'remove') return runRemove(job, disk);
     if (job.kind === 'touch') return runTouch(job);
     if (job.kind === 'salvage') return runSalvage(job, disk, rules.prefix);

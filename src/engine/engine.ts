@@ -33,7 +33,7 @@ import type { Generation } from './memtable/flusher.ts';
 import { IdleSort } from './memtable/idle-sort.ts';
 import type { HashSecret } from './memtable/key-hash.ts';
 import { manifestFailure } from './manifest/manifest.ts';
-import type { ManifestStore } from './manifest/manifest.ts';
+import type { ManifestState, ManifestStore } from './manifest/manifest.ts';
 import { MemoryAhead } from './memtable/memory-ahead.ts';
 import { answer } from './memtable/memtable.ts';
 import type { Memtable } from './memtable/memtable.ts';
@@ -51,7 +51,10 @@ import type {
   Store,
 } from './store.ts';
 import { Found, lookup } from './store.ts';
-import { type SavedTable, Tree } from './compaction/tree.ts';
+import { Ingestion } from './ingest/ingestion.ts';
+import type { Version } from './manifest/version.ts';
+import { discardSaved, replaceDamaged, type SavedTable, saveTable } from './compaction/saved-table.ts';
+import { Tree } from './compaction/tree.ts';
 import type { TableMeta } from './table/format.ts';
 import { MAX_DEVICE_READS } from './table/open-files.ts';
 import type { Wal, WalFile } from './log/wal.ts';
@@ -76,6 +79,7 @@ export class Engine implements Store {
   refusal: Refusal | undefined = undefined;
   readonly log: Store['log'];
   readonly formats: FormatSwitch;
+  readonly ingestion: Ingestion;
 
   readonly #env: EngineOpen;
   readonly #options: EngineOptions;
@@ -162,6 +166,7 @@ export class Engine implements Store {
       directory: env.directory,
       manifest,
       formats: this.formats,
+      pendingTables: opened.pendingTables,
       threadModule: env.rules?.moduleUrl ?? DEFAULT_THREAD_MODULE,
       filterState: () => env.rules?.filterState?.(),
       prefix: env.rules?.prefix,
@@ -170,7 +175,19 @@ export class Engine implements Store {
       onFull,
       onFatal: (error) => this.#fail(error),
     });
+    this.ingestion = new Ingestion({
+      ...env,
+      ...options,
+      store: this,
+      wal,
+      tree: this.#tree,
+      formats: this.formats,
+      present: () => this.#stateAt(this.lastSequence),
+      onCommit: (table) => this.#forgetContent(table),
+      onFull,
+    });
     this.#flusher = new Flusher({
+      beforeFlush: ({ arena }) => this.ingestion.settle(arena.lastSequence),
       tree: this.#tree,
       wal,
       timers: env.timers,
@@ -206,6 +223,7 @@ export class Engine implements Store {
     });
     this.#idleSort.watch();
     this.#space.start();
+    this.ingestion.settleInBackground();
     this.#tree.compactIfDue();
   }
 
@@ -325,7 +343,7 @@ export class Engine implements Store {
     if (end > this.#walFile.secured) this.#secure(end);
     if (end > this.#ahead.due) this.#ahead.goOn(end);
     this.lastSequence += memtable.append(batch, this.#pins.newest);
-    this.#updateSparse(batch);
+    this.#noteWritten(batch);
     this.writeCount++;
     this.#userBytes += batch.byteLength;
     if (!this.#turnEndAsked) {
@@ -335,7 +353,8 @@ export class Engine implements Store {
     return this.lastSequence;
   }
 
-  #updateSparse(batch: WriteBatch): void {
+  #noteWritten(batch: WriteBatch): void {
+    this.ingestion.wrote(batch);
     if (this.#sparse.count > 0) this.#sparse.wrote(batch, this.lastSequence);
     if (this.#sparseOfCaller.count > 0) this.#sparseOfCaller.wrote(batch, this.lastSequence);
   }
@@ -389,7 +408,7 @@ export class Engine implements Store {
     this.#secure(this.#memtable.arena.end + GROUP_HEADER_BYTES + batch.byteLength);
     this.#memtable.append(batch);
     this.lastSequence += batch.count;
-    this.#updateSparse(batch);
+    this.#noteWritten(batch);
   }
 
   #secure(end: number): void {
@@ -436,12 +455,19 @@ export class Engine implements Store {
 
   cursor(options: CursorOptions): Cursor {
     const limit = options.snapshot?.sequence ?? this.lastSequence;
+    return new StoreCursor(this.#stateAt(limit), options, {
+      ranges: options.skipsTombstones === true ? this.#sparseOfCaller : this.#sparse,
+      opened: limit === this.lastSequence ? this.#memtable.arena.place() : undefined,
+    });
+  }
+
+  #stateAt(limit: number): CursorState {
     const memtables = this.#memtablesUpTo(limit);
     const { versions } = this.#tree;
     const tables = versions.retain();
     this.#pins.add(limit);
     for (const memtable of memtables) memtable.readers++;
-    const state = new CursorState({
+    return new CursorState({
       memtables,
       tables,
       limit,
@@ -455,10 +481,6 @@ export class Engine implements Store {
           this.#flushed.reclaim(memtable);
         }
       },
-    });
-    return new StoreCursor(state, options, {
-      ranges: options.skipsTombstones === true ? this.#sparseOfCaller : this.#sparse,
-      opened: limit === this.lastSequence ? this.#memtable.arena.place() : undefined,
     });
   }
 
@@ -519,20 +541,23 @@ export class Engine implements Store {
     return this.#tree.scrub.all();
   }
 
-  /** Copies what can be read of a damaged table: see `Tree.salvage`. */
+  /** Copies what can be read of a damaged table: see `saveTable`. */
   salvage(table: number): Promise<SavedTable | undefined> {
-    return this.#tree.salvage(table);
+    return this.#closing === undefined ? saveTable(this.#tree, table, this.#env) : Promise.resolve(undefined);
   }
 
   /** If `replaces` is false, the salvaged copy is discarded and the table stays as it is. */
   async endSalvage(saved: SavedTable, replaces: boolean): Promise<void> {
-    if (!replaces) this.#tree.abandon(saved);
-    else await this.#tree.replace(saved);
-    // It may still have what is lost.
+    if (!replaces) discardSaved(this.#tree, saved);
+    else await replaceDamaged(this.#tree, saved);
+    this.#forgetContent();
+  }
+
+  /** Drops what is cached about keys that have changed without a write: those in the range of `table`, or any. */
+  #forgetContent(table?: TableMeta): void {
     this.#flushed.dropNewest();
-    // A lost tombstone may have uncovered an older value.
-    this.#sparse.clear();
-    this.#sparseOfCaller.clear();
+    this.#sparse.clear(table);
+    this.#sparseOfCaller.clear(table);
   }
 
   async compact(): Promise<void> {
@@ -541,31 +566,42 @@ export class Engine implements Store {
   }
 
   async checkpoint(target: string): Promise<void> {
-    await this.flush();
-    const { versions } = this.#tree;
-    const { state } = this.#manifest;
-    const reader = versions.retain();
+    const { version, state, release } = await this.#retainFlushed();
     try {
       await writeCheckpoint({
         disk: this.#env.disk,
         timers: this.#env.timers,
         directory: this.#env.directory,
         target,
-        version: reader.version,
+        version,
         state,
         values: this.#copiedValues(),
         openManifest: openManifestOf(this.#env),
       });
     } finally {
-      versions.release(reader);
+      release();
     }
   }
 
   async retainTables(): Promise<RetainedTables> {
-    // What is written while the flush runs is in a later memtable, which cannot be a table yet when the flush is over.
-    await this.flush();
-    const { versions } = this.#tree;
-    return retain(this.#env.disk, this.#env.directory, versions.retain(), (reader) => versions.release(reader));
+    const { version, release } = await this.#retainFlushed();
+    return retain(this.#env.disk, this.#env.directory, version, release);
+  }
+
+  /** Flushes, and retains the tables with exactly what was written before the call. */
+  async #retainFlushed(): Promise<{ version: Version; state: ManifestState; release: () => void }> {
+    // The snapshot keeps the SSTables that are ingested meanwhile apart from the others.
+    const snapshot = this.snapshot();
+    try {
+      // What is written while the flush runs is in a later memtable, which cannot be a table yet when the flush is over.
+      await this.flush();
+      const { versions } = this.#tree;
+      const { state } = this.#manifest;
+      const reader = versions.retain();
+      return { version: reader.visibleAt(state.flushedSequence), state, release: () => versions.release(reader) };
+    } finally {
+      snapshot.release();
+    }
   }
 
   #copiedValues(): Map<string, Uint8Array> {
@@ -617,6 +653,7 @@ export class Engine implements Store {
     try {
       await this.#flushForClose();
       await this.#flusher.close();
+      await this.ingestion.close();
       await this.#tree.close();
     } finally {
       await this.#wal.close();
@@ -640,6 +677,7 @@ export class Engine implements Store {
     const since = this.#isHeld ? this.#env.clock.monotonicUs() - this.#stallStartUs : 0;
     return engineMetrics({
       tree: this.#tree,
+      ingestion: this.ingestion,
       wal: this.#wal,
       frozen: this.#frozen,
       memtable: this.#memtable,

@@ -6,11 +6,13 @@ import type { Generation } from './memtable/flusher.ts';
 import type { Memtable } from './memtable/memtable.ts';
 import type { Tree } from './compaction/tree.ts';
 import { LEVELS } from './manifest/version.ts';
+import type { Ingestion } from './ingest/ingestion.ts';
 import type { Wal } from './log/wal.ts';
 import { garbageBytes } from './blob/collector.ts';
 
 export type MetricParts = {
   readonly tree: Tree;
+  readonly ingestion: Ingestion;
   readonly wal: Wal;
   readonly frozen: readonly Generation[];
   readonly memtable: Memtable;
@@ -69,6 +71,8 @@ export function engineMetrics(parts: MetricParts): Readonly<Record<string, numbe
     scrubbed_bytes: tree.scrub.counts.bytes,
     flushes: tree.flushCount,
     flushed_bytes: tree.flushedBytes,
+    ingested_tables: parts.ingestion.committedRuns,
+    ingested_bytes: parts.ingestion.committedBytes,
     compactions: tree.compactionCount,
     compactions_urgent: tree.compactors.urgentCount,
     compaction_running: tree.isCompacting ? 1 : 0,

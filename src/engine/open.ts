@@ -18,6 +18,7 @@ import { kind, recordAt } from './log/record.ts';
 import { readWals } from './log/recovery.ts';
 import type { Replayed } from './log/recovery.ts';
 import { tableNumber } from './table/format.ts';
+import { commitKey, decodeListed, INGESTING_VALUE, type PendingTable } from './ingest/pending-tables.ts';
 import type { StoreHooks } from './store.ts';
 import { isWalName, Wal } from './log/wal.ts';
 
@@ -35,6 +36,7 @@ export type OpenedStore = {
   /** Oldest first; the last one takes writes. */
   readonly pool: ArenaPool;
   readonly generations: readonly Generation[];
+  readonly pendingTables: readonly PendingTable[];
 };
 
 export async function openStore(env: EngineOpen, options: EngineOptions): Promise<OpenedStore> {
@@ -105,11 +107,20 @@ function takeOver(
       const first = { firstSequence: wal.durableSequence + 1, firstBatchBytes: 0, expectedKeys: 0 };
       generations.push(startGeneration({ wal, pool, options, secret, random: env.random, number, ...first }));
     }
-    return { manifest, wal, pool, secret, generations };
+    return { manifest, wal, pool, secret, generations, pendingTables: pendingTablesOf(manifest, generations) };
   } catch (error) {
     wal.closeFiles();
     throw error;
   }
+}
+
+/** Decides the ingestions that the last process has left unsettled. */
+function pendingTablesOf(manifest: ManifestStore, generations: readonly Generation[]): PendingTable[] {
+  return decodeListed(manifest.getValue(INGESTING_VALUE)).flatMap((number) => {
+    const table = manifest.state.version.find(number)?.table;
+    const isAbandoned = !generations.some(({ memtable }) => memtable.has(commitKey(number)));
+    return table === undefined ? [] : [{ table, visibleFrom: isAbandoned ? Infinity : 0, isListed: true, isAbandoned }];
+  });
 }
 
 /** Removes tables that the manifest does not name, and half-written ones. */

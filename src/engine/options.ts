@@ -18,6 +18,8 @@ import { type CollectorOptions, defaultCollectorOptions } from './blob/collector
 export type EngineOptions = {
   /** Bytes of records after which a memtable is frozen and written out. */
   readonly memtableBytes: number;
+  /** The size from which a sorted run is ingested (ingest/ingestion.ts); 0: never. */
+  readonly minIngestBytes: number;
   readonly fsync: FsyncPolicy;
   readonly format: TableFormat;
   readonly picker: PickerOptions;
@@ -51,6 +53,7 @@ export function engineOptions(given: Partial<EngineOptions> = {}): EngineOptions
   const memtableBytes = given.memtableBytes ?? DEFAULT_MEMTABLE_BYTES;
   return {
     memtableBytes,
+    minIngestBytes: 1 << 20,
     fsync: 'everysec',
     format: defaultTableFormat,
     // Level 1 takes about what level 0 has when it is due.

@@ -1,20 +1,15 @@
 /** A version of the store whose tables are being copied while the store keeps running. */
 
 import type { Disk } from '../env/env.ts';
-import type { VersionReader } from './manifest/version-reader.ts';
+import type { Version } from './manifest/version.ts';
 import type { RetainedTables } from './store.ts';
 import { tablePath } from './table/format.ts';
 
-/** `reader` is retained; `release` ends that. */
-export function retain(
-  disk: Disk,
-  directory: string,
-  reader: VersionReader,
-  release: (reader: VersionReader) => void,
-): RetainedTables {
+/** The files of `version` are retained; `release` ends that. */
+export function retain(disk: Disk, directory: string, version: Version, release: () => void): RetainedTables {
   let isRetained = true;
   return {
-    placed: reader.version.placed(),
+    placed: version.placed(),
     async read(table, offset, length) {
       const file = disk.open(tablePath(directory, table), 'read');
       try {
@@ -25,7 +20,7 @@ export function retain(
       }
     },
     release() {
-      if (isRetained) release(reader);
+      if (isRetained) release();
       isRetained = false;
     },
   };

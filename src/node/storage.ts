@@ -131,6 +131,7 @@ function engineSettings(config: Config, machine: Machine): Partial<EngineOptions
       compression,
       blobs: minValueBytes === 0 ? undefined : { minValueBytes, compression },
     },
+    minIngestBytes: config.get('ingest-min-size'),
     compactionBytesPerSecond: config.get('compaction-rate-limit'),
     fsync: config.get('appendfsync'),
   };

@@ -12,6 +12,7 @@ import { bytesText } from '../util/bytes.ts';
 import { dirname } from 'node:path';
 import { UNFINISHED_COPY } from '../engine/open.ts';
 import { FEATURES_VALUE, type ManifestState, type ManifestStore } from '../engine/manifest/manifest.ts';
+import { INGESTING_VALUE } from '../engine/ingest/pending-tables.ts';
 import { readWals } from '../engine/log/recovery.ts';
 import { tableName, tablePath } from '../engine/table/format.ts';
 import { verifyTable } from '../engine/table/scan.ts';
@@ -24,7 +25,7 @@ import { storedShards } from './stored-shards.ts';
 import { dataFiles, type ToolParts } from './tool.ts';
 
 /** Named values that are copied. */
-const COPIED_VALUES = [CLOCK_CEILING, RECOUNT, FEATURES_VALUE, RESTORED_POLICIES];
+const COPIED_VALUES = [CLOCK_CEILING, RECOUNT, FEATURES_VALUE, RESTORED_POLICIES, INGESTING_VALUE];
 
 const CHUNK_BYTES = 1 << 20;
 

@@ -22,6 +22,7 @@ import { bytesText, utf8 } from '../util/bytes.ts';
 import { runCompaction } from '../engine/compaction/compaction.ts';
 import { CopiedManifest } from '../engine/manifest/copy.ts';
 import { FEATURES_VALUE, LARGE_STORE, type ManifestStore } from '../engine/manifest/manifest.ts';
+import { firstFreeNumber } from '../engine/ingest/pending-tables.ts';
 import { readWals } from '../engine/log/recovery.ts';
 import { tableName, type TableMeta } from '../engine/table/format.ts';
 import { defaultTableFormat } from '../engine/table/writer.ts';
@@ -81,7 +82,7 @@ class Repair {
     // From here on the copy is updated with the manifest.
     const manifest = await CopiedManifest.open(disk, this.#directory, opened);
     try {
-      this.#nextNumber = Math.max(this.#nextNumber, manifest.state.nextFileNumber);
+      this.#nextNumber = Math.max(this.#nextNumber, firstFreeNumber(manifest));
       await this.#repairTables(manifest);
       return await this.#finish(manifest);
     } finally {

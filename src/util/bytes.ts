@@ -168,6 +168,19 @@ export function copyInto(target: Uint8Array, at: number, source: Bytes, start = 
   return at + length;
 }
 
+/** From this length on, a call of native code pays for itself. */
+const NATIVE_COPY_BYTES = 512;
+const buffers = Buffer.prototype as { fill(this: Uint8Array, source: Bytes, start: number, end: number): void };
+
+/**
+ * Copies `source` to target[at…], where either may be shared memory. V8's `set` copies that byte by byte unless both are
+ * aligned alike, whereas Node's `fill` calls memcpy.
+ */
+export function copyShared(target: Uint8Array, at: number, source: Bytes): void {
+  if (source.length < NATIVE_COPY_BYTES) target.set(source, at);
+  else buffers.fill.call(target, source, at, at + source.length);
+}
+
 /** From this length on `set` copies faster than a loop over words. */
 const WORDS_UP_TO = 256;
 

@@ -150,7 +150,17 @@ function startClients(nodes: readonly ServerProcess[], data: Dataset): () => Pro
   };
 }
 
-const HEADER = ['', 'MB', 's', 'MB/s', 'CPU ms per MB: new / old nodes', 'peak MB of a new node', 'errors', 'p99 ms'];
+const HEADER = [
+  '',
+  'MB',
+  's',
+  'MB/s',
+  'MB ingested',
+  'CPU ms per MB: new / old nodes',
+  'peak MB of a new node',
+  'errors',
+  'p99 ms',
+];
 
 /** Resumes a paused rebalance that fills the nodes `added`, and returns the cells of a row after its name. */
 async function measure(
@@ -169,14 +179,16 @@ async function measure(
   const seconds = (performance.now() - beganMs) / 1000;
   const clients = await stopClients();
   const moved = Number(await statusOf(via, 'bytes-moved')) / MB;
+  let ingested = 0;
   for (const node of added) {
+    ingested += (await infoOf(node, 'ingested_bytes:')) / MB;
     const keys = await infoOf(node, 'db0:keys=');
     if (keys !== data.keys) throw new Error(`a new node has ${keys} of ${data.keys} keys`);
   }
   await untilCompacted(added);
   const cpu = `${fixed((cpuMs(added) - addedBefore) / moved, 1)} / ${fixed((cpuMs(old) - oldBefore) / moved, 1)}`;
   const peak = Math.max(...added.map(({ pid }) => takePeakResidentBytes(pid))) / MB;
-  return [whole(moved), fixed(seconds, 1), fixed(moved / seconds, 1), cpu, whole(peak), ...clients];
+  return [whole(moved), fixed(seconds, 1), fixed(moved / seconds, 1), whole(ingested), cpu, whole(peak), ...clients];
 }
 
 async function join(cluster: ClusterProcess, flags: readonly string[]): Promise<ServerProcess> {

@@ -11,12 +11,14 @@ const FIRST_SEED = 1;
 const seedCount = Number(process.env['KVORUM_SIM_SEEDS'] ?? 15);
 
 void test(`the engine equals an ordered map after any crash: seeds ${FIRST_SEED} to ${seedCount}`, async (context) => {
-  const total = { batches: 0, crashes: 0, injected: 0, refusedOpens: 0 };
+  const total = { batches: 0, ingested: 0, crashes: 0, injected: 0, refusedOpens: 0 };
   for (let seed = FIRST_SEED; seed < FIRST_SEED + seedCount; seed++) {
     const report = await runEngineSeed(seed);
-    for (const name of ['batches', 'crashes', 'injected', 'refusedOpens'] as const) total[name] += report[name];
+    for (const name of ['batches', 'ingested', 'crashes', 'injected', 'refusedOpens'] as const)
+      total[name] += report[name];
   }
   context.diagnostic(JSON.stringify(total));
+  assert.ok(total.ingested > seedCount);
   assert.ok(total.batches > 20 * seedCount && total.crashes > seedCount && total.injected > seedCount / 2);
 });
 

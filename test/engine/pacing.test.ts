@@ -14,6 +14,7 @@ void test('the pace rises with the backlog, and ends before writers are delayed'
   assert.deepEqual(paces, [1, 1, 2, 8, 0]);
   const urgent = { bytesPerSecond: 0, isUrgent: true, delaysWriters: false };
   assert.deepEqual(pacingOf(limits.stall.slowLevel0 - 1, 0, limits), urgent);
+  assert.deepEqual(pacingOf(limits.stall.slowLevel0, 0, limits, limits.stall.slowLevel0 / 3), urgent);
   assert.deepEqual(pacingOf(0, limits.stall.slowDebtBytes / 2, limits), urgent);
 });
 

@@ -1,6 +1,6 @@
 /**
  * One life of a simulated process: an open engine under work, checked at every answer against the history. Three tasks
- * run side by side on the virtual event loop: one writes, one reads, one administers.
+ * run side by side on the virtual event loop: one writes, one reads, one administers. Others may ingest.
  */
 
 import { must } from '../../src/util/assert.ts';
@@ -12,6 +12,7 @@ import { drawChanges, drawValue } from './engine-profile.ts';
 import type { EventLoop, Life } from './event-loop.ts';
 import type { Prng } from './prng.ts';
 import { FEATURES_VALUE, LARGE_STORE } from '../../src/engine/manifest/manifest.ts';
+import type { SortedRun } from '../../src/engine/ingest/sorted-run.ts';
 import type { Engine } from '../../src/engine/engine.ts';
 
 /** The engine did what it never may. */
@@ -24,6 +25,11 @@ const ACKNOWLEDGE_WITHIN_MS = 120_000;
 
 /** Keys that are written again and again within a turn. */
 const REWRITTEN_KEYS = 3;
+
+const RUNS_PER_LIFE = 12;
+
+/** The note of a run that was committed. */
+export const INGESTED = 'ingested';
 
 /** What the world around a life knows and the life has to ask. */
 export interface Surroundings {
@@ -76,7 +82,8 @@ export class EngineLife {
 
   /** Works until all steps are done or the engine has failed. */
   async work(): Promise<void> {
-    await Promise.all([this.#writeAll(), this.#readAll(), this.#administer()]);
+    const ingesting = Array.from({ length: this.#around.profile.ingesters }, () => this.#ingestAll());
+    await Promise.all([this.#writeAll(), this.#readAll(), this.#administer(), ...ingesting]);
     for (const { snapshot } of this.#pinned.splice(0)) snapshot.release();
   }
 
@@ -205,6 +212,53 @@ export class EngineLife {
     this.noteDurable();
   }
 
+  async #ingestAll(): Promise<void> {
+    const { life, hasFailed, excuse } = this.#around;
+    const { ingestion } = this.#engine;
+    for (let runs = 0; runs < RUNS_PER_LIFE && this.#writing && !hasFailed(); runs++) {
+      await pause(life, this.#random.between(1, 20));
+      const run = must(ingestion.takeRun(), 'a run');
+      await this.#ingest(run).catch((error: unknown) => excuse(error, 'ingestion'));
+      ingestion.giveBack(run);
+    }
+  }
+
+  /** Ingests some neighbouring keys, which the writer uses too, and new keys between them. */
+  async #ingest(run: SortedRun): Promise<void> {
+    const { profile, history, loop, life, nextSerial, hasFailed, note } = this.#around;
+    const [engine, random] = [this.#engine, this.#random];
+    const from = random.below(profile.keys.length);
+    const known = profile.keys.toSorted(compareBytes).slice(from, from + random.between(1, 6));
+    const pairs: Pair[] = [];
+    for (const key of known.flatMap((each) => [each, Uint8Array.of(...each, 0, 2 + random.below(90))])) {
+      const value = drawValue(random, profile.valueLengths, nextSerial()).subarray(0, 300);
+      if (!run.accepts(key, 1, key.length + value.length)) continue;
+      run.add(key, value);
+      pairs.push({ key, value });
+    }
+    const prepared = await engine.ingestion.prepare(run);
+    if (prepared === undefined) return;
+    try {
+      if (random.chance(0.5)) await pause(life, random.between(1, 50));
+      if (random.chance(0.1) || engine.refusal !== undefined || hasFailed()) return;
+      const batch = engine.newBatch();
+      const changes: Change[] = [];
+      for (const [index, pair] of pairs.entries()) {
+        const isConflict = prepared.conflicts.has(index);
+        if (isConflict && history.current.has(textKey(pair.key))) continue;
+        if (isConflict) batch.put(pair.key, pair.value);
+        changes.push({ kind: 'put', ...pair });
+      }
+      const others = drawChanges(random, profile, nextSerial);
+      for (const change of others) addTo(batch, change);
+      prepared.commit(batch, () => engine.write(batch));
+      history.append([...changes, ...others], engine.lastSequence, loop.nowUs);
+      note(INGESTED);
+    } finally {
+      prepared.close();
+    }
+  }
+
   async #readAll(): Promise<void> {
     const { profile, life, hasFailed, excuse } = this.#around;
     for (let step = 0; step < profile.stepsPerLife && !hasFailed(); step++) {
@@ -290,9 +344,10 @@ export class EngineLife {
   async #administerOnce(profile: EngineProfile): Promise<void> {
     const engine = this.#engine;
     const random = this.#random;
-    if (profile.options.format?.blobs !== undefined && !engine.formats.isOn && random.chance(0.5)) {
+    const isLarge = profile.options.format?.blobs !== undefined || profile.ingesters > 0;
+    if (isLarge && !engine.formats.isOn && random.chance(0.5)) {
       await engine.setValue(FEATURES_VALUE, Buffer.from(LARGE_STORE));
-      this.#around.note('blob files are allowed');
+      this.#around.note('the formats for large stores are allowed');
     }
     if (random.chance(profile.policyChangeChance)) {
       this.noteDurable();

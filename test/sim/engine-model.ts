@@ -15,7 +15,7 @@ import { noProgress } from '../../src/tools/progress.ts';
 import { repair } from '../../src/tools/repair.ts';
 import { BatchHistory, difference, type State } from './batch-history.ts';
 import { noFaults, SimDisk } from './disk.ts';
-import { check, EngineLife, Violation, type Surroundings } from './engine-life.ts';
+import { check, EngineLife, INGESTED, Violation, type Surroundings } from './engine-life.ts';
 import { DIRECTORY, openSimEngine } from './engine-open.ts';
 import { drawProfile, type EngineProfile } from './engine-profile.ts';
 import { EventLoop, Halted, type Life } from './event-loop.ts';
@@ -32,6 +32,7 @@ export interface EngineRunReport {
   readonly digest: string;
   readonly lives: number;
   readonly batches: number;
+  readonly ingested: number;
   readonly crashes: number;
   readonly injected: number;
   readonly refusedOpens: number;
@@ -67,6 +68,7 @@ class EngineRun {
   #digest = 0x811c9dc5;
   #serial = 0;
   #batches = 0;
+  #ingested = 0;
   #crashes = 0;
   #refusedOpens = 0;
   #livesLived = 0;
@@ -96,6 +98,7 @@ class EngineRun {
       digest: (this.#digest >>> 0).toString(16).padStart(8, '0'),
       lives: this.#livesLived,
       batches: this.#batches,
+      ingested: this.#ingested,
       crashes: this.#crashes,
       injected: this.#injectedCount(),
       refusedOpens: this.#refusedOpens,
@@ -397,6 +400,7 @@ class EngineRun {
   }
 
   #note(event: string): void {
+    if (event === INGESTED) this.#ingested++;
     const line = `${(this.#loop.nowUs / 1000).toFixed(3).padStart(12)} ms  ${event}`;
     this.#notes.push(line);
     if (this.#notes.length > 4 * SHOWN_NOTES) this.#notes.splice(0, 2 * SHOWN_NOTES);

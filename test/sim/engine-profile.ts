@@ -40,6 +40,8 @@ export interface EngineProfile {
   readonly lostManifestChance: number;
   /** Chance after each write that a key is written over in the same turn, and again after that. */
   readonly rewriteChance: number;
+  /** How many tasks ingest sorted runs. */
+  readonly ingesters: number;
 }
 
 function drawKeys(random: Prng): Uint8Array[] {
@@ -77,6 +79,7 @@ function drawOptions(random: Prng): Partial<EngineOptions> {
   const blobs = random.split('blobs');
   return {
     memtableBytes,
+    minIngestBytes: 1,
     blockCacheBytes: random.pick([200, 4096]) * 1024,
     scrubBlocks: true,
     indexCacheBytes: random.pick([8, 4096]) * 1024,
@@ -153,6 +156,7 @@ export function drawProfile(random: Prng): EngineProfile {
     rot: random.chance(0.2),
     lostManifestChance: random.pick([0, 0, 0.5]),
     rewriteChance: random.pick([0, 0.3, 0.8]),
+    ingesters: random.split('ingestion').pick([0, 1, 2]),
   };
 }
 

@@ -6,7 +6,8 @@
  */
 
 import type { Thread, Threads } from '../../env/env.ts';
-import type { EngineJob, EngineResult } from '../engine-thread.ts';
+import type { EngineJob, EngineResult, ResultOf } from '../engine-thread.ts';
+import { EngineError } from '../engine-error.ts';
 import { control, newControl, type Pacing } from './pacing.ts';
 
 export type JobThread = Thread<EngineJob, EngineResult>;
@@ -75,5 +76,16 @@ export class CompactionThreads {
 
   async close(): Promise<void> {
     await Promise.all([this.#yielding?.close(), this.#urgent?.close()]);
+  }
+}
+
+/** Runs a job. Errors cross threads as plain errors; an `EngineError` is restored. */
+export async function runJob<Job extends EngineJob>(thread: JobThread, job: Job): Promise<ResultOf<Job>> {
+  try {
+    return (await thread.run(job)) as ResultOf<Job>;
+  } catch (error) {
+    if (error instanceof Error && error.name === 'EngineError')
+      throw new EngineError('corruption', error.message, error);
+    throw error;
   }
 }

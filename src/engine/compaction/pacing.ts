@@ -40,14 +40,15 @@ export interface Pacing {
   readonly delaysWriters: boolean;
 }
 
-export function pacingOf(level0: number, debtBytes: number, limits: PacingLimits): Pacing {
+/** `stalling` is the backlog of level 0 as writers feel it (`stallingBacklog`). */
+export function pacingOf(level0: number, debtBytes: number, limits: PacingLimits, stalling = level0): Pacing {
   const { pacedBytesPerSecond, picker, stall } = limits;
   // Level 0 is urgent halfway between being due and delaying writers.
   const pressure = Math.max(
     (2 * (level0 - picker.level0Tables)) / Math.max(1, stall.slowLevel0 - picker.level0Tables),
     debtBytes / (URGENT_DEBT_PART * stall.slowDebtBytes),
   );
-  const delaysWriters = level0 >= stall.slowLevel0 || debtBytes >= stall.slowDebtBytes;
+  const delaysWriters = stalling >= stall.slowLevel0 || debtBytes >= stall.slowDebtBytes;
   const isUrgent = pressure >= 1 || delaysWriters;
   return { bytesPerSecond: isUrgent ? 0 : pacedBytesPerSecond * 2 ** (DOUBLINGS * pressure), isUrgent, delaysWriters };
 }

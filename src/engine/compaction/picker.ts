@@ -391,7 +391,7 @@ function choiceOf(
   };
 }
 
-function boundsOf(tables: readonly TableMeta[]): { lower: Uint8Array; upper: Uint8Array } {
+export function boundsOf(tables: readonly TableMeta[]): { lower: Uint8Array; upper: Uint8Array } {
   let { lower, upper } = tables[0] as TableMeta;
   for (const table of tables) {
     if (compareBytes(table.lower, lower) < 0) lower = table.lower;

@@ -5,18 +5,18 @@
  * Invariants:
  * - What readers see (`versions.current`) is what the manifest has durably, or older by edits in progress.
  * - A file number is used once; the manifest has a larger one before a table with that number counts.
- * - At most one flush and one compaction run at a time; the tables of the compaction are in `#busy`.
+ * - At most one flush and one compaction run at a time; the tables of the compaction are in `busy`.
  * - After a failed change of the manifest nothing is changed any more, unless the disk was only full.
  */
 
 import { must } from '../../util/assert.ts';
 import { isDiskFull } from '../../env/env.ts';
 import type { Clock, Disk, Log, Threads, Timers } from '../../env/env.ts';
-import { compactionNumbers } from './compaction.ts';
 import type { CompactJob } from './compaction.ts';
-import { CompactionThreads, type JobThread } from './compaction-threads.ts';
+import { CompactionThreads, type JobThread, runJob } from './compaction-threads.ts';
 import { pacingOf, type PacingLimits } from './pacing.ts';
 import {
+  boundsOf,
   debtBytes,
   deadTables,
   level0Backlog,
@@ -24,35 +24,31 @@ import {
   pickInPlace,
   pickWholeLevel,
   stallingBacklog,
-  tableBytesOf,
 } from './picker.ts';
 import type { Choice, PickerInput, PickerOptions } from './picker.ts';
 import { EngineError } from '../engine-error.ts';
 import type { EngineJob, EngineResult, ResultOf } from '../engine-thread.ts';
 import type { FormatSwitch } from '../format-switch.ts';
-import { FLUSH_TABLE_BYTES, flushNumbers } from './flush.ts';
+import { flushNumbers } from './flush.ts';
 import { manifestFailure } from '../manifest/manifest.ts';
 import type { ManifestStore } from '../manifest/manifest.ts';
 import type { TouchJob } from '../memtable/memory-ahead.ts';
 import type { Memtable } from '../memtable/memtable.ts';
-import { bytesWithValues, tablePath } from '../table/format.ts';
+import { tablePath } from '../table/format.ts';
 import { formatOfLevel } from '../table/writer.ts';
 import type { KeyPrefix, TableFormat } from '../table/writer.ts';
 import { TableCache } from '../table/cache.ts';
 import { fromWire, toWire } from './table-wire.ts';
-import { LEVELS, placeAt } from '../manifest/version.ts';
-import type { VersionEdit } from '../manifest/version.ts';
+import { LAST_LEVEL, LEVELS, overlaps, placeAt } from '../manifest/version.ts';
+import type { Placed, VersionEdit } from '../manifest/version.ts';
 import { VersionSet } from '../manifest/version-set.ts';
 import type { TableMeta } from '../table/format.ts';
-import type { LostKeys } from '../table/salvage.ts';
+import { firstFreeNumber, type PendingTable, PendingTables } from '../ingest/pending-tables.ts';
 import type { SampledRecord } from './sample.ts';
 import { Scrub } from './scrub.ts';
 import type { CensusJob, CensusResult } from '../blob/census.ts';
 import { BlobCollector, type CollectorOptions } from '../blob/collector.ts';
-import { BLOB_FILE_BYTES } from './table-output.ts';
-
-/** A table is closed before it overlaps more than so many tables two levels down. */
-const GRANDPARENT_TABLES = 10;
+import { outputSizesOf } from './output-sizes.ts';
 
 /** From so many tables on, the manifest's copy should be a log of edits (manifest/copy.ts). */
 const MANY_TABLES = 256;
@@ -67,6 +63,8 @@ const MAX_RETRY_MS = 60_000;
 /** How often to check for compactions that are due because of time: age, released snapshots. */
 const LOOK_INTERVAL_MS = 1000;
 
+type KeyRange = Pick<TableMeta, 'lower' | 'upper'>;
+
 export type TreeOptions = PacingLimits & {
   readonly disk: Disk;
   readonly threads: Threads;
@@ -76,6 +74,7 @@ export type TreeOptions = PacingLimits & {
   readonly directory: string;
   readonly manifest: ManifestStore;
   readonly formats: FormatSwitch;
+  readonly pendingTables: readonly PendingTable[];
   /** Module that the threads run (engine-thread.ts). */
   readonly threadModule: string;
   /** State for the caller's filter, requested before each compaction. */
@@ -98,19 +97,14 @@ export type TreeOptions = PacingLimits & {
   readonly onFatal: (error: EngineError) => void;
 };
 
-/** What can be read of a damaged table, in a new one that the store does not have yet. */
-export interface SavedTable {
-  readonly damaged: TableMeta;
-  /** Undefined if nothing can be read. */
-  readonly saved: TableMeta | undefined;
-  readonly lost: readonly LostKeys[];
-}
-
 export class Tree {
   readonly versions: VersionSet;
   readonly cache: TableCache;
   readonly blobs: BlobCollector;
   readonly compactors: CompactionThreads;
+  readonly pending: PendingTables;
+  /** The tables that a compaction or a salvage is about to replace. */
+  readonly busy = new Set<number>();
   /** Counters for metrics. */
   flushCount = 0;
   flushedBytes = 0;
@@ -123,13 +117,15 @@ export class Tree {
   readonly #options: TreeOptions;
   readonly #manifest: ManifestStore;
   readonly #cursors: (Uint8Array | undefined)[] = new Array<Uint8Array | undefined>(LEVELS).fill(undefined);
-  readonly #busy = new Set<number>();
   readonly #damaged = new Set<number>();
   readonly #suspects = new Set<number>();
   #marked: ReadonlySet<number> = new Set();
   #nextFileNumber: number;
   #flushThread: JobThread | undefined;
   #compacting: Promise<void> | undefined;
+  /** The range of the last level that a compaction is writing, and the edit by which an ingestion is adding to it. */
+  #lastLevelOutput: KeyRange | undefined;
+  #placing: Promise<void> | undefined;
   /** Whether the last piece of work was a step of `blobs`, which takes turns with the compactions. */
   #hasCollected = false;
   #retryAtUs = 0;
@@ -154,11 +150,17 @@ export class Tree {
       ...options,
       version: () => this.#manifest.state.version,
       census: (job) => this.#census(job),
-      drop: (files) => this.#drop(files),
+      drop: (files) => this.drop(files),
       rewrite: (placed) => this.#compact(pickInPlace(this.#manifest.state.version, placed)),
     });
-    this.versions = new VersionSet(options.manifest.state.version, this.cache, (numbers) => this.#unlink(numbers));
-    this.#nextFileNumber = options.manifest.state.nextFileNumber;
+    this.pending = new PendingTables(options.pendingTables, options.pinned);
+    this.versions = new VersionSet(
+      options.manifest.state.version,
+      this.cache,
+      (numbers) => this.unlink(numbers),
+      this.pending,
+    );
+    this.#nextFileNumber = firstFreeNumber(options.manifest);
     this.#look = options.timers.every(LOOK_INTERVAL_MS, () => this.compactIfDue());
     this.scrub = new Scrub({
       ...options,
@@ -171,9 +173,18 @@ export class Tree {
     });
   }
 
+  find(number: number): Placed | undefined {
+    return this.#manifest.state.version.find(number);
+  }
+
+  /** The tables that may not leave the version now. */
+  get reserved(): Set<number> {
+    return new Set([...this.busy, ...this.pending.all.map(({ table }) => table.number)]);
+  }
+
   /** Those of these tables that the store still has. */
   #tablesOf(numbers: ReadonlySet<number>): TableMeta[] {
-    return [...numbers].flatMap((number) => this.#manifest.state.version.find(number)?.table ?? []);
+    return [...numbers].flatMap((number) => this.find(number)?.table ?? []);
   }
 
   get level0Tables(): number {
@@ -211,7 +222,7 @@ export class Tree {
     const { directory, formats, picker, clock, pinned } = this.#options;
     const { arena } = memtable;
     const numbers = flushNumbers(arena.end);
-    const result = await runJob(this.#flusher(), {
+    const result = await this.runInFlushThread({
       kind: 'flush',
       directory,
       buffer: arena.buffer,
@@ -219,14 +230,14 @@ export class Tree {
       recordCount: arena.recordCount,
       firstSequence: arena.firstSequence,
       snapshots: pinned(),
-      firstNumber: this.#takeNumbers(numbers),
+      firstNumber: this.takeNumbers(numbers),
       numbers,
-      format: this.#formatOf(0),
+      format: this.formatOf(0),
       createdMs: clock.wallMs(),
     });
     if (result.outcome === 'stopped') throw new EngineError('closed', 'the flush was stopped');
     const added = result.added.map((wire) => placeAt(0, fromWire(wire)));
-    await this.#commit({ added, removed: [], oldestWal: arena.number + 1, flushedSequence: arena.lastSequence });
+    await this.commit({ added, removed: [], oldestWal: arena.number + 1, flushedSequence: arena.lastSequence });
     if (result.largeValueBytes >= MANY_VALUES_PART * picker.level1Bytes) formats.request();
     this.flushCount++;
     for (const { table } of added) this.flushedBytes += table.bytes;
@@ -235,23 +246,37 @@ export class Tree {
 
   /** Lets the flush thread take the page faults of new memory. If that fails, they happen at first use. */
   touch(job: TouchJob): void {
-    this.#flusher()
-      .run(job)
-      .catch(() => {});
+    this.runInFlushThread(job).catch(() => {});
   }
 
-  #flusher(): JobThread {
+  runInFlushThread<Job extends EngineJob>(job: Job): Promise<ResultOf<Job>> {
     const { threads, threadModule } = this.#options;
-    return (this.#flushThread ??= threads.start<EngineJob, EngineResult>(threadModule, 'flush'));
+    return runJob((this.#flushThread ??= threads.start<EngineJob, EngineResult>(threadModule, 'flush')), job);
   }
 
-  #formatOf(level: number): TableFormat {
+  isLastLevelFree({ lower, upper }: KeyRange): boolean {
+    if (this.#lastLevelOutput !== undefined && overlaps(this.#lastLevelOutput, lower, upper)) return false;
+    return this.#manifest.state.version.isBottommost(LAST_LEVEL - 1, lower, upper);
+  }
+
+  /** Adds ingested files. If their range is not free, it deletes them and returns false. Requires: one call at a time. */
+  async placeInLastLevel(files: readonly TableMeta[], range: KeyRange): Promise<boolean> {
+    if (!this.isLastLevelFree(range)) {
+      this.unlink(files.map(({ number }) => number));
+      return false;
+    }
+    this.#placing = this.commit({ added: files.map((file) => placeAt(LAST_LEVEL, file)), removed: [] });
+    await this.#placing.finally(() => (this.#placing = undefined));
+    return true;
+  }
+
+  formatOf(level: number): TableFormat {
     const format = formatOfLevel(this.#options.format, level);
     if (format.blobs === undefined || this.#options.formats.isOn) return format;
     return { ...format, blobs: { ...format.blobs, isDryRun: true } };
   }
 
-  #takeNumbers(count: number): number {
+  takeNumbers(count: number): number {
     const first = this.#nextFileNumber;
     this.#nextFileNumber += count;
     return first;
@@ -261,14 +286,14 @@ export class Tree {
    * Makes an edit durable, then visible. If the disk is full it rejects, nothing has changed, and the tables made for
    * the edit are deleted; any other failure is final.
    */
-  async #commit(edit: VersionEdit): Promise<void> {
+  async commit(edit: VersionEdit): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
     try {
       await this.#manifest.commit({ ...edit, nextFileNumber: this.#nextFileNumber });
     } catch (error) {
       if (isDiskFull(error)) {
         const leaving = new Set(edit.removed);
-        this.#unlink(edit.added.map(({ table }) => table.number).filter((number) => !leaving.has(number)));
+        this.unlink(edit.added.map(({ table }) => table.number).filter((number) => !leaving.has(number)));
         throw error;
       }
       this.#failure ??= manifestFailure(error);
@@ -286,7 +311,7 @@ export class Tree {
   #pace(): void {
     // A sweep of the blob files goes at least at the pace of a level 0 that is due.
     const backlog = Math.max(this.level0Backlog, this.blobs.isSweeping ? this.#options.picker.level0Tables : 0);
-    const usual = pacingOf(backlog, this.debtBytes, this.#options);
+    const usual = pacingOf(backlog, this.debtBytes, this.#options, this.stallingBacklog);
     const pacing = this.blobs.isBehind ? { ...usual, bytesPerSecond: 0, isUrgent: true } : usual;
     // A client waits for a manual compaction.
     this.compactors.pace(this.#manual ? { ...pacing, bytesPerSecond: 0 } : pacing);
@@ -298,9 +323,9 @@ export class Tree {
     if (this.#options.clock.monotonicUs() < this.#retryAtUs) return;
     const input = this.#pickerInput();
     // A damaged table may be dropped unread if everything it may have contained is dead.
-    const dead = deadTables({ ...input, excluded: this.#busy });
+    const dead = deadTables({ ...input, excluded: this.reserved });
     if (dead.length > 0) {
-      this.#run(this.#drop(dead));
+      this.#run(this.drop(dead));
       return;
     }
     const choice = pickCompaction(input);
@@ -323,7 +348,7 @@ export class Tree {
       version: this.#manifest.state.version,
       options: this.#options.picker,
       cursors: this.#cursors,
-      excluded: new Set([...this.#busy, ...this.#damaged]),
+      excluded: new Set([...this.reserved, ...this.#damaged]),
       marked: this.#marked,
       nowMs: this.#options.clock.wallMs(),
       oldestSnapshot: pinned[0],
@@ -356,8 +381,8 @@ export class Tree {
   }
 
   /** Drops tables whose records are all dead, without reading them. */
-  async #drop(numbers: readonly number[]): Promise<void> {
-    await this.#commit({ added: [], removed: numbers });
+  async drop(numbers: readonly number[]): Promise<void> {
+    await this.commit({ added: [], removed: numbers });
   }
 
   async #compact(choice: Choice): Promise<void> {
@@ -365,18 +390,27 @@ export class Tree {
     const last = tables.at(-1);
     if (choice.inputLevel > 0 && choice.reason !== 'blob-files' && last !== undefined)
       this.#cursors[choice.inputLevel] = must(choice.runs[0], 'a compaction must have an input run').at(-1)?.upper;
-    if (choice.move) {
-      const table = must(tables[0], 'a trivial move must have an SSTable');
-      await this.#commit({ added: [{ level: choice.outputLevel, table }], removed: [table.number] });
-      this.movedTables++;
-      return;
+    if (choice.outputLevel === LAST_LEVEL) {
+      // The choice was made without the table that is being placed, so it has to be made again.
+      if (this.#placing !== undefined) {
+        await this.#placing;
+        return;
+      }
+      this.#lastLevelOutput = boundsOf(tables);
     }
-    for (const table of tables) this.#busy.add(table.number);
+    for (const table of tables) this.busy.add(table.number);
     try {
-      await this.#merge(choice);
+      await (choice.move ? this.#move(choice) : this.#merge(choice));
     } finally {
-      for (const table of tables) this.#busy.delete(table.number);
+      this.#lastLevelOutput = undefined;
+      for (const table of tables) this.busy.delete(table.number);
     }
+  }
+
+  async #move({ runs, outputLevel }: Choice): Promise<void> {
+    const table = must(runs[0]?.[0], 'a trivial move must have an SSTable');
+    await this.commit({ added: [{ level: outputLevel, table }], removed: [table.number] });
+    this.movedTables++;
   }
 
   async #merge(choice: Choice): Promise<void> {
@@ -392,7 +426,7 @@ export class Tree {
     }
     const removed = choice.runs.flat().map((table) => table.number);
     const added = result.added.map((wire) => placeAt(choice.outputLevel, fromWire(wire)));
-    await this.#commit({ added, removed });
+    await this.commit({ added, removed });
     this.blobs.noteCompaction(result);
     const tookUs = clock.monotonicUs() - startUs;
     this.compactionCount++;
@@ -423,13 +457,7 @@ export class Tree {
 
   #jobFor(choice: Choice): CompactJob {
     const { directory, picker, clock, pinned, filterState, compactionBytesPerSecond } = this.#options;
-    const inputBytes = choice.runs.flat().reduce((sum, table) => sum + table.bytes, 0);
-    // A full table that is rewritten alone may grow a little, and would then leave a tiny second one.
-    const slack = choice.reason === 'blob-files' ? 2 : 1;
-    const tableBytes = choice.outputLevel === 0 ? FLUSH_TABLE_BYTES : slack * tableBytesOf(choice.outputLevel, picker);
-    const valueBytes = choice.runs.flat().reduce((sum, table) => sum + bytesWithValues(table), 0);
-    const numbers =
-      compactionNumbers(inputBytes, tableBytes, choice.grandparents.length) + Math.floor(valueBytes / BLOB_FILE_BYTES);
+    const sizes = outputSizesOf(choice, picker);
     return {
       kind: 'compact',
       directory,
@@ -437,11 +465,9 @@ export class Tree {
       bottommost: choice.bottommost,
       snapshots: pinned(),
       grandparents: choice.grandparents,
-      grandparentBytes: GRANDPARENT_TABLES * tableBytesOf(choice.outputLevel, picker),
-      tableBytes,
-      firstNumber: this.#takeNumbers(numbers),
-      numbers,
-      format: this.#formatOf(choice.outputLevel),
+      ...sizes,
+      firstNumber: this.takeNumbers(sizes.numbers),
+      format: this.formatOf(choice.outputLevel),
       createdMs: clock.wallMs(),
       filterState: filterState(),
       emptiedFiles: this.blobs.emptiedFiles,
@@ -513,54 +539,10 @@ export class Tree {
     }
   }
 
-  /**
-   * Copies what can be read of a damaged table. Until `replace` or `abandon` is called with the result, the table stays
-   * where it is. Returns undefined if the store no longer has it.
-   */
-  async salvage(number: number): Promise<SavedTable | undefined> {
-    const { directory, format, clock } = this.#options;
-    const placed = this.#manifest.state.version.find(number);
-    if (placed === undefined || this.#busy.has(number) || this.#closed) return undefined;
-    this.#busy.add(number);
-    try {
-      const { added, lost } = await runJob(this.compactors.yielding(), {
-        kind: 'salvage',
-        directory,
-        number,
-        damagedFiles: new Set(this.blobs.damagedFiles),
-        newNumber: this.#takeNumbers(1),
-        createdMs: clock.wallMs(),
-        format: formatOfLevel(format, placed.level),
-      });
-      return { damaged: placed.table, saved: added === undefined ? undefined : fromWire(added), lost };
-    } catch (error) {
-      this.#busy.delete(number);
-      throw error;
-    }
-  }
-
-  /** Puts what was saved in the place of the damaged table, whose file is deleted. */
-  async replace({ damaged, saved }: SavedTable): Promise<void> {
-    const { number } = damaged;
-    try {
-      const placed = this.#manifest.state.version.find(number);
-      const { level } = must(placed, 'the damaged SSTable must still be in the manifest');
-      await this.#commit({ added: saved === undefined ? [] : [{ level, table: saved }], removed: [number] });
-    } finally {
-      this.#busy.delete(number);
-    }
-    this.compactIfDue();
-  }
-
-  abandon({ damaged, saved }: SavedTable): void {
-    this.#busy.delete(damaged.number);
-    if (saved !== undefined) this.#unlink([saved.number]);
-  }
-
   #noteDamage(number: number, error: EngineError): void {
     if (this.#damaged.has(number)) return;
     // Only readers of an old state can still meet a table that was dropped meanwhile.
-    const isNamed = this.#manifest.state.version.find(number) !== undefined;
+    const isNamed = this.find(number) !== undefined;
     if (isNamed) this.#damaged.add(number);
     this.#options.log.error(
       'an SSTable is damaged; until it is repaired, this node returns an error for keys that it may contain',
@@ -572,7 +554,7 @@ export class Tree {
   }
 
   /** Deletes the files of tables that have no readers left; the next open deletes what remains. */
-  #unlink(numbers: readonly number[]): void {
+  unlink(numbers: readonly number[]): void {
     if (this.#closed || numbers.length === 0) return;
     const { directory, log } = this.#options;
     const paths = numbers.map((number) => tablePath(directory, number));
@@ -595,16 +577,5 @@ export class Tree {
     await Promise.all([this.#flushThread?.close(), this.compactors.close()]);
     this.cache.close();
     await this.#manifest.close();
-  }
-}
-
-/** Runs a job. Errors cross threads as plain errors; an `EngineError` is restored. */
-async function runJob<Job extends EngineJob>(thread: JobThread, job: Job): Promise<ResultOf<Job>> {
-  try {
-    return (await thread.run(job)) as ResultOf<Job>;
-  } catch (error) {
-    if (error instanceof Error && error.name === 'EngineError')
-      throw new EngineError('corruption', error.message, error);
-    throw error;
   }
 }

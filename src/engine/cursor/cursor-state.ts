@@ -36,6 +36,10 @@ export class CursorState {
     this.timers = options.timers;
   }
 
+  get memtables(): readonly Memtable[] {
+    return this.#options.memtables;
+  }
+
   /** Opens a merge of everything that may have keys in [lower, upper). It must be closed before `release`. */
   merge(lower: Bytes | undefined, upper: Bytes | undefined, reverse: boolean): MergedKeys {
     const { memtables, tables, limit, pinned, timers } = this.#options;

@@ -156,10 +156,13 @@ export class SparseRanges {
     return true;
   }
 
-  /** Drops everything, because the content of the store has changed without a write. */
-  clear(): void {
+  /** Drops the ranges that overlap `changed`, or all, because the content of the store has changed without a write. */
+  clear(changed?: Pick<Finding, 'lower' | 'upper'>): void {
     this.#clearedAt = this.#options.arena().lastSequence;
-    this.#keepOnly(() => false);
+    this.#keepOnly(
+      ({ lower, upper }) =>
+        changed !== undefined && (compareBytes(upper, changed.lower) <= 0 || compareBytes(changed.upper, lower) <= 0),
+    );
   }
 
   /** Whether a range is still sparse, and not too large, with these further keys and tombstones. */

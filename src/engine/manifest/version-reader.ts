@@ -6,7 +6,7 @@
  */
 
 import { must } from '../../util/assert.ts';
-import { compareRanges } from '../../util/bytes.ts';
+import { compareBytes, compareRanges } from '../../util/bytes.ts';
 import { BlockHit } from '../table/block-reader.ts';
 import { hashKey } from '../table/bloom-filter.ts';
 import { MergeIterator, NO_RECORDS, type MergeInput } from '../cursor/merge-iterator.ts';
@@ -18,7 +18,8 @@ import { Found, lookup, type Lookup } from '../store.ts';
 import type { Extent, TableCache } from '../table/cache.ts';
 import { TableSource } from '../table/source.ts';
 import { Level } from './level.ts';
-import type { Version } from './version.ts';
+import { LAST_LEVEL, type Version } from './version.ts';
+import type { PendingTable } from '../ingest/pending-tables.ts';
 import { Reference } from '../blob/reference.ts';
 import { kind } from '../log/record.ts';
 
@@ -56,6 +57,7 @@ export class VersionReader {
   /** Number of users of this reader; maintained by `VersionSet`. */
   references = 0;
   readonly #cache: TableCache;
+  readonly #pending: readonly PendingTable[];
   /** Each table of level 0 as a level of its own, then the deeper levels that have tables. */
   readonly #levels: readonly Run[];
   /** What the last `get` has missed, until a `fetch` takes it. */
@@ -66,7 +68,8 @@ export class VersionReader {
     return this.#cache.table(meta);
   };
 
-  constructor(version: Version, cache: TableCache) {
+  constructor(version: Version, cache: TableCache, pending: readonly PendingTable[] = []) {
+    this.#pending = pending.filter(({ table }) => version.find(table.number) !== undefined);
     this.version = version;
     this.#cache = cache;
     this.#levels = [...version.level0.map((table) => Level.ofOne(table)), ...version.levels.slice(1)]
@@ -89,6 +92,7 @@ export class VersionReader {
       if (meta === undefined) continue;
       const { lower, rangeTombstones } = meta;
       if (compareRanges(lower, 0, lower.length, key, 0, keyLength) > 0) continue;
+      if (this.#pending.length > 0 && this.#isHidden(meta, sequence)) continue;
       const table = only ?? this.#cache.table(meta);
       let answer = table.get(key, keyLength, hash, sequence, hit);
       if (answer === tableAnswer.MISS) {
@@ -121,6 +125,20 @@ export class VersionReader {
       return lookup.FOUND;
     }
     return lookup.ABSENT;
+  }
+
+  #isHidden({ number }: TableMeta, sequence: number): boolean {
+    return this.#pending.some(({ table, visibleFrom }) => table.number === number && sequence < visibleFrom);
+  }
+
+  /** Returns the version without the SSTables within these bounds that were not yet ingested at `sequence`. */
+  visibleAt(sequence: number, lower?: Uint8Array, upper?: Uint8Array): Version {
+    const removed: number[] = [];
+    for (const { table, visibleFrom } of this.#pending) {
+      if (visibleFrom <= sequence || (lower !== undefined && compareBytes(table.upper, lower) <= 0)) continue;
+      if (upper === undefined || compareBytes(table.lower, upper) < 0) removed.push(table.number);
+    }
+    return removed.length === 0 ? this.version : this.version.with({ added: [], removed });
   }
 
   /** Follows `reference`, which a `get` has just found in `table`. */
@@ -187,7 +205,8 @@ export class VersionReader {
     const { sequence, reverse, lower, upper, showsDead } = options;
     const inputs: MergeInput[] = [];
     let prefixHash: number | undefined;
-    for (const { tables } of this.#levels) {
+    for (let { tables } of this.#levels) {
+      if (tables === this.version.level(LAST_LEVEL)) tables = this.visibleAt(sequence, lower, upper).level(LAST_LEVEL);
       const from = lower === undefined ? 0 : tables.firstAbove(lower, 0, lower.length);
       const to = upper === undefined ? tables.length : tables.firstFrom(upper);
       if (from >= to) continue;

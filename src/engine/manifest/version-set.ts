@@ -11,6 +11,7 @@
 import { assert } from '../../util/assert.ts';
 import type { TableMeta } from '../table/format.ts';
 import type { TableCache } from '../table/cache.ts';
+import type { PendingTables } from '../ingest/pending-tables.ts';
 import { Level } from './level.ts';
 import type { Version } from './version.ts';
 import { VersionReader } from './version-reader.ts';
@@ -31,6 +32,7 @@ interface Living {
 export class VersionSet {
   current: VersionReader;
   readonly #cache: TableCache;
+  readonly #pending: PendingTables | undefined;
   readonly #onObsolete: (numbers: readonly number[]) => void;
   #currentNumber = 1;
   /** The version that added a table, by the table's number; absent: the first one. */
@@ -39,7 +41,13 @@ export class VersionSet {
   readonly #living: Living[] = [];
 
   /** `onObsolete` deletes the files of these tables. */
-  constructor(version: Version, cache: TableCache, onObsolete: (numbers: readonly number[]) => void) {
+  constructor(
+    version: Version,
+    cache: TableCache,
+    onObsolete: (numbers: readonly number[]) => void,
+    pending?: PendingTables,
+  ) {
+    this.#pending = pending;
     this.#cache = cache;
     this.#onObsolete = onObsolete;
     this.current = this.#begin(version, version.tables.slice());
@@ -62,7 +70,7 @@ export class VersionSet {
   #begin(version: Version, brought: readonly TableMeta[]): VersionReader {
     // The cache can quarantine only the tables that it knows.
     for (const table of brought) this.#cache.table(table);
-    const reader = new VersionReader(version, this.#cache);
+    const reader = new VersionReader(version, this.#cache, this.#pending?.all);
     reader.references = 1;
     this.#living.push({ reader, number: this.#currentNumber, dropped: [] });
     return reader;

@@ -16,6 +16,7 @@ import { Level, type TableOrder } from './level.ts';
 
 /** Level 6 is 10^6 times as large as level 0: more than a disk. */
 export const LEVELS = 7;
+export const LAST_LEVEL = LEVELS - 1;
 
 /** Where blob files are placed. It is not one of `Version.levels`. */
 export const BLOB_LEVEL = LEVELS;
@@ -195,7 +196,7 @@ function ascending(a: TableMeta, b: TableMeta): number {
   return compareBytes(a.lower, b.lower) || byNumber(a, b);
 }
 
-export function overlaps(table: TableMeta, lower: Uint8Array, upper: Uint8Array): boolean {
+export function overlaps(table: Pick<TableMeta, 'lower' | 'upper'>, lower: Uint8Array, upper: Uint8Array): boolean {
   return compareBytes(table.lower, upper) < 0 && compareBytes(lower, table.upper) < 0;
 }
 

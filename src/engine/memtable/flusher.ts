@@ -24,6 +24,8 @@ export type FlusherOptions = {
   readonly wal: Wal;
   readonly timers: Timers;
   readonly log: Log;
+  /** Is awaited when the WAL of the memtable is written. If it rejects, the flush has failed. */
+  readonly beforeFlush: (memtable: Memtable) => Promise<void>;
   /** The memtable has left the queue: its records are in tables. */
   readonly onFlushed: (memtable: Memtable) => void;
   /** The queue has become shorter, or a flush has failed. */
@@ -78,11 +80,12 @@ export class Flusher {
   }
 
   async #flushAll(): Promise<void> {
-    const { tree, wal, onFlushed, onChange } = this.#options;
+    const { tree, wal, beforeFlush, onFlushed, onChange } = this.#options;
     for (let next = this.queue[0]; next !== undefined && !this.#closed; next = this.queue[0]) {
       try {
         // A file must not be used again while groups for it are still to be written.
         await wal.written(next.walFile);
+        await beforeFlush(next.memtable);
         await tree.flush(next.memtable);
       } catch (error) {
         this.#failed(error);

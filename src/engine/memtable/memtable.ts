@@ -381,6 +381,11 @@ export class Memtable {
     return absent > 0;
   }
 
+  /** Whether it has a put or a delete of exactly this key. */
+  has(key: Uint8Array): boolean {
+    return this.#newest(this.hash(key, 0, key.length), key, 0, key.length) !== 0;
+  }
+
   /** Like `get`, seeing only records up to `limit`. */
   getAt(limit: number, key: Uint8Array, keyLength: number, found: Found): Answer {
     const offset = this.#visible(this.#newest(this.hash(key, 0, keyLength), key, 0, keyLength), limit);
@@ -428,7 +433,10 @@ export class Memtable {
   }
 
   /** Whether a range delete or the deletion of an omitted key, up to `limit`, hides this record of any source. */
-  hides({ keyBytes, keyStart, keyEnd, sequence }: StoredRecord, limit: number): boolean {
+  hides(
+    { keyBytes, keyStart, keyEnd, sequence }: Pick<StoredRecord, 'keyBytes' | 'keyStart' | 'keyEnd' | 'sequence'>,
+    limit: number,
+  ): boolean {
     if (this.rangeDeletes.length > 0 && this.coveringSequence(keyBytes, keyStart, keyEnd, limit, sequence) >= 0)
       return true;
     const length = keyEnd - keyStart;

@@ -35,7 +35,7 @@
 
 import { crc32c } from '@node-rs/crc32';
 import { assert } from '../../util/assert.ts';
-import { compareBytes, copyOf, EMPTY, utf8 } from '../../util/bytes.ts';
+import { compareBytes, copyOf, copyShared, EMPTY, utf8 } from '../../util/bytes.ts';
 import type { Disk, DiskFile } from '../../env/env.ts';
 import { BlockBuilder } from './block.ts';
 import { buildFilter, DEFAULT_BITS_PER_KEY, hashKey } from './bloom-filter.ts';
@@ -436,7 +436,7 @@ export class TableWriter {
 
   #writePiece(payload: Uint8Array, compress = false): Handle {
     this.#reserve(payload.length + TRAILER_BYTES);
-    this.#buffer.set(payload, this.#buffered);
+    copyShared(this.#buffer, this.#buffered, payload);
     return this.#closePiece(payload.length, compress);
   }
 

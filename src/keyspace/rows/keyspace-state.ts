@@ -7,6 +7,7 @@
  * "databases"  256 × u8: physical database of each logical one
  * "counts"     see row-counts.ts
  * "expiring"   see expiring-counts.ts
+ * "ingested"   see ingested-counts.ts
  * "locks"      see locked-rows.ts
  * "mark…"      flush markers of a slot: see slot-marks.ts
  * "cells…"     cells that no head refers to any more: see cell-garbage.ts
@@ -23,6 +24,7 @@ import { Found, lookup, type Batch, type Store, type StoreHooks } from '../../en
 import { type FirstDue, rowDeadlines } from './deadline-index.ts';
 import { countExpiring } from './expiring-counts.ts';
 import { Head, headFlag, isDeletedHead, readHead, rowType } from './head.ts';
+import { INGESTED_KEY, replayIngested } from './ingested-counts.ts';
 import { LockedRows, LOCKS_KEY } from './locked-rows.ts';
 import { readNow } from './read-now.ts';
 import {
@@ -304,6 +306,7 @@ export class KeyspaceState {
         this.counts.expiring.addWritten(value);
       }
       if (sameKey(key, FLUSH_KEY)) this.readFlushMarks(value, true);
+      if (sameKey(key, INGESTED_KEY)) replayIngested(this.counts, value);
       if (sameKey(key, DROPPED_KEY)) this.replayDropped(value);
       const slot = slotOfMarkKey(key);
       if (slot !== undefined) this.replayMark(slot, value);

@@ -233,10 +233,24 @@ export class RowWriter implements WrittenRow {
     if (isLive !== wasLive) flags |= isLive ? headFlag.BORN : headFlag.DIED;
     after.flags = flags;
     this.putHead();
-    this.state.counts.sizes?.stage(key, keyLength, wasLive ? before : undefined, after);
     // WAL replay must see every head that changes the counts.
     const isCounted = ((flags | before.flags) & (headFlag.BORN | headFlag.DIED)) !== 0;
     if (mayReplace && !isCounted) batch.replaceLast();
+    this.putDerived(isLive);
+  }
+
+  /**
+   * Takes the place of `end` for a new row whose own records are ingested with the batch. `after` must be its stored head,
+   * and `apart` the value if that has the flag APART.
+   */
+  endIngested(apart: Bytes | undefined): void {
+    if (this.state.indexes !== undefined) this.string = apart;
+    this.putDerived(!isAbsentType(this.after.type));
+  }
+
+  private putDerived(isLive: boolean): void {
+    const { batch, key, keyLength, before, after, wasLive } = this;
+    this.state.counts.sizes?.stage(key, keyLength, wasLive ? before : undefined, after);
     const { firstDue, indexes } = this.state;
     indexRow(batch, firstDue, key, keyLength, before, after);
     if (isLinkedType(before.type) || isLinkedType(after.type))

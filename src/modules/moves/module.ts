@@ -3,7 +3,7 @@
 import { Failed } from '../../cluster/rpc.ts';
 import { defineClusterModule } from '../../kernel/module.ts';
 import { BULK_COPY } from '../../repl/moves/bulk-message.ts';
-import { BULK_PART } from '../../repl/moves/bulk-part.ts';
+import { BULK_PART, BULK_RUN_PART } from '../../repl/moves/bulk-part.ts';
 import { BulkSource } from '../../repl/moves/bulk-source.ts';
 import { BulkTarget } from '../../repl/moves/bulk-target.ts';
 import { SlotMoves } from '../../repl/moves/slot-moves.ts';
@@ -31,7 +31,7 @@ export const movesModule = defineClusterModule({
     repair: repairModule,
     topology: topologyModule,
   },
-  methods: [BULK_COPY, BULK_PART, SLOT_SIZES, REBALANCE, REBALANCE_NEWS],
+  methods: [BULK_COPY, BULK_PART, BULK_RUN_PART, SLOT_SIZES, REBALANCE, REBALANCE_NEWS],
   create({ env, engine: store, state, identity, server, peers, keeper }, needs) {
     const { replica, trees } = needs.replica;
     const { coordinator } = needs.coordinator;
@@ -41,14 +41,18 @@ export const movesModule = defineClusterModule({
     const progress = new RebalanceProgress({ env, keeper, peers });
     const ends = { env, view: keeper, store, replica, trees, know: repair.know };
     const source = new BulkSource({ ...ends, state, peers, newId: () => identity.hlc.next() });
-    const target = new BulkTarget({ ...ends, keyspace });
+    const target = new BulkTarget({ ...ends, keyspace, ingestion: store.ingestion });
     const copied = (slot: number, bytes: number): void => progress.copied(slot, bytes);
     const deps = moveDeps({ env, keeper, coordinator, replica, repair, peers, copied });
     const moves = new SlotMoves({ env, view: keeper, deps });
     const sizes = new SlotSizes({ timers: env.timers, store, state, view: keeper, replica, peers });
     peers.serve(BULK_COPY, async (request, { epoch }) => (await source.answer(request, epoch)) ?? CANNOT_SEND);
     peers.serve(BULK_PART, async (part, { from, epoch }) =>
-      (await target.take(from, part, epoch)) ? null : CANNOT_STORE,
+      (await target.take(from, part, epoch, false)) === undefined ? CANNOT_STORE : null,
+    );
+    peers.serve(
+      BULK_RUN_PART,
+      async (part, { from, epoch }) => (await target.take(from, part, epoch, true)) ?? CANNOT_STORE,
     );
     peers.serve(SLOT_SIZES, (slots) => sizes.answer(slots));
     peers.serve(REBALANCE, progress.onRequest);

@@ -62,3 +62,19 @@ export const BULK_PART = method({
   request: wire.rest,
   answer: wire.nothing,
 });
+
+/**
+ * Like BULK_PART, but the new replica may hold rows back until it has enough for an SSTable, or the snapshot ends. The answer
+ * is the first slot of which it does so, or 16,384. The rows of lower slots are durable.
+ */
+export const BULK_RUN_PART = method({
+  name: 'BULK_RUN_PART',
+  number: 130,
+  since: 'next',
+  needs: 'large-store',
+  route: 'replica → new replica',
+  purpose: 'add such a part to a sorted run, which is ingested as an SSTable',
+  priority: priority.REPAIR,
+  request: wire.rest,
+  answer: wire.u16,
+});

@@ -27,10 +27,11 @@ import {
   encodeDigests,
   encodeOpenedSnapshot,
   encodeSendReport,
+  type SendReport,
   type SendRequest,
   type SlotDigest,
 } from './bulk-message.ts';
-import { BULK_IDLE_MS, PART_BYTES, PART_TIMEOUT_MS, PartBuffers, BULK_PART } from './bulk-part.ts';
+import { BULK_IDLE_MS, PART_BYTES, PART_TIMEOUT_MS, PartBuffers, BULK_PART, BULK_RUN_PART } from './bulk-part.ts';
 import { SnapshotReader } from './snapshot-reader.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { copyJobOf } from './move-pace.ts';
@@ -184,28 +185,28 @@ export class BulkSource implements RowListener {
     open.expiry.cancel();
     open.expiry = env.timers.after(BULK_IDLE_MS, () => this.release(open));
     const reader = (open.reader ??= new SnapshotReader({ store, state, snapshot: open.snapshot, slots }));
-    let sent: ReadonlyMap<number, number> | undefined;
+    let report: SendReport | undefined;
     try {
-      sent = await this.sendParts(open, reader, request, epoch);
-      return sent && encodeSendReport({ nextSlot: reader.nextSlot, sent });
+      report = await this.sendParts(open, reader, request, epoch);
+      return report && encodeSendReport(report);
     } finally {
       open.isSending = false;
       reader.pause();
-      if (sent === undefined || reader.nextSlot === SLOT_COUNT) this.release(open);
+      if (report === undefined || reader.nextSlot === SLOT_COUNT) this.release(open);
     }
   }
 
-  /** Returns the bytes sent by slot once the target has stored them all, or undefined if it has not. */
+  /** Resolves once the target has taken all parts, or to undefined if it has not. */
   private async sendParts(
     open: OpenSnapshot,
     reader: SnapshotReader,
     { target, bytes, slots }: SendRequest,
     epoch: number,
-  ): Promise<ReadonlyMap<number, number> | undefined> {
+  ): Promise<SendReport | undefined> {
     const { clock, jobs } = this.options.env;
     const untilMs = monotonicMs(clock) + WORK_MS;
     const sent = new Map<number, number>();
-    const answers: Promise<boolean>[] = [];
+    const answers: Promise<number | undefined>[] = [];
     const job = copyJobOf(this.options.view, slots[0] ?? 0);
     let left = bytes;
     do {
@@ -220,24 +221,29 @@ export class BulkSource implements RowListener {
       if (!this.snapshots.has(open.id)) return undefined;
       answers.push(this.deliver(open, part, { target, epoch }));
       await jobs.pace(job, monotonicMs(clock) - beganMs);
-      if (answers.length === WINDOW_PARTS && (await answers.shift()) === false) return undefined;
+      if (answers.length === WINDOW_PARTS && (await answers.shift()) === undefined) return undefined;
     } while (left > 0 && reader.nextSlot < SLOT_COUNT && monotonicMs(clock) < untilMs);
-    const isStored = !(await Promise.all(answers)).includes(false);
-    return isStored && this.serves(slots, epoch) ? sent : undefined;
+    const heldSlots = await Promise.all(answers);
+    if (heldSlots.includes(undefined) || !this.serves(slots, epoch)) return undefined;
+    return { nextSlot: Math.min(reader.nextSlot, heldSlots.at(-1) as number), sent };
   }
 
+  /** Resolves to the first slot of which the target holds rows back, or to undefined after a failure. */
   private async deliver(
     open: OpenSnapshot,
     part: ByteWriter,
     to: { target: MemberId; epoch: number },
-  ): Promise<boolean> {
+  ): Promise<number | undefined> {
     const { view, peers } = this.options;
     const { target, epoch } = to;
-    if (!view.supports(target, 'bulk-copy')) return false;
-    const answer = await peers.ask(target, BULK_PART, part.written(), { epoch, timeoutMs: PART_TIMEOUT_MS });
-    const isStored = answer !== undefined;
+    if (!view.supports(target, 'bulk-copy')) return undefined;
+    const call = { epoch, timeoutMs: PART_TIMEOUT_MS };
+    const answer = await (view.supports(target, 'large-store')
+      ? peers.ask(target, BULK_RUN_PART, part.written(), call)
+      : peers.ask(target, BULK_PART, part.written(), call));
     // After a failure, the bus may still have the part in its queue.
-    if (isStored) open.buffers.giveBack(part);
-    return isStored;
+    if (answer === undefined) return undefined;
+    open.buffers.giveBack(part);
+    return answer ?? SLOT_COUNT;
   }
 }

@@ -13,12 +13,15 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { JobSpec } from '../../util/jobs.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { EngineError } from '../../engine/engine-error.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
+import type { Ingestion } from '../../engine/ingest/ingestion.ts';
 import type { Store } from '../../engine/store.ts';
 import { DiskError, type Env, monotonicMs, sleep, type Timer, tickEnd } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { HashTrees } from '../replica/hash-trees.ts';
 import type { Replica } from '../replica/replica.ts';
 import { BULK_IDLE_MS, PART_TIMEOUT_MS, PartBuffers } from './bulk-part.ts';
+import { RunLoader } from './run-loader.ts';
 import { PartLoader } from './part-loader.ts';
 import { copyJobOf, MOVE_JOB } from './move-pace.ts';
 
@@ -33,7 +36,8 @@ export interface BulkTargetOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly view: Pick<ClusterView, 'replicas' | 'isHealthy'>;
   readonly store: Store;
-  readonly keyspace: Pick<Keyspace, 'cellsAhead' | 'endCellsAhead'>;
+  readonly ingestion: Ingestion;
+  readonly keyspace: Pick<Keyspace, 'cellsAhead' | 'endCellsAhead' | 'features'>;
   readonly replica: Pick<Replica, 'loader' | 'journals' | 'isThere' | 'votesOn' | 'whenAllDurable'>;
   readonly trees: Pick<HashTrees, 'isKnown'>;
   /** Builds the slot's Merkle tree, if it is missing. */
@@ -52,20 +56,21 @@ export class BulkTarget {
   }
 
   /**
-   * Stores a part, and resolves to true once it is durable. The payload need only be valid during the call. Throws
-   * `DamagedError` at once if the header is malformed, and never rejects.
+   * Takes a part of BULK_PART or, with `mayHold`, of BULK_RUN_PART. Resolves to the slot below which all rows so far are
+   * durable, or to undefined after a failure. The payload need only be valid during the call. Throws `DamagedError` at once
+   * if the header is malformed, and never rejects.
    */
-  take(from: NodeName, payload: Uint8Array, epoch: number): Promise<boolean> {
+  take(from: NodeName, payload: Uint8Array, epoch: number, mayHold: boolean): Promise<number | undefined> {
     const header = new ByteReader(payload);
     const name = `${from} ${header.u64()}`;
     const number = header.u32();
     if (number === 0 && !this.isClosed && !this.copies.has(name)) {
-      this.copies.set(name, new ArrivingCopy(this.options, epoch, () => this.copies.delete(name)));
+      this.copies.set(name, new ArrivingCopy(this.options, epoch, mayHold, () => this.copies.delete(name)));
     }
     const copy = this.copies.get(name);
     if (copy?.nextPart !== number || this.waitingBytes > MAX_WAITING_BYTES) {
       copy?.end();
-      return Promise.resolve(false);
+      return Promise.resolve(undefined);
     }
     return this.store(copy, header.raw(header.left));
   }
@@ -75,15 +80,15 @@ export class BulkTarget {
     for (const copy of this.copies.values()) copy.end();
   }
 
-  private async store(copy: ArrivingCopy, entries: Uint8Array): Promise<boolean> {
+  private async store(copy: ArrivingCopy, entries: Uint8Array): Promise<number | undefined> {
     const { length } = entries;
     const part = copy.buffers.take().raw(entries);
     this.waitingBytes += length;
-    const isStored = await copy.queue(part.written());
+    const heldSlot = await copy.queue(part.written());
     this.waitingBytes -= length;
     copy.buffers.giveBack(part);
-    if (isStored) await new Promise<void>((resolve) => this.options.replica.whenAllDurable(resolve));
-    return isStored;
+    if (heldSlot !== undefined) await new Promise<void>((resolve) => this.options.replica.whenAllDurable(resolve));
+    return heldSlot;
   }
 }
 
@@ -94,7 +99,7 @@ class ArrivingCopy {
   private readonly options: BulkTargetOptions;
   private readonly epoch: number;
   private readonly onEnd: () => void;
-  private previous = Promise.resolve(true);
+  private previous = Promise.resolve<number | undefined>(undefined);
   private expiry: Timer | undefined = undefined;
   private isOver = false;
   /** When the current step began, and until when the current part may wait. */
@@ -103,22 +108,25 @@ class ArrivingCopy {
   /** All slots of a copy have the same replicas, so the first one decides. */
   private job: JobSpec | undefined = undefined;
   private readonly loader: PartLoader;
+  private readonly runs: RunLoader | undefined;
 
-  constructor(options: BulkTargetOptions, epoch: number, onEnd: () => void) {
+  constructor(options: BulkTargetOptions, epoch: number, mayHold: boolean, onEnd: () => void) {
     this.options = options;
     this.epoch = epoch;
     this.onEnd = onEnd;
+    const { clock } = options.env;
+    const steps = { ...options, checkSlot: (slot: number) => this.checkSlot(slot), rest: () => this.rest() };
+    const resume = (): void => void (this.resumedMs = monotonicMs(clock));
+    this.runs = mayHold ? new RunLoader({ ...steps, clock, resume }) : undefined;
     this.loader = new PartLoader({
-      keyspace: options.keyspace,
-      replica: options.replica,
-      checkSlot: (slot) => this.checkSlot(slot),
+      ...steps,
+      runs: this.runs,
       buildTree: (slot) => (options.trees.isKnown(slot) ? undefined : options.know(slot)),
-      rest: () => this.rest(),
     });
   }
 
-  /** Stores the entries of the next part after those of the earlier ones. Resolves to false if that fails. */
-  queue(entries: Uint8Array): Promise<boolean> {
+  /** Stores the entries of the next part after those of the earlier ones. Resolves like `BulkTarget.take`. */
+  queue(entries: Uint8Array): Promise<number | undefined> {
     const { clock, timers } = this.options.env;
     const untilMs = monotonicMs(clock) + MAX_STALL_MS;
     this.nextPart++;
@@ -136,7 +144,7 @@ class ArrivingCopy {
     this.onEnd();
   }
 
-  private async storePart(entries: Uint8Array, untilMs: number): Promise<boolean> {
+  private async storePart(entries: Uint8Array, untilMs: number): Promise<number | undefined> {
     const { env, store } = this.options;
     await tickEnd(env.timers);
     while (store.writeDelayMs > 0 && monotonicMs(env.clock) < untilMs) await sleep(env.timers, STALL_POLL_MS);
@@ -144,15 +152,16 @@ class ArrivingCopy {
       this.resumedMs = monotonicMs(env.clock);
       this.untilMs = untilMs;
       const isStored = await this.loader.store(entries);
+      const heldSlot = isStored ? (this.runs?.heldSlot ?? SLOT_COUNT) : undefined;
       if (this.loader.isOver) this.end();
       else await this.rest();
-      return isStored;
+      return heldSlot;
     } catch (error) {
       if (!(error instanceof EngineError || error instanceof DiskError || error instanceof DamagedError)) throw error;
       const level = error instanceof EngineError && error.code === 'refused' ? 'debug' : 'warn';
       env.log[level]('failed to store the keys of a slot that is moving to this node', { cause: error.message });
       this.end();
-      return false;
+      return undefined;
     }
   }
 
@@ -166,6 +175,7 @@ class ArrivingCopy {
 
   private checkSlot(slot: number): void {
     const { view, replica } = this.options;
+    if (this.isOver) throw new EngineError('refused', 'the copy has ended');
     if (!replica.isThere(slot) || !replica.votesOn(slot, this.epoch))
       throw new EngineError('refused', `this node does not serve slot ${slot} in the epoch of the move`);
     this.job ??= copyJobOf(view, slot);

@@ -16,12 +16,10 @@ import { Head, headFlag, isHead, readHead } from '../../keyspace/rows/head.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import { databaseOfHead, HEAD_OVERHEAD, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { LoadedRow } from '../replica/row-loader.ts';
+import type { LoadedRow } from '../replica/row-run.ts';
 import type { SlotFill } from '../replica/slot-fill.ts';
 import { entryKind } from './bulk-part.ts';
-
-/** This many small rows take a few tenths of a millisecond to store. */
-const ROWS_PER_STEP = 64;
+import { ROWS_PER_STEP, type RunLoader } from './run-loader.ts';
 
 export interface PartLoaderOptions {
   readonly keyspace: Pick<Keyspace, 'cellsAhead' | 'endCellsAhead'>;
@@ -32,6 +30,8 @@ export interface PartLoaderOptions {
   buildTree?(slot: number): Promise<void> | undefined;
   /** Is awaited between the steps of a part. Without it, a part is stored in one step. */
   rest?(): Promise<void>;
+  /** Holds rows back, to ingest them. Without it, all rows of a part are written when `store` resolves. */
+  readonly runs?: RunLoader | undefined;
 }
 
 export class PartLoader {
@@ -55,6 +55,7 @@ export class PartLoader {
    * `EngineError` or what `checkSlot` throws, after which the caller must call `end`.
    */
   async store(entries: Uint8Array): Promise<boolean> {
+    if (this.options.runs?.isOverdue === true) await this.options.runs.advance();
     for (let at = 0; !this.isOver;) {
       const stop = this.storeEntries(entries, at);
       if (stop === undefined) return true;
@@ -67,6 +68,7 @@ export class PartLoader {
   end(): void {
     if (this.isOver) return;
     this.isOver = true;
+    this.options.runs?.discard();
     if (this.fill !== undefined) this.options.replica.loader.leave(this.fill);
     if (this.collection !== undefined) this.options.keyspace.endCellsAhead(this.collection.cells);
   }
@@ -97,8 +99,8 @@ export class PartLoader {
     const kind = reader.u8();
     const { collection } = this;
     if (collection === undefined && kind === entryKind.ROW) return this.storeRow(reader);
-    if (collection === undefined && kind === entryKind.SNAPSHOT_END && reader.left === 0) this.end();
-    else if (collection !== undefined && kind === entryKind.ELEMENT) {
+    if (collection === undefined && kind === entryKind.SNAPSHOT_END && reader.left === 0) return this.endSnapshot();
+    if (collection !== undefined && kind === entryKind.ELEMENT) {
       collection.cells.add(reader.u8(), reader.block(), reader.block());
     } else if (collection !== undefined && kind === entryKind.COLLECTION_END) return this.endCollection(collection);
     else throw new DamagedError('a part has an entry that is unknown or out of place');
@@ -106,7 +108,7 @@ export class PartLoader {
   }
 
   private storeRow(reader: ByteReader): Promise<void> | undefined {
-    if (this.options.rest !== undefined && ++this.rowsInStep > ROWS_PER_STEP) {
+    if (this.options.rest !== undefined && this.rowsInStep >= ROWS_PER_STEP) {
       this.rowsInStep = 0;
       this.options.replica.loader.write();
       return this.options.rest();
@@ -121,7 +123,12 @@ export class PartLoader {
     const apart = (head.flags & headFlag.APART) === 0 ? undefined : reader.block();
     const wait = this.prepareSlot(name);
     if (wait !== undefined) return wait;
-    if ((head.flags & headFlag.CELLS) === 0) return this.add({ name, head, apart });
+    const row = { name, head, apart };
+    const outcome = this.options.runs?.offer(row, stored);
+    if (outcome === 'held') return undefined;
+    if (outcome === 'full') return this.storeRun();
+    this.rowsInStep++;
+    if ((head.flags & headFlag.CELLS) === 0) return this.add(row);
     const version = { stamp: head.stamp, actor: head.actor };
     const cells = this.options.keyspace.cellsAhead({ head: name, headLength: name.length }, version);
     // The head outlives this part, so it gets its own memory.
@@ -129,6 +136,17 @@ export class PartLoader {
     head.generation = cells.generation;
     this.collection = { row: { name: cells.head, head, apart }, cells };
     cells.begin();
+    return undefined;
+  }
+
+  private storeRun(): Promise<void> | undefined {
+    this.options.replica.loader.write();
+    return this.options.runs?.advance();
+  }
+
+  private endSnapshot(): Promise<void> | undefined {
+    if ((this.options.runs?.heldSlot ?? SLOT_COUNT) < SLOT_COUNT) return this.storeRun();
+    this.end();
     return undefined;
   }
 

@@ -1,6 +1,7 @@
 /**
- * Stores many rows of another replica as one write batch, for a bulk copy (moves/bulk-target.ts). The rows pass through the
- * row writer, so counts, Merkle trees, expiry, secondary indexes and eviction follow as they do for any other write.
+ * Stores many rows of another replica as one write batch or one ingested SSTable, for a bulk copy (moves/bulk-target.ts). The
+ * rows pass through the row writer, so counts, Merkle trees, expiry, secondary indexes and eviction follow as they do for any
+ * other write.
  *
  * Requires: each version is known to be chosen. Storing it is then not a vote, and so it ignores this replica's promises.
  * It still never replaces a newer version.
@@ -12,30 +13,24 @@
 
 import { type Bytes, EMPTY, latin1 } from '../../util/bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
+import type { PreparedRun } from '../../engine/ingest/ingestion.ts';
+import { INGESTED_KEY, IngestedCounts } from '../../keyspace/rows/ingested-counts.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
 import type { CellMemory } from '../../keyspace/cells/cell-memory.ts';
-import { Head, headFlag, isAbsentType, readHead, rowType } from '../../keyspace/rows/head.ts';
+import { Head, headFlag, isAbsentType, isLinkedType, readHead, rowType } from '../../keyspace/rows/head.ts';
 import type { KeyspaceState, RowListener } from '../../keyspace/rows/keyspace-state.ts';
-import { databaseOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
+import { databaseOfHead, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { isMarkRow, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import { RowWriter } from '../../keyspace/rows/row-writer.ts';
+import { isIndexable, RowWriter } from '../../keyspace/rows/row-writer.ts';
 import { compareVersions } from '../../keyspace/versions/version.ts';
 import type { BallotClock } from '../register/acceptor.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
 import type { MarkApply } from './mark-apply.ts';
 import type { ReplicaRows } from './replica-rows.ts';
+import type { LoadedRow, RowRun } from './row-run.ts';
 import { SlotFill } from './slot-fill.ts';
 
 const NO_CHANGES = { staged: [] } as const;
-
-/** A row of another replica. Its bytes must stay valid until it is written. */
-export interface LoadedRow {
-  readonly name: Bytes;
-  /** With flag CELLS, `generation` must be that of a local copy of the cells (cells-ahead.ts). */
-  readonly head: Head;
-  /** The value of a head with flag APART. */
-  readonly apart: Bytes | undefined;
-}
 
 export interface RowLoaderOptions {
   readonly store: Store;
@@ -141,6 +136,54 @@ export class RowLoader implements RowListener {
       state.wrote(name, 0, name.length, i === names.length - 1 ? replaced : undefined, this.heads[i] as Head);
     }
     this.reporting = undefined;
+  }
+
+  /**
+   * Whether the row may be part of a run. The others have cells, must be seen by WAL replay, or have so many index entries
+   * that a whole run of them would hold up the event loop.
+   */
+  mayIngest({ name, head }: LoadedRow): boolean {
+    const { state, clock } = this.options;
+    if ((head.flags & (headFlag.CELLS | headFlag.LOCKED)) !== 0 || databaseOfHead(name) === SYSTEM_DATABASE)
+      return false;
+    if (isLinkedType(head.type) || (state.indexes !== undefined && isIndexable(head.type))) return false;
+    return (head.expiresAtMs === 0 || !isAbsentType(head.type)) && clock.observe(head.stamp);
+  }
+
+  /**
+   * Commits a run together with all that is derived from its rows. Requires: the batch is empty, and `merged` has every
+   * row with a conflict, each of which has passed through `add` since the run was prepared. Throws `EngineError`.
+   */
+  ingest(run: RowRun, prepared: PreparedRun, merged: ReadonlySet<number>): void {
+    const { state, promises } = this.options;
+    const { writer, before } = this;
+    const { records } = run;
+    const head = new Head();
+    const counts = new IngestedCounts();
+    writer.clear();
+    before.reset();
+    const added = run.rows.filter((row) => {
+      const { name, apart } = run.read(row, head);
+      const database = databaseOfHead(name);
+      const slot = slotOfHead(name);
+      if (merged.has(row) || state.isFlushed(database, slot, head.stamp, head.actor) || state.isGone(slot, head)) {
+        for (const index of apart === undefined ? [row] : [row, row + 1]) {
+          if (!prepared.conflicts.has(index)) writer.batch.delete(records.key(index));
+        }
+        return false;
+      }
+      promises.noteVersion(slot, head);
+      writer.begin(name, name.length, before, false).copy(head);
+      writer.endIngested(apart);
+      if (!isAbsentType(head.type)) counts.add(database, slot, head.expiresAtMs);
+      return true;
+    });
+    writer.batch.put(INGESTED_KEY, counts.encode());
+    prepared.commit(writer.batch, () => writer.write());
+    for (const row of added) {
+      run.readHead(row, head);
+      state.wrote(records.bytes, records.keyStart(row), records.valueStart(row), undefined, head);
+    }
   }
 
   /** Forgets the rows that have not been written, as is necessary after an error. */

@@ -108,6 +108,11 @@ const FIELDS: Readonly<Record<string, Described>> = {
     type: 'counter',
     help: 'bytes of values that garbage collection has moved',
   },
+  ingested_bytes: {
+    name: 'ingested_bytes_total',
+    type: 'counter',
+    help: 'bytes that moves have stored as files, past the WAL',
+  },
   tables_damaged: { type: 'gauge', help: 'SSTables and blob files with a checksum error' },
   compaction_debt_bytes: { type: 'gauge', help: 'bytes that compaction still has to rewrite' },
   compaction_written_bytes: {

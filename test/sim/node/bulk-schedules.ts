@@ -43,8 +43,8 @@ async function everyReplicaLacksAWrite(seed: number): Promise<string | undefined
 }
 
 /** Clients overwrite and delete keys after the snapshot was taken, but before its rows arrive. */
-async function writtenBehindSnapshot(seed: number): Promise<string | undefined> {
-  const scene = await RebalanceScene.open({ seed, nodes: 3, later: 1, keys: 0 });
+async function writtenBehindSnapshot(seed: number, ingests = false): Promise<string | undefined> {
+  const scene = await RebalanceScene.open({ seed, nodes: 3, later: 1, keys: 0, ingests });
   const { stage } = scene;
   // The keys arrive in the order of their slots and names. So the writes come in the middle of one slot, and before the other.
   const [first, second] = ['{a}', '{b}'].sort((a, b) => slotOfRow(rowOf(a)) - slotOfRow(rowOf(b))) as [string, string];
@@ -60,8 +60,13 @@ async function writtenBehindSnapshot(seed: number): Promise<string | undefined> 
     ['SET', keys[2], 'new'],
   ]);
   await scene.untilIdle(3);
+  if (ingests && scene.machine(3).ingestedRuns === 0) return 'nothing was ingested';
   const found = `${await stage.ask(3, 'MGET', ...keys)} ${await stage.ask(3, 'DBSIZE')}`;
   return found === '[nil $new $new] :22' ? stage.violations[0] : `MGET and DBSIZE were answered with ${found}`;
 }
 
-export const bulkSchedules = { everyReplicaLacksAWrite, writtenBehindSnapshot };
+export const bulkSchedules = {
+  everyReplicaLacksAWrite,
+  writtenBehindSnapshot,
+  writtenBehindRun: (seed: number) => writtenBehindSnapshot(seed, true),
+};

@@ -30,6 +30,7 @@ const COMPANY_CHANCES = {
 /** The share of the seeds in which keys are ordered, those of the other companies too. */
 const RANGES_CHANCE = 0.35;
 const DELETIONS_CHANCE = 0.25;
+const SPREAD_CHANCE = 0.3;
 
 export function hasLinkedCentres(seed: number): boolean {
   return new Prng(seed).split('shape').chance(0.2);
@@ -73,7 +74,7 @@ export function drawCombination(seed: number): Partial<Swarm> {
     (name) => name !== 'cache' || !episodes.includes('minority'),
   );
   return {
-    episodes,
+    episodes: new Prng(seed).split('spread').chance(SPREAD_CHANCE) ? [...episodes, 'spread'] : episodes,
     losesWrites,
     appendfsync: isDurable ? 'always' : 'everysec',
     companies,
@@ -96,6 +97,7 @@ export function drawCombination(seed: number): Partial<Swarm> {
     purgeMarginsMs: [1_200, 2_000],
     missChance: random.pick([0, 0, 0.02, 0.3]),
     blobValueBytes: new Prng(seed).split('blob files').pick([undefined, undefined, undefined, 16, 100]),
+    ingests: new Prng(seed).split('ingestion').chance(0.75),
     // The plain runs have these faults. Beside an episode they could destroy the last copy of a write.
     disk: noFaults(),
     joins: false,

@@ -196,6 +196,29 @@ export class Episodes {
     await this.until(() => isSettled(nodes(), machines.length), 'the slots do not get their replicas back');
   }
 
+  /** Every member becomes a replica of every slot while the clients work, and then the added replicas are dropped. */
+  private async spread([member]: Replicas): Promise<void> {
+    const { machines, swarm } = this.world;
+    if (machines.length === swarm.replicas) return;
+    await this.recover('before the slots spread');
+    if (swarm.ingests === true)
+      await this.until(
+        () => member.node?.storage.engine.formats.request() === true,
+        'the feature large-store stays off',
+      );
+    for (const replicas of [machines.length, swarm.replicas]) {
+      await this.order(member, ['KV.REBALANCE', 'APPLY', 'REPLICAS', String(replicas)]);
+      await this.until(
+        () =>
+          isSettled(
+            machines.map(({ node }) => node),
+            machines.length,
+          ),
+        `the slots do not get ${replicas} replicas`,
+      );
+    }
+  }
+
   /** The cluster is backed up while its clients work. The restored copy must show one moment, and all earlier writes. */
   private async backup([member]: Replicas): Promise<void> {
     const { client, world } = this;

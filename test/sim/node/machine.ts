@@ -7,6 +7,7 @@ import { Config } from '../../../src/config/config.ts';
 import { NO_MACHINE } from '../../../src/run/machine.ts';
 import type { Env, Log, LogFields } from '../../../src/env/env.ts';
 import { assert, must } from '../../../src/util/assert.ts';
+import type { Engine } from '../../../src/engine/engine.ts';
 import { FileManifest } from '../../../src/engine/manifest/file.ts';
 import { Node } from '../../../src/node/node.ts';
 import { noProgress } from '../../../src/tools/progress.ts';
@@ -68,6 +69,9 @@ export class Machine {
   /** Whether the node writes blob files however little data it has. It counts from the next start. */
   usesBlobFiles = false;
   misses = 0;
+  /** The sorted runs that earlier lives have ingested. */
+  private ingestedBefore = 0;
+  private engine: Engine | undefined;
   life: Life;
   lives = 0;
   fatals = 0;
@@ -93,6 +97,10 @@ export class Machine {
     this.host = world.network.addHost(options.name, true);
     this.disk = new SimDisk({ loop: world.loop, random: this.random.split('disk'), image: options.image });
     this.life = world.loop.life();
+  }
+
+  get ingestedRuns(): number {
+    return this.ingestedBefore + (this.engine?.ingestion.committedRuns ?? 0);
   }
 
   /** The process runs, though it may not serve yet. */
@@ -134,6 +142,8 @@ export class Machine {
       (node) => {
         if (!life.alive) return;
         this.node = node;
+        this.ingestedBefore = this.ingestedRuns;
+        this.engine = node.storage.engine;
         if (this.missChance > 0) this.chill(node, life);
         if (this.usesBlobFiles) this.flushOften(node, life);
         world.note(`${this.name} serves`);

@@ -53,6 +53,16 @@ export const rebalanceMutants = {
     schedule: 'writtenBehindSnapshot',
     seed: 1,
   },
+  ingestsConflicts: {
+    why: 'a new replica counts an ingested row although a client has written its key',
+    file: 'repl/replica/row-loader.js',
+    find: 'merged.has(row)',
+    replace: 'false',
+    nodes: 3,
+    swarm: {},
+    schedule: 'writtenBehindRun',
+    seed: 1,
+  },
   missesWritesDuringFill: {
     why: 'a bulk copy takes a row for absent that a client has written since the copy of its slot began',
     file: 'repl/replica/row-loader.js',

@@ -2,6 +2,7 @@
 
 import { must } from '../../../src/util/assert.ts';
 import { Prng } from '../prng.ts';
+import { engineOf } from './inside-repair.ts';
 import type { Machine } from './machine.ts';
 import { CLIENT_PORT, machineName } from './setting.ts';
 import { Stage } from './stage.ts';
@@ -37,9 +38,14 @@ export class RebalanceScene {
     later: number;
     keys: number;
     flags?: readonly string[];
+    /** Whether a new replica ingests even the smallest run of rows. */
+    ingests?: boolean;
   }): Promise<RebalanceScene> {
-    const stage = await Stage.open({ ...options, appendfsync: 'everysec', requestTimeoutMs: 5_000 });
+    const flags = [...(options.flags ?? []), ...(options.ingests === true ? ['--ingest-min-size', '1'] : [])];
+    const stage = await Stage.open({ ...options, flags, appendfsync: 'everysec', requestTimeoutMs: 5_000 });
     const scene = new RebalanceScene(stage.withFastDisks(), options.seed, options.keys);
+    if (options.ingests === true)
+      await stage.until(() => engineOf(scene.machine(0)).formats.request(), 'the feature is on', 50);
     for (const keys of scene.keyGroups()) {
       await stage.askAll(
         0,

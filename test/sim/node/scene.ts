@@ -84,6 +84,7 @@ export interface SceneResult {
   readonly injected: number;
   readonly fatals: number;
   readonly misses: number;
+  readonly ingested: number;
   readonly events: number;
   readonly virtualMs: number;
   /** The last things that happened. */
@@ -257,6 +258,7 @@ class Scene extends SimCluster {
         hasSmallPieces: swarm.companies.includes('pieces'),
         directives: {
           ...(swarm.companies.includes('cache') ? CACHE_DIRECTIVES : {}),
+          ...(swarm.ingests === true ? { 'ingest-min-size': '1' } : {}),
           ...(swarm.blobValueBytes === undefined ? {} : { 'blob-min-value-size': String(swarm.blobValueBytes) }),
         },
         index,
@@ -505,6 +507,7 @@ class Scene extends SimCluster {
       cuts: this.trouble.cuts,
       injected: sum(this.network.injected) + this.machines.reduce((total, { disk }) => total + sum(disk.injected), 0),
       fatals: this.machines.reduce((total, { fatals }) => total + fatals, 0),
+      ingested: this.machines.reduce((total, { ingestedRuns }) => total + ingestedRuns, 0),
       misses: this.machines.reduce((total, { misses }) => total + misses, 0),
       events: this.loop.eventCount,
       virtualMs: Math.round(this.loop.nowUs / 1000),

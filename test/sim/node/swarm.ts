@@ -35,7 +35,7 @@ export type CompanyName =
   | 'cache';
 
 /** Faults that take several steps: see episodes.ts. */
-export type EpisodeName = 'outage' | 'powerCut' | 'snapshot' | 'stops' | 'minority' | 'shrink' | 'backup';
+export type EpisodeName = 'outage' | 'powerCut' | 'snapshot' | 'stops' | 'minority' | 'shrink' | 'backup' | 'spread';
 
 /** Of the seeds so many have each of the later companies. */
 const LATER_COMPANY_CHANCE = 0.2;
@@ -78,6 +78,8 @@ export interface Swarm {
   readonly missChance: number;
   /** `blob-min-value-size` for a run whose nodes flush often, so that they read from blob files. */
   readonly blobValueBytes?: number | undefined;
+  /** Whether a new replica ingests even the smallest run of rows. */
+  readonly ingests?: boolean;
   /** Mean time between troubles. */
   readonly troubleMs: number;
   readonly kills: boolean;
