@@ -7,7 +7,7 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { copyInto, copyOf } from '../../util/bytes.ts';
+import { copyInto, copyOf, Viewer } from '../../util/bytes.ts';
 import type { Disk } from '../../env/env.ts';
 import type { RangeTombstones } from '../table/range-tombstones.ts';
 import { kind, type Kind } from '../log/record.ts';
@@ -51,6 +51,8 @@ export class TableOutput {
   /** First key of the table being written; undefined for the first table. */
   #from: Uint8Array | undefined;
   #used = 0;
+  readonly #keys = new Viewer();
+  readonly #values = new Viewer();
 
   constructor(options: OutputOptions) {
     this.#options = options;
@@ -92,7 +94,10 @@ export class TableOutput {
   ): void {
     this.#writer ??= this.#open();
     if (valueEnd - valueStart >= this.#minBlobBytes && recordKind === kind.PUT) {
-      const length = this.#separate(keyBytes.subarray(keyStart, keyEnd), valueBytes.subarray(valueStart, valueEnd));
+      const length = this.#separate(
+        this.#keys.view(keyBytes, keyStart, keyEnd),
+        this.#values.view(valueBytes, valueStart, valueEnd),
+      );
       if (length > 0) {
         this.#writer.add(keyBytes, keyStart, keyEnd, kind.REFERENCE, sequence, this.#reference, 0, length);
         return;

@@ -1,12 +1,13 @@
 /** Puts in ascending order of their keys, in shared memory, from which a thread writes an SSTable (ingestion.ts). */
 
-import { type Bytes, compareRanges, copyInto, copyShared } from '../../util/bytes.ts';
+import { type Bytes, compareRanges, copyInto, copyShared, Viewer } from '../../util/bytes.ts';
 
 /** The caller of a commit works on every record in one tick, so their number is limited too. */
 const MAX_RECORDS = 32 * 1024;
 
 export class SortedRun {
   count = 0;
+  readonly #viewer = new Viewer();
   readonly bytes: Uint8Array;
   /** Record i has its key from offsets[2i] on, and its value in [offsets[2i + 1], offsets[2i + 2]). */
   readonly offsets = new Uint32Array(new SharedArrayBuffer(4 * (2 * MAX_RECORDS + 1)));
@@ -59,7 +60,7 @@ export class SortedRun {
   }
 
   key(index: number): Uint8Array {
-    return this.bytes.subarray(this.keyStart(index), this.valueStart(index));
+    return this.#viewer.view(this.bytes, this.keyStart(index), this.valueStart(index));
   }
 
   /** Returns the number of keys below key[start, end). */

@@ -35,7 +35,7 @@
 
 import { crc32c } from '@node-rs/crc32';
 import { assert } from '../../util/assert.ts';
-import { compareBytes, copyOf, copyShared, EMPTY, utf8 } from '../../util/bytes.ts';
+import { compareBytes, copyOf, copyShared, EMPTY, utf8, Viewer } from '../../util/bytes.ts';
 import type { Disk, DiskFile } from '../../env/env.ts';
 import { BlockBuilder } from './block.ts';
 import { buildFilter, DEFAULT_BITS_PER_KEY, hashKey } from './bloom-filter.ts';
@@ -147,6 +147,7 @@ export class TableWriter {
   readonly #file: DiskFile;
   #buffer = spareBuffers.pop() ?? new Uint8Array(BUFFER_BYTES);
   #buffered = 0;
+  readonly #pieces = new Viewer();
   /** Bytes written to the file. */
   #written = 0;
   readonly #block = new BlockBuilder();
@@ -450,7 +451,7 @@ export class TableWriter {
     if (packed !== undefined) buffer.set(packed, start);
     const end = start + (packed?.length ?? payloadBytes);
     buffer[end] = packed === undefined ? encoding.RAW : encoding.LZ4;
-    const checksum = pieceChecksum(buffer.subarray(start, end + 1), this.#options.number, offset);
+    const checksum = pieceChecksum(this.#pieces.view(buffer, start, end + 1), this.#options.number, offset);
     buffer[end + 1] = checksum;
     buffer[end + 2] = checksum >>> 8;
     buffer[end + 3] = checksum >>> 16;
