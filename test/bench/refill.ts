@@ -21,6 +21,7 @@ const HELP = `npm run bench -- refill [options]
   --limit N        the limit of the row "limited", in MB a second (default 25)
   --only LIST      of grow,refill,limited (default all); the cluster grows in any case
   --budget SIZE    the memory-budget of every node, such as 256mb (default: that of the server)
+  --ingest SIZE    the ingest-min-size of every node; with 0, all rows go through the WAL
 `;
 
 const MB = 1e6;
@@ -228,6 +229,7 @@ export async function run(words: readonly string[]): Promise<void> {
         limit: { type: 'string', default: '25' },
         only: { type: 'string', default: 'grow,refill,limited' },
         budget: { type: 'string' },
+        ingest: { type: 'string' },
       },
     },
     ['megabytes', 'bytes', 'fields', 'limit'],
@@ -235,6 +237,7 @@ export async function run(words: readonly string[]): Promise<void> {
   const data = new Dataset(Number(values.megabytes), Number(values.bytes), Number(values.fields));
   const wanted = values.only.split(',');
   const flags = values.budget === undefined ? [] : ['--memory-budget', values.budget];
+  if (values.ingest !== undefined) flags.push('--ingest-min-size', values.ingest);
   console.log(
     `${await machine()}\n${whole(data.values)} values of ${data.valueBytes} bytes in ${whole(data.keys)} keys\n`,
   );
