@@ -24,14 +24,14 @@ function keysIn(memtable: Memtable): string[] {
 /** Long shared prefixes, keys that are prefixes of each other, few different bytes. */
 const key = fc
   .tuple(
-    fc.constantFrom('', 'a', 'aaaaaaaaaaaaaaaaaaaa', 'aaaaaaaaaaaaaaaaaaab', 'zz'),
+    fc.constantFrom('', 'a', 'aaaaaaaaaaaaaaaaaaaa', 'aaaaaaaaaaaaaaaaaaab', 'a'.repeat(40), 'zz'),
     fc.uint8Array({ minLength: 1, maxLength: 12, max: 2 }),
   )
   .map(([prefix, rest]) => concatBytes(Buffer.from(prefix), rest));
 
 test('keys that come in slices stand in order and are found', () => {
   fc.assert(
-    fc.property(fc.array(fc.array(key, { maxLength: 300 }), { maxLength: 6 }), key, (slices, probe) => {
+    fc.property(fc.array(fc.array(key, { maxLength: 300, size: 'max' }), { maxLength: 6 }), key, (slices, probe) => {
       const arena = new Arena(1 << 18, 1, 1, 1);
       const memtable = new Memtable(arena, 1 << 18, { seed: 7, multiplier: 9 });
       const all = new Map<string, Uint8Array>();
@@ -54,7 +54,7 @@ test('keys that come in slices stand in order and are found', () => {
       const below = [...all.values()].filter((each) => compareBytes(each, probe) < 0).length;
       assert.equal(place, below);
     }),
-    { numRuns: 60 },
+    { numRuns: 30 },
   );
 });
 

@@ -21,37 +21,43 @@ const BLOCK_KEYS = 256;
 
 const FIRST_DIRECTORY_BLOCKS = 16;
 
+/**
+ * The words of a digest. The directory needs more: its keys share no prefix, but long runs of them do, such as the entries
+ * of an index.
+ */
+const BLOCK_WORDS = 2;
+const DIRECTORY_WORDS = 7;
+
+/** The digest of the key that is being searched for. */
+const sought = new Int32Array(DIRECTORY_WORDS);
+
 /** A list of keys in order, by the offsets of their records. */
 class KeyList {
-  offsets: Uint32Array;
-  /** Bytes [skip, skip + 4) and [skip + 4, skip + 8) of each key, as `fourBytes` gives them. */
-  high: Int32Array;
-  low: Int32Array;
+  /** For each key its offset, and then its digest: the bytes from `skip` on, as `fourBytes` gives them. */
+  entries: Int32Array;
+  /** The words of an entry. */
+  readonly width: number;
   count = 0;
   skip = 0;
 
-  constructor(capacity: number) {
-    this.offsets = new Uint32Array(capacity);
-    this.high = new Int32Array(capacity);
-    this.low = new Int32Array(capacity);
+  constructor(capacity = BLOCK_KEYS, digestWords = BLOCK_WORDS) {
+    this.width = 1 + digestWords;
+    this.entries = new Int32Array(capacity * this.width);
+  }
+
+  offset(at: number): number {
+    return (this.entries[at * this.width] as number) >>> 0;
   }
 
   /** Makes room at index `at`; the caller fills it. */
   open(at: number): void {
-    this.offsets.copyWithin(at + 1, at, this.count);
-    this.high.copyWithin(at + 1, at, this.count);
-    this.low.copyWithin(at + 1, at, this.count);
+    const { entries, width, count } = this;
+    if (count * width === entries.length) {
+      this.entries = new Int32Array(2 * entries.length);
+      this.entries.set(entries);
+    }
+    if (at < count) this.entries.copyWithin((at + 1) * width, at * width, count * width);
     this.count++;
-  }
-
-  grow(): void {
-    const { offsets, high, low } = this;
-    this.offsets = new Uint32Array(offsets.length * 2);
-    this.high = new Int32Array(offsets.length * 2);
-    this.low = new Int32Array(offsets.length * 2);
-    this.offsets.set(offsets);
-    this.high.set(high);
-    this.low.set(low);
   }
 }
 
@@ -60,7 +66,7 @@ export class SortedKeys {
   readonly #arena: Arena;
   readonly #blocks: KeyList[] = [];
   /** The first key of each block. */
-  readonly #directory = new KeyList(FIRST_DIRECTORY_BLOCKS);
+  readonly #directory = new KeyList(FIRST_DIRECTORY_BLOCKS, DIRECTORY_WORDS);
   /** The place in its block behind the key that was inserted last. */
   #next = 0;
 
@@ -77,7 +83,7 @@ export class SortedKeys {
   }
 
   offsetAt(block: number, index: number): number {
-    return (this.#blocks[block] as KeyList).offsets[index] as number;
+    return (this.#blocks[block] as KeyList).offset(index);
   }
 
   /** Adds the keys of these records. Requires: they ascend, and none of them is there. */
@@ -88,7 +94,7 @@ export class SortedKeys {
     let from = 0;
     if (this.#blocks.length === 0) {
       const first = offsets[0] as number;
-      this.#addBlock(0, new KeyList(BLOCK_KEYS), first);
+      this.#addBlock(0, new KeyList(), first);
       this.#insertInto(this.#blocks[0] as KeyList, 0, first);
       from = 1;
     }
@@ -135,14 +141,13 @@ export class SortedKeys {
   }
 
   #insertInto(list: KeyList, at: number, offset: number): void {
-    if (list.count === list.offsets.length) list.grow();
     list.open(at);
     this.#fill(list, at, offset);
   }
 
   /** Writes the entry at index `at`, after which all keys of the list must share `skip` bytes. */
   #fill(list: KeyList, at: number, offset: number): void {
-    list.offsets[at] = offset;
+    list.entries[at * list.width] = offset;
     const shared = this.#shared(list, at, offset);
     if (shared < list.skip || list.count === 1) {
       list.skip = list.count === 1 ? this.#length(offset) : shared;
@@ -155,7 +160,8 @@ export class SortedKeys {
   /** How many of the first `skip` bytes this key shares with the others of the list. */
   #shared(list: KeyList, at: number, offset: number): number {
     if (list.count === 1) return 0;
-    const other = (list.offsets[at === 0 ? 1 : 0] as number) + RECORD_HEADER_BYTES;
+    if (at > 0 && at < list.count - 1) return list.skip;
+    const other = list.offset(at === 0 ? 1 : 0) + RECORD_HEADER_BYTES;
     const own = offset + RECORD_HEADER_BYTES;
     const { bytes } = this.#arena;
     const most = Math.min(list.skip, this.#length(offset));
@@ -165,32 +171,33 @@ export class SortedKeys {
   }
 
   #digest(list: KeyList, at: number): void {
-    const offset = list.offsets[at] as number;
+    const offset = list.offset(at);
     const start = offset + RECORD_HEADER_BYTES + list.skip;
     const end = offset + RECORD_HEADER_BYTES + this.#length(offset);
-    list.high[at] = fourBytes(this.#arena.bytes, start, end);
-    list.low[at] = fourBytes(this.#arena.bytes, start + 4, end);
+    const { entries, width } = list;
+    for (let i = 0; i < width - 1; i++) entries[at * width + 1 + i] = fourBytes(this.#arena.bytes, start + 4 * i, end);
   }
 
   /** Splits a full block and returns how many keys stay in it. Keys that arrive in order leave full blocks. */
   #split(index: number, append: boolean): number {
     const block = this.#blocks[index] as KeyList;
     const half = append ? BLOCK_KEYS - 1 : BLOCK_KEYS >> 1;
-    const right = new KeyList(BLOCK_KEYS);
+    const right = new KeyList();
     right.count = BLOCK_KEYS - half;
-    right.offsets.set(block.offsets.subarray(half));
+    right.skip = block.skip;
+    right.entries.set(block.entries.subarray(half * block.width));
     block.count = half;
     this.#tighten(block);
     this.#tighten(right);
-    this.#addBlock(index + 1, right, right.offsets[0] as number);
+    this.#addBlock(index + 1, right, right.offset(0));
     return half;
   }
 
   /** Skips the prefix that all keys of the block share: that of its first and last one. */
   #tighten(list: KeyList): void {
     const { bytes } = this.#arena;
-    const first = list.offsets[0] as number;
-    const last = list.offsets[list.count - 1] as number;
+    const first = list.offset(0);
+    const last = list.offset(list.count - 1);
     const most = Math.min(this.#length(first), this.#length(last));
     let shared = 0;
     while (
@@ -199,6 +206,8 @@ export class SortedKeys {
     ) {
       shared++;
     }
+    // New digests read every key in the arena, which one more byte is not worth.
+    if (shared <= list.skip + 1) return;
     list.skip = shared;
     for (let i = 0; i < list.count; i++) this.#digest(list, i);
   }
@@ -235,13 +244,11 @@ export class SortedKeys {
 
   /** Compares the key at `index` with bytes[start, end). */
   #order(list: KeyList, index: number, bytes: Uint8Array, start: number, end: number): number {
-    const offset = list.offsets[index] as number;
-    if (list.skip > 0) {
-      const order = this.#orderOfPrefix(offset, list.skip, bytes, start, end);
-      if (order !== 0) return -order;
-    }
-    const high = orderOf(list.high[index] as number, fourBytes(bytes, start + list.skip, end));
-    return high === 0 ? this.#compare(offset, bytes, start, end) : high;
+    const { skip, entries, width } = list;
+    let order = skip > 0 ? 0 - this.#orderOfPrefix(list.offset(0), skip, bytes, start, end) : 0;
+    for (let i = 0; order === 0 && i < width - 1; i++)
+      order = orderOf(entries[index * width + 1 + i] as number, fourBytes(bytes, start + skip + 4 * i, end));
+    return order === 0 ? this.#compare(list.offset(index), bytes, start, end) : order;
   }
 
   /** Index in the block of the first key ≥ bytes[start, end); the block's count when there is none. */
@@ -250,20 +257,20 @@ export class SortedKeys {
   }
 
   #firstNotBelow(list: KeyList, from: number, bytes: Uint8Array, start: number, end: number): number {
-    const { skip, high, low, offsets, count } = list;
+    const { skip, entries, width, count } = list;
     if (skip > 0) {
-      const order = this.#orderOfPrefix(offsets[0] as number, skip, bytes, start, end);
+      const order = this.#orderOfPrefix(list.offset(0), skip, bytes, start, end);
       if (order !== 0) return order < 0 ? from : count;
     }
-    const keyHigh = fourBytes(bytes, start + skip, end);
-    const keyLow = fourBytes(bytes, start + skip + 4, end);
+    for (let i = 0; i < width - 1; i++) sought[i] = fourBytes(bytes, start + skip + 4 * i, end);
     let first = from;
     let last = count;
     while (first < last) {
       const middle = (first + last) >> 1;
-      let order = orderOf(high[middle] as number, keyHigh);
-      if (order === 0) order = orderOf(low[middle] as number, keyLow);
-      if (order === 0) order = this.#compare(offsets[middle] as number, bytes, start, end);
+      let order = 0;
+      for (let i = 0; order === 0 && i < width - 1; i++)
+        order = orderOf(entries[middle * width + 1 + i] as number, sought[i] as number);
+      if (order === 0) order = this.#compare(list.offset(middle), bytes, start, end);
       if (order < 0) first = middle + 1;
       else last = middle;
     }
