@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { runSample } from '../../src/engine/compaction/sample.ts';
+import { toWire } from '../../src/engine/compaction/table-wire.ts';
 import { VersionReader } from '../../src/engine/manifest/version-reader.ts';
 import { Version } from '../../src/engine/manifest/version.ts';
 import { Found, lookup } from '../../src/engine/store.ts';
@@ -110,4 +112,26 @@ test('many reads wait for the device at once, and reads from the page cache pass
   assert.equal(get(keyOf(KEYS - 100)), String(KEYS - 100));
   for (const answer of disk.waiting) answer();
   assert.deepEqual(await values, cold.map(String));
+});
+
+test('a sample for the estimate of dead bytes does not read the filter', () => {
+  const disk = new MemoryDisk();
+  const filterStart = meta.bytes - meta.tailBytes;
+  disk.put(
+    path,
+    written
+      .bytes(path)
+      .slice()
+      .fill(0, filterStart, filterStart + FILTER_PAGE_BYTES),
+  );
+  const tables = [{ table: toWire(meta), offsets: [0] }];
+  const { records } = runSample(
+    { kind: 'sample', directory, tables, snapshots: [], filterState: undefined },
+    disk,
+    undefined,
+  );
+  assert.deepEqual(
+    records.flat().map(({ key }) => Buffer.from(key).toString()),
+    [keyOf(0)],
+  );
 });

@@ -136,3 +136,25 @@ test('a group whose place takes new space when it is written is saved with that 
   disk.isTight = false;
   await wal.close();
 });
+
+test('the pages ahead of slow writes are prefetched again every second', () => {
+  let eachSecond = (): void => {};
+  const timer = { cancel() {} };
+  const every: Timers['every'] = (_ms, callback) => {
+    eachSecond = callback;
+    return timer;
+  };
+  const wal = newWal(new MemoryDisk(), 'no', { every, after: () => timer, atTickEnd() {} });
+  const { file, arena } = append(wal, 1);
+  wal.endGroup();
+  let prefetches = 0;
+  file.prefetch = () => void prefetches++;
+  const write = (): number => {
+    arena.openGroup();
+    wal.endGroup();
+    return prefetches;
+  };
+  assert.equal(write(), 0);
+  eachSecond();
+  assert.deepEqual([write(), write()], [1, 1]);
+});

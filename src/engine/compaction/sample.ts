@@ -58,7 +58,7 @@ export function runSample(job: SampleJob, disk: Disk, filter: Filter | undefined
     const sieve = new RecordSieve({ snapshots: job.snapshots, tombstones, bottommost: true, filter });
     let scan: TableScan | undefined;
     try {
-      scan = new TableScan(disk, job.directory, table);
+      scan = new TableScan(disk, job.directory, table, { readsFilter: false });
       const inTable = offsets.filter((offset) => offset < table.bytes);
       const inBlobs = offsets.slice(inTable.length).map((offset) => offset - table.bytes);
       return [...sampleTable(scan, inTable, sieve, budget), ...sampleReferences(scan, inBlobs, sieve)];

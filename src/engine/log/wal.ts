@@ -465,6 +465,8 @@ export class Wal {
   }
 
   #eachSecond(): void {
+    // Under few writes and many reads, prefetched pages are evicted before the writes reach them.
+    for (const walFile of this.#live) walFile.prefetched = 0;
     const nowUs = this.#options.clock.monotonicUs();
     if (this.#policy !== 'everysec' || this.failure !== undefined) {
       this.#setLate(false);

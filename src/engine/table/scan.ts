@@ -12,7 +12,9 @@ import { hashKey, mayContain } from './bloom-filter.ts';
 import { KeyIndex } from './key-index.ts';
 import { kind } from '../log/record.ts';
 import {
+  decodeFooter,
   decodeRangeTombstones,
+  FOOTER_BYTES,
   PARTITION_BLOCKS,
   VALUES_CHECKSUM,
   openPiece,
@@ -58,12 +60,16 @@ export class TableScan {
   #memory: Uint8Array = EMPTY;
   #chunkOffset = 0;
 
-  constructor(disk: Pick<Disk, 'open'>, directory: string, table: ScannedTable) {
+  /** The filter is most of the tail, so a caller that wants only a few blocks leaves it out. */
+  constructor(disk: Pick<Disk, 'open'>, directory: string, table: ScannedTable, { readsFilter = true } = {}) {
     this.#table = table;
     this.#file = openTable(disk, directory, table.number);
     try {
       const { bytes, tailBytes, number } = table;
-      this.tail = parseTail(this.#readBytes(bytes - tailBytes, tailBytes), number, bytes);
+      const length = readsFilter
+        ? tailBytes
+        : tailBytes - decodeFooter(this.#readBytes(bytes - FOOTER_BYTES, FOOTER_BYTES), number, bytes).filter.length;
+      this.tail = parseTail(this.#readBytes(bytes - length, length), number, bytes, readsFilter);
       this.#index = this.tail.twoLevel ? this.#readPartition(0) : this.tail.index;
     } catch (error) {
       this.#file.close();

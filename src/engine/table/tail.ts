@@ -17,7 +17,7 @@ import { KeyIndex } from './key-index.ts';
 /** Its byte arrays are views of the bytes that were parsed. */
 export interface TableTail {
   readonly footer: Footer;
-  /** Undefined if the table has no filter. */
+  /** Undefined if the table has no filter, or if it was not read. */
   readonly filter: Uint8Array | undefined;
   /** The index, or its top level, and the bytes from which it was parsed. */
   readonly index: KeyIndex;
@@ -32,7 +32,7 @@ export interface TableTail {
 }
 
 /** Reads a tail: the last `bytes.length` bytes of the file. Throws `corruption`. */
-export function parseTail(bytes: Uint8Array, fileNumber: number, fileBytes: number): TableTail {
+export function parseTail(bytes: Uint8Array, fileNumber: number, fileBytes: number, hasFilter = true): TableTail {
   const start = fileBytes - bytes.length;
   const footer = decodeFooter(bytes.subarray(bytes.length - FOOTER_BYTES), fileNumber, fileBytes);
   const piece = (handle: Handle): Uint8Array => {
@@ -43,7 +43,7 @@ export function parseTail(bytes: Uint8Array, fileNumber: number, fileBytes: numb
   };
   const properties = decodeProperties(piece(footer.properties));
   const prefix = properties.get('prefix');
-  const filter = footer.filter.length > 0 ? piece(footer.filter) : undefined;
+  const filter = hasFilter && footer.filter.length > 0 ? piece(footer.filter) : undefined;
   if (filter !== undefined && !isFilter(filter))
     throw tableDamage(fileNumber, footer.filter.offset, 'invalid bloom filter');
   const indexBytes = piece(footer.index);
