@@ -145,3 +145,11 @@ void test('HOTKEYS GET is that of Valkey once hotkeys-top-k is set', () => {
   hotKeys.watch(0, 100, 3);
   assert.equal(hotKeys.watchedKeys(), undefined);
 });
+
+void test('long keys take bounded memory, and do not displace a hot one', () => {
+  const top = new TopKeys(256);
+  top.add(0, Buffer.from('hot'), 2);
+  for (let i = 0; i < 100; i++) top.add(0, Buffer.alloc(100_000, i), 1);
+  assert.equal(top.highest(1)[0]?.key, 'hot');
+  assert.ok(top.highest(Infinity).length <= 11);
+});

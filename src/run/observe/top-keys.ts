@@ -15,9 +15,13 @@ export interface TopKey {
 /** Separates database and key. */
 const MARK = ':';
 
+/** If the keys are longer than this on average, fewer of them are kept. */
+const KEPT_BYTES_PER_KEY = 2_048;
+
 export class TopKeys {
   private readonly kept: number;
   private readonly sums = new Map<string, number>();
+  private bytes = 0;
   /** The total over all keys, including evicted ones. */
   total = 0;
 
@@ -28,8 +32,10 @@ export class TopKeys {
   add(database: number, key: Uint8Array, amount: number): void {
     const name = `${database}${MARK}${latin1(key)}`;
     this.total += amount;
-    this.sums.set(name, (this.sums.get(name) ?? 0) + amount);
-    if (this.sums.size >= 2 * this.kept) this.forgetHalf();
+    const sum = this.sums.get(name);
+    if (sum === undefined) this.bytes += name.length;
+    this.sums.set(name, (sum ?? 0) + amount);
+    if (Math.max(this.sums.size, this.bytes / KEPT_BYTES_PER_KEY) >= 2 * this.kept) this.forgetHalf();
   }
 
   /** Highest first. */
@@ -47,6 +53,10 @@ export class TopKeys {
   }
 
   private forgetHalf(): void {
-    for (const [name] of this.sorted().slice(this.kept)) this.sums.delete(name);
+    this.bytes = 0;
+    for (const [rank, [name]] of this.sorted().entries()) {
+      if (rank < this.kept && this.bytes + name.length <= this.kept * KEPT_BYTES_PER_KEY) this.bytes += name.length;
+      else this.sums.delete(name);
+    }
   }
 }
