@@ -10,6 +10,7 @@ import { counted } from '../tool.ts';
 import { ofBusExposure } from './bus-exposure.ts';
 import { ofCentres } from './centres.ts';
 import { ofDeletions } from './deletions.ts';
+import { ofOrdering } from './ordering.ts';
 import { cli, clusterTool, type Finding, notice, problem } from './finding.ts';
 import { ofFollowing } from './following.ts';
 import { ofLinks } from './links.ts';
@@ -64,6 +65,7 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
     ...ofVoters(facts),
     ...ofFewCopies(facts),
     ...ofComparing(nodes),
+    ...ofOrdering(nodes),
     ...(asked === undefined ? [] : ofDeletions(asked)),
     ...ofBackups(facts, nowMs),
   ].sort((a, b) => Number(b.isProblem) - Number(a.isProblem));
