@@ -13,7 +13,9 @@ import { NodeDisk } from '../../src/env/disk.ts';
 import { runProgram } from '../support/redis-process.ts';
 import { needs } from '../support/programs.ts';
 import { KVORUM_MAIN, type ServerProcess, type StartOptions, startKvorum } from '../support/server-process.ts';
-import { releasedMain } from './release.ts';
+import { startCluster } from '../support/cluster-process.ts';
+import { eventually } from '../support/until.ts';
+import { optionsFor, releasedMain } from './release.ts';
 
 const LONG = 'x'.repeat(5_000);
 let released: string | undefined;
@@ -67,6 +69,28 @@ void test(
   },
 );
 
+void test(
+  'deleting by prefix waits until the member of the last release is upgraded',
+  optionsFor('9acbb08'),
+  async (t) => {
+    const main = releasedMain('9acbb08', 'features');
+    const cluster = await startCluster({ nodes: 2, each: (i) => (i === 1 ? { main } : {}) });
+    const client = new Redis({ host: '127.0.0.1', port: cluster.node(0).port });
+    t.after(() => {
+      client.disconnect();
+      return cluster.destroy();
+    });
+    await client.mset('p:1', 'v', 'p:2', 'v', 'other', 'v');
+    const start = (): Promise<unknown> => client.call('KV.DELPREFIX', 'START', 'p:');
+    await assert.rejects(start(), /prefix-deletion cannot be switched on yet/);
+    assert.equal(await client.dbsize(), 3);
+    await cluster.restart(1, { main: KVORUM_MAIN });
+    await eventually(start);
+    await eventually(async () => assert.deepEqual(await client.keys('*'), ['other']));
+    await assert.rejects(cluster.restart(1), /later release/);
+  },
+);
+
 void test('a member of an earlier release holds a feature back', needs('tar'), async () => {
   await withNode({ flags: ['--cluster-enabled', 'yes'] }, async (client, { port }) => {
     await withNode({ flags: ['--join', `127.0.0.1:${port}`], main: old() }, async () => {
@@ -77,6 +101,8 @@ void test('a member of an earlier release holds a feature back', needs('tar'), a
         client.call('KV.POLICY', 'SET', 'k', 'ORDERED'),
         /ordered-prefixes cannot be switched on yet/,
       );
+      await assert.rejects(client.call('KV.DELPREFIX', 'START', 'k'), /prefix-deletion cannot be switched on yet/);
+      assert.deepEqual(await client.call('KV.DELPREFIX', 'STATUS'), []);
     });
   });
 });
