@@ -148,7 +148,7 @@ test('the pages ahead of slow writes are prefetched again every second', () => {
   const { file, arena } = append(wal, 1);
   wal.endGroup();
   let prefetches = 0;
-  file.prefetch = () => void prefetches++;
+  file.prefetch = () => prefetches++;
   const write = (): number => {
     arena.openGroup();
     wal.endGroup();
