@@ -21,6 +21,7 @@ const HELP = `npm run bench -- refill [options]
   --limit N        the limit of the row "limited", in MB a second (default 25)
   --only LIST      of grow,refill,limited (default all); the cluster grows in any case
   --budget SIZE    the memory-budget of every node, such as 256mb (default: that of the server)
+  --ingest SIZE    the ingest-min-size of every node; with 0, all rows go through the WAL
 `;
 
 const MB = 1e6;
@@ -150,7 +151,17 @@ function startClients(nodes: readonly ServerProcess[], data: Dataset): () => Pro
   };
 }
 
-const HEADER = ['', 'MB', 's', 'MB/s', 'CPU ms per MB: new / old nodes', 'peak MB of a new node', 'errors', 'p99 ms'];
+const HEADER = [
+  '',
+  'MB',
+  's',
+  'MB/s',
+  'MB ingested',
+  'CPU ms per MB: new / old nodes',
+  'peak MB of a new node',
+  'errors',
+  'p99 ms',
+];
 
 /** Resumes a paused rebalance that fills the nodes `added`, and returns the cells of a row after its name. */
 async function measure(
@@ -169,14 +180,16 @@ async function measure(
   const seconds = (performance.now() - beganMs) / 1000;
   const clients = await stopClients();
   const moved = Number(await statusOf(via, 'bytes-moved')) / MB;
+  let ingested = 0;
   for (const node of added) {
+    ingested += (await infoOf(node, 'ingested_bytes:')) / MB;
     const keys = await infoOf(node, 'db0:keys=');
     if (keys !== data.keys) throw new Error(`a new node has ${keys} of ${data.keys} keys`);
   }
   await untilCompacted(added);
   const cpu = `${fixed((cpuMs(added) - addedBefore) / moved, 1)} / ${fixed((cpuMs(old) - oldBefore) / moved, 1)}`;
   const peak = Math.max(...added.map(({ pid }) => takePeakResidentBytes(pid))) / MB;
-  return [whole(moved), fixed(seconds, 1), fixed(moved / seconds, 1), cpu, whole(peak), ...clients];
+  return [whole(moved), fixed(seconds, 1), fixed(moved / seconds, 1), whole(ingested), cpu, whole(peak), ...clients];
 }
 
 async function join(cluster: ClusterProcess, flags: readonly string[]): Promise<ServerProcess> {
@@ -216,6 +229,7 @@ export async function run(words: readonly string[]): Promise<void> {
         limit: { type: 'string', default: '25' },
         only: { type: 'string', default: 'grow,refill,limited' },
         budget: { type: 'string' },
+        ingest: { type: 'string' },
       },
     },
     ['megabytes', 'bytes', 'fields', 'limit'],
@@ -223,6 +237,7 @@ export async function run(words: readonly string[]): Promise<void> {
   const data = new Dataset(Number(values.megabytes), Number(values.bytes), Number(values.fields));
   const wanted = values.only.split(',');
   const flags = values.budget === undefined ? [] : ['--memory-budget', values.budget];
+  if (values.ingest !== undefined) flags.push('--ingest-min-size', values.ingest);
   console.log(
     `${await machine()}\n${whole(data.values)} values of ${data.valueBytes} bytes in ${whole(data.keys)} keys\n`,
   );
