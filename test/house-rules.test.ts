@@ -10,7 +10,7 @@ import { allCommands } from '../src/server/all-commands.ts';
 import { globMatchesText } from '../src/util/glob.ts';
 import { CommandRunner } from './support/command-runner.ts';
 
-const DOCUMENTS = ['search', 'json'];
+const DOCUMENTS = ['search', 'json', 'vectors'];
 const DATA = ['repl', 'keyspace', 'engine', 'cluster', ...DOCUMENTS];
 const SERVING = ['rdb', 'run', 'commands', 'config', ...DATA];
 const FEATURE = ['modules', 'kernel', 'server', ...SERVING];
@@ -24,7 +24,8 @@ const arrows: Readonly<Record<string, readonly string[]>> = {
   lua: [],
   client: [],
   json: [],
-  search: ['json'],
+  vectors: [],
+  search: ['json', 'vectors'],
   cluster: ['config'],
   keyspace: ['engine', 'cluster', ...DOCUMENTS],
   repl: ['keyspace', 'engine', 'cluster', ...DOCUMENTS],
