@@ -34,7 +34,7 @@ const TUNING = {
   ],
 };
 
-/** The ways in which SVS-VAMANA compresses vectors in memory. They are not needed for an exact answer from disk. */
+/** The ways in which SVS-VAMANA compresses vectors in memory. Partitions have their own. */
 const COMPRESSIONS = ['LVQ4', 'LVQ8', 'LVQ4X4', 'LVQ4X8', 'LEANVEC4X8', 'LEANVEC8X8'];
 
 interface Options {

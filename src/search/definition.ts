@@ -90,12 +90,12 @@ export type DistanceMetric = 'L2' | 'IP' | 'COSINE';
 
 export interface VectorAttribute extends AttributeBase {
   readonly type: 'VECTOR';
-  /** All are answered exactly. */
+  /** FLAT is exact. The others both stand for partitions (docs/design/vectors.md). */
   readonly algorithm: 'FLAT' | 'HNSW' | 'SVS-VAMANA';
   readonly element: VectorElement;
   readonly dimensions: number;
   readonly metric: DistanceMetric;
-  /** Parameters of the algorithm, such as M, which only FT.INFO uses. */
+  /** Parameters of the algorithm, such as M. Only those of `effortOf` affect a search. */
   readonly tuning: Readonly<Record<string, number>>;
 }
 

@@ -9,15 +9,10 @@ import { SearchError } from './search-error.ts';
 /** The name is in lower case. */
 export type QueryAttribute = readonly [name: string, value: ByteText];
 
-/** These tune an approximate search. An exact search has no use for them. */
-const VECTOR_TUNING = [
-  'ef_runtime',
-  'epsilon',
-  'batch_size',
-  'shard_k_ratio',
-  'search_window_size',
-  'search_buffer_capacity',
-];
+const VECTOR_EFFORT = ['ef_runtime', 'search_window_size'];
+
+/** These tune the search of a graph, and are only checked. */
+const VECTOR_TUNING = ['epsilon', 'batch_size', 'shard_k_ratio', 'search_buffer_capacity'];
 const VECTOR_MODES: ReadonlyMap<string, RegExp> = new Map([
   ['hybrid_policy', /^(?:batches|adhoc_bf)$/i],
   ['use_search_history', /^(?:on|off|auto)$/i],
@@ -57,6 +52,7 @@ function booleanOf(attribute: QueryAttribute): boolean {
 export function withVectorAttribute<Query extends VectorQuery>(query: Query, attribute: QueryAttribute): Query {
   const [name, value] = attribute;
   if (name === 'yield_distance_as') return { ...query, distanceName: value };
+  if (VECTOR_EFFORT.includes(name)) return { ...query, effort: numberOf(attribute, 0) };
   const modes = VECTOR_MODES.get(name);
   if (VECTOR_TUNING.includes(name)) numberOf(attribute, 0);
   else if (modes === undefined) throw new SearchError(`Invalid attribute ${name}`);

@@ -91,6 +91,8 @@ export interface VectorQuery {
   readonly parameter: ByteText;
   /** The name under which replies show the distance. */
   readonly distanceName: ByteText | undefined;
+  /** EF_RUNTIME or SEARCH_WINDOW_SIZE, if the query has one. */
+  readonly effort?: number;
 }
 
 export type Vector = Float32Array | Float64Array;

@@ -1,9 +1,10 @@
 /** Vectors: their binary form in hashes and parameters, and their distances. */
 
 import { unreachable } from '../util/assert.ts';
-import type { VectorAttribute, VectorElement } from './definition.ts';
-import type { Vector } from './query.ts';
+import type { Attribute, VectorAttribute, VectorElement } from './definition.ts';
+import type { Vector, VectorQuery } from './query.ts';
 import { budget } from '../util/budget.ts';
+import { cosine, innerProduct, squaredDistance } from '../vectors/exact.ts';
 
 const ELEMENT_BYTES: Readonly<Record<VectorElement, number>> = {
   FLOAT64: 8,
@@ -59,58 +60,22 @@ export function vectorOf({ element }: VectorAttribute, numbers: readonly number[
  * Requires: the elements of `query` never change.
  */
 export function distanceBetween({ metric, element }: VectorAttribute, query: Vector, other: Vector): number {
-  budget.spend(2 * query.length);
+  budget.spend(100 + query.length);
   const round = element === 'FLOAT64' ? Number : Math.fround;
   const similarity = metric === 'IP' ? innerProduct : cosine;
   const distance = round(metric === 'L2' ? squaredDistance(query, other) : 1 - round(similarity(query, other)));
   return Number.isNaN(distance) ? Infinity : distance;
 }
 
-// These loops keep four sums, so that the processor need not wait for one addition to end before it begins the next.
-
-function squaredDistance(a: Vector, b: Vector): number {
-  let first = 0;
-  let second = 0;
-  let third = 0;
-  let fourth = 0;
-  let i = 0;
-  for (const end = a.length - 3; i < end; i += 4) {
-    first += square((a[i] as number) - (b[i] as number));
-    second += square((a[i + 1] as number) - (b[i + 1] as number));
-    third += square((a[i + 2] as number) - (b[i + 2] as number));
-    fourth += square((a[i + 3] as number) - (b[i + 3] as number));
-  }
-  for (; i < a.length; i++) first += square((a[i] as number) - (b[i] as number));
-  return first + second + third + fourth;
+/** Whether KNN may miss some of the nearest vectors. */
+export function isApproximate(attribute: Attribute | undefined): boolean {
+  return attribute?.type === 'VECTOR' && attribute.algorithm !== 'FLAT';
 }
 
-function square(value: number): number {
-  return value * value;
-}
+/** Redis's default of both EF_RUNTIME and SEARCH_WINDOW_SIZE. */
+const DEFAULT_EFFORT = 10;
 
-function innerProduct(a: Vector, b: Vector): number {
-  let first = 0;
-  let second = 0;
-  let third = 0;
-  let fourth = 0;
-  let i = 0;
-  for (const end = a.length - 3; i < end; i += 4) {
-    first += (a[i] as number) * (b[i] as number);
-    second += (a[i + 1] as number) * (b[i + 1] as number);
-    third += (a[i + 2] as number) * (b[i + 2] as number);
-    fourth += (a[i + 3] as number) * (b[i + 3] as number);
-  }
-  for (; i < a.length; i++) first += (a[i] as number) * (b[i] as number);
-  return first + second + third + fourth;
-}
-
-/** The squared lengths of the vectors of running queries. */
-const squaredLengths = new WeakMap<Vector, number>();
-
-/** A zero vector counts as orthogonal to all others. */
-function cosine(query: Vector, other: Vector): number {
-  let squaredLength = squaredLengths.get(query);
-  if (squaredLength === undefined) squaredLengths.set(query, (squaredLength = innerProduct(query, query)));
-  const product = innerProduct(query, other);
-  return product === 0 ? 0 : product / Math.sqrt(squaredLength * innerProduct(other, other));
+/** How thorough an approximate search is. */
+export function effortOf({ tuning }: VectorAttribute, { effort }: VectorQuery): number {
+  return Math.max(1, effort || tuning['EF_RUNTIME'] || tuning['SEARCH_WINDOW_SIZE'] || DEFAULT_EFFORT);
 }

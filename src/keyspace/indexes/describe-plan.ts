@@ -6,6 +6,7 @@ import type { IndexDefinition, Attribute } from '../../search/definition.ts';
 import { candidatesOf } from '../../search/plan.ts';
 import type { Search } from '../../search/search.ts';
 import { MISSING, numberOfTerm, SOUND, STEM } from '../../search/term-format.ts';
+import { isApproximate } from '../../search/vectors.ts';
 import type { Candidates, Plan, Term } from '../../search/term.ts';
 import { scoredTerms } from './entries/entry-rankers.ts';
 import { sortedRangeOf } from './entries/sorted-walk.ts';
@@ -73,9 +74,11 @@ function rankingOf(index: StoredIndex, search: Search, { plan, isExact }: Candid
   return 'RANK in the order of the entries of the sort attribute, or READ the candidates if they are few';
 }
 
-function rankingInSegments({ order, definition }: Search): string {
+function rankingInSegments({ order, definition, nearest }: Search): string {
   if (order.by === 'key') return 'RANK by key, without reading the candidates';
   if (order.by === 'score') return 'RANK by score, from the word counts in the entries';
+  if (nearest !== undefined && isApproximate(definition.attributes[nearest.attribute]))
+    return 'RANK by the exact distance of the most promising vectors in the nearest partitions';
   if (order.by === 'distance') return 'RANK by the exact distance of the vectors in the entries';
   return isStored(definition.attributes[order.attribute] as Attribute)
     ? 'RANK by the stored values of the sort attribute'

@@ -12,6 +12,7 @@
 
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import type { Attribute, IndexDefinition, VectorAttribute } from '../../search/definition.ts';
+import { isApproximate } from '../../search/vectors.ts';
 import { bytesIn, Decoder, Encoder, grown } from './coding.ts';
 
 /** The blobs of a segment are grouped into files. These numbers are stored. */
@@ -57,7 +58,10 @@ export function slotOfAddress(address: number): number {
 
 export const NUMBER_PAGE_DOCS = 1024;
 export const TEXT_PAGE_DOCS = 256;
-const VECTOR_PAGE_BYTES = 16 * 1024;
+
+/** An exact search reads all vectors, and an approximate one reads a few that lie far apart. */
+const EXACT_PAGE_BYTES = 31 * 1024;
+const APPROXIMATE_PAGE_BYTES = 8 * 1024;
 
 export function vectorTypeOf({ element }: VectorAttribute): Float32ArrayConstructor | Float64ArrayConstructor {
   return element === 'FLOAT64' ? Float64Array : Float32Array;
@@ -81,7 +85,8 @@ export function cellColumnOf({ attributes }: IndexDefinition, position: number):
   const attribute = attributes[position];
   if (attribute?.type !== 'VECTOR') return { file: valueFile(position), pageDocs: TEXT_PAGE_DOCS, isCached: true };
   const bytes = attribute.dimensions * vectorTypeOf(attribute).BYTES_PER_ELEMENT;
-  return { file: valueFile(position), pageDocs: Math.ceil(VECTOR_PAGE_BYTES / bytes), isCached: false };
+  const pageBytes = isApproximate(attribute) ? APPROXIMATE_PAGE_BYTES : EXACT_PAGE_BYTES;
+  return { file: valueFile(position), pageDocs: Math.max(1, Math.floor(pageBytes / bytes)), isCached: false };
 }
 
 export function columnsOf(definition: IndexDefinition): { numbers: number[]; cells: CellColumn[] } {

@@ -1,68 +1,20 @@
 /** Writes the blobs of a new segment from the live documents of some parts. A flush is a merge whose only input is a tail. */
 
-import type { Batch, Store } from '../../engine/store.ts';
 import { type ByteText, compareText } from '../../search/byte-text.ts';
-import type { IndexDefinition } from '../../search/definition.ts';
-import { assert } from '../../util/assert.ts';
+import { isApproximate } from '../../search/vectors.ts';
 import { Heap } from '../../util/heap.ts';
-import { cost, type Reading, type Sliced } from '../indexes/reading.ts';
+import { cost, type Sliced } from '../indexes/reading.ts';
 import { type CellColumn, Cells, columnsOf, encodeNumbers, file, NUMBER_PAGE_DOCS } from './columns.ts';
 import type { TermCursor } from './dictionary.ts';
-import type { Docs } from './docs.ts';
 import { attributeOf, termOfAlias } from './fields.ts';
-import { leastOf, type PartView } from './part-view.ts';
+import { leastOf } from './part-view.ts';
+import { PartitionWriter } from './partition-writer.ts';
 import { type PostingReader, PostingWriter } from './postings.ts';
-import { CHUNK_BYTES, chunkKey } from './segment-keys.ts';
-import { MAX_BLOBS, type SegmentOwner } from './segment.ts';
+import type { MergeInput, SegmentWriter } from './segment-writer.ts';
 import { TermsWriter } from './stored-terms.ts';
-
-/** The new segment has the documents of the first input, then those of the second, and so on. */
-export interface MergeInput {
-  readonly view: PartView;
-  readonly docs: Docs;
-}
-
-const BATCH_BYTES = 128 * 1024;
 
 /** A long list is copied in runs of about this many bytes, between which the merge may rest. */
 const RUN_BYTES = 16 * 1024;
-
-export class SegmentWriter {
-  readonly definition: IndexDefinition;
-  readonly reading: Reading;
-  readonly traits = new Set<string>();
-  /** The bytes that were put so far. */
-  bytes = 0;
-  private readonly store: Store;
-  private readonly index: number;
-  private readonly id: number;
-  private readonly batch: Batch;
-
-  constructor(store: Store, reading: Reading, owner: SegmentOwner, id: number) {
-    this.definition = owner.definition;
-    this.reading = reading;
-    this.store = store;
-    this.index = owner.number;
-    this.id = id;
-    this.batch = store.newBatch();
-  }
-
-  /** Stores a copy of a blob. Throws `EngineError`. */
-  readonly put = (ofFile: number, number: number, bytes: Uint8Array): void => {
-    assert(number < MAX_BLOBS, 'the blobs of a file must have distinct names in the cache');
-    for (let at = 0, chunk = 0; at <= bytes.length; at += CHUNK_BYTES) {
-      this.batch.put(chunkKey(this.index, this.id, ofFile, number, chunk++), bytes.subarray(at, at + CHUNK_BYTES));
-      if (this.batch.byteLength >= BATCH_BYTES) this.flush();
-    }
-    this.bytes += bytes.length;
-    this.reading.spend(cost.LOOKUP + (bytes.length >> 7));
-  };
-
-  flush(): void {
-    if (this.batch.count > 0) this.store.write(this.batch);
-    this.batch.clear();
-  }
-}
 
 /** Returns what the summary says about the blobs. Requires: the inputs have some document. Throws `EngineError`. */
 export function* writeSegment(
@@ -75,6 +27,9 @@ export function* writeSegment(
   const { numbers, cells } = columnsOf(writer.definition);
   for (const ofFile of numbers) yield* writeNumbers(writer, ofFile, yield* numbersOf(inputs, ofFile));
   for (const column of cells) yield* writeCells(writer, inputs, column);
+  for (const [position, attribute] of writer.definition.attributes.entries()) {
+    if (isApproximate(attribute)) yield* new PartitionWriter(writer, inputs, position).write();
+  }
   writer.flush();
   return { termBytes, firstDueMs: leastOf(yield* numbersOf(inputs, file.DUE)) };
 }

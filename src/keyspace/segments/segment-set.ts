@@ -27,7 +27,8 @@ import { chooseMerge, type SegmentLimits } from './merge-policy.ts';
 import { PartView } from './part-view.ts';
 import { deletionsOf, type Part } from './part.ts';
 import { type Area, area, areaKey, parseKey } from './segment-keys.ts';
-import { type MergeInput, SegmentWriter, sizeOf, writeSegment } from './segment-merge.ts';
+import { sizeOf, writeSegment } from './segment-merge.ts';
+import { type MergeInput, SegmentWriter } from './segment-writer.ts';
 import { Segment, type SegmentOwner, type Summary } from './segment.ts';
 import { Tail } from './tail.ts';
 
@@ -234,7 +235,7 @@ export class SegmentSet implements SegmentOwner {
       inputs.push({ view, docs: yield* view.live(view.all) });
     const size = sizeOf(inputs);
     if (size === 0) return undefined;
-    const writer = new SegmentWriter(this.host.store, reading, this, id);
+    const writer = new SegmentWriter(this.host.store, reading, this, id, this.host.limits.tailBytes);
     const written = yield* writeSegment(writer, inputs);
     const [{ firstSerial }, { endSerial }] = [parts[0] as Part, parts.at(-1) as Part];
     return { id, size, firstSerial, endSerial, traits: [...writer.traits], ...written };

@@ -95,15 +95,20 @@ export class Segment implements Part {
   *blob(reading: Reading, ofFile: number, number: number): Sliced<Uint8Array> {
     const chunks: Uint8Array[] = [];
     for (;;) {
-      if (reading.isDue) yield* reading.rest();
-      const key = chunkKey(this.owner.number, this.summary.id, ofFile, number, chunks.length);
-      const found = yield* reading.run(() => reading.get(key, key.length));
-      if (found === undefined) throw new EngineError('corruption', LOST_BLOB);
-      reading.spend(2 * cost.LOOKUP + Math.floor(found.length / BYTES_PER_STEP));
-      const chunk = new Uint8Array(found);
+      const chunk = new Uint8Array(yield* this.borrow(reading, ofFile, number, chunks.length));
       chunks.push(chunk);
       if (chunk.length < CHUNK_BYTES) return chunks.length === 1 ? chunk : concatBytes(...chunks);
     }
+  }
+
+  /** Returns one chunk of a blob, which is valid until the next read or rest. Throws `EngineError`. */
+  *borrow(reading: Reading, ofFile: number, number: number, chunk = 0): Sliced<Uint8Array> {
+    if (reading.isDue) yield* reading.rest();
+    const key = chunkKey(this.owner.number, this.summary.id, ofFile, number, chunk);
+    const found = yield* reading.run(() => reading.get(key, key.length));
+    if (found === undefined) throw new EngineError('corruption', LOST_BLOB);
+    reading.spend(2 * cost.LOOKUP + Math.floor(found.length / BYTES_PER_STEP));
+    return found;
   }
 
   /** Requires: a blob is always decoded in the same way. */

@@ -57,7 +57,9 @@ export class PartRanker {
       if (range?.distanceName !== order.name) return docs;
       yield* this.byNumbers(docs, yield* distancesIn(this.view, docs, range));
     } else {
-      const found = yield* nearestIn(this.view, docs, nearest, Math.min(this.wanted, docs.length));
+      const last = this.collector.last?.sortValue;
+      const within = typeof last === 'number' ? last : Infinity;
+      const found = yield* nearestIn(this.view, docs, nearest, { count: this.wanted, within });
       yield* this.byNumbers(found.docs, found.distances);
     }
     return NO_DOCS;
