@@ -89,6 +89,13 @@ export function stemOf(word: ByteText, language: string): ByteText {
   return found;
 }
 
+/** An English stem keeps the first letter of its word, so most words need not be stemmed to tell. */
+export function hasStem(word: ByteText, language: string, stem: ByteText): boolean {
+  const first = word.charCodeAt(0);
+  if (language === 'english' && first >= 0x61 && first <= 0x7a && first !== stem.charCodeAt(0)) return false;
+  return stemOf(word, language) === stem;
+}
+
 /** The primary Double Metaphone code of the word, if it has one. */
 export function soundOf(word: ByteText): ByteText | undefined {
   if (word.length < MIN_PHONETIC_LENGTH || word.length > MAX_STEM_LENGTH) return undefined;

@@ -3,7 +3,7 @@
 import type { ByteText } from './byte-text.ts';
 import type { IndexDefinition, TextAttribute } from './definition.ts';
 import type { Document } from './document.ts';
-import { soundOf, stemOf } from './languages.ts';
+import { hasStem, soundOf } from './languages.ts';
 import { matchesPattern } from './patterns.ts';
 import type { Proximity, TextNode } from './query.ts';
 import { wordsOf } from './words.ts';
@@ -14,7 +14,7 @@ import { cost } from './limits.ts';
 export function matchesWord(node: TextNode, attribute: TextAttribute, word: ByteText, language: string): boolean {
   const { pattern, stem, sound } = node;
   if (matchesPattern(pattern, word)) return true;
-  if (stem !== undefined && attribute.isStemmed && (word === stem || stemOf(word, language) === stem)) return true;
+  if (stem !== undefined && attribute.isStemmed && (word === stem || hasStem(word, language, stem))) return true;
   return sound !== undefined && attribute.phonetic !== undefined && soundOf(word) === sound;
 }
 

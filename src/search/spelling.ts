@@ -1,14 +1,11 @@
 /** FT.SPELLCHECK: finds the words of a query that no document has, and similar words to suggest for them. */
 
 import { type ByteText, compareText, foldCase } from './byte-text.ts';
-import type { IndexDefinition } from './definition.ts';
-import type { Document } from './document.ts';
 import { MAX_PATTERN_BYTES } from './limits.ts';
 import { matchesPattern } from './patterns.ts';
 import type { Pattern, QueryNode } from './query.ts';
 import { SearchError } from './search-error.ts';
 import type { Search } from './search.ts';
-import { wordsOf } from './words.ts';
 
 export interface Correction {
   readonly word: ByteText;
@@ -16,58 +13,43 @@ export interface Correction {
   readonly suggestions: readonly (readonly [word: ByteText, score: number])[];
 }
 
-/** For each word of the query, the similar words of one document. */
-export type SimilarWords = readonly (readonly ByteText[])[];
-
 /** The suggestions for all words of a query, which are kept in memory. */
 const MAX_SUGGESTIONS = 100_000;
 
-interface QueryWord {
+export interface QueryWord {
   readonly pattern: Extract<Pattern, { kind: 'fuzzy' }>;
-  readonly attributes: Set<number>;
+  readonly attributes: readonly number[];
   /** The number of documents that have each similar word. */
   readonly holders: Map<ByteText, number>;
   isCorrect: boolean;
 }
 
 export class SpellingCheck {
-  private readonly definition: IndexDefinition;
   private readonly words: readonly QueryWord[];
-  private documents = 0;
   private suggestions = 0;
 
   /** Throws `SearchError`. */
-  constructor({ definition, root }: Search, distance: number) {
-    this.definition = definition;
+  constructor({ root }: Search, distance: number) {
     this.words = [...wordsIn(root)].map(([text, attributes]) => {
       if (text.length > MAX_PATTERN_BYTES) throw new SearchError(`A word is limited to ${MAX_PATTERN_BYTES} bytes`);
-      return { pattern: { kind: 'fuzzy', text, distance }, attributes, holders: new Map(), isCorrect: false };
+      return {
+        pattern: { kind: 'fuzzy', text, distance },
+        attributes: [...attributes],
+        holders: new Map(),
+        isCorrect: false,
+      };
     });
   }
 
-  /** It changes nothing, so it may be called again for a document that is read again. */
-  similarIn({ values }: Document): SimilarWords {
-    return this.words.map(({ pattern, attributes }) => {
-      const similar = new Set<ByteText>();
-      for (const i of attributes) {
-        const value = values[i];
-        if (value?.type !== 'TEXT') continue;
-        for (const word of wordsOf(this.definition, value).positions.keys()) {
-          if (matchesPattern(pattern, word)) similar.add(word);
-        }
-      }
-      return [...similar];
-    });
+  /** The words of the query that are not known to be correct. */
+  get unknownWords(): QueryWord[] {
+    return this.words.filter(({ isCorrect }) => !isCorrect);
   }
 
-  addDocument(similar: SimilarWords): void {
-    this.documents++;
-    this.words.forEach((word, i) => {
-      for (const each of similar[i] ?? []) {
-        word.isCorrect ||= each === word.pattern.text;
-        this.suggest(word, each, 1);
-      }
-    });
+  /** Notes that one more document has this word, or a similar one. */
+  addHolder(word: QueryWord, found: ByteText): void {
+    word.isCorrect ||= found === word.pattern.text;
+    this.suggest(word, found, 1);
   }
 
   /** Suggests a word of a dictionary for the words of the query that resemble it. */
@@ -82,15 +64,13 @@ export class SpellingCheck {
     for (const word of this.words) word.isCorrect ||= word.pattern.text === folded;
   }
 
-  corrections(): Correction[] {
-    return this.words
-      .filter(({ isCorrect }) => !isCorrect)
-      .map(({ pattern, holders }) => ({
-        word: pattern.text,
-        suggestions: [...holders]
-          .sort(([a, holdersOfA], [b, holdersOfB]) => holdersOfB - holdersOfA || compareText(a, b))
-          .map(([word, count]) => [word, count === 0 ? 0 : count / this.documents]),
-      }));
+  corrections(documents: number): Correction[] {
+    return this.unknownWords.map(({ pattern, holders }) => ({
+      word: pattern.text,
+      suggestions: [...holders]
+        .sort(([a, holdersOfA], [b, holdersOfB]) => holdersOfB - holdersOfA || compareText(a, b))
+        .map(([word, count]) => [word, count === 0 ? 0 : count / Math.max(documents, count)]),
+    }));
   }
 
   private suggest({ holders }: QueryWord, suggestion: ByteText, documents: number): void {

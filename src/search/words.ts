@@ -1,7 +1,7 @@
 /** Splits text into words, by the rules of Redis. */
 
 import { CHINESE, chineseWords } from './chinese.ts';
-import { type ByteText, foldCase } from './byte-text.ts';
+import { type ByteText, foldCase, isAscii } from './byte-text.ts';
 import type { IndexDefinition } from './definition.ts';
 import type { Document, TextValue, Words } from './document.ts';
 import { budget } from '../util/budget.ts';
@@ -20,6 +20,9 @@ const GAPS = { value: 99, attribute: 0 };
 
 /** Nodes of release 9acbb08 must find the same matches in their indexes, where no phrase spans two attributes. */
 const RELEASED_GAPS = { value: 100, attribute: 2 ** 20 };
+
+/** A longer text is folded word by word, which needs no copy of it. */
+const MAX_FOLDED_BYTES = 65_536;
 
 const BACKSLASH = 0x5c;
 
@@ -60,6 +63,9 @@ export function forEachWord(
   language?: string,
 ): void {
   budget.spend(text.length * cost.FOLDED_BYTE);
+  // Most texts can be folded at once.
+  const folded =
+    text.length <= MAX_FOLDED_BYTES && isAscii(text) && !text.includes('\\') ? text.toLowerCase() : undefined;
   for (let start = 0; start < text.length; start++) {
     const end = wordEnd(text, start);
     if (end > start && language === CHINESE) {
@@ -67,7 +73,7 @@ export function forEachWord(
         visit(foldCase(unescape(text.slice(from, to))), from, to);
     } else if (end > start) {
       budget.spend(cost.WORD);
-      visit(foldCase(unescape(text.slice(start, end))), start, end);
+      visit(folded?.slice(start, end) ?? foldCase(unescape(text.slice(start, end))), start, end);
     }
     start = end;
   }

@@ -9,17 +9,20 @@ import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { hasKvrocks, KVROCKS_HELP, startKvrocks } from './kvrocks.ts';
 import { type Command, type Latency, SearchPeer } from './search-peer.ts';
 import { fixed, machine, markdownTable } from './statistics.ts';
+import { hasRediSearch, REDISEARCH_HELP, startRediSearch, text } from './search-text.ts';
 
 const PARTS = ['query', 'write', 'text', 'knn'];
 
 const HELP = `npm run bench -- search [options]
   --documents N     hashes with three indexed fields (default 1000000). The part write uses a quarter as many,
-                    text a twentieth, and knn up to a tenth
+                    and knn up to a tenth
+  --texts N         documents of the part text (default 100000)
   --nodes N         nodes (default 1)
   --only LIST       parts (default ${PARTS.join(',')}). query includes the backfill, memory and a restart
   --no-kvrocks      leave Kvrocks out. It runs the parts query and write, beside a single node
   --node-flags=TEXT options for the node processes, such as --cpu-prof
 ${KVROCKS_HELP}
+${REDISEARCH_HELP}
 `;
 
 const SCHEMA = 'ON HASH PREFIX 1 doc: SCHEMA user TAG status TAG price NUMERIC';
@@ -164,31 +167,6 @@ async function writes(start: () => Promise<SearchPeer>, report: Report, document
   }
 }
 
-/** Texts of 40 words from a vocabulary of 20,000, whose frequencies follow Zipf's law. */
-async function text(peer: SearchPeer, report: Report, documents: number): Promise<void> {
-  const random = new Prng(1);
-  const word = (): string => `w${Math.floor(20_000 ** random.next())}x`;
-  await peer.createIndex('texts', 'PREFIX 1 text: SCHEMA body TEXT');
-  const us = await peer.cost(documents, (i) => [
-    'HSET',
-    `text:${i}`,
-    'body',
-    Array.from({ length: 30 + (i % 21) }, word).join(' '),
-  ]);
-  report(`TEXT, ${documents} documents: HSET of 40 words, CPU µs`, fixed(us, 0));
-  const searches: Readonly<Record<string, (i: number) => string>> = {
-    'a rare word': (i) => `w${1_000 + (i % 500)}x`,
-    'a word in a third of the documents': () => 'w10x',
-    'two common words': () => 'w10x w20x',
-    'a phrase of two common words': () => '"w10x w20x"',
-    'a prefix of 11 rare words': (i) => `w${1_000 + (i % 500)}*`,
-    'a fuzzy word': (i) => `%w${10_000 + (i % 500)}x%`,
-  };
-  for (const [name, query] of Object.entries(searches)) {
-    await measureQuery(peer, report, 'texts', { name: `TEXT, ${name}`, words: (i) => [query(i)] });
-  }
-}
-
 async function knn(peer: SearchPeer, report: Report, most: number): Promise<void> {
   const random = new Prng(1);
   for (const [dimensions, largest] of [
@@ -227,12 +205,13 @@ async function using(start: () => Promise<SearchPeer>, work: (peer: SearchPeer) 
 export async function run(words: readonly string[]): Promise<void> {
   const options = {
     documents: { type: 'string', default: '1000000' },
+    texts: { type: 'string', default: '100000' },
     nodes: { type: 'string', default: '1' },
     only: { type: 'string', default: PARTS.join(',') },
     'no-kvrocks': { type: 'boolean', default: false },
     'node-flags': { type: 'string' },
   } as const;
-  const { values } = commandLine(HELP, { args: words, options }, ['documents', 'nodes']);
+  const { values } = commandLine(HELP, { args: words, options }, ['documents', 'texts', 'nodes']);
   const [documents, nodes] = [Number(values.documents), Number(values.nodes)];
   const parts = values.only.split(',');
   for (const part of parts) if (!PARTS.includes(part)) refuse(`no such part: ${part}`);
@@ -243,16 +222,19 @@ export async function run(words: readonly string[]): Promise<void> {
   if (nodes === 1 && !values['no-kvrocks'] && hasKvrocks()) {
     peers.set('Kvrocks', async () => SearchPeer.over([await startKvrocks()], false));
   }
+  if (parts.includes('text') && hasRediSearch()) peers.set('RediSearch', startRediSearch);
   const rows = new Map<string, Map<string, string>>();
   for (const [name, start] of peers) {
     const report: Report = (row, figure) => {
       rows.set(row, (rows.get(row) ?? new Map<string, string>()).set(name, figure));
       console.error(`${name}: ${row}: ${figure}`);
     };
+    if (parts.includes('text') && name !== 'Kvrocks')
+      await using(start, (peer) => text(peer, report, Number(values.texts)));
+    if (name === 'RediSearch') continue;
     if (parts.includes('query')) await using(start, (peer) => queries(peer, report, documents));
     if (parts.includes('write')) await writes(start, report, Math.ceil(documents / 4));
     if (name !== 'Kvorum') continue;
-    if (parts.includes('text')) await using(start, (peer) => text(peer, report, Math.ceil(documents / 20)));
     if (parts.includes('knn')) await using(start, (peer) => knn(peer, report, documents / 10));
   }
   const names = [...peers.keys()];

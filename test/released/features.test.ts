@@ -116,3 +116,41 @@ void test('a cluster that uses a feature does not admit an earlier release', nee
     });
   });
 });
+
+void test(
+  'an index of 9acbb08 keeps its format under preserve-downgrade, and is converted afterwards',
+  needs('tar'),
+  async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), 'kvorum-features-'));
+    t.after(() => rmSync(directory, { recursive: true, force: true }));
+    const main = releasedMain('9acbb08', 'features');
+    const flags = ['--preserve-downgrade', 'yes', '--index-backfill-rate', '200'];
+    let count = 0;
+    const addAndCount = async (client: Redis): Promise<void> => {
+      await client.hset(`doc:${count}`, 'body', 'red running shoes', 'name', `n${count++}`);
+      const reply = (await client.call('FT.SEARCH', 'idx', '"running shoes"', 'LIMIT', 0, 0)) as unknown[];
+      assert.equal(reply[reply.indexOf('total_results') + 1], count);
+    };
+    await withNode({ directory, main }, async (client) => {
+      await client.call('FT.CREATE', 'idx', 'SCHEMA', 'body', 'TEXT', 'name', 'TAG');
+      for (let i = 0; i < 100; i++) await addAndCount(client);
+    });
+    await withNode({ directory, flags }, async (client) => {
+      await client.call('FT.SYNUPDATE', 'idx', 'group', 'red', 'crimson');
+      await sleep(1_500);
+      await addAndCount(client);
+    });
+    await withNode({ directory, main }, addAndCount);
+    await withNode({ directory, flags }, async (client) => {
+      await client.config('SET', 'preserve-downgrade', 'no');
+      for (let plan = ''; !plan.includes('stored values'); await sleep(50)) {
+        assert.ok(count < 1_000, 'the index is converted');
+        await addAndCount(client);
+        plan = String(await client.call('FT.EXPLAIN', 'idx', '*', 'WITHACCESS', 'SORTBY', 'name'));
+        assert.doesNotMatch(plan, /SCAN/);
+      }
+      await addAndCount(client);
+    });
+    await assert.rejects(startKvorum({ directory, main }), /search-segments/);
+  },
+);

@@ -1,17 +1,26 @@
-/** The tasks (document-job.ts) of a replica's index: the terms of a document, its match, and its statistics. */
+/** The tasks (document-job.ts) of a replica's index: the terms of a document, its match, its tuples and its statistics. */
 
 import { compileSearch } from '../../search/compile.ts';
 import type { IndexDefinition } from '../../search/definition.ts';
 import { IndexingFailure } from '../../search/document.ts';
 import { matchDocument } from '../../search/match.ts';
-import type { Match, Search, SearchRequest, Statistics } from '../../search/search.ts';
+import { type Match, type Search, type SearchRequest, type Statistics, NO_STATISTICS } from '../../search/search.ts';
 import { StatisticsCounter } from '../../search/statistics.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import { documentIn, type DocumentTask, failureOf, type Read, readValue, type TaskMaker } from './document-job.ts';
+import {
+  documentIn,
+  type DocumentTask,
+  failureOf,
+  type Read,
+  readValue,
+  type TaskMaker,
+  sourceOf,
+} from './document-job.ts';
 import { encodeTerms } from './entries/terms-record.ts';
 import { queryTask } from './query-job.ts';
 import type { Indexed } from './record-header.ts';
 import { analysisTask } from '../segments/analysis.ts';
+import { compileProjection, type Projection, type Tuple } from '../../search/projection.ts';
 
 function indexedOf(definition: IndexDefinition, key: ByteText, read: Read, dueMs: number): Indexed {
   const record = encodeTerms(definition, key, read, dueMs);
@@ -71,10 +80,33 @@ export function statisticsTask(search: Search): DocumentTask<Statistics> {
   };
 }
 
+interface ProjectionSettings {
+  readonly request: SearchRequest;
+  readonly projection: Projection;
+}
+
+/** Returns the tuples of a match, and undefined for any other key. */
+export function projectionTask(search: Search, projection: Projection): DocumentTask<Tuple[] | undefined> {
+  const { definition, request } = search;
+  const project = compileProjection(definition, projection);
+  return {
+    definition,
+    name: 'projection',
+    settings: { request, projection } satisfies ProjectionSettings,
+    run(value) {
+      const document = documentIn(definition, value);
+      const match = document && matchDocument(search, value.key(), document, NO_STATISTICS);
+      return document && match && project(match.key, document, () => sourceOf(definition, value));
+    },
+  };
+}
+
 export const DOCUMENT_TASKS: Readonly<Record<string, TaskMaker>> = {
   query: queryTask,
   terms: termsTask,
   analysis: analysisTask,
+  projection: (definition, { request, projection }: ProjectionSettings) =>
+    projectionTask(compileSearch(definition, request), projection),
   match: (definition, { request, order, isRanked, statistics }: MatchSettings) =>
     matchTask({ ...compileSearch(definition, request), order, isRanked }, statistics),
   statistics: (definition, request: SearchRequest) => statisticsTask(compileSearch(definition, request)),

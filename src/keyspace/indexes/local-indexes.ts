@@ -38,6 +38,8 @@ import { assert } from '../../util/assert.ts';
 import { Emitter } from '../../util/emitter.ts';
 import { SegmentUpkeep } from '../segments/segment-upkeep.ts';
 import { chooseIndex, indexesFor, predecessorOf } from './index-choice.ts';
+import { findTable, type LocalTable } from './find-table.ts';
+import type { TableAnswer } from './table.ts';
 
 /** Indexes cover this logical database, as in Redis. */
 export const INDEXED_DATABASE = 0;
@@ -163,6 +165,10 @@ export class LocalIndexes implements IndexHook {
   /** The generator takes its snapshot in its first slice. It throws `EngineError`, but never `Miss`. */
   *search(request: LocalSearch): Sliced<LocalMatches> {
     return yield* findMatches(this, chooseIndex(this.stored, request.search), request);
+  }
+
+  *table(request: LocalTable): Sliced<TableAnswer> {
+    return yield* findTable(this, chooseIndex(this.stored, request.search), request);
   }
 
   *statistics(request: StatisticsRequest): Sliced<Statistics> {

@@ -52,8 +52,6 @@ export interface LocalMatches {
   /** For each bucket, the sum of `keyHash` over its matches, modulo 2^32. It is computed only if `buckets` were given. */
   readonly hashes: Uint32Array;
   readonly watchedMatches: readonly ByteText[];
-  /** The answer may be revealed once this sequence number is durable. */
-  readonly sequence: number;
 }
 
 /** What FT.INFO reports about the asked slots of one replica. During a backfill it covers the keys indexed so far. */

@@ -97,7 +97,6 @@ export class MatchCollector {
       counts,
       hashes,
       watchedMatches,
-      sequence: reading.snapshot.sequence,
     };
   }
 }

@@ -25,3 +25,8 @@ export function inspectRow<T>(view: View, row: Row, task: DocumentTask<T>): T | 
     },
   });
 }
+
+/** When the key was last written. A staged write is later than all others. */
+export function stampOf(row: Row): number {
+  return row.dirty ? Number.MAX_SAFE_INTEGER : row.before.modifiedStamp;
+}

@@ -4,15 +4,18 @@ export interface Decoded {
   readonly heldBytes: number;
 }
 
+/** A number names a blob, and a text something that was computed from blobs. */
+type Name = number | string;
+
 interface Entry {
   readonly shelf: Shelf;
-  readonly name: number;
+  readonly name: Name;
   readonly value: Decoded;
   isUsed: boolean;
 }
 
 /** The entries of one segment. */
-export type Shelf = Map<number, Entry>;
+export type Shelf = Map<Name, Entry>;
 
 /** The entry, its objects and their typed arrays. */
 const ENTRY_BYTES = 500;
@@ -22,13 +25,13 @@ export class BlobCache {
   usedBytes = 0;
   private readonly entries = new Set<Entry>();
 
-  get(shelf: Shelf, name: number): Decoded | undefined {
+  get(shelf: Shelf, name: Name): Decoded | undefined {
     const entry = shelf.get(name);
     if (entry !== undefined) entry.isUsed = true;
     return entry?.value;
   }
 
-  set(shelf: Shelf, name: number, value: Decoded): void {
+  set(shelf: Shelf, name: Name, value: Decoded): void {
     const { entries } = this;
     const known = shelf.get(name);
     if (known !== undefined) this.remove(known);

@@ -16,6 +16,9 @@ export function everyDoc(size: number): Docs {
   return naturals.subarray(0, size);
 }
 
+/** Stepping over this many documents is faster than a binary search, whose branches cannot be predicted. */
+const NEARBY = 12;
+
 /** The first place from `from` on whose document is at least `doc`, or else the length of the list. */
 export function seek(docs: Docs, from: number, doc: number): number {
   if (from >= docs.length || (docs[from] as number) >= doc) return from;
@@ -23,11 +26,13 @@ export function seek(docs: Docs, from: number, doc: number): number {
   let high = Math.min(docs.length, from + doc - (docs[from] as number));
   if ((docs[high - 1] as number) < doc) return high;
   let low = from + 1;
-  while (low < high) {
+  if (low + NEARBY < high && (docs[low + NEARBY] as number) >= doc) high = low + NEARBY;
+  while (high - low > NEARBY) {
     const middle = (low + high) >>> 1;
     if ((docs[middle] as number) < doc) low = middle + 1;
     else high = middle;
   }
+  while ((docs[low] as number) < doc) low++;
   return low;
 }
 
@@ -104,6 +109,18 @@ export class DocUnion {
     this.added++;
     if (this.bits !== undefined) setBit(this.bits, doc);
     else if (this.few.push(doc) * BITS_PER_SORTED > this.size) this.bits = bitsOf(this.few, this.size);
+  }
+
+  /** Adds the documents at the first `count` places. */
+  addAt(docs: Docs, places: Int32Array, count: number): void {
+    const { bits } = this;
+    if (bits === undefined) for (let i = 0; i < count; i++) this.add(docs[places[i] as number] as number);
+    else {
+      this.added += count;
+      // A list without gaps from 0 on need not be read.
+      const isPlain = docs[docs.length - 1] === docs.length - 1;
+      for (let i = 0; i < count; i++) setBit(bits, (isPlain ? places[i] : docs[places[i] as number]) as number);
+    }
   }
 
   addAll(docs: Docs): void {

@@ -20,7 +20,7 @@ import {
   withoutBits,
 } from './docs.ts';
 import type { Deletions, Part } from './part.ts';
-import { PostingReader } from './postings.ts';
+import { hits, PostingReader } from './postings.ts';
 
 export class PartView {
   readonly part: Part;
@@ -206,7 +206,8 @@ function gather(page: Float64Array, docs: Docs, from: number, to: number, values
 }
 
 function addPostings(reader: PostingReader, docs: Docs, holders: DocUnion): void {
-  while (reader.next(docs)) holders.add(docs[reader.place] as number);
+  for (let count = reader.nextHits(docs); count >= 0; count = reader.nextHits(docs))
+    holders.addAt(docs, hits.places, count);
 }
 
 export function leastOf(values: Float64Array): number {

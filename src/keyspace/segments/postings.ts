@@ -86,6 +86,10 @@ export class PostingWriter {
   }
 }
 
+/** What `nextHits` has found: the places of the documents, and the term's frequency in each. */
+export const hits = { places: new Int32Array(BLOCK_POSTINGS), frequencies: new Int32Array(BLOCK_POSTINGS) };
+
+/** A list is read with either `next` or `nextHits`. */
 export class PostingReader {
   /** The header of the current block. */
   first = 0;
@@ -148,6 +152,40 @@ export class PostingReader {
       if (docs[place] === doc) return true;
     }
     return false;
+  }
+
+  /** Like `next`, but several times as fast: it fills `hits` from a whole block. Returns their number, or -1 at the end. */
+  nextHits(docs: Docs): number {
+    if (!this.nextBlockWith(docs)) return -1;
+    const { input, blockEnd, first, last } = this;
+    const { bytes } = input;
+    const { places, frequencies } = hits;
+    const base = this.place - first;
+    const hasAll = base + last < docs.length && docs[base + last] === last;
+    let { place, doc } = this;
+    let count = 0;
+    this.decoded += (blockEnd - input.at) >> 1;
+    for (let { at } = input; at < blockEnd;) {
+      let code = bytes[at++] as number;
+      let frequency = code & 3;
+      if (code >= 0x80 || frequency === ESCAPED_FREQUENCY) {
+        input.at = at - 1;
+        code = input.varint() | 0;
+        if (frequency === ESCAPED_FREQUENCY) frequency = input.varint() | 0;
+        ({ at } = input);
+      }
+      doc += code >> 2;
+      if (hasAll) place = base + doc;
+      else {
+        place = seek(docs, place, doc);
+        if (place === docs.length) break;
+        if (docs[place] !== doc) continue;
+      }
+      places[count] = place;
+      frequencies[count++] = frequency;
+    }
+    this.place = place;
+    return count;
   }
 
   /** Returns a decoder at the positions of the current posting. The caller must read all of them. */

@@ -127,7 +127,7 @@ export class SegmentSet implements SegmentOwner {
   apply({ serial, bytes }: LoggedChange): void {
     const { parts, host } = this;
     assert(serial >= (parts.at(-1)?.endSerial ?? 0), 'changes must be written in the order of their serials');
-    if (this.tail === undefined) parts.push((this.tail = new Tail(this.definition, serial)));
+    if (this.tail === undefined) parts.push((this.tail = new Tail(this.definition, serial, host.store.lastSequence)));
     const { tail } = this;
     const { heldBytes } = tail;
     const input = new Decoder(bytes);

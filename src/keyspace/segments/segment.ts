@@ -127,6 +127,16 @@ export class Segment implements Part {
     return value;
   }
 
+  /** Caches something that depends only on the blobs. */
+  *remembered<T extends Decoded>(name: string, compute: () => Sliced<T>): Sliced<T> {
+    const { cache } = this.owner;
+    const known = cache.get(this.shelf, name);
+    if (known !== undefined) return known as T;
+    const value = yield* compute();
+    cache.set(this.shelf, name, value);
+    return value;
+  }
+
   /** Frees its share of the cache. Searches of earlier snapshots can still read it. */
   release(): void {
     this.owner.cache.clear(this.shelf);

@@ -22,19 +22,22 @@ import {
   NUMBER_PAGE_DOCS,
   valueFile,
 } from './columns.ts';
-import { BLOCK_TERMS, blockOf, type Dictionary, placeOf, type TermBlock } from './dictionary.ts';
+import type { Dictionary, TermBlock } from './dictionary.ts';
 import { aliasesOf, KEY_FIELD } from './fields.ts';
 import { deletionsOf, type Part } from './part.ts';
 import { type PostingList, PostingWriter, storedPositions } from './postings.ts';
+import { type OrderedBlock, TermOrder } from './term-order.ts';
+import { TermTable } from './term-table.ts';
 
-/** The fields of an element of `lists` and of `postings`. Both have four, and neither uses element 0. */
-const list = { COUNT: 0, FIRST: 1, LAST: 2, LAST_DOC: 3 } as const;
-const posting = { DOC: 0, FREQUENCY: 1, POSITIONS: 2, NEXT: 3 } as const;
-const FIELDS = 4;
+/** The fields of an element of `lists`, which has one for each term, and of `postings`. Neither uses element 0. */
+const list = { COUNT: 0, LAST: 1, FIELDS: 2 } as const;
+const posting = { DOC: 0, FREQUENCY: 1, POSITIONS: 2, PREVIOUS: 3, FIELDS: 4 } as const;
 
-/** What a term takes in memory besides its bytes. */
-const TERM_OVERHEAD_BYTES = 96;
+/** What a term takes once it is sorted, and what a document takes in the columns that all indexes have. */
+const TERM_BYTES = 64;
+const DOCUMENT_BYTES = 64;
 
+const keyTerm = new Encoder();
 const writer = new PostingWriter();
 
 export class Tail implements Part {
@@ -45,29 +48,33 @@ export class Tail implements Part {
   readonly traits = new Set<string>();
   deletions = deletionsOf([]);
   firstDueMs = Infinity;
-  /** An estimate of its memory. */
-  heldBytes = 0;
+  private columnBytes = 0;
   /** By file. */
   private readonly numbers: (Float64Array | undefined)[] = [];
   private readonly cells: (Cells | undefined)[] = [];
-  /** Where each term's element of `lists` begins. */
-  private readonly listOfTerm = new Map<ByteText, number>();
-  private lists = new Int32Array(2 * FIELDS);
-  private postings = new Int32Array(2 * FIELDS);
+  private readonly terms: TermTable;
+  private lists = new Int32Array(2 * list.FIELDS);
+  private postings = new Int32Array(2 * posting.FIELDS);
   private lastPosting = 0;
   private readonly positions = new Encoder();
-  /** In the order of their arrival. The first `sortedTerms` of them are in `blocks`, with their aliases. */
-  private readonly terms: ByteText[] = [];
+  /** It has the first `sortedTerms` terms, and their aliases. */
+  private readonly order = new TermOrder();
   private sortedTerms = 0;
-  private readonly bounds: ByteText[] = [''];
-  private readonly blocks: ByteText[][] = [[]];
 
-  constructor(definition: IndexDefinition, firstSerial: number) {
+  /** `seed` should differ from tail to tail. */
+  constructor(definition: IndexDefinition, firstSerial: number, seed: number) {
+    this.terms = new TermTable(seed);
     const columns = columnsOf(definition);
     this.definition = definition;
     this.firstSerial = this.endSerial = firstSerial;
     for (const ofFile of columns.numbers) this.numbers[ofFile] = new Float64Array(4);
     for (const column of columns.cells) this.cells[column.file] = new Cells();
+  }
+
+  /** An estimate of its memory. */
+  get heldBytes(): number {
+    const { terms } = this;
+    return this.columnBytes + terms.heldBytes + terms.size * TERM_BYTES + 4 * this.lastPosting + this.positions.length;
   }
 
   /** Adds a document. It copies what it needs of the analysis (analysis.ts). */
@@ -87,30 +94,39 @@ export class Tail implements Part {
     const keys = this.cells[file.KEY] as Cells;
     keys.output.characters(VALUE).characters(key);
     keys.endCell();
-    this.addPosting(KEY_FIELD + key, 0, input);
-    while (!input.isAtEnd) this.addPosting(input.text(), input.varint(), input);
-    this.heldBytes += analysis.length + key.length;
+    this.columnBytes += DOCUMENT_BYTES + input.at + key.length;
+    const { terms, lastPosting } = this;
+    keyTerm.clear().characters(KEY_FIELD).characters(key);
+    this.addPosting(terms.numberOf(keyTerm.bytes, 0, keyTerm.length), 0, input, lastPosting);
+    while (!input.isAtEnd) {
+      const length = input.varint();
+      this.addPosting(terms.numberOf(analysis, input.at, (input.at += length)), input.varint(), input, lastPosting);
+    }
     this.size++;
   }
 
   *dictionary(reading: Reading): Sliced<Dictionary> {
-    for (const end = this.terms.length; this.sortedTerms < end;) {
-      const term = this.terms[this.sortedTerms] as ByteText;
-      for (const alias of aliasesOf(this.definition, term)) this.insert(alias);
-      this.insert(term);
-      this.sortedTerms++;
+    for (const end = this.terms.size; this.sortedTerms < end;) {
+      this.sortNextTerm();
       reading.spend(4 * cost.STEP);
       if (reading.isDue) yield* reading.rest();
     }
-    return { bounds: this.bounds, block: (number) => reading.paced(this.blockAt(number)) };
+    return { bounds: this.order.bounds.texts, block: (number) => reading.paced(this.blockAt(number)) };
   }
 
   longList(reading: Reading, number: number): Sliced<PostingList> {
     const { postings } = this;
     const lengths = this.numbers[file.LENGTH] as Float64Array;
     const source = new Decoder(this.positions.bytes);
+    const newestFirst: number[] = [];
+    for (
+      let at = this.lists[number * list.FIELDS + list.LAST] as number;
+      at !== 0;
+      at = postings[at + posting.PREVIOUS] as number
+    )
+      newestFirst.push(at);
     writer.clear();
-    for (let at = this.lists[number + list.FIRST] as number; at !== 0; at = postings[at + posting.NEXT] as number) {
+    for (let at = newestFirst.pop(); at !== undefined; at = newestFirst.pop()) {
       const doc = postings[at + posting.DOC] as number;
       source.at = postings[at + posting.POSITIONS] as number;
       writer.add(doc, postings[at + posting.FREQUENCY] as number, lengths[doc] as number, source);
@@ -147,53 +163,44 @@ export class Tail implements Part {
     cells.endCell();
   }
 
-  private addPosting(term: ByteText, frequency: number, input: Decoder): void {
-    const of = this.listOfTerm.get(term) ?? this.addTerm(term);
-    const { lists, positions, size: doc } = this;
+  /** The postings of earlier documents end at `earlier`. A term that the document has had already is ignored. */
+  private addPosting(term: number, frequency: number, input: Decoder, earlier: number): void {
+    const of = term * list.FIELDS;
+    if (of === this.lists.length) this.lists = grown(this.lists, 0);
+    const { lists, positions } = this;
     const positionsAt = positions.length;
     for (let left = storedPositions(frequency); left > 0; left--) positions.varint(input.varint());
     const last = lists[of + list.LAST] as number;
-    if (last !== 0 && lists[of + list.LAST_DOC] === doc) return;
-    const at = (this.lastPosting += FIELDS);
+    if (last > earlier) return;
+    const at = (this.lastPosting += posting.FIELDS);
     if (at === this.postings.length) this.postings = grown(this.postings, 0);
     const { postings } = this;
-    postings[at + posting.DOC] = doc;
+    postings[at + posting.DOC] = this.size;
     postings[at + posting.FREQUENCY] = frequency;
     postings[at + posting.POSITIONS] = positionsAt;
-    if (last === 0) lists[of + list.FIRST] = at;
-    else postings[last + posting.NEXT] = at;
+    postings[at + posting.PREVIOUS] = last;
     lists[of + list.LAST] = at;
-    lists[of + list.LAST_DOC] = doc;
     lists[of + list.COUNT] = (lists[of + list.COUNT] as number) + 1;
-    this.heldBytes += 2 * FIELDS;
   }
 
-  private addTerm(term: ByteText): number {
-    const of = FIELDS * this.terms.push(term);
-    if (of === this.lists.length) this.lists = grown(this.lists, 0);
-    this.listOfTerm.set(term, of);
-    this.heldBytes += TERM_OVERHEAD_BYTES + term.length;
-    return of;
-  }
-
-  private insert(term: ByteText): void {
-    const number = blockOf(this.bounds, term);
-    const block = this.blocks[number] as ByteText[];
-    block.splice(placeOf(block, term), 0, term);
-    if (block.length < 2 * BLOCK_TERMS) return;
-    const upper = block.splice(BLOCK_TERMS);
-    this.blocks.splice(number + 1, 0, upper);
-    this.bounds.splice(number + 1, 0, upper[0] as ByteText);
+  private sortNextTerm(): void {
+    const term = this.terms.termOf(this.sortedTerms + 1);
+    for (const alias of aliasesOf(this.definition, term)) this.order.add(alias, 0);
+    this.order.add(term, ++this.sortedTerms);
   }
 
   private blockAt(number: number): TermBlock {
-    const terms = [...(this.blocks[number] as ByteText[])];
+    const block = this.order.blocks[number] as OrderedBlock;
+    const [terms, numbers] = [[...block.texts], [...block.numbers]];
     return {
       terms,
       entry: (place) => {
-        const term = terms[place] as ByteText;
-        const of = this.listOfTerm.get(term) ?? 0;
-        return { term, count: this.lists[of + list.COUNT] as number, list: of };
+        const term = numbers[place] as number;
+        return {
+          term: terms[place] as ByteText,
+          count: this.lists[term * list.FIELDS + list.COUNT] as number,
+          list: term,
+        };
       },
     };
   }

@@ -14,12 +14,12 @@ export interface LocalListOptions {
   readonly locked: readonly ByteText[];
 }
 
-/** The snapshot is taken in the first slice. The list may be revealed once `sequence` is durable. */
+/** The snapshot is taken in the first slice. The list may be revealed once that is durable. */
 export function* listLocally(
   { indexes }: Keyspace,
   query: StatisticsRequest,
   { request: { limit, isCounted, byKey }, statistics, locked }: LocalListOptions,
-): Sliced<{ readonly list: ReplicaList; readonly sequence: number }> {
+): Sliced<ReplicaList> {
   const found = yield* indexes.search({
     id: query.id,
     search: byKey === undefined ? query.search : { ...query.search, order: BY_KEY, isRanked: false },
@@ -39,8 +39,5 @@ export function* listLocally(
   }
   const isMatch = new Map(locked.map((key) => [key, false]));
   for (const key of found.watchedMatches) isMatch.set(key, true);
-  return {
-    list: { matches: found.matches, hasMore: found.hasMore, counts, locked: isMatch },
-    sequence: found.sequence,
-  };
+  return { matches: found.matches, hasMore: found.hasMore, counts, locked: isMatch };
 }

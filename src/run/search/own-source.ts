@@ -22,6 +22,7 @@ import type { ListRequest, ReplicaList } from './replica-lists.ts';
 import type { Caller } from './search-service.ts';
 import { untilLoaded } from './waiting.ts';
 import { budget, Pacer } from '../../util/budget.ts';
+import type { TableAnswer, TableRequest } from '../../keyspace/indexes/table.ts';
 
 /** How many keys are read before other clients get their turn. */
 const SLICE_KEYS = 64;
@@ -34,6 +35,7 @@ export function isStaging(view: View, client: Client): boolean {
 }
 
 export class OwnSource implements QuerySource, Replicas {
+  readonly count = 1;
   private readonly keyspace: Keyspace;
   private readonly query: StatisticsRequest;
   private readonly view: View;
@@ -50,6 +52,10 @@ export class OwnSource implements QuerySource, Replicas {
   }
 
   bucketOf(): number {
+    return 0;
+  }
+
+  bucketOfSlot(): number {
     return 0;
   }
 
@@ -70,17 +76,21 @@ export class OwnSource implements QuerySource, Replicas {
   }
 
   *list(request: ListRequest, statistics: Statistics): Sliced<readonly ReplicaList[]> {
-    const { view } = this;
-    if (view.databases !== undefined) throw new CommandError(AFTER_SWAP);
-    // Counting makes a paused script depend on the whole database, so that no key changes before it ends.
-    if (this.isInTransaction) view.size();
-    const staged = this.stagedKeys();
-    if (view.flushes.has(view.physicalDatabase(INDEXED_DATABASE))) {
+    const staged = this.beginSearch();
+    if (this.isFlushed) {
       return [{ matches: [], hasMore: false, counts: [], locked: new Map(staged.map((key) => [key, false])) }];
     }
-    const { list } = yield* listLocally(this.keyspace, this.query, { request, statistics, locked: staged });
+    const list = yield* listLocally(this.keyspace, this.query, { request, statistics, locked: staged });
     yield* this.untilDurable();
     return [list];
+  }
+
+  *tables(request: TableRequest): Sliced<readonly TableAnswer[]> {
+    const locked = this.beginSearch();
+    if (this.isFlushed) return [{ kind: 'unavailable' }];
+    const answer = yield* this.keyspace.indexes.table({ ...this.query, ...request, locked });
+    yield* this.untilDurable();
+    return [answer];
   }
 
   *read<R>(keys: readonly ByteText[], inspect: Inspect<R>): Sliced<readonly R[]> {
@@ -102,7 +112,15 @@ export class OwnSource implements QuerySource, Replicas {
     return results;
   }
 
-  private stagedKeys(): ByteText[] {
+  private get isFlushed(): boolean {
+    return this.view.flushes.has(this.view.physicalDatabase(INDEXED_DATABASE));
+  }
+
+  /** Returns the keys of the index that the view has staged. */
+  private beginSearch(): ByteText[] {
+    if (this.view.databases !== undefined) throw new CommandError(AFTER_SWAP);
+    // Counting makes a paused script depend on the whole database, so that no key changes before it ends.
+    if (this.isInTransaction) this.view.size();
     const physical = this.view.physicalDatabase(INDEXED_DATABASE);
     const rows = this.view.staged().filter(({ head }) => databaseOfHead(head) === physical);
     const keys = rows.map(({ head }) => latin1(keyOfHead(head)));

@@ -13,6 +13,7 @@ import { assert, AssertionError, unreachable } from '../../util/assert.ts';
 import { MAX_LISTED_KEYS, MAX_READ_KEYS, QueryCore, type QueryEffect, type QueryEvent } from './query-core.ts';
 import { type Buckets, BY_KEY, type ListRequest, lockedKeys, mergeLists, type ReplicaList } from './replica-lists.ts';
 import type { Caller, Hit, Load, Matches, Page, PageRequest } from './search-service.ts';
+import type { TableAnswer, TableRequest } from '../../keyspace/indexes/table.ts';
 
 const UNSETTLED =
   'NOQUORUM the replicas differ in too many keys to answer the query; try again when repair has caught up';
@@ -23,6 +24,11 @@ export type Inspect<R> = (view: View, row: Row, key: ByteText) => R;
 /** The replicas that one attempt at a query asks. They cover every slot that the index can have keys in. */
 export interface Replicas extends Buckets {
   list(request: ListRequest, statistics: Statistics): Sliced<readonly ReplicaList[]>;
+  /** If `buckets` are given, only those are asked for. */
+  tables(request: TableRequest, buckets?: readonly number[]): Sliced<readonly TableAnswer[]>;
+  bucketOfSlot(slot: number): number;
+  /** The number of nodes that are asked. */
+  readonly count: number;
 }
 
 /** Where one search of one command finds its keys. The methods throw `CommandError`. */

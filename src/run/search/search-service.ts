@@ -15,6 +15,8 @@ import type { ByteText } from '../../search/byte-text.ts';
 import type { IndexDefinition } from '../../search/definition.ts';
 import type { Match, Search } from '../../search/search.ts';
 import type { Client } from '../client.ts';
+import type { Chunk } from '../../keyspace/indexes/table.ts';
+import type { Projection } from '../../search/projection.ts';
 
 /** The command on whose behalf a method runs. */
 export interface Caller {
@@ -59,6 +61,12 @@ export interface Matches<T> {
   next(caller: Caller): Sliced<readonly Hit<T>[] | undefined>;
 }
 
+/** The tuples of all matches, in no particular order. Like `Matches`, it holds no snapshot. */
+export interface Tuples {
+  /** Returns undefined at the end. The caller should let others run between large chunks. */
+  next(caller: Caller): Sliced<Chunk | undefined>;
+}
+
 export interface SearchService {
   /** Returns the index with this name or alias, or undefined if there is none. Refuses a user who may not read all its keys. */
   find(caller: Caller, name: ByteText): Sliced<Index | undefined>;
@@ -83,6 +91,8 @@ export interface SearchService {
   search<T>(caller: Caller, index: Index, search: Search, page: PageRequest<T>): Sliced<Page<T>>;
   /** Requires: the search is ordered by key (`isUnordered`, and no KNN). */
   matches<T>(index: Index, search: Search, load: Load<T>): Matches<T>;
+  /** Like `matches`, but reads no rows where the index has the values. */
+  tuples(index: Index, search: Search, projection: Projection): Tuples;
   /** Reads any keys of the indexed database as a search reads its matches. `load` must show nothing that the user may not read. */
   read<T>(caller: Caller, index: Index, keys: readonly ByteText[], load: Load<T>): Sliced<readonly T[]>;
 }

@@ -30,13 +30,15 @@ import {
 import { CatalogStore } from './catalog-store.ts';
 import { isStaging, OwnSource } from './own-source.ts';
 import { findPage, MatchWalk, type QuerySource } from './query-run.ts';
-import type { Caller, Index, Load, Matches, Page, PageRequest, SearchService } from './search-service.ts';
+import type { Caller, Index, Load, Matches, Page, PageRequest, SearchService, Tuples } from './search-service.ts';
 import { awaited, untilLoaded } from './waiting.ts';
 import { Emitter } from '../../util/emitter.ts';
 import { normalizedMatches, normalizedPage } from './normalized-scores.ts';
 import { hook } from '../../util/hooks.ts';
 import { type LocalRunner, LOCAL_RUNNER } from '../local-runner.ts';
 import type { SharedValues } from '../shared/shared-values.ts';
+import type { Projection } from '../../search/projection.ts';
+import { TableWalk } from './table-walk.ts';
 
 const NO_PERMISSION = 'NOPERM User does not have the required permissions to query the index';
 const NO_PERMISSION_TO_CHANGE = 'NOPERM User does not have the required permissions to change the index';
@@ -156,13 +158,17 @@ export class Searches implements SearchService {
   }
 
   matches<T>(index: Index, search: Search, load: Load<T>): Matches<T> {
-    const sourceFor = (caller: Caller): QuerySource => {
-      // A cursor may be read by another user, or after a permission was revoked.
-      this.checkAccess(caller, index.definition);
-      return this.sourceFor(caller, index, search);
-    };
-    const walk = new MatchWalk(sourceFor, search, load);
+    const walk = new MatchWalk(this.sourcesOf(index, search), search, load);
     return search.request.normalizesScores === true ? normalizedMatches({ service: this, index, search }, walk) : walk;
+  }
+
+  tuples(index: Index, search: Search, projection: Projection): Tuples {
+    return new TableWalk(
+      this.sourcesOf(index, search),
+      search,
+      projection,
+      this.server.keyspace.features.isOn('search-segments'),
+    );
   }
 
   read<T>(caller: Caller, index: Index, keys: readonly ByteText[], load: Load<T>): Sliced<readonly T[]> {
@@ -172,6 +178,14 @@ export class Searches implements SearchService {
   /** Drops all indexes of a cluster whose indexed database has been flushed. Rejects with a `CommandError`. */
   async dropAllShared(): Promise<void> {
     if (this.server.keyspace.features.agreement?.has('search') === true) await this.catalog.value.change(DROP_ALL);
+  }
+
+  private sourcesOf(index: Index, search: Search): (caller: Caller) => QuerySource {
+    return (caller) => {
+      // A cursor may be read by another user, or after a permission was revoked.
+      this.checkAccess(caller, index.definition);
+      return this.sourceFor(caller, index, search);
+    };
   }
 
   private sourceFor(caller: Caller, { id }: Index, search: Search): QuerySource {

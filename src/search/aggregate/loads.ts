@@ -65,7 +65,10 @@ export function compileLoad(definition: IndexDefinition, request: LoadRequest): 
 }
 
 /** As in Redis, a SORTABLE attribute is seen in lower case, unless it is UNF or LOAD names it. */
-function conversionOf(attribute: Attribute | undefined, isExplicit: boolean): (text: ByteText) => Value {
+export function conversionOf(
+  attribute: Attribute | undefined,
+  isExplicit: boolean,
+): (text: ByteText) => number | ByteText {
   if (attribute?.type === 'NUMERIC') return (text) => parseNumber(text) ?? text;
   const ignoresCase = attribute?.type === 'TEXT' || (attribute?.type === 'TAG' && !attribute.isCaseSensitive);
   return ignoresCase && attribute.isSortable && !attribute.isUnnormalized && !isExplicit ? foldCase : (text) => text;

@@ -3,9 +3,10 @@
 import { assert } from '../../util/assert.ts';
 import { aggregationLimitBytes, MemoryBudget, sizeOfRow } from './memory-budget.ts';
 import type { Aggregation } from './plan.ts';
-import { type Flow, inSlices, keepRows, releasedFromEnd, runStep, type Signal } from './steps.ts';
+import { type Flow, keepRows, runStep, type Signal } from './steps.ts';
 import type { ResultRow } from './value.ts';
 import { Pacer } from '../../util/budget.ts';
+import { SLICE_ROWS } from './limits.ts';
 
 export interface Results {
   /** The rows that were counted for these results, before SORTBY's MAX and LIMIT. It is at least their number. */
@@ -20,6 +21,7 @@ export class Pipeline {
   private readonly pacer = new Pacer();
   private readonly output: Flow;
   private reversedPage: ResultRow[] = [];
+  private pageBytes = 0;
   private hasAllMatches = false;
   private hasEnded = false;
   private readonly ready: ResultRow[] = [];
@@ -71,7 +73,8 @@ export class Pipeline {
       'a pipeline must be given only the pages that it asks for',
     );
     this.reversedPage = page?.toReversed() ?? [];
-    for (const row of this.reversedPage) this.memory.take(sizeOfRow(row));
+    this.pageBytes = this.reversedPage.reduce((sum, row) => sum + sizeOfRow(row), 0);
+    this.memory.take(this.pageBytes);
     this.hasAllMatches = page === undefined;
   }
 
@@ -87,7 +90,15 @@ export class Pipeline {
   private *matches(): Flow {
     while (!this.hasAllMatches) {
       yield 'needs-matches';
-      yield* inSlices(releasedFromEnd(this.reversedPage, this.memory));
+      const { length } = this.reversedPage;
+      const share = Math.floor(this.pageBytes / Math.max(length, 1));
+      this.memory.release(this.pageBytes - share * length);
+      for (let row = this.reversedPage.pop(); row !== undefined; row = this.reversedPage.pop()) {
+        // A step that keeps the row counts it again.
+        this.memory.release(share);
+        yield row;
+        if ((length - this.reversedPage.length) % SLICE_ROWS === 0) yield 'pause';
+      }
     }
   }
 }

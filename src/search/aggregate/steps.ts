@@ -10,9 +10,10 @@ import { ENTRY_BYTES, type MemoryBudget, sizeOfRow, sizeOfValue } from './memory
 import type { GroupStep, LimitStep, SortStep, Step } from './plan.ts';
 import type { Accumulator } from './reducers.ts';
 import { RowHeap } from './row-heap.ts';
-import { compareInDirection, identityOf, isList, isTrue, type ResultRow, type Value } from './value.ts';
+import { compareInDirection, identityOf, isList, isTrue, type ResultRow, type Value, compareValues } from './value.ts';
 import { budget, type Pacer, work } from '../../util/budget.ts';
 import { cost } from '../limits.ts';
+import { Heap } from '../../util/heap.ts';
 
 /** `pause`: other commands should run now. `needs-matches`: the pipeline has used up its input. Steps pass both on. */
 export type Signal = 'pause' | 'needs-matches';
@@ -62,7 +63,7 @@ export function* keepRows(input: Flow, { pacer }: StepContext, keeps: (row: Resu
 }
 
 /** Passes the rows on, with a pause after each slice. */
-export function* inSlices(rows: Iterable<ResultRow>): Flow {
+function* inSlices(rows: Iterable<ResultRow>): Flow {
   let count = 0;
   for (const row of rows) {
     yield row;
@@ -108,7 +109,7 @@ function* sort({ keys, max }: SortStep, input: Flow, { memory, pacer }: StepCont
 }
 
 /** Removes the rows one by one, so that neither the array nor the budget holds a row that has moved on. */
-export function* releasedFromEnd(rows: ResultRow[], memory: MemoryBudget): Generator<ResultRow> {
+function* releasedFromEnd(rows: ResultRow[], memory: MemoryBudget): Generator<ResultRow> {
   for (let row = rows.pop(); row !== undefined; row = rows.pop()) {
     memory.release(sizeOfRow(row));
     yield row;
@@ -125,42 +126,57 @@ interface Group {
   bytes: number;
 }
 
+/** Groups are found by their only value, or else by the identity of their values. */
+type Groups = Map<Value, Group>;
+
 function* group(step: GroupStep, input: Flow, { memory, pacer, random }: StepContext): Flow {
-  const groups = new Map<string, Group>();
-  let additions = 0;
+  const groups: Groups = new Map();
+  let row: ResultRow;
+  const valueOf = (property: ByteText): Value => row.fields.get(property) ?? null;
+  const addRow = (accumulator: Accumulator): number => accumulator.add(row, random);
   for (const item of input) {
     if (typeof item === 'string') {
       yield item;
       continue;
     }
-    for (const values of combinations(step.properties.map((property) => item.fields.get(property) ?? null))) {
-      const identity = budget.within(work.STEP, values, identityOf);
-      let found = groups.get(identity);
-      let bytes = 0;
-      if (found === undefined) {
-        found = { values, accumulators: step.reducers.map(({ start }) => start()), stamp: item.stamp, bytes: 0 };
-        groups.set(identity, found);
-        bytes = 3 * ENTRY_BYTES + 2 * sizeOfValue(values) + step.reducers.length * ACCUMULATOR_BYTES;
-      }
-      found.stamp = Math.min(found.stamp, item.stamp);
-      found.bytes += bytes;
-      memory.take(bytes);
-      for (const accumulator of found.accumulators) {
+    row = item;
+    const own = step.properties.map(valueOf);
+    // One row with lists may belong to any number of groups.
+    const all = own.some(isList) ? combinations(own) : undefined;
+    for (let values = all === undefined ? own : all.next().value; values !== undefined; values = all?.next().value) {
+      const found = groupOf(step, groups, values, memory);
+      if (item.stamp < found.stamp) found.stamp = item.stamp;
+      for (let i = 0; i < found.accumulators.length; i++) {
         budget.spend(cost.VALUE);
-        const grown = budget.within(work.STEP, accumulator, (each) => each.add(item, random));
+        const grown = budget.within(work.STEP, found.accumulators[i] as Accumulator, addRow);
         found.bytes += grown;
         memory.take(grown);
         if (pacer.isDue) yield 'pause';
       }
-      // One row with lists may belong to any number of groups.
-      if (++additions % (4 * SLICE_ROWS) === 0 || pacer.isDue) yield 'pause';
+      if (pacer.isDue) yield 'pause';
     }
   }
   yield* rowsOfGroups(step, groups, memory, pacer);
 }
 
+function groupOf({ reducers }: GroupStep, groups: Groups, values: readonly Value[], memory: MemoryBudget): Group {
+  const identity = values.length === 1 ? (values[0] as Value) : budget.within(work.STEP, values, identityOf);
+  budget.spend(cost.WORD + (typeof identity === 'string' ? identity.length * cost.READ_BYTE : 0));
+  let found = groups.get(identity);
+  if (found === undefined) {
+    const bytes = 3 * ENTRY_BYTES + 2 * sizeOfValue(values) + reducers.length * ACCUMULATOR_BYTES;
+    budget.spend((2 + reducers.length) * cost.TERM);
+    memory.take(bytes);
+    groups.set(
+      identity,
+      (found = { values, accumulators: reducers.map(({ start }) => start()), stamp: Infinity, bytes }),
+    );
+  }
+  return found;
+}
+
 /** A row whose property is a list belongs to one group for each element. An empty list counts as null. */
-function* combinations(values: readonly Value[]): Generator<readonly Value[]> {
+function* combinations(values: readonly Value[]): Generator<readonly Value[], undefined> {
   budget.spend(cost.VALUE + values.length * cost.FOLDED_BYTE);
   const at = values.findIndex(isList);
   const list = values[at];
@@ -168,15 +184,23 @@ function* combinations(values: readonly Value[]): Generator<readonly Value[]> {
   else for (const item of list.length === 0 ? [null] : list) yield* combinations(values.with(at, item));
 }
 
-function* rowsOfGroups(step: GroupStep, groups: Map<string, Group>, memory: MemoryBudget, pacer: Pacer): Flow {
-  for (const [identity, { values, accumulators, stamp, bytes }] of groups) {
+function* rowsOfGroups(step: GroupStep, groups: Groups, memory: MemoryBudget, pacer: Pacer): Flow {
+  // Rows come in an order that differs from node to node, but a client that pages through the groups needs one order.
+  const ordered = new Heap<Group>((a, b) => a.stamp - b.stamp || compareValues(a.values, b.values));
+  for (const each of groups.values()) {
+    ordered.push(each);
+    budget.spend(cost.VALUE);
+    if (pacer.isDue) yield 'pause';
+  }
+  groups.clear();
+  for (let next = ordered.pop(); next !== undefined; next = ordered.pop()) {
+    const { values, accumulators, stamp, bytes } = next;
     const fields = new Map<ByteText, Value>();
     for (const [i, property] of step.properties.entries()) fields.set(property, values[i] ?? null);
     for (const [i, { name }] of step.reducers.entries()) {
       fields.set(name, accumulators[i]?.result() ?? null);
       if (pacer.isDue) yield 'pause';
     }
-    groups.delete(identity);
     memory.release(bytes);
     budget.spend((fields.size + 8) * cost.VALUE);
     yield { fields, stamp };

@@ -11,7 +11,6 @@ import { type Excerpts, excerptOf } from '../../search/excerpts.ts';
 import { attributeSortValue } from '../../search/match.ts';
 import type { DocumentSource } from '../../search/read-document.ts';
 import type { Search, SearchRequest, SortValue } from '../../search/search.ts';
-import { type SimilarWords, SpellingCheck } from '../../search/spelling.ts';
 import { latin1 } from '../../util/bytes.ts';
 import { returnedTask } from './contents.ts';
 
@@ -39,25 +38,6 @@ export function sortValueTask(definition: IndexDefinition, attribute: number): D
   return ofDocument({ definition, name: 'sortValue', settings: attribute }, (document) =>
     attributeSortValue(definition, document, attribute),
   );
-}
-
-export function tagsTask(definition: IndexDefinition, attribute: number): DocumentTask<ByteText[] | undefined> {
-  return ofDocument({ definition, name: 'tags', settings: attribute }, ({ values }) => {
-    const value = values[attribute];
-    return value?.type === 'TAG' ? [...new Set(value.tags)] : [];
-  });
-}
-
-interface SpellingSettings {
-  readonly request: SearchRequest;
-  readonly distance: number;
-}
-
-export function similarWordsTask(search: Search, distance: number): DocumentTask<SimilarWords | undefined> {
-  const { definition, request } = search;
-  const check = new SpellingCheck(search, distance);
-  const settings: SpellingSettings = { request, distance };
-  return ofDocument({ definition, name: 'similarWords', settings }, (document) => check.similarIn(document));
 }
 
 /** Returns one value for each load: undefined if the key lacks it, and null for the key's name. */
@@ -99,10 +79,7 @@ export function excerptTask(
 export const CONTENT_TASKS: Readonly<Record<string, TaskMaker>> = {
   isIndexed: isIndexedTask,
   sortValue: sortValueTask,
-  tags: tagsTask,
   returned: returnedTask,
-  similarWords: (definition, { request, distance }: SpellingSettings) =>
-    similarWordsTask(compileSearch(definition, request), distance),
   loads: (definition, requests: readonly LoadRequest[]) =>
     loadsTask(
       definition,

@@ -28,11 +28,15 @@ import {
 } from './ft-row.ts';
 import { resultsMap } from './search-reply.ts';
 import { budget } from '../../util/budget.ts';
-import { inspectRow } from '../../keyspace/indexes/view-document.ts';
+import { inspectRow, stampOf } from '../../keyspace/indexes/view-document.ts';
 import { loadsTask } from './content-tasks.ts';
 import { ReplyRows } from './reply-rows.ts';
 import { whenCompiled } from '../../run/search/waiting.ts';
 import { compileInTime } from '../../keyspace/indexes/query-job.ts';
+import type { Chunk } from '../../keyspace/indexes/table.ts';
+import { isProjectable } from '../../keyspace/segments/query/part-table.ts';
+import { distanceNames } from '../../search/compile.ts';
+import type { ValuesProjection } from '../../search/projection.ts';
 
 /** Rows in each reply of a cursor without COUNT, as in Redis. */
 const DEFAULT_COUNT = 1000;
@@ -145,6 +149,14 @@ export function* fill(
 /** KNN has a single page: its nearest documents. */
 function pagesOf(server: Server, index: Index, aggregation: Aggregation): Cursor['nextPage'] {
   const { search, loads } = aggregation;
+  const projection = projectionOf(aggregation);
+  if (projection !== undefined && server.keyspace.features.isOn('search-segments')) {
+    const tuples = server.search.tuples(index, search, projection);
+    return function* (caller) {
+      const chunk = yield* tuples.next(caller);
+      return chunk && rowsOf(projection, chunk);
+    };
+  }
   const load = loaderOf(aggregation);
   const rowOf = (hit: Hit<ResultRow>): ResultRow =>
     completeRow(hit.contents, hit, loads, search.request.showsScores === true);
@@ -171,6 +183,30 @@ function pagesOf(server: Server, index: Index, aggregation: Aggregation): Cursor
   };
 }
 
+/** Returns undefined unless the index has all values, and the pipeline does not depend on the order of the keys. */
+function projectionOf({ search, loads, loadsAll, steps }: Aggregation): ValuesProjection | undefined {
+  const first = steps.find(({ kind }) => kind !== 'apply' && kind !== 'filter');
+  if (first === undefined || first.kind === 'limit' || loadsAll) return undefined;
+  if (search.request.showsScores === true || search.nearest !== undefined || distanceNames(search).length > 0)
+    return undefined;
+  const projection = { kind: 'values', loads: loads.map(({ request }) => request) } as const;
+  return isProjectable(search.definition, projection) ? projection : undefined;
+}
+
+function rowsOf({ loads }: ValuesProjection, { stamps, columns }: Chunk): ResultRow[] {
+  const names = loads.map(({ name }) => name);
+  const rows: ResultRow[] = [];
+  for (let place = 0; place < stamps.length; place++) {
+    const fields = new Map<ByteText, Value>();
+    for (let i = 0; i < names.length; i++) {
+      const value = columns[i]?.[place];
+      if (value !== undefined) fields.set(names[i] as ByteText, value);
+    }
+    rows.push({ fields, stamp: stamps[place] as number });
+  }
+  return rows;
+}
+
 export function loaderOf({ search, loads, loadsAll }: Aggregation): Load<ResultRow> {
   const reader = new ContentReader(search.definition, search.request.dialect);
   const task = loadsTask(search.definition, loads);
@@ -180,7 +216,7 @@ export function loaderOf({ search, loads, loadsAll }: Aggregation): Load<ResultR
     const values = loads.length === 0 ? undefined : inspectRow(view, row, task);
     // The key's name is filled in later, but takes its place now.
     for (const [i, { name }] of loads.entries()) if (values?.[i] !== undefined) fields.set(name, values[i]);
-    return { fields, stamp: row.dirty ? Number.MAX_SAFE_INTEGER : row.before.modifiedStamp };
+    return { fields, stamp: stampOf(row) };
   };
 }
 

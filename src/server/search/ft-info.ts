@@ -3,7 +3,6 @@
 import { CommandError } from '../../commands/errors.ts';
 import { DecimalReply, type Reply, SetReply, SimpleString } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
-import { inspectRow } from '../../keyspace/indexes/view-document.ts';
 import { UNKNOWN_INDEX } from '../../run/search/catalog.ts';
 import { MAX_CURSORS } from '../../run/search/cursor-table.ts';
 import { type ByteText, compareText } from '../../search/byte-text.ts';
@@ -13,7 +12,6 @@ import type { ServerCommand } from '../server-command.ts';
 import { bulk, type Call, ftRow, indexNamed, labeled } from './ft-row.ts';
 import { BulksReply } from '../../commands/collections/bulks-reply.ts';
 import { sortSliced } from '../../commands/keys/sort-sliced.ts';
-import { tagsTask } from './content-tasks.ts';
 
 type Entry = readonly [label: string, value: Reply];
 
@@ -155,7 +153,6 @@ function parametersOf(attribute: Attribute): Entry[] {
 /** Tags that are handled before other commands may run. */
 const SLICE_TAGS = 4096;
 
-/** Reads every document, since replicas cannot confirm each other's entries. */
 function* tagValues(call: Call): Sliced<Reply> {
   const index = yield* indexNamed(call, UNKNOWN_INDEX);
   const { definition } = index;
@@ -163,19 +160,17 @@ function* tagValues(call: Call): Sliced<Reply> {
   if (position < 0) throw new CommandError('No such field');
   if (definition.attributes[position]?.type !== 'TAG') throw new CommandError('Not a tag field');
   const everything = compileSearch(definition, { query: '*', dialect: 2, isUnordered: true });
-  const task = tagsTask(definition, position);
-  const matches = call.server.search.matches(index, everything, (view, row) => inspectRow(view, row, task) ?? []);
+  const selectors = [{ attributes: [position], pattern: { kind: 'prefix', text: '' } } as const];
+  const tuples = call.server.search.tuples(index, everything, { kind: 'terms', selectors, isDistinct: true });
   const maximum = call.server.config.get('search-max-search-results');
   const tags = new Set<ByteText>();
   let seen = 0;
-  for (let hits = yield* matches.next(call); hits !== undefined; hits = yield* matches.next(call)) {
-    for (const { contents } of hits) {
-      for (const tag of contents) {
-        tags.add(tag);
-        if (++seen % SLICE_TAGS === 0) yield undefined;
-      }
-      if (tags.size > maximum) throw new CommandError(`The number of tags exceeds maximum of ${maximum}`);
+  for (let chunk = yield* tuples.next(call); chunk !== undefined; chunk = yield* tuples.next(call)) {
+    for (const tag of chunk.columns[0] ?? []) {
+      tags.add(tag as ByteText);
+      if (++seen % SLICE_TAGS === 0) yield undefined;
     }
+    if (tags.size > maximum) throw new CommandError(`The number of tags exceeds maximum of ${maximum}`);
   }
   const sorted = yield* sortSliced([...tags], compareText);
   if (sorted.length <= SLICE_TAGS) return new SetReply(sorted.map(bulk));
@@ -202,7 +197,7 @@ export const ftInfoCommands: readonly ServerCommand[] = [
     syntax: 'index attribute',
     summary: 'Returns the distinct values of a TAG attribute.',
     since: '1.0.0',
-    complexity: 'O(N) for N documents',
+    complexity: 'O(N) for N tags',
     categories: ['dangerous'],
     run: tagValues,
   }),

@@ -1,20 +1,19 @@
-/** FT.SPELLCHECK. Like FT.TAGVALS it reads every document, since replicas cannot confirm each other's entries. */
+/** FT.SPELLCHECK. It finds similar words in the dictionary of the index's terms. */
 
 import { dictionaryWords } from '../../commands/collections/set-dictionaries.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { DecimalReply, MapReply, type Reply } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
-import { inspectRow } from '../../keyspace/indexes/view-document.ts';
 import type { Index } from '../../run/search/search-service.ts';
 import { ArgumentReader } from '../../search/argument-reader.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { compileSearch } from '../../search/compile.ts';
 import { parseQueryOption, type QueryOptions } from '../../search/request-parser.ts';
-import { type Correction, SpellingCheck } from '../../search/spelling.ts';
+import { type Correction, SpellingCheck, type QueryWord } from '../../search/spelling.ts';
 import type { ServerCommand } from '../server-command.ts';
 import { bulk, type Call, defaultOptions, ftRow, indexNamed, labeled, textsOf, withTimeout } from './ft-row.ts';
 import { Pacer } from '../../util/budget.ts';
-import { similarWordsTask } from './content-tasks.ts';
+import type { TermSelector } from '../../search/projection.ts';
 
 const MAX_DISTANCE = 4;
 
@@ -69,12 +68,25 @@ function* correct(call: Call, index: Index, options: SpellingOptions): Sliced<Co
     }
   }
   const everything = compileSearch(definition, { query: '*', dialect: 2, isUnordered: true });
-  const task = similarWordsTask(search, options.distance);
-  const matches = call.server.search.matches(index, everything, (view, row) => inspectRow(view, row, task) ?? []);
-  for (let hits = yield* matches.next(call); hits !== undefined; hits = yield* matches.next(call)) {
-    for (const { contents } of hits) check.addDocument(contents);
+  const service = call.server.search;
+  // The words that some document has need no suggestions, and would have the most.
+  for (const isDistinct of [true, false]) {
+    const words = check.unknownWords;
+    if (words.length === 0) return [];
+    const selectors = words.map(({ attributes, pattern }): TermSelector => ({
+      attributes,
+      pattern: isDistinct ? { kind: 'exact', text: pattern.text } : pattern,
+    }));
+    const tuples = service.tuples(index, everything, { kind: 'terms', selectors, isDistinct });
+    for (let chunk = yield* tuples.next(call); chunk !== undefined; chunk = yield* tuples.next(call)) {
+      const [found = [], places = []] = chunk.columns;
+      for (const [i, word] of found.entries())
+        check.addHolder(words[places[i] as number] as QueryWord, word as ByteText);
+      yield undefined;
+    }
   }
-  return check.corrections();
+  const { total } = yield* service.search(call, index, everything, { offset: 0, limit: 0, load: () => undefined });
+  return check.corrections(total);
 }
 
 function* spellcheck(call: Call): Sliced<Reply> {
@@ -102,6 +114,6 @@ export const ftSpellcheckCommand: ServerCommand = ftRow({
   syntax: 'index query [DISTANCE distance:i] [(TERMS (INCLUDE|EXCLUDE) dictionary)].. [DIALECT dialect:i]',
   summary: 'Suggests corrections for the words of a query that no document has.',
   since: '1.4.0',
-  complexity: 'O(N) for N documents',
+  complexity: 'O(N) for N documents with a similar word',
   run: spellcheck,
 });

@@ -24,11 +24,15 @@ import type { Document } from '../../../src/search/document.ts';
 import { matchDocument } from '../../../src/search/match.ts';
 import { compareRanked, type Ranked } from '../../../src/search/search.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
-import { documentIn } from '../../../src/keyspace/indexes/document-job.ts';
+import { documentIn, type DocumentTask } from '../../../src/keyspace/indexes/document-job.ts';
 import { termsKind } from '../../../src/keyspace/indexes/record-header.ts';
 import { Reading, type Sliced } from '../../../src/keyspace/indexes/reading.ts';
 import { file } from '../../../src/keyspace/segments/columns.ts';
 import { type SegmentSet, serialOf } from '../../../src/keyspace/segments/segment-set.ts';
+import { inspect } from 'node:util';
+import type { LocalTable } from '../../../src/keyspace/indexes/find-table.ts';
+import { type Chunk, isInHashRange } from '../../../src/keyspace/indexes/table.ts';
+import type { Tuple } from '../../../src/search/projection.ts';
 
 /** The keys and values in [lower, upper), with one character per byte. */
 export async function recordsIn(store: Store, lower: Uint8Array, upper: Uint8Array): Promise<[string, string][]> {
@@ -108,25 +112,34 @@ export async function assertRecordsAgree(store: Store, index: StoredIndex): Prom
 }
 
 /** Reads the documents of these keys through a view, without any index code that a search uses. */
-export async function documentsOf(
+export function documentsOf(
   keyspace: Keyspace,
   definition: IndexDefinition,
   keys: readonly string[],
   nowMs: number,
 ): Promise<Map<string, Document>> {
-  const documents = new Map<string, Document>();
+  return resultsOf(
+    keyspace,
+    { definition, name: 'document', settings: null, run: (value) => documentIn(definition, value) },
+    keys,
+    nowMs,
+  );
+}
+
+export async function resultsOf<T>(
+  keyspace: Keyspace,
+  task: DocumentTask<T | undefined>,
+  keys: readonly string[],
+  nowMs: number,
+): Promise<Map<string, T>> {
+  const results = new Map<string, T>();
   const view = keyspace.newView();
   for (const key of keys) {
     for (;;) {
       view.begin(0, nowMs);
       try {
-        const document = inspectRow(view, view.row(bytesOf(key)), {
-          definition,
-          name: 'document',
-          settings: null,
-          run: (value) => documentIn(definition, value),
-        });
-        if (document !== undefined) documents.set(key, document);
+        const result = inspectRow(view, view.row(bytesOf(key)), task);
+        if (result !== undefined) results.set(key, result);
         break;
       } catch (thrown) {
         if (!(thrown instanceof Miss)) throw thrown;
@@ -134,7 +147,7 @@ export async function documentsOf(
       }
     }
   }
-  return documents;
+  return results;
 }
 
 /** Compares an answer with what follows from matching every document. Returns the number of matches. */
@@ -169,4 +182,27 @@ export function assertAnswer(answer: LocalMatches, request: LocalSearch, documen
 export function unindexed<R extends Pick<LocalSearch, 'search'>>(request: R): R {
   const { search } = request;
   return { ...request, search: { ...search, definition: { ...search.definition, name: 'not on this node' } } };
+}
+
+/** Compares a table, which has its keys, with the tuples of every row. Returns its number of tuples. */
+export function assertTable(chunks: readonly Chunk[], request: LocalTable, ofRows: Map<string, Tuple[]>): number {
+  const { projection, buckets, locked } = request;
+  const isWanted = (key: string): boolean =>
+    isInHashRange(request, keyHash(key)) && !locked.includes(key) && buckets?.ofSlot[slotOfKey(key)] !== NOT_ASKED;
+  const expected = [...ofRows].flatMap(([key, tuples]) =>
+    isWanted(key) ? tuples.map((tuple) => [key, ...tuple]) : [],
+  );
+  const actual = chunks.flatMap(({ keys, columns }) =>
+    keys.map((key, i) => [key, ...columns.map((column) => column[i])]),
+  );
+  const plain = (tuples: Tuple[]): string[] =>
+    projection.kind === 'terms' && projection.isDistinct
+      ? [...new Set(tuples.map((tuple) => inspect(tuple.slice(1))))]
+      : tuples.map((tuple) => inspect(tuple));
+  assert.deepEqual(
+    plain(actual).sort(),
+    plain(expected).sort(),
+    JSON.stringify([request.id, request.search.request, projection]),
+  );
+  return actual.length;
 }

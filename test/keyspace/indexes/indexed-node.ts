@@ -144,6 +144,7 @@ export class IndexedNode {
     this.jobs = parts.jobs;
     const env = parts as Partial<Env> as Env;
     const server = new Server({ env, keyspace, values: store });
+    keyspace.features.isHeld = true;
     this.dispatcher = new Dispatcher(server, allCommands(server));
     server.setCommands(this.dispatcher.table.rows);
     const connection = { isOpen: true } as ClientConnection;

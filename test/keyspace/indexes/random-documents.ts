@@ -7,6 +7,7 @@ import type { SearchRequest } from '../../../src/search/search.ts';
 import type { Prng } from '../../sim/prng.ts';
 import { withSynonyms } from '../../../src/search/synonyms.ts';
 import { SCORERS } from '../../../src/search/scorers.ts';
+import type { Projection } from '../../../src/search/projection.ts';
 
 const VECTOR = 'VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2';
 
@@ -109,12 +110,17 @@ function someOf<T>(random: Prng, fields: Readonly<Record<string, (random: Prng) 
   return (chosen.length > 0 ? chosen : [random.pick(all)]).map(([name, make]) => [name, make(random)]);
 }
 
+/** The fields and values of a hash. */
+export function randomHash(random: Prng): string[] {
+  return someOf(random, HASH_FIELDS, 0.8).flat();
+}
+
 /** A command that changes one or two of `keys`. Its words have one character per byte. It may fail with WRONGTYPE. */
 export function randomWrite(random: Prng, keys = KEYS): string[] {
   const key = random.pick(keys);
   const soon = String(1 + random.below(300));
   const dice = random.below(100);
-  if (dice < 28) return ['HSET', key, ...someOf(random, HASH_FIELDS, 0.8).flat()];
+  if (dice < 28) return ['HSET', key, ...randomHash(random)];
   if (dice < 42) return ['HSET', key, ...someOf(random, HASH_FIELDS, 0.1).flat()];
   if (dice < 48) return ['HDEL', key, random.pick(FIELD_NAMES), random.pick(FIELD_NAMES)];
   if (dice < 55) return ['HPEXPIRE', key, soon, 'FIELDS', '2', 'n', random.pick(FIELD_NAMES)];
@@ -177,4 +183,17 @@ export function randomRequest(random: Prng): SearchRequest {
   if (dice < 65) return { ...base, query: filter };
   const sortBy = { name: random.pick(['n', 'n', 'n', 'm', 'title', 'tag']), isDescending: random.chance(0.5) };
   return { ...base, query: filter, sortBy };
+}
+
+export function randomProjection(random: Prng): Projection {
+  if (random.chance(0.6)) {
+    const names = ['tag', 'n', 'm', 'title', '__key'].filter(() => random.chance(0.4));
+    return {
+      kind: 'values',
+      loads: names.map((name) => ({ name, source: name, isExplicit: random.chance(0.5), showsAllMatches: false })),
+    };
+  }
+  const tags = { attributes: [0], pattern: { kind: 'prefix', text: '' } } as const;
+  const words = { attributes: [3, 4], pattern: { kind: 'fuzzy', text: random.pick(WORDS), distance: 2 } } as const;
+  return { kind: 'terms', selectors: [tags, words], isDistinct: random.chance(0.5) };
 }

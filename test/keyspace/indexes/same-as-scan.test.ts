@@ -19,9 +19,11 @@ import { DEFAULT_PLAN_LIMITS } from '../../../src/keyspace/indexes/entries/plan-
 import { compileSearch } from '../../../src/search/compile.ts';
 import type { Document } from '../../../src/search/document.ts';
 import { Prng } from '../../sim/prng.ts';
-import { assertAnswer, assertRecordsAgree, documentsOf, unindexed } from './index-checks.ts';
+import { assertAnswer, assertRecordsAgree, documentsOf, unindexed, assertTable, resultsOf } from './index-checks.ts';
 import { IndexedNode } from './indexed-node.ts';
-import { altered, indexOf, KEYS, randomRequest, randomWrite } from './random-documents.ts';
+import { altered, indexOf, KEYS, randomRequest, randomWrite, randomProjection } from './random-documents.ts';
+import { projectionTask } from '../../../src/keyspace/indexes/document-tasks.ts';
+import { ALL_HASHES } from '../../../src/keyspace/indexes/table.ts';
 
 const SEEDS = Number(process.env['KVORUM_INDEX_SEEDS'] ?? 4);
 const FIRST_SEED = Number(process.env['KVORUM_INDEX_SEED'] ?? 1);
@@ -42,6 +44,7 @@ const SOME_SLOTS: Buckets = {
 /** How often the runs have met the states that matter. */
 const seen = {
   matches: 0,
+  tuples: 0,
   pending: 0,
   stale: 0,
   unbuilt: 0,
@@ -132,6 +135,7 @@ class Run {
     const early = node.begin(node.indexes.search(requests[0] as LocalSearch));
     const documents = await node.loop.settle(documentsOf(node.keyspace, definition, KEYS, nowMs));
     for (const request of requests.slice(1, 3)) await this.checkPages(request, documents);
+    for (const request of requests.slice(3, 6)) await this.checkTable(request);
     const later = [unindexed(requests[0] as LocalSearch), ...requests.slice(3)];
     const answers = later.map((request) => node.begin(node.indexes.search(request)));
     await this.write(3);
@@ -139,6 +143,30 @@ class Run {
       seen.matches += assertAnswer(answer, later[i] as LocalSearch, documents);
     }
     assertAnswer(await node.loop.settle(early), requests[0] as LocalSearch, documents);
+  }
+
+  private async checkTable({ id, search, nowMs, buckets, watched = new Set() }: LocalSearch): Promise<void> {
+    const { node, random } = this;
+    const projection = randomProjection(random);
+    const range = random.pick([
+      { from: 0, to: ALL_HASHES },
+      { from: 2 ** 30, to: 3 * 2 ** 30 },
+    ]);
+    const request = {
+      id,
+      search,
+      nowMs,
+      buckets,
+      projection,
+      ...range,
+      withKeys: true,
+      maxBytes: Infinity,
+      locked: [...watched],
+    };
+    const answer = await node.finish(node.indexes.table(request));
+    if (answer.kind !== 'table') return;
+    const ofRows = await node.loop.settle(resultsOf(node.keyspace, projectionTask(search, projection), KEYS, nowMs));
+    seen.tuples += assertTable(answer.chunks, request, ofRows);
   }
 
   private async checkPages(first: LocalSearch, documents: Map<string, Document>): Promise<void> {

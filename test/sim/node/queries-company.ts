@@ -12,7 +12,10 @@ const KEYS = 24;
 const COLORS = ['red', 'blue'];
 const RANKS = 40;
 const MAIN = 'main';
-const SCHEMA = ['ON', 'HASH', 'PREFIX', '1', 'doc:', 'SCHEMA', 'color', 'TAG', 'rank', 'NUMERIC', 'SORTABLE'];
+const SCHEMA = 'ON HASH PREFIX 1 doc: SCHEMA color TAG rank NUMERIC SORTABLE version TAG note TEXT'.split(' ');
+
+/** With SORTBY, FT.AGGREGATE takes its values from the tables of the replicas, and not from the rows. */
+const BY_TABLES = ['SORTBY', '1', '@__key', 'MAX', String(2 * KEYS)];
 
 /** Longer than a transaction waits for its writes before it replies. */
 const CUT_US = 200_000;
@@ -115,14 +118,14 @@ export class QueriesCompany extends Company {
 
   private fields({ color, rank, version }: Doc): string[] {
     const filler = 'x'.padEnd(4 * this.world.swarm.padding, '~');
-    return ['color', color, 'rank', String(rank), 'version', version, 'filler', filler];
+    return ['color', color, 'rank', String(rank), 'version', version, 'note', `painted ${color}`, 'filler', filler];
   }
 
   private async query(talker: Talker): Promise<void> {
     const { random, extra } = this;
     const index = extra.state !== 'new' && random.chance(0.5) ? extra.name : MAIN;
     const { text, matches } = this.drawFilter();
-    const isWalk = random.chance(0.15);
+    const isWalk = random.chance(0.3);
     const limit = random.pick([0, 1, 3, 6]);
     const query: Query = isWalk
       ? { matches, direction: 0, offset: 0, limit: KEYS + 1 }
@@ -133,7 +136,18 @@ export class QueriesCompany extends Company {
           limit,
         };
     const words = isWalk
-      ? ['FT.AGGREGATE', index, text, 'LOAD', '2', '@__key', '@version', 'DIALECT', '2']
+      ? [
+          'FT.AGGREGATE',
+          index,
+          text,
+          'LOAD',
+          '2',
+          '@__key',
+          '@version',
+          ...(random.chance(0.7) ? BY_TABLES : []),
+          'DIALECT',
+          '2',
+        ]
       : ['FT.SEARCH', index, text, ...optionsOf(query)];
     const wasDropped = index !== MAIN && extra.state === 'dropped' && extra.openCreations === 0;
     const askedAt = this.history.now();
@@ -154,6 +168,8 @@ export class QueriesCompany extends Company {
     return random.pick([
       { text: '*', matches: () => true },
       { text: `@color:{${color}}`, matches: (doc: Doc) => doc.color === color },
+      // A negated phrase has no score, so the matches keep the order of their keys.
+      { text: `-"painted ${color}"`, matches: (doc: Doc) => doc.color !== color },
       { text: `@rank:[${least} +inf]`, matches: (doc: Doc) => doc.rank >= least },
       {
         text: `-@color:{${color}} @rank:[${least} +inf]`,

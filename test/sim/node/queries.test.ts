@@ -22,7 +22,7 @@ function run(words: readonly string[]): { readonly status: number | null; readon
 void test('queries are right while nodes fail', () => {
   const { status, output } = run(['--seeds', '1']);
   assert.equal(status, 0, output);
-  assert.match(output, /[1-9]\d+ queries were judged/);
+  assert.match(output, /[1-9]\d+ queries were judged, with [1-9]\d* merges of segments/);
 });
 
 void test('every wrong way to answer a query is still a change of the product', () => {

@@ -36,16 +36,17 @@ const { runScene } = await import('./scene.ts');
 const { querySceneOf } = await import('./query-swarm.ts');
 
 const first = Number(values.seed);
-const total = { seeds: 0, failed: 0, queries: 0, crashes: 0, cuts: 0, joins: 0 };
+const total = { seeds: 0, failed: 0, queries: 0, crashes: 0, cuts: 0, joins: 0, merges: 0 };
 const onNote = (line: string): void => {
   if (/ FT\.(?:SEARCH|AGGREGATE) .*: [[*]/.test(line)) total.queries++;
   if (values.trace) console.log(line);
 };
 console.log(`seeds from ${first}`);
 for (let seed = first; seed < first + Number(values.seeds) && (values.keep || total.failed === 0); seed++) {
-  const { violations, swarm, crashes, cuts } = await runScene({ ...querySceneOf(seed), onNote });
+  const { violations, swarm, crashes, cuts, segmentMerges } = await runScene({ ...querySceneOf(seed), onNote });
   await setImmediate();
   total.seeds++;
+  total.merges += segmentMerges;
   total.crashes += crashes;
   total.cuts += cuts;
   total.joins += Number(swarm.joins);
@@ -56,6 +57,6 @@ for (let seed = first; seed < first + Number(values.seeds) && (values.keep || to
 }
 console.log(
   `${total.failed} of ${total.seeds} seeds failed; ${total.queries} queries were judged, ` +
-    `with ${total.crashes} crashes, ${total.cuts} partitions and ${total.joins} joins`,
+    `with ${total.merges} merges of segments, ${total.crashes} crashes, ${total.cuts} partitions and ${total.joins} joins`,
 );
 process.exit(total.failed === 0 ? 0 : 1);

@@ -78,6 +78,7 @@ export interface SceneResult {
   /** Episodes that ran, and those that met an open journal. */
   readonly episodes: number;
   readonly episodesWithJournal: number;
+  readonly segmentMerges: number;
   readonly crashes: number;
   readonly pauses: number;
   readonly cuts: number;
@@ -502,6 +503,7 @@ class Scene extends SimCluster {
       unknown: this.history.count('unknown'),
       episodes: this.episodes.counts.episodes,
       episodesWithJournal: this.episodes.counts.withJournal,
+      segmentMerges: this.machines.reduce((sum, { segmentMerges }) => sum + segmentMerges, 0),
       crashes: this.trouble.crashes,
       pauses: this.trouble.pauses,
       cuts: this.trouble.cuts,

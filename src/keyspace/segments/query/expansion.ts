@@ -11,6 +11,11 @@ import { cost, type Sliced } from '../../indexes/reading.ts';
 import type { TermEntry } from '../dictionary.ts';
 import { aliasKind, aliasPrefix, fieldOf, termOfAlias, trait, withoutField } from '../fields.ts';
 import type { PartView } from '../part-view.ts';
+import { Segment } from '../segment.ts';
+
+/** A pattern with more terms spends its time on their postings, and would displace much else from the cache. */
+const MAX_REMEMBERED_TERMS = 256;
+const ENTRY_BYTES = 160;
 
 /** Whether the term may stand for a longer word or tag, so that only a row can tell whether it matches. */
 export function isCut({ term }: TermEntry): boolean {
@@ -48,6 +53,22 @@ export function* termsLike(view: PartView, field: ByteText, pattern: Pattern): S
     return entry === undefined ? [] : [entry];
   }
   if (pattern.kind === 'prefix') return yield* termsInRange(view, from, afterPrefix(from));
+  if (!(view.part instanceof Segment)) return yield* judgeTerms(view, field, from, pattern);
+  // The statistics of a query and its search come as two requests, and need the same long walk.
+  const name = field + JSON.stringify(pattern);
+  const remembered = yield* view.part.remembered(name, function* () {
+    const entries = yield* judgeTerms(view, field, from, pattern);
+    // A short list keeps its block of the dictionary alive.
+    const heldBytes = entries.reduce(
+      (sum, { list }) => sum + ENTRY_BYTES + (typeof list === 'number' ? 0 : list.bytes.length),
+      name.length,
+    );
+    return { entries, heldBytes: entries.length > MAX_REMEMBERED_TERMS ? Infinity : heldBytes };
+  });
+  return [...remembered.entries];
+}
+
+function* judgeTerms(view: PartView, field: ByteText, from: ByteText, pattern: Pattern): Sliced<TermEntry[]> {
   const prefix = field + VALUE;
   const walk = pattern.kind === 'fuzzy' ? new FuzzyWalk(pattern.text, pattern.distance) : undefined;
   return yield* termsInRange(view, from, afterPrefix(from), (term) => {

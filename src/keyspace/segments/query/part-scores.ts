@@ -11,7 +11,7 @@ import type { Sliced } from '../../indexes/reading.ts';
 import { file } from '../columns.ts';
 import { type Docs, seek } from '../docs.ts';
 import { attributeOf, trait } from '../fields.ts';
-import type { PostingReader } from '../postings.ts';
+import { hits, type PostingReader } from '../postings.ts';
 import type { PartMatcher } from './part-matcher.ts';
 
 export interface Scoring {
@@ -106,7 +106,13 @@ class ClauseScores {
 }
 
 function addCounts(reader: PostingReader, docs: Docs, counts: Int32Array): void {
-  while (reader.next(docs)) counts[reader.place] = (counts[reader.place] as number) + reader.frequency;
+  const { places, frequencies } = hits;
+  for (let count = reader.nextHits(docs); count >= 0; count = reader.nextHits(docs)) {
+    for (let i = 0; i < count; i++) {
+      const place = places[i] as number;
+      counts[place] = (counts[place] as number) + (frequencies[i] as number);
+    }
+  }
 }
 
 function moveCounts(counts: Int32Array, weight: number, frequencies: Float64Array): void {

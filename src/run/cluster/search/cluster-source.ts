@@ -107,6 +107,13 @@ function replicasOf(asks: ReplicaAsks, choice: ReplicaChoice): Replicas {
   return {
     bucketOf: (key) => choice.bucketOf(key),
     replicasOf: (bucket) => choice.replicasOf(bucket),
+    bucketOfSlot: (slot) => choice.layout.ofSlot[slot] as number,
+    get count() {
+      return choice.bucketsByMember().size;
+    },
+    *tables(request, buckets) {
+      return (yield* asks.ask(choice, { kind: 'table', request }, buckets)).map(({ table }) => table);
+    },
     list: (request, statistics) => listsOf(asks, choice, request, statistics),
   };
 }

@@ -1,7 +1,7 @@
 /**
  * Answers the SEARCH requests (search-codec.ts) of a query at one replica, from that replica's local indexes.
  *
- * Invariant: a list of matches reflects every write that this replica had accepted when the request arrived, or else
+ * Invariant: a list or table of matches reflects every write that this replica had accepted when the request arrived, or else
  * reports the written key as locked. To ensure that, the replica first waits as it does for a READ: for journal entries
  * that it has not yet applied, and for its own pipelined writes whose outcome is still open. Then, within one tick, it
  * checks that it serves the slots, lists the locked keys and takes its snapshot.
@@ -100,7 +100,7 @@ export class ReplicaSearch {
     // Bucket numbers are derived from the topology, so the sender and this node must have the same epoch.
     if (topology?.epoch !== epoch) return this.refusal();
     const buckets = layoutOf(topology).select(request.buckets);
-    if (question.kind === 'list') {
+    if (question.kind === 'list' || question.kind === 'table') {
       const shown = replica.claims.whenReadable();
       if (shown !== undefined) yield shown;
       const written = replica.journals.whenEntriesWritten(buckets.slots);
@@ -115,9 +115,13 @@ export class ReplicaSearch {
       return { kind: 'statistics', statistics: yield* keyspace.indexes.statistics(query) };
     }
     const locked = this.lockedKeys(search.definition, buckets);
-    const { list, sequence } = yield* listLocally(keyspace, query, { ...question, locked });
+    const sequence = keyspace.store.lastSequence;
+    const answer: ReplicaAnswer =
+      question.kind === 'table'
+        ? { kind: 'table', table: yield* keyspace.indexes.table({ ...question.request, ...query, locked }) }
+        : { kind: 'list', list: yield* listLocally(keyspace, query, { ...question, locked }) };
     if (!replica.isDurable(sequence)) yield new Promise<void>((resolve) => replica.whenDurable(sequence, resolve));
-    return { kind: 'list', list };
+    return answer;
   }
 
   /**

@@ -12,6 +12,7 @@
  *           u8 2, the figures for FT.INFO: JSON to the end
  *           u8 3, refused, so another replica should be asked: u64 the replica's epoch
  *           u8 4, failed, as it would at any replica: text error reply
+ *           u8 5, a table: see table-codec.ts
  * sort value   u8 0: none | u8 1, f64 | u8 2, text
  * ```
  *
@@ -31,9 +32,13 @@ import type { BucketCount, ListRequest, ReplicaList } from '../../search/replica
 import type { BucketRange } from './bucket-layout.ts';
 import { MAX_CARRIED_BYTES } from '../../../cluster/frame.ts';
 import { method } from '../../../cluster/rpc.ts';
+import type { TableAnswer, TableRequest } from '../../../keyspace/indexes/table.ts';
+import { readTable, writeTable } from './table-codec.ts';
 
 export type Question =
   | { readonly kind: 'list'; readonly request: ListRequest; readonly statistics: Statistics }
+  /** It needs the feature `search-segments`. */
+  | { readonly kind: 'table'; readonly request: TableRequest }
   | { readonly kind: 'statistics' }
   | { readonly kind: 'figures' };
 
@@ -50,10 +55,11 @@ export type ReplicaAnswer =
   | { readonly kind: 'list'; readonly list: ReplicaList }
   | { readonly kind: 'statistics'; readonly statistics: Statistics }
   | { readonly kind: 'figures'; readonly figures: IndexFigures }
+  | { readonly kind: 'table'; readonly table: TableAnswer }
   | { readonly kind: 'refused'; readonly epoch: number }
   | { readonly kind: 'failed'; readonly error: string };
 
-const answerKind = { list: 0, statistics: 1, figures: 2, refused: 3, failed: 4 } as const;
+const answerKind = { list: 0, statistics: 1, figures: 2, refused: 3, failed: 4, table: 5 } as const;
 const valueKind = { NONE: 0, NUMBER: 1, TEXT: 2 } as const;
 
 const encodedDefinitions = new WeakMap<IndexDefinition, Uint8Array>();
@@ -92,6 +98,8 @@ export function encodeAnswer(answer: ReplicaAnswer): Uint8Array {
   switch (answer.kind) {
     case 'list':
       return writeList(writer, answer.list).written();
+    case 'table':
+      return writeTable(writer, answer.table).written();
     case 'statistics':
       return writer.raw(utf8(JSON.stringify(answer.statistics))).written();
     case 'figures':
@@ -111,6 +119,8 @@ export function decodeAnswer(payload: Uint8Array): ReplicaAnswer {
   switch (reader.u8()) {
     case answerKind.list:
       return { kind: 'list', list: readList(reader) };
+    case answerKind.table:
+      return { kind: 'table', table: readTable(reader) };
     case answerKind.statistics:
       return { kind: 'statistics', statistics: parsed(reader.raw(reader.left)) as Statistics };
     case answerKind.figures:

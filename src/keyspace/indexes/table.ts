@@ -1,0 +1,87 @@
+/** A table: the tuples (search/projection.ts) of the matches whose keys have their `keyHash` in a range. */
+
+import type { ByteText } from '../../search/byte-text.ts';
+import type { Projection, Scalar, Tuple } from '../../search/projection.ts';
+import { addressOf } from '../segments/columns.ts';
+import { slotOfKey } from './coverage.ts';
+import { keyHash } from './local-search.ts';
+
+export const ALL_HASHES = 2 ** 32;
+
+/** It travels between nodes as JSON. */
+export interface TableRequest {
+  readonly projection: Projection;
+  /** The range [from, to) of hashes. A key never leaves it, so the tables of different ranges need no common snapshot. */
+  readonly from: number;
+  readonly to: number;
+  readonly withKeys: boolean;
+  /** The most memory that the table may take. */
+  readonly maxBytes: number;
+}
+
+/** Some tuples, by column. A table is a list of these, each small enough to be handled without a rest. */
+export interface Chunk {
+  /** Of each tuple's key: see `addressOf`. */
+  readonly addresses: Float64Array;
+  /** When the key's indexed fields were last written. */
+  readonly stamps: Float64Array;
+  /** Empty unless they were asked for. */
+  readonly keys: readonly ByteText[];
+  readonly columns: readonly (readonly Scalar[])[];
+}
+
+export const CHUNK_TUPLES = 2048;
+
+export type TableAnswer =
+  /** The locked keys have no tuples in it. */
+  | { readonly kind: 'table'; readonly chunks: readonly Chunk[]; readonly locked: readonly ByteText[] }
+  /** The range should be divided into this many. */
+  | { readonly kind: 'too-large'; readonly parts: number }
+  /** The rows of the matches must be read instead. */
+  | { readonly kind: 'unavailable' };
+
+/** What was read from the row of one match. */
+export interface KeyTuples {
+  readonly key: ByteText;
+  readonly stamp: number;
+  readonly tuples: readonly Tuple[];
+}
+
+export function isInHashRange({ from, to }: Pick<TableRequest, 'from' | 'to'>, hash: number): boolean {
+  return hash >= from && hash < to;
+}
+
+/** Yields the tuples as chunks, with their keys. */
+export function* chunksOf(read: readonly KeyTuples[]): Generator<Chunk> {
+  let rows: { of: KeyTuples; address: number; tuple: Tuple }[] = [];
+  const take = (): Chunk => {
+    const taken = rows;
+    rows = [];
+    return {
+      addresses: new Float64Array(taken.map(({ address }) => address)),
+      stamps: new Float64Array(taken.map(({ of }) => of.stamp)),
+      keys: taken.map(({ of }) => of.key),
+      columns: taken[0]?.tuple.map((_, i) => taken.map(({ tuple }) => tuple[i])) ?? [],
+    };
+  };
+  for (const of of read) {
+    const address = addressOf(slotOfKey(of.key), keyHash(of.key));
+    for (const tuple of of.tuples) if (rows.push({ of, address, tuple }) === CHUNK_TUPLES) yield take();
+  }
+  if (rows.length > 0) yield take();
+}
+
+/** An address and a timestamp; an element of an array; a string besides its characters. */
+const TUPLE_BYTES = 16;
+const ELEMENT_BYTES = 9;
+const STRING_BYTES = 16;
+
+/** An estimate of the memory of these values, which is also at least their size in a message. */
+export function bytesOfTuples(count: number, lists: readonly (readonly Scalar[])[]): number {
+  let bytes = count * TUPLE_BYTES;
+  for (const list of lists) {
+    bytes += list.length * ELEMENT_BYTES;
+    for (const value of list) if (typeof value === 'string') bytes += STRING_BYTES + value.length;
+  }
+  return bytes;
+}

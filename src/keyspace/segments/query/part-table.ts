@@ -1,0 +1,175 @@
+/** Makes the tuples of a projection from the columns and the dictionary of one part. */
+
+import { conversionOf, KEY_PROPERTY, type LoadRequest } from '../../../search/aggregate/loads.ts';
+import type { ByteText } from '../../../search/byte-text.ts';
+import { attributeNamed, type IndexDefinition } from '../../../search/definition.ts';
+import type {
+  Projection,
+  Scalar,
+  TermSelector,
+  TermsProjection,
+  ValuesProjection,
+} from '../../../search/projection.ts';
+import { cost, type Sliced } from '../../indexes/reading.ts';
+import { type Chunk, CHUNK_TUPLES, type TableRequest } from '../../indexes/table.ts';
+import { cellColumnOf, file, isStored, valueFile } from '../columns.ts';
+import type { TermEntry } from '../dictionary.ts';
+import { difference, type Docs, DocUnion, NO_DOCS, seek } from '../docs.ts';
+import { fieldOf, IRREGULAR, withoutField } from '../fields.ts';
+import type { PartView } from '../part-view.ts';
+import { fieldsOf, isCut, termsLike } from './expansion.ts';
+import type { PartMatcher } from './part-matcher.ts';
+
+/** Whether the segments of this definition have the values of the projection. */
+export function isProjectable(definition: IndexDefinition, projection: Projection): boolean {
+  const { attributes, on } = definition;
+  if (projection.kind === 'terms')
+    return projection.selectors.every((each) => each.attributes.every((i) => attributes[i]?.isIndexed));
+  return projection.loads.every(({ source, showsAllMatches }) => {
+    const attribute = attributes[attributeNamed(definition, source)];
+    return (
+      source === KEY_PROPERTY || (attribute !== undefined && isStored(attribute) && (on === 'hash' || !showsAllMatches))
+    );
+  });
+}
+
+export interface TableSink {
+  readonly request: TableRequest;
+  /** For each selector of a distinct projection, the words that have a tuple already. */
+  readonly seen: Set<ByteText>[];
+  /** `share` says roughly how much of the part is done. It may throw to end the work. */
+  add(chunk: Chunk, share: number): void;
+}
+
+/** Adds the tuples of the documents to the sink. Returns the documents that it has left out, since only their rows have them. */
+export function projectPart(matcher: PartMatcher, docs: Docs, sink: TableSink): Sliced<Docs> {
+  const { projection } = sink.request;
+  if (docs.length === 0) return matcher.view.reading.paced(docs);
+  return projection.kind === 'values'
+    ? projectValues(matcher, docs, projection, sink)
+    : projectTerms(matcher, docs, projection, sink);
+}
+
+function* projectValues({ view }: PartMatcher, docs: Docs, { loads }: ValuesProjection, sink: TableSink): Sliced<Docs> {
+  const union = new DocUnion(view.size);
+  for (const { source } of loads) {
+    const attribute = attributeNamed(view.part.definition, source);
+    if (attribute >= 0) yield* view.addHolders(yield* view.find(fieldOf(attribute) + IRREGULAR), docs, union);
+  }
+  const irregular = union.result();
+  const regular = difference(docs, irregular);
+  const step = Math.ceil(CHUNK_TUPLES / Math.max(1, loads.length / 4));
+  for (let from = 0; from < regular.length; from += step) {
+    const some = regular.subarray(from, from + step);
+    const columns: Scalar[][] = [];
+    for (const load of loads) columns.push(yield* valuesOf(view, some, load));
+    const stamps = yield* view.numbers(file.STAMP, some);
+    sink.add({ ...(yield* identify(view, some, sink)), stamps, columns }, (from + some.length) / regular.length);
+  }
+  return irregular;
+}
+
+function* identify(view: PartView, docs: Docs, { request }: TableSink): Sliced<Pick<Chunk, 'addresses' | 'keys'>> {
+  return { addresses: yield* view.numbers(file.ADDRESS, docs), keys: request.withKeys ? yield* view.keys(docs) : [] };
+}
+
+function* valuesOf(view: PartView, docs: Docs, { source, isExplicit }: LoadRequest): Sliced<Scalar[]> {
+  if (source === KEY_PROPERTY) return yield* view.keys(docs);
+  const { definition } = view.part;
+  const position = attributeNamed(definition, source);
+  const attribute = definition.attributes[position];
+  const values: Scalar[] = [];
+  if (attribute?.type === 'NUMERIC') {
+    (yield* view.numbers(valueFile(position), docs)).forEach((value) =>
+      values.push(Number.isNaN(value) ? undefined : value),
+    );
+    return values;
+  }
+  const convert = conversionOf(definition.on === 'hash' ? attribute : undefined, isExplicit);
+  // Equal texts become one string, whose hash is computed once.
+  const converted = new Map<ByteText | undefined, Scalar>();
+  yield* view.texts(cellColumnOf(definition, position), docs, (_, text) => {
+    let value = converted.get(text);
+    if (value === undefined && text !== undefined) converted.set(text, (value = convert(text)));
+    values.push(value);
+  });
+  return values;
+}
+
+/** Returns the terms of each word that a selector selects. The documents that have a cut one are added to `unsure`. */
+function* selected(
+  view: PartView,
+  { attributes, pattern }: TermSelector,
+  docs: Docs,
+  unsure: DocUnion,
+): Sliced<Map<ByteText, TermEntry[]>> {
+  const words = new Map<ByteText, TermEntry[]>();
+  for (const field of attributes.flatMap((attribute) => fieldsOf(view, attribute))) {
+    for (const entry of yield* termsLike(view, field, pattern)) {
+      const word = withoutField(entry.term).slice(1);
+      if (isCut(entry)) yield* view.addHolders(entry, docs, unsure);
+      else words.set(word, [...(words.get(word) ?? []), entry]);
+      view.reading.spend(cost.STEP);
+      if (view.reading.isDue) yield* view.reading.rest();
+    }
+  }
+  return words;
+}
+
+function* firstHolder(view: PartView, entries: readonly TermEntry[], docs: Docs): Sliced<Docs> {
+  for (const entry of entries) {
+    const reader = yield* view.postings(entry);
+    if (reader.next(docs)) return docs.subarray(reader.place, reader.place + 1);
+  }
+  return NO_DOCS;
+}
+
+interface Occurrence {
+  readonly doc: number;
+  readonly word: ByteText;
+  readonly selector: number;
+}
+
+function* projectTerms(
+  matcher: PartMatcher,
+  docs: Docs,
+  { selectors, isDistinct }: TermsProjection,
+  sink: TableSink,
+): Sliced<Docs> {
+  const { view } = matcher;
+  const union = new DocUnion(view.size);
+  const selections: Map<ByteText, TermEntry[]>[] = [];
+  for (const selector of selectors) selections.push(yield* selected(view, selector, docs, union));
+  const unsure = union.result();
+  const sure = difference(docs, unsure);
+  const words = selections.reduce((sum, { size }) => sum + size, 0);
+  const found: Occurrence[] = [];
+  let done = 0;
+  for (const [selector, selection] of selections.entries()) {
+    const seen = (sink.seen[selector] ??= new Set());
+    for (const [word, entries] of selection) {
+      done++;
+      if (seen.has(word)) continue;
+      for (const doc of yield* isDistinct ? firstHolder(view, entries, sure) : matcher.holdersOf(entries, sure)) {
+        if (isDistinct) seen.add(word);
+        if (found.push({ doc, word, selector }) === CHUNK_TUPLES)
+          sink.add(yield* chunkOf(view, found.splice(0), sink), done / words);
+      }
+    }
+  }
+  if (found.length > 0) sink.add(yield* chunkOf(view, found, sink), 1);
+  return unsure;
+}
+
+function* chunkOf(view: PartView, found: readonly Occurrence[], sink: TableSink): Sliced<Chunk> {
+  const docs = new Int32Array(new Set(found.map(({ doc }) => doc))).sort();
+  const { addresses, keys } = yield* identify(view, docs, sink);
+  const places = found.map(({ doc }) => seek(docs, 0, doc));
+  view.reading.spend(found.length * cost.STEP);
+  return {
+    addresses: new Float64Array(places.map((place) => addresses[place] as number)),
+    stamps: new Float64Array(found.length),
+    keys: keys.length === 0 ? keys : places.map((place) => keys[place] as ByteText),
+    columns: [found.map(({ word }) => word), found.map(({ selector }) => selector)],
+  };
+}
