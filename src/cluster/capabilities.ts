@@ -75,6 +75,8 @@ const FIRST_RELEASE = {
   'index-options': 'next',
   /** Stores search indexes as segments, and answers with tables of their values: keyspace/segments/. */
   'search-segments': 'next',
+  /** Stores vector sets: commands/vector-sets/. */
+  'vector-sets': 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
@@ -95,6 +97,7 @@ export const FEATURES = [
   'prefix-deletion',
   'index-options',
   'search-segments',
+  'vector-sets',
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];
 

@@ -58,6 +58,7 @@ const TYPE_NAMES: Readonly<Partial<Record<RowType, string>>> = {
   [rowType.SORTED_SET]: 'zset',
   [rowType.STREAM]: 'stream',
   [rowType.JSON]: 'ReJSON-RL',
+  [rowType.VECTOR_SET]: 'vectorset',
 };
 
 /** The name of a type as in the reply of TYPE. */

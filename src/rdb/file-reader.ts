@@ -82,6 +82,10 @@ const CHECKSUM_BYTES = 8;
 /** With this much of a collection in the window, and no end of it, it is read in parts. */
 const LARGE_BYTES = 4 * 2 ** 20;
 
+function isOpcode(byte: number): boolean {
+  return byte >= FIRST_OPCODE || byte === opcode.FLASH_RANK;
+}
+
 export class RdbFileReader {
   /** Known as soon as the magic was read. */
   format: Format | undefined = undefined;
@@ -151,7 +155,7 @@ export class RdbFileReader {
   private read(): RdbItem | undefined {
     const { from } = this.window;
     const form = from.u8();
-    if (form >= FIRST_OPCODE || form === opcode.FLASH_RANK) return this.readOpcode(form);
+    if (isOpcode(form)) return this.readOpcode(form);
     // What follows an unknown byte need not be a key, and reading it as one could make a whole file look truncated.
     checkForm(form, this.dialect);
     const key = from.string();
@@ -176,11 +180,15 @@ export class RdbFileReader {
   private openLarge(): boolean {
     const { from } = this.window;
     const form = from.bytes[from.at] as number;
-    if (this.window.held < this.largeBytes || !isLargeForm(form, this.dialect)) return false;
+    if (this.window.held < this.largeBytes || isOpcode(form)) return false;
     const { at } = from;
     try {
       from.at++;
       const key = from.string().slice();
+      if (!isLargeForm(form, this.dialect, from)) {
+        from.at = at;
+        return false;
+      }
       this.key = key;
       this.parts = new ValueParts(
         { form, dialect: this.dialect, key, database: this.database, expiresAtMs: this.expiresAtMs },

@@ -1,6 +1,6 @@
 /** Reads a large collection of an RDB file part by part. */
 
-import { compareBytes } from '../util/bytes.ts';
+import { compareBytes, copyOf } from '../util/bytes.ts';
 import { DamagedError } from '../cluster/byte-cursor.ts';
 import type { RdbRow } from './row.ts';
 import type { Dialect } from './format.ts';
@@ -8,6 +8,14 @@ import { readZiplist } from './listpack.ts';
 import { CutError, type RdbReader } from './reader.ts';
 import { type EntryImage, isStreamForm, readNode, readStreamEnd, type StreamId } from './stream.ts';
 import { fieldAfter, type FieldReader, listNode, rdbForm, type RdbValue, readScored, valkeyField } from './value.ts';
+import { MODULE } from './foreign.ts';
+import {
+  type GraphElement,
+  isVectorSetAt,
+  readVectorElement,
+  readVectorHeader,
+  type VectorSetHeader,
+} from './vector-set.ts';
 
 /** Encoded bytes of a part, about. */
 const PART_BYTES = 2 ** 19;
@@ -25,8 +33,9 @@ const PLAIN_FORMS: ReadonlySet<number> = new Set([
   rdbForm.LIST_OF_NODES,
 ]);
 
-/** Whether values of this form consist of many items, so that they can be read in parts. */
-export function isLargeForm(form: number, dialect: Dialect): boolean {
+/** Whether the value at the reader consists of many items, so that it can be read in parts. Throws `DamagedError`. */
+export function isLargeForm(form: number, dialect: Dialect, from: RdbReader): boolean {
+  if (form === MODULE) return isVectorSetAt(from);
   const withDeadlines = dialect === 'redis' ? rdbForm.HASH_WITH_DEADLINES : rdbForm.HASH_WITH_DEADLINES_OF_VALKEY;
   return PLAIN_FORMS.has(form) || form === withDeadlines || isStreamForm(form);
 }
@@ -43,6 +52,7 @@ export class ValueParts {
   isDone = false;
   private readonly row: Large;
   private readonly readField: FieldReader | undefined;
+  private readonly vectorHeader: VectorSetHeader | undefined;
   /** Items that were not read yet. */
   private left: number;
   private isFirst = true;
@@ -57,7 +67,9 @@ export class ValueParts {
     if (dialect === 'valkey' && form === rdbForm.HASH_WITH_DEADLINES_OF_VALKEY) this.readField = valkeyField;
     else if (dialect === 'redis' && form === rdbForm.HASH_WITH_DEADLINES) this.readField = fieldAfter(from.ms());
     else this.readField = undefined;
-    this.left = from.length();
+    const vectors = form === MODULE ? readVectorHeader(from) : undefined;
+    this.vectorHeader = vectors && { ...vectors.header, projection: copyOf(vectors.header.projection) };
+    this.left = vectors?.count ?? from.length();
   }
 
   /** Throws `DamagedError`, and `CutError` if not even one item is in the window. */
@@ -91,7 +103,12 @@ export class ValueParts {
   private newPart(): readonly [value: RdbValue, read: ReadNext] {
     const { form } = this.row;
     if (isStreamForm(form)) return this.newEntries();
-    const { readField } = this;
+    const { readField, vectorHeader: header } = this;
+    if (header !== undefined) {
+      const elements: GraphElement[] = [];
+      const read: ReadNext = (from) => void elements.push(readVectorElement(from, header, this.left === 1));
+      return [{ kind: 'vector-set', header, elements }, read];
+    }
     if (readField !== undefined || form === rdbForm.HASH) {
       const words: Uint8Array[] = [];
       const deadlines: number[] = [];

@@ -4,12 +4,13 @@
  * messages of idempotent producers, which each server forgets by its own clock.
  */
 
-import { compareBytes } from '../util/bytes.ts';
+import { compareBytes, EMPTY } from '../util/bytes.ts';
 import { parseJson } from '../json/parse.ts';
 import { encodeDocument } from '../json/serialize.ts';
 import { JsonError } from '../json/value.ts';
 import type { GroupImage, StreamImage } from './stream.ts';
 import type { RdbValue } from './value.ts';
+import type { VectorSetValue } from './vector-set.ts';
 
 export function valueText(value: RdbValue): string {
   switch (value.kind) {
@@ -37,9 +38,20 @@ export function valueText(value: RdbValue): string {
       return `stream ${streamText(value.stream)}`;
     case 'json':
       return `json ${quoted(canonicalJson(value.text))}`;
+    case 'vector-set':
+      return `vectorset ${vectorSetText(value)}`;
     default:
       return value.what;
   }
+}
+
+/** The graph is left out, since each server builds its own. */
+function vectorSetText({ header: { shape, projection }, elements }: VectorSetValue): string {
+  const parts = elements.map(
+    ({ name, attributes = EMPTY, codes, norm, range }) =>
+      `${quoted(name)} ${quoted(attributes)} ${quoted(codes)} ${norm} ${range}`,
+  );
+  return `${shape.quantization} ${shape.dimensions} ${shape.m} ${quoted(projection)} ${parts.sort().join(' ')}`;
 }
 
 /** Servers spell the same numbers and strings differently. Text that Kvorum cannot parse is compared as it is. */

@@ -9,7 +9,7 @@
  * 16 hash     string: listpack (13: ziplist, 9: zipmap)     17 sorted set  string: listpack (12: ziplist)
  * 18 list     length nodes, each: length 1 string, or 2 string: listpack      (14: strings: ziplists; 10: one ziplist)
  * 15, 19, 21, 26, 27 stream     stream.ts
- *  7 value of a module     its name as a length, then parts (foreign.ts); RedisJSON's are in rejson.ts
+ *  7 value of a module     its name as a length, then parts (foreign.ts); see rejson.ts and vector-set.ts
  *
  * only Redis:
  * 24 hash     i64 LE earliest deadline, length, then each: length deadline - earliest + 1 (0: none), field, value strings
@@ -23,7 +23,7 @@
  * ```
  *
  * Written are 0, 1, 2, 4, 5 and 19, which Redis 7.0 reads and converts to its packed encodings itself, and 24 or
- * Valkey's 22 for hashes with field deadlines. JSON documents are written as 7, which needs a server with that module.
+ * Valkey's 22 for hashes with field deadlines. JSON documents and vector sets are written as 7, which needs their module.
  */
 
 import { minOf } from '../util/arrays.ts';
@@ -39,6 +39,7 @@ import { type HashTemplates, isTemplateForm, readTemplateHash } from './hash-tem
 import { readJson, writeJson } from './rejson.ts';
 import { formatOfStream, isStreamForm, readStream, type StreamImage, writeStream } from './stream.ts';
 import type { RdbWriter } from './writer.ts';
+import { isVectorSetAt, readVectorSet, type VectorSetValue, writeVectorSet } from './vector-set.ts';
 
 export interface Scored {
   readonly member: Uint8Array;
@@ -54,6 +55,7 @@ export type RdbValue =
   | { readonly kind: 'sorted-set'; readonly members: readonly Scored[] }
   | { readonly kind: 'stream'; readonly stream: StreamImage }
   | { readonly kind: 'json'; readonly text: Uint8Array }
+  | VectorSetValue
   /** A value of a type that exists only there: `what` names it. */
   | { readonly kind: 'foreign'; readonly what: string };
 
@@ -122,6 +124,9 @@ export function writeValue(out: RdbWriter, value: RdbValue, format: Format): voi
     case 'json':
       writeJson(out, value.text);
       return;
+    case 'vector-set':
+      writeVectorSet(out, value);
+      return;
     case 'foreign':
       assert(false, `${value.what} has no encoding`);
   }
@@ -163,6 +168,7 @@ export function readValue(from: RdbReader, dialect: Dialect): RdbValue {
 export function isEmpty(value: RdbValue): boolean {
   if (value.kind === 'list') return value.values.length === 0;
   if (value.kind === 'hash') return value.words.length === 0;
+  if (value.kind === 'vector-set') return value.elements.length === 0;
   return (value.kind === 'set' || value.kind === 'sorted-set') && value.members.length === 0;
 }
 
@@ -199,6 +205,7 @@ export function readForm(form: number, from: RdbReader, dialect: Dialect, templa
 }
 
 function moduleValue(from: RdbReader, dialect: Dialect): RdbValue {
+  if (isVectorSetAt(from)) return readVectorSet(from);
   try {
     const text = readJson(from);
     return text === undefined ? foreignValue(MODULE, from, dialect) : { kind: 'json', text };

@@ -9,7 +9,7 @@ arring arscan arseek arset client|capa client|import-source clusterscan cluster|
 cluster|flushslot cluster|getslotmigrations cluster|migrateslots cluster|migration
 cluster|slot-stats cluster|syncslots commandlog commandlog|get commandlog|help commandlog|len commandlog|reset
 hotkeys hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop restore-asking
-script|show trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim
+script|show trimslots
 ft.hybrid
 @bloom @cms @cuckoo @tdigest @timeseries @topk
 `;

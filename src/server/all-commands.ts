@@ -21,6 +21,7 @@ import { hotkeysCommands } from './hotkeys.ts';
 import { hyperloglogCommands } from '../commands/strings/hyperloglog.ts';
 import { infoCommands } from './info.ts';
 import { jsonCommands } from '../commands/json/json.ts';
+import { vectorSetCommands } from '../commands/vector-sets/vector-set.ts';
 import { keyCommands } from '../commands/keys/key.ts';
 import { latencyCommands } from './latency.ts';
 import { levelCommands } from './level-commands.ts';
@@ -63,6 +64,7 @@ export function allCommands(server: Server, ofModules: readonly ServerCommand[] 
     ...suggestionCommands,
     ...dictionaryCommands,
     ...jsonCommands,
+    ...vectorSetCommands,
     ...sortCommands,
     ...about(searchCommands),
     ...about(pubsubCommands),

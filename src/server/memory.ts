@@ -12,6 +12,7 @@ import { DoubleReply, MapReply, OK, type Reply, VerbatimReply } from '../command
 import { INT64_MIN } from '../commands/number.ts';
 import { container, integerOf, plainRow, syntaxError } from './server-row.ts';
 import { NOT_AN_INTEGER } from '../commands/errors.ts';
+import { moduleTypeOf } from '../commands/keys/module-types.ts';
 
 /**
  * Bytes that a row, or an element in a cell, takes besides its key and value: head, record, and index entry of the
@@ -43,13 +44,16 @@ function collectionBytes(view: View, row: Row, samples: number): number {
   const elements = view.elements(row);
   const inCells = (row.before.flags & headFlag.CELLS) !== 0;
   const apart = inCells ? row.headLength + ROW_OVERHEAD_BYTES : 0;
-  let seen = 0;
-  let bytes = 0;
-  elements.each(ELEMENT, {}, (key, value) => {
-    bytes += apart + key.length + value.length;
-    return ++seen < samples;
-  });
-  const each = seen === 0 ? 0 : bytes / seen;
+  let each = 0;
+  for (const tag of moduleTypeOf(row.type)?.sampledTags ?? [ELEMENT]) {
+    let seen = 0;
+    let bytes = 0;
+    elements.each(tag, {}, (key, value) => {
+      bytes += apart + key.length + value.length;
+      return ++seen < samples;
+    });
+    if (seen > 0) each += bytes / seen;
+  }
   // A member of a sorted set is stored in two elements.
   const copies = row.type === rowType.SORTED_SET ? 2 : 1;
   return elements.meta.length + Math.round(each * elements.count * copies);

@@ -9,6 +9,7 @@ import type { InfoFields } from './info-format.ts';
 const MODULES = [
   { name: 'search', version: 80_000, commandPrefix: 'ft.' },
   { name: 'ReJSON', version: 80_800, commandPrefix: 'json.' },
+  { name: 'vectorset', version: 1, commandPrefix: 'v' },
 ];
 
 export function moduleList(): Reply {

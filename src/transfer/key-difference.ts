@@ -9,6 +9,7 @@ import { restoreValue } from '../rdb/payload.ts';
 import { valueText } from '../rdb/value-text.ts';
 import type { RdbValue } from '../rdb/value.ts';
 import type { RemoteKey } from './remote-keys.ts';
+import { areSameVectorSets } from './vector-difference.ts';
 
 /** A server before Redis 7 tells only the time left, which is over when the reply arrives. */
 const DEADLINE_SLACK_MS = 2_000;
@@ -29,7 +30,9 @@ export function differenceOf(source: RemoteKey, target: RemoteKey, nowMs: number
   if (a.kind === 'foreign' && source.payload?.equals(target.payload as Buffer) !== true) {
     return `is ${a.what}, and its payloads differ`;
   }
-  if (valueText(a) !== valueText(b)) {
+  if (a.kind === 'vector-set' && b.kind === 'vector-set') {
+    if (!areSameVectorSets(a, b)) return `differs in its content (${a.kind})`;
+  } else if (valueText(a) !== valueText(b)) {
     if (contentOf(a) !== contentOf(b)) return `differs in its content (${a.kind})`;
     if (a.kind === 'stream' && !isReplica) return 'differs in the statistics of its consumer groups';
   }

@@ -3,7 +3,7 @@
  * RESTORE makes the first one, and the commands of its type add the others.
  */
 
-import { copyOf, latin1 } from '../util/bytes.ts';
+import { copyOf, EMPTY, latin1 } from '../util/bytes.ts';
 import { type Clock, type Env, sleep, type Timers } from '../env/env.ts';
 import type { RdbRow } from '../rdb/row.ts';
 import { type Format, REDIS_NACKED, REDIS_TEMPLATES } from '../rdb/format.ts';
@@ -11,12 +11,17 @@ import type { SavedDictionary, SavedIndex } from '../rdb/redisearch.ts';
 import { dumpValue, payloadOf } from '../rdb/payload.ts';
 import type { StreamId, StreamImage } from '../rdb/stream.ts';
 import type { RdbValue } from '../rdb/value.ts';
+import type { VectorSetValue } from '../rdb/vector-set.ts';
 import { type CommandStream, type Outcome, outcomeOf, wordsOf, type Word } from './command-stream.ts';
 import { bytesOfWords, createCommand, dictionaryCommand, indexName, laterCommands } from './index-words.ts';
 import { isTaken, RowCounts, rowName, type RowOptions, type RowSink } from './row-sink.ts';
 
 /** Elements in one command. */
 const MAX_ELEMENTS = 500;
+
+/** Vectors in one command, and their values. Each vector is a search for its partition. */
+const MAX_VECTORS = 32;
+const MAX_VECTOR_VALUES = 4096;
 
 const BUSY_KEY = 'BUSYKEY';
 const INDEX_EXISTS = 'Index already exists';
@@ -247,9 +252,21 @@ function* additions(key: Uint8Array, value: RdbValue, isLast: boolean): Generato
       for (const { id, words } of value.stream.entries) yield ['XADD', key, idText(id), ...words];
       if (isLast) yield* streamEnd(key, value.stream);
       return;
+    case 'vector-set':
+      yield* vectorAdditions(key, value);
+      return;
     default:
       return;
   }
+}
+
+/** The vectors are reduced already, and the first part has brought the projection. */
+function* vectorAdditions(key: Uint8Array, value: VectorSetValue): Generator<Word[]> {
+  const shape = { ...value.header.shape, inputDimensions: 0 };
+  const header = { ...value.header, shape, projection: EMPTY };
+  const count = Math.min(MAX_VECTORS, Math.ceil(MAX_VECTOR_VALUES / shape.dimensions));
+  for (const elements of sliced(value.elements, count))
+    yield ['KV.VRESTORE', key, dumpValue({ ...value, header, elements })];
 }
 
 function* streamEnd(key: Uint8Array, stream: StreamImage): Generator<Word[]> {

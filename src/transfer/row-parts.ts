@@ -45,6 +45,14 @@ function* partsOf(value: RdbValue): Generator<RdbValue> {
         yield { kind: 'sorted-set', members: value.members.slice(from, to) };
       }
       return;
+    case 'vector-set':
+      for (const [from, to] of ranges(
+        value.elements,
+        1,
+        (each) => each.name.length + each.codes.length + each.node.length + (each.attributes?.length ?? 0),
+      ))
+        yield { ...value, elements: value.elements.slice(from, to) };
+      return;
     case 'stream': {
       const { entries } = value.stream;
       const lengthOf = ({ words }: { readonly words: readonly Uint8Array[] }): number =>

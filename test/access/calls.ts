@@ -65,6 +65,8 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   fcall: ['call 1 app:string PING'],
   fcall_ro: ['call 1 app:string PING'],
   restore: ['app:string 0 payload REPLACE'],
+  'kv.vrestore': ['app:vectors 1'],
+  vrange: ['app:vectors - +'],
   'kv.xrestore': ['app:stream 1'],
   'kv.linkwrite': ['app:string TIDY'],
   'kv.delolder': ['app:string 1 0'],

@@ -33,6 +33,7 @@ const CREATING: Readonly<Record<string, readonly string[]>> = {
   stream: ['XADD K 1 f V', 'XADD K 2 f V', 'XGROUP CREATE K 1 0', 'XREADGROUP GROUP 1 1 COUNT 1 STREAMS K >'],
   hll: ['PFADD K V'],
   json: ['JSON.SET K $ {"V":["V",1,true]}'],
+  vectors: ['VADD K VALUES 1 1 V', 'VADD K VALUES 1 1 1 SETATTR V'],
   suggestions: ['FT.SUGADD K 1V 1'],
   // This one does not exist.
   absent: [],

@@ -53,6 +53,7 @@ function fieldNamesIn(reply: RespValue): string[] {
 /** A reply of one line as redis-cli prints it, without quotes. */
 function lineOf(reply: RespValue): string {
   if (reply instanceof RespError) return `(error) ${reply.message}`;
+  if (typeof reply === 'boolean') return `(${reply})`;
   if (typeof reply === 'number') return `(integer) ${reply}`;
   if (Array.isArray(reply) && reply.length === 0) return '(empty array)';
   return textOf(reply);

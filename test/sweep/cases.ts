@@ -153,6 +153,11 @@ const json = [
   'JSON.SET new . [0] ; JSON.MSET {new [0] #}',
 ];
 
+const vectorSets = [
+  '! VADD new VALUES % {#} a ; VSIM new VALUES % {#} ; VEMB new a',
+  '{VADD new VALUES 2 # 1000 # ;} VSIM new ELE 1 COUNT % WITHSCORES ; VRANGE new - + ; VRANDMEMBER new % ; DUMP new ; RESTORE new 0 @dump REPLACE',
+];
+
 const search = [
   ...['LOAD % {f#}', 'GROUPBY 0 {REDUCE COUNT 0 AS c#}', '{APPLY 1 AS a#}'].map(
     (steps) => `! FT.CREATE index SCHEMA f TAG ; FT.AGGREGATE index * ${steps}`,
@@ -281,6 +286,7 @@ export const CASES: readonly string[] = [
   sortedSets,
   geo,
   json,
+  vectorSets,
   search,
   streams,
   keys,

@@ -34,6 +34,19 @@ export const APPLICATION_STOPS: Stops = {
       JSON.NUMINCRBY doc $.n[1] 5 => [7]`);
   },
 
+  async 'vector sets'(tour) {
+    await tour.play(
+      range(80)
+        .map((i) => `VADD vectors VALUES 2 ${i} 40 v${i} NOQUANT => 1`)
+        .join('\n'),
+    );
+    await tour.play(`
+      VSETATTR vectors v70 '{"year":1984}' => 1
+      VREM vectors v0 => 1
+      VSIM vectors VALUES 2 0 1 COUNT 2 => [v1 v2]
+      VSIM vectors ELE v1 FILTER .year>1980 => [v70]`);
+  },
+
   async 'large values'(tour) {
     await tour.play(`
       SETRANGE large:string 300000 end => 300003

@@ -67,6 +67,11 @@ function ranked(elements: readonly Element[], from: string, count: number): Elem
   return { elements, next: elements.length < count ? undefined : String(Number(from) + count) };
 }
 
+function named(elements: readonly Element[], count: number): Elements {
+  return { elements, next: elements.length < count ? undefined : `(${bytesIn(elements.at(-1)?.id)}` };
+}
+
+const wordsIn = (text: string): string[] => text.match(/[^\s,[\]]+/g) ?? [];
 const lastRank = (from: string, count: number): string => String(Number(from) + count - 1);
 const pairedIn = (items: Value): Element[] => pairsIn(items).map(([id, value]) => ({ id, value }));
 
@@ -167,11 +172,22 @@ const STREAM: Collection = {
   countCommand: 'XLEN',
   start: '-',
   read: (key, from, count) => ['XRANGE', key, from, '+', 'COUNT', String(count)],
-  parse: (reply, _from, count) => {
-    const elements = listIn(reply).flatMap(pairedIn);
-    return { elements, next: elements.length < count ? undefined : `(${bytesIn(elements.at(-1)?.id)}` };
-  },
+  parse: (reply, _from, count) => named(listIn(reply).flatMap(pairedIn), count),
   remove: (key, { id }) => ({ commands: [['XDEL', key, bytesIn(id)]] }),
+};
+
+const VECTOR_SET: Collection = {
+  noun: ['element', 'elements'],
+  titles: ['Element'],
+  countCommand: 'VCARD',
+  start: '-',
+  read: (key, from, count) => ['VRANGE', key, from, '+', String(count)],
+  parse: (reply, _from, count) =>
+    named(
+      listIn(reply).map((id) => ({ id, value: null })),
+      count,
+    ),
+  remove: (key, { id }) => ({ commands: [['VREM', key, bytesIn(id)]] }),
 };
 
 export const JSON_TYPE = 'ReJSON-RL';
@@ -240,6 +256,18 @@ export const KEY_TYPES: ReadonlyMap<string, KeyType> = new Map<string, KeyType>(
       label: 'JSON',
       fields: [VALUE],
       add: (key, values) => ({ commands: [['JSON.SET', key, '$', ...values, 'NX']], declined: KEY_EXISTS }),
+    },
+  ],
+  [
+    'vectorset',
+    {
+      label: 'vector set',
+      fields: [{ label: 'Element' }, { label: 'Vector', isMultiline: true }, { label: 'Options', initial: 'Q8 M 16' }],
+      add: (key, [element = '', vector = '', options = '']) => {
+        const values = wordsIn(vector);
+        return { commands: [['VADD', key, 'VALUES', String(values.length), ...values, element, ...wordsIn(options)]] };
+      },
+      collection: VECTOR_SET,
     },
   ],
 ]);

@@ -23,6 +23,8 @@ import { OK, type Reply } from '../reply.ts';
 import type { Sliced } from '../sliced.ts';
 import { SLICE_BYTES } from '../strings/string-slices.ts';
 import { each } from '../events.ts';
+import { requireFeature } from '../features.ts';
+import { moduleTypeOf } from './module-types.ts';
 
 const NO_FIELD_DEADLINES =
   'ERR this hash has fields with an expiry, which the format chosen by dump-format cannot hold';
@@ -114,7 +116,11 @@ function restoreInTicks(view: View, row: Row, payload: Uint8Array, expiresAtMs: 
   const inTicksAs = (type: RowType, write: (cells: CellsAhead) => Sliced<boolean>): Reply | undefined =>
     inTicks(view, row, { type, expiresAtMs, isLong: true }, (cells) => restoredSliced(payload, write(cells)));
   const type = slicedTypeOf(payload);
-  if (type !== undefined) return inTicksAs(type, (cells) => restoreSliced(payload, type, cells));
+  if (type !== undefined) {
+    const feature = moduleTypeOf(type)?.feature;
+    if (feature !== undefined) requireFeature(view, feature);
+    return inTicksAs(type, (cells) => restoreSliced(payload, type, cells));
+  }
   const { pieceBytes, wholeBytes } = view.keyspace.pieceSizes;
   const string = dumpedString(payload);
   if (string === undefined || string.length <= Math.max(SLICE_BYTES, wholeBytes) || !view.mayHavePieces(row))

@@ -53,10 +53,10 @@ export function encodingOf(view: View, row: Row, config: Config): Encoding {
         : 'skiplist';
     case rowType.STREAM:
       return 'stream';
-    case rowType.JSON:
-      return 'raw';
-    default:
+    case rowType.STRING:
       return stringEncoding(view, row);
+    default:
+      return 'raw';
   }
 }
 

@@ -14,6 +14,8 @@ import type { RdbValue } from '../../rdb/value.ts';
 import { SortedSet } from '../sorted-sets/sorted-set-row.ts';
 import { fillStream, imageOfStream } from '../streams/stream-image.ts';
 import { Stream } from '../streams/stream-row.ts';
+import { requireFeature } from '../features.ts';
+import { MODULE_TYPES, moduleTypeOf } from './module-types.ts';
 
 /** The content of a row. Requires: row.live. Throws `Miss`. */
 export function valueOfRow(view: View, row: Row): RdbValue {
@@ -31,7 +33,7 @@ export function valueOfRow(view: View, row: Row): RdbValue {
     case rowType.JSON:
       return { kind: 'json', text: copyOf(view.string(row)) };
     default:
-      return { kind: 'string', value: copyOf(view.string(row)) };
+      return moduleTypeOf(row.type)?.read(view, row) ?? { kind: 'string', value: copyOf(view.string(row)) };
   }
 }
 
@@ -45,7 +47,7 @@ function hashOfRow(view: View, row: Row): RdbValue {
 
 /**
  * Sets a row to a value, without a deadline, whatever it was. Returns false if the value has duplicate members or
- * fields, or is of a type that is not here. Throws `Miss`, and `CommandError` for a JSON document that cannot be stored;
+ * fields, or is of a type that is not here. Throws `Miss`, and `CommandError` for a module's value that cannot be stored;
  * the row is then unchanged.
  */
 export function fillRow(view: View, row: Row, value: RdbValue): boolean {
@@ -53,6 +55,8 @@ export function fillRow(view: View, row: Row, value: RdbValue): boolean {
     restoreDocument(view, row, value.text);
     return true;
   }
+  const moduleType = MODULE_TYPES.find(({ kind }) => kind === value.kind);
+  if (moduleType !== undefined) requireFeature(view, moduleType.feature);
   view.remove(row);
   switch (value.kind) {
     case 'string':
@@ -76,7 +80,7 @@ export function fillRow(view: View, row: Row, value: RdbValue): boolean {
     case 'stream':
       return fillStream(new Stream(view.create(row, rowType.STREAM)), value.stream, view.nowMs);
     default:
-      return false;
+      return moduleType?.fill(view.create(row, moduleType.type), value) ?? false;
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * DUMP and RESTORE (key-dump.ts) of large collections in slices: lists, sets, sorted sets, and hashes without field
- * deadlines. The payload is the same as that of rdb/payload.ts.
+ * DUMP and RESTORE (key-dump.ts) of large collections in slices: lists, sets, sorted sets, hashes without field
+ * deadlines, and the types of module-types.ts. The payload is the same as that of rdb/payload.ts.
  */
 
 import { EMPTY } from '../../util/bytes.ts';
@@ -13,27 +13,23 @@ import type { Row } from '../../keyspace/rows/row.ts';
 import { eachStepSliced, WRITTEN_ELEMENTS } from '../collections/collection-steps.ts';
 import { addListed } from '../collections/list-row.ts';
 import { memberKey, memberOf } from '../collections/member-key.ts';
-import { COMMON } from '../../rdb/format.ts';
 import { omitsChecksum, payloadFormat } from '../../rdb/payload.ts';
 import { Crc64 } from '../../rdb/crc64.ts';
 import { RdbReader } from '../../rdb/reader.ts';
 import { listNode, rdbForm, readScored } from '../../rdb/value.ts';
-import { RdbWriter } from '../../rdb/writer.ts';
 import type { Sliced } from '../sliced.ts';
 import { addScored, memberOfOrder, scoreOfOrder, SortedSet } from '../sorted-sets/sorted-set-row.ts';
 import { readZiplist } from '../../rdb/listpack.ts';
+import { MODULE_TYPES, moduleTypeOf } from './module-types.ts';
+import { CRC_BYTES, SLICE_BYTES, SlicedPayload } from './rdb-payload.ts';
 
 /** Payloads up to this length, in bytes, are restored in one tick. */
 const LONG_PAYLOAD_BYTES = 8192;
 
 const VERSION_BYTES = 2;
-const CRC_BYTES = 8;
 
 /** Elements dumped in one slice: compression costs most. */
 const DUMPED_ELEMENTS = 250;
-
-/** Bytes checked or copied in one slice: about a millisecond. */
-const SLICE_BYTES = 256 * 1024;
 
 /** The first byte of a payload for each type. */
 const FORMS: ReadonlyMap<RowType, number> = new Map([
@@ -45,6 +41,7 @@ const FORMS: ReadonlyMap<RowType, number> = new Map([
 
 /** Whether a collection can be dumped in slices. Requires: row.live. Throws `Miss`. */
 export function dumpsSliced(view: View, row: Row, most: number): boolean {
+  if (moduleTypeOf(row.type) !== undefined) return true;
   if (!FORMS.has(row.type)) return false;
   const { count, meta } = view.elements(row);
   // A list's meta bytes are only its first position; those of other types say something about elements.
@@ -53,53 +50,31 @@ export function dumpsSliced(view: View, row: Row, most: number): boolean {
 
 /** The payload of a collection. Requires: dumpsSliced. */
 export function* dumpSliced(view: View, row: Row): Sliced<Uint8Array> {
+  const payload = new SlicedPayload();
+  yield* moduleTypeOf(row.type)?.dumpSliced(view, row, payload) ?? dumpElements(view, row, payload);
+  return yield* payload.end();
+}
+
+function* dumpElements(view: View, row: Row, payload: SlicedPayload): Sliced<void> {
   const elements = view.lastingElements(row);
   const { type } = row;
-  const crc = new Crc64();
-  const parts: Uint8Array[] = [];
-  let out = new RdbWriter().u8(FORMS.get(type) as number).length(elements.count);
-  const cut = (): void => {
-    const part = out.bytes(0);
-    crc.update(part, 0, part.length);
-    parts.push(part);
-    out = new RdbWriter();
-  };
+  payload.out.u8(FORMS.get(type) as number).length(elements.count);
   const steps = type === rowType.SORTED_SET ? new SortedSet(elements).walk({}) : elements.walk(ELEMENT);
   let seen = 0;
   yield* eachStepSliced(
     steps,
     (key, value) => {
+      const { out } = payload;
       if (type === rowType.LIST) out.string(value);
       else if (type === rowType.SORTED_SET) out.string(memberOfOrder(key)).double(scoreOfOrder(key));
       else {
         out.string(memberOf(key));
         if (type === rowType.HASH) out.string(value);
       }
-      if (++seen % DUMPED_ELEMENTS === 0) cut();
+      if (++seen % DUMPED_ELEMENTS === 0) payload.cut();
     },
     DUMPED_ELEMENTS,
   );
-  out.u8(COMMON.version & 0xff).u8(COMMON.version >> 8);
-  cut();
-  const sum = new Uint8Array(CRC_BYTES);
-  crc.write(sum, 0);
-  parts.push(sum);
-  return yield* joined(parts);
-}
-
-function* joined(parts: readonly Uint8Array[]): Sliced<Uint8Array> {
-  const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
-  let copied = 0;
-  for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
-    copied += part.length;
-    if (copied < SLICE_BYTES) continue;
-    copied = 0;
-    yield undefined;
-  }
-  return whole;
 }
 
 /** The type of a long payload that can be restored in slices. Returns undefined if it is restored in one tick. */
@@ -118,7 +93,7 @@ export function slicedTypeOf(payload: Uint8Array): RowType | undefined {
     case rdbForm.SORTED_SET:
       return rowType.SORTED_SET;
     default:
-      return undefined;
+      return MODULE_TYPES.find((each) => each.isPayload(payload))?.type;
   }
 }
 
@@ -146,6 +121,8 @@ export function* restoreSliced(payload: Uint8Array, type: RowType, cells: CellsA
   const from = new RdbReader(payload.subarray(0, payload.length - VERSION_BYTES - CRC_BYTES));
   const form = from.u8();
   try {
+    const moduleType = moduleTypeOf(type);
+    if (moduleType !== undefined) return (yield* moduleType.restoreSliced(from, cells)) && from.isAtEnd;
     for (let left = from.count(), read = 0; left > 0; left--) {
       const before = cells.count;
       readInto(cells, form, type, from);

@@ -17,7 +17,7 @@ import { entriesOfSiblings, siblingsOfEntries } from './sibling-entries.ts';
 
 const TOO_LONG = `ERR a string, field or member of a linked key can have at most ${MAX_LINKED_BYTES} bytes`;
 
-/** Throws `CommandError` for a list or a stream. */
+/** Throws `CommandError` for a type that cannot be linked. */
 export function kindToWrite(view: View, { type, head, headLength }: Row): Kind {
   const kind = kindOfType(type);
   if (kind === undefined) throw new CommandError(`ERR a linked key cannot hold a ${typeName(type)}`);

@@ -43,7 +43,7 @@ export function typeOfKind(kind: Kind): RowType {
   return TYPES[kind];
 }
 
-/** Returns undefined for lists and streams. Requires: the type of a key that exists. */
+/** Returns undefined for a type that cannot be linked. Requires: the type of a key that exists. */
 export function kindOfType(type: RowType): Kind | undefined {
   return KINDS.find((kind) => TYPES[kind] === type);
 }

@@ -20,6 +20,7 @@ export function whyRefused<C>(command: Command<C>): string | undefined {
   if (POPS.includes(name)) return 'two centres could pop the same member';
   if (FIELD_DEADLINES.includes(name)) return 'the deadlines of fields are not merged between centres';
   if (name === 'ft.sugadd' || name === 'ft.sugdel') return 'suggestions are not merged between centres';
+  if (command.doc.group === 'vector_set') return 'vector sets are not merged between centres';
   // SORT is also in the category of lists. It creates one only with STORE, which the commit refuses.
   if (categories.includes('list') && name !== 'sort') return 'lists are not merged between centres';
   return categories.includes('stream') ? 'streams are not merged between centres' : undefined;

@@ -14,7 +14,7 @@
 
 import { type Bytes, compareBytes, copyInto, copyOf, EMPTY, Viewer } from '../../util/bytes.ts';
 import { writeU32 } from '../../cluster/big-endian.ts';
-import { type Batch, type Cursor, Found, lookup, type Store } from '../../engine/store.ts';
+import { type Batch, type Cursor, Found, lookup, type Snapshot, type Store } from '../../engine/store.ts';
 import type { CellMemory, CellNote } from './cell-memory.ts';
 import { ElementBag, MAX_BAGGED } from './element-bag.ts';
 import type { ElementRanks } from './element-ranks.ts';
@@ -159,11 +159,12 @@ export class CellElements implements ElementBase {
   private readonly headLength: number;
   private readonly saw: (sequence: number) => void;
   private readonly memory: CellMemory | undefined;
+  private readonly at: Snapshot | undefined;
   readonly generation: number;
 
   /**
    * `saw` is called with the sequence number of each read. head[0, headLength) must not change while the elements are
-   * in use. Without a `memory`, nothing is cached.
+   * in use. Without a `memory`, nothing is cached. `at` is the snapshot that `find` and `steps` read.
    */
   constructor(
     store: Store,
@@ -172,7 +173,9 @@ export class CellElements implements ElementBase {
     generation: number,
     saw: (sequence: number) => void,
     memory?: CellMemory,
+    at?: Snapshot,
   ) {
+    this.at = at;
     this.store = store;
     this.memory = memory;
     this.head = head;
@@ -184,7 +187,8 @@ export class CellElements implements ElementBase {
   /** Throws `Miss`. */
   find(tag: number, key: Uint8Array): Uint8Array | undefined {
     const length = this.writeCell(tag, key);
-    const outcome = this.store.get(scratch, length, found);
+    const { store, at } = this;
+    const outcome = at === undefined ? store.get(scratch, length, found) : store.getAt(at, scratch, length, found);
     if (outcome === lookup.MISS) {
       const missed = scratch.slice(0, length);
       throw new Miss(() => this.store.fetch(missed));
@@ -203,9 +207,30 @@ export class CellElements implements ElementBase {
     // A scan may pass any record of the store, so its result depends on everything up to the last sequence number.
     this.saw(this.store.lastSequence);
     if (compareBytes(lower, upper) >= 0) return NO_STEPS;
+    const options = { lower, upper, reverse: range.reverse === true };
     return new CellSteps(
-      this.store.cursor({ lower, upper, reverse: range.reverse === true }),
+      this.store.cursor(this.at === undefined ? options : { ...options, snapshot: this.at }),
       headLength + CELL_PREFIX_BYTES,
+    );
+  }
+
+  /** The caller must release it. */
+  snapshot(): Snapshot {
+    return this.store.snapshot();
+  }
+
+  /** Returns these elements for a reader that outlasts the view, as they are in the snapshot if there is one. */
+  detached(at?: Snapshot): ElementBase {
+    const { store, head, headLength, generation } = this;
+    this.sawAll();
+    return new CellElements(
+      store,
+      copyOf(head.subarray(0, headLength)),
+      headLength,
+      generation,
+      () => {},
+      undefined,
+      at,
     );
   }
 

@@ -3,7 +3,16 @@
 import { bytesOf } from '../../util/bytes.ts';
 import { isOnlyOrdered, type Policy } from '../../cluster/policy.ts';
 import type { Centre } from '../rows/centre.ts';
-import { type Head, hasElements, headFlag, isAbsentType, isLinkedType, rowType } from '../rows/head.ts';
+import {
+  type Head,
+  hasElements,
+  hasLinkedType,
+  shownType,
+  headFlag,
+  isAbsentType,
+  isLinkedType,
+  rowType,
+} from '../rows/head.ts';
 import { databaseOfHead, escapedPrefix, hasPrefix, SYSTEM_DATABASE } from '../rows/row-key.ts';
 import { readMetaStamp } from '../cells/element-pack.ts';
 import { Emitter } from '../../util/emitter.ts';
@@ -101,7 +110,7 @@ export class LinkedKeys {
 /** Whether this is the head of a key in the ordinary format that can be converted to a linked row. */
 export function isLinkable(head: Head): boolean {
   const { type } = head;
-  if (isAbsentType(type) || isLinkedType(type) || type === rowType.LIST || type === rowType.STREAM) return false;
+  if (isAbsentType(type) || isLinkedType(type) || !hasLinkedType(shownType(type))) return false;
   // The meta bytes of a string in pieces begin with its length.
   if (type === rowType.PIECED_STRING)
     return readMetaStamp(head.bytes as Uint8Array, head.valueStart) <= MAX_LINKED_BYTES;

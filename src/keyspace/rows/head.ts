@@ -3,7 +3,7 @@
  *
  * ```
  * u8   format: 1, or 2 for the types after stream
- * u8   type: 0 deleted, 1 string, 2 hash, 3 list, 4 set, 5 sorted set, 6 stream, 7 string in pieces, 8 JSON;
+ * u8   type: 0 deleted, 1 string, 2 hash, 3 list, 4 set, 5 sorted set, 6 stream, 7 string in pieces, 8 JSON, 9 vector set;
  *      16 plus the type that commands see: a linked row (linked/link-header.ts), which is stored as a collection
  * u8   flags
  * u64  version: stamp      u32  version: actor
@@ -42,6 +42,7 @@ export const rowType = {
   STREAM: 6,
   PIECED_STRING: 7,
   JSON: 8,
+  VECTOR_SET: 9,
   /** A linked key that does not exist, but whose row still has entries or unsent changes. */
   LINKED_ABSENT: 16,
   LINKED_STRING: 17,
@@ -58,7 +59,12 @@ export function isLinkedType(stored: number): boolean {
   return stored >= LINKED;
 }
 
-/** Requires: neither a list nor a stream. */
+/** Whether keys of this type can be merged between centres. */
+export function hasLinkedType(shown: RowType): boolean {
+  return isRowType(shown | LINKED);
+}
+
+/** Requires: `hasLinkedType`. */
 export function linkedType(shown: RowType): RowType {
   return (shown | LINKED) as RowType;
 }

@@ -38,6 +38,7 @@ import { Talker } from './talker.ts';
 import { TokensCompany } from './tokens-company.ts';
 import { Purging } from './purging.ts';
 import { Episodes } from './episodes.ts';
+import { VectorsCompany } from './vectors-company.ts';
 import { DeletionsCompany } from './deletions-company.ts';
 import { FlushesCompany } from './flushes-company.ts';
 import { RangesCompany } from './ranges-company.ts';
@@ -104,6 +105,7 @@ const companyOf = {
   listings: ListingsCompany,
   ranges: RangesCompany,
   deletions: DeletionsCompany,
+  vectors: VectorsCompany,
   flushes: FlushesCompany,
   pieces: PiecesCompany,
   churn: ChurnCompany,

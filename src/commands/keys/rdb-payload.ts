@@ -1,0 +1,55 @@
+/** A DUMP payload (rdb/payload.ts) that is written and summed in slices. */
+
+import { Crc64 } from '../../rdb/crc64.ts';
+import { COMMON } from '../../rdb/format.ts';
+import { RdbWriter } from '../../rdb/writer.ts';
+import type { Sliced } from '../sliced.ts';
+
+export const CRC_BYTES = 8;
+
+/** Bytes checked or copied in one slice: about a millisecond. */
+export const SLICE_BYTES = 256 * 1024;
+
+export class SlicedPayload {
+  /** Takes the value's next bytes. `cut` replaces it. */
+  out = new RdbWriter();
+  private readonly crc = new Crc64();
+  private readonly parts: Uint8Array[] = [];
+
+  /** Sums what was written since the last call. */
+  cut(): void {
+    const part = this.out.bytes(0);
+    this.crc.update(part, 0, part.length);
+    this.parts.push(part);
+    this.out = new RdbWriter();
+  }
+
+  *restIfDue(): Sliced<void> {
+    if (this.out.size < SLICE_BYTES) return;
+    this.cut();
+    yield undefined;
+  }
+
+  end(): Sliced<Uint8Array> {
+    this.out.u8(COMMON.version & 0xff).u8(COMMON.version >> 8);
+    this.cut();
+    const sum = new Uint8Array(CRC_BYTES);
+    this.crc.write(sum, 0);
+    return joined([...this.parts, sum]);
+  }
+}
+
+function* joined(parts: readonly Uint8Array[]): Sliced<Uint8Array> {
+  const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  let copied = 0;
+  for (const part of parts) {
+    whole.set(part, at);
+    at += part.length;
+    copied += part.length;
+    if (copied < SLICE_BYTES) continue;
+    copied = 0;
+    yield undefined;
+  }
+  return whole;
+}
