@@ -59,7 +59,7 @@ export class LocalIndexes implements IndexHook {
   limits: PlanLimits = DEFAULT_PLAN_LIMITS;
   readonly upkeep: SegmentUpkeep;
   /** Called when `stored` has been replaced. */
-  readonly onChanged = new Emitter<[]>();
+  readonly onChanged = new Emitter();
   private readonly mayStore: MayStore;
   private readonly writer: IndexWriter;
   private backfill: Backfill | undefined = undefined;

@@ -17,6 +17,7 @@ import { Prng } from '../../sim/prng.ts';
 import { assertAnswer, assertRecordsAgree, documentsOf, recordsIn } from '../indexes/index-checks.ts';
 import { IndexedNode } from '../indexes/indexed-node.ts';
 import { indexOf, randomHash, randomRequest, randomWrite } from '../indexes/random-documents.ts';
+import { inOneGo, type Sliced } from '../../../src/commands/sliced.ts';
 
 const SEEDS = Number(process.env['KVORUM_INDEX_SEEDS'] ?? 1);
 const FIRST_SEED = Number(process.env['KVORUM_INDEX_SEED'] ?? 1);
@@ -198,6 +199,41 @@ void test('a crash in a flush leaves no blobs behind, and neither do deleted doc
   for (let i = 0; i < 200; i++) await node.run('DEL', `doc:${i}`);
   await node.untilBuilt();
   assert.deepEqual([await owners(), setOf(node).parts], [[], []]);
+});
+
+void test('a deletion during a flush or a merge holds, also after its change has left the log', async () => {
+  const node = await IndexedNode.start(1);
+  node.indexes.follow([{ id: 'id', definition: parseCreate(CREATE) }]);
+  const set = setOf(node);
+  const begun = (work: Sliced<void> | undefined): Sliced<void> => {
+    assert.equal(work?.next().done, false);
+    return must(work, 'there is work');
+  };
+  const flush = (): Sliced<void> => {
+    set.closeTail();
+    return begun(set.nextFlush());
+  };
+  for (let segment = 0; segment < 4; segment++) {
+    for (let i = 0; i < 10; i++) await node.run('HSET', `doc:${segment}${i}`, 'rank', '1');
+    const flushing = flush();
+    await node.run('DEL', `doc:${segment}0`);
+    inOneGo(flushing);
+  }
+  const merging = begun(set.nextMerge());
+  await node.run('DEL', 'doc:11');
+  inOneGo(flush());
+  inOneGo(merging);
+  for (const key of ['doc:22', 'doc:33']) {
+    await node.restart('kill');
+    assert.deepEqual(
+      setOf(node).parts.map(({ size }) => size),
+      [36],
+    );
+    await node.loop.settle(assertRecordsAgree(node.engine, must(node.indexes.stored[0], 'an index')));
+    node.limitSegments({ tailChanges: 1 });
+    await node.run('DEL', key);
+    await node.untilBuilt();
+  }
 });
 
 void test('a document with too many positions or terms is found from its row', async () => {

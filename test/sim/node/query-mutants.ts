@@ -57,13 +57,6 @@ export const queryMutants = {
     replace: 'if (true)',
     seed: 1,
   },
-  mergeForgetsDeletions: {
-    why: 'a document that is replaced while its segment is written comes back in the new segment',
-    file: 'keyspace/segments/segment-set.js',
-    find: 'deletionsOf(deletedSince)',
-    replace: 'deletionsOf([])',
-    seed: 1,
-  },
   asksOneReplica: {
     why: 'a query at quorum asks one replica of each slot',
     file: 'run/cluster/search/cluster-source.js',
