@@ -14,10 +14,23 @@ import { budget } from '../util/budget.ts';
 import type { Metric } from './points.ts';
 
 export const ID_BYTES = 4;
-export const CODE_HEADER_BYTES = 8;
+const CODE_HEADER_BYTES = 8;
 
 export function codeBytesOf(width: number): number {
   return CODE_HEADER_BYTES + width / 8;
+}
+
+export interface Codes {
+  readonly ids: Int32Array;
+  readonly codes: Int32Array;
+  readonly heldBytes: number;
+}
+
+/** Requires: the bytes are aligned. */
+export function decodeList({ buffer, byteOffset, length }: Uint8Array, width: number): Codes {
+  const words = new Int32Array(buffer, byteOffset, length / 4);
+  const count = length / (ID_BYTES + codeBytesOf(width));
+  return { ids: words.subarray(0, count), codes: words.subarray(count), heldBytes: length };
 }
 
 /** Collects the codes of one partition. */

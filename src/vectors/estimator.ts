@@ -11,7 +11,7 @@
 
 import { budget } from '../util/budget.ts';
 import type { Centroids } from './centroids.ts';
-import { CODE_HEADER_BYTES, codeBytesOf, ID_BYTES } from './codes.ts';
+import { codeBytesOf, type Codes } from './codes.ts';
 import { innerProduct, squaredLength } from './exact.ts';
 import { kernels, memoryArea } from './kernels.ts';
 import type { Metric } from './points.ts';
@@ -30,7 +30,10 @@ const ROUNDING = 2e-6;
 const BEST_DEVIATIONS = 3;
 
 /** If fewer than one code in this many is wanted, they are copied one by one. */
-const SPARSE = 8;
+const SPARSE = 16;
+
+/** Where a scan keeps the places of the wanted codes. */
+const PLACES = memoryArea.RESULTS;
 
 export interface EstimatorOptions {
   readonly metric: Metric;
@@ -69,25 +72,20 @@ export class Estimator {
   }
 
   /** Adds the wanted points whose bounds are at most `limit` to `found`. Returns how many are wanted. */
-  scan(list: Uint8Array, centroid: Float32Array, limit: number, found: { push(point: Bounded): unknown }): number {
-    const { integers, floats, hamming } = kernels();
+  scan({ ids, codes }: Codes, centroid: Float32Array, limit: number, found: { push(point: Bounded): unknown }): number {
+    const { doubles, estimate } = kernels();
     const width = centroid.length;
+    const count = selectPlaces(ids, this.options.wanted);
+    budget.spend(4 * (width + ids.length) + count * (8 + (width >> 5)));
+    if (count === 0) return 0;
     const { constant, perOffset, perFactor, perMismatch } = this.prepare(centroid);
-    const codeBytes = codeBytesOf(width);
-    const size = list.length / (ID_BYTES + codeBytes);
-    const count = this.load(list, size, codeBytes);
-    budget.spend(4 * (width + size) + count * (8 + (width >> 5)));
-    if (count > 0) hamming(memoryArea.THIRD, width / 64, memoryArea.SECOND, count, memoryArea.RESULTS);
-    const [addresses, mismatches] = [memoryArea.SECOND >> 2, memoryArea.RESULTS >> 2];
-    for (let i = 0; i < count; i++) {
-      const code = ((integers[addresses + i] as number) - CODE_HEADER_BYTES) >> 2;
-      const bound =
-        constant +
-        perOffset * (floats[code] as number) +
-        (floats[code + 1] as number) * (perFactor + perMismatch * (integers[mismatches + i] as number));
-      if (bound > limit) continue;
+    loadCodes(codes, codeBytesOf(width) >> 2, count);
+    const { FIRST, SECOND, THIRD } = memoryArea;
+    const most = limit - constant;
+    const end = estimate(THIRD, width / 64, FIRST, PLACES, count, SECOND, perOffset, perFactor, perMismatch, most);
+    for (let at = SECOND >> 3; at < end >> 3; at += 2) {
       budget.spend(100);
-      found.push({ id: integers[(memoryArea.FIRST >> 2) + i] as number, bound });
+      found.push({ id: ids[doubles[at] as number] as number, bound: constant + (doubles[at + 1] as number) });
     }
     return count;
   }
@@ -116,31 +114,37 @@ export class Estimator {
       ? { constant: squared, perOffset: 1, perFactor: -2 * most, perMismatch: 2 * step }
       : { constant: squared / 2 - ROUNDING, perOffset: 0.5, perFactor: -most, perMismatch: step };
   }
+}
 
-  /** Leaves the wanted ids and their codes in the first area, and the addresses of their bits in the second. */
-  private load(list: Uint8Array, size: number, codeBytes: number): number {
-    const { bytes, integers } = kernels();
-    const { wanted } = this.options;
-    const start = memoryArea.FIRST;
-    const [ids, addresses] = [start >> 2, memoryArea.SECOND >> 2];
-    const idBytes = size * ID_BYTES;
-    bytes.set(new Uint8Array(list.buffer, list.byteOffset, idBytes), start);
-    let count = 0;
-    for (let i = 0, bits = start + idBytes + CODE_HEADER_BYTES; i < size; i++, bits += codeBytes) {
-      const id = integers[ids + i] as number;
-      integers[ids + count] = id;
-      integers[addresses + count] = bits;
-      count += wanted === undefined ? 1 : ((wanted[id >>> 5] as number) >>> id) & 1;
-    }
-    if (count * SPARSE >= size) {
-      bytes.set(new Uint8Array(list.buffer, list.byteOffset + idBytes, size * codeBytes), start + idBytes);
-      return count;
-    }
-    const source = new DataView(list.buffer, list.byteOffset, list.length);
-    for (let i = 0; i < count; i++) {
-      const code = (integers[addresses + i] as number) - CODE_HEADER_BYTES;
-      for (let at = code; at < code + codeBytes; at += 4) integers[at >> 2] = source.getInt32(at - start, true);
-    }
-    return count;
+let everyPlace = new Int32Array(0);
+
+/** Stores the places of the wanted ids, and returns their number. */
+function selectPlaces(ids: Int32Array, wanted: Int32Array | undefined): number {
+  const { integers } = kernels();
+  if (wanted === undefined) {
+    if (everyPlace.length < ids.length) everyPlace = ids.map((_, place) => place);
+    integers.set(everyPlace, PLACES >> 2);
+    return ids.length;
+  }
+  let count = 0;
+  for (let place = 0; place < ids.length; place++) {
+    const id = ids[place] as number;
+    integers[(PLACES >> 2) + count] = place;
+    count += ((wanted[id >>> 5] as number) >> id) & 1;
+  }
+  return count;
+}
+
+/** Copies at least the selected codes to their places in the first area. */
+function loadCodes(codes: Int32Array, codeWords: number, count: number): void {
+  const { integers } = kernels();
+  const first = memoryArea.FIRST >> 2;
+  if (count * codeWords * SPARSE >= codes.length) {
+    integers.set(codes, first);
+    return;
+  }
+  for (let i = 0; i < count; i++) {
+    const start = (integers[(PLACES >> 2) + i] as number) * codeWords;
+    for (let at = start; at < start + codeWords; at++) integers[first + at] = codes[at] as number;
   }
 }

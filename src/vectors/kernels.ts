@@ -11,7 +11,18 @@ interface Exports {
   readonly distances: (point: number, others: number, bytes: number, count: number, to: number) => void;
   readonly subtract: (point: number, other: number, bytes: number, weight: number) => number;
   readonly toPlanes: (point: number, bytes: number, scale: number, to: number) => void;
-  readonly hamming: (planes: number, words: number, addresses: number, count: number, to: number) => void;
+  readonly estimate: (
+    planes: number,
+    words: number,
+    codes: number,
+    places: number,
+    count: number,
+    to: number,
+    perOffset: number,
+    perFactor: number,
+    perMismatch: number,
+    limit: number,
+  ) => number;
 }
 
 /** TypeScript declares this global only together with those of browsers. */
@@ -21,7 +32,6 @@ declare const WebAssembly: {
 };
 
 export interface Kernels extends Exports {
-  readonly bytes: Uint8Array;
   readonly integers: Int32Array;
   readonly floats: Float32Array;
   readonly doubles: Float64Array;
@@ -55,7 +65,6 @@ function instantiate(): Kernels {
   const { buffer } = exports.memory;
   return {
     ...exports,
-    bytes: new Uint8Array(buffer),
     integers: new Int32Array(buffer),
     floats: new Float32Array(buffer),
     doubles: new Float64Array(buffer),

@@ -136,13 +136,19 @@
         (i32.add (local.get $to) (select (i32.const 2) (i32.const 26) (i32.and (local.get $bytes) (i32.const 255)))))
       (br_if $elements (local.get $bytes))))
 
-  ;; Takes the addresses of $count strings of bits, and stores an i32 for each: the sum of its Hamming distances to the
-  ;; four planes, with the weights 8, 4, 2 and 1.
-  (func (export "hamming") (param $planes i32) (param $words i32) (param $addresses i32) (param $count i32) (param $to i32)
-    (local $at i32) (local $end i32) (local $bits i32) (local $word i64) (local $sum i64)
+  ;; Takes the places of $count codes (codes.ts). A code's mismatches are its Hamming distances to the four planes, with
+  ;; the weights 8, 4, 2 and 1. Its value is $perOffset * offset + factor * ($perFactor + $perMismatch * mismatches).
+  ;; Unless that exceeds $limit, the place and the value are stored as two f64. Returns where they end.
+  (func (export "estimate")
+    (param $planes i32) (param $words i32) (param $codes i32) (param $places i32) (param $count i32) (param $to i32)
+    (param $perOffset f64) (param $perFactor f64) (param $perMismatch f64) (param $limit f64) (result i32)
+    (local $at i32) (local $end i32) (local $codeBytes i32) (local $code i32) (local $bits i32)
+    (local $word i64) (local $sum i64) (local $value f64)
     (local.set $end (i32.add (local.get $planes) (i32.shl (local.get $words) (i32.const 5))))
-    (loop $strings
-      (local.set $bits (i32.load (local.get $addresses)))
+    (local.set $codeBytes (i32.add (i32.const 8) (i32.shl (local.get $words) (i32.const 3))))
+    (loop $eachCode
+      (local.set $code (i32.add (local.get $codes) (i32.mul (i32.load (local.get $places)) (local.get $codeBytes))))
+      (local.set $bits (i32.add (local.get $code) (i32.const 8)))
       (local.set $at (local.get $planes))
       (local.set $sum (i64.const 0))
       (loop $eachWord
@@ -154,7 +160,15 @@
         (local.set $sum (i64.add (local.get $sum)))
         (local.set $bits (i32.add (local.get $bits) (i32.const 8)))
         (br_if $eachWord (i32.lt_u (local.tee $at (i32.add (local.get $at) (i32.const 32))) (local.get $end))))
-      (i64.store32 (local.get $to) (local.get $sum))
-      (local.set $addresses (i32.add (local.get $addresses) (i32.const 4)))
-      (local.set $to (i32.add (local.get $to) (i32.const 4)))
-      (br_if $strings (local.tee $count (i32.sub (local.get $count) (i32.const 1)))))))
+      (f64.add (local.get $perFactor) (f64.mul (local.get $perMismatch) (f64.convert_i64_s (local.get $sum))))
+      (f64.mul (f64.promote_f32 (f32.load offset=4 (local.get $code))))
+      (f64.add (f64.mul (local.get $perOffset) (f64.promote_f32 (f32.load (local.get $code)))))
+      (local.set $value)
+      (if (i32.eqz (f64.gt (local.get $value) (local.get $limit)))
+        (then
+          (f64.store (local.get $to) (f64.convert_i32_s (i32.load (local.get $places))))
+          (f64.store offset=8 (local.get $to) (local.get $value))
+          (local.set $to (i32.add (local.get $to) (i32.const 16)))))
+      (local.set $places (i32.add (local.get $places) (i32.const 4)))
+      (br_if $eachCode (local.tee $count (i32.sub (local.get $count) (i32.const 1)))))
+    (local.get $to)))

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { kMeans } from '../../src/vectors/centroids.ts';
-import { CodeList } from '../../src/vectors/codes.ts';
+import { CodeList, decodeList } from '../../src/vectors/codes.ts';
 import { type Bounded, Estimator } from '../../src/vectors/estimator.ts';
 import { cosine, type Floats, innerProduct, squaredDistance } from '../../src/vectors/exact.ts';
 import { MAX_ELEMENTS } from '../../src/vectors/kernels.ts';
@@ -82,7 +82,7 @@ for (const metric of ['L2', 'IP', 'COSINE'] as const) {
     const point = pointOf(draw(384), metric);
     const codes = new CodeList(metric, centroid, points.length);
     for (const [id, each] of points.entries()) codes.add(id, each);
-    const list = codes.take();
+    const list = decodeList(codes.take(), 384);
     const scan = (deviations: number, wanted?: Int32Array): Bounded[] => {
       const found: Bounded[] = [];
       new Estimator({ metric, point, deviations, wanted }).scan(list, centroid, Infinity, found);

@@ -4,6 +4,7 @@ import type { VectorAttribute } from '../../search/definition.ts';
 import type { VectorQuery } from '../../search/query.ts';
 import { distanceBetween, effortOf, isApproximate } from '../../search/vectors.ts';
 import { Heap } from '../../util/heap.ts';
+import { decodeList } from '../../vectors/codes.ts';
 import { type Bounded, Estimator } from '../../vectors/estimator.ts';
 import { toPoint, widthOf } from '../../vectors/points.ts';
 import { cost, type Sliced } from '../indexes/reading.ts';
@@ -12,6 +13,9 @@ import { bitsOf, difference, type Docs, DocUnion } from './docs.ts';
 import type { PartView } from './part-view.ts';
 import { decodePartitions, DIRECTORY_BLOB, type PartitionDirectory } from './partitions.ts';
 import { Segment } from './segment.ts';
+
+/** Among n documents, the first round estimates this many times effort × √n. */
+const FIRST_ROUND = 3;
 
 /** With more candidates than this the codes tell too little, as among equal vectors. An exact search needs less memory. */
 const MAX_CANDIDATES = 32_768;
@@ -78,9 +82,10 @@ function* approximately(
   const rounds = new Rounds(effort, docs.length);
   for (const partition of estimator.order(centroids, radii)) {
     for (const blob of blobs[partition] ?? []) {
-      const list = yield* part.borrow(reading, ofFile, blob);
+      const list = yield* part.cached(reading, ofFile, blob, (bytes) => decodeList(bytes, point.length));
       rounds.codes += estimator.scan(list, centroids.at(partition), ranking.limit, ranking.candidates);
       if (ranking.measured + ranking.candidates.size > MAX_CANDIDATES) return undefined;
+      if (reading.isDue) yield* reading.rest();
     }
     // An early limit keeps most codes from becoming candidates.
     if (ranking.limit === Infinity) yield* ranking.measure(wanted.count);
@@ -110,7 +115,7 @@ class Rounds {
 
   constructor(effort: number, documents: number) {
     this.effort = effort;
-    this.goal = effort * Math.sqrt(documents);
+    this.goal = FIRST_ROUND * effort * Math.sqrt(documents);
   }
 
   get isComplete(): boolean {

@@ -151,7 +151,7 @@ export class PartView {
     return values;
   }
 
-  /** Visits the cell of each document, with its place in `docs`. The bytes stay valid. */
+  /** Visits the cell of each document, with its place in `docs`. The bytes stay valid only if the column is cached. */
   *cells(
     column: CellColumn,
     docs: Docs,
@@ -185,7 +185,7 @@ export class PartView {
     return keys;
   }
 
-  /** Visits each vector of each document. */
+  /** Visits each vector of each document. A vector is valid only during its visit. */
   vectors(position: number, docs: Docs, visit: (place: number, vector: Vector) => void): Sliced<void> {
     const { definition } = this.part;
     const attribute = definition.attributes[position] as VectorAttribute;

@@ -45,7 +45,7 @@ export class PartitionWriter {
     const { writer, position, width } = this;
     const { metric } = this.attribute;
     const centroids = yield* this.train();
-    // A list is a single chunk, so that a search can read it without a copy.
+    // A list is a single chunk, so that a search reads it with one lookup.
     const listBytes = Math.min(CHUNK_BYTES - 1, writer.memoryBytes / centroids.count);
     const capacity = Math.max(1, Math.floor(listBytes / (ID_BYTES + codeBytesOf(width))));
     const lists = Array.from({ length: centroids.count }, (): CodeList | undefined => undefined);
@@ -122,9 +122,12 @@ export class PartitionWriter {
     for (const { view, docs } of this.inputs) {
       for (let from = 0; from < docs.length;) {
         const to = seek(docs, from, (Math.floor((docs[from] as number) / pageDocs) + 1) * pageDocs);
-        const page: { place: number; vector: Vector }[] = [];
-        yield* view.vectors(this.position, docs.subarray(from, to), (place, vector) => page.push({ place, vector }));
-        for (const { place, vector } of page) {
+        const postponed: { place: number; vector: Vector }[] = [];
+        yield* view.vectors(this.position, docs.subarray(from, to), (place, vector) => {
+          if (reading.isDue) postponed.push({ place, vector: vector.slice() });
+          else visit(first + from + place, vector);
+        });
+        for (const { place, vector } of postponed) {
           visit(first + from + place, vector);
           if (reading.isDue) yield* reading.rest();
         }

@@ -48,6 +48,9 @@ const BYTES_PER_STEP = 256;
 
 const LOST_BLOB = 'a part of a search index was lost with a damaged SSTable';
 
+/** Aligns a page that is not cached. Allocating a buffer for each would cost more than reading it. */
+const sharedPage = new Uint8Array(CHUNK_BYTES);
+
 export class Segment implements Part {
   readonly definition: IndexDefinition;
   readonly size: number;
@@ -102,7 +105,7 @@ export class Segment implements Part {
   }
 
   /** Returns one chunk of a blob, which is valid until the next read or rest. Throws `EngineError`. */
-  *borrow(reading: Reading, ofFile: number, number: number, chunk = 0): Sliced<Uint8Array> {
+  private *borrow(reading: Reading, ofFile: number, number: number, chunk = 0): Sliced<Uint8Array> {
     if (reading.isDue) yield* reading.rest();
     const key = chunkKey(this.owner.number, this.summary.id, ofFile, number, chunk);
     const found = yield* reading.run(() => reading.get(key, key.length));
@@ -159,7 +162,10 @@ export class Segment implements Part {
 
   *cellPage(reading: Reading, column: CellColumn, page: number): Sliced<CellPage> {
     if (column.isCached) return yield* this.cached(reading, column.file, page, decodeCells);
-    return decodeCells(yield* this.blob(reading, column.file, page));
+    const chunk = yield* this.borrow(reading, column.file, page);
+    if (chunk.length === CHUNK_BYTES) return decodeCells(yield* this.blob(reading, column.file, page));
+    sharedPage.set(chunk);
+    return decodeCells(sharedPage.subarray(0, chunk.length));
   }
 }
 
