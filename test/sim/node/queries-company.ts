@@ -12,7 +12,10 @@ const KEYS = 24;
 const COLORS = ['red', 'blue'];
 const RANKS = 40;
 const MAIN = 'main';
-const SCHEMA = 'ON HASH PREFIX 1 doc: SCHEMA color TAG rank NUMERIC SORTABLE version TAG note TEXT'.split(' ');
+const VECTOR = 'VECTOR HNSW 6 TYPE UINT8 DIM 2 DISTANCE_METRIC L2';
+const SCHEMA = `ON HASH PREFIX 1 doc: SCHEMA color TAG rank NUMERIC SORTABLE version TAG note TEXT v ${VECTOR}`.split(
+  ' ',
+);
 
 /** With SORTBY, FT.AGGREGATE takes its values from the tables of the replicas, and not from the rows. */
 const BY_TABLES = ['SORTBY', '1', '@__key', 'MAX', String(2 * KEYS)];
@@ -61,6 +64,7 @@ export class QueriesCompany extends Company {
     else if (dice < 0.65) await this.write(talker, random.shuffle([...this.keys]).slice(0, random.pick([1, 1, 2, 4])));
     if (random.chance(0.5)) talker.move();
     for (let left = random.below(3); left > 0 && this.world.isOpen(); left--) await this.query(talker);
+    if (random.chance(0.3) && this.world.isOpen()) await this.queryNearest(talker);
   }
 
   private async write(talker: Talker, keys: readonly string[], mayDelete = true): Promise<void> {
@@ -118,7 +122,8 @@ export class QueriesCompany extends Company {
 
   private fields({ color, rank, version }: Doc): string[] {
     const filler = 'x'.padEnd(4 * this.world.swarm.padding, '~');
-    return ['color', color, 'rank', String(rank), 'version', version, 'note', `painted ${color}`, 'filler', filler];
+    const values = { color, rank: String(rank), version, note: `painted ${color}`, v: vectorOf(rank), filler };
+    return Object.entries(values).flat();
   }
 
   private async query(talker: Talker): Promise<void> {
@@ -159,6 +164,37 @@ export class QueriesCompany extends Company {
     } else if (told.kind === 'nothing' && told.why === refusal && (index === MAIN || extra.state === 'created')) {
       this.world.violation(`${index} is unknown after it was created`);
     }
+  }
+
+  /** At the least effort even the tiny segments of a simulation are searched by their partitions. */
+  private async queryNearest(talker: Talker): Promise<void> {
+    const { random } = this;
+    const { text, matches } = this.drawFilter();
+    const [near, limit, isApproximate] = [random.below(RANKS), random.pick([1, 1, 2, 4]), random.chance(0.75)];
+    const knn = `(${text})=>[KNN ${limit} @v $q EF_RUNTIME ${isApproximate ? 1 : KEYS}]`;
+    const words = [
+      'FT.SEARCH',
+      MAIN,
+      knn,
+      'PARAMS',
+      '2',
+      'q',
+      vectorOf(near),
+      'RETURN',
+      '1',
+      'version',
+      'DIALECT',
+      '2',
+    ];
+    const askedAt = this.history.now();
+    const told = await talker.ask([words]);
+    if (told.kind !== 'done') return;
+    const { total, hits } = pageOf(told.reply);
+    if (total !== hits.length) this.world.violation(`${words.join(' ')}: a total of ${total} for ${hits.length} keys`);
+    this.judge(words, { matches, direction: 1, offset: 0, limit, near, isApproximate }, askedAt, {
+      total: undefined,
+      hits,
+    });
   }
 
   private drawFilter(): { readonly text: string; readonly matches: Query['matches'] } {
@@ -224,6 +260,11 @@ const INDEX_EXISTS = '-Index already exists';
 
 function isCreated(told: Told): boolean {
   return told.kind === 'done' || (told.kind === 'nothing' && told.why === INDEX_EXISTS);
+}
+
+/** Two printable bytes, whose distances grow with the difference of the ranks. */
+function vectorOf(rank: number): string {
+  return String.fromCharCode(48 + rank, 122 - rank);
 }
 
 function optionsOf({ direction, offset, limit }: Query): string[] {

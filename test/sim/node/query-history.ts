@@ -30,6 +30,10 @@ export interface Query {
   readonly direction: -1 | 0 | 1;
   readonly offset: number;
   readonly limit: number;
+  /** For KNN, the rank from which distances are measured. */
+  readonly near?: number;
+  /** An approximate KNN may pass over any match that is not at distance 0, but it must still fill its page. */
+  readonly isApproximate?: boolean;
 }
 
 export interface Answer {
@@ -107,6 +111,7 @@ export class QueryHistory {
     for (const doc of this.statesOf(key, askedAt)) {
       if (doc === undefined || !query.matches(doc)) places.add('no match');
       else if (query.limit === 0) places.add('after');
+      else if (isFull && query.isApproximate === true && doc.rank !== query.near) places.add('after');
       else if (first === undefined || compare(query, { key, doc }, first) < 0) places.add('before');
       else if (isFull && last !== undefined && compare(query, { key, doc }, last) > 0) places.add('after');
     }
@@ -124,7 +129,7 @@ export class QueryHistory {
 
 type Place = 'no match' | 'before' | 'after';
 
-function compare({ direction }: Query, a: Placed, b: Placed): number {
+function compare({ direction, near = 0 }: Query, a: Placed, b: Placed): number {
   const byKey = a.key < b.key ? -1 : 1;
-  return direction === 0 ? byKey : direction * (a.doc.rank - b.doc.rank || byKey);
+  return direction === 0 ? byKey : direction * (Math.abs(a.doc.rank - near) - Math.abs(b.doc.rank - near) || byKey);
 }

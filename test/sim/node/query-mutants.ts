@@ -64,4 +64,11 @@ export const queryMutants = {
     replace: ': this.demandOf(ONE)',
     seed: 1,
   },
+  losesNeighbours: {
+    why: 'a search of partitions drops the documents that it has measured',
+    file: 'keyspace/segments/nearest.js',
+    find: 'if (distance <= this.limit)',
+    replace: 'if (false)',
+    seed: 1,
+  },
 } as const satisfies Readonly<Record<string, Patch & { readonly why: string; readonly seed: number }>>;
