@@ -9,13 +9,16 @@ import { type Bounded, Estimator } from '../../vectors/estimator.ts';
 import { toPoint, widthOf } from '../../vectors/points.ts';
 import { cost, type Sliced } from '../indexes/reading.ts';
 import { vectorFile } from './columns.ts';
-import { bitsOf, difference, type Docs, DocUnion } from './docs.ts';
+import { difference, type Docs, DocUnion } from './docs.ts';
 import type { PartView } from './part-view.ts';
 import { decodePartitions, DIRECTORY_BLOB, type PartitionDirectory } from './partitions.ts';
 import { Segment } from './segment.ts';
 
 /** Among n documents, the first round estimates this many times effort × √n. */
 const FIRST_ROUND = 3;
+
+/** A round is the last if its share of the measured documents is at most this, divided by the effort. */
+const LAST_ROUND = 1.5;
 
 /** With more candidates than this the codes tell too little, as among equal vectors. An exact search needs less memory. */
 const MAX_CANDIDATES = 32_768;
@@ -44,7 +47,7 @@ export function* distancesIn(view: PartView, docs: Docs, query: VectorQuery): Sl
 
 /**
  * Returns documents among which the nearest probably are, with their exact distances. They are fewer than `count` only if
- * the caller has enough. Requires: all documents have a vector.
+ * the caller has enough. Requires: all documents are live and have a vector.
  */
 export function* nearestIn(view: PartView, docs: Docs, query: VectorQuery, wanted: NearestWanted): Sliced<Neighbours> {
   return (
@@ -72,8 +75,7 @@ function* approximately(
   const { centroids, radii, blobs, outliers } = yield* part.cached(reading, ofFile, DIRECTORY_BLOB, decode);
   if (docs.length <= centroids.count / 2 || outliers.length > MAX_CANDIDATES) return undefined;
 
-  const bits = docs.length < view.size ? bitsOf(docs, view.size) : undefined;
-  if (bits !== undefined) reading.spendItems(docs.length);
+  const bits = docs.length < view.size ? yield* view.bitsOfLive(docs) : undefined;
   const estimator = new Estimator({ metric, point, deviations: deviationsFor(effort), wanted: bits });
   const ranking = new Reranking(view, query, wanted);
   for (const id of difference(outliers, difference(outliers, docs))) ranking.candidates.push({ id, bound: -Infinity });
@@ -127,7 +129,7 @@ class Rounds {
     const before = this.measured;
     this.measured = measured;
     this.goal = 2 * this.codes;
-    return before === undefined || measured - before > measured / this.effort;
+    return before === undefined || measured - before > (LAST_ROUND * measured) / this.effort;
   }
 }
 

@@ -56,6 +56,16 @@ export class PartView {
     return withoutBits(docs, bits);
   }
 
+  /** Returns the bitset of some live documents. Its bits beyond the size mean nothing. */
+  *bitsOfLive(docs: Docs): Sliced<Int32Array> {
+    const deleted = yield* this.deleted();
+    const areAll = docs.length === this.size - this.deletions.count;
+    const bits = bitsOf(areAll ? NO_DOCS : docs, this.size);
+    if (areAll) for (let i = 0; i < bits.length; i++) bits[i] = ~(deleted[i] ?? 0);
+    this.reading.spendItems(areAll ? bits.length : docs.length);
+    return bits;
+  }
+
   /** Returns the bitset of the deleted documents, and leaves it with the part for later readers. */
   *deleted(): Sliced<Int32Array> {
     const { part, deletions: before, unresolved } = this;
