@@ -2,7 +2,6 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { Prng } from '../sim/prng.ts';
 import { startNodes } from '../support/cluster-process.ts';
 import { commandLine, refuse } from '../support/command-line.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
@@ -10,13 +9,16 @@ import { hasKvrocks, KVROCKS_HELP, startKvrocks } from './kvrocks.ts';
 import { type Command, type Latency, SearchPeer } from './search-peer.ts';
 import { fixed, machine, markdownTable } from './statistics.ts';
 import { hasRediSearch, REDISEARCH_HELP, startRediSearch, text } from './search-text.ts';
+import { knn, knnOfHnswlib } from './search-vectors.ts';
 
-const PARTS = ['query', 'write', 'text', 'knn'];
+const PARTS = ['query', 'write', 'text', 'knn', 'flat'];
 
 const HELP = `npm run bench -- search [options]
-  --documents N     hashes with three indexed fields (default 1000000). The part write uses a quarter as many,
-                    and knn up to a tenth
+  --documents N     hashes with three indexed fields (default 1000000). The part write uses a quarter as many
   --texts N         documents of the part text (default 100000)
+  --vectors N       vectors of 384 dimensions, for the parts knn and flat (default 100000)
+  --hnswlib PYTHON  runs the part knn with hnswlib too. For DIR/bin/python:
+                    micromamba create -p DIR -c conda-forge hnswlib numpy
   --nodes N         nodes (default 1)
   --only LIST       parts (default ${PARTS.join(',')}). query includes the backfill, memory and a restart
   --no-kvrocks      leave Kvrocks out. It runs the parts query and write, beside a single node
@@ -167,32 +169,6 @@ async function writes(start: () => Promise<SearchPeer>, report: Report, document
   }
 }
 
-async function knn(peer: SearchPeer, report: Report, most: number): Promise<void> {
-  const random = new Prng(1);
-  for (const [dimensions, largest] of [
-    [128, most],
-    [1536, most / 10],
-  ] as const) {
-    const vector = (): Uint8Array =>
-      new Uint8Array(Float32Array.from({ length: dimensions }, () => random.next()).buffer);
-    const index = `v${dimensions}`;
-    const schema = `SCHEMA group TAG v VECTOR HNSW 6 TYPE FLOAT32 DIM ${dimensions} DISTANCE_METRIC COSINE`;
-    await peer.createIndex(index, `PREFIX 1 ${index}: ${schema}`);
-    let count = 0;
-    const measure = (name: string, filter: string): Promise<void> => {
-      const words = (): Command => [`${filter}=>[KNN 10 @v $q]`, 'PARAMS', 2, 'q', vector(), 'NOCONTENT', 'DIALECT', 2];
-      return measureQuery(peer, report, index, { name: `KNN, ${count} vectors of ${dimensions}${name}`, words });
-    };
-    for (const size of [Math.ceil(largest / 10), Math.ceil(largest)]) {
-      const first = count;
-      await peer.cost(size - first, (i) => ['HSET', `${index}:${first + i}`, 'group', `g${i % 100}`, 'v', vector()]);
-      count = size;
-      await measure('', '*');
-    }
-    await measure(', filtered to 1%', '(@group:{g1})');
-  }
-}
-
 async function using(start: () => Promise<SearchPeer>, work: (peer: SearchPeer) => Promise<void>): Promise<void> {
   const peer = await start();
   try {
@@ -206,16 +182,19 @@ export async function run(words: readonly string[]): Promise<void> {
   const options = {
     documents: { type: 'string', default: '1000000' },
     texts: { type: 'string', default: '100000' },
+    vectors: { type: 'string', default: '100000' },
+    hnswlib: { type: 'string' },
     nodes: { type: 'string', default: '1' },
     only: { type: 'string', default: PARTS.join(',') },
     'no-kvrocks': { type: 'boolean', default: false },
     'node-flags': { type: 'string' },
   } as const;
-  const { values } = commandLine(HELP, { args: words, options }, ['documents', 'texts', 'nodes']);
-  const [documents, nodes] = [Number(values.documents), Number(values.nodes)];
+  const { values } = commandLine(HELP, { args: words, options }, ['documents', 'texts', 'vectors', 'nodes']);
+  const [documents, vectors, nodes] = [Number(values.documents), Number(values.vectors), Number(values.nodes)];
   const parts = values.only.split(',');
   for (const part of parts) if (!PARTS.includes(part)) refuse(`no such part: ${part}`);
   if (documents < 10_000) refuse('--documents must be at least 10000');
+  if (vectors < 1_000) refuse('--vectors must be at least 1000');
   const nodeFlags = values['node-flags']?.split(' ') ?? [];
   const peers = new Map<string, () => Promise<SearchPeer>>();
   peers.set('Kvorum', async () => SearchPeer.over((await startNodes({ nodes, nodeFlags })).nodes, true));
@@ -224,20 +203,27 @@ export async function run(words: readonly string[]): Promise<void> {
   }
   if (parts.includes('text') && hasRediSearch()) peers.set('RediSearch', startRediSearch);
   const rows = new Map<string, Map<string, string>>();
-  for (const [name, start] of peers) {
-    const report: Report = (row, figure) => {
+  const columns = new Set<string>();
+  const reportOf =
+    (name: string): Report =>
+    (row, figure) => {
+      columns.add(name);
       rows.set(row, (rows.get(row) ?? new Map<string, string>()).set(name, figure));
       console.error(`${name}: ${row}: ${figure}`);
     };
+  for (const [name, start] of peers) {
+    const report = reportOf(name);
     if (parts.includes('text') && name !== 'Kvrocks')
       await using(start, (peer) => text(peer, report, Number(values.texts)));
     if (name === 'RediSearch') continue;
     if (parts.includes('query')) await using(start, (peer) => queries(peer, report, documents));
     if (parts.includes('write')) await writes(start, report, Math.ceil(documents / 4));
     if (name !== 'Kvorum') continue;
-    if (parts.includes('knn')) await using(start, (peer) => knn(peer, report, documents / 10));
+    if (parts.includes('knn')) await using(start, (peer) => knn(peer, report, vectors, 'HNSW'));
+    if (parts.includes('flat')) await using(start, (peer) => knn(peer, report, vectors, 'FLAT'));
   }
-  const names = [...peers.keys()];
+  if (parts.includes('knn') && values.hnswlib !== undefined) knnOfHnswlib(values.hnswlib, reportOf('hnswlib'), vectors);
+  const names = [...columns];
   console.log(
     `${documents.toLocaleString('en')} documents, ${nodes === 1 ? 'one node' : `${nodes} nodes`}; ${await machine()}\n`,
   );
