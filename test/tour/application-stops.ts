@@ -155,13 +155,14 @@ export const APPLICATION_STOPS: Stops = {
 
   async 'search and aggregation'(tour) {
     await tour.play(`
-      HSET item:1 title "running shoes" price 30 => 2
-      FT.CREATE items PREFIX 1 item: SCHEMA title TEXT price NUMERIC => OK
-      HSET item:2 title "walking shoes" price 12 => 2
+      HSET item:1 title "running shoes" price 30 v aa => 3
+      FT.CREATE items PREFIX 1 item: SCHEMA title TEXT price NUMERIC v VECTOR HNSW 6 TYPE UINT8 DIM 2 DISTANCE_METRIC L2 => OK
+      HSET item:2 title "walking shoes" price 12 v zz => 3
       FT.SUGADD words shoes 1 => 1
       FT.SUGGET words sh => [shoes]
       DEL words => 1`);
     await tour.soon('FT.SEARCH items run NOCONTENT => [1 item:1]');
+    await tour.soon('FT.SEARCH items "*=>[KNN 1 @v $q]" PARAMS 2 q xy NOCONTENT DIALECT 2 => [1 item:2]');
     await tour.soon('FT.AGGREGATE items shoes GROUPBY 0 REDUCE SUM 1 @price AS total => [1 [total 42]]');
   },
 
