@@ -112,7 +112,7 @@ void test('a long text is indexed and summarized, and a long reply is whole', as
   await run(['FT.CREATE', 'texts', 'PREFIX', '1', 'text', 'SCHEMA', 't', 'TEXT'], ['HSET', 'text', 't', text]);
   const summary = await run(['FT.SEARCH', 'texts', 'needle', 'SUMMARIZE', 'LEN', '2', 'HIGHLIGHT']);
   assert.deepEqual(summary, [':1', 'text', 't', 'filler <b>needle</b>... ']);
-  const words = await run(['FT.AGGREGATE', 'texts', '*', 'APPLY', 'split(substr(@t, -35006, -1), " ")', 'AS', 't']);
+  const words = await run(['FT.AGGREGATE', 'texts', '*', 'APPLY', 'split(substr(@t, -35006, 35006), " ")', 'AS', 't']);
   assert.deepEqual(words, [':1', 't', ...Array<string>(5000).fill('filler'), 'needle']);
 });
 
