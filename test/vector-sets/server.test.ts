@@ -167,6 +167,7 @@ void test('a node follows Redis, and Redis can search what it dumps', { skip }, 
   await add(0);
   await client.pipeline([['FLUSHALL'], ['REPLICAOF', '127.0.0.1', redis.port]]);
   await eventually(async () => assert.equal(await client.call('VCARD', 'reduced'), 100));
+  // The names are new, because Redis 8.8 does not replicate a VADD that replaces an element.
   await add(1_000);
   await source.call('VREM', 'Q8', 0);
   await eventually(async () => assert.equal(await client.call('VISMEMBER', 'Q8', 0), 0));
