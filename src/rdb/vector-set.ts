@@ -127,7 +127,9 @@ export function readVectorElement(from: RdbReader, header: VectorSetHeader, isLa
   expectPart(from, modulePart.UNSIGNED);
   const scales = Buffer.from(from.length64());
   if (isLast) expectPart(from, modulePart.END);
-  const [range, norm] = [scales.readFloatBE(0), scales.readFloatBE(4)];
+  // Redis writes arbitrary bits as the range of the other quantizations.
+  const range = header.shape.quantization === 'int8' ? scales.readFloatBE(0) : 0;
+  const norm = scales.readFloatBE(4);
   return { name, attributes: attributes.length > 0 ? attributes : undefined, codes, norm, range, node };
 }
 

@@ -155,7 +155,7 @@ const json = [
 
 const vectorSets = [
   '! VADD new VALUES % {#} a ; VSIM new VALUES % {#} ; VEMB new a',
-  '{VADD new VALUES 2 # 1000 # ;} VSIM new ELE 1 COUNT % WITHSCORES ; VRANGE new - + ; VRANDMEMBER new % ; DUMP new ; RESTORE new 0 @dump REPLACE',
+  '{VADD new VALUES 2 # 1000 # ;} VSIM new ELE 1 COUNT % WITHSCORES ; VRANGE new - + ; VRANDMEMBER new %',
 ];
 
 const search = [

@@ -135,3 +135,11 @@ void test('a cut payload, or one with a name twice, is refused', async () => {
   payloads.push(dumpValue({ ...value, elements: [...value.elements, ...value.elements] }));
   for (const payload of payloads) assert.equal(await runner.run('RESTORE', 'w', 0, payload), '-ERR Bad data format');
 });
+
+void test('the range of a vector that is not int8 is ignored', async () => {
+  const runner = new CommandRunner(vectorSetCommands);
+  await runner.line('VADD v VALUES 2 1 2 a NOQUANT');
+  const value = await dumped(runner, 'v');
+  const elements = value.elements.map((element) => ({ ...element, range: -5 }));
+  assert.ok(areSameVectorSets(restoreValue(dumpValue({ ...value, elements })) as VectorSetValue, value));
+});

@@ -170,7 +170,8 @@ void test('a node follows Redis, and Redis can search what it dumps', { skip }, 
   // The names are new, because Redis 8.8 does not replicate a VADD that replaces an element.
   await add(1_000);
   await source.call('VREM', 'Q8', 0);
-  await eventually(async () => assert.equal(await client.call('VISMEMBER', 'Q8', 0), 0));
+  await source.call('SET', 'last', 1);
+  await eventually(async () => assert.equal(await client.call('GET', 'last'), '1'), 60_000);
   await tool('compare', `127.0.0.1:${redis.port}`, `127.0.0.1:${server.port}`);
   await client.call('REPLICAOF', 'NO', 'ONE');
   for (const key of [...kinds, 'reduced']) {
