@@ -83,7 +83,8 @@ const PLACEHOLDERS: readonly (readonly [command: string, name: string, valueIn: 
   ['KV.GET', '<context>', (reply) => fieldOf(reply, 'context')],
   ['KV.BACKUP TAKE', '<name>', (reply) => itemsOf(reply)[0]],
   ['KV.BACKUP TABLES', '<table>', firstTableIn],
-  ['DUMP', '<payload>', (reply) => reply],
+  ['DUMP template', '<payload>', (reply) => reply],
+  ['DUMP part', '<elements>', (reply) => reply],
 ];
 
 let cluster: ClusterProcess;
