@@ -92,6 +92,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'ft.synupdate': ['app:index 1 one two'],
   'ft.search': ['app:index *', 'app:alias * INKEYS 1 closed:hash'],
   'ft.aggregate': ['app:index * LOAD *', 'app:index * LOAD * WITHCURSOR COUNT 1'],
+  'ft.hybrid': ['app:index SEARCH * VSIM @vector v LOAD *'],
   'ft.profile': ['app:index SEARCH QUERY *'],
   'ft.mget': ['app:index closed:hash'],
   'ft.tagvals': ['app:index tag'],

@@ -15,6 +15,8 @@ import assert from 'node:assert/strict';
 import type { RawClient, Word } from '../support/raw-client.ts';
 import { RespError, type RespValue } from '../support/resp-decoder.ts';
 
+const SCHEMA = 'text TEXT text AS tag TAG vector VECTOR FLAT 6 TYPE UINT8 DIM 1 DISTANCE_METRIC L2';
+
 export const SECRET = 'classified';
 
 export const KEY_RULES = ['~app:*', '%R~read:*', '%W~write:*'];
@@ -47,7 +49,7 @@ export function resetting(key: string): Word[][] {
   const contents = area === 'app' || area === 'read' ? 'plain' : SECRET;
   if (type === 'index') {
     return [
-      ['FT._CREATEIFNX', key, 'PREFIX', 1, `${area}:`, 'SCHEMA', 'text', 'TEXT', 'text', 'AS', 'tag', 'TAG'],
+      ['FT._CREATEIFNX', key, 'PREFIX', 1, `${area}:`, 'SCHEMA', ...SCHEMA.split(' ')],
       ['FT.ALIASUPDATE', `${area}:alias`, key],
     ];
   }

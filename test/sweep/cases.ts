@@ -169,6 +169,7 @@ const search = [
   ...each('FT.CREATE FT._CREATEIFNX', '! $ wide PREFIX 1 wide: SCHEMA {f# TAG}'),
   ...each('FT.ALTER FT._ALTERIFNX', '! $ wide SCHEMA ADD {g# TAG}'),
   '! FT.SYNUPDATE numbers group {w#}',
+  '! FT.CREATE near SCHEMA v VECTOR FLAT 6 TYPE UINT8 DIM 1 DISTANCE_METRIC L2 ; FT.HYBRID near SEARCH * VSIM @v x PARAMS % {p# #}/2',
   '! FT.MGET numbers {k#}',
   '! FT.SPELLCHECK numbers * {TERMS EXCLUDE d#}/3',
   ...each('FT.DICTADD FT.DICTDEL', '$ dictionary {w#}'),
