@@ -18,6 +18,9 @@ const DIMENSIONS = 384;
 const NEAREST = 10;
 const QUERIES = 100;
 
+/** Without these, the first figures would include the work of V8's compiler. */
+const WARM_UP_QUERIES = 1_000;
+
 /** The numbers of the queries' vectors lie beyond those of the documents. */
 const FIRST_QUERY = 2 ** 29;
 
@@ -102,12 +105,21 @@ export async function knn(peer: SearchPeer, report: Report, count: number, algor
     const { p50Ms, p99Ms, cpuMs } = await peer.latency(() => searchOf(each, nextQuery++));
     return `${fixed(p50Ms, 1)} / ${fixed(p99Ms, 1)} (${fixed(cpuMs, 1)})`;
   };
+  const warmUp = async (): Promise<void> => {
+    for (let i = 0; i < WARM_UP_QUERIES; i++)
+      await peer.call(...searchOf(DEFAULT_CASES[i % DEFAULT_CASES.length] as Case, nextQuery++));
+  };
   const measure = async (
     stage: string,
     cases: readonly Case[],
     vectorOf: (i: number) => Float32Array,
   ): Promise<void> => {
     const recallOf = judgeOf(count, vectorOf);
+    const other = await peer.latencyDuring(warmUp(), () => ['PING']);
+    report(
+      `another client during KNN${stage}: p99 / longest ms`,
+      `${fixed(other.p99Ms, 1)} / ${fixed(other.maxMs, 1)}`,
+    );
     for (const each of cases) {
       const found: number[][] = [];
       for (let i = 0; i < QUERIES; i++) {

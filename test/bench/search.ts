@@ -224,9 +224,9 @@ export async function run(words: readonly string[]): Promise<void> {
   }
   if (parts.includes('knn') && values.hnswlib !== undefined) knnOfHnswlib(values.hnswlib, reportOf('hnswlib'), vectors);
   const names = [...columns];
-  console.log(
-    `${documents.toLocaleString('en')} documents, ${nodes === 1 ? 'one node' : `${nodes} nodes`}; ${await machine()}\n`,
-  );
+  const size =
+    parts.includes('query') || parts.includes('write') ? `${documents.toLocaleString('en')} documents, ` : '';
+  console.log(`${size}${nodes === 1 ? 'one node' : `${nodes} nodes`}; ${await machine()}\n`);
   console.log(
     markdownTable(
       ['', ...names],
