@@ -1,4 +1,4 @@
-/** Commands with the replies of Redis 8.8, one on each line. record-main.ts fills in the replies. */
+/** Commands with the replies of Redis 8.8, one on each line. record.ts fills in the replies. */
 
 import { readFileSync } from 'node:fs';
 import { RawClient } from '../support/raw-client.ts';

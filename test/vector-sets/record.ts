@@ -1,4 +1,4 @@
-/** Records the replies again: `node dist/test/vector-sets/record-main.js PATH-OF-REDIS-SERVER`. */
+/** Records the replies again: `node dist/test/vector-sets/record.js PATH-OF-REDIS-SERVER`. */
 
 import { writeFileSync } from 'node:fs';
 import { startServer } from '../support/server-process.ts';
