@@ -30,7 +30,7 @@ export class FuzzyWalk {
       const code = codes === undefined ? word.charCodeAt(i) : (codes[i] as number);
       if ((i < this.depth && this.path[i] === code) || this.extend(i, code)) continue;
       if (codes === undefined) return word.slice(0, i) + String.fromCharCode(this.nextAscii(i, code));
-      const beginning = encodeText(String.fromCodePoint(...codes.slice(0, i + 1)));
+      const beginning = encodeText(codes.slice(0, i + 1).reduce((text, each) => text + String.fromCodePoint(each), ''));
       // Bytes that are not UTF-8 have no place in the order of characters.
       return word.startsWith(beginning) && word < `${beginning}\xff` ? `${beginning}\xff` : undefined;
     }

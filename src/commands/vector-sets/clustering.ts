@@ -1,5 +1,6 @@
 /** Divides vectors into groups of similar ones by bisecting k-means. The same input always gives the same groups. */
 
+import { pushAll } from '../../util/arrays.ts';
 import { Pacer } from '../../util/budget.ts';
 import type { Sliced } from '../sliced.ts';
 import { lengthOf, type Space } from './space.ts';
@@ -36,7 +37,7 @@ export class Clustering {
     const waiting = [points];
     for (let group = waiting.pop(); group !== undefined; group = waiting.pop()) {
       if (group.length <= size) groups.push(group);
-      else waiting.push(...(yield* this.bisect(group)));
+      else pushAll(waiting, yield* this.bisect(group));
     }
     return groups;
   }

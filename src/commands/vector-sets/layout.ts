@@ -23,7 +23,7 @@ import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import type { TagRange } from '../../keyspace/cells/element-steps.ts';
 import { ELEMENT } from '../../keyspace/cells/elements.ts';
 import { QUANTIZATIONS, type VectorElement, type VectorShape } from '../../rdb/vector-set.ts';
-import { concatBytes } from '../../util/bytes.ts';
+import { concatBytes, joinBytes } from '../../util/bytes.ts';
 import { checkStored } from '../errors.ts';
 import type { Point } from './clustering.ts';
 import { numbersIn, Space } from './space.ts';
@@ -141,7 +141,7 @@ function childOf(bytes: Uint8Array): Child {
 }
 
 export function branchOf(children: readonly Child[]): Uint8Array {
-  return concatBytes(...children.map(({ bytes }) => bytes));
+  return joinBytes(children.map(({ bytes }) => bytes));
 }
 
 export function areApart(attributes: Uint8Array): boolean {

@@ -10,7 +10,7 @@
  * An SSTable of the manifest counts if and only if it is not listed, or the WAL has its commit record.
  */
 
-import { EMPTY, textOf, utf8 } from '../../util/bytes.ts';
+import { concatBytes, EMPTY, textOf, utf8 } from '../../util/bytes.ts';
 import type { ManifestStore } from '../manifest/manifest.ts';
 import type { TableMeta } from '../table/format.ts';
 
@@ -31,7 +31,7 @@ export function firstFreeNumber(manifest: ManifestStore): number {
 }
 
 export function commitKey(table: number): Uint8Array {
-  return Uint8Array.of(0xff, 0xff, ...utf8(`ingested ${table}`));
+  return concatBytes(Uint8Array.of(0xff, 0xff), utf8(`ingested ${table}`));
 }
 
 export interface PendingTable {

@@ -8,7 +8,7 @@
  * ```
  */
 
-import { concatBytes } from '../../util/bytes.ts';
+import { joinBytes } from '../../util/bytes.ts';
 import { Centroids } from '../../vectors/centroids.ts';
 import type { Decoded } from './blob-cache.ts';
 import { bytesIn } from './coding.ts';
@@ -35,7 +35,7 @@ const ARRAY_BYTES = 200;
 
 export function encodePartitions({ centroids, radii, partitionOfList, outliers }: Partitions): Uint8Array {
   const counts = Int32Array.of(centroids.count, partitionOfList.length);
-  return concatBytes(...[counts, centroids.elements, radii, partitionOfList, outliers].map(bytesIn));
+  return joinBytes([counts, centroids.elements, radii, partitionOfList, outliers].map(bytesIn));
 }
 
 /** Requires: the bytes are aligned. */

@@ -9,7 +9,7 @@
 
 import { EngineError } from '../../engine/engine-error.ts';
 import type { IndexDefinition } from '../../search/definition.ts';
-import { concatBytes, EMPTY } from '../../util/bytes.ts';
+import { joinBytes, EMPTY } from '../../util/bytes.ts';
 import { cost, type Reading, type Sliced } from '../indexes/reading.ts';
 import type { BlobCache, Decoded, Shelf } from './blob-cache.ts';
 import { bytesIn, Decoder, Encoder } from './coding.ts';
@@ -100,7 +100,7 @@ export class Segment implements Part {
     for (;;) {
       const chunk = new Uint8Array(yield* this.borrow(reading, ofFile, number, chunks.length));
       chunks.push(chunk);
-      if (chunk.length < CHUNK_BYTES) return chunks.length === 1 ? chunk : concatBytes(...chunks);
+      if (chunk.length < CHUNK_BYTES) return chunks.length === 1 ? chunk : joinBytes(chunks);
     }
   }
 
