@@ -110,8 +110,11 @@ for (const [name, kill] of Object.entries(deaths)) {
     await kill(store);
     await store.rest();
     assertAtMost(store.diskBytes, 1.7 * store.model.size * VALUE_BYTES + 1_000);
+    const flushes = store.metric('flushes');
     await store.rest(IDLE_MS);
     assertAtMost(store.diskBytes, 1.4 * store.model.size * VALUE_BYTES + 1_000);
+    // Reclaiming may flush the last memtable, and the idle time then begins again.
+    if (store.metric('flushes') !== flushes) await store.rest(IDLE_MS);
     const { operations } = store.on.sim;
     await store.rest(IDLE_MS);
     assert.equal(store.on.sim.operations, operations);
