@@ -303,7 +303,7 @@ export const mutants = {
   goesOnWithoutManifest: {
     why: 'a node whose disk has refused a named value for good goes on, and never learns a topology again',
     file: 'engine/engine.js',
-    find: 'if (!isFull && this.#closing === undefined)',
+    find: 'if (!isDiskFull(error) && this.#closing === undefined)',
     replace: 'if (false)',
     nodes: 3,
     swarm: {},
