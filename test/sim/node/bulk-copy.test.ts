@@ -206,6 +206,8 @@ function endAndStart(ending: Ending) {
     scene.machine(NEW).end(ending);
     scene.machine(NEW).start();
     await scene.stage.settled([0, 1, 2, NEW], 4);
+    const { recall } = must(clusterOf(must(scene.machine(NEW).node, 'a node')), 'its cluster').replica;
+    await scene.stage.until(() => recall.votes(slotOfRow(rowOf('{a}'))), 'the node votes again', 5);
   };
 }
 
