@@ -4,6 +4,7 @@
  * the record is judged against the record that it finds.
  */
 
+import { slotOfRow } from '../keyspace/rows/row-name.ts';
 import { formatHostPort } from '../config/cluster-options.ts';
 import { syncStore } from '../engine/store.ts';
 import type { CentreId } from '../keyspace/rows/centre.ts';
@@ -74,7 +75,8 @@ export class WatermarkPoll {
     const stamp = hlc.next();
     // The locks are read before the marks, because a transaction replaces its lock with a mark.
     let oldestLock = site.oldestTransaction();
-    for (const [row, lock] of state.locked.select(() => true)) {
+    // A row that was locked when its slot moved away stays in the list, and no write will ever reach it here.
+    for (const [row, lock] of state.locked.select((each) => site.owns(slotOfRow(each)))) {
       oldestLock = Math.min(oldestLock, lock.id.stamp);
       if (lock.id.stamp <= fence) site.endLock(row, lock);
     }

@@ -1,6 +1,9 @@
 /** Linked keys inside one cluster: every write path derives their entries, and the entries go wherever the row goes. */
 
 import assert from 'node:assert/strict';
+import { Head } from '../../../src/keyspace/rows/head.ts';
+import { LOCK_BYTES, writeLock } from '../../../src/keyspace/state/row-lock.ts';
+import { bytesOf } from '../../../src/util/bytes.ts';
 import { firstKeys } from '../../../src/keyspace/rows/first-keys.ts';
 import { unsentKey } from '../../../src/keyspace/linked/link-index.ts';
 import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
@@ -211,3 +214,18 @@ for (const nodes of [1, 3]) {
     },
   );
 }
+
+scenario('a lock in a slot that has moved away is not resolved for ever', async (seed) => {
+  const stage = await Stage.open({ nodes: 5, seed });
+  const former = must(
+    [0, 1, 2, 3, 4].find((index) => !stage.replicasOf('moved').includes(index)),
+    'another node',
+  );
+  const lock = new Uint8Array(LOCK_BYTES);
+  writeLock(lock, 0, { id: { stamp: 1, actor: 1 }, slot: 0, lane: 0, deadlineMs: 1 });
+  const head = bytesOf(rowOf('moved'));
+  nodeOf(stage, former).storage.state.locked.note(head, 0, head.length, Object.assign(new Head(), { lock }));
+  assert.equal(await stage.ask(0, 'KV.POLICY', 'SET', 'k:', 'CONFLICT', 'crdt'), '+OK');
+  await stage.loop.advance(5_000);
+  assert.match((await stage.ask(former, 'INFO', 'everything')) ?? '', /locks_met:0\b/);
+});
