@@ -311,8 +311,12 @@ export class Hints {
       this.redirect(target, row, version);
       return;
     }
-    const answered = (answer: ReplicaAnswer<Uint8Array>): void =>
-      void this.step({ kind: 'answer', target, row, version, answer });
+    const answered = (answer: ReplicaAnswer<Uint8Array>): void => {
+      // The state machine now takes the target for unreachable, so the next check must tell it otherwise. If this were
+      // noted any earlier, a check could come in between, and the hints would wait for ever.
+      if (answer.kind === 'unsent') this.targets.set(target, false);
+      this.step({ kind: 'answer', target, row, version, answer });
+    };
     this.read(target, row, (stored) => {
       if (stored === undefined || stored === 'refused') {
         this.later(() => answered(stored === undefined ? ACCEPTED : REFUSED));
@@ -324,9 +328,6 @@ export class Hints {
       let isAsking = true;
       this.send(target, { kind: 'accept', row, ballot, value, next: ballot }, (answer) => {
         if (answer.kind === 'accepted' || answer.kind === 'conflict') this.counts.delivered++;
-        // On the answer `unsent`, the state machine marks the replica unreachable. Record the same in `targets`, so
-        // that `checkTargets` sees a change, and tells the state machine, when the replica is reachable again.
-        if (answer.kind === 'unsent') this.targets.set(target, false);
         if (answer.kind === 'conflict' && stored.loose) {
           const hint = { row, version: ballot, state: value };
           this.bring(target, hint, (isDone) => this.later(() => answered(isDone ? ACCEPTED : REFUSED)));

@@ -37,6 +37,8 @@ class Bench {
   readonly brought: { readonly row: RowName; done(isDone: boolean): void }[] = [];
   readonly hints: Hints;
   nowMs = 0;
+  /** Whether the bus refuses each request at once. */
+  isUnsendable = false;
   private due: { atMs: number; run: () => void }[] = [];
 
   constructor(store = new MemoryStore(), limits = {}) {
@@ -60,7 +62,10 @@ class Bench {
       env: { clock: { wallMs: () => 0, monotonicUs: () => this.nowMs * 1000 }, timers, log: silent },
       store,
       view: this.view,
-      send: (_to, request, answered) => this.sent.push({ row: request.row, request, answered }),
+      send: (_to, request, answered) => {
+        if (this.isUnsendable) answered({ kind: 'unsent' });
+        else this.sent.push({ row: request.row, request, answered });
+      },
       settle: (row) => this.settled.push(row),
       bring: (_target, { row }, done) => this.brought.push({ row, done }),
       limits,
@@ -272,4 +277,15 @@ void test('a repair of an older write does not take the place of a loose hint; a
   assert.ok(hints.keep(2, row, ballot(5), stringState('weak', ballot(5)), true));
   assert.equal(hints.keep(2, row, ballot(7), stringState('older', ballot(3))), false);
   assert.ok(hints.keep(2, row, ballot(8), stringState('later', ballot(8))));
+});
+
+void test('a hint is sent again after the bus has refused its retry to a healthy target', () => {
+  const bench = new Bench();
+  bench.view.healthy = true;
+  bench.isUnsendable = true;
+  bench.hints.keep(2, rowOf('a'), ballot(3), undefined);
+  bench.pass(3_000);
+  bench.isUnsendable = false;
+  bench.pass(2_000);
+  assert.equal(bench.sent.length, 1);
 });
