@@ -11,12 +11,11 @@ import { BasicClientSideCache, createClient } from 'redis';
 import { onBothServers, type Target } from './both-servers.ts';
 
 /** Calls `body` with clients that are closed afterwards. */
-async function withClients<C extends { disconnect(): void }>(
-  open: () => C,
-  body: (...clients: [C, C]) => Promise<void>,
-): Promise<void> {
-  const clients: [C, C] = [open(), open()];
+async function withClients(open: () => Redis, body: (...clients: [Redis, Redis]) => Promise<void>): Promise<void> {
+  const clients: [Redis, Redis] = [open(), open()];
   try {
+    // ioredis 5 sends a SUBSCRIBE in the middle of its handshake, and then refuses its own INFO.
+    await Promise.all(clients.map((client) => once(client, 'ready')));
     await body(...clients);
   } finally {
     for (const client of clients) client.disconnect();
