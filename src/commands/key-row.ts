@@ -59,6 +59,13 @@ const TYPE_NAMES: Readonly<Partial<Record<RowType, string>>> = {
   [rowType.STREAM]: 'stream',
   [rowType.JSON]: 'ReJSON-RL',
   [rowType.VECTOR_SET]: 'vectorset',
+  [rowType.BLOOM]: 'MBbloom--',
+  [rowType.CUCKOO]: 'MBbloomCF',
+  [rowType.COUNT_MIN]: 'CMSk-TYPE',
+  [rowType.TOP_K]: 'TopK-TYPE',
+  [rowType.T_DIGEST]: 'TDIS-TYPE',
+  [rowType.TIME_SERIES]: 'TSDB-TYPE',
+  [rowType.ARRAY]: 'array',
 };
 
 /** The name of a type as in the reply of TYPE. */

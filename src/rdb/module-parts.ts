@@ -1,8 +1,10 @@
-/** Reads the typed parts of what a module has written (foreign.ts). The functions throw `DamagedError`. */
+/** Reads and writes the typed parts of a module's value (foreign.ts). The readers throw `DamagedError`. */
 
+import { createHash } from 'node:crypto';
 import { DamagedError } from '../cluster/byte-cursor.ts';
-import { modulePart } from './foreign.ts';
-import type { RdbReader } from './reader.ts';
+import { MODULE, moduleName, modulePart, moduleVersion } from './foreign.ts';
+import { RdbReader } from './reader.ts';
+import type { RdbWriter } from './writer.ts';
 
 /** Redis writes signed integers with the opcode of unsigned ones, but reads both. */
 export function integerPart(from: RdbReader): bigint {
@@ -22,4 +24,45 @@ export function stringPart(from: RdbReader): Uint8Array {
 
 export function expectPart(from: RdbReader, ...expected: readonly number[]): void {
   if (!expected.includes(from.length())) throw new DamagedError("a module's value has a part of the wrong type");
+}
+
+/** Beyond the safe integers the result is not exact. */
+export function unsignedPart(from: RdbReader): number {
+  expectPart(from, modulePart.SIGNED, modulePart.UNSIGNED);
+  return from.length();
+}
+
+export function writeUnsignedParts(out: RdbWriter, values: readonly number[]): void {
+  for (const value of values) out.length(modulePart.UNSIGNED).length(value);
+}
+
+export function writeDoubleParts(out: RdbWriter, values: Iterable<number>): void {
+  for (const value of values) out.length(modulePart.DOUBLE).double(value);
+}
+
+/** Returns a test for the encoded values of a module's type, in a range of versions. */
+export function ofModuleType(
+  name: string,
+  oldest: number,
+  newest: number,
+): (form: number, body: Uint8Array) => boolean {
+  return (form, body) => {
+    const id = body.subarray(1, 9);
+    if (form !== MODULE || id.length < 8 || moduleName(id) !== name) return false;
+    return moduleVersion(id) >= oldest && moduleVersion(id) <= newest;
+  };
+}
+
+/** A digest of a module's value that does not depend on how its integers and strings were compressed. */
+export function digestOfParts(body: Uint8Array): string {
+  const from = new RdbReader(body);
+  const hash = createHash('sha256').update(from.length64());
+  for (let part = from.length(); part !== modulePart.END; part = from.length()) {
+    if (part === modulePart.STRING) {
+      const bytes = from.string();
+      hash.update(`${bytes.length}:`).update(bytes);
+    } else if (part <= modulePart.UNSIGNED) hash.update(from.length64());
+    else hash.update(from.raw(part === modulePart.FLOAT ? 4 : 8));
+  }
+  return hash.digest('hex');
 }

@@ -46,6 +46,16 @@ export interface Scored {
   readonly score: number;
 }
 
+/** A value that this folder only delimits. A family of commands may know its type (commands/family.ts). */
+export interface EncodedValue {
+  readonly kind: 'encoded';
+  /** Names its type in messages. */
+  readonly what: string;
+  /** Its first byte, and the others. */
+  readonly form: number;
+  readonly body: Uint8Array;
+}
+
 export type RdbValue =
   | { readonly kind: 'string'; readonly value: Uint8Array }
   | { readonly kind: 'list'; readonly values: readonly Uint8Array[] }
@@ -56,7 +66,8 @@ export type RdbValue =
   | { readonly kind: 'stream'; readonly stream: StreamImage }
   | { readonly kind: 'json'; readonly text: Uint8Array }
   | VectorSetValue
-  /** A value of a type that exists only there: `what` names it. */
+  | EncodedValue
+  /** A value that Kvorum cannot hold: `what` names it. */
   | { readonly kind: 'foreign'; readonly what: string };
 
 /** The encodings that can hold very many elements (see the head of this file). */
@@ -126,6 +137,9 @@ export function writeValue(out: RdbWriter, value: RdbValue, format: Format): voi
       return;
     case 'vector-set':
       writeVectorSet(out, value);
+      return;
+    case 'encoded':
+      out.u8(value.form).raw(value.body);
       return;
     case 'foreign':
       assert(false, `${value.what} has no encoding`);
@@ -248,9 +262,10 @@ function readDeadlines(form: number, from: RdbReader, dialect: Dialect): RdbValu
 }
 
 function foreignValue(form: number, from: RdbReader, dialect: Dialect): RdbValue {
+  const start = from.at;
   const what = skipForeign(form, from, dialect);
   if (what === undefined) throw new DamagedError(`unknown value type ${form}`);
-  return { kind: 'foreign', what };
+  return { kind: 'encoded', what, form, body: from.bytes.subarray(start, from.at) };
 }
 
 function repeat<T>(count: number, read: () => T): T[] {

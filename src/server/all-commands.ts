@@ -21,7 +21,7 @@ import { hotkeysCommands } from './hotkeys.ts';
 import { hyperloglogCommands } from '../commands/strings/hyperloglog.ts';
 import { infoCommands } from './info.ts';
 import { jsonCommands } from '../commands/json/json.ts';
-import { vectorSetCommands } from '../commands/vector-sets/vector-set.ts';
+import { FAMILIES } from '../commands/families.ts';
 import { keyCommands } from '../commands/keys/key.ts';
 import { latencyCommands } from './latency.ts';
 import { levelCommands } from './level-commands.ts';
@@ -64,7 +64,7 @@ export function allCommands(server: Server, ofModules: readonly ServerCommand[] 
     ...suggestionCommands,
     ...dictionaryCommands,
     ...jsonCommands,
-    ...vectorSetCommands,
+    ...FAMILIES.flatMap(({ commands }) => commands),
     ...sortCommands,
     ...about(searchCommands),
     ...about(pubsubCommands),

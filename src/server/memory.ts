@@ -12,7 +12,7 @@ import { DoubleReply, MapReply, OK, type Reply, VerbatimReply } from '../command
 import { INT64_MIN } from '../commands/number.ts';
 import { container, integerOf, plainRow, syntaxError } from './server-row.ts';
 import { NOT_AN_INTEGER } from '../commands/errors.ts';
-import { moduleTypeOf } from '../commands/keys/module-types.ts';
+import { dataTypeOf } from '../commands/families.ts';
 
 /**
  * Bytes that a row, or an element in a cell, takes besides its key and value: head, record, and index entry of the
@@ -45,7 +45,7 @@ function collectionBytes(view: View, row: Row, samples: number): number {
   const inCells = (row.before.flags & headFlag.CELLS) !== 0;
   const apart = inCells ? row.headLength + ROW_OVERHEAD_BYTES : 0;
   let each = 0;
-  for (const tag of moduleTypeOf(row.type)?.sampledTags ?? [ELEMENT]) {
+  for (const tag of dataTypeOf(row.type)?.sampledTags ?? [ELEMENT]) {
     let seen = 0;
     let bytes = 0;
     elements.each(tag, {}, (key, value) => {

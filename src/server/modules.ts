@@ -3,13 +3,14 @@
  * before they use JSON.* or FT.*.
  */
 
+import { FAMILIES } from '../commands/families.ts';
 import { MapReply, type Reply } from '../commands/reply.ts';
 import type { InfoFields } from './info-format.ts';
 
 const MODULES = [
-  { name: 'search', version: 80_000, commandPrefix: 'ft.' },
-  { name: 'ReJSON', version: 80_800, commandPrefix: 'json.' },
-  { name: 'vectorset', version: 1, commandPrefix: 'v' },
+  { name: 'search', version: 80_000, commandPrefixes: ['ft.'] },
+  { name: 'ReJSON', version: 80_800, commandPrefixes: ['json.'] },
+  ...FAMILIES.flatMap(({ module }) => module ?? []),
 ];
 
 export function moduleList(): Reply {
@@ -33,5 +34,8 @@ export function moduleFields(): InfoFields {
 
 /** Both names are in lower case. */
 export function isOfModule(command: string, module: string): boolean {
-  return MODULES.some(({ name, commandPrefix }) => name.toLowerCase() === module && command.startsWith(commandPrefix));
+  return MODULES.some(
+    ({ name, commandPrefixes }) =>
+      name.toLowerCase() === module && commandPrefixes.some((prefix) => command.startsWith(prefix)),
+  );
 }

@@ -1,5 +1,9 @@
 /** Decides whether a key is the same at two servers. */
 
+import { dataTypeOfValue } from '../commands/families.ts';
+import { MODULE } from '../rdb/foreign.ts';
+import { digestOfParts } from '../rdb/module-parts.ts';
+import { latin1 } from '../util/bytes.ts';
 import { isSketch } from '../commands/strings/hyperloglog-sketch.ts';
 import { narrowArrays } from '../json/float-arrays.ts';
 import { parseJson } from '../json/parse.ts';
@@ -7,7 +11,7 @@ import { encodeDocument } from '../json/serialize.ts';
 import { JsonError } from '../json/value.ts';
 import { restoreValue } from '../rdb/payload.ts';
 import { valueText } from '../rdb/value-text.ts';
-import type { RdbValue } from '../rdb/value.ts';
+import type { EncodedValue, RdbValue } from '../rdb/value.ts';
 import type { RemoteKey } from './remote-keys.ts';
 import { areSameVectorSets } from './vector-difference.ts';
 
@@ -30,7 +34,9 @@ export function differenceOf(source: RemoteKey, target: RemoteKey, nowMs: number
   if (a.kind === 'foreign' && source.payload?.equals(target.payload as Buffer) !== true) {
     return `is ${a.what}, and its payloads differ`;
   }
-  if (a.kind === 'vector-set' && b.kind === 'vector-set') {
+  if (a.kind === 'encoded' && b.kind === 'encoded') {
+    if (encodedContent(a) !== encodedContent(b)) return `is ${a.what}, and its payloads differ`;
+  } else if (a.kind === 'vector-set' && b.kind === 'vector-set') {
     if (!areSameVectorSets(a, b)) return `differs in its content (${a.kind})`;
   } else if (valueText(a) !== valueText(b)) {
     if (contentOf(a) !== contentOf(b)) return `differs in its content (${a.kind})`;
@@ -53,6 +59,11 @@ function liveValueOf({ payload, expiresAtMs }: RemoteKey, nowMs: number): RdbVal
   const words = value.words.filter((_, i) => !hasExpired(value.deadlines[i >> 1]));
   const deadlines = value.deadlines.filter((deadlineMs) => !hasExpired(deadlineMs));
   return words.length === 0 ? null : { ...value, words, deadlines };
+}
+
+function encodedContent(value: EncodedValue): string {
+  const { form, body } = value;
+  return dataTypeOfValue(value)?.contentOf?.(value) ?? (form === MODULE ? digestOfParts(body) : latin1(body));
 }
 
 /** A text that is the same for values that the same commands have produced at different servers. */

@@ -25,7 +25,7 @@ import {
 function shown(value: RdbValue | undefined): string {
   if (value?.kind === 'hash') return value.words.map((word) => Buffer.from(word).toString()).join(' ');
   if (value?.kind === 'json') return Buffer.from(value.text).toString();
-  return value?.kind === 'foreign' ? value.what : String(value?.kind);
+  return value?.kind === 'foreign' || value?.kind === 'encoded' ? value.what : String(value?.kind);
 }
 
 /** Feeds the file a byte at a time, so that every item is cut at every place. A row is returned as its text. */

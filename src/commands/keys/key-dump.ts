@@ -24,7 +24,7 @@ import type { Sliced } from '../sliced.ts';
 import { SLICE_BYTES } from '../strings/string-slices.ts';
 import { each } from '../events.ts';
 import { requireFeature } from '../features.ts';
-import { moduleTypeOf } from './module-types.ts';
+import { dataTypeOf } from '../families.ts';
 
 const NO_FIELD_DEADLINES =
   'ERR this hash has fields with an expiry, which the format chosen by dump-format cannot hold';
@@ -117,7 +117,7 @@ function restoreInTicks(view: View, row: Row, payload: Uint8Array, expiresAtMs: 
     inTicks(view, row, { type, expiresAtMs, isLong: true }, (cells) => restoredSliced(payload, write(cells)));
   const type = slicedTypeOf(payload);
   if (type !== undefined) {
-    const feature = moduleTypeOf(type)?.feature;
+    const feature = dataTypeOf(type)?.feature;
     if (feature !== undefined) requireFeature(view, feature);
     return inTicksAs(type, (cells) => restoreSliced(payload, type, cells));
   }

@@ -15,7 +15,7 @@ import { SortedSet } from '../sorted-sets/sorted-set-row.ts';
 import { fillStream, imageOfStream } from '../streams/stream-image.ts';
 import { Stream } from '../streams/stream-row.ts';
 import { requireFeature } from '../features.ts';
-import { MODULE_TYPES, moduleTypeOf } from './module-types.ts';
+import { dataTypeOf, dataTypeOfValue } from '../families.ts';
 
 /** The content of a row. Requires: row.live. Throws `Miss`. */
 export function valueOfRow(view: View, row: Row): RdbValue {
@@ -33,7 +33,7 @@ export function valueOfRow(view: View, row: Row): RdbValue {
     case rowType.JSON:
       return { kind: 'json', text: copyOf(view.string(row)) };
     default:
-      return moduleTypeOf(row.type)?.read(view, row) ?? { kind: 'string', value: copyOf(view.string(row)) };
+      return dataTypeOf(row.type)?.read(view, row) ?? { kind: 'string', value: copyOf(view.string(row)) };
   }
 }
 
@@ -55,8 +55,8 @@ export function fillRow(view: View, row: Row, value: RdbValue): boolean {
     restoreDocument(view, row, value.text);
     return true;
   }
-  const moduleType = MODULE_TYPES.find(({ kind }) => kind === value.kind);
-  if (moduleType !== undefined) requireFeature(view, moduleType.feature);
+  const dataType = dataTypeOfValue(value);
+  if (dataType !== undefined) requireFeature(view, dataType.feature);
   view.remove(row);
   switch (value.kind) {
     case 'string':
@@ -80,7 +80,7 @@ export function fillRow(view: View, row: Row, value: RdbValue): boolean {
     case 'stream':
       return fillStream(new Stream(view.create(row, rowType.STREAM)), value.stream, view.nowMs);
     default:
-      return moduleType?.fill(view.create(row, moduleType.type), value) ?? false;
+      return dataType?.fill(view.create(row, dataType.type), value) ?? false;
   }
 }
 

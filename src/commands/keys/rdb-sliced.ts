@@ -1,6 +1,6 @@
 /**
  * DUMP and RESTORE (key-dump.ts) of large collections in slices: lists, sets, sorted sets, hashes without field
- * deadlines, and the types of module-types.ts. The payload is the same as that of rdb/payload.ts.
+ * deadlines, and the types of families.ts. The payload is the same as that of rdb/payload.ts.
  */
 
 import { EMPTY } from '../../util/bytes.ts';
@@ -20,7 +20,7 @@ import { listNode, rdbForm, readScored } from '../../rdb/value.ts';
 import type { Sliced } from '../sliced.ts';
 import { addScored, memberOfOrder, scoreOfOrder, SortedSet } from '../sorted-sets/sorted-set-row.ts';
 import { readZiplist } from '../../rdb/listpack.ts';
-import { MODULE_TYPES, moduleTypeOf } from './module-types.ts';
+import { DATA_TYPES, dataTypeOf } from '../families.ts';
 import { CRC_BYTES, SLICE_BYTES, SlicedPayload } from './rdb-payload.ts';
 
 /** Payloads up to this length, in bytes, are restored in one tick. */
@@ -41,7 +41,7 @@ const FORMS: ReadonlyMap<RowType, number> = new Map([
 
 /** Whether a collection can be dumped in slices. Requires: row.live. Throws `Miss`. */
 export function dumpsSliced(view: View, row: Row, most: number): boolean {
-  if (moduleTypeOf(row.type) !== undefined) return true;
+  if (dataTypeOf(row.type) !== undefined) return true;
   if (!FORMS.has(row.type)) return false;
   const { count, meta } = view.elements(row);
   // A list's meta bytes are only its first position; those of other types say something about elements.
@@ -51,7 +51,7 @@ export function dumpsSliced(view: View, row: Row, most: number): boolean {
 /** The payload of a collection. Requires: dumpsSliced. */
 export function* dumpSliced(view: View, row: Row): Sliced<Uint8Array> {
   const payload = new SlicedPayload();
-  yield* moduleTypeOf(row.type)?.dumpSliced(view, row, payload) ?? dumpElements(view, row, payload);
+  yield* dataTypeOf(row.type)?.dumpSliced(view, row, payload) ?? dumpElements(view, row, payload);
   return yield* payload.end();
 }
 
@@ -93,7 +93,7 @@ export function slicedTypeOf(payload: Uint8Array): RowType | undefined {
     case rdbForm.SORTED_SET:
       return rowType.SORTED_SET;
     default:
-      return MODULE_TYPES.find((each) => each.isPayload(payload))?.type;
+      return DATA_TYPES.find((each) => each.isPayload(payload))?.type;
   }
 }
 
@@ -121,8 +121,8 @@ export function* restoreSliced(payload: Uint8Array, type: RowType, cells: CellsA
   const from = new RdbReader(payload.subarray(0, payload.length - VERSION_BYTES - CRC_BYTES));
   const form = from.u8();
   try {
-    const moduleType = moduleTypeOf(type);
-    if (moduleType !== undefined) return (yield* moduleType.restoreSliced(from, cells)) && from.isAtEnd;
+    const dataType = dataTypeOf(type);
+    if (dataType !== undefined) return (yield* dataType.restoreSliced(from, cells)) && from.isAtEnd;
     for (let left = from.count(), read = 0; left > 0; left--) {
       const before = cells.count;
       readInto(cells, form, type, from);

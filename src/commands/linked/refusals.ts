@@ -8,6 +8,7 @@ import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { type Command, isWrite } from '../command.ts';
 import { CommandError } from '../errors.ts';
+import { FAMILIES } from '../families.ts';
 import { keyIndexes } from '../table.ts';
 
 const POPS = ['spop', 'zpopmin', 'zpopmax', 'zmpop', 'bzpopmin', 'bzpopmax', 'bzmpop'];
@@ -20,7 +21,8 @@ export function whyRefused<C>(command: Command<C>): string | undefined {
   if (POPS.includes(name)) return 'two centres could pop the same member';
   if (FIELD_DEADLINES.includes(name)) return 'the deadlines of fields are not merged between centres';
   if (name === 'ft.sugadd' || name === 'ft.sugdel') return 'suggestions are not merged between centres';
-  if (command.doc.group === 'vector_set') return 'vector sets are not merged between centres';
+  const family = FAMILIES.find(({ commands }) => commands.some((each) => each.name === name));
+  if (family !== undefined) return `${family.noun} are not merged between centres`;
   // SORT is also in the category of lists. It creates one only with STORE, which the commit refuses.
   if (categories.includes('list') && name !== 'sort') return 'lists are not merged between centres';
   return categories.includes('stream') ? 'streams are not merged between centres' : undefined;

@@ -3,7 +3,8 @@
  *
  * ```
  * u8   format: 1, or 2 for the types after stream
- * u8   type: 0 deleted, 1 string, 2 hash, 3 list, 4 set, 5 sorted set, 6 stream, 7 string in pieces, 8 JSON, 9 vector set;
+ * u8   type: 0 deleted, 1 string, 2 hash, 3 list, 4 set, 5 sorted set, 6 stream, 7 string in pieces, 8 JSON, 9 vector set,
+ *      10 to 14 sketches, 15 time series, 32 array;
  *      16 plus the type that commands see: a linked row (linked/link-header.ts), which is stored as a collection
  * u8   flags
  * u64  version: stamp      u32  version: actor
@@ -43,6 +44,12 @@ export const rowType = {
   PIECED_STRING: 7,
   JSON: 8,
   VECTOR_SET: 9,
+  BLOOM: 10,
+  CUCKOO: 11,
+  COUNT_MIN: 12,
+  TOP_K: 13,
+  T_DIGEST: 14,
+  TIME_SERIES: 15,
   /** A linked key that does not exist, but whose row still has entries or unsent changes. */
   LINKED_ABSENT: 16,
   LINKED_STRING: 17,
@@ -50,13 +57,15 @@ export const rowType = {
   LINKED_SET: 20,
   LINKED_SORTED_SET: 21,
   LINKED_JSON: 24,
+  /** Further types take numbers in which the bit of 16 is clear. */
+  ARRAY: 32,
 } as const;
 export type RowType = (typeof rowType)[keyof typeof rowType];
 
 const LINKED = rowType.LINKED_ABSENT;
 
 export function isLinkedType(stored: number): boolean {
-  return stored >= LINKED;
+  return (stored & LINKED) !== 0;
 }
 
 /** Whether keys of this type can be merged between centres. */
@@ -79,16 +88,22 @@ export function shownType(stored: RowType): RowType {
   return stored === rowType.PIECED_STRING ? rowType.STRING : ((stored & ~LINKED) as RowType);
 }
 
-/** Bit n is set if n is a type. */
-const KNOWN_TYPES = Object.values(rowType).reduce<number>((bits, type) => bits | (1 << type), 0);
+/** Entry n is 1 if n is a type. */
+const KNOWN_TYPES = new Uint8Array(256);
+for (const type of Object.values(rowType)) KNOWN_TYPES[type] = 1;
 
 export function isRowType(type: number): type is RowType {
-  return type >= 0 && type < 32 && (KNOWN_TYPES & (1 << type)) !== 0;
+  return KNOWN_TYPES[type] === 1;
 }
 
 /** Whether the value of a live row of this type is made of elements. Otherwise it is one string of bytes. */
 export function hasElements(type: RowType): boolean {
   return type > rowType.STRING && type !== rowType.JSON;
+}
+
+/** Whether a key of this type exists even without elements. */
+export function mayBeEmpty(type: RowType): boolean {
+  return type === rowType.PIECED_STRING || (type >= rowType.BLOOM && type <= rowType.TIME_SERIES);
 }
 
 function formatOf(type: number): number {

@@ -17,7 +17,7 @@ import { PackedElements, readCollectionHead } from '../cells/element-pack.ts';
 import { ELEMENT, Elements } from '../cells/elements.ts';
 import { PieceStream } from '../cells/piece-stream.ts';
 import { cutIntoPieces, StringPieces } from '../cells/string-pieces.ts';
-import { ELEMENT_HEADER, headFlag, isLinkedType, rowType, type RowType, shownType } from './head.ts';
+import { ELEMENT_HEADER, headFlag, isLinkedType, mayBeEmpty, rowType, type RowType, shownType } from './head.ts';
 import { type Made, LONG_ELEMENTS, LongChange, copyCells } from '../cells/long-change.ts';
 import { Miss } from './miss.ts';
 import { resumeDelta } from '../state/row-delta.ts';
@@ -355,10 +355,10 @@ export class View extends DatabaseView {
 
   /**
    * Replaces the row with a collection or a string in pieces, whose cells were written ahead. A collection without
-   * cells removes the row.
+   * cells removes the row, unless its type may be empty.
    */
   setWritten(row: Row, type: RowType, cells: CellsAhead, expiresAtMs: number): void {
-    if (cells.count === 0 && type !== rowType.PIECED_STRING) {
+    if (cells.count === 0 && !mayBeEmpty(type)) {
       this.remove(row);
       return;
     }

@@ -1,0 +1,18 @@
+/** The families of commands that bring their own data types. */
+
+import type { RowType } from '../keyspace/rows/head.ts';
+import type { RdbValue } from '../rdb/value.ts';
+import type { DataType, Family } from './family.ts';
+import { vectorSets } from './vector-sets/family.ts';
+
+export const FAMILIES: readonly Family[] = [vectorSets];
+
+export const DATA_TYPES: readonly DataType[] = FAMILIES.flatMap(({ types }) => types);
+
+export function dataTypeOf(type: RowType): DataType | undefined {
+  return DATA_TYPES.find((each) => each.type === type);
+}
+
+export function dataTypeOfValue(value: RdbValue): DataType | undefined {
+  return DATA_TYPES.find((each) => each.isValue(value));
+}
