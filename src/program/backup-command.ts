@@ -8,6 +8,7 @@ import { createNodeEnv } from '../env/node-env.ts';
 import { silentLog } from '../env/env.ts';
 import { noProgress, terminalProgress } from '../tools/progress.ts';
 import { runBackup } from '../tools/run-backup.ts';
+import { secretSources } from '../env/secrets.ts';
 
 /** Returns the exit code of `kvorum <argv>`. */
 export function runBackupHere(argv: readonly string[]): Promise<number> {
@@ -23,6 +24,7 @@ export function runBackupHere(argv: readonly string[]): Promise<number> {
     isTerminal: process.stderr.isTTY,
     lock: lockDirectory,
     openBucket: (bucket, folder) => bucketOf(process.env, bucket, folder),
+    secrets: secretSources,
     temporary: tmpdir(),
     password: process.env['KVORUM_AUTH'],
   });

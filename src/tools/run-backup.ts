@@ -12,6 +12,7 @@ import {
   isBucket,
   restoreCluster,
   restoreIntoCluster,
+  rotateBackupKey,
   runClusterBackup,
   showBackups,
 } from './backup/run-cluster-backup.ts';
@@ -34,6 +35,7 @@ import {
   tlsOf,
   wantsTls,
 } from './command-line.ts';
+import { KEY_FLAGS, keyFlags, keyOf, NEW_KEY_FLAGS, type SecretSources } from './backup/key-flags.ts';
 
 const backupHelp = `kvorum backup --server HOST:PORT [options] [--keep N] [--rate RATE] [--force] TARGET
     Backs up all nodes of a cluster at one point in time, from any machine that reaches their client ports. One address
@@ -42,6 +44,8 @@ const backupHelp = `kvorum backup --server HOST:PORT [options] [--keep N] [--rat
 kvorum backup list TARGET
 kvorum backup verify [--backup NAME] TARGET
     Lists the cluster backups in TARGET, or reads them and verifies their checksums.
+kvorum backup rotate-key --encryption-key-file OLD --new-encryption-key-file NEW TARGET
+    Changes the key of an encrypted TARGET without rewriting the backups. After an interruption, repeat the command.
 kvorum backup [--host HOST] [--port N] [--pass WORD] [--tls ...] [--link] [kvorum.conf] TARGET
     Copies a checkpoint (BGSAVE) of a running server into the new or empty directory TARGET. It contains every write
     acknowledged before. Run it on the server's machine, as the server's user. kvorum.conf supplies the address,
@@ -62,6 +66,9 @@ kvorum restore --server HOST:PORT --cancel
 --force  makes a backup even if nodes are missing; it may lack the newest writes of some slots
 --part   loads only the I-th of N equal shares of the slots; run all N at once, on any machines, to restore faster
 --link   makes hard links on the same file system instead of copies: instant and free, but the tables are not verified
+
+--encryption-key-file FILE        encrypts and decrypts cluster backups; the key is 32 random bytes in hex or base64
+--encryption-key-command COMMAND  takes the key from the output of a shell command; so does --new-encryption-key-command
 
 ${serverHelp}
 
@@ -85,12 +92,14 @@ export interface BackupParts extends ClusterToolParts {
   readonly printError: (line: string) => void;
   /** Password from the environment. */
   readonly password: string | undefined;
+  readonly secrets: SecretSources;
 }
 
 const TLS_FLAGS = Object.keys(tlsFlags) as (keyof typeof tlsFlags)[];
 
 const flags = {
   ...serverFlags,
+  ...keyFlags,
   help: { type: 'boolean', short: 'h' },
   host: { type: 'string' },
   port: { type: 'string' },
@@ -106,11 +115,15 @@ const flags = {
 } as const;
 
 /** Runs `kvorum <argv>` and returns the exit code. */
-export async function runBackup(argv: readonly string[], parts: BackupParts): Promise<number> {
+export async function runBackup(argv: readonly string[], given: BackupParts): Promise<number> {
   try {
     const line = parse(argv);
     if (line.name !== 'restore') refuse(line.values, ['part', 'cancel'], 'a backup');
+    const isRotation = line.name !== 'restore' && line.words.length === 2 && line.words[0] === 'rotate-key';
+    if (!isRotation) refuse(line.values, NEW_KEY_FLAGS, 'anything but kvorum backup rotate-key TARGET');
+    const parts = { ...given, encryptionKey: keyOf(line.values, KEY_FLAGS, given.secrets) };
     if (line.values.help === true) parts.print(backupHelp);
+    else if (isRotation) await rotate(line, parts);
     else if (line.name === 'restore' && line.servers.length > 0) await restoreOnline(line, parts);
     else if (line.name === 'restore') await restore(line, parts);
     else if (isShown(line.words)) return await show(line, parts);
@@ -119,11 +132,11 @@ export async function runBackup(argv: readonly string[], parts: BackupParts): Pr
     return exitCode.FINE;
   } catch (error) {
     const isMistake = error instanceof LineMistake;
-    parts.printError(`kvorum ${argv[0]}: ${messageOf(error)}`);
+    given.printError(`kvorum ${argv[0]}: ${messageOf(error)}`);
     // Without a TARGET it is taken for one, as a directory of that name always was.
     const asked = shown.find((name) => argv.length === 2 && name === argv[1]);
-    if (asked !== undefined) parts.printError(`for cluster backups, use: kvorum backup ${asked} TARGET`);
-    if (isMistake) parts.printError('see kvorum backup --help');
+    if (asked !== undefined) given.printError(`for cluster backups, use: kvorum backup ${asked} TARGET`);
+    if (isMistake) given.printError('see kvorum backup --help');
     return isMistake ? exitCode.MISTAKE : exitCode.PROBLEMS;
   }
 }
@@ -148,6 +161,22 @@ function refuse(values: Line['values'], flagNames: readonly (keyof Line['values'
   if (other !== undefined) throw new LineMistake(`--${other} does not apply to ${what}`);
 }
 
+/** The flags that say what is copied, and how. */
+const COPY_FLAGS = [
+  'server',
+  'cluster',
+  'host',
+  'port',
+  'pass',
+  'dir',
+  'link',
+  'user',
+  'keep',
+  'rate',
+  'force',
+  ...TLS_FLAGS,
+] as const;
+
 const shown = ['list', 'verify'] as const;
 type Shown = (typeof shown)[number];
 
@@ -158,13 +187,18 @@ function isShown(words: readonly string[]): words is [Shown, ...string[]] {
 
 async function show({ values, words }: Line, parts: BackupParts): Promise<number> {
   const [what, target] = words as [Shown, string];
-  refuse(
-    values,
-    ['server', 'cluster', 'host', 'port', 'pass', 'dir', 'link', 'user', 'keep', 'rate', 'force', ...TLS_FLAGS],
-    what,
-  );
+  refuse(values, COPY_FLAGS, what);
   if (what === 'list') refuse(values, ['backup'], what);
   return (await showBackups(what, target, values.backup, parts)) === 0 ? exitCode.FINE : exitCode.PROBLEMS;
+}
+
+async function rotate({ values, words }: Line, parts: BackupParts): Promise<void> {
+  refuse(values, [...COPY_FLAGS, 'backup'], 'rotate-key');
+  const [current, next] = [parts.encryptionKey, keyOf(values, NEW_KEY_FLAGS, parts.secrets)];
+  if (current === undefined || next === undefined)
+    throw new LineMistake('rotate-key needs the current key and the new one');
+  if (Buffer.compare(current, next) === 0) throw new Error('the new key is the same as the current one');
+  await rotateBackupKey(words[1] as string, { current, next }, parts);
 }
 
 /** All nodes of a cluster. */
@@ -182,7 +216,7 @@ async function backupAll({ values, words, servers }: Line, parts: BackupParts): 
 }
 
 async function backup({ values, words }: Line, parts: BackupParts): Promise<void> {
-  refuse(values, ['user', 'keep', 'rate', 'force', 'backup'], 'a backup of one node: see --server');
+  refuse(values, ['user', 'keep', 'rate', 'force', 'backup', ...KEY_FLAGS], 'a backup of one node: see --server');
   const target = words.at(-1);
   if (target === undefined) throw new LineMistake('TARGET is missing: the directory for the backup');
   if (words.length > 2) throw new LineMistake(`too many arguments: ${words.join(' ')}`);
@@ -237,6 +271,7 @@ async function restore({ values, words }: Line, parts: BackupParts): Promise<voi
   }
   if (values.backup !== undefined)
     throw new LineMistake(`${from} is the backup of one node: --backup does not apply to it`);
+  refuse(values, KEY_FLAGS, `${from}, which is the unencrypted backup of one node`);
   const sourceLock = await lockIfUsed(from, parts);
   try {
     await into(resolve(values.dir), parts, async (target) => {

@@ -46,6 +46,7 @@ async function run(on: Machine, used: string, ...argv: string[]): Promise<Ended>
       return { release: () => void locked.splice(locked.indexOf(directory), 1, `${directory} released`) };
     },
     openBucket: nobody,
+    secrets: { readFile: nobody, runCommand: nobody },
     temporary: '/tmp',
     isTerminal: false,
     password: undefined,

@@ -64,8 +64,9 @@ export const OPERATOR_STOPS: Stops = {
   async 'backup and restore'(tour) {
     const { address, port } = tour.cluster.node(0);
     const [backup, directory] = [scratch(), scratch()];
-    await succeeds('backup', ...(tour.isCluster ? ['--cluster', address] : ['--port', String(port)]), backup);
-    await succeeds('restore', backup, '--dir', directory);
+    const key = tour.isCluster ? ['--encryption-key-command', `echo ${'5a'.repeat(32)}`] : [];
+    await succeeds('backup', ...(tour.isCluster ? ['--cluster', address] : ['--port', String(port)]), backup, ...key);
+    await succeeds('restore', backup, '--dir', directory, ...key);
     await succeeds('check', directory);
     // A standalone server's backup comes back on a machine with shards, and a cluster's on a standalone server.
     await beside(tour.isCluster ? startKvorum({ directory }) : startMachine(2, { directory }), async (restored) => {

@@ -2,7 +2,7 @@
 
 import { dirname } from 'node:path';
 import type { Disk } from '../../env/env.ts';
-import { BACKUPS, type BackupPlace, TABLES } from './place.ts';
+import type { BackupPlace } from './place.ts';
 
 const INCOMING = 'incoming';
 
@@ -16,10 +16,10 @@ export class FolderPlace implements BackupPlace {
     this.name = folder;
   }
 
-  /** Makes the folders of a place. */
-  create(): void {
+  /** Prepares the folder for writing. `directories` mark it as a place; others are made with their first file. */
+  create(directories: readonly string[]): void {
     const { disk, name } = this;
-    for (const directory of [BACKUPS, TABLES, INCOMING]) disk.makeDirectory(`${name}/${directory}`);
+    for (const directory of [...directories, INCOMING]) disk.makeDirectory(`${name}/${directory}`);
     this.clear();
     disk.syncDirectory(name);
     disk.syncDirectory(dirname(name));
@@ -69,6 +69,10 @@ export class FolderPlace implements BackupPlace {
 
   put(name: string, scratch: string): Promise<void> {
     const path = `${this.name}/${name}`;
+    if (!this.disk.exists(dirname(path))) {
+      this.disk.makeDirectory(dirname(path));
+      this.disk.syncDirectory(this.name);
+    }
     this.disk.rename(scratch, path);
     this.disk.syncDirectory(dirname(path));
     return Promise.resolve();

@@ -4,10 +4,11 @@
  * ```
  * backups/20261224-010354.list                   one backup: which tables it has (backup-list.ts), written last
  * tables/<node>-<number>-<checksum>.sst          tables, each for all backups that have it (table-files.ts)
+ * encryption/keyring                             only if the place is encrypted (keyring.ts, encrypted-place.ts)
  * incoming/…                                     what is being written; of no use to anybody else
  * ```
  *
- * Invariant: a file outside of `incoming` is complete and durable, and never changed.
+ * Invariant: a file outside of `incoming` is complete and durable, and never changed. The keyring is replaced as a whole.
  */
 
 export const BACKUPS = 'backups';
@@ -22,7 +23,7 @@ export interface FilePart {
 export interface BackupPlace {
   /** For messages. */
   readonly name: string;
-  /** The files in `backups` or `tables` by name, with their sizes. */
+  /** The files in a directory by name, with their sizes. */
   list(directory: string): Promise<ReadonlyMap<string, number>>;
   /** A small file. */
   read(name: string): Promise<Uint8Array>;

@@ -1,4 +1,4 @@
-/** `kvorum backup --server`, `list` and `verify`, and `kvorum restore` of what they have made. */
+/** `kvorum backup --server`, `list`, `verify` and `rotate-key`, and `kvorum restore` of what they have made. */
 
 import { type Login } from '../ask-server.ts';
 import { bytesText } from '../../util/bytes.ts';
@@ -10,11 +10,14 @@ import { type BackupList, backupNamesIn, readList, refuseMissingTables, topology
 import { type Bucket, BucketPlace } from './bucket-place.ts';
 import { backupCluster } from './cluster-backup.ts';
 import { FolderPlace } from './folder-place.ts';
-import { BACKUPS, type BackupPlace, TABLES } from './place.ts';
+import type { BackupPlace } from './place.ts';
 import { ClusterRestore } from './restore-cluster.ts';
 import { OnlineRestore, type RestorePart } from './restore-online.ts';
 import { RestoreTarget } from './restore-target.ts';
 import { chosen, listBackups, verifyBackups } from './show-backups.ts';
+import { EncryptedPlace } from './encrypted-place.ts';
+import { createKeyring, ENCRYPTED_DIRECTORIES, PLAIN_DIRECTORIES, readKeyring, rotateKey } from './keyring.ts';
+import { keyIdOf } from './sealed-file.ts';
 
 export interface ClusterToolParts extends ToolParts {
   readonly env: Omit<Env, 'log'>;
@@ -26,6 +29,8 @@ export interface ClusterToolParts extends ToolParts {
   readonly temporary: string;
   /** Whether `progress` draws a bar. */
   readonly isTerminal: boolean;
+  /** The operator's key, if the backups are encrypted. */
+  readonly encryptionKey?: Uint8Array | undefined;
 }
 
 /** How to reach a cluster. The first address that answers is used. */
@@ -51,7 +56,9 @@ export interface ClusterBackupWords extends ClusterWords {
 export function hasClusterBackups({ disk }: ToolParts, source: string): boolean {
   if (isBucket(source)) return true;
   const path = resolve(source);
-  const isPlace = [BACKUPS, TABLES].every((directory) => disk.exists(`${path}/${directory}`));
+  const isPlace = [PLAIN_DIRECTORIES, ENCRYPTED_DIRECTORIES].some((all) =>
+    all.every((directory) => disk.exists(`${path}/${directory}`)),
+  );
   // A user may keep such folders in a data directory.
   return isPlace && dataFiles(disk, path).manifests.length === 0;
 }
@@ -77,6 +84,19 @@ function bucketPlace(target: string, parts: ClusterToolParts): BackupPlace {
 export async function runClusterBackup(words: ClusterBackupWords, parts: ClusterToolParts): Promise<void> {
   const { env } = parts;
   await inPlace(words.target, parts, true, (place) => backupCluster({ ...words, place, parts: { ...parts, ...env } }));
+}
+
+export async function rotateBackupKey(
+  target: string,
+  keys: { readonly current: Uint8Array; readonly next: Uint8Array },
+  parts: ClusterToolParts,
+): Promise<void> {
+  if (!hasClusterBackups(parts, target)) throw new Error(`there are no encrypted backups in ${resolve(target)}`);
+  await inStorage(target, parts, true, async (place) => {
+    if (place instanceof FolderPlace) place.create([]);
+    const when = (await rotateKey(place, keys, parts.env.random)) ? 'now' : 'already';
+    parts.print(`${place.name} is ${when} encrypted with the key whose id is ${keyIdOf(keys.next)}`);
+  });
 }
 
 /** Returns the number of problems. */
@@ -159,7 +179,38 @@ async function inTarget(
   }
 }
 
-async function inPlace<T>(
+/** Opens a target, with encryption if a key is given. Rejects unless the key, or its absence, suits the target. */
+function inPlace<T>(
+  target: string,
+  parts: ClusterToolParts,
+  isWritten: boolean,
+  work: (place: BackupPlace) => Promise<T>,
+): Promise<T> {
+  const { disk, env, encryptionKey: key } = parts;
+  return inStorage(target, parts, isWritten, async (inner) => {
+    const known = await readKeyring(inner, key);
+    if (isWritten && inner instanceof FolderPlace)
+      inner.create(key === undefined ? PLAIN_DIRECTORIES : ENCRYPTED_DIRECTORIES);
+    if (key === undefined) return work(inner);
+    if (known === undefined && !isWritten) throw new Error(`there are no encrypted backups in ${inner.name}`);
+    const dataKeys = known ?? (await createKeyring(inner, key, env.random));
+    const place = new EncryptedPlace({
+      inner,
+      dataKeys,
+      disk,
+      random: env.random,
+      directory: temporaryDirectory(parts),
+    });
+    try {
+      return await work(place);
+    } finally {
+      place.close();
+    }
+  });
+}
+
+/** Opens the folder or bucket itself. */
+async function inStorage<T>(
   target: string,
   parts: ClusterToolParts,
   isWritten: boolean,
@@ -186,7 +237,6 @@ async function inPlace<T>(
   disk.makeDirectory(path);
   const lock = await parts.lock(path);
   try {
-    place.create();
     return await work(place);
   } finally {
     place.close();

@@ -18,10 +18,12 @@ export const FIRST_INDEX = 100;
 export class Backups {
   private readonly world: MachineWorld;
   private readonly bucket: MemoryBucket | undefined;
+  private readonly encryptionKey: Uint8Array | undefined;
   private count = 0;
 
   /** Without a bucket, each backup goes to a new folder. */
-  constructor(world: MachineWorld, bucket?: MemoryBucket) {
+  constructor(world: MachineWorld, bucket?: MemoryBucket, encryptionKey?: Uint8Array) {
+    this.encryptionKey = encryptionKey;
     this.bucket = bucket;
     this.world = world;
   }
@@ -44,6 +46,7 @@ export class Backups {
         openBucket: () => must(this.bucket, 'there is a bucket').open(disk),
         temporary: '/tmp',
         isTerminal: false,
+        encryptionKey: this.encryptionKey,
       };
       const target = this.bucket === undefined ? '/backups' : 's3://backups';
       const cluster = { at: [{ host: member, port: CLIENT_PORT }], login: { user: '', password: '' } };

@@ -94,28 +94,29 @@ scenario('the size that eviction counts includes the values in blob files', asyn
   assert.ok(left > 50 && left <= 100, `${left} keys are left`);
 });
 
-scenario(
-  'backups send each value once despite compactions, and a restore fetches blob files in parts',
-  async (seed) => {
-    const valueBytes = 20_000;
-    const [stage, machine] = await filled(seed, 1, ['--memtable-size', '8mb'], valueBytes);
-    const bucket = new MemoryBucket();
-    const backups = new Backups(stage, bucket);
-    await stage.loop.settle(backups.copy(machine.name));
-    await fill(stage, 'later', valueBytes);
-    bucket.downloads.length = 0;
-    const restored = await stage.loop.settle(backups.copy(machine.name));
-    const dataBytes = 2 * INDEXES.length * valueBytes;
-    assert.ok(bucket.uploadedBytes < 1.05 * dataBytes, `${bucket.uploadedBytes} bytes were sent`);
-    assert.ok(bucket.downloads.every((bytes) => bytes < 0.3 * dataBytes));
-    assert.ok(bucket.downloads.reduce((sum, bytes) => sum + bytes) < 1.2 * dataBytes);
-    restored.start();
-    await stage.until(() => restored.node !== undefined, 'the restored node serves', 1);
-    assert.equal(await stage.ask(FIRST_INDEX + 1, 'DBSIZE'), ':400');
-    for (const key of ['{k}77', '{later}77'])
-      assert.equal(await stage.ask(FIRST_INDEX + 1, 'GET', key), `$${valueOf(77, valueBytes)}`);
-  },
-);
+for (const [kind, encryptionKey] of [['plain'], ['encrypted', new Uint8Array(32)]] as const)
+  scenario(
+    `${kind} backups send each value once despite compactions, and a restore fetches blob files in parts`,
+    async (seed) => {
+      const valueBytes = 20_000;
+      const [stage, machine] = await filled(seed, 1, ['--memtable-size', '8mb'], valueBytes);
+      const bucket = new MemoryBucket();
+      const backups = new Backups(stage, bucket, encryptionKey);
+      await stage.loop.settle(backups.copy(machine.name));
+      await fill(stage, 'later', valueBytes);
+      bucket.downloads.length = 0;
+      const restored = await stage.loop.settle(backups.copy(machine.name));
+      const dataBytes = 2 * INDEXES.length * valueBytes;
+      assert.ok(bucket.uploadedBytes < 1.05 * dataBytes, `${bucket.uploadedBytes} bytes were sent`);
+      assert.ok(bucket.downloads.every((bytes) => bytes < 0.3 * dataBytes));
+      assert.ok(bucket.downloads.reduce((sum, bytes) => sum + bytes) < 1.2 * dataBytes);
+      restored.start();
+      await stage.until(() => restored.node !== undefined, 'the restored node serves', 1);
+      assert.equal(await stage.ask(FIRST_INDEX + 1, 'DBSIZE'), ':400');
+      for (const key of ['{k}77', '{later}77'])
+        assert.equal(await stage.ask(FIRST_INDEX + 1, 'GET', key), `$${valueOf(77, valueBytes)}`);
+    },
+  );
 
 scenario('a damaged value comes back from the other replicas', async (seed) => {
   const [stage, machine] = await filled(seed, 3);
