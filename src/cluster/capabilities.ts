@@ -77,6 +77,8 @@ const FIRST_RELEASE = {
   'search-segments': 'next',
   /** Stores vector sets: commands/vector-sets/. */
   'vector-sets': 'next',
+  /** Stores filters and sketches: commands/sketches/. */
+  sketches: 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
@@ -98,6 +100,7 @@ export const FEATURES = [
   'index-options',
   'search-segments',
   'vector-sets',
+  'sketches',
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];
 

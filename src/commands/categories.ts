@@ -26,6 +26,11 @@ export const CATEGORIES: readonly string[] = [
   'scripting',
   'json',
   'search',
+  'bloom',
+  'cuckoo',
+  'cms',
+  'topk',
+  'tdigest',
 ];
 
 export function categoriesOf(command: CommandRow): readonly string[] {

@@ -36,6 +36,9 @@ export interface DataType {
   dumpSliced(view: View, row: Row, payload: SlicedPayload): Sliced<void>;
   /** Like `fill`, for an encoded value after its first byte. Throws `DamagedError`. */
   restoreSliced(from: RdbReader, cells: CellsAhead): Sliced<boolean>;
-  /** A text that is equal for equal content, however a server has encoded it. Throws `DamagedError`. */
-  contentOf?(value: EncodedValue): string;
+  /**
+   * A text that is equal for equal content, however a server has encoded it. With `isReplica` it leaves out what can
+   * differ between servers that ran the same writes. Throws `DamagedError`.
+   */
+  contentOf?(value: EncodedValue, isReplica: boolean): string;
 }

@@ -2,6 +2,7 @@
 
 import { clusterOptionNames } from './cluster-options.ts';
 import { evictionOptionNames } from './eviction-options.ts';
+import { filterOptionNames } from './filter-options.ts';
 import { searchOptionNames } from './search-options.ts';
 import { serviceOptionNames } from './service-options.ts';
 import { tlsOptionNames } from './tls-options.ts';
@@ -78,6 +79,7 @@ export const optionGroups: readonly OptionGroup[] = [
   { topic: 'cache', title: 'Cache use', names: evictionOptionNames },
   { topic: 'replication', title: 'Replication', names: clusterOptionNames },
   { topic: 'search', title: 'Search', names: searchOptionNames },
+  { topic: 'filters', title: 'Bloom and cuckoo filters', names: filterOptionNames },
   { topic: 'tls', title: 'TLS', names: tlsOptionNames },
   {
     topic: 'monitoring',

@@ -7,6 +7,7 @@ import { resolve } from 'node:path';
 import { clusterOptions } from './cluster-options.ts';
 import { evictionOptions } from './eviction-options.ts';
 import { ALWAYS_LOGGED } from './redis-options.ts';
+import { filterOptions } from './filter-options.ts';
 import { searchOptions } from './search-options.ts';
 import { serviceOptions } from './service-options.ts';
 import { tlsOptions } from './tls-options.ts';
@@ -468,6 +469,7 @@ export const options = {
     summary: 'compression of SSTable blocks and of the values in blob files: none or lz4',
   }),
   ...searchOptions,
+  ...filterOptions,
   ...serviceOptions,
   ...clusterOptions,
   ...tlsOptions,

@@ -103,6 +103,11 @@ export function integer(common: Common & { initial: number; min: number; max?: n
   });
 }
 
+/** For a directive that earlier releases ignored: a file with a bad value must still start. */
+export function tolerant(option: Option<number>): Option<number> {
+  return { ...option, ignoresBadValue: true };
+}
+
 /** The option takes all values of `option`, and keeps them within these. */
 export function bounded(option: Option<number>, min: number, max: number): Option<number> {
   const keep = (value: number): number => Math.min(Math.max(value, min), max);

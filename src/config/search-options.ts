@@ -1,11 +1,6 @@
 /** Queries over indexes: a part of the option table (`option-table.ts`), with the names of Redis 8. */
 
-import { integer, type Option } from './option.ts';
-
-/** Earlier releases ignored these directives, so a file with a bad value must still start. */
-function tolerant(option: Option<number>): Option<number> {
-  return { ...option, ignoresBadValue: true };
-}
+import { integer, tolerant } from './option.ts';
 
 export const searchOptions = {
   'search-default-dialect': tolerant(

@@ -10,7 +10,7 @@ cluster|flushslot cluster|getslotmigrations cluster|migrateslots cluster|migrati
 cluster|slot-stats cluster|syncslots commandlog commandlog|get commandlog|help commandlog|len commandlog|reset
 hotkeys hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop restore-asking
 script|show trimslots
-@bloom @cms @cuckoo @tdigest @timeseries @topk
+@timeseries
 `;
 
 /** Full names, subcommands as `cluster|slot-stats`, and categories as `@search`. */

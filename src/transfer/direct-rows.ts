@@ -21,6 +21,9 @@ import { isTaken, type RowCounts, rowName, type RowOptions, type RowSink } from 
 /** As many rows as a view has in its pool. */
 const ROWS_IN_A_COMMIT = 16;
 
+/** A longer encoded value is left to RESTORE, which writes it in slices. */
+const MAX_ENCODED_BYTES = 2 ** 18;
+
 /** Other work may run after this time. */
 const SLICE_US = 8_000;
 /** The clock is read after so many commits. */
@@ -66,7 +69,8 @@ export class DirectRows implements RowSink {
   row(row: RdbRow): Promise<void> | undefined {
     // The commit of a linked key may have to wait or refuse, which only a command can handle.
     const isLinked = this.keyspace.linkedKeys.coversKey(row.key, 0, row.key.length);
-    if (!row.isFirst || !row.isLast || isLinked) return this.byOthers(row);
+    const isLarge = row.value.kind === 'encoded' && row.value.body.length > MAX_ENCODED_BYTES;
+    if (!row.isFirst || !row.isLast || isLinked || isLarge) return this.byOthers(row);
     const [first] = this.rows;
     if (first !== undefined && first.database !== row.database) return this.afterOthers(row);
     if (!isTaken(row, this.nowMs, this.counts, this.options)) return undefined;
@@ -155,7 +159,7 @@ export class DirectRows implements RowSink {
       throw thrown;
     }
     this.view.remove(target);
-    return 'is damaged: it has a duplicate member';
+    return value.kind === 'encoded' ? 'is damaged, or beyond a limit of its type' : 'is damaged: it has a duplicate member';
   }
 
   private commit(): void {

@@ -35,7 +35,7 @@ export function differenceOf(source: RemoteKey, target: RemoteKey, nowMs: number
     return `is ${a.what}, and its payloads differ`;
   }
   if (a.kind === 'encoded' && b.kind === 'encoded') {
-    if (encodedContent(a) !== encodedContent(b)) return `is ${a.what}, and its payloads differ`;
+    if (encodedContent(a, isReplica) !== encodedContent(b, isReplica)) return `is ${a.what}, and its payloads differ`;
   } else if (a.kind === 'vector-set' && b.kind === 'vector-set') {
     if (!areSameVectorSets(a, b)) return `differs in its content (${a.kind})`;
   } else if (valueText(a) !== valueText(b)) {
@@ -61,9 +61,9 @@ function liveValueOf({ payload, expiresAtMs }: RemoteKey, nowMs: number): RdbVal
   return words.length === 0 ? null : { ...value, words, deadlines };
 }
 
-function encodedContent(value: EncodedValue): string {
+function encodedContent(value: EncodedValue, isReplica: boolean): string {
   const { form, body } = value;
-  return dataTypeOfValue(value)?.contentOf?.(value) ?? (form === MODULE ? digestOfParts(body) : latin1(body));
+  return dataTypeOfValue(value)?.contentOf?.(value, isReplica) ?? (form === MODULE ? digestOfParts(body) : latin1(body));
 }
 
 /** A text that is the same for values that the same commands have produced at different servers. */
