@@ -159,7 +159,9 @@ export class DirectRows implements RowSink {
       throw thrown;
     }
     this.view.remove(target);
-    return value.kind === 'encoded' ? 'is damaged, or beyond a limit of its type' : 'is damaged: it has a duplicate member';
+    return value.kind === 'encoded'
+      ? 'is damaged, or beyond a limit of its type'
+      : 'is damaged: it has a duplicate member';
   }
 
   private commit(): void {

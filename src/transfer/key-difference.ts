@@ -63,7 +63,9 @@ function liveValueOf({ payload, expiresAtMs }: RemoteKey, nowMs: number): RdbVal
 
 function encodedContent(value: EncodedValue, isReplica: boolean): string {
   const { form, body } = value;
-  return dataTypeOfValue(value)?.contentOf?.(value, isReplica) ?? (form === MODULE ? digestOfParts(body) : latin1(body));
+  return (
+    dataTypeOfValue(value)?.contentOf?.(value, isReplica) ?? (form === MODULE ? digestOfParts(body) : latin1(body))
+  );
 }
 
 /** A text that is the same for values that the same commands have produced at different servers. */

@@ -35,6 +35,11 @@ const CREATING: Readonly<Record<string, readonly string[]>> = {
   stream: ['XADD K 1 f V', 'XADD K 2 f V', 'XGROUP CREATE K 1 0', 'XREADGROUP GROUP 1 1 COUNT 1 STREAMS K >'],
   hll: ['PFADD K V'],
   json: ['JSON.SET K $ {"V":["V",1,true]}'],
+  bloom: ['BF.ADD K V'],
+  cuckoo: ['CF.INSERT K ITEMS V 1'],
+  cms: ['CMS.INITBYDIM K 4 1', 'CMS.INCRBY K V 1'],
+  topk: ['TOPK.RESERVE K 1', 'TOPK.ADD K V'],
+  digest: ['TDIGEST.CREATE K', 'TDIGEST.ADD K 5'],
   vectors: ['VADD K VALUES 1 1 V', 'VADD K VALUES 1 1 1 SETATTR V'],
   suggestions: ['FT.SUGADD K 1V 1'],
   // This one does not exist.

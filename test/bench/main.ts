@@ -12,6 +12,7 @@
  *     scripts            Lua: loops, strings, sorting, cjson, cmsgpack, many commands
  *     million            collections of a million elements: cost of a step, longest turn of the event loop
  *     aged               used collections: the cost of a step after up to a million past changes
+ *     sketches           Bloom and cuckoo filters and the other sketches, beside a SET and beside Kvrocks
  *     large-strings      SETBIT, APPEND, SETRANGE and GETRANGE by the size of the string
  *     transactions       three nodes: transactions on rows that are shared, and on others
  *     search             secondary indexes: queries, writes, backfill, text and vectors, beside Kvrocks
@@ -48,6 +49,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   scripts: () => import('./scripts.ts'),
   million: () => import('./million.ts'),
   aged: () => import('./aged.ts'),
+  sketches: () => import('./sketches.ts'),
   'large-strings': () => import('./large-strings.ts'),
   transactions: () => import('./transactions.ts'),
   search: () => import('./search.ts'),

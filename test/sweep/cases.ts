@@ -153,6 +153,16 @@ const json = [
   'JSON.SET new . [0] ; JSON.MSET {new [0] #}',
 ];
 
+const sketches = [
+  'BF.INSERT new CAPACITY % ITEMS {#} ; BF.MADD new {a#} ; BF.MEXISTS new {#} ; DUMP new ; RESTORE new 0 @dump REPLACE',
+  'CF.INSERT new CAPACITY % ITEMS {#} ; CF.INSERTNX new ITEMS {a#} ; CF.MEXISTS new {#} ; CF.COMPACT new',
+  'CMS.INITBYDIM new 20 2 ; CMS.INCRBY new {# 1} ; CMS.QUERY new {#} ; CMS.MERGE new % {new} WEIGHTS {0}',
+  'TOPK.RESERVE new 100 ; TOPK.ADD new {#} ; TOPK.INCRBY new {# 2} ; TOPK.QUERY new {#} ; TOPK.COUNT new {#} ; TOPK.LIST new',
+  'TDIGEST.CREATE new ; TDIGEST.ADD new {#} ; TDIGEST.QUANTILE new {0.#} ; TDIGEST.CDF new {#} ; TDIGEST.RANK new {#}',
+  'TDIGEST.CREATE new ; TDIGEST.ADD new 1 2 ; TDIGEST.REVRANK new {#} ; TDIGEST.BYRANK new {#} ; TDIGEST.BYREVRANK new {#}',
+  'TDIGEST.CREATE new ; TDIGEST.MERGE new % {new}',
+];
+
 const vectorSets = [
   '! VADD new VALUES % {#} a ; VSIM new VALUES % {#} ; VEMB new a',
   '{VADD new VALUES 2 # 1000 # ;} VSIM new ELE 1 COUNT % WITHSCORES ; VRANGE new - + ; VRANDMEMBER new %',
@@ -287,6 +297,7 @@ export const CASES: readonly string[] = [
   sortedSets,
   geo,
   json,
+  sketches,
   vectorSets,
   search,
   streams,

@@ -34,6 +34,21 @@ export const APPLICATION_STOPS: Stops = {
       JSON.NUMINCRBY doc $.n[1] 5 => [7]`);
   },
 
+  async 'filters and sketches'(tour) {
+    await tour.play(`
+      BF.INSERT bloom CAPACITY 10000 ITEMS a b a => [1 1 0]
+      BF.MEXISTS bloom a c => [1 0]
+      CF.INSERT cuckoo ITEMS a b => [1 1]
+      CF.DEL cuckoo a => 1
+      CMS.INITBYDIM count-min 100 3 => OK
+      CMS.INCRBY count-min a 2 a 3 => [2 5]
+      TOPK.RESERVE top-k 1 => OK
+      TOPK.QUERY top-k a => [0]
+      TDIGEST.CREATE t-digest => OK
+      TDIGEST.ADD t-digest 1 2 3 => OK
+      TDIGEST.QUANTILE t-digest 0.5 => [2]`);
+  },
+
   async 'vector sets'(tour) {
     await tour.play(
       range(80)

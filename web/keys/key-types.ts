@@ -50,6 +50,8 @@ export interface KeyType {
   readonly fields: readonly Field[];
   add(key: string, values: readonly string[]): Change;
   readonly collection?: Collection;
+  /** The command that describes a key whose content cannot be listed. */
+  readonly summaryCommand?: string;
 }
 
 export const KEY_EXISTS = 'A key with this name already exists.';
@@ -190,6 +192,17 @@ const VECTOR_SET: Collection = {
   remove: (key, { id }) => ({ commands: [['VREM', key, bytesIn(id)]] }),
 };
 
+/** `parameters` has the labels and first values of the arguments that follow the key and the further words of `creation`. */
+function sketch(label: string, creation: string, parameters: Readonly<Record<string, string>>): KeyType {
+  const [command = '', ...words] = creation.split(' ');
+  return {
+    label,
+    fields: Object.entries(parameters).map(([name, initial]) => ({ label: name, initial })),
+    add: (key, values) => ({ commands: [[command, key, ...words, ...values]] }),
+    summaryCommand: command.replace(/\w+$/, 'INFO'),
+  };
+}
+
 export const JSON_TYPE = 'ReJSON-RL';
 
 /** By the reply of TYPE. */
@@ -258,6 +271,11 @@ export const KEY_TYPES: ReadonlyMap<string, KeyType> = new Map<string, KeyType>(
       add: (key, values) => ({ commands: [['JSON.SET', key, '$', ...values, 'NX']], declined: KEY_EXISTS }),
     },
   ],
+  ['MBbloom--', sketch('Bloom filter', 'BF.RESERVE', { 'Error rate': '0.01', Capacity: '100000' })],
+  ['MBbloomCF', sketch('cuckoo filter', 'CF.RESERVE', { Capacity: '100000' })],
+  ['CMSk-TYPE', sketch('count-min sketch', 'CMS.INITBYPROB', { Error: '0.001', Probability: '0.01' })],
+  ['TopK-TYPE', sketch('top-k list', 'TOPK.RESERVE', { K: '10', Width: '200', Depth: '5', Decay: '0.9' })],
+  ['TDIS-TYPE', sketch('t-digest', 'TDIGEST.CREATE COMPRESSION', { Compression: '100' })],
   [
     'vectorset',
     {

@@ -16,6 +16,7 @@ import { JsonValue } from './json-value.tsx';
 import { JSON_TYPE, KEY_EXISTS, KEY_TYPES, typeLabel } from './key-types.ts';
 import { applyChange, type OpenKey } from './open-key.ts';
 import { StringValue } from './string-value.tsx';
+import { SummaryValue } from './summary-value.tsx';
 
 interface KeyFacts extends Pick<OpenKey, 'bytes' | 'keepsSiblings'> {
   readonly type: string;
@@ -130,6 +131,7 @@ function KeyValue({ type, open, onResolved }: { type: string; open: OpenKey; onR
   if (type === 'string') return <StringValue open={open} onResolved={onResolved} />;
   if (type === JSON_TYPE) return <JsonValue open={open} />;
   const known = KEY_TYPES.get(type);
+  if (known?.summaryCommand !== undefined) return <SummaryValue open={open} command={known.summaryCommand} />;
   if (known?.collection === undefined) return <Note>The console cannot show the value of this type.</Note>;
   return <CollectionValue open={open} type={known} collection={known.collection} />;
 }

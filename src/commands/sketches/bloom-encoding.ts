@@ -71,7 +71,8 @@ export function bloomHeader(shape: BloomShape): Uint8Array {
 /** Returns undefined if the header is invalid. */
 export function bloomOfHeader(bytes: Uint8Array): BloomShape | undefined {
   const header = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  if (header.length < FRONT_BYTES || header.length !== FRONT_BYTES + LAYER_BYTES * header.readUInt32LE(8)) return undefined;
+  if (header.length < FRONT_BYTES || header.length !== FRONT_BYTES + LAYER_BYTES * header.readUInt32LE(8))
+    return undefined;
   const shape: BloomShape = { flags: header.readUInt32LE(12), expansion: header.readUInt32LE(16), layers: [] };
   for (let at = FRONT_BYTES; at < header.length; at += LAYER_BYTES) {
     budget.step();

@@ -102,7 +102,7 @@ export class BloomFilter implements BloomShape {
     this.array = new SparseBytes(elements);
     this.flags = metaNumber(meta, 0);
     this.expansion = metaNumber(meta, 1);
-    for (let i = 2; 8 * i < meta.length; ) {
+    for (let i = 2; 8 * i < meta.length;) {
       this.push({
         capacity: metaNumber(meta, i++),
         errorRate: metaNumber(meta, i++),

@@ -13,9 +13,37 @@ import { rowAt } from '../key-row.ts';
 import { optionName } from '../options.ts';
 import { ErrorReply, OK, type Reply } from '../reply.ts';
 import { bloomHeader, bloomOfHeader } from './bloom-encoding.ts';
-import { BloomFilter, bloomFlag, bloomMeta, hashCount, isValidBloom, itemCount, layerLengths, newLayer } from './bloom-filter.ts';
+import {
+  BloomFilter,
+  bloomFlag,
+  bloomMeta,
+  hashCount,
+  isValidBloom,
+  itemCount,
+  layerLengths,
+  newLayer,
+} from './bloom-filter.ts';
 import { chunkAfter, roomAt } from './filter-chunks.ts';
-import { booleanReply, checked, createSketch, elementsIfOfType, fieldsReply, findOption, fractionAt, integerAt, ITEM_EXISTS, itemError, mapArguments, NOT_FOUND, READS_FAST, refuse, refuseArity, sketchCommands, UNKNOWN_ARGUMENT, WRITES } from './sketch-row.ts';
+import {
+  booleanReply,
+  checked,
+  createSketch,
+  elementsIfOfType,
+  fieldsReply,
+  findOption,
+  fractionAt,
+  integerAt,
+  ITEM_EXISTS,
+  itemError,
+  mapArguments,
+  NOT_FOUND,
+  READS_FAST,
+  refuse,
+  refuseArity,
+  sketchCommands,
+  UNKNOWN_ARGUMENT,
+  WRITES,
+} from './sketch-row.ts';
 
 const BAD_DATA = 'ERR received bad data';
 
@@ -28,17 +56,100 @@ const INFO_FIELDS = ['CAPACITY', 'SIZE', 'FILTERS', 'ITEMS', 'EXPANSION'];
 export const bloomCommands = sketchCommands(
   { category: 'bloom', group: 'bf', since: '1.0.0', complexity: 'O(K) for each item, with K hash functions' },
   [
-    { name: 'bf.reserve', arity: -4, syntax: 'key error_rate:d capacity:i [EXPANSION expansion:i] [NONSCALING]', flags: WRITES, summary: 'Creates a Bloom filter.', complexity: 'O(1)', run: reserve },
-    { name: 'bf.add', arity: 3, syntax: 'key item', flags: WRITES, summary: 'Adds an item to a Bloom filter.', run: add },
-    { name: 'bf.madd', arity: -3, syntax: 'key item...', flags: WRITES, summary: 'Adds items to a Bloom filter.', run: addMany },
-    { name: 'bf.insert', arity: -4, syntax: 'key [CAPACITY capacity:i] [ERROR error:d] [EXPANSION expansion:i] [NOCREATE] [NONSCALING] ITEMS item...', flags: WRITES, summary: 'Adds items to a Bloom filter, which it can create with given parameters.', run: insert },
-    { name: 'bf.exists', arity: 3, syntax: 'key item', flags: READS_FAST, summary: 'Tests whether a Bloom filter may have an item.', run: (view, args) => exist(view, args)[0] as Reply },
-    { name: 'bf.mexists', arity: -3, syntax: 'key item...', flags: READS_FAST, summary: 'Tests which items a Bloom filter may have.', run: exist },
-    { name: 'bf.card', arity: 2, syntax: 'key', flags: READS_FAST, summary: 'Returns the number of items in a Bloom filter.', complexity: 'O(1)', run: (view, args) => (rowAt(view, args, 1).live ? itemCount(filterOf(view, args)) : 0) },
-    { name: 'bf.info', arity: -2, syntax: `key [${INFO_FIELDS.join('|')}]`, flags: READS_FAST, summary: 'Describes a Bloom filter.', complexity: 'O(1)', run: info },
-    { name: 'bf.debug', arity: 2, syntax: 'key', flags: READS_FAST, summary: 'Describes the layers of a Bloom filter.', complexity: 'O(1)', run: debug },
-    { name: 'bf.scandump', arity: 3, syntax: 'key iterator:i', flags: READS_FAST, summary: 'Returns the next chunk of a Bloom filter.', complexity: 'O(N) for a chunk of N bytes', run: scanDump },
-    { name: 'bf.loadchunk', arity: 4, syntax: 'key iterator:i data', flags: WRITES, summary: 'Restores a chunk of BF.SCANDUMP.', complexity: 'O(N) for a chunk of N bytes', run: loadChunk },
+    {
+      name: 'bf.reserve',
+      arity: -4,
+      syntax: 'key error_rate:d capacity:i [EXPANSION expansion:i] [NONSCALING]',
+      flags: WRITES,
+      summary: 'Creates a Bloom filter.',
+      complexity: 'O(1)',
+      run: reserve,
+    },
+    {
+      name: 'bf.add',
+      arity: 3,
+      syntax: 'key item',
+      flags: WRITES,
+      summary: 'Adds an item to a Bloom filter.',
+      run: add,
+    },
+    {
+      name: 'bf.madd',
+      arity: -3,
+      syntax: 'key item...',
+      flags: WRITES,
+      summary: 'Adds items to a Bloom filter.',
+      run: addMany,
+    },
+    {
+      name: 'bf.insert',
+      arity: -4,
+      syntax: 'key [CAPACITY capacity:i] [ERROR error:d] [EXPANSION expansion:i] [NOCREATE] [NONSCALING] ITEMS item...',
+      flags: WRITES,
+      summary: 'Adds items to a Bloom filter, which it can create with given parameters.',
+      run: insert,
+    },
+    {
+      name: 'bf.exists',
+      arity: 3,
+      syntax: 'key item',
+      flags: READS_FAST,
+      summary: 'Tests whether a Bloom filter may have an item.',
+      run: (view, args) => exist(view, args)[0] as Reply,
+    },
+    {
+      name: 'bf.mexists',
+      arity: -3,
+      syntax: 'key item...',
+      flags: READS_FAST,
+      summary: 'Tests which items a Bloom filter may have.',
+      run: exist,
+    },
+    {
+      name: 'bf.card',
+      arity: 2,
+      syntax: 'key',
+      flags: READS_FAST,
+      summary: 'Returns the number of items in a Bloom filter.',
+      complexity: 'O(1)',
+      run: (view, args) => (rowAt(view, args, 1).live ? itemCount(filterOf(view, args)) : 0),
+    },
+    {
+      name: 'bf.info',
+      arity: -2,
+      syntax: `key [${INFO_FIELDS.join('|')}]`,
+      flags: READS_FAST,
+      summary: 'Describes a Bloom filter.',
+      complexity: 'O(1)',
+      run: info,
+    },
+    {
+      name: 'bf.debug',
+      arity: 2,
+      syntax: 'key',
+      flags: READS_FAST,
+      summary: 'Describes the layers of a Bloom filter.',
+      complexity: 'O(1)',
+      run: debug,
+    },
+    {
+      name: 'bf.scandump',
+      arity: 3,
+      syntax: 'key iterator:i',
+      flags: READS_FAST,
+      summary: 'Returns the next chunk of a Bloom filter.',
+      complexity: 'O(N) for a chunk of N bytes',
+      run: scanDump,
+    },
+    {
+      name: 'bf.loadchunk',
+      arity: 4,
+      syntax: 'key iterator:i data',
+      flags: WRITES,
+      summary: 'Restores a chunk of BF.SCANDUMP.',
+      complexity: 'O(N) for a chunk of N bytes',
+      run: loadChunk,
+    },
   ],
 );
 
@@ -68,7 +179,12 @@ function openOrCreate(view: View, args: Args, { config }: Context, options: Opti
 
 function reserve(view: View, args: Args, context: Context): Reply {
   if (args.count > 7) refuseArity(args);
-  const errorRate = fractionAt(args, 2, 'ERR bad error rate', 'ERR error rate must be in the range (0.000000, 1.000000)');
+  const errorRate = fractionAt(
+    args,
+    2,
+    'ERR bad error rate',
+    'ERR error rate must be in the range (0.000000, 1.000000)',
+  );
   const capacity = integerAt(args, 3) ?? refuse('ERR bad capacity');
   checked(capacity, 1, MAX_CAPACITY, `ERR capacity must be in the range [1, ${MAX_CAPACITY}]`);
   const isNonScaling = findOption(args, 4, 'NONSCALING') !== undefined;
@@ -77,7 +193,12 @@ function reserve(view: View, args: Args, context: Context): Reply {
   if (at !== undefined) {
     const expansion = integerAt(args, at + 1) ?? refuse(at + 1 < args.count ? 'ERR bad expansion' : 'ERR no expansion');
     if (isNonScaling && expansion !== 0) refuse('Nonscaling filters cannot expand');
-    options.expansion = checked(expansion, 0, MAX_EXPANSION, `ERR expansion must be in the range [0, ${MAX_EXPANSION}]`);
+    options.expansion = checked(
+      expansion,
+      0,
+      MAX_EXPANSION,
+      `ERR expansion must be in the range [0, ${MAX_EXPANSION}]`,
+    );
   }
   if (typedRowAt(view, args, 1, rowType.BLOOM).live) refuse(ITEM_EXISTS);
   openOrCreate(view, args, context, options);
@@ -101,7 +222,8 @@ function insert(view: View, args: Args, context: Context): Reply {
   const next = (): number => (++i < args.count ? i : refuseArity(args));
   for (let name = optionName(args, i); !name.startsWith('I'); name = optionName(args, next())) {
     if (name.startsWith('ER')) options.errorRate = fractionAt(args, next(), 'Bad error rate');
-    else if (name.startsWith('E')) options.expansion = checked(integerAt(args, next()), 0, MAX_EXPANSION, 'Bad expansion');
+    else if (name.startsWith('E'))
+      options.expansion = checked(integerAt(args, next()), 0, MAX_EXPANSION, 'Bad expansion');
     else if (name.startsWith('C')) options.capacity = checked(integerAt(args, next()), 1, MAX_CAPACITY, 'Bad capacity');
     else if (name.startsWith('NOC')) creates = false;
     else if (name.startsWith('N')) options.isNonScaling = true;
@@ -120,7 +242,9 @@ function addItems(filter: BloomFilter, args: Args, first: number, context: Conte
       replies.push(itemError(context, 'ERR non scaling filter is full'));
       break;
     }
-    replies.push(outcome === 'too-large' ? new ErrorReply('ERR problem inserting into filter') : booleanReply(outcome === 'added'));
+    replies.push(
+      outcome === 'too-large' ? new ErrorReply('ERR problem inserting into filter') : booleanReply(outcome === 'added'),
+    );
   }
   filter.save();
   return replies;
@@ -146,7 +270,8 @@ function info(view: View, args: Args, { protocol }: Context): Reply {
     'Expansion rate': flags & bloomFlag.NON_SCALING ? null : expansion,
   };
   if (args.count === 2) return fieldsReply(fields);
-  const [name, value] = Object.entries(fields)[INFO_FIELDS.indexOf(optionName(args, 2))] ?? refuse('Invalid information value');
+  const [name, value] =
+    Object.entries(fields)[INFO_FIELDS.indexOf(optionName(args, 2))] ?? refuse('Invalid information value');
   return protocol === 3 ? fieldsReply({ [name]: value }) : [value];
 }
 

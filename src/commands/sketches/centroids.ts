@@ -81,7 +81,9 @@ export class Distribution {
     if (rank <= left.to) return left.mean;
     const [passed, ahead] = [rank - left.to, right.from - rank];
     const value = (left.mean * ahead + right.mean * passed) / (passed + ahead);
-    return value >= left.mean && value <= right.mean ? value : between(left.mean, right.mean, passed / (passed + ahead));
+    return value >= left.mean && value <= right.mean
+      ? value
+      : between(left.mean, right.mean, passed / (passed + ahead));
   }
 
   /** The share of the observations below the value, plus half of those equal to it. */

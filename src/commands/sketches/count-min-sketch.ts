@@ -79,7 +79,10 @@ export class CounterSums {
   }
 
   get fits(): boolean {
-    return isWithin(this.total, 0) && [...this.pieces.values()].every((sums) => sums.every((value) => isWithin(value, 0, MAX_COUNTER)));
+    return (
+      isWithin(this.total, 0) &&
+      [...this.pieces.values()].every((sums) => sums.every((value) => isWithin(value, 0, MAX_COUNTER)))
+    );
   }
 
   writeTo(empty: Elements): void {

@@ -8,20 +8,72 @@ import type { Context } from '../command.ts';
 import { rowAt } from '../key-row.ts';
 import { OK, type Reply } from '../reply.ts';
 import { CounterSums, CountMinSketch, isValidCountMin } from './count-min-sketch.ts';
-import { checked, createSketch, fieldsReply, findOption, fractionAt, type Handler, integerAt, itemError, mapArguments, MAX_COUNTER, MERGES, READS, refuse, refuseArity, sketchCommands, WRITES } from './sketch-row.ts';
+import {
+  checked,
+  createSketch,
+  fieldsReply,
+  findOption,
+  fractionAt,
+  type Handler,
+  integerAt,
+  itemError,
+  mapArguments,
+  MAX_COUNTER,
+  MERGES,
+  READS,
+  refuse,
+  refuseArity,
+  sketchCommands,
+  WRITES,
+} from './sketch-row.ts';
 import { metaOf } from './sparse-bytes.ts';
 
-export const countMinCommands = sketchCommands(
-  { category: 'cms', group: 'cms', since: '2.0.0', complexity: 'O(1)' },
-  [
-    { name: 'cms.initbydim', arity: 4, syntax: 'key width:i depth:i', flags: WRITES, summary: 'Creates a count-min sketch of a given size.', run: creating(givenSize) },
-    { name: 'cms.initbyprob', arity: 4, syntax: 'key error:d probability:d', flags: WRITES, summary: 'Creates a count-min sketch of a given accuracy.', run: creating(sizeForAccuracy) },
-    { name: 'cms.incrby', arity: -4, syntax: 'key (item increment:i)...', flags: WRITES, summary: 'Increases the counts of items in a count-min sketch.', complexity: 'O(depth) for each item', run: increase },
-    { name: 'cms.query', arity: -3, syntax: 'key item...', flags: READS, summary: 'Estimates the counts of items in a count-min sketch.', complexity: 'O(depth) for each item', run: query },
-    { name: 'cms.merge', arity: -4, syntax: 'destination:k numkeys:i source:k... [WEIGHTS weight:i...]', ...MERGES, summary: 'Sets a count-min sketch to the sum of others.', complexity: 'O(N) for N counters in all sources', run: merge },
-    { name: 'cms.info', arity: 2, syntax: 'key', flags: READS, summary: 'Describes a count-min sketch.', run: info },
-  ],
-);
+export const countMinCommands = sketchCommands({ category: 'cms', group: 'cms', since: '2.0.0', complexity: 'O(1)' }, [
+  {
+    name: 'cms.initbydim',
+    arity: 4,
+    syntax: 'key width:i depth:i',
+    flags: WRITES,
+    summary: 'Creates a count-min sketch of a given size.',
+    run: creating(givenSize),
+  },
+  {
+    name: 'cms.initbyprob',
+    arity: 4,
+    syntax: 'key error:d probability:d',
+    flags: WRITES,
+    summary: 'Creates a count-min sketch of a given accuracy.',
+    run: creating(sizeForAccuracy),
+  },
+  {
+    name: 'cms.incrby',
+    arity: -4,
+    syntax: 'key (item increment:i)...',
+    flags: WRITES,
+    summary: 'Increases the counts of items in a count-min sketch.',
+    complexity: 'O(depth) for each item',
+    run: increase,
+  },
+  {
+    name: 'cms.query',
+    arity: -3,
+    syntax: 'key item...',
+    flags: READS,
+    summary: 'Estimates the counts of items in a count-min sketch.',
+    complexity: 'O(depth) for each item',
+    run: query,
+  },
+  {
+    name: 'cms.merge',
+    arity: -4,
+    syntax: 'destination:k numkeys:i source:k... [WEIGHTS weight:i...]',
+    ...MERGES,
+    summary: 'Sets a count-min sketch to the sum of others.',
+    complexity: 'O(N) for N counters in all sources',
+    run: merge,
+  },
+  { name: 'cms.info', arity: 2, syntax: 'key', flags: READS, summary: 'Describes a count-min sketch.', run: info },
+]);
 
 type Size = readonly [width: number, depth: number];
 
@@ -30,7 +82,10 @@ function sketchAt(view: View, args: Args, i = 1): CountMinSketch {
 }
 
 function givenSize(args: Args): Size {
-  return [checked(integerAt(args, 2), 1, Infinity, 'CMS: invalid width'), checked(integerAt(args, 3), 1, Infinity, 'CMS: invalid depth')];
+  return [
+    checked(integerAt(args, 2), 1, Infinity, 'CMS: invalid width'),
+    checked(integerAt(args, 3), 1, Infinity, 'CMS: invalid depth'),
+  ];
 }
 
 function sizeForAccuracy(args: Args): Size {
@@ -87,7 +142,8 @@ function merge(view: View, args: Args): Reply {
   } else if (weightsAt !== 3 + count || args.count !== 4 + 2 * count) refuse('CMS: wrong number of keys/weights');
   const sums = new CounterSums();
   for (let i = 0; i < count; i++) {
-    const weight = weightsAt === undefined ? 1 : (integerAt(args, weightsAt + 1 + i) ?? refuse('CMS: invalid weight value'));
+    const weight =
+      weightsAt === undefined ? 1 : (integerAt(args, weightsAt + 1 + i) ?? refuse('CMS: invalid weight value'));
     const source = sketchAt(view, args, 3 + i);
     if (source.width !== width || source.depth !== depth) refuse('CMS: width/depth is not equal');
     sums.add(source, weight);

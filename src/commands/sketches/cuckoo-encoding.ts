@@ -9,7 +9,14 @@
 
 import { rowType } from '../../keyspace/rows/head.ts';
 import { unsignedPart, writeUnsignedParts } from '../../rdb/module-parts.ts';
-import { CuckooFilter, cuckooNumbers, cuckooOfNumbers, type CuckooShape, isValidCuckoo, tableLengths } from './cuckoo-filter.ts';
+import {
+  CuckooFilter,
+  cuckooNumbers,
+  cuckooOfNumbers,
+  type CuckooShape,
+  isValidCuckoo,
+  tableLengths,
+} from './cuckoo-filter.ts';
 import { dumpRange, expectValid, sketchType } from './sketch-encoding.ts';
 import { metaOf } from './sparse-bytes.ts';
 

@@ -42,7 +42,15 @@ export function cuckooNumbers(shape: CuckooShape): number[] {
 
 /** The inverse of `cuckooNumbers`. It asks for the numbers in order. */
 export function cuckooOfNumbers(at: (index: number) => number): CuckooShape {
-  return { tables: at(0), buckets: at(1), items: at(2), deletions: at(3), bucketSize: at(4), iterations: at(5), expansion: at(6) };
+  return {
+    tables: at(0),
+    buckets: at(1),
+    items: at(2),
+    deletions: at(3),
+    bucketSize: at(4),
+    iterations: at(5),
+    expansion: at(6),
+  };
 }
 
 /** Rounds up to a power of two, but leaves 0. */

@@ -13,9 +13,34 @@ import { rowAt } from '../key-row.ts';
 import { optionName } from '../options.ts';
 import { OK, type Reply } from '../reply.ts';
 import { cuckooHeader, cuckooOfHeader } from './cuckoo-encoding.ts';
-import { CuckooFilter, cuckooNumbers, type CuckooShape, isValidCuckoo, powerOfTwo, tableLengths } from './cuckoo-filter.ts';
+import {
+  CuckooFilter,
+  cuckooNumbers,
+  type CuckooShape,
+  isValidCuckoo,
+  powerOfTwo,
+  tableLengths,
+} from './cuckoo-filter.ts';
 import { chunkAfter, roomAt } from './filter-chunks.ts';
-import { booleanReply, checked, createSketch, elementsIfOfType, fieldsReply, findOption, type Handler, integerAt, ITEM_EXISTS, mapArguments, NOT_FOUND, READS_FAST, refuse, refuseArity, sketchCommands, UNKNOWN_ARGUMENT, WRITES } from './sketch-row.ts';
+import {
+  booleanReply,
+  checked,
+  createSketch,
+  elementsIfOfType,
+  fieldsReply,
+  findOption,
+  type Handler,
+  integerAt,
+  ITEM_EXISTS,
+  mapArguments,
+  NOT_FOUND,
+  READS_FAST,
+  refuse,
+  refuseArity,
+  sketchCommands,
+  UNKNOWN_ARGUMENT,
+  WRITES,
+} from './sketch-row.ts';
 import { metaOf } from './sparse-bytes.ts';
 
 const INVALID_POSITION = 'Invalid position';
@@ -36,20 +61,124 @@ const INSERT_SYNTAX = 'key [CAPACITY capacity:i] [NOCREATE] ITEMS item...';
 export const cuckooCommands = sketchCommands(
   { category: 'cuckoo', group: 'cf', since: '1.0.0', complexity: 'O(T) for each item, with T tables' },
   [
-    { name: 'cf.reserve', arity: -3, syntax: 'key capacity:i [BUCKETSIZE bucketsize:i] [MAXITERATIONS maxiterations:i] [EXPANSION expansion:i]', flags: WRITES, summary: 'Creates a cuckoo filter.', complexity: 'O(1)', run: reserve },
-    { name: 'cf.add', arity: 3, syntax: 'key item', flags: WRITES, summary: 'Adds an item to a cuckoo filter.', run: adding({ onlyNew: false }) },
-    { name: 'cf.addnx', arity: 3, syntax: 'key item', flags: WRITES, summary: 'Adds an item to a cuckoo filter that lacks it.', run: adding({ onlyNew: true }) },
-    { name: 'cf.insert', arity: -4, syntax: INSERT_SYNTAX, flags: WRITES, summary: 'Adds items to a cuckoo filter.', run: inserting({ onlyNew: false }) },
-    { name: 'cf.insertnx', arity: -4, syntax: INSERT_SYNTAX, flags: WRITES, summary: 'Adds the items that a cuckoo filter lacks.', run: inserting({ onlyNew: true }) },
-    { name: 'cf.exists', arity: 3, syntax: 'key item', flags: READS_FAST, summary: 'Tests whether a cuckoo filter may have an item.', run: (view, args) => exist(view, args)[0] as Reply },
-    { name: 'cf.mexists', arity: -3, syntax: 'key item...', flags: READS_FAST, summary: 'Tests which items a cuckoo filter may have.', run: exist },
-    { name: 'cf.count', arity: 3, syntax: 'key item', flags: READS_FAST, summary: 'Estimates how often a cuckoo filter has an item.', run: count },
-    { name: 'cf.del', arity: 3, syntax: 'key item', flags: ['write', 'module', 'fast'], summary: 'Removes an item from a cuckoo filter once.', run: remove },
-    { name: 'cf.compact', arity: 2, syntax: 'key', flags: ['write', 'module'], summary: 'Moves the items of a cuckoo filter into fewer tables.', complexity: 'O(N) for a filter of N bytes', run: compact },
-    { name: 'cf.info', arity: 2, syntax: 'key', flags: READS_FAST, summary: 'Describes a cuckoo filter.', complexity: 'O(1)', run: info },
-    { name: 'cf.debug', arity: 2, syntax: 'key', flags: READS_FAST, summary: 'Describes a cuckoo filter in one line.', complexity: 'O(1)', run: debug },
-    { name: 'cf.scandump', arity: 3, syntax: 'key iterator:i', flags: READS_FAST, summary: 'Returns the next chunk of a cuckoo filter.', complexity: 'O(N) for a chunk of N bytes', run: scanDump },
-    { name: 'cf.loadchunk', arity: 4, syntax: 'key iterator:i data', flags: WRITES, summary: 'Restores a chunk of CF.SCANDUMP.', complexity: 'O(N) for a chunk of N bytes', run: loadChunk },
+    {
+      name: 'cf.reserve',
+      arity: -3,
+      syntax: 'key capacity:i [BUCKETSIZE bucketsize:i] [MAXITERATIONS maxiterations:i] [EXPANSION expansion:i]',
+      flags: WRITES,
+      summary: 'Creates a cuckoo filter.',
+      complexity: 'O(1)',
+      run: reserve,
+    },
+    {
+      name: 'cf.add',
+      arity: 3,
+      syntax: 'key item',
+      flags: WRITES,
+      summary: 'Adds an item to a cuckoo filter.',
+      run: adding({ onlyNew: false }),
+    },
+    {
+      name: 'cf.addnx',
+      arity: 3,
+      syntax: 'key item',
+      flags: WRITES,
+      summary: 'Adds an item to a cuckoo filter that lacks it.',
+      run: adding({ onlyNew: true }),
+    },
+    {
+      name: 'cf.insert',
+      arity: -4,
+      syntax: INSERT_SYNTAX,
+      flags: WRITES,
+      summary: 'Adds items to a cuckoo filter.',
+      run: inserting({ onlyNew: false }),
+    },
+    {
+      name: 'cf.insertnx',
+      arity: -4,
+      syntax: INSERT_SYNTAX,
+      flags: WRITES,
+      summary: 'Adds the items that a cuckoo filter lacks.',
+      run: inserting({ onlyNew: true }),
+    },
+    {
+      name: 'cf.exists',
+      arity: 3,
+      syntax: 'key item',
+      flags: READS_FAST,
+      summary: 'Tests whether a cuckoo filter may have an item.',
+      run: (view, args) => exist(view, args)[0] as Reply,
+    },
+    {
+      name: 'cf.mexists',
+      arity: -3,
+      syntax: 'key item...',
+      flags: READS_FAST,
+      summary: 'Tests which items a cuckoo filter may have.',
+      run: exist,
+    },
+    {
+      name: 'cf.count',
+      arity: 3,
+      syntax: 'key item',
+      flags: READS_FAST,
+      summary: 'Estimates how often a cuckoo filter has an item.',
+      run: count,
+    },
+    {
+      name: 'cf.del',
+      arity: 3,
+      syntax: 'key item',
+      flags: ['write', 'module', 'fast'],
+      summary: 'Removes an item from a cuckoo filter once.',
+      run: remove,
+    },
+    {
+      name: 'cf.compact',
+      arity: 2,
+      syntax: 'key',
+      flags: ['write', 'module'],
+      summary: 'Moves the items of a cuckoo filter into fewer tables.',
+      complexity: 'O(N) for a filter of N bytes',
+      run: compact,
+    },
+    {
+      name: 'cf.info',
+      arity: 2,
+      syntax: 'key',
+      flags: READS_FAST,
+      summary: 'Describes a cuckoo filter.',
+      complexity: 'O(1)',
+      run: info,
+    },
+    {
+      name: 'cf.debug',
+      arity: 2,
+      syntax: 'key',
+      flags: READS_FAST,
+      summary: 'Describes a cuckoo filter in one line.',
+      complexity: 'O(1)',
+      run: debug,
+    },
+    {
+      name: 'cf.scandump',
+      arity: 3,
+      syntax: 'key iterator:i',
+      flags: READS_FAST,
+      summary: 'Returns the next chunk of a cuckoo filter.',
+      complexity: 'O(N) for a chunk of N bytes',
+      run: scanDump,
+    },
+    {
+      name: 'cf.loadchunk',
+      arity: 4,
+      syntax: 'key iterator:i data',
+      flags: WRITES,
+      summary: 'Restores a chunk of CF.SCANDUMP.',
+      complexity: 'O(N) for a chunk of N bytes',
+      run: loadChunk,
+    },
   ],
 );
 
@@ -65,7 +194,11 @@ function filterIfAny(view: View, args: Args): CuckooFilter | undefined {
 type Options = Pick<CuckooShape, 'bucketSize' | 'iterations' | 'expansion'>;
 
 function defaults({ config }: Context): Options {
-  return { bucketSize: config.get('cf-bucket-size'), iterations: config.get('cf-max-iterations'), expansion: config.get('cf-expansion-factor') };
+  return {
+    bucketSize: config.get('cf-bucket-size'),
+    iterations: config.get('cf-max-iterations'),
+    expansion: config.get('cf-expansion-factor'),
+  };
 }
 
 function create(view: View, row: Row, capacity: number, options: Options): Elements {
@@ -90,7 +223,12 @@ function reserve(view: View, args: Args, context: Context): Reply {
     bucketSize: option('BUCKETSIZE', 1, MAX_BUCKET_SIZE) ?? usual.bucketSize,
     expansion: option('EXPANSION', 0, MAX_EXPANSION) ?? usual.expansion,
   };
-  checked(capacity, 2 * options.bucketSize, MAX_CAPACITY, `Capacity must be in the range [2 * BUCKETSIZE, ${MAX_CAPACITY}]`);
+  checked(
+    capacity,
+    2 * options.bucketSize,
+    MAX_CAPACITY,
+    `Capacity must be in the range [2 * BUCKETSIZE, ${MAX_CAPACITY}]`,
+  );
   const row = typedRowAt(view, args, 1, rowType.CUCKOO);
   if (row.live) refuse(ITEM_EXISTS);
   create(view, row, capacity, options);
@@ -101,7 +239,8 @@ function filterToFill(view: View, args: Args, context: Context, capacity?: numbe
   const { config, isReplayed } = context;
   const row = typedRowAt(view, args, 1, rowType.CUCKOO);
   const filter = row.live ? new CuckooFilter(view.elements(row)) : undefined;
-  if ((filter?.shape.tables ?? 1) >= config.get('cf-max-expansions') && !isReplayed) refuse('Maximum expansions reached');
+  if ((filter?.shape.tables ?? 1) >= config.get('cf-max-expansions') && !isReplayed)
+    refuse('Maximum expansions reached');
   return filter ?? new CuckooFilter(create(view, row, capacity ?? config.get('cf-initial-size'), defaults(context)));
 }
 
@@ -165,7 +304,8 @@ function remove(view: View, args: Args, { isReplayed }: Context): Reply {
   const { shape } = filter;
   const isRemoved = filter.delete(args.at(2));
   const isDue = isRemoved && shape.tables > 1 && shape.deletions > shape.items * COMPACTED_SHARE;
-  if (isDue && sum(tableLengths(shape)) <= (isReplayed ? MAX_REPLAYED_COMPACTED_BYTES : MAX_COMPACTED_BYTES)) filter.compact(false);
+  if (isDue && sum(tableLengths(shape)) <= (isReplayed ? MAX_REPLAYED_COMPACTED_BYTES : MAX_COMPACTED_BYTES))
+    filter.compact(false);
   filter.save();
   return booleanReply(isRemoved);
 }

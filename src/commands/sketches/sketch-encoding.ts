@@ -85,7 +85,10 @@ export function* dumpRange(elements: Elements, start: number, length: number, ta
     streams.push(copyOf(compressLzfPart(yield* readSliced(elements, at, Math.min(WINDOW_BYTES, end - at)))));
     yield undefined;
   }
-  target.out.u8(LZF).length(sum(streams.map((stream) => stream.length))).length(length);
+  target.out
+    .u8(LZF)
+    .length(sum(streams.map((stream) => stream.length)))
+    .length(length);
   for (const stream of streams) {
     target.out.raw(stream);
     yield* target.restIfDue();
@@ -123,7 +126,7 @@ export class ArrayBuilder {
   }
 
   *append(bytes: Uint8Array): Sliced<void> {
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const part = bytes.subarray(done, done + PIECE_BYTES - this.filled);
       this.piece.set(part, this.filled);
       this.filled += part.length;

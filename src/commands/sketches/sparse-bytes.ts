@@ -123,7 +123,7 @@ export class SparseBytes {
   }
 
   write(start: number, bytes: Uint8Array): void {
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const offset = offsetOf(start + done);
       const part = bytes.subarray(done, done + PIECE_BYTES - offset);
       this.writable(start + done).set(part, offset);

@@ -132,9 +132,16 @@ export const digestType = sketchType({
   },
 });
 
-function readDigest(from: RdbReader): Pick<StoredDigest, 'compression' | 'min' | 'max' | 'merges' | 'total'> & { centroids: Centroid[] } {
+function readDigest(
+  from: RdbReader,
+): Pick<StoredDigest, 'compression' | 'min' | 'max' | 'merges' | 'total'> & { centroids: Centroid[] } {
   const [compression, min, max] = [doublePart(from), doublePart(from), doublePart(from)];
-  const [capacity, merged, unmerged, merges] = [unsignedPart(from), unsignedPart(from), unsignedPart(from), unsignedPart(from)];
+  const [capacity, merged, unmerged, merges] = [
+    unsignedPart(from),
+    unsignedPart(from),
+    unsignedPart(from),
+    unsignedPart(from),
+  ];
   expectValid(capacity === digestCapacity(compression) && merged <= digestCapacity(MAX_COMPRESSION));
   const declaredWeight = doublePart(from) + doublePart(from);
   const means = Array.from({ length: merged }, () => doublePart(from));

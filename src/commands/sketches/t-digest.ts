@@ -10,8 +10,29 @@ import { rowAt } from '../key-row.ts';
 import { OK, type Reply } from '../reply.ts';
 import { scoreAt } from '../sorted-sets/sorted-set-words.ts';
 import { Distribution } from './centroids.ts';
-import { createSketch, doubleReply, fieldsReply, findOption, type Handler, integerAt, mapArguments, MERGES, READS, refuse, refuseArity, sketchCommands, WRITES } from './sketch-row.ts';
-import { CENTROID_BYTES, digestCapacity, emptyDigestMeta, MAX_COMPRESSION, StoredDigest, WEIGHT_LIMIT } from './stored-digest.ts';
+import {
+  createSketch,
+  doubleReply,
+  fieldsReply,
+  findOption,
+  type Handler,
+  integerAt,
+  mapArguments,
+  MERGES,
+  READS,
+  refuse,
+  refuseArity,
+  sketchCommands,
+  WRITES,
+} from './sketch-row.ts';
+import {
+  CENTROID_BYTES,
+  digestCapacity,
+  emptyDigestMeta,
+  MAX_COMPRESSION,
+  StoredDigest,
+  WEIGHT_LIMIT,
+} from './stored-digest.ts';
 
 const PREFIX = 'ERR T-Digest: ';
 const DEFAULT_COMPRESSION = 100;
@@ -22,20 +43,125 @@ const OVERHEAD_BYTES = 80;
 export const digestCommands = sketchCommands(
   { category: 'tdigest', group: 'tdigest', since: '2.4.0', complexity: 'O(C log C) with the compression C' },
   [
-    { name: 'tdigest.create', arity: -2, syntax: 'key [COMPRESSION compression:i]', flags: WRITES, summary: 'Creates a t-digest.', complexity: 'O(1)', run: create },
-    { name: 'tdigest.reset', arity: 2, syntax: 'key', flags: WRITES, summary: 'Empties a t-digest.', complexity: 'O(1)', run: reset },
-    { name: 'tdigest.add', arity: -3, syntax: 'key value:d...', flags: WRITES, summary: 'Adds observations to a t-digest.', complexity: 'O(N) for N observations', run: add },
-    { name: 'tdigest.merge', arity: -4, syntax: 'destination:k numkeys:i source:k... [COMPRESSION compression:i] [OVERRIDE]', ...MERGES, summary: 'Merges t-digests into one.', complexity: 'O(N log N) for N centroids in all sources', run: merge },
-    { name: 'tdigest.min', arity: 2, syntax: 'key', flags: READS, summary: 'Returns the smallest observation.', complexity: 'O(1)', run: extreme('min') },
-    { name: 'tdigest.max', arity: 2, syntax: 'key', flags: READS, summary: 'Returns the largest observation.', complexity: 'O(1)', run: extreme('max') },
-    { name: 'tdigest.quantile', arity: -3, syntax: 'key quantile:d...', flags: READS, summary: 'Estimates the values at quantiles.', run: estimating(quantile) },
-    { name: 'tdigest.cdf', arity: -3, syntax: 'key value:d...', flags: READS, summary: 'Estimates the shares of the observations below values.', run: estimating((of, args, i) => doubleReply(of.cdf(numberAt(args, i, 'cdf')))) },
-    { name: 'tdigest.rank', arity: -3, syntax: 'key value:d...', flags: READS, summary: 'Estimates the numbers of observations below values.', run: rankOfValue({ reverse: false }) },
-    { name: 'tdigest.revrank', arity: -3, syntax: 'key value:d...', flags: READS, summary: 'Estimates the numbers of observations above values.', run: rankOfValue({ reverse: true }) },
-    { name: 'tdigest.byrank', arity: -3, syntax: 'key rank:i...', flags: READS, summary: 'Estimates the values at ranks, from the smallest on.', run: valueOfRank({ reverse: false }) },
-    { name: 'tdigest.byrevrank', arity: -3, syntax: 'key reverse_rank:i...', flags: READS, summary: 'Estimates the values at ranks, from the largest on.', run: valueOfRank({ reverse: true }) },
-    { name: 'tdigest.trimmed_mean', arity: 4, syntax: 'key low_cut_quantile:d high_cut_quantile:d', flags: READS, summary: 'Estimates the mean of the observations between two quantiles.', run: trimmedMean },
-    { name: 'tdigest.info', arity: 2, syntax: 'key', flags: READS, summary: 'Describes a t-digest.', complexity: 'O(1)', run: info },
+    {
+      name: 'tdigest.create',
+      arity: -2,
+      syntax: 'key [COMPRESSION compression:i]',
+      flags: WRITES,
+      summary: 'Creates a t-digest.',
+      complexity: 'O(1)',
+      run: create,
+    },
+    {
+      name: 'tdigest.reset',
+      arity: 2,
+      syntax: 'key',
+      flags: WRITES,
+      summary: 'Empties a t-digest.',
+      complexity: 'O(1)',
+      run: reset,
+    },
+    {
+      name: 'tdigest.add',
+      arity: -3,
+      syntax: 'key value:d...',
+      flags: WRITES,
+      summary: 'Adds observations to a t-digest.',
+      complexity: 'O(N) for N observations',
+      run: add,
+    },
+    {
+      name: 'tdigest.merge',
+      arity: -4,
+      syntax: 'destination:k numkeys:i source:k... [COMPRESSION compression:i] [OVERRIDE]',
+      ...MERGES,
+      summary: 'Merges t-digests into one.',
+      complexity: 'O(N log N) for N centroids in all sources',
+      run: merge,
+    },
+    {
+      name: 'tdigest.min',
+      arity: 2,
+      syntax: 'key',
+      flags: READS,
+      summary: 'Returns the smallest observation.',
+      complexity: 'O(1)',
+      run: extreme('min'),
+    },
+    {
+      name: 'tdigest.max',
+      arity: 2,
+      syntax: 'key',
+      flags: READS,
+      summary: 'Returns the largest observation.',
+      complexity: 'O(1)',
+      run: extreme('max'),
+    },
+    {
+      name: 'tdigest.quantile',
+      arity: -3,
+      syntax: 'key quantile:d...',
+      flags: READS,
+      summary: 'Estimates the values at quantiles.',
+      run: estimating(quantile),
+    },
+    {
+      name: 'tdigest.cdf',
+      arity: -3,
+      syntax: 'key value:d...',
+      flags: READS,
+      summary: 'Estimates the shares of the observations below values.',
+      run: estimating((of, args, i) => doubleReply(of.cdf(numberAt(args, i, 'cdf')))),
+    },
+    {
+      name: 'tdigest.rank',
+      arity: -3,
+      syntax: 'key value:d...',
+      flags: READS,
+      summary: 'Estimates the numbers of observations below values.',
+      run: rankOfValue({ reverse: false }),
+    },
+    {
+      name: 'tdigest.revrank',
+      arity: -3,
+      syntax: 'key value:d...',
+      flags: READS,
+      summary: 'Estimates the numbers of observations above values.',
+      run: rankOfValue({ reverse: true }),
+    },
+    {
+      name: 'tdigest.byrank',
+      arity: -3,
+      syntax: 'key rank:i...',
+      flags: READS,
+      summary: 'Estimates the values at ranks, from the smallest on.',
+      run: valueOfRank({ reverse: false }),
+    },
+    {
+      name: 'tdigest.byrevrank',
+      arity: -3,
+      syntax: 'key reverse_rank:i...',
+      flags: READS,
+      summary: 'Estimates the values at ranks, from the largest on.',
+      run: valueOfRank({ reverse: true }),
+    },
+    {
+      name: 'tdigest.trimmed_mean',
+      arity: 4,
+      syntax: 'key low_cut_quantile:d high_cut_quantile:d',
+      flags: READS,
+      summary: 'Estimates the mean of the observations between two quantiles.',
+      run: trimmedMean,
+    },
+    {
+      name: 'tdigest.info',
+      arity: 2,
+      syntax: 'key',
+      flags: READS,
+      summary: 'Describes a t-digest.',
+      complexity: 'O(1)',
+      run: info,
+    },
   ],
 );
 
@@ -166,7 +292,8 @@ function valueOfRank({ reverse }: { reverse: boolean }): Handler {
 function trimmedMean(view: View, args: Args): Reply {
   const distribution = distributionOf(view, args);
   const [lowCut, highCut] = [numberAt(args, 2, 'low_cut_percentile'), numberAt(args, 3, 'high_cut_percentile')];
-  if (Math.min(lowCut, highCut) < 0 || Math.max(lowCut, highCut) > 1) fail('low_cut_percentile and high_cut_percentile should be in [0,1]');
+  if (Math.min(lowCut, highCut) < 0 || Math.max(lowCut, highCut) > 1)
+    fail('low_cut_percentile and high_cut_percentile should be in [0,1]');
   if (lowCut >= highCut) fail('low_cut_percentile should be lower than high_cut_percentile');
   return doubleReply(distribution.trimmedMean(lowCut, highCut));
 }

@@ -16,7 +16,17 @@ import { RdbReader } from '../../rdb/reader.ts';
 import { concatBytes, copyOf, EMPTY, latin1 } from '../../util/bytes.ts';
 import { eachStepSliced } from '../collections/collection-steps.ts';
 import { putSliced } from '../collections/long-store.ts';
-import { bucketBytes, fingerprintOf, HeavyKeeper, ID_OF_ITEM, isValidTopK, ITEM_OF_ID, PAIR_BYTES, topKMeta, type TopKShape } from './heavy-keeper.ts';
+import {
+  bucketBytes,
+  fingerprintOf,
+  HeavyKeeper,
+  ID_OF_ITEM,
+  isValidTopK,
+  ITEM_OF_ID,
+  PAIR_BYTES,
+  topKMeta,
+  type TopKShape,
+} from './heavy-keeper.ts';
 import { dumpRange, expectValid, readSliced, sketchType } from './sketch-encoding.ts';
 import { numberKey, wordIn } from './sparse-bytes.ts';
 
@@ -79,7 +89,11 @@ export const topKType = sketchType({
     // Each server draws its own random numbers.
     if (isReplica) return JSON.stringify(shape);
     const buckets = createHash('sha256').update(stringPart(from)).digest('hex');
-    return JSON.stringify([shape, buckets, Array.from(readHeap(from, shape.k), ({ item, count }) => [latin1(item), count])]);
+    return JSON.stringify([
+      shape,
+      buckets,
+      Array.from(readHeap(from, shape.k), ({ item, count }) => [latin1(item), count]),
+    ]);
   },
 });
 

@@ -9,7 +9,24 @@ import { rowAt } from '../key-row.ts';
 import { OK, type Reply } from '../reply.ts';
 import { scoreAt } from '../sorted-sets/sorted-set-words.ts';
 import { HeavyKeeper, isValidTopK, topKMeta } from './heavy-keeper.ts';
-import { booleanReply, checked, createSketch, doubleReply, fieldsReply, type Handler, integerAt, isWithin, itemError, mapArguments, MAX_COUNTER, READS, refuse, refuseArity, sketchCommands, WRITES } from './sketch-row.ts';
+import {
+  booleanReply,
+  checked,
+  createSketch,
+  doubleReply,
+  fieldsReply,
+  type Handler,
+  integerAt,
+  isWithin,
+  itemError,
+  mapArguments,
+  MAX_COUNTER,
+  READS,
+  refuse,
+  refuseArity,
+  sketchCommands,
+  WRITES,
+} from './sketch-row.ts';
 
 const DEFAULTS = { width: 8, depth: 7, decay: 0.9 };
 const MAX_INCREMENT = 100_000;
@@ -22,13 +39,66 @@ const BAD_INCREMENT = `TopK: increment must be an integer greater or equal to 0$
 export const topKCommands = sketchCommands(
   { category: 'topk', group: 'topk', since: '2.0.0', complexity: 'O(depth + log K) for each item' },
   [
-    { name: 'topk.reserve', arity: -3, syntax: 'key topk:i [width:i depth:i decay:d]', flags: WRITES, summary: 'Creates a top-k list.', complexity: 'O(1)', run: reserve },
-    { name: 'topk.add', arity: -3, syntax: 'key item...', flags: WRITES, summary: 'Counts items in a top-k list.', run: add },
-    { name: 'topk.incrby', arity: -4, syntax: 'key (item increment:i)...', flags: WRITES, summary: 'Increases the counts of items in a top-k list.', run: increase },
-    { name: 'topk.query', arity: -3, syntax: 'key item...', flags: READS, summary: 'Tests which items are in a top-k list.', complexity: 'O(1) for each item', run: asking((keeper, item) => booleanReply(keeper.has(item))) },
-    { name: 'topk.count', arity: -3, syntax: 'key item...', flags: READS, summary: 'Estimates the counts of items in a top-k list.', run: asking((keeper, item) => keeper.count(item)) },
-    { name: 'topk.list', arity: -2, syntax: 'key [WITHCOUNT]', flags: READS, summary: 'Returns the items of a top-k list.', complexity: 'O(K log K)', run: list },
-    { name: 'topk.info', arity: 2, syntax: 'key', flags: READS, summary: 'Describes a top-k list.', complexity: 'O(1)', run: info },
+    {
+      name: 'topk.reserve',
+      arity: -3,
+      syntax: 'key topk:i [width:i depth:i decay:d]',
+      flags: WRITES,
+      summary: 'Creates a top-k list.',
+      complexity: 'O(1)',
+      run: reserve,
+    },
+    {
+      name: 'topk.add',
+      arity: -3,
+      syntax: 'key item...',
+      flags: WRITES,
+      summary: 'Counts items in a top-k list.',
+      run: add,
+    },
+    {
+      name: 'topk.incrby',
+      arity: -4,
+      syntax: 'key (item increment:i)...',
+      flags: WRITES,
+      summary: 'Increases the counts of items in a top-k list.',
+      run: increase,
+    },
+    {
+      name: 'topk.query',
+      arity: -3,
+      syntax: 'key item...',
+      flags: READS,
+      summary: 'Tests which items are in a top-k list.',
+      complexity: 'O(1) for each item',
+      run: asking((keeper, item) => booleanReply(keeper.has(item))),
+    },
+    {
+      name: 'topk.count',
+      arity: -3,
+      syntax: 'key item...',
+      flags: READS,
+      summary: 'Estimates the counts of items in a top-k list.',
+      run: asking((keeper, item) => keeper.count(item)),
+    },
+    {
+      name: 'topk.list',
+      arity: -2,
+      syntax: 'key [WITHCOUNT]',
+      flags: READS,
+      summary: 'Returns the items of a top-k list.',
+      complexity: 'O(K log K)',
+      run: list,
+    },
+    {
+      name: 'topk.info',
+      arity: 2,
+      syntax: 'key',
+      flags: READS,
+      summary: 'Describes a top-k list.',
+      complexity: 'O(1)',
+      run: info,
+    },
   ],
 );
 
@@ -40,9 +110,13 @@ function reserve(view: View, args: Args): Reply {
   if (args.count !== 3 && args.count !== 6) refuseArity(args);
   const row = rowAt(view, args, 1);
   if (row.live) refuse('TopK: key already exists');
-  const sizeAt = (i: number, name: string): number => checked(integerAt(args, i), 1, MAX_COUNTER, `TopK: invalid ${name}`);
+  const sizeAt = (i: number, name: string): number =>
+    checked(integerAt(args, i), 1, MAX_COUNTER, `TopK: invalid ${name}`);
   const k = sizeAt(2, 'k');
-  const shape = args.count === 3 ? { k, ...DEFAULTS } : { k, width: sizeAt(3, 'width'), depth: sizeAt(4, 'depth'), decay: scoreAt(args, 5, BAD_DECAY) };
+  const shape =
+    args.count === 3
+      ? { k, ...DEFAULTS }
+      : { k, width: sizeAt(3, 'width'), depth: sizeAt(4, 'depth'), decay: scoreAt(args, 5, BAD_DECAY) };
   if (shape.decay <= 0 || shape.decay > 1) refuse(BAD_DECAY);
   if (!isValidTopK(shape)) refuse('ERR Insufficient memory to create topk data structure');
   createSketch(view, row, rowType.TOP_K, topKMeta(shape));
@@ -86,7 +160,9 @@ function list(view: View, args: Args): Reply {
   if (args.count > 3) refuseArity(args);
   const withCounts = args.count === 3;
   if (withCounts && !'WITHCOUNT'.startsWith(args.upper(2))) refuse('WITHCOUNT keyword expected');
-  return keeperOf(view, args).list().flatMap(({ item, count }) => (withCounts ? [item, count] : [item]));
+  return keeperOf(view, args)
+    .list()
+    .flatMap(({ item, count }) => (withCounts ? [item, count] : [item]));
 }
 
 function info(view: View, args: Args): Reply {

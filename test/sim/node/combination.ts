@@ -10,7 +10,7 @@ import { calmNetwork } from './network-faults.ts';
 import { collections, type CompanyName, drawLargeValues, type EpisodeName, type Swarm, workloads } from './swarm.ts';
 import { type Setting, settingOf } from '../link/scene.ts';
 
-/** The share of the seeds that have each company, except for `deletions`, `vectors` and those of `drawLargeValues`. */
+/** The share of the seeds that have each company, except for `deletions`, `filters`, `vectors` and those of `drawLargeValues`. */
 const COMPANY_CHANCES = {
   tallies: 0.55,
   pipelines: 0.4,
@@ -30,6 +30,7 @@ const COMPANY_CHANCES = {
 /** The share of the seeds in which keys are ordered, those of the other companies too. */
 const RANGES_CHANCE = 0.35;
 const DELETIONS_CHANCE = 0.25;
+const FILTERS_CHANCE = 0.1;
 const VECTORS_CHANCE = 0.15;
 const SPREAD_CHANCE = 0.3;
 
@@ -69,6 +70,7 @@ export function drawCombination(seed: number): Partial<Swarm> {
   const drawn: CompanyName[] = names.filter((name) => random.chance(COMPANY_CHANCES[name]));
   if (new Prng(seed).split('ranges').chance(RANGES_CHANCE)) drawn.push('ranges');
   if (new Prng(seed).split('deletions').chance(DELETIONS_CHANCE)) drawn.push('deletions');
+  if (new Prng(seed).split('filters').chance(FILTERS_CHANCE)) drawn.push('filters');
   if (new Prng(seed).split('vectors').chance(VECTORS_CHANCE)) drawn.push('vectors');
   // These two episodes need transactions to judge. Without a majority nothing is evicted, so a minority could not write.
   const needsAccounts = episodes.includes('shrink') || episodes.includes('backup');

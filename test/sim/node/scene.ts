@@ -38,6 +38,7 @@ import { Talker } from './talker.ts';
 import { TokensCompany } from './tokens-company.ts';
 import { Purging } from './purging.ts';
 import { Episodes } from './episodes.ts';
+import { FiltersCompany } from './filters-company.ts';
 import { VectorsCompany } from './vectors-company.ts';
 import { DeletionsCompany } from './deletions-company.ts';
 import { FlushesCompany } from './flushes-company.ts';
@@ -105,6 +106,7 @@ const companyOf = {
   listings: ListingsCompany,
   ranges: RangesCompany,
   deletions: DeletionsCompany,
+  filters: FiltersCompany,
   vectors: VectorsCompany,
   flushes: FlushesCompany,
   pieces: PiecesCompany,

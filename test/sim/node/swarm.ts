@@ -30,6 +30,7 @@ export type CompanyName =
   | 'ranges'
   | 'flushes'
   | 'deletions'
+  | 'filters'
   | 'vectors'
   | 'queries'
   | 'policies'
