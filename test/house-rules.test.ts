@@ -38,7 +38,7 @@ const arrows: Readonly<Record<string, readonly string[]>> = {
   modules: FEATURE,
   transfer: FEATURE,
   link: ['transfer', ...FEATURE],
-  tools: ['transfer', 'rdb', 'config', ...DATA],
+  tools: ['client', 'transfer', 'rdb', 'config', ...DATA],
   console: ['tools', 'env', ...FEATURE],
   node: ['link', 'console', 'tools', 'env', 'resp', 'transfer', ...FEATURE],
   program: ['node', 'tools', 'env', 'resp', 'transfer', ...FEATURE],

@@ -1,5 +1,6 @@
 /** The KV.* commands as typed methods. */
 
+import { type ChangeOptions, type ChangePage, changePages } from './changes.ts';
 import { bytesOf, fieldsOf, itemsOf, pairsOf, textOf } from './replies.ts';
 import type { Argument, Sender } from './sender.ts';
 
@@ -113,6 +114,11 @@ export class KvCommands<Value extends Argument = string> {
   /** Iterates over keys in byte order, with their values. The value is null if the key does not hold a string. */
   async *entries(options: RangeOptions = {}): AsyncGenerator<[key: Value, value: Value | null], void> {
     for await (const [key, value] of this.#range(options, true)) yield [this.#decode(key), this.#decodeOrNull(value)];
+  }
+
+  /** Iterates over the pages of the change feed (KV.CHANGES). It blocks the connection while it waits. */
+  changes(options: ChangeOptions = {}): AsyncGenerator<ChangePage<Value>, void> {
+    return changePages(this.#sender, this.#decode, options);
   }
 
   /** Returns all concurrent values of a key (KV.GET). */

@@ -4,6 +4,7 @@ import { KvCommands } from './commands.ts';
 import { textOf } from './replies.ts';
 import { type RedisClient, senderFor } from './sender.ts';
 
+export type { Change, ChangeOptions, ChangePage, Flush, KeyRemoval, KeyWrite } from './changes.ts';
 export type { KvCommands, Level, LevelName, RangeOptions, SetOptions, Siblings } from './commands.ts';
 export type { Argument, RedisClient } from './sender.ts';
 

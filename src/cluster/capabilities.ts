@@ -71,6 +71,8 @@ const FIRST_RELEASE = {
   'ordered-prefixes': 'next',
   /** Runs KV.DELOLDER, and continues the deletions of KV.DELPREFIX: modules/deletions/. */
   'prefix-deletion': 'next',
+  /** Records the changes of the keys under a policy with CHANGES, and answers CHANGE_LOG: modules/changes/. */
+  'change-feed': 'next',
   /** It knows TEMPORARY, SKIPINITIALSCAN and Chinese in the definition of an index. */
   'index-options': 'next',
   /** Stores search indexes as segments, and answers with tables of their values: keyspace/segments/. */
@@ -97,6 +99,7 @@ export const FEATURES = [
   'large-store',
   'ordered-prefixes',
   'prefix-deletion',
+  'change-feed',
   'index-options',
   'search-segments',
   'vector-sets',

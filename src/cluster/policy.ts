@@ -21,16 +21,18 @@ export interface Policy {
   readonly evictable?: boolean;
   /** Each node keeps the keys in one order, whatever the policies of longer prefixes say. */
   readonly ordered?: boolean;
+  /** The change feed has the keys, whatever the policies of longer prefixes say. */
+  readonly changes?: boolean;
   readonly fsync?: 'always' | 'everysec' | 'no';
 }
 
 /**
- * Whether ORDERED is the policy's only option. Such a policy does not hide that of a shorter prefix, so that making ranges
- * faster cannot change how keys are replicated, merged or expired.
+ * Whether the policy has no options but ORDERED or CHANGES. Such a policy does not hide that of a shorter prefix, so
+ * that adding it cannot change how keys are replicated, merged or expired.
  */
-export function isOnlyOrdered(policy: Policy): boolean {
-  if (policy.ordered !== true) return false;
-  for (const name in policy) if (name !== 'prefix' && name !== 'ordered') return false;
+export function isOnlyAdditive(policy: Policy): boolean {
+  if (policy.ordered !== true && policy.changes !== true) return false;
+  for (const name in policy) if (name !== 'prefix' && name !== 'ordered' && name !== 'changes') return false;
   return true;
 }
 
@@ -38,7 +40,7 @@ export function isOnlyOrdered(policy: Policy): boolean {
 export function policyOf(policies: readonly Policy[], key: string): Policy | undefined {
   let best: Policy | undefined;
   for (const policy of policies) {
-    if (!key.startsWith(policy.prefix) || isOnlyOrdered(policy)) continue;
+    if (!key.startsWith(policy.prefix) || isOnlyAdditive(policy)) continue;
     if (best === undefined || policy.prefix.length > best.prefix.length) best = policy;
   }
   return best;

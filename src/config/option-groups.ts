@@ -69,6 +69,8 @@ export const optionGroups: readonly OptionGroup[] = [
       'string-piece-size',
       'string-max-whole-size',
       'preserve-downgrade',
+      'changes-retention',
+      'changes-max-size',
       'index-backfill-rate',
       'compaction-rate-limit',
       'compression',

@@ -442,6 +442,16 @@ export const options = {
     initial: false,
     summary: 'start to use no stored format that the previous release cannot read',
   }),
+  'changes-retention': integer({
+    initial: 86_400,
+    min: 1,
+    max: 365 * 86_400,
+    summary: 'seconds for which a node keeps the entries of the change feed',
+  }),
+  'changes-max-size': memory({
+    initial: 1024 ** 3,
+    summary: "maximum size of a node's entries of the change feed; 0: no limit",
+  }),
   'index-backfill-rate': integer({
     initial: 50_000,
     min: 1,

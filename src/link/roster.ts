@@ -4,7 +4,7 @@
  * they have forgotten. Both sets only grow, and a forgotten centre is never a peer again.
  */
 
-import { isOnlyOrdered, type Policy } from '../cluster/policy.ts';
+import { isOnlyAdditive, type Policy } from '../cluster/policy.ts';
 import type { CentreId } from '../keyspace/rows/centre.ts';
 import { actorsClash } from '../keyspace/versions/version.ts';
 import { type CentreRecord, idText, NO_BEAT, type Peer, peerOf, withPeer } from './centre-record.ts';
@@ -21,7 +21,7 @@ export function linkedPolicies(policies: readonly Policy[]): string {
   const linked = policies.filter(({ conflict }) => conflict === 'crdt' || conflict === 'siblings');
   // A longer prefix takes its keys out of a linked one.
   const relevant = policies.filter(
-    (policy) => !isOnlyOrdered(policy) && linked.some((each) => policy.prefix.startsWith(each.prefix)),
+    (policy) => !isOnlyAdditive(policy) && linked.some((each) => policy.prefix.startsWith(each.prefix)),
   );
   const texts = relevant.map(({ prefix, conflict = 'register' }) => `${JSON.stringify(prefix)} ${conflict}`);
   return texts.toSorted().join(', ');

@@ -10,6 +10,7 @@ import { blockingModule } from '../modules/blocking/module.ts';
 import { clusterFacadeModule } from '../modules/cluster-facade/module.ts';
 import { clusterLogModule } from '../modules/cluster-log/module.ts';
 import { coordinatorModule } from '../modules/coordinator/module.ts';
+import { changesModule } from '../modules/changes/module.ts';
 import { deletionsModule } from '../modules/deletions/module.ts';
 import { eventualModule } from '../modules/eventual/module.ts';
 import { clusterEvictionModule } from '../modules/eviction/cluster-module.ts';
@@ -89,6 +90,7 @@ export const MODULES: readonly Module[] = [
   evictionModule,
   expiryModule,
   deletionsModule,
+  changesModule,
   linksModule,
   transferModule,
   consoleModule,

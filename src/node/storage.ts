@@ -102,8 +102,10 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
 export async function loadKeyspace({ engine, state, keyspace }: NodeStorage, log: Log): Promise<void> {
   await mending(engine, log, () => keyspace.indexes.load(mustRecount(engine)));
   await mending(engine, log, () => keyspace.order.load());
+  await mending(engine, log, () => keyspace.changeLog.load());
   if (!mustRecount(engine)) return;
   state.order?.rebuild();
+  state.changes?.markIncomplete();
   await mending(engine, log, async () => {
     log.warn('records were lost in a repair; counting the keys again');
     const { rows, isDurable } = await recountRows(engine, state, keyspace);

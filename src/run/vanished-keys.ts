@@ -27,6 +27,7 @@ export function announceExpiries(server: KeyAudience): void {
 
 /** Reports that this node has evicted the row with this physical key. */
 export function announceEviction(server: KeyAudience, head: Uint8Array): void {
+  server.keyspace.state.changes?.noteEviction(head);
   server.notify.evictedRow(server.keyspace, head);
   vanished(server, head);
 }

@@ -27,7 +27,7 @@ import { policyAt, policyReply } from './policy-words.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
 import { container, FAST, integerOf, plainRow, type PlainRow } from './server-row.ts';
 import { LEVEL, REPLICAS } from '../commands/syntax-words.ts';
-import { isOnlyOrdered, type Policy } from '../cluster/policy.ts';
+import { isOnlyAdditive, type Policy } from '../cluster/policy.ts';
 import type { Server } from '../run/server-state.ts';
 
 const NO_CLUSTER = 'ERR this node is not in a cluster';
@@ -141,13 +141,14 @@ async function changePolicies(
 
 async function setPolicy(_view: View, args: Args, { server }: ServerContext): Promise<Reply> {
   const policy = policyAt(args, 2);
-  const { conflict, evictable, ordered, prefix: _prefix, ...others } = policy;
+  const { conflict, evictable, ordered, changes, prefix: _prefix, ...others } = policy;
   const isStandalone = server.rows === undefined;
-  // Without replicas, a policy can only link keys with other centres, make them evictable or ordered, or
-  // exempt a longer prefix.
+  // Without replicas, a policy can only link keys with other centres, make them evictable or ordered,
+  // record their changes, or exempt a longer prefix.
   if (isStandalone && Object.keys(others).length > 0) throw new CommandError(NO_CLUSTER);
+  if (changes === true) await enableFeature(server.keyspace.features, 'change-feed');
   if (ordered === true) await enableFeature(server.keyspace.features, 'ordered-prefixes');
-  if (conflict === 'crdt' || (isStandalone && !isOnlyOrdered(policy)))
+  if (conflict === 'crdt' || (isStandalone && !isOnlyAdditive(policy)))
     await enableFeature(server.keyspace.features, 'linked');
   if (evictable === true) await enableFeature(server.keyspace.features, 'evictable-prefixes');
   return await changePolicies(server, (before) => [...before.filter((each) => each.prefix !== policy.prefix), policy]);
@@ -190,10 +191,10 @@ const POLICY_ROWS: readonly PlainRow[] = [
   {
     name: 'set',
     arity: -4,
-    syntax: `prefix [LEVEL (${LEVEL})] ${REPLICAS} [CONFLICT (REGISTER|SIBLINGS|CRDT)] [TTL milliseconds:i] [EVICTABLE] [ORDERED]`,
+    syntax: `prefix [LEVEL (${LEVEL})] ${REPLICAS} [CONFLICT (REGISTER|SIBLINGS|CRDT)] [TTL milliseconds:i] [EVICTABLE] [ORDERED] [CHANGES]`,
     flags: ['admin'],
     since: '0.1.0',
-    summary: 'Sets the policy of the keys with a prefix: LEVEL, R, W, CONFLICT, TTL, EVICTABLE, ORDERED.',
+    summary: 'Sets the policy of the keys with a prefix: LEVEL, R, W, CONFLICT, TTL, EVICTABLE, ORDERED, CHANGES.',
     run: setPolicy,
   },
   {
@@ -293,7 +294,7 @@ export const levelCommands: readonly ServerCommand[] = [
     summary: 'Manages the policies of key prefixes.',
     subcommands: POLICY_ROWS.map((row) => plainRow('server', row)),
     help: [
-      'SET <prefix> [LEVEL <level>] [R <owners>] [W <owners>] [CONFLICT register|siblings|crdt] [TTL <ms>] [EVICTABLE] [ORDERED]',
+      'SET <prefix> [LEVEL <level>] [R <owners>] [W <owners>] [CONFLICT register|siblings|crdt] [TTL <ms>] [EVICTABLE] [ORDERED] [CHANGES]',
       '    Sets the policy of the keys with this prefix; the longest matching prefix applies.',
       'GET <prefix>',
       '    Returns the policy of a prefix.',

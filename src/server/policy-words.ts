@@ -38,6 +38,10 @@ function optionAt(args: Args, i: number, policy: Writable<Policy>): number {
     policy.evictable = true;
     return i + 1;
   }
+  if (name === 'CHANGES') {
+    policy.changes = true;
+    return i + 1;
+  }
   if (name === 'ORDERED') {
     policy.ordered = true;
     return i + 1;
@@ -74,5 +78,6 @@ export function policyReply(policy: Policy): Reply {
   if (policy.ttlMs !== undefined) entries.push(['ttl', policy.ttlMs]);
   if (policy.evictable === true) entries.push(['evictable', 1]);
   if (policy.ordered === true) entries.push(['ordered', 1]);
+  if (policy.changes === true) entries.push(['changes', 1]);
   return new MapReply(entries);
 }

@@ -69,6 +69,11 @@ export class ServerClient {
     return (await this.server.call(...words)) as BytesAnswer;
   }
 
+  /** Like `callForBytes`, for a command with any number of arguments. */
+  async callListForBytes(words: readonly string[]): Promise<BytesAnswer> {
+    return (await this.server.callList(words)) as BytesAnswer;
+  }
+
   close(): void {
     this.server.close();
   }

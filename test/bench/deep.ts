@@ -221,7 +221,9 @@ class DeepRun {
       await this.step('warming up', FIRST_RATE);
     }
     const p99At = (perSecond: number): Promise<number> => {
-      if (cache === 'cold') server.dropPageCache();
+      // Some virtual machines reclaim idle pages within seconds, although they have free memory.
+      if (cache === 'warm') server.warmPageCache();
+      else server.dropPageCache();
       return this.step(cache, perSecond);
     };
     const rate = await highestRate(FIRST_RATE, async (perSecond) => {

@@ -20,6 +20,7 @@
  *     cluster            three nodes beside one redis-server and beside three
  *     app                one connection of ioredis and of node-redis, on every shape, with and without delay
  *     order              what the order of pipelined commands costs at three and five nodes
+ *     changes            what the change feed adds to a write, and the lag of a consumer and of an archive
  *     ranges             ranges in an ordered prefix on one node and on three, and what the order adds to a new key
  *     shards             --shards 2 beside one process: CPU of an operation, with cluster-aware and plain clients
  *     waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
@@ -57,6 +58,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   cluster: () => import('./cluster.ts'),
   app: () => import('./app.ts'),
   order: () => import('./order.ts'),
+  changes: () => import('./changes.ts'),
   ranges: () => import('./ranges.ts'),
   shards: () => import('./shards.ts'),
   waiting: () => import('./waiting.ts'),
@@ -94,6 +96,7 @@ const HELP = `npm run bench -- [MODE] [options]
   cluster            three nodes beside one redis-server and beside three
   app                one connection of ioredis and of node-redis, on every shape, with and without delay
   order              what the order of pipelined commands costs at three and five nodes
+  changes            what the change feed adds to a write, and the lag of a consumer and of an archive
   ranges             ranges in an ordered prefix on one node and on three, and what the order adds to a new key
   shards             --shards 2 beside one process: CPU of an operation, by the kind of client
   waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken

@@ -123,6 +123,22 @@ export const OPERATOR_STOPS: Stops = {
     await tour.play('KEYS gone:* => [gone:2]');
   },
 
+  async 'the change feed'(tour) {
+    await tour.play('KV.POLICY SET fed: CHANGES => OK\nSET fed:1 news => OK\nKV.CHANGES START PREFIX fed: => …');
+    const line = [
+      'changes',
+      '--server',
+      tour.cluster.node(0).address,
+      '--prefix',
+      'fed:',
+      '--copy',
+      '--values',
+      '--no-follow',
+    ];
+    assert.match(await eventually(() => succeeds(...line)), /"key":"fed:1".*"value":"news"/);
+    await tour.play('KV.POLICY DEL fed: => 1');
+  },
+
   async eviction(tour) {
     await tour.play('KV.POLICY SET cache: EVICTABLE => OK\nMSET cache:1 a cache:2 b => OK');
     await tour.configure('eviction yes maxmemory-policy allkeys-lru maxmemory 1');

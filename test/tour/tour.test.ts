@@ -11,7 +11,8 @@ import { migrateFromRedis, OPERATOR_STOPS } from './operator-stops.ts';
 import { Tour } from './tour.ts';
 
 /** Only nodes and tools send the first seven, and the last two are for emergencies. test/docs/ runs an example of each. */
-const WITHOUT_STOP = /^kv\.(?:backup|restore|xrestore|vrestore|deliver|delolder|linkread|linkwrite|kill|forgetcentre)$/;
+const WITHOUT_STOP =
+  /^kv\.(?:backup|restore|xrestore|vrestore|deliver|delolder|changeread|linkread|linkwrite|kill|forgetcentre)$/;
 
 const STOP_TIMEOUT_MS = 90_000;
 

@@ -27,7 +27,7 @@ export const listCommand = commandsOf('list');
 export const listDoc = docsOf('list');
 
 /** Position of a new list's first element. */
-const MIDDLE = 2 ** 52;
+export const MIDDLE = 2 ** 52;
 
 const POSITION_BYTES = 8;
 
@@ -49,6 +49,11 @@ export class List {
 
   get length(): number {
     return this.elements.count;
+  }
+
+  /** The keys of the first and the last element. */
+  get ends(): [Uint8Array, Uint8Array] {
+    return [positionKey(this.first), positionKey(this.first + this.length - 1)];
   }
 
   /** The element at an index in [0, length), valid until the tick ends. Throws `Miss`. */

@@ -1,7 +1,7 @@
 /** Decides which keys are linked with other centres, from the policies that this node knows. */
 
 import { bytesOf } from '../../util/bytes.ts';
-import { isOnlyOrdered, type Policy } from '../../cluster/policy.ts';
+import { isOnlyAdditive, type Policy } from '../../cluster/policy.ts';
 import type { Centre } from '../rows/centre.ts';
 import {
   type Head,
@@ -56,7 +56,7 @@ export class LinkedKeys {
     this.epoch = epoch;
     if (policies === this.policies) return;
     this.policies = policies;
-    const deciding = policies.filter((policy) => !isOnlyOrdered(policy));
+    const deciding = policies.filter((policy) => !isOnlyAdditive(policy));
     const prefixes = deciding.map(({ prefix, conflict }): Prefix => ({
       plain: bytesOf(prefix),
       escaped: escapedPrefix(prefix),

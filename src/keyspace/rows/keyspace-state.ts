@@ -13,6 +13,7 @@
  * "cells…"     cells that no head refers to any more: see cell-garbage.ts
  * "fields…"    hashes whose fields have deadlines: see deadline-index.ts
  * "unsent…"    linked rows that a peer lacks, and "cuts…", those with garbage: see linked/link-index.ts
+ * "change…"    the change log: see changes/change-entry.ts
  * "dropped"    u16 BE each: slots whose rows the same batch has removed from this node
  * ```
  */
@@ -38,7 +39,7 @@ import {
   writeStamp,
 } from './row-key.ts';
 import { RowCounts } from './row-counts.ts';
-import type { DerivedEntries, IndexHook, OrderHook } from './row-writer.ts';
+import type { ChangeHook, DerivedEntries, IndexHook, OrderHook } from './row-writer.ts';
 import {
   decodeMarkRecord,
   encodeMarkRecord,
@@ -98,6 +99,8 @@ export class KeyspaceState {
   indexes: IndexHook | undefined = undefined;
   /** Undefined while the node has no ordered prefix. */
   order: OrderHook | undefined = undefined;
+  /** Undefined while no policy turns the change feed on. */
+  changes: ChangeHook | undefined = undefined;
   /** The entries of both indexes and ordered prefixes. */
   readonly derived: DerivedEntries = {
     markStale: (slots) => {

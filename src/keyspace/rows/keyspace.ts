@@ -36,6 +36,7 @@ import { LinkedKeys } from '../linked/linked-keys.ts';
 import type { Timers } from '../../env/env.ts';
 import { hook, Hooks } from '../../util/hooks.ts';
 import { Emitter } from '../../util/emitter.ts';
+import { ChangeLog } from '../changes/change-log.ts';
 import { KeyOrder } from '../order/key-order.ts';
 
 /** Physical databases are one byte; number 255 is for Kvorum's own rows. */
@@ -63,6 +64,7 @@ export class Keyspace {
   private readonly actor: number;
   readonly indexes: LocalIndexes;
   readonly order: KeyOrder;
+  readonly changeLog: ChangeLog;
   readonly expected: ExpectedRows;
   private readonly garbage: CellGarbage;
   private readonly expiry: LocalExpiry;
@@ -118,6 +120,7 @@ export class Keyspace {
     this.writer = new RowWriter(options.store, options.state);
     this.indexes = new LocalIndexes(options.store, options.state, (feature) => this.features.isOn(feature));
     this.order = new KeyOrder(options.store, options.state);
+    this.changeLog = new ChangeLog(options.store, options.state, options.hlc);
     this.garbage = new CellGarbage(options.store);
     this.expiry = new LocalExpiry(this, options.state);
   }
@@ -200,6 +203,8 @@ export class Keyspace {
     const { writer } = this;
     const { batch } = writer;
     if (this.state.indexes !== undefined && this.replacesIndexedDatabase(view)) this.indexes.rebuild();
+    // SWAPDB changes every key of two databases, and writes none of them.
+    if (view.databases !== undefined) this.state.changes?.markIncomplete();
     writer.clear();
     const flushStamp = view.flushes.size > 0 ? this.putFlush(batch, view.flushes) : 0;
     if (view.databases !== undefined) batch.put(DATABASES_KEY, view.databases);
@@ -375,6 +380,7 @@ export class Keyspace {
     if (left === 0 && this.state.countsAll && this.held.size === 0)
       batch.deleteRange(Uint8Array.of(0, 0), localKey(''));
     batch.put(FLUSH_KEY, marks);
+    this.state.changes?.putFlush(batch, databases, stamp);
     return stamp;
   }
 

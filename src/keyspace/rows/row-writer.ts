@@ -9,7 +9,8 @@
  * old value    its element is deleted, and the cells become garbage, unless the row still has them
  * head         BORN or DIED records the change in the number of rows
  * indexes      the expiry index entries are updated (deadline-index.ts), and so are the secondary indexes (`IndexHook`),
- *              the key order (`OrderHook`) and the indexes of linked rows (linked/link-index.ts)
+ *              the key order (`OrderHook`), the change log (`ChangeHook`) and the indexes of linked rows
+ *              (linked/link-index.ts)
  * ```
  *
  * Usage: call `clear`. For each row call `begin`, set the fields of `after`, call at most one method for the value, and
@@ -91,6 +92,22 @@ export interface OrderHook extends DerivedEntries {
   putFlush(batch: Batch, database: number): void;
 }
 
+/**
+ * Records which rows change (changes/change-log.ts). It reads nothing. All methods but `noteEviction` may throw
+ * `EngineError`.
+ */
+export interface ChangeHook {
+  /** `isCopy` says that a bulk copy has brought the row, which may have been unchanged for any length of time. */
+  putRow(batch: Batch, row: WrittenRow, isCopy: boolean): void;
+  /** Like `putRow`, for the row head[start, end), which becomes a short string without a deadline. */
+  putString(batch: Batch, head: Bytes, start: number, end: number, before: Head, after: Head): void;
+  /** Adds to the batch that a standalone node flushes these physical databases. */
+  putFlush(batch: Batch, databases: ReadonlySet<number>, stamp: number): void;
+  noteEviction(head: Bytes): void;
+  /** Records that the entries so far may be incomplete. */
+  markIncomplete(): void;
+}
+
 /** The part of the keyspace's state that the writer uses. */
 export interface WriterState {
   readonly firstDue: FirstDue;
@@ -98,6 +115,7 @@ export interface WriterState {
   /** Undefined while the node has no secondary index. */
   readonly indexes: IndexHook | undefined;
   readonly order: OrderHook | undefined;
+  readonly changes: ChangeHook | undefined;
   readonly onUnsent: Emitter<Parameters<UnsentListener>>;
 }
 
@@ -109,15 +127,17 @@ export class RowWriter implements WrittenRow {
   keyLength = 0;
   before = this.after;
   wasLive = false;
-  /** These two are set only for the secondary indexes. */
+  /** These two are set only for the secondary indexes and the change log. */
   string: Bytes | undefined = undefined;
   changes: CellChanges[] = [];
   /** How the batch changes the unsent marks of linked rows. */
   private markChanges: MarkChange[] = [];
   private readonly store: Store;
   private readonly state: WriterState;
+  private readonly isForCopies: boolean;
 
-  constructor(store: Store, state: WriterState) {
+  constructor(store: Store, state: WriterState, { isForCopies = false } = {}) {
+    this.isForCopies = isForCopies;
     this.batch = store.newBatch();
     this.store = store;
     this.state = state;
@@ -128,9 +148,7 @@ export class RowWriter implements WrittenRow {
     this.batch.clear();
     if (this.markChanges.length > 0) this.markChanges = [];
     this.state.counts.sizes?.beginBatch();
-    const { indexes } = this.state;
-    if (indexes === undefined) return;
-    indexes.beginBatch();
+    this.state.indexes?.beginBatch();
     this.forgetValue();
   }
 
@@ -205,7 +223,7 @@ export class RowWriter implements WrittenRow {
     after.flags |= headFlag.CELLS;
     after.generation = generation;
     const { stamp, actor } = after;
-    if (this.state.indexes !== undefined) this.changes.push(changes);
+    if (this.state.indexes !== undefined || this.state.changes !== undefined) this.changes.push(changes);
     putCellChanges(this.batch, { head, headLength: keyLength, generation, stamp, actor }, changes);
   }
 
@@ -256,8 +274,8 @@ export class RowWriter implements WrittenRow {
     if (isLinkedType(before.type) || isLinkedType(after.type))
       indexLinkedRow(batch, firstDue, { head: pooledCopy(key, 0, keyLength), before, after }, this.markChanges);
     if (isLive !== wasLive) this.state.order?.putKey(batch, key, 0, keyLength, isLive);
-    if (indexes === undefined) return;
-    indexes.putRow(batch, this);
+    this.state.changes?.putRow(batch, this, this.isForCopies);
+    indexes?.putRow(batch, this);
     this.forgetValue();
   }
 

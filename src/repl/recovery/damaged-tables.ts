@@ -123,6 +123,7 @@ export class DamagedTables {
       const mayReplace = !this.job.signal.aborted && this.mayHeal(table);
       // The damaged SSTable may hold entries of indexes or ordered prefixes, or tombstones of such entries.
       if (mayReplace) state.derived.rebuild();
+      if (mayReplace) state.changes?.markIncomplete();
       isReplaced = mayReplace;
     } finally {
       if (!isReplaced) await store.endSalvage(saved, false);

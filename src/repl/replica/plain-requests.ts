@@ -183,6 +183,7 @@ export class PlainRequests {
     if (before.type === rowType.DELETED) state.order?.putKey(this.batch, bytes, nameStart, nameEnd, true);
     remembered.noteOtherWrites();
     try {
+      state.changes?.putString(this.batch, bytes, nameStart, nameEnd, before, head);
       this.sequence = this.store.write(this.batch);
     } catch (thrown) {
       if (!(thrown instanceof EngineError)) throw thrown;

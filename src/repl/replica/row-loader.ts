@@ -58,7 +58,7 @@ export class RowLoader implements RowListener {
 
   constructor(options: RowLoaderOptions) {
     this.options = options;
-    this.writer = new RowWriter(options.store, options.state);
+    this.writer = new RowWriter(options.store, options.state, { isForCopies: true });
     options.state.listen(this);
   }
 

@@ -8,7 +8,7 @@
 import { must } from '../../util/assert.ts';
 import { latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
-import { isOnlyOrdered, type Policy, policyOf } from '../../cluster/policy.ts';
+import { isOnlyAdditive, type Policy, policyOf } from '../../cluster/policy.ts';
 import type { Config } from '../../config/config.ts';
 import {
   type Level,
@@ -69,7 +69,7 @@ export class ClusterLevels implements RowPolicies {
   private get deciding(): readonly Policy[] {
     const { policies } = this;
     if (policies !== this.filtered.from)
-      this.filtered = { from: policies, kept: policies.filter((each) => !isOnlyOrdered(each)) };
+      this.filtered = { from: policies, kept: policies.filter((each) => !isOnlyAdditive(each)) };
     return this.filtered.kept;
   }
 

@@ -11,6 +11,7 @@ import { collections, type CompanyName, drawLargeValues, type EpisodeName, type 
 import { type Setting, settingOf } from '../link/scene.ts';
 
 /** The share of the seeds that have each company, except for `deletions`, `filters`, `vectors` and those of `drawLargeValues`. */
+/** The share of the seeds that have each company, except for those below and those of `drawLargeValues`. */
 const COMPANY_CHANCES = {
   tallies: 0.55,
   pipelines: 0.4,
@@ -32,6 +33,7 @@ const RANGES_CHANCE = 0.35;
 const DELETIONS_CHANCE = 0.25;
 const FILTERS_CHANCE = 0.1;
 const VECTORS_CHANCE = 0.15;
+const CHANGES_CHANCE = 0.25;
 const SPREAD_CHANCE = 0.3;
 
 export function hasLinkedCentres(seed: number): boolean {
@@ -72,6 +74,7 @@ export function drawCombination(seed: number): Partial<Swarm> {
   if (new Prng(seed).split('deletions').chance(DELETIONS_CHANCE)) drawn.push('deletions');
   if (new Prng(seed).split('filters').chance(FILTERS_CHANCE)) drawn.push('filters');
   if (new Prng(seed).split('vectors').chance(VECTORS_CHANCE)) drawn.push('vectors');
+  if (new Prng(seed).split('changes').chance(CHANGES_CHANCE)) drawn.push('changes');
   // These two episodes need transactions to judge. Without a majority nothing is evicted, so a minority could not write.
   const needsAccounts = episodes.includes('shrink') || episodes.includes('backup');
   const companies = [...new Set([...drawn, ...(needsAccounts ? (['accounts'] as const) : [])])].filter(

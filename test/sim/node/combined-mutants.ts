@@ -13,6 +13,28 @@ export interface CombinedMutant extends Patch {
 }
 
 export const combinedMutants: Readonly<Record<string, CombinedMutant>> = {
+  feedSkipsEntries: {
+    why: "a consumer's cursor passes the entries that did not fit into a page",
+    file: 'modules/changes/log-page.js',
+    find: 'page.upTo = entry.position - 1;',
+    replace: 'page.isCut = true;',
+    needs: 'changes',
+  },
+  feedSkipsExpiry: {
+    why: 'a key that expires gets no entry in the change log, because its modification version stays the same',
+    file: 'keyspace/changes/row-change.js',
+    find: 'if (!wasLive)\n',
+    replace: 'if (true)\n',
+    needs: 'changes',
+  },
+  feedShowsUnchosen: {
+    why: 'the feed shows what one replica has, whether or not that was chosen',
+    file: 'modules/changes/chosen-reads.js',
+    find: 'rows.runUncounted(client, words)',
+    replace: 'rows.runUncounted(client, words, () => ONE)',
+    also: { file: 'modules/changes/chosen-reads.js', find: 'import { QUORUM }', replace: 'import { ONE, QUORUM }' },
+    needs: 'changes',
+  },
   deletesLaterWrites: {
     why: 'a deletion by prefix also takes the keys that were written after its reply',
     file: 'modules/deletions/commands.js',

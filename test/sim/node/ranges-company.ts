@@ -30,7 +30,9 @@ export class RangesCompany extends Company {
     const { random } = this;
     if (random.chance(0.04)) {
       const prefix = random.pick(PREFIXES);
-      const change = random.chance(0.6) ? ['SET', prefix, 'ORDERED'] : ['DEL', prefix];
+      const keepsFeed = prefix === '' && this.world.swarm.companies?.includes('changes') === true;
+      const options = [...(random.chance(0.6) ? ['ORDERED'] : []), ...(keepsFeed ? ['CHANGES'] : [])];
+      const change = options.length > 0 ? ['SET', prefix, ...options] : ['DEL', prefix];
       await talker.ask([['KV.POLICY', ...change]], { refusal: /^-/ });
     } else await this.write(talker);
     if (random.chance(0.5)) talker.move();

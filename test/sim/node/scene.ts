@@ -39,6 +39,7 @@ import { TokensCompany } from './tokens-company.ts';
 import { Purging } from './purging.ts';
 import { Episodes } from './episodes.ts';
 import { FiltersCompany } from './filters-company.ts';
+import { ChangesCompany } from './changes-company.ts';
 import { VectorsCompany } from './vectors-company.ts';
 import { DeletionsCompany } from './deletions-company.ts';
 import { FlushesCompany } from './flushes-company.ts';
@@ -108,6 +109,7 @@ const companyOf = {
   deletions: DeletionsCompany,
   filters: FiltersCompany,
   vectors: VectorsCompany,
+  changes: ChangesCompany,
   flushes: FlushesCompany,
   pieces: PiecesCompany,
   churn: ChurnCompany,

@@ -32,6 +32,7 @@ export type CompanyName =
   | 'deletions'
   | 'filters'
   | 'vectors'
+  | 'changes'
   | 'queries'
   | 'policies'
   | 'cache';

@@ -31,6 +31,9 @@ export interface TalkerWorld {
     readonly sticky: number;
     readonly padding: number;
     readonly tag: string;
+    readonly companies?: readonly string[];
+    readonly episodes?: readonly string[];
+    readonly appendfsync?: string;
   };
   readonly targets: readonly string[];
   isOpen(): boolean;

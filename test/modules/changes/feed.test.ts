@@ -1,0 +1,267 @@
+/** The change feed on real servers, through `kvorum/client` and `kvorum changes`. */
+
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { Redis } from 'ioredis-5';
+import { createClient } from 'redis';
+import { type Change, type ChangeOptions, type KeyWrite, withKvorum } from '../../../src/client/index.ts';
+import { Prng } from '../../sim/prng.ts';
+import { startCluster } from '../../support/cluster-process.ts';
+import { long } from '../../support/long-tests.ts';
+import { kvorum, succeeds } from '../../support/run-tool.ts';
+import { scratch } from '../../support/scratch.ts';
+import { type ServerProcess, type StartOptions, startKvorum } from '../../support/server-process.ts';
+import { eventually } from '../../support/until.ts';
+import { contentsOf, differences, Mirror } from './mirror.ts';
+import { randomWrite } from './random-writes.ts';
+
+function connect(t: TestContext, { port }: ServerProcess) {
+  const client = withKvorum(new Redis({ host: '127.0.0.1', port, retryStrategy: () => null }));
+  t.after(() => client.disconnect());
+  return client.on('error', () => undefined);
+}
+type Client = ReturnType<typeof connect>;
+
+async function serve(t: TestContext, options: StartOptions = {}): Promise<ServerProcess> {
+  const server = await startKvorum(options);
+  t.after(() => server.stop());
+  return server;
+}
+
+/** Returns a function that reads the changes since its last call. */
+async function consumer(client: Client, options: ChangeOptions = {}): Promise<(at?: Client) => Promise<Change[]>> {
+  let cursor = (await client.kv.changes(options).next()).value?.cursor;
+  return async (at = client) => {
+    const changes: (readonly Change[])[] = [];
+    for await (const page of at.kv.changes({ values: true, ...options, cursor, follow: false })) {
+      changes.push(page.changes);
+      ({ cursor } = page);
+    }
+    return changes.flat();
+  };
+}
+
+const summary = (changes: Change[]): string[] =>
+  changes.map((each) => `${each.kind} ${each.db} ${'key' in each ? each.key : '*'}`);
+
+async function mirrorRandomWrites(
+  clients: readonly Client[],
+  rounds: number,
+  during: (round: number) => unknown,
+): Promise<void> {
+  const random = new Prng(1);
+  const ask = async (database: number, [name = '', ...words]: string[]): Promise<unknown> => {
+    const client = random.pick(clients);
+    return (await Promise.all([client.select(database), client.call(name, words)]))[1];
+  };
+  const write = (): Promise<unknown> => ask(Number(random.chance(0.1)), randomWrite(random));
+  for (let i = 0; i < 100; i++) await write();
+  const halves = [
+    [0, 8_191],
+    [8_192, 16_383],
+  ] as const;
+  const readers = await Promise.all(
+    halves.map((slots) => consumer(random.pick(clients), { slots, copy: true, pageSize: 200 })),
+  );
+  const mirror = new Mirror();
+  for (let round = 0; round < rounds; round++) {
+    await during(round);
+    for (let i = 0; i < 40; i++) await write();
+    await eventually(async () => {
+      for (const read of readers) for (const change of await read(random.pick(clients))) mirror.apply(change);
+      assert.deepEqual(differences(mirror.contents, await contentsOf(ask, [0, 1])), []);
+    });
+  }
+}
+
+void test('the change feed of one node', async (outer) => {
+  const server = await serve(outer);
+  const client = connect(outer, server);
+
+  await outer.test('it is off until a policy turns it on, and then records only that prefix', async () => {
+    await assert.rejects(consumer(client), /change feed is off.*KV.POLICY SET/);
+    await client.call('KV.POLICY', 'SET', 'a:', 'CHANGES');
+    await assert.rejects(consumer(client), /change feed is off/);
+    const read = await consumer(client, { prefix: 'a:1' });
+    await client.mset('a:1', 'old', 'a:2', 'x', 'b:1', 'x');
+    await client.set('a:1', 'new');
+    assert.deepEqual(
+      ((await read()) as KeyWrite<string>[]).map(({ key, value }) => [key, value]),
+      [['a:1', 'new']],
+    );
+    await client.call('KV.POLICY', 'DEL', 'a:');
+    await client.call('KV.POLICY', 'SET', '', 'CHANGES');
+    await assert.rejects(read(), /NOCURSOR/);
+  });
+
+  await outer.test('two consumers that share the slots rebuild all types', () =>
+    mirrorRandomWrites(
+      [connect(outer, server)],
+      16,
+      (round) => round === 11 && client.multi().flushdb().set('later', 'x').exec(),
+    ),
+  );
+
+  await outer.test('deletions, expiries, evictions and flushes have their kinds', async () => {
+    await client.flushall();
+    const read = await consumer(client, { values: false });
+    await client
+      .pipeline()
+      .set('deleted', 'x')
+      .del('deleted')
+      .set('expired', 'x', 'PX', 1)
+      .set('evicted', 'x', 'EX', 900)
+      .set('flushed', 'x')
+      .exec();
+    await eventually(async () => assert.equal(await client.dbsize(), 2));
+    await client.config('SET', 'eviction', 'yes', 'maxmemory-policy', 'volatile-lru', 'maxmemory', '1');
+    await eventually(async () => assert.equal(await client.dbsize(), 1));
+    await client.config('SET', 'eviction', 'no', 'maxmemory', '0');
+    await client.flushall();
+    assert.deepEqual(summary(await read()), ['flush 0 *', 'del 0 deleted', 'expired 0 expired', 'evicted 0 evicted']);
+  });
+
+  await outer.test('a large value comes in parts, and then only its changed elements', async () => {
+    const read = (await consumer(client)) as () => Promise<KeyWrite<string>[]>;
+    await client.rpush('list', ...Array.from({ length: 2_500 }, (_, i) => i));
+    const parts = (await read()).map(({ replace, more, elements }) => [replace, more, elements?.length]);
+    assert.deepEqual(parts, [
+      [true, true, 1_000],
+      [false, true, 1_000],
+      [false, false, 500],
+    ]);
+    await client.pipeline().ltrim('list', 1_000, -1).lset('list', 1, 'x').exec();
+    assert.deepEqual(
+      (await read()).map(({ first, last, elements }) => [first, last, elements]),
+      [['1000', '2499', [['1001', 'x']]]],
+    );
+    await client.setrange('bits', 2 ** 21, 'ab');
+    await read();
+    await client.setrange('bits', 2 ** 21 + 1, '\0');
+    assert.deepEqual(
+      (await read()).map(({ length, elements }) => [length, elements]),
+      [[2 ** 21 + 2, [[`${2 ** 21}`, 'a\0']]]],
+    );
+  });
+
+  await outer.test('a read waits for a change, also with node-redis and RESP3', async (t) => {
+    const other = withKvorum(
+      await createClient({ socket: { host: '127.0.0.1', port: server.port }, RESP: 3 }).connect(),
+    );
+    t.after(() => other.destroy());
+    const pages = other.kv.changes({ values: true });
+    const cursor = String((await pages.next()).value?.cursor);
+    const blocked = connect(t, server).call('KV.CHANGES', 'READ', cursor, 'BLOCK', 0);
+    assert.deepEqual(((await client.call('KV.CHANGES', 'READ', cursor, 'BLOCK', 100)) as unknown[]).at(-1), []);
+    await client.call('JSON.SET', 'document', '$', '{"a": 1}');
+    assert.match(String(await blocked), /document/);
+    assert.match(
+      JSON.stringify((await pages.next()).value?.changes),
+      /"type":"ReJSON-RL","expires":null,"value":"{\\"a\\":1}"/,
+    );
+  });
+
+  await outer.test("a user sees only the keys that it may read, even with another's cursor", async (t) => {
+    await client.call('ACL', 'SETUSER', 'reader', 'on', '>secret', '%R~open:*', '%W~*', '+@read');
+    const reader = connect(t, server);
+    await reader.ping();
+    await reader.auth('reader', 'secret');
+    const cursor = String(await client.call('KV.CHANGES', 'START'));
+    await client.sadd(
+      'closed',
+      Array.from({ length: 1_500 }, (_, i) => i),
+    );
+    const unfinished = (await client.kv.changes({ cursor, values: true }).next()).value;
+    assert.equal(unfinished?.more, true);
+    await client.set('open:1', 'x');
+    for (const each of [cursor, unfinished.cursor]) {
+      const seen: string[] = [];
+      for await (const { changes } of reader.kv.changes({ cursor: each, values: true, follow: false }))
+        seen.push(...summary([...changes]));
+      assert.deepEqual(seen, ['set 0 open:1']);
+    }
+    assert.deepEqual(summary(await (await consumer(reader, { copy: true }))()), ['copy 0 open:1']);
+  });
+
+  await outer.test('bad input gets an error', async () => {
+    const cursor = String(await client.call('KV.CHANGES', 'START'));
+    for (const wrong of [
+      '',
+      '0',
+      cursor.slice(0, -2),
+      `${cursor.slice(0, 20)}${cursor[20] === 'B' ? 'C' : 'B'}${cursor.slice(21)}`,
+    ])
+      await assert.rejects(client.call('KV.CHANGES', 'READ', wrong), /invalid cursor/);
+    await assert.rejects(client.call('KV.CHANGES', 'READ', cursor, 'COUNT', 0), /COUNT/);
+    await assert.rejects(client.call('KV.CHANGES', 'START', 'SLOTS', 5, 4), /slot/);
+    await assert.rejects(client.call('KV.CHANGEREAD', 'list', 'x'), /syntax/);
+    await client.swapdb(2, 3);
+    await assert.rejects(client.call('KV.CHANGES', 'READ', cursor), /NOCURSOR/);
+  });
+
+  await outer.test('a log is trimmed to its limits, which ends only the cursors that have fallen behind', async () => {
+    const logBytes = async (): Promise<number> =>
+      Number(/changes_log_bytes:(\d+)/.exec(await client.info('changes'))?.[1]);
+    const behind = await consumer(client);
+    await client.mset(Array.from({ length: 500 }, (_, i) => [`many:${i}`, 'x']).flat());
+    const [near, slow] = [await consumer(client), await consumer(client)];
+    await client.set('last', 'x');
+    await client.config('SET', 'changes-max-size', '4000');
+    await eventually(async () => assert.ok(Math.abs((await logBytes()) - 3_750) < 250));
+    await assert.rejects(behind(), /NOCURSOR some changes/);
+    assert.deepEqual(summary(await near()), ['set 0 last']);
+    await client.config('SET', 'changes-retention', '1');
+    await eventually(async () => assert.equal(await logBytes(), 0));
+    await assert.rejects(slow(), /NOCURSOR/);
+    assert.deepEqual(await near(), []);
+  });
+});
+
+void test(
+  'kvorum changes continues from its file after a crash, and when the node has become a cluster',
+  long(),
+  async (t) => {
+    const directory = scratch();
+    const file = join(scratch(), 'cursor');
+    const line = ({ address }: ServerProcess): string[] => [
+      'changes',
+      '--server',
+      address,
+      '--cursor-file',
+      file,
+      '--copy',
+      '--values',
+      '--no-follow',
+    ];
+    const first = await serve(t, { directory });
+    assert.equal((await kvorum(...line(first))).code, 1);
+    await connect(t, first).pipeline().set('old', Buffer.of(255)).call('KV.POLICY', 'SET', '', 'CHANGES').exec();
+    assert.match(await succeeds(...line(first)), /^{"kind":"copy".*"key":"old".*"value":{"base64":"\/w=="}}\s*$/);
+    await connect(t, first).set('new', 'text');
+    await first.kill();
+    const second = await serve(t, { directory, flags: ['--cluster-enabled', 'yes'] });
+    assert.match(await succeeds(...line(second)), /^{"kind":"set".*"key":"new".*"value":"text"}\s*$/);
+    assert.equal(await succeeds(...line(second)), '');
+    assert.equal((await kvorum(...line(second), '--prefix', 'other')).code, 2);
+    assert.equal((await kvorum(...line(await serve(t)))).code, 3);
+    writeFileSync(file, 'something else');
+    assert.match((await kvorum(...line(second))).stderr, /has no cursor/);
+    await second.kill();
+  },
+);
+
+void test('consumers rebuild the data of five nodes, across a flush and a killed node', long(), async (t) => {
+  const cluster = await startCluster({ nodes: 5, flags: ['--request-timeout', '20000'] });
+  t.after(() => cluster.stop());
+  const client = connect(t, cluster.node(0));
+  await eventually(() => client.call('KV.POLICY', 'SET', '', 'CHANGES'));
+  const clients = cluster.nodes.slice(0, 4).map((node) => connect(t, node));
+  await mirrorRandomWrites(clients, 8, async (round) => {
+    if (round === 2) await client.flushall();
+    if (round !== 5) return;
+    await cluster.node(4).kill();
+    for (const each of clients) await eventually(() => each.dbsize());
+  });
+});
