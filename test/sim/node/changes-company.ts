@@ -59,6 +59,7 @@ export class ChangesCompany extends Company {
   protected async turn(talker: Talker): Promise<void> {
     const { random } = this;
     await talker.sleep(random.below(100));
+    if (random.chance(0.05)) await talker.ask([['SET', `feed:brief${random.below(20)}`, 'x', 'PX', '600']]);
     await talker.ask([random.chance(0.25) ? ['APPEND', GROWING, `${random.below(1e6)},`] : randomWrite(random)]);
   }
 

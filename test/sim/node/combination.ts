@@ -10,7 +10,6 @@ import { calmNetwork } from './network-faults.ts';
 import { collections, type CompanyName, drawLargeValues, type EpisodeName, type Swarm, workloads } from './swarm.ts';
 import { type Setting, settingOf } from '../link/scene.ts';
 
-/** The share of the seeds that have each company, except for `deletions`, `filters`, `vectors` and those of `drawLargeValues`. */
 /** The share of the seeds that have each company, except for those below and those of `drawLargeValues`. */
 const COMPANY_CHANCES = {
   tallies: 0.55,

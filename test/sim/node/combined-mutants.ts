@@ -30,9 +30,13 @@ export const combinedMutants: Readonly<Record<string, CombinedMutant>> = {
   feedShowsUnchosen: {
     why: 'the feed shows what one replica has, whether or not that was chosen',
     file: 'modules/changes/chosen-reads.js',
-    find: 'rows.runUncounted(client, words)',
-    replace: 'rows.runUncounted(client, words, () => ONE)',
-    also: { file: 'modules/changes/chosen-reads.js', find: 'import { QUORUM }', replace: 'import { ONE, QUORUM }' },
+    find: 'import { QUORUM }',
+    replace: 'import { ONE as QUORUM }',
+    also: {
+      file: 'run/cluster/cluster-runner.js',
+      find: 'run.level = beyond(run.row) ?? QUORUM;',
+      replace: "run.level = command.name === 'kv.changeread' ? client.cluster.level : (beyond(run.row) ?? QUORUM);",
+    },
     needs: 'changes',
   },
   deletesLaterWrites: {
