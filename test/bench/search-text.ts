@@ -38,6 +38,12 @@ const SCHEMA = 'SCHEMA title TEXT WEIGHT 2 body TEXT category TAG SORTABLE price
 const VOCABULARY = 50_000;
 const CATEGORIES = 100;
 
+/**
+ * V8 optimises the code that runs once per query only after thousands of them. These use words that no row searches
+ * for.
+ */
+const WARM_UP_QUERIES = 8_000;
+
 /** Distinct words of two to four syllables. Some have an English ending, so that they have stems. */
 function vocabularyOf(random: Prng): string[] {
   const letter = (letters: string): string => letters.charAt(random.below(letters.length));
@@ -95,6 +101,7 @@ export async function text(
     return [...command, ...Object.entries(fields).flat()];
   });
   report(`TEXT, ${documents} documents: indexing, CPU µs per document`, fixed(us, 0));
+  for (let i = 1; i <= WARM_UP_QUERIES; i++) await peer.call('FT.SEARCH', 'texts', word(VOCABULARY - i));
   for (const [name, commandOf] of Object.entries(commandsOf(word))) {
     const reply = (await peer.call(...commandOf(0))) as readonly RespValue[];
     const results = typeof reply[0] === 'number' ? reply[0] : reply.length;
