@@ -44,19 +44,24 @@ const CASES: readonly Case[] = [
   },
 ];
 
+const WARM_UP_SETS = 50_000;
+const FIRST_REQUESTS = 3_000;
+
 type Load = Readonly<Record<'seconds' | 'clients' | 'pipeline', number>>;
 
 async function measureAll(server: ServerProcess, cases: readonly Case[], load: Load): Promise<Map<Case, Measured>> {
   const results = new Map<Case, Measured>();
   const client = await RawClient.connect({ port: server.port });
   try {
+    // Otherwise the first case, with which the others are compared, would pay for compiling the server.
+    await measureWords(server, { ...load, requests: WARM_UP_SETS, keys: 1e9, valueBytes: 1 }, ['-t', 'set']);
     for (const each of cases) {
       const words = each.command.replaceAll('#', '__rand_int__').split(' ');
       if (each.setup !== undefined) await client.call(...each.setup.split(' '));
       const reply = await client.call(...each.command.replaceAll('#', '1').split(' '));
       if (reply instanceof RespError && reply.message.includes('unknown command')) continue;
       const least = 4 * load.clients * load.pipeline;
-      let requests = least;
+      let requests = Math.max(least, FIRST_REQUESTS);
       // The first two runs warm the server up, and find how many requests fill the time.
       for (const nextSeconds of [load.seconds / 2, load.seconds, 0]) {
         const measured = await measureWords(server, { ...load, requests, keys: 1e9, valueBytes: 1 }, words);

@@ -78,6 +78,7 @@ for (const [family, size, count] of [
   ['BF', '0.01 70 EXPANSION 3', 1_000],
   ['BF', '0.01 5 EXPANSION 32768', 300],
   ['BF', '0.01 2000000', 2],
+  ['BF', '1e-100 1200', 1_200],
   ['CF', '50 BUCKETSIZE 3 EXPANSION 2', 1_000],
   ['CF', '1000000', 5],
 ] as const) {

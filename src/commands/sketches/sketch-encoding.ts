@@ -69,10 +69,22 @@ let gapStream: Uint8Array | undefined;
 /** Writes a range of the array as a string part. */
 export function* dumpRange(elements: Elements, start: number, length: number, target: DumpTarget): Sliced<void> {
   target.out.length(modulePart.STRING);
-  if (length <= WINDOW_BYTES) {
-    target.out.string(yield* readSliced(elements, start, length));
-    return;
+  const sample = yield* readSliced(elements, start, Math.min(length, WINDOW_BYTES));
+  const isSparse = elements.count * PIECE_BYTES < length / 2;
+  if (length <= WINDOW_BYTES) target.out.string(sample);
+  else if (isSparse || compressLzfPart(sample).length < sample.length) yield* dumpCompressed(elements, start, length, target);
+  else {
+    // Hashes spread evenly, so the rest would not shrink either.
+    target.out.length(length);
+    for (let done = 0; done < length; done += WINDOW_BYTES) {
+      const window = yield* readSliced(elements, start + done, Math.min(WINDOW_BYTES, length - done));
+      target.out.raw(window);
+      yield* target.restIfDue();
+    }
   }
+}
+
+function* dumpCompressed(elements: Elements, start: number, length: number, target: DumpTarget): Sliced<void> {
   const streams: Uint8Array[] = [];
   for (let at = start, end = start + length; at < end; at += WINDOW_BYTES) {
     let next = end;
