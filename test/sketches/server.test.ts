@@ -132,8 +132,8 @@ void test('filters have no false negatives after kill -9, missed writes and move
     items.push(...added);
     for (const { family, key } of filters) {
       const insert = family === 'BF' ? 'BF.INSERT' : 'CF.INSERTNX';
-      await eventually(() => call(node, insert, key, 'ITEMS', ...added), 60_000);
-      const found = await eventually(() => call(node, `${family}.MEXISTS`, key, ...items), 60_000);
+      await eventually(() => call(node, insert, key, 'ITEMS', ...added));
+      const found = await eventually(() => call(node, `${family}.MEXISTS`, key, ...items));
       assert.deepEqual(found, Array(items.length).fill(1));
     }
   };

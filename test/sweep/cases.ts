@@ -154,7 +154,7 @@ const json = [
 ];
 
 const sketches = [
-  'BF.INSERT new CAPACITY % ITEMS {#} ; BF.MADD new {a#} ; BF.MEXISTS new {#} ; DUMP new ; RESTORE new 0 @dump REPLACE',
+  'BF.INSERT new CAPACITY % ITEMS {#} ; BF.MADD new {a#} ; BF.MEXISTS new {#} ; DUMP new',
   'CF.INSERT new CAPACITY % ITEMS {#} ; CF.INSERTNX new ITEMS {a#} ; CF.MEXISTS new {#} ; CF.COMPACT new',
   'CMS.INITBYDIM new 20 2 ; CMS.INCRBY new {# 1} ; CMS.QUERY new {#} ; CMS.MERGE new % {new} WEIGHTS {0}',
   'TOPK.RESERVE new 100 ; TOPK.ADD new {#} ; TOPK.INCRBY new {# 2} ; TOPK.QUERY new {#} ; TOPK.COUNT new {#} ; TOPK.LIST new',

@@ -72,7 +72,8 @@ export function* dumpRange(elements: Elements, start: number, length: number, ta
   const sample = yield* readSliced(elements, start, Math.min(length, WINDOW_BYTES));
   const isSparse = elements.count * PIECE_BYTES < length / 2;
   if (length <= WINDOW_BYTES) target.out.string(sample);
-  else if (isSparse || compressLzfPart(sample).length < sample.length) yield* dumpCompressed(elements, start, length, target);
+  else if (isSparse || compressLzfPart(sample).length < sample.length)
+    yield* dumpCompressed(elements, start, length, target);
   else {
     // Hashes spread evenly, so the rest would not shrink either.
     target.out.length(length);
