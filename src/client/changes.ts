@@ -78,7 +78,7 @@ export async function* changePages<Value>(
   decode: (reply: unknown) => Value,
   options: ChangeOptions,
 ): AsyncGenerator<ChangePage<Value>, void> {
-  const { prefix = '', slots, copy = false, values = false, pageSize, follow = true, signal } = options;
+  const { prefix = '', slots, copy = false, values = false, pageSize, follow = true } = options;
   let { cursor } = options;
   if (cursor === undefined) {
     const share = slots === undefined ? [] : ['SLOTS', String(slots[0]), String(slots[1])];
@@ -90,7 +90,7 @@ export async function* changePages<Value>(
     ...(follow ? ['BLOCK', String(BLOCK_MS)] : []),
     ...(values ? ['VALUES'] : []),
   ];
-  while (signal?.aborted !== true) {
+  while (options.signal?.aborted !== true) {
     const page: ChangePage<Value> = pageIn(await send('KV.CHANGES', ['READ', cursor, ...flags]), decode);
     ({ cursor } = page);
     yield page;

@@ -84,7 +84,10 @@ export async function runChanges(argv: readonly string[], parts: ChangesParts): 
 
 async function printChanges(argv: readonly string[], parts: ChangesParts): Promise<void> {
   const { values, positionals } = parseLine(argv, flags);
-  if (values.help === true) return await parts.write(`${changesHelp}\n`);
+  if (values.help === true) {
+    await parts.write(`${changesHelp}\n`);
+    return;
+  }
   if (positionals.length > 0) throw new LineMistake(`unexpected argument '${positionals[0]}'`);
   const { 'cursor-file': file, prefix = '', part = '1/1' } = values;
   const slots = slotsOf(part);

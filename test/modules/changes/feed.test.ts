@@ -1,7 +1,10 @@
 /** The change feed on real servers, through `kvorum/client` and `kvorum changes`. */
 
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { spawn, spawnSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { isBuiltin } from 'node:module';
+import { fileURLToPath } from 'node:url';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Redis } from 'ioredis-5';
@@ -13,7 +16,7 @@ import { long } from '../../support/long-tests.ts';
 import { kvorum, succeeds } from '../../support/run-tool.ts';
 import { scratch } from '../../support/scratch.ts';
 import { type ServerProcess, type StartOptions, startKvorum } from '../../support/server-process.ts';
-import { eventually } from '../../support/until.ts';
+import { eventually, until } from '../../support/until.ts';
 import { contentsOf, differences, Mirror } from './mirror.ts';
 import { randomWrite } from './random-writes.ts';
 
@@ -265,3 +268,38 @@ void test('consumers rebuild the data of five nodes, across a flush and a killed
     for (const each of clients) await eventually(() => each.dbsize());
   });
 });
+
+void test(
+  "the manual's example keeps SQLite in step",
+  isBuiltin('node:sqlite') ? long() : { skip: 'it needs Node.js 22.13' },
+  async (t) => {
+    const root = fileURLToPath(new URL('../../../../', import.meta.url));
+    const file = JSON.stringify(join(scratch(), 'users.db'));
+    const [, example = ''] = /^```js\n(.*?)^```/ms.exec(readFileSync(`${root}docs/changes.md`, 'utf8')) ?? [];
+    const server = await serve(t);
+    const client = connect(t, server);
+    await client.pipeline().mset('user:1', 'a', 'user:2', 'b').call('KV.POLICY', 'SET', 'user:', 'CHANGES').exec();
+    const options = {
+      cwd: root,
+      env: { ...process.env, REDIS_URL: `redis://${server.address}` },
+      stdio: 'ignore',
+    } as const;
+    const child = spawn(
+      process.execPath,
+      ['--input-type=module', '--eval', example.replace("'users.db'", file)],
+      options,
+    );
+    t.after(() => child.kill());
+    const query = `new (require('node:sqlite').DatabaseSync)(${file}).prepare('SELECT value FROM users ORDER BY key').all().map((row) => row.value).join()`;
+    const untilValues = (values: string): Promise<void> =>
+      until(
+        `the table has ${values}`,
+        () => String(spawnSync(process.execPath, ['-p', query]).stdout).trim() === values,
+      );
+    await untilValues('a,b');
+    await client.pipeline().del('user:1').set('user:3', 'c').exec();
+    await untilValues('b,c');
+    await client.multi().flushall().set('user:4', 'd').exec();
+    await untilValues('d');
+  },
+);
