@@ -169,7 +169,8 @@ export class ByteReader {
   }
 
   f64(): number {
-    doubleBytes.set(this.raw(8));
+    double.setUint32(0, this.u32());
+    double.setUint32(4, this.u32());
     return double.getFloat64(0);
   }
 

@@ -77,6 +77,8 @@ const FIRST_RELEASE = {
   'index-options': 'next',
   /** Stores search indexes as segments, and answers with tables of their values: keyspace/segments/. */
   'search-segments': 'next',
+  /** Stores time series, and the index of their labels: commands/time-series/. */
+  'time-series': 'next',
   /** Stores vector sets: commands/vector-sets/. */
   'vector-sets': 'next',
   /** Stores filters and sketches: commands/sketches/. */
@@ -102,6 +104,7 @@ export const FEATURES = [
   'change-feed',
   'index-options',
   'search-segments',
+  'time-series',
   'vector-sets',
   'sketches',
 ] as const satisfies readonly Capability[];

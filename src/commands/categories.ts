@@ -31,6 +31,7 @@ export const CATEGORIES: readonly string[] = [
   'cms',
   'topk',
   'tdigest',
+  'timeseries',
 ];
 
 export function categoriesOf(command: CommandRow): readonly string[] {

@@ -79,6 +79,8 @@ export interface CommandDoc {
 export interface Context {
   /** Which version of RESP the client speaks. */
   readonly protocol: 2 | 3;
+  /** Encodes replies for the client's connection, if that speaks RESP (reply-rows.ts). */
+  readonly encode?: ((replies: readonly Reply[], protocol: 2 | 3) => readonly Uint8Array[]) | undefined;
   /** A script has called the command. */
   readonly isOfScript: boolean;
   /** Another server has run the command: it comes from the source of REPLICAOF, or from an append-only file. */
@@ -144,6 +146,8 @@ export interface Blocking {
   readonly target?: number;
   /** The reply when a row is deleted (DELETED) or has another type; default: continue waiting. */
   gone?(type: RowType): Reply;
+  /** The read that gives the reply after the timeout instead, for the arguments with which the command has waited. */
+  atTimeout?(args: Args): Args;
   /** Translates an error of a try for the waiting client. */
   failed?(error: ErrorReply): ErrorReply;
   /** The arguments to wait with, if they depend on the present moment (`$`). Called right after `run` found nothing. */
@@ -193,6 +197,8 @@ export interface CommandRow {
   readonly needsUnsharedRows?: boolean;
   /** It reads rows that its arguments do not name: always (MOVE), perhaps (scripts), or if they say so (SORT_RO). */
   readonly meetsOtherRows?: 'always' | 'perhaps' | ((args: Args) => boolean);
+  /** It sometimes writes rows that the value of its key names (TS.ADD). Only then does it run as a transaction. */
+  readonly followsReferences?: true;
   /** For access `overwrite`: whether these arguments make it look at the old value after all (SET with NX or GET). */
   readonly looksAtOldValue?: (args: Args) => boolean;
   /** With no arguments but a key and a value it sets the key to this string, whatever it was, and answers OK (SET). */

@@ -7,6 +7,7 @@
  */
 
 import type { StagedElement } from '../keyspace/cells/elements.ts';
+import { keyText } from '../keyspace/rows/row-key.ts';
 import type { Row } from '../keyspace/rows/row.ts';
 import type { Args } from './args.ts';
 
@@ -60,11 +61,13 @@ export function stores(letter: EventLetter, event: string): EventRule {
   };
 }
 
-/** One event for the row that is gone, one for the row that exists now. */
-export function moves(from: string, to: string): EventRule {
-  return (touched, _args, put) => {
+/** One event for the row that is gone, and one for the row that exists now, which argument `toAt` names. */
+export function moves(from: string, to: string, toAt = 2): EventRule {
+  return (touched, args, put) => {
+    const isTarget = ({ live, head, headLength }: Row): boolean =>
+      live && keyText(head, headLength) === args.text(toAt);
     for (const one of touched) if (!one.row.live) put('g', from, one);
-    for (const one of touched) if (one.row.live) put('g', to, one);
+    for (const one of touched) if (isTarget(one.row)) put('g', to, one);
   };
 }
 

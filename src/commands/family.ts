@@ -41,4 +41,6 @@ export interface DataType {
    * differ between servers that ran the same writes. Throws `DamagedError`.
    */
   contentOf?(value: EncodedValue, isReplica: boolean): string;
+  /** Updates the keys that refer to a row which RENAME is moving. Throws `Miss`. */
+  renamed?(view: View, row: Row, from: Uint8Array, to: Uint8Array): void;
 }

@@ -28,6 +28,7 @@ const EVERY_FIELD: Readonly<Record<keyof Command, undefined>> = {
   slotAt: undefined,
   needsUnsharedRows: undefined,
   meetsOtherRows: undefined,
+  followsReferences: undefined,
   looksAtOldValue: undefined,
   readOnlyForm: undefined,
   siblings: undefined,

@@ -41,6 +41,7 @@ import { restoreModule } from '../modules/restore/module.ts';
 import { rollbackModule } from '../modules/rollback/module.ts';
 import { runnerModule } from '../modules/runner/module.ts';
 import { searchModule } from '../modules/search/module.ts';
+import { seriesLabelsModule } from '../modules/series-labels/module.ts';
 import { temporaryIndexesModule } from '../modules/temporary-indexes/module.ts';
 import { shardReachModule } from '../modules/shard-reach/module.ts';
 import { syncsModule } from '../modules/syncs/module.ts';
@@ -75,6 +76,7 @@ export const MODULES: readonly Module[] = [
   pubsubModule,
   machineEventsModule,
   searchModule,
+  seriesLabelsModule,
   orderModule,
   temporaryIndexesModule,
   followingModule,

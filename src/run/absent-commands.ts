@@ -1,6 +1,6 @@
 /**
  * Commands of Redis 7 and 8 and of Valkey 9 that are not here. Rules of the ACL and `rename-command` may name them: to
- * forbid what is not there is right, and a misspelled name still is an error. Last the categories of their modules.
+ * forbid what is not there is right, and a misspelled name still is an error.
  */
 
 const NAMES = `
@@ -10,8 +10,7 @@ cluster|flushslot cluster|getslotmigrations cluster|migrateslots cluster|migrati
 cluster|slot-stats cluster|syncslots commandlog commandlog|get commandlog|help commandlog|len commandlog|reset
 hotkeys hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop restore-asking
 script|show trimslots
-@timeseries
 `;
 
-/** Full names, subcommands as `cluster|slot-stats`, and categories as `@search`. */
+/** Full names, with subcommands as `cluster|slot-stats`. */
 export const ABSENT_COMMANDS: ReadonlySet<string> = new Set(NAMES.trim().split(/\s+/));

@@ -173,6 +173,10 @@ class PresentContext implements ClientContext {
     this.server.countCache.request(this.client, key);
   }
 
+  get encode(): Context['encode'] {
+    return this.client.connection.encode;
+  }
+
   mayRead(name: string, key: Uint8Array): boolean {
     return mayRead(this.client, name, key);
   }

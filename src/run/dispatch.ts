@@ -115,6 +115,10 @@ export class Dispatcher {
       },
     });
     server.hooks.provide(BLOCKED_HOST, {
+      readFor: ({ protocol, database }, words) => {
+        const standIn = standInFor(server, { isResp3: protocol === 3, database });
+        return this.orError(this.runLater(standIn, this.table.resolve(words) as AnyCommand, words));
+      },
       errorReplyOf: (thrown) => errorReplyOf(thrown, this.server.env.log),
       whenDurable: (sequence) => whenDurable(this.store, sequence),
       committed: (view, by) => {

@@ -13,7 +13,7 @@ import { CommandError } from '../commands/errors.ts';
 import { EntriesReply, MapReply, PairsReply, type Reply, SetReply } from '../commands/reply.ts';
 import { EngineError } from '../engine/engine-error.ts';
 import { DiskError, type Log } from '../env/env.ts';
-import { budget, mebibytes, OutOfMemory, OverBudget, TOO_MUCH_WORK } from '../util/budget.ts';
+import { budget, OutOfMemory, OverBudget, TOO_MUCH_WORK } from '../util/budget.ts';
 import { WholeDatabase } from '../keyspace/rows/row-source.ts';
 import { WholeWanted } from './scripts/script-wholes.ts';
 
@@ -76,9 +76,7 @@ export function checkArguments({ count }: Args): void {
  */
 export function checkReply(reply: Reply, earlierBytes = 0): number {
   const bytes = earlierBytes + bytesOf(reply);
-  if (bytes > budget.maxReplyBytes) {
-    throw new OutOfMemory(`the reply would be larger than ${mebibytes(budget.maxReplyBytes)}`);
-  }
+  budget.checkReply(bytes);
   return bytes;
 }
 

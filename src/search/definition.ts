@@ -9,6 +9,11 @@ import type { ByteText } from './byte-text.ts';
 export interface IndexDefinition {
   readonly name: ByteText;
   readonly on: 'hash' | 'json';
+  /**
+   * Set for an index that each node keeps by itself, and that no catalog lists. It covers the rows of this type, and
+   * reads their elements with this tag like the fields of a hash. Its commands check the permission for each key.
+   */
+  readonly builtIn?: { readonly type: number; readonly tag: number };
   /** The index covers the keys of database 0 that begin with one of these. There is at least one; it may be empty. */
   readonly prefixes: readonly ByteText[];
   readonly attributes: readonly Attribute[];

@@ -161,6 +161,12 @@ class Budget {
     if (bytes >= UNCHECKED_BYTES) this.check(bytes);
   }
 
+  /** Throws `OutOfMemory` unless a reply may be this long. */
+  checkReply(bytes: number): void {
+    if (bytes > this.maxReplyBytes)
+      throw new OutOfMemory(`the reply would be larger than ${mebibytes(this.maxReplyBytes)}`);
+  }
+
   /** Throws `OutOfMemory` unless the heap has room for this many more bytes. */
   check(moreBytes = 0): void {
     this.steps = 0;

@@ -105,6 +105,13 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'ft.tagvals': ['app:index tag'],
   'ft.spellcheck': ['app:index classifies', 'app:index classifies TERMS INCLUDE closed:set'],
   'ft.cursor': ['READ app:index 1'],
+  'ts.createrule': ['app:series app:absent AGGREGATION sum 1'],
+  'ts.deleterule': ['app:series app:absent'],
+  'ts.queryindex': ['1=1'],
+  'ts.querylabels': ['VALUES text'],
+  'ts.mget': ['WITHLABELS FILTER 1=1'],
+  'ts.mrange': ['- + WITHLABELS FILTER 1=1'],
+  'ts.mrevrange': ['- + FILTER 1=1 GROUPBY text REDUCE sum'],
 };
 
 /** Values by the name of an argument. Any other is `1`. */

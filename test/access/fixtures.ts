@@ -42,6 +42,7 @@ const CREATING: Readonly<Record<string, readonly string[]>> = {
   digest: ['TDIGEST.CREATE K', 'TDIGEST.ADD K 5'],
   vectors: ['VADD K VALUES 1 1 V', 'VADD K VALUES 1 1 1 SETATTR V'],
   suggestions: ['FT.SUGADD K 1V 1'],
+  series: ['TS.ADD K 1 5 DUPLICATE_POLICY last LABELS 1 1 text V'],
   // This one does not exist.
   absent: [],
 };

@@ -23,6 +23,7 @@
  *     changes            what the change feed adds to a write, and the lag of a consumer and of an archive
  *     ranges             ranges in an ordered prefix on one node and on three, and what the order adds to a new key
  *     shards             --shards 2 beside one process: CPU of an operation, with cluster-aware and plain clients
+ *     series             time series beside a SET and beside Kvrocks, and the size of a sample
  *     waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
  *     load               many keys on one node, read and checked meanwhile: throughput, latency, memory, restart
  *     mixed              1 kB values and 80 % reads at a fixed rate: p99 warm and cold, the sustainable rate, overload
@@ -61,6 +62,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   changes: () => import('./changes.ts'),
   ranges: () => import('./ranges.ts'),
   shards: () => import('./shards.ts'),
+  series: () => import('./series.ts'),
   waiting: () => import('./waiting.ts'),
   load: () => import('./load.ts'),
   mixed: () => import('./mixed.ts'),
@@ -99,6 +101,7 @@ const HELP = `npm run bench -- [MODE] [options]
   changes            what the change feed adds to a write, and the lag of a consumer and of an archive
   ranges             ranges in an ordered prefix on one node and on three, and what the order adds to a new key
   shards             --shards 2 beside one process: CPU of an operation, by the kind of client
+  series             time series beside a SET and beside Kvrocks, and the size of a sample
   waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
   load               many keys on one node, read and checked meanwhile
   mixed              1 kB values and 80 % reads at a fixed rate: p99 warm and cold, the sustainable rate, overload

@@ -175,7 +175,7 @@ for (const RESP of [2, 3] as const) {
     test('the modules are listed, and FT.CONFIG changes the limits of queries', async () => {
       assert.deepEqual(
         (await reader.moduleList()).map(({ name }) => name),
-        ['search', 'ReJSON', 'vectorset', 'bf'],
+        ['search', 'ReJSON', 'vectorset', 'bf', 'timeseries'],
       );
       await reader.ft.configSet('MAXSEARCHRESULTS', '5');
       assert.deepEqual(plain(await reader.ft.configGet('MAX*')), { MAXSEARCHRESULTS: '5' });

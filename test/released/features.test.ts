@@ -104,6 +104,8 @@ void test('a member of an earlier release holds a feature back', needs('tar'), a
       await assert.rejects(client.call('BF.ADD', 'b', 'a'), /sketches cannot be switched on yet/);
       await assert.rejects(client.call('VADD', 'v', 'VALUES', 1, 1, 'a'), /vector-sets cannot be switched on yet/);
       await assert.rejects(client.call('KV.POLICY', 'SET', 'k', 'CHANGES'), /change-feed cannot be switched on yet/);
+      await assert.rejects(client.call('TS.ADD', 't', 1, 1), /time-series cannot be switched on yet/);
+      assert.deepEqual(await client.call('TS.QUERYINDEX', 'a=b'), []);
       await assert.rejects(client.call('KV.DELPREFIX', 'START', 'k'), /prefix-deletion cannot be switched on yet/);
       assert.deepEqual(await client.call('KV.DELPREFIX', 'STATUS'), []);
     });

@@ -168,6 +168,17 @@ const vectorSets = [
   '{VADD new VALUES 2 # 1000 # ;} VSIM new ELE 1 COUNT % WITHSCORES ; VRANGE new - + ; VRANDMEMBER new %',
 ];
 
+const timeSeries = [
+  ...['CREATE new', 'ADD new 1 1', 'INCRBY new 1', 'DECRBY new 1'].map((words) => `! TS.${words} LABELS {l# v}`),
+  '! TS.CREATE new ; TS.ALTER new LABELS {l# v}',
+  'TS.CREATE new ; TS.MADD {new # #} ; TS.RANGE new - + ; TS.REVRANGE new - + AGGREGATION twa 1 ; DUMP new ; RESTORE new 0 @dump REPLACE ; TS.DEL new - +',
+  'TS.ADD new 1 1 ; TS.RANGE new - + FILTER_BY_TS {#} ; TS.NRANGE 1 new - + FILTER_BY_TS {#}',
+  '! TS.ADD new 1 1 ; TS.NREVRANGE % {new} - +',
+  ...['QUERYINDEX', 'QUERYLABELS LABELS FILTER', 'MGET FILTER', 'MRANGE - + FILTER', 'MREVRANGE - + FILTER'].map(
+    (words) => `! TS.${words} {l#=v}`,
+  ),
+];
+
 const search = [
   ...['LOAD % {f#}', 'GROUPBY 0 {REDUCE COUNT 0 AS c#}', '{APPLY 1 AS a#}'].map(
     (steps) => `! FT.CREATE index SCHEMA f TAG ; FT.AGGREGATE index * ${steps}`,
@@ -300,6 +311,7 @@ export const CASES: readonly string[] = [
   sketches,
   vectorSets,
   search,
+  timeSeries,
   streams,
   keys,
   scripts,

@@ -62,6 +62,17 @@ export const APPLICATION_STOPS: Stops = {
       VSIM vectors ELE v1 FILTER .year>1980 => [v70]`);
   },
 
+  async 'time series'(tour) {
+    await tour.play(`
+      TS.CREATE heat LABELS kind heat => OK
+      TS.CREATE heat:avg LABELS kind heat => OK
+      TS.CREATERULE heat heat:avg AGGREGATION avg 10 => OK
+      TS.MADD heat 1 20 heat 2 22 => [1 2]
+      TS.ADD heat 10 30 => 10
+      TS.RANGE heat:avg - + LATEST => [[0 21] [10 30]]
+      TS.MGET FILTER kind=heat => [[heat [] [10 30]] [heat:avg [] [0 21]]]`);
+  },
+
   async 'large values'(tour) {
     await tour.play(`
       SETRANGE large:string 300000 end => 300003

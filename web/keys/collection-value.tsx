@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks';
 import type { Value, Words } from '../../src/console/api.ts';
 import { counted } from '../lib/format.ts';
 import { useLoad } from '../lib/hooks.ts';
-import { bytesIn, isList, isPart, lengthOf, numberIn, pairsIn } from '../lib/replies.ts';
+import { bytesIn, isList, isPart, lengthOf, numberIn, pairsIn, ReplyMap } from '../lib/replies.ts';
 import { call } from '../lib/server.ts';
 import { BytePager, Preview, PREVIEW_BYTES, ValueBlock } from '../parts/bytes-view.tsx';
 import { Dialog, FormButton, Opener } from '../parts/dialog.tsx';
@@ -25,7 +25,9 @@ interface Props {
 
 async function loadPage({ open, collection }: Props, from: string): Promise<Elements & { total: number }> {
   const { database, key, bytes } = open;
-  const total = numberIn(await call([collection.countCommand, key], { database }));
+  const { countCommand, countField } = collection;
+  const counted = await call([countCommand, key], { database });
+  const total = countField === undefined ? numberIn(counted) : new ReplyMap(counted).number(countField);
   const count = Math.max(1, Math.min(PAGE_ELEMENTS, Math.floor((PAGE_TARGET_BYTES * total) / (bytes || 1))));
   const { elements, next } = collection.parse(await call(collection.read(key, from, count), { database }), from, count);
   return { elements, next: elements.length >= total ? undefined : next, total };

@@ -1,7 +1,7 @@
 /** What the browser knows of each type of key: how to count, read and change its elements, and how to create it. */
 
 import type { Guard, Value, Words } from '../../src/console/api.ts';
-import { bytesIn, listIn, pairsIn } from '../lib/replies.ts';
+import { bytesIn, listIn, numberIn, pairsIn } from '../lib/replies.ts';
 import type { Field } from '../parts/dialog.tsx';
 
 /** Commands that change a key. With a guard they are one transaction. */
@@ -29,6 +29,8 @@ export interface Collection {
   /** The titles of an element's id and value. A set has no values. */
   readonly titles: readonly [id: string, value?: string];
   readonly countCommand: string;
+  /** The field with the count, if that command replies with a map. */
+  readonly countField?: string;
   /** The position of the first page. */
   readonly start: string;
   read(key: string, from: string, count: number): Words;
@@ -178,6 +180,22 @@ const STREAM: Collection = {
   remove: (key, { id }) => ({ commands: [['XDEL', key, bytesIn(id)]] }),
 };
 
+const TIME_SERIES: Collection = {
+  noun: ['sample', 'samples'],
+  titles: ['Timestamp', 'Value'],
+  countCommand: 'TS.INFO',
+  countField: 'totalSamples',
+  start: '-',
+  read: (key, from, count) => ['TS.RANGE', key, from, '+', 'COUNT', String(count)],
+  parse: (reply, _from, count) => {
+    const elements = listIn(reply)
+      .flatMap(pairedIn)
+      .map(({ id, value }) => ({ id, value: String(numberIn(value)) }));
+    return { elements, next: elements.length < count ? undefined : String(numberIn(elements.at(-1)?.id) + 1) };
+  },
+  remove: (key, { id }) => ({ commands: [['TS.DEL', key, bytesIn(id), bytesIn(id)]] }),
+};
+
 const VECTOR_SET: Collection = {
   noun: ['element', 'elements'],
   titles: ['Element'],
@@ -286,6 +304,18 @@ export const KEY_TYPES: ReadonlyMap<string, KeyType> = new Map<string, KeyType>(
         return { commands: [['VADD', key, 'VALUES', String(values.length), ...values, element, ...wordsIn(options)]] };
       },
       collection: VECTOR_SET,
+    },
+  ],
+  [
+    'TSDB-TYPE',
+    {
+      label: 'time series',
+      fields: [
+        { label: 'Timestamp', initial: '*' },
+        { label: 'Value', initial: '0' },
+      ],
+      add: (key, values) => ({ commands: [['TS.ADD', key, ...values]] }),
+      collection: TIME_SERIES,
     },
   ],
 ]);

@@ -2,6 +2,8 @@
 
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
+import { keyOfHead } from '../../keyspace/rows/row-key.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
 import { RdbReader } from '../../rdb/reader.ts';
 import type { EncodedValue } from '../../rdb/value.ts';
 import { RdbWriter } from '../../rdb/writer.ts';
@@ -24,15 +26,15 @@ export interface Encoding extends Pick<DataType, 'type' | 'feature' | 'contentOf
   /** Whether `restore` reads a value with this first byte and these further bytes. */
   readonly accepts: (form: number, body: Uint8Array) => boolean;
   /** Writes the whole value, with its first byte. It must yield instead of throwing `Miss`. */
-  readonly dump: (elements: Elements, target: DumpTarget) => Sliced<void>;
+  readonly dump: (elements: Elements, target: DumpTarget, key: Uint8Array) => Sliced<void>;
   /** Reads the whole value after its first byte. Throws `DamagedError`. */
   readonly restore: (from: RdbReader, target: RestoreTarget) => Sliced<void>;
 }
 
 export function encodedType({ accepts, dump, restore, ...declared }: Encoding): DataType {
-  function* encode(elements: Elements): Sliced<EncodedValue> {
+  function* encode(elements: Elements, key: Uint8Array): Sliced<EncodedValue> {
     const out = new RdbWriter();
-    yield* dump(elements, { out, restIfDue: rest });
+    yield* dump(elements, { out, restIfDue: rest }, key);
     const bytes = out.bytes(0);
     const what = `a value of the type ${typeName(declared.type)}`;
     return { kind: 'encoded', what, form: bytes[0] as number, body: bytes.subarray(1) };
@@ -42,8 +44,8 @@ export function encodedType({ accepts, dump, restore, ...declared }: Encoding): 
     sampledTags: [ELEMENT],
     isPayload: (payload) => accepts(payload[0] as number, payload.subarray(1)),
     isValue: (value) => value.kind === 'encoded' && accepts(value.form, value.body),
-    read: (view, row) => readAtOnce(view, row, encode),
-    dumpSliced: (view, row, payload) => readSnapshot(view, row, (elements) => dump(elements, payload)),
+    read: (view, row) => readAtOnce(view, row, (elements) => encode(elements, keyOf(row))),
+    dumpSliced: (view, row, payload) => readSnapshot(view, row, (elements) => dump(elements, payload, keyOf(row))),
     fill(elements, { body }: EncodedValue) {
       const from = new RdbReader(body);
       try {
@@ -59,6 +61,10 @@ export function encodedType({ accepts, dump, restore, ...declared }: Encoding): 
       return true;
     },
   };
+}
+
+function keyOf({ head, headLength }: Row): Uint8Array {
+  return keyOfHead(head.slice(0, headLength));
 }
 
 function* rest(): Sliced<void> {

@@ -1,6 +1,8 @@
 /** Commands on whole keys: DEL UNLINK EXISTS TYPE TOUCH RENAME RENAMENX COPY MOVE. */
 
 import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
+import { dataTypeOf } from '../families.ts';
 import type { Args } from '../args.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError, NO_SUCH_KEY, SAME_OBJECT } from '../errors.ts';
@@ -123,7 +125,7 @@ export const plainKeyCommands: readonly Command[] = [
   keyCommand({
     name: 'move',
     syntax: 'key db:i',
-    events: moves('move_from', 'move_to'),
+    events: moves('move_from', 'move_to', 1),
     arity: 3,
     flags: ['write', 'fast'],
     keys: FIRST_KEY,
@@ -156,8 +158,7 @@ function rename(view: View, args: Args): Reply {
   if (!from.live) throw new CommandError(NO_SUCH_KEY);
   const to = rowAt(view, args, 2);
   if (from === to) return OK;
-  view.copyRow(from, to);
-  view.remove(from);
+  renameRow(view, args, from, to);
   return OK;
 }
 
@@ -166,9 +167,14 @@ function renameIfFree(view: View, args: Args): Reply {
   if (!from.live) throw new CommandError(NO_SUCH_KEY);
   const to = rowAt(view, args, 2);
   if (to.live) return 0;
-  view.copyRow(from, to);
-  view.remove(from);
+  renameRow(view, args, from, to);
   return 1;
+}
+
+function renameRow(view: View, args: Args, from: Row, to: Row): void {
+  view.copyRow(from, to);
+  dataTypeOf(from.type)?.renamed?.(view, from, args.at(1), args.at(2));
+  view.remove(from);
 }
 
 function copy(view: View, args: Args, { databases }: Context): Reply {

@@ -37,11 +37,11 @@ export function sketchType({ versions, dump, restore, ...declared }: SketchEncod
     ...declared,
     feature: 'sketches',
     accepts: ofModuleType(name, versions.oldest, versions.newest),
-    *dump(elements, target) {
+    *dump(elements, target, key) {
       if (elements.count * PIECE_BYTES > MAX_DUMPED_BYTES)
         throw new CommandError('ERR a filter or sketch of more than 1 GiB cannot be dumped as one value');
       target.out.u8(MODULE).length64(moduleId(name, versions.written));
-      yield* dump(elements, target);
+      yield* dump(elements, target, key);
       target.out.length(modulePart.END);
     },
     *restore(from, target) {

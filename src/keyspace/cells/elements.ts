@@ -311,8 +311,8 @@ export class Elements {
   writePacked(into: Uint8Array): number {
     const { base, staged, count, meta } = this;
     const [change] = staged;
-    if (base instanceof PackedElements && change !== undefined && this.dropped.length === 0) {
-      if (staged.length === 1) return base.writeChanged(count, meta, change, into);
+    if (base instanceof PackedElements && this.dropped.length === 0) {
+      if (change !== undefined && staged.length === 1) return base.writeChanged(count, meta, change, into);
       const length = base.writeMerged(count, meta, this.inOrder(), into);
       if (length !== undefined) return length;
     }

@@ -4,6 +4,7 @@ import { type Bytes, bytesOf } from '../../util/bytes.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import type { IndexDefinition } from '../../search/definition.ts';
 import { fieldsRead } from '../../search/read-document.ts';
+import { ELEMENT } from '../cells/elements.ts';
 import { scatteredKey, scatterHash } from '../cells/scattered-key.ts';
 import { rowType, type RowType } from '../rows/head.ts';
 import { escapedPrefix, hasPrefix } from '../rows/row-key.ts';
@@ -12,6 +13,8 @@ import { outermost } from '../order/key-range.ts';
 export class CoveredRows {
   readonly definition: IndexDefinition;
   readonly type: RowType;
+  /** The tag of the elements that are fields. */
+  readonly tag: number;
   /** Escaped as in head keys, and ascending. None begins with another. */
   readonly prefixes: readonly Uint8Array[];
   /** The element key of each hash field on which a document depends. */
@@ -19,7 +22,8 @@ export class CoveredRows {
 
   constructor(definition: IndexDefinition) {
     this.definition = definition;
-    this.type = definition.on === 'hash' ? rowType.HASH : rowType.JSON;
+    this.type = (definition.builtIn?.type ?? (definition.on === 'hash' ? rowType.HASH : rowType.JSON)) as RowType;
+    this.tag = definition.builtIn?.tag ?? ELEMENT;
     this.prefixes = outermost(definition.prefixes).map(escapedPrefix);
     this.fields = new Map(definition.on === 'hash' ? fieldsRead(definition).map((name) => [name, fieldKey(name)]) : []);
   }

@@ -45,7 +45,7 @@ import type { TableAnswer } from './table.ts';
 export const INDEXED_DATABASE = 0;
 
 /** Says whether the data directory may contain the records of a feature yet. */
-type MayStore = (feature: 'search' | 'search-segments') => boolean;
+type MayStore = (feature: 'search' | 'search-segments' | 'time-series') => boolean;
 
 interface CatalogRecord extends IdentifiedIndex {
   readonly hasSegments?: true;
@@ -105,7 +105,8 @@ export class LocalIndexes implements IndexHook {
     }
     if (!hasLostRecords) for (const index of stored) await index.load(this.store);
     this.install(stored);
-    if (hasLostRecords && (stored.length > 0 || this.mayStore('search'))) this.rebuild();
+    if (hasLostRecords && (stored.length > 0 || this.mayStore('search') || this.mayStore('time-series')))
+      this.rebuild();
   }
 
   /** Starts the background work. */
@@ -121,6 +122,21 @@ export class LocalIndexes implements IndexHook {
     this.review();
   }
 
+  /** Creates a built-in index, unless this node has it or the store refuses writes. It is never dropped. */
+  addBuiltIn({ id, definition }: IdentifiedIndex): void {
+    const { stored } = this;
+    if (stored.some(({ identified }) => identified.id === id)) return;
+    const batch = this.store.newBatch();
+    const index = this.create(batch, new Set(stored.map(({ number }) => number)), { id, definition }, this.upkeep);
+    try {
+      this.store.write(batch);
+    } catch (error) {
+      if (error instanceof EngineError) return;
+      throw error;
+    }
+    this.install([...stored, index]);
+  }
+
   /** Begins to convert the indexes that have entries, if segments are allowed, and drops those that have been succeeded. */
   review(): void {
     this.isCaughtUp = this.wanted === undefined;
@@ -134,6 +150,7 @@ export class LocalIndexes implements IndexHook {
     const taken = new Set(stored.map(({ number }) => number));
     const byName = groupBy(stored, ({ rows }) => rows.definition.name);
     const kept = new Map<StoredIndex, IdentifiedIndex>();
+    for (const index of stored) if (index.rows.definition.builtIn !== undefined) kept.set(index, index.identified);
     for (const { id, definition } of wanted) {
       const related = byName.get(definition.name) ?? [];
       let index = indexesFor(related, definition).find(
@@ -233,12 +250,12 @@ export class LocalIndexes implements IndexHook {
   }
 
   /** An index over an empty database is built from the start. */
-  private create(batch: Batch, taken: Set<number>, identified: IdentifiedIndex): StoredIndex {
+  private create(batch: Batch, taken: Set<number>, identified: IdentifiedIndex, host = this.host): StoredIndex {
     let number = 0;
     while (taken.has(number)) number++;
     assert(number < INDEX_NUMBERS, 'the catalog must limit the number of indexes');
     taken.add(number);
-    const index = new StoredIndex(number, identified, this.host);
+    const index = new StoredIndex(number, identified, host);
     index.frontier = this.state.counts.nextSlot(this.database, 0, SLOT_COUNT);
     index.putProgress(batch);
     putCatalogRecord(batch, index);

@@ -113,16 +113,16 @@ export class RowDocument implements StoredValue {
   isSameAs(other: RowDocument): boolean {
     if (!this.isDocument || !other.isDocument) return false;
     if (this.stamp !== other.stamp && skipsOldKeys(this.rows.definition)) return false;
-    if (this.rows.type !== rowType.HASH) return equalBytes(this.text(), other.text());
+    if (this.rows.type === rowType.JSON) return equalBytes(this.text(), other.text());
     const { packed } = this;
     if (packed === undefined && (other.packed !== undefined || this.generation !== other.generation)) return false;
     for (const field of this.rows.fields.values()) {
       if (packed === undefined) {
-        if (this.change(ELEMENT, field) !== undefined) return false;
+        if (this.change(this.rows.tag, field) !== undefined) return false;
         continue;
       }
-      const own = packed.find(ELEMENT, field);
-      const theirs = other.element(ELEMENT, field);
+      const own = packed.find(this.rows.tag, field);
+      const theirs = other.element(this.rows.tag, field);
       if (own === undefined || theirs === undefined ? own !== theirs : !equalBytes(own, theirs)) return false;
     }
     return true;
@@ -136,7 +136,7 @@ export class RowDocument implements StoredValue {
   field(name: ByteText): Bytes | undefined {
     if (this.cells?.has(name) === true) return this.cells.get(name);
     const key = this.rows.fields.get(name) as Uint8Array;
-    const value = this.hasDueFields && this.isExpired(key) ? undefined : this.element(ELEMENT, key);
+    const value = this.hasDueFields && this.isExpired(key) ? undefined : this.element(this.rows.tag, key);
     // A write is never read again in a later tick.
     const mayMiss = this.packed === undefined && this.unwritten === NOTHING_UNWRITTEN;
     if (mayMiss && (value?.length ?? 0) <= MAX_KEPT_FIELD_BYTES)

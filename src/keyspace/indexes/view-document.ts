@@ -1,7 +1,7 @@
 /** Reads the document of a row as a view sees it, with the view's staged changes. */
 
 import type { ByteText } from '../../search/byte-text.ts';
-import { ELEMENT } from '../cells/elements.ts';
+import { rowType } from '../rows/head.ts';
 import { earliestDeadline, fieldDeadline } from '../rows/field-deadlines.ts';
 import type { Row } from '../rows/row.ts';
 import type { View } from '../rows/view.ts';
@@ -20,8 +20,9 @@ export function inspectRow<T>(view: View, row: Row, task: DocumentTask<T>): T | 
     field(name: ByteText) {
       const elements = view.elements(row);
       const key = rows.fields.get(name) ?? fieldKey(name);
-      const deadlineMs = earliestDeadline(elements.meta) === 0 ? 0 : fieldDeadline(elements, key);
-      return deadlineMs !== 0 && deadlineMs <= view.expiryMs ? undefined : elements.get(ELEMENT, key);
+      const deadlineMs =
+        rows.type !== rowType.HASH || earliestDeadline(elements.meta) === 0 ? 0 : fieldDeadline(elements, key);
+      return deadlineMs !== 0 && deadlineMs <= view.expiryMs ? undefined : elements.get(rows.tag, key);
     },
   });
 }

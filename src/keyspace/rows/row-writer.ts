@@ -47,7 +47,7 @@ const VALUE_FLAGS = headFlag.SIBLINGS | headFlag.APART | headFlag.CELLS;
 
 /** Whether a row of this type may have entries in secondary indexes. */
 export function isIndexable(type: RowType): boolean {
-  return shownType(type) === rowType.HASH || shownType(type) === rowType.JSON;
+  return shownType(type) === rowType.HASH || shownType(type) === rowType.JSON || type === rowType.TIME_SERIES;
 }
 
 /** The parts of a row's new value that are outside its head, and that the store does not have yet. */

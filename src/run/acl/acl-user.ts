@@ -176,7 +176,7 @@ class Permissions {
     const allowed = this.allowedBy(rules, names);
     for (const each of rules) {
       // Of no effect now, but a later version may have the command.
-      if (ABSENT_COMMANDS.has(each.slice(1)) && !names.has(each.slice(1)) && !each.includes('@')) continue;
+      if (ABSENT_COMMANDS.has(each.slice(1)) && !names.has(each.slice(1))) continue;
       const fewer = rules.filter((other) => other !== each);
       if (isSameSet(this.allowedBy(fewer, names), allowed)) rules = fewer;
     }
@@ -333,7 +333,7 @@ function lookUpNames(word: string, names: CommandNames): string[] {
   const unknown = new CommandError('Unknown command or category name in ACL');
   if (word.startsWith('@')) {
     const category = word.slice(1);
-    if (!CATEGORIES.includes(category) && !ABSENT_COMMANDS.has(word)) throw unknown;
+    if (!CATEGORIES.includes(category)) throw unknown;
     return [...names].filter(([, command]) => categoriesOf(command).includes(category)).map(([name]) => name);
   }
   if (!names.has(word) && !ABSENT_COMMANDS.has(word)) throw unknown;

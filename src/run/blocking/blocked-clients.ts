@@ -46,6 +46,8 @@ const BECAME_REPLICA = 'UNBLOCKED force unblock from blocking operation, instanc
 
 /** What it needs of the dispatcher. */
 export interface BlockedHost {
+  /** Runs a read on behalf of a waiting client. Never rejects. */
+  readFor(client: Client, words: Args): Promise<Reply>;
   /** The error reply for what a handler or the store threw. */
   errorReplyOf(thrown: unknown): ErrorReply;
   whenDurable(sequence: number): Promise<void>;
@@ -229,7 +231,8 @@ export class BlockedClients {
   unblock(client: Client, withError: boolean): boolean {
     const waiting = this.byClient.get(client);
     if (waiting === undefined) return false;
-    this.endWithout(waiting, withError ? new ErrorReply(UNBLOCKED) : NULL_ARRAY);
+    if (withError) this.endWithout(waiting, new ErrorReply(UNBLOCKED));
+    else this.timeOut(waiting);
     return true;
   }
 
@@ -381,8 +384,19 @@ export class BlockedClients {
     const leftMs = Math.max(0, Math.ceil(waiter.untilMs - this.nowMs()));
     waiter.timer = this.server.env.timers.after(Math.min(leftMs, MAX_TIMER_MS), () => {
       if (this.nowMs() < waiter.untilMs) this.setTimer(waiter);
-      else this.endWithout(waiter, NULL_ARRAY);
+      else this.timeOut(waiter);
     });
+  }
+
+  private timeOut(waiter: Waiter): void {
+    const words = waiter.blocks.atTimeout?.(waiter.args);
+    if (words === undefined) this.endWithout(waiter, NULL_ARRAY);
+    else void this.endWithRead(waiter, words);
+  }
+
+  private async endWithRead(waiter: Waiter, words: Args): Promise<void> {
+    const reply = await (this.host as BlockedHost).readFor(waiter.client, words);
+    if (this.table.waits(waiter)) this.endWithout(waiter, reply);
   }
 
   /** Tries the waiter's rows after this time, unless it will do so earlier. */

@@ -257,7 +257,7 @@ export class ClusterWaits implements SharedWaits {
       const found = await this.tryWord(waiter, row, at, false);
       this.rest(waiter);
       // A list or sorted set has nothing for the other waiters either. Readers of a stream may wait at other ids.
-      if (!found && waiter.blocks.type !== rowType.STREAM) return;
+      if (!found && isConsumed(waiter.blocks)) return;
     }
   }
 
@@ -303,8 +303,8 @@ export class ClusterWaits implements SharedWaits {
     if (!this.isWaiting(waiter)) return true;
     const startUs = this.server.env.clock.monotonicUs();
     const reply = await this.rows.runUncounted(client, blocks.only(args, at), waiter.beyond);
-    // A list or sorted set without elements does not exist, whereas a stream usually does.
-    this.noteQuiet(row, isNothing(reply) && blocks.type !== rowType.STREAM);
+    // A list or sorted set without elements does not exist, whereas a stream or time series usually does.
+    this.noteQuiet(row, isNothing(reply) && isConsumed(blocks));
     if (isNothing(reply)) {
       if (blocks.dependsOnTime?.(args) === true) this.poll(row, POLL_AGAIN_MS);
       return false;
@@ -403,4 +403,9 @@ function isPassing(reply: ErrorReply): boolean {
 function typeIn(reply: Reply | undefined): RowType | undefined {
   if (!(reply instanceof SimpleString)) return undefined;
   return Object.values(rowType).find((type) => typeName(type) === reply.text) ?? rowType.DELETED;
+}
+
+/** Whether waiters take what they find. Otherwise each has its own position, and may find what another does not. */
+function isConsumed({ type }: Blocking): boolean {
+  return type !== rowType.STREAM && type !== rowType.TIME_SERIES;
 }

@@ -39,6 +39,7 @@ import {
   failureText,
   NOT_STORED,
   notEverywhere,
+  OTHER_ROWS,
   readFailureText,
   type Failure,
 } from '../../commands/errors-cluster.ts';
@@ -93,10 +94,10 @@ export interface RunDeps {
   /** Forwards the read to the key's coordinator. Resolves to undefined if this node is the coordinator. */
   readAtCoordinator(run: ClientCommand): Promise<Reply | undefined>;
   /**
-   * Runs the command as a transaction that can fetch and upload values which are too large for one message
-   * (large-values.ts). Never rejects.
+   * Runs the command as a transaction. With `isInParts`, that can fetch and upload values which are too large for one
+   * message (large-values.ts). Never rejects.
    */
-  runInParts(run: ClientCommand): Promise<Reply>;
+  runAsTransaction(run: ClientCommand, isInParts: boolean): Promise<Reply>;
 }
 
 export class ClientCommand
@@ -322,8 +323,12 @@ export class ClientCommand
    * Runs the command as a transaction that sends large values in several messages. Requires: the write has had no
    * effect so far.
    */
-  private async runInParts(): Promise<void> {
-    const reply = await this.deps.runInParts(this);
+  private runInParts(): Promise<void> {
+    return this.runAsTransaction(true);
+  }
+
+  private async runAsTransaction(isInParts: boolean): Promise<void> {
+    const reply = await this.deps.runAsTransaction(this, isInParts);
     this.workUs = TOLD;
     this.finish(reply);
   }
@@ -535,6 +540,10 @@ export class ClientCommand
     const { deps, row, level } = this;
     if (asksForParts(reply)) {
       void this.runInParts();
+      return;
+    }
+    if (this.command.followsReferences === true && reply instanceof ErrorReply && reply.message === OTHER_ROWS) {
+      void this.runAsTransaction(false);
       return;
     }
     deps.noteChange(this.client, row, version, false);

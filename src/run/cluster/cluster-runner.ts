@@ -368,13 +368,13 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     return hasHealthyMajority(this.view, slotOfRow(row));
   }
 
-  async runInParts(run: ClientCommand): Promise<Reply> {
+  async runAsTransaction(run: ClientCommand, isInParts: boolean): Promise<Reply> {
     const { client, row, level } = run;
     if (isWrite(run.command)) client.cluster.noteUnlistedWrite();
     const isAbove = run.command.access !== 'read' && this.levels.isAbove(level, row);
     const beyond = isAbove ? () => level : NOTHING_BEYOND;
     const replies = await this.host.orError(
-      this.several.runner.transact(client, new Map([[row, NO_MARKS]]), [run], beyond, true),
+      this.several.runner.transact(client, new Map([[row, NO_MARKS]]), [run], beyond, isInParts),
     );
     return Array.isArray(replies) ? (replies[0] as Reply) : replies;
   }
@@ -606,6 +606,18 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     run.level = beyond(run.row) ?? QUORUM;
     if (command.access === 'read') run.read();
     else run.change();
+    return whenSettled(run);
+  }
+
+  /** Like `runUncounted`, for a read of keys at the client's level, which may take several ticks. */
+  readUncounted(client: Client, words: Args): Promise<Reply> {
+    const command = this.host.table.resolve(words) as AnyCommand;
+    const { planned } = this;
+    planOf(command, words, planned);
+    if (planned.kind === plan.READ) return this.several.readPart(client, command, words);
+    const run = this.part(client, command, words, planned.keyAt);
+    run.mayBeLong = true;
+    run.start();
     return whenSettled(run);
   }
 

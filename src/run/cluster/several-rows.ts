@@ -161,6 +161,11 @@ export class SeveralRows {
     }
   }
 
+  /** Like `read`, on behalf of another command of the client. */
+  readPart(client: Client, command: Command, args: Args): Promise<Reply> {
+    return this.readRows(client, command, args, { levelOf: this.runs.levels.ofReads(client), mayStream: false });
+  }
+
   private async readRows(
     client: Client,
     command: Command,

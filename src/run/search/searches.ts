@@ -167,7 +167,7 @@ export class Searches implements SearchService {
       this.sourcesOf(index, search),
       search,
       projection,
-      this.server.keyspace.features.isOn('search-segments'),
+      index.definition.builtIn !== undefined || this.server.keyspace.features.isOn('search-segments'),
     );
   }
 
@@ -224,6 +224,7 @@ export class Searches implements SearchService {
   }
 
   private checkAccess(caller: Caller, definition: IndexDefinition, writes = false): void {
+    if (definition.builtIn !== undefined) return;
     const prefix = closedPrefix(caller, definition, writes);
     if (prefix === undefined) return;
     record(this.server, caller.client, { reason: 'key', object: `${prefix}*` });

@@ -30,7 +30,7 @@ import { resultsMap } from './search-reply.ts';
 import { budget } from '../../util/budget.ts';
 import { inspectRow, stampOf } from '../../keyspace/indexes/view-document.ts';
 import { loadsTask } from './content-tasks.ts';
-import { ReplyRows } from './reply-rows.ts';
+import { ReplyRows } from '../../commands/reply-rows.ts';
 import { whenCompiled } from '../../run/search/waiting.ts';
 import { compileInTime } from '../../keyspace/indexes/query-job.ts';
 import type { Chunk } from '../../keyspace/indexes/table.ts';
@@ -222,7 +222,7 @@ export function loaderOf({ search, loads, loadsAll }: Aggregation): Load<ResultR
 
 function* resultsReply(call: Call, { total, rows }: Results): Sliced<Reply> {
   const { protocol } = call.client;
-  const replies = new ReplyRows(call);
+  const replies = new ReplyRows(call.view, call.client.context);
   if (protocol === 2) replies.add(total);
   for (const { fields } of rows) {
     const map = yield* fieldsReply(call, replies, fields);
@@ -250,7 +250,7 @@ export function* fieldsReply(call: Call, replies: ReplyRows, fields: ResultRow['
 }
 
 function* listReply(call: Call, list: readonly Value[]): Sliced<Reply> {
-  const items = new ReplyRows(call);
+  const items = new ReplyRows(call.view, call.client.context);
   for (const item of list) {
     items.add(isList(item) ? yield* listReply(call, item) : valueReply(item));
     if (items.isDue) yield* items.rest();

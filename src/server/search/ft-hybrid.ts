@@ -25,7 +25,7 @@ import {
   textsOf,
   withTimeout,
 } from './ft-row.ts';
-import { ReplyRows } from './reply-rows.ts';
+import { ReplyRows } from '../../commands/reply-rows.ts';
 
 export const ftHybridCommand: ServerCommand = ftRow({
   name: 'ft.hybrid',
@@ -61,7 +61,7 @@ function* run(call: Call, index: Index, hybrid: Hybrid): Sliced<Reply> {
   yield* fill(call, { pipeline, nextPage, count: Infinity });
   const { total, rows } = pipeline.take(Infinity);
   const hidden = hiddenProperties(hybrid.aggregation);
-  const replies = new ReplyRows(call);
+  const replies = new ReplyRows(call.view, call.client.context);
   for (const { fields } of rows) {
     for (const name of hidden) fields.delete(name);
     replies.add(yield* fieldsReply(call, replies, fields));

@@ -12,7 +12,7 @@ import { bulk, type Call, labeled } from './ft-row.ts';
 import { runTask } from '../../keyspace/indexes/document-job.ts';
 import { untilLoaded } from '../../run/search/waiting.ts';
 import { excerptTask } from './content-tasks.ts';
-import { ReplyRows } from './reply-rows.ts';
+import { ReplyRows } from '../../commands/reply-rows.ts';
 
 /** What was read from a key that matches. */
 export interface Loaded {
@@ -24,7 +24,7 @@ export interface Loaded {
 
 export function* searchReply(call: Call, search: Search, options: SearchOptions, page: Page<Loaded>): Sliced<Reply> {
   const { protocol } = call.client;
-  const results = new ReplyRows(call);
+  const results = new ReplyRows(call.view, call.client.context);
   if (protocol === 2) results.add(page.total);
   for (const hit of page.hits) {
     if (options.highlight !== undefined || options.summary !== undefined) {

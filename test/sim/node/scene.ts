@@ -41,6 +41,7 @@ import { Episodes } from './episodes.ts';
 import { FiltersCompany } from './filters-company.ts';
 import { ChangesCompany } from './changes-company.ts';
 import { VectorsCompany } from './vectors-company.ts';
+import { CompactionsCompany } from './compactions-company.ts';
 import { DeletionsCompany } from './deletions-company.ts';
 import { FlushesCompany } from './flushes-company.ts';
 import { RangesCompany } from './ranges-company.ts';
@@ -110,6 +111,7 @@ const companyOf = {
   filters: FiltersCompany,
   vectors: VectorsCompany,
   changes: ChangesCompany,
+  compactions: CompactionsCompany,
   flushes: FlushesCompany,
   pieces: PiecesCompany,
   churn: ChurnCompany,

@@ -33,6 +33,7 @@ export type CompanyName =
   | 'filters'
   | 'vectors'
   | 'changes'
+  | 'compactions'
   | 'queries'
   | 'policies'
   | 'cache';

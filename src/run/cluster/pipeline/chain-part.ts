@@ -143,6 +143,8 @@ export class ChainPart {
     const call = item.call as RowCommand;
     const row = this.lookUp(view, call, item.keyAt);
     const { rowCount } = view;
+    // The count of rows would not show that the command has changed another row of the draft.
+    if (rowCount > 1 && call.command.followsReferences === true) return false;
     if (!isPlainRow(row) || row.isInPieces || call.command.isLong?.(view, call.args) === true) return false;
     const reply = this.reply(view, call);
     if (view.rowCount !== rowCount || row.isInPieces || !this.fits(reply)) return false;

@@ -1,11 +1,11 @@
 /** Builds the long arrays in the replies of queries, in slices. */
 
-import { BulksReply } from '../../commands/collections/bulks-reply.ts';
-import type { Reply } from '../../commands/reply.ts';
-import type { Sliced } from '../../commands/sliced.ts';
-import { checkReply } from '../../run/handler-faults.ts';
-import { budget, Pacer } from '../../util/budget.ts';
-import type { Call } from './ft-row.ts';
+import { BulksReply } from './collections/bulks-reply.ts';
+import type { Reply } from './reply.ts';
+import type { Sliced } from './sliced.ts';
+import { budget, Pacer } from '../util/budget.ts';
+import type { View } from '../keyspace/rows/view.ts';
+import type { Context } from './command.ts';
 
 /** The work to make one item and to encode it, besides that of its strings. */
 const ITEM_COST = 500;
@@ -15,13 +15,15 @@ const ITEM_COST = 500;
  * its items. Otherwise they would fill the heap, and be encoded in a single tick.
  */
 export class ReplyRows {
-  private readonly call: Call;
+  private readonly protocol: 2 | 3;
+  private readonly encoder: Context['encode'];
   private readonly pacer = new Pacer();
   private items: Reply[] = [];
   private encoded: BulksReply | undefined = undefined;
 
-  constructor(call: Call) {
-    this.call = call;
+  constructor({ mayStream }: Pick<View, 'mayStream'>, { encode, protocol }: Context) {
+    this.protocol = protocol;
+    this.encoder = mayStream ? encode : undefined;
   }
 
   /** Whether the caller must `rest` before it adds more. */
@@ -47,12 +49,10 @@ export class ReplyRows {
   }
 
   private encode(): void {
-    const { view, client } = this.call;
-    const { encode } = client.connection;
-    if (encode === undefined || !view.mayStream) return;
+    if (this.encoder === undefined) return;
     this.encoded ??= new BulksReply('array');
-    this.encoded.addEncoded(this.items.length, encode(this.items, client.protocol));
+    this.encoded.addEncoded(this.items.length, this.encoder(this.items, this.protocol));
     this.items = [];
-    checkReply(this.encoded);
+    budget.checkReply(this.encoded.byteLength);
   }
 }

@@ -1,0 +1,149 @@
+/** Summarizes the samples of a time bucket, so that every aggregator can be answered. */
+
+import type { Sample } from './samples.ts';
+
+/** Their positions are stored. RDB files count them from 1. */
+export const AGGREGATORS = [
+  'min',
+  'max',
+  'sum',
+  'avg',
+  'count',
+  'first',
+  'last',
+  'range',
+  'std.p',
+  'std.s',
+  'var.p',
+  'var.s',
+  'twa',
+  'countnan',
+  'countall',
+] as const;
+export type Aggregator = (typeof AGGREGATORS)[number];
+
+export interface Grid {
+  readonly durationMs: number;
+  /** Some bucket starts at this time. */
+  readonly alignment: number;
+}
+
+/** The first bucket may start before 0. */
+export function bucketStart({ durationMs, alignment }: Grid, time: number): number {
+  const offset = (time - alignment) % durationMs;
+  return time - (offset < 0 ? offset + durationMs : offset);
+}
+
+export function interpolate(a: Sample, b: Sample, time: number): number {
+  return a.value + ((time - a.time) * (b.value - a.value)) / (b.time - a.time);
+}
+
+/** A power of two scales without rounding. */
+export const SHRINK = 2 ** -64;
+
+export class Bucket {
+  start: number;
+  /** All other fields leave out the samples that are NaN. */
+  nans = 0;
+  count = 0;
+  sum = 0;
+  /** The sum times SHRINK, which gives the average if the sum overflows. */
+  shrunkSum = 0;
+  squares = 0;
+  min = Infinity;
+  max = -Infinity;
+  firstTime = 0;
+  firstValue = 0;
+  lastTime = 0;
+  lastValue = 0;
+  /** The integral of the line through the samples, and the time that it covers. */
+  area = 0;
+  areaMs = 0;
+
+  constructor(start: number) {
+    this.start = start;
+  }
+
+  get first(): Sample {
+    return { time: this.firstTime, value: this.firstValue };
+  }
+
+  get last(): Sample {
+    return { time: this.lastTime, value: this.lastValue };
+  }
+
+  /** Requires: the sample is not between earlier ones. */
+  add(time: number, value: number): void {
+    if (Number.isNaN(value)) {
+      this.nans++;
+      return;
+    }
+    if (this.count++ === 0) {
+      this.firstTime = this.lastTime = time;
+      this.firstValue = this.lastValue = value;
+    } else if (time > this.lastTime) {
+      this.cover(time - this.lastTime, this.lastValue + value);
+      this.lastTime = time;
+      this.lastValue = value;
+    } else {
+      this.cover(this.firstTime - time, this.firstValue + value);
+      this.firstTime = time;
+      this.firstValue = value;
+    }
+    this.sum += value;
+    this.shrunkSum += value * SHRINK;
+    this.squares += value * value;
+    if (value < this.min) this.min = value;
+    if (value > this.max) this.max = value;
+  }
+
+  /** Extends the integral to an edge of the bucket, along the line to the nearest sample beyond that edge. */
+  extend(edge: number, beyond: Sample | undefined): void {
+    if (beyond === undefined || this.count === 0 || Number.isNaN(beyond.value)) return;
+    const { first, last } = this;
+    if (beyond.time < first.time) this.cover(first.time - edge, interpolate(beyond, first, edge) + first.value);
+    else this.cover(edge - last.time, interpolate(last, beyond, edge) + last.value);
+  }
+
+  private cover(ms: number, sumOfEnds: number): void {
+    this.area += (sumOfEnds * ms) / 2;
+    this.areaMs += ms;
+  }
+
+  /** Whether the bucket has a sample that the aggregator looks at. */
+  has(aggregator: Aggregator): boolean {
+    return (aggregator === 'countnan' || aggregator === 'countall' ? this.result(aggregator) : this.count) > 0;
+  }
+
+  result(aggregator: Aggregator): number {
+    const isDefined = this.count > 0 || aggregator === 'sum' || aggregator.startsWith('count');
+    return isDefined ? RESULTS[aggregator](this) : NaN;
+  }
+}
+
+const RESULTS: Readonly<Record<Aggregator, (bucket: Bucket) => number>> = {
+  min: ({ min }) => min,
+  max: ({ max }) => max,
+  sum: ({ sum }) => sum,
+  avg: ({ sum, shrunkSum, count }) => (Number.isFinite(sum) ? sum / count : shrunkSum / count / SHRINK),
+  count: ({ count }) => count,
+  first: ({ firstValue }) => firstValue,
+  last: ({ lastValue }) => lastValue,
+  range: ({ min, max }) => max - min,
+  'std.p': (bucket) => Math.sqrt(variance(bucket)),
+  'std.s': (bucket) => Math.sqrt(sampleVariance(bucket)),
+  'var.p': variance,
+  'var.s': sampleVariance,
+  twa: ({ area, areaMs, lastValue }) => (areaMs === 0 ? lastValue : area / areaMs),
+  countnan: ({ nans }) => nans,
+  countall: ({ count, nans }) => count + nans,
+};
+
+/** The square is left expanded, so that the result is rounded as in Redis. */
+function variance({ sum, squares, count }: Bucket): number {
+  return Math.max(0, (squares - (2 * sum * sum) / count + (sum / count) ** 2 * count) / count);
+}
+
+function sampleVariance(bucket: Bucket): number {
+  return bucket.count === 1 ? 0 : (variance(bucket) * bucket.count) / (bucket.count - 1);
+}

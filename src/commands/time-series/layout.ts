@@ -1,0 +1,104 @@
+/**
+ * How a time series is stored as a collection. Numbers are big-endian.
+ *
+ * ```
+ * meta      u8 duplicate policy | u8 flags: 1 uncompressed, 2 has rules | u32 CHUNK_SIZE | f64 retention
+ *           f64, f64 the limits of IGNORE | f64 samples in chunks | the tail: f64 time, f64 value, …
+ * ELEMENT   u64 its last timestamp, or OPEN → a chunk (chunk.ts)
+ * LABELS    a field for the label index (labels.ts)
+ * SOURCE    empty → the key whose rule writes to this series
+ * RULES     empty → its own rules (rules.ts)
+ * ```
+ *
+ * The tail has the newest samples, so that most writes change only the head. It is empty only if the series is. A full
+ * tail is appended to the open chunk, which gets its final key when it is full too.
+ */
+
+import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ELEMENT } from '../../keyspace/cells/elements.ts';
+import { pooledBytes, pooledCopy } from '../../util/bytes.ts';
+import { ALL_TIME, type Sample, Samples } from './samples.ts';
+
+export const LABELS = ELEMENT + 1;
+export const SOURCE = ELEMENT + 2;
+export const RULES = ELEMENT + 3;
+
+/** It sorts after every timestamp. */
+export const OPEN = Uint8Array.of(0xff);
+
+export const TAIL_SAMPLES = 16;
+
+const TAIL_AT = 38;
+const SAMPLE_BYTES = 16;
+
+/** Their positions are stored, here and in RDB files. A series from before Redis 8 may have none, which means `block`. */
+export const POLICIES = ['', 'block', 'last', 'first', 'min', 'max', 'sum'] as const;
+export type Policy = (typeof POLICIES)[number];
+
+export class Header {
+  policy: Policy = 'block';
+  isUncompressed = false;
+  hasRules = false;
+  chunkBytes = 4096;
+  retentionMs = 0;
+  ignoredMs = 0;
+  ignoredChange = 0;
+  chunkedSamples = 0;
+}
+
+const writer = new ByteWriter();
+
+export function chunkKey(time: number): Uint8Array {
+  return writer.rewind().u64(time).finish();
+}
+
+export function headerOf(meta: Uint8Array): Header {
+  const from = new ByteReader(meta);
+  const header = new Header();
+  header.policy = POLICIES[from.u8()] as Policy;
+  const flags = from.u8();
+  header.isUncompressed = (flags & 1) !== 0;
+  header.hasRules = (flags & 2) !== 0;
+  header.chunkBytes = from.u32();
+  header.retentionMs = from.f64();
+  header.ignoredMs = from.f64();
+  header.ignoredChange = from.f64();
+  header.chunkedSamples = from.f64();
+  return header;
+}
+
+export function encodeMeta(header: Header, tail: Samples): Uint8Array {
+  const flags = (header.isUncompressed ? 1 : 0) | (header.hasRules ? 2 : 0);
+  writer.rewind().u8(POLICIES.indexOf(header.policy)).u8(flags).u32(header.chunkBytes);
+  writer.f64(header.retentionMs).f64(header.ignoredMs).f64(header.ignoredChange).f64(header.chunkedSamples);
+  tail.each(ALL_TIME, (time, value) => void writer.f64(time).f64(value));
+  return pooledCopy(writer.written());
+}
+
+const sampleView = new DataView(new ArrayBuffer(SAMPLE_BYTES));
+const sampleBytes = new Uint8Array(sampleView.buffer);
+
+export function withSample(meta: Uint8Array, time: number, value: number): Uint8Array {
+  const longer = pooledBytes(meta.length + SAMPLE_BYTES);
+  sampleView.setFloat64(0, time);
+  sampleView.setFloat64(8, value);
+  longer.set(meta);
+  longer.set(sampleBytes, meta.length);
+  return longer;
+}
+
+export function tailLength(meta: Uint8Array): number {
+  return (meta.length - TAIL_AT) / SAMPLE_BYTES;
+}
+
+export function tailOf(meta: Uint8Array): Samples {
+  const tail = new Samples();
+  for (const from = new ByteReader(meta, TAIL_AT); from.left > 0;) tail.push(from.f64(), from.f64());
+  return tail;
+}
+
+export function lastSampleOf(meta: Uint8Array): Sample | undefined {
+  if (meta.length === TAIL_AT) return undefined;
+  const from = new ByteReader(meta, meta.length - SAMPLE_BYTES);
+  return { time: from.f64(), value: from.f64() };
+}

@@ -1,0 +1,105 @@
+/**
+ * The compaction rules in an RDB value of RedisTimeSeries. In the state of a bucket, `d` marks the doubles.
+ *
+ * ```
+ * rule              destination | duration | alignment | aggregator | start of the open bucket, or -1 | its state
+ * min, max, range   d max | d min
+ * avg               d sum, or the average after an overflow | d count | whether it has overflowed
+ * first             d value | whether it is empty
+ * std.*, var.*      d sum | d sum of squares | count
+ * twa               d area | last time | d last value | start | end | start and end of the area
+ *                   whether there is no earlier sample | count | 0
+ * any other         d result
+ * ```
+ */
+
+import { modulePart } from '../../rdb/foreign.ts';
+import { doublePart, stringPart, unsignedPart, writeDoubleParts, writeUnsignedParts } from '../../rdb/module-parts.ts';
+import type { RdbReader } from '../../rdb/reader.ts';
+import type { RdbWriter } from '../../rdb/writer.ts';
+import { type Aggregator, AGGREGATORS, Bucket, bucketStart, SHRINK } from './bucket.ts';
+import { check } from './rdb-chunks.ts';
+import { type Rule, UNSTARTED } from './rules.ts';
+import { MAX_TIME } from './samples.ts';
+
+const MINUS_ONE = new Uint8Array(8).fill(0xff);
+
+/** More than the longest state and the integers after it. */
+const MAX_NUMBERS = 32;
+
+export function writeRule(out: RdbWriter, { destination, durationMs, alignment, aggregator, open }: Rule): void {
+  const integers = (...values: readonly number[]): void =>
+    writeUnsignedParts(
+      out,
+      values.map((value) => Math.min(Math.max(Math.trunc(value) || 0, 0), MAX_TIME)),
+    );
+  const doubles = (...values: readonly number[]): void => writeDoubleParts(out, values);
+  const { start, count, sum, lastTime } = open;
+  out.length(modulePart.STRING).string(destination);
+  integers(durationMs, alignment, AGGREGATORS.indexOf(aggregator) + 1);
+  if (open.has(aggregator)) integers(start);
+  else out.length(modulePart.UNSIGNED).length64(MINUS_ONE);
+  if (isOfExtremes(aggregator)) doubles(Math.max(open.max, -Number.MAX_VALUE), Math.min(open.min, Number.MAX_VALUE));
+  else if (aggregator === 'avg') {
+    doubles(Number.isFinite(sum) ? sum : open.result('avg'), count);
+    integers(Number(!Number.isFinite(sum)));
+  } else if (isOfSquares(aggregator)) {
+    doubles(sum, open.squares);
+    integers(count);
+  } else if (aggregator === 'twa') {
+    doubles(open.area);
+    integers(lastTime);
+    doubles(open.lastValue);
+    integers(start, start + durationMs, lastTime - open.areaMs, lastTime, 1, count, 0);
+  } else doubles(open.has(aggregator) ? open.result(aggregator) : 0);
+  if (aggregator === 'first') integers(Number(count === 0));
+}
+
+/** `following` is the number of integers between this rule and the next string. Throws `DamagedError`. */
+export function readRule(from: RdbReader, following: number): Rule {
+  const destination = stringPart(from);
+  const grid = { durationMs: Math.min(unsignedPart(from), MAX_TIME), alignment: unsignedPart(from) };
+  const aggregator = AGGREGATORS[unsignedPart(from) - 1];
+  check(aggregator !== undefined && grid.durationMs > 0 && grid.alignment <= MAX_TIME);
+  const start = unsignedPart(from);
+  // An integer before the state says whether the bucket has a sample.
+  const hasSamples = from.bytes[from.at] === modulePart.DOUBLE || unsignedPart(from) !== 0;
+  const state = readState(from, following);
+  const open = new Bucket(start > MAX_TIME ? UNSTARTED : bucketStart(grid, start));
+  if (start <= MAX_TIME && hasSamples) Object.assign(open, fieldsOf(aggregator, state));
+  check(open.lastTime <= MAX_TIME);
+  return { destination, aggregator, ...grid, open };
+}
+
+/** The versions differ in the flags that end a state, so its length is found from what follows it. */
+function readState(from: RdbReader, following: number): number[] {
+  const numbers: number[] = [];
+  const ends: number[] = [];
+  while (from.bytes[from.at] !== modulePart.STRING) {
+    numbers.push(from.bytes[from.at] === modulePart.DOUBLE ? doublePart(from) : unsignedPart(from));
+    check(ends.push(from.at) <= MAX_NUMBERS);
+  }
+  const end = ends.at(-1 - following);
+  check(end !== undefined);
+  from.at = end;
+  return numbers.slice(0, numbers.length - following);
+}
+
+function fieldsOf(aggregator: Aggregator, state: readonly number[]): Partial<Bucket> {
+  const [a = 0, b = 0, c = 0, , , since = 0, , , count = 0] = state;
+  if (isOfExtremes(aggregator)) return { count: 1, max: a, min: b };
+  if (isOfSquares(aggregator)) return { count: c, sum: a, squares: b };
+  if (aggregator === 'avg') return { count: b, sum: c === 0 ? a : Infinity, shrunkSum: a * SHRINK * (c === 0 ? 1 : b) };
+  if (aggregator === 'twa') return count === 0 ? {} : { count, area: a, areaMs: b - since, lastTime: b, lastValue: c };
+  if (aggregator === 'countnan') return { nans: a };
+  if (aggregator === 'count' || aggregator === 'countall') return { count: a };
+  return aggregator === 'first' && b !== 0 ? {} : { count: 1, sum: a, firstValue: a, lastValue: a };
+}
+
+function isOfExtremes(aggregator: Aggregator): boolean {
+  return aggregator === 'min' || aggregator === 'max' || aggregator === 'range';
+}
+
+function isOfSquares(aggregator: Aggregator): boolean {
+  return aggregator.startsWith('std') || aggregator.startsWith('var');
+}

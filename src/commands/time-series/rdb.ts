@@ -1,0 +1,167 @@
+/**
+ * A time series as a value of the module type TSDB-TYPE, in parts (rdb/foreign.ts). The readers throw `DamagedError`.
+ *
+ * ```
+ * key | retention | CHUNK_SIZE | 1 uncompressed, or 2 | last time | last value | samples | duplicate policy
+ * 0, or 1 and the source | from version 8 on, the limits of IGNORE | count, then the name and value of each label
+ * count, then the rules (rdb-rules.ts) | count, then the chunks (rdb-chunks.ts)
+ * ```
+ */
+
+import { createHash } from 'node:crypto';
+import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
+import { MODULE, moduleId, modulePart, moduleVersion } from '../../rdb/foreign.ts';
+import {
+  doublePart,
+  expectPart,
+  ofModuleType,
+  stringPart,
+  unsignedPart,
+  writeDoubleParts,
+  writeUnsignedParts,
+} from '../../rdb/module-parts.ts';
+import { RdbReader } from '../../rdb/reader.ts';
+import type { EncodedValue } from '../../rdb/value.ts';
+import type { RdbWriter } from '../../rdb/writer.ts';
+import { budget, Pacer } from '../../util/budget.ts';
+import { bytesOf, EMPTY, latin1 } from '../../util/bytes.ts';
+import { whenLoaded } from '../collections/collection-snapshot.ts';
+import { eachStepSliced } from '../collections/collection-steps.ts';
+import type { DumpTarget, RestoreTarget } from '../keys/encoded-type.ts';
+import type { Sliced } from '../sliced.ts';
+import { decodeChunk, extendChunk, fullness, lastTime, SAMPLE_COST } from './chunk.ts';
+import { encodeLabels, type Label, LABELS_KEY, labelsOf, MAX_LABEL_BYTES } from './labels.ts';
+import { chunkKey, encodeMeta, Header, LABELS, OPEN, POLICIES, RULES, SOURCE, TAIL_SAMPLES, tailOf } from './layout.ts';
+import { check, integersOfChunk, readChunk, writeChunk } from './rdb-chunks.ts';
+import { readRule, writeRule } from './rdb-rules.ts';
+import { encodeRules, MAX_RULES, type Rule, storedRules } from './rules.ts';
+import { MAX_TIME, type Sample, Samples } from './samples.ts';
+import { Series } from './series.ts';
+import { MAX_CHUNK_BYTES, MIN_CHUNK_BYTES } from './settings.ts';
+
+const TYPE_NAME = 'TSDB-TYPE';
+
+/** Every release of Redis 8 reads this version, which is the first with IGNORE. */
+const VERSION = 8;
+
+export const isSeriesValue = ofModuleType(TYPE_NAME, 6, 9);
+
+/** All that precedes the chunks. */
+interface Preamble {
+  readonly header: Header;
+  readonly newest: number;
+  readonly source: Uint8Array | undefined;
+  readonly labels: readonly Label[];
+  readonly rules: readonly Rule[];
+}
+
+export function* dumpSeries(elements: Elements, target: DumpTarget, key: Uint8Array): Sliced<void> {
+  const series = new Series(elements);
+  const { header } = series;
+  yield* whenLoaded(() => writePreamble(target.out, series, key));
+  writeUnsignedParts(target.out, [elements.count + 1]);
+  const slices = eachStepSliced(elements.walk(ELEMENT), (_key, chunk) =>
+    writeChunk(target.out, header, decodeChunk(chunk), MIN_CHUNK_BYTES),
+  );
+  for (const wait of slices) {
+    yield wait;
+    yield* target.restIfDue();
+  }
+  writeChunk(target.out, header, tailOf(elements.meta), header.chunkBytes);
+  target.out.length(modulePart.END);
+}
+
+/** If it throws `Miss`, it has written nothing. */
+function writePreamble(out: RdbWriter, series: Series, key: Uint8Array): void {
+  const { header, elements, last } = series;
+  const [source, labels, rules] = [elements.get(SOURCE, EMPTY), labelsOf(elements), storedRules(series)];
+  out.u8(MODULE).length64(moduleId(TYPE_NAME, VERSION)).length(modulePart.STRING).string(key);
+  writeUnsignedParts(out, [header.retentionMs, header.chunkBytes, header.isUncompressed ? 1 : 2, last?.time ?? 0]);
+  writeDoubleParts(out, [last?.value ?? 0]);
+  writeUnsignedParts(out, [series.storedSamples, POLICIES.indexOf(header.policy), Number(source !== undefined)]);
+  if (source !== undefined) out.length(modulePart.STRING).string(source);
+  writeUnsignedParts(out, [header.ignoredMs]);
+  writeDoubleParts(out, [header.ignoredChange]);
+  writeUnsignedParts(out, [labels.length]);
+  for (const text of labels.flat()) out.length(modulePart.STRING).string(bytesOf(text));
+  writeUnsignedParts(out, [rules.length]);
+  for (const rule of rules) writeRule(out, rule);
+}
+
+function readPreamble(from: RdbReader): Preamble {
+  const version = moduleVersion(from.length64());
+  const header = new Header();
+  stringPart(from);
+  header.retentionMs = Math.min(unsignedPart(from), MAX_TIME);
+  header.chunkBytes = Math.min(Math.max(8 * Math.ceil(unsignedPart(from) / 8), MIN_CHUNK_BYTES), MAX_CHUNK_BYTES);
+  header.isUncompressed = unsignedPart(from) % 2 === 1;
+  const newest = unsignedPart(from);
+  doublePart(from);
+  unsignedPart(from);
+  const policy = POLICIES[unsignedPart(from)];
+  check(policy !== undefined);
+  header.policy = policy;
+  const source = unsignedPart(from) === 0 ? undefined : stringPart(from);
+  if (version >= VERSION) {
+    header.ignoredMs = Math.min(unsignedPart(from), MAX_TIME);
+    header.ignoredChange = doublePart(from);
+  }
+  const labels = readLabels(from);
+  const length = unsignedPart(from);
+  check(length <= MAX_RULES);
+  const rules = Array.from({ length }, (_, i) => readRule(from, i + 1 < length ? 0 : 1 + integersOfChunk(header)));
+  header.hasRules = length > 0;
+  return { header, newest, source, labels, rules };
+}
+
+function readLabels(from: RdbReader): Label[] {
+  const labels: Label[] = [];
+  for (let left = unsignedPart(from), bytes = 0; left > 0; left--) {
+    const [name, value] = [stringPart(from), stringPart(from)];
+    bytes += name.length + value.length;
+    check(name.length > 0 && bytes <= MAX_LABEL_BYTES);
+    labels.push([latin1(name), latin1(value)]);
+  }
+  return labels;
+}
+
+function* readSamples(from: RdbReader, header: Header): Generator<Sample> {
+  for (let left = unsignedPart(from); left > 0; left--) yield* readChunk(from, header);
+  expectPart(from, modulePart.END);
+}
+
+export function* restoreSeries(from: RdbReader, target: RestoreTarget): Sliced<void> {
+  const { header, source, labels, rules } = readPreamble(from);
+  if (source !== undefined) target.add(SOURCE, EMPTY, source);
+  if (labels.length > 0) target.add(LABELS, LABELS_KEY, encodeLabels(labels));
+  if (rules.length > 0) target.add(RULES, EMPTY, encodeRules(rules));
+  const pacer = new Pacer();
+  const tail = new Samples();
+  let open: Uint8Array | undefined;
+  for (const { time, value } of readSamples(from, header)) {
+    check(time > (tail.times.at(-1) ?? -1) && time <= MAX_TIME);
+    tail.push(time, value);
+    budget.spend(3 * SAMPLE_COST);
+    if (tail.length <= TAIL_SAMPLES) continue;
+    open = extendChunk(open, tail.take(0, TAIL_SAMPLES));
+    header.chunkedSamples += TAIL_SAMPLES;
+    if (fullness(open, header.chunkBytes) < 1) continue;
+    target.add(ELEMENT, chunkKey(lastTime(open)), open);
+    open = undefined;
+    if (pacer.isDue) yield* pacer.rest(undefined);
+  }
+  if (open !== undefined) target.add(ELEMENT, OPEN, open);
+  target.meta = encodeMeta(header, tail);
+}
+
+/** It leaves out the rules, which Redis's DUMP lacks, and the samples that are past the retention. */
+export function contentOfSeries({ body }: EncodedValue): string {
+  const from = new RdbReader(body);
+  const { header, newest, labels } = readPreamble(from);
+  header.hasRules = false;
+  header.policy ||= 'block';
+  const hash = createHash('sha256').update(JSON.stringify([header, labels]));
+  for (const { time, value } of readSamples(from, header))
+    if (header.retentionMs === 0 || time >= newest - header.retentionMs) hash.update(`${time} ${value},`);
+  return hash.digest('hex');
+}

@@ -1,0 +1,129 @@
+/**
+ * Stores compaction rules. A source lists its rules, and a destination names its source. A rule counts only while both
+ * agree, so deleting, expiring or copying a key need not change the other one. The functions throw `Miss`.
+ *
+ * ```
+ * each rule   u32 length, the destination | u8 aggregator | f64 duration | f64 alignment | f64 for each of BUCKET_FIELDS
+ * ```
+ */
+
+import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import { copyOf, EMPTY, equalBytes } from '../../util/bytes.ts';
+import { type Aggregator, AGGREGATORS, Bucket, type Grid } from './bucket.ts';
+import { RULES, SOURCE } from './layout.ts';
+import type { Sample } from './samples.ts';
+import { Series, seriesIn } from './series.ts';
+
+/** Each sample rewrites all rules of its series. */
+export const MAX_RULES = 1024;
+
+const BUCKET_FIELDS = [
+  'start',
+  'nans',
+  'count',
+  'sum',
+  'shrunkSum',
+  'squares',
+  'min',
+  'max',
+  'firstTime',
+  'firstValue',
+  'lastTime',
+  'lastValue',
+  'area',
+  'areaMs',
+] as const;
+
+/** The start of a rule's bucket before its first sample. */
+export const UNSTARTED = -Infinity;
+
+export interface Rule extends Grid {
+  destination: Uint8Array;
+  readonly aggregator: Aggregator;
+  /** The bucket of the newest sample. It is stored, because the retention may remove its samples before it ends. */
+  open: Bucket;
+}
+
+const writer = new ByteWriter();
+
+export function encodeRules(rules: readonly Rule[]): Uint8Array {
+  writer.clear();
+  for (const { destination, aggregator, durationMs, alignment, open } of rules) {
+    writer.block(destination).u8(AGGREGATORS.indexOf(aggregator)).f64(durationMs).f64(alignment);
+    for (const field of BUCKET_FIELDS) writer.f64(open[field]);
+  }
+  return writer.finish();
+}
+
+/** It includes the rules whose destination is gone. */
+export function storedRules({ header, elements }: Series): Rule[] {
+  const rules: Rule[] = [];
+  if (!header.hasRules) return rules;
+  for (const from = new ByteReader(elements.get(RULES, EMPTY) ?? EMPTY); from.left > 0;) {
+    const destination = copyOf(from.block());
+    const aggregator = AGGREGATORS[from.u8()] as Aggregator;
+    const open = new Bucket(UNSTARTED);
+    rules.push({ destination, aggregator, durationMs: from.f64(), alignment: from.f64(), open });
+    for (const field of BUCKET_FIELDS) open[field] = from.f64();
+  }
+  return rules;
+}
+
+export function saveRules(series: Series, rules: readonly Rule[]): void {
+  const hasRules = rules.length > 0;
+  if (hasRules) series.elements.set(RULES, EMPTY, encodeRules(rules));
+  else series.elements.delete(RULES, EMPTY);
+  if (hasRules === series.header.hasRules) return;
+  series.header.hasRules = hasRules;
+  series.save();
+}
+
+/** Returns undefined if this rule of the series `key` no longer counts. */
+export function destinationOf(view: View, key: Uint8Array, { destination }: Rule): Series | undefined {
+  const series = equalBytes(key, destination) ? undefined : seriesIn(view, view.row(destination));
+  const source = series?.elements.get(SOURCE, EMPTY);
+  return source !== undefined && equalBytes(source, key) ? series : undefined;
+}
+
+export function rulesOf(view: View, key: Uint8Array, series: Series): Rule[] {
+  return storedRules(series).filter((rule) => destinationOf(view, key, rule) !== undefined);
+}
+
+interface Source {
+  readonly key: Uint8Array;
+  readonly series: Series;
+  readonly rules: readonly Rule[];
+  /** The one of `rules` that writes to the destination. */
+  readonly rule: Rule;
+}
+
+export function sourceOf(view: View, destination: Uint8Array, { elements }: Series): Source | undefined {
+  const key = elements.get(SOURCE, EMPTY);
+  const series = key && seriesIn(view, view.row(key));
+  if (key === undefined || series === undefined) return undefined;
+  const rules = storedRules(series);
+  const rule = rules.find((each) => equalBytes(each.destination, destination));
+  return rule && { key: copyOf(key), series, rules, rule };
+}
+
+/** Returns what LATEST adds to a destination: the result so far of its source's open bucket. */
+export function latestOf(view: View, key: Uint8Array, series: Series): Sample | undefined {
+  const rule = sourceOf(view, key, series)?.rule;
+  if (rule === undefined || !rule.open.has(rule.aggregator)) return undefined;
+  const time = Math.max(0, rule.open.start);
+  return time > (series.last?.time ?? -1) ? { time, value: rule.open.result(rule.aggregator) } : undefined;
+}
+
+/** Tells the source and the destinations of a series its new name. */
+export function renameReferences(view: View, row: Row, from: Uint8Array, to: Uint8Array): void {
+  const series = new Series(view.elements(row));
+  const source = sourceOf(view, from, series);
+  const destinations = storedRules(series).map((rule) => destinationOf(view, from, rule));
+  for (const destination of destinations) destination?.elements.replace(SOURCE, EMPTY, to);
+  if (source === undefined) return;
+  const kept = source.rules.filter(({ destination }) => !equalBytes(destination, to));
+  source.rule.destination = to;
+  saveRules(source.series, kept);
+}
