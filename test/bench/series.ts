@@ -75,6 +75,8 @@ async function measureAll(server: ServerProcess, load: Load): Promise<{ rates: M
     if ((await client.callRaw('TS.GET', 'gauge')).includes('unknown command'))
       return { rates: [await measure(server, CASES.SET, load)], sizes: [] };
     await fill(client);
+    // Otherwise the first case would pay for compiling the code that all share.
+    for (const command of [CASES.SET, CASES['TS.ADD']]) await measure(server, command, load);
     const rates: Measured[] = [];
     for (const command of Object.values(CASES)) rates.push(await measure(server, command, load));
     const sizes: string[][] = [];

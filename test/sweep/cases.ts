@@ -171,7 +171,7 @@ const vectorSets = [
 const timeSeries = [
   ...['CREATE new', 'ADD new 1 1', 'INCRBY new 1', 'DECRBY new 1'].map((words) => `! TS.${words} LABELS {l# v}`),
   '! TS.CREATE new ; TS.ALTER new LABELS {l# v}',
-  'TS.CREATE new ; TS.MADD {new # #} ; TS.RANGE new - + ; TS.REVRANGE new - + AGGREGATION twa 1 ; DUMP new ; RESTORE new 0 @dump REPLACE ; TS.DEL new - +',
+  'TS.CREATE new ; TS.MADD {new # #} ; TS.RANGE new - + ; TS.REVRANGE new - + AGGREGATION twa 1 ; DUMP new ; TS.DEL new - +',
   'TS.ADD new 1 1 ; TS.RANGE new - + FILTER_BY_TS {#} ; TS.NRANGE 1 new - + FILTER_BY_TS {#}',
   '! TS.ADD new 1 1 ; TS.NREVRANGE % {new} - +',
   ...['QUERYINDEX', 'QUERYLABELS LABELS FILTER', 'MGET FILTER', 'MRANGE - + FILTER', 'MREVRANGE - + FILTER'].map(

@@ -84,7 +84,7 @@ export function answer(all: readonly Point[], { from, to, keeps = () => true, bu
 
 export function assertPoints(reply: unknown, expected: readonly Point[], what: string): void {
   assert.ok(Array.isArray(reply), `${what}: ${String(reply)}`);
-  const actual = (reply as Point[]).map(([time, value], i) => {
+  const actual = (reply as [number, unknown][]).map(([time, value], i) => {
     const wanted = expected[i]?.[1] ?? NaN;
     return [time, Math.abs(Number(value) - wanted) < 1e-4 ? wanted : Number(value)];
   });

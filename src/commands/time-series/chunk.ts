@@ -15,7 +15,7 @@ import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import { budget } from '../../util/budget.ts';
 import { pooledBytes } from '../../util/bytes.ts';
 import { Gorilla, MAX_SAMPLE_BYTES } from './gorilla.ts';
-import { Samples } from './samples.ts';
+import { ALL_TIME, Samples } from './samples.ts';
 
 const FIRST_END = 20;
 const HEADER_BYTES = 50;
@@ -47,7 +47,8 @@ export function fullness(chunk: Uint8Array, chunkBytes: number): number {
   return Math.max((chunk.length - HEADER_BYTES) / Math.min(chunkBytes, FULL_BYTES), sampleCount(chunk) / FULL_SAMPLES);
 }
 
-export function decodeChunk(chunk: Uint8Array): Samples {
+/** Returns the samples within the span. */
+export function decodeChunk(chunk: Uint8Array, { from, to } = ALL_TIME): Samples {
   const header = new ByteReader(chunk);
   const count = header.u16();
   const scale = header.u16() || 1;
@@ -56,7 +57,8 @@ export function decodeChunk(chunk: Uint8Array): Samples {
   const samples = new Samples();
   for (let i = 0; i < count; i++) {
     if (i > 0) coder.read();
-    samples.push(coder.time, coder.value / scale);
+    if (coder.time > to) break;
+    if (coder.time >= from) samples.push(coder.time, coder.value / scale);
   }
   return samples;
 }

@@ -2,13 +2,14 @@
 
 import { ELEMENT } from '../../keyspace/cells/elements.ts';
 import type { View } from '../../keyspace/rows/view.ts';
+import { assert } from '../../util/assert.ts';
 import { copyOf, latin1 } from '../../util/bytes.ts';
 import type { Args } from '../args.ts';
 import type { SlicedRead } from '../collections/collection-snapshot.ts';
 import { eachStepSliced } from '../collections/collection-steps.ts';
 import type { Context } from '../command.ts';
 import { rowAt } from '../key-row.ts';
-import { DoubleReply, type EntriesReply, MapReply, type Reply, SimpleString } from '../reply.ts';
+import { DoubleReply, EntriesReply, MapReply, type Reply, SimpleString } from '../reply.ts';
 import type { Sliced } from '../sliced.ts';
 import { arityError, wordAt } from './arguments.ts';
 import { decodeChunk, firstTime, lastTime, sampleCount } from './chunk.ts';
@@ -66,11 +67,10 @@ export function info(view: View, args: Args, { protocol }: Context): SlicedRead<
 
 /** Returns the labels in a reply of TS.INFO. */
 export function labelsIn(reply: Reply): Label[] {
-  const labels = (reply as MapReply).entries.find(([name]) => (name as SimpleString).text === 'labels')?.[1];
-  return (labels as EntriesReply).entries.map(([name, value]) => [
-    latin1(name as Uint8Array),
-    latin1(value as Uint8Array),
-  ]);
+  assert(reply instanceof MapReply, 'TS.INFO replies with a map');
+  const labels = reply.entries.find(([name]) => name instanceof SimpleString && name.text === 'labels')?.[1];
+  assert(labels instanceof EntriesReply, 'TS.INFO shows the labels');
+  return labels.entries.map(([name, value]) => [latin1(name as Uint8Array), latin1(value as Uint8Array)]);
 }
 
 function fieldsReply(fields: Readonly<Record<string, Reply>>): Reply {

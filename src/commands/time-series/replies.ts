@@ -1,5 +1,6 @@
 /** Samples and labels in replies. */
 
+import { assert } from '../../util/assert.ts';
 import { bytesOf } from '../../util/bytes.ts';
 import { DoubleReply, EntriesReply, MapReply, type Reply, SimpleString } from '../reply.ts';
 import type { Sample } from './samples.ts';
@@ -19,7 +20,9 @@ function valueText(value: number): string {
 
 /** The inverse of `valueReply`. */
 export function valueIn(reply: Reply): number {
-  return reply instanceof DoubleReply ? reply.value : Number((reply as SimpleString).text);
+  if (reply instanceof DoubleReply) return reply.value;
+  assert(reply instanceof SimpleString, 'a value is a double or a simple string');
+  return Number(reply.text);
 }
 
 export function sampleReply(sample: Sample | undefined, protocol: Protocol): Reply {

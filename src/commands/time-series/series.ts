@@ -250,7 +250,7 @@ class Walk {
   }
 
   readonly step = (_key: Uint8Array, chunk: Uint8Array): boolean => {
-    this.pass(decodeChunk(chunk));
+    this.pass(decodeChunk(chunk, this.span));
     return this.wantsMore && (this.span.reverse === true || lastTime(chunk) < this.span.to);
   };
 
