@@ -15,6 +15,19 @@ const SERVERS = [
   { option: 'valkey', title: 'Valkey 9.1', file: 'valkey-9.1-commands.txt' },
 ] as const;
 
+/** Why a command does not apply to Kvorum. Every missing command needs an entry. */
+const REASONS: readonly (readonly [names: RegExp, reason: string])[] = [
+  [
+    /^cluster\|(?:migration|migrateslots|(?:get|cancel)slotmigrations|syncslots)$/,
+    'They move slots between masters. Kvorum moves slots itself, and [KV.REBALANCE](rebalancing.md) shows and steers that.',
+  ],
+  [/^(?:trimslots|cluster\|flushslot)$/, 'It deletes the keys of slots after a move. A node does that itself.'],
+  [
+    /^client\|import-source$/,
+    'It belongs to `import-mode`, which stops expiry while a tool copies from another server. [REPLICAOF](migration.md) does both.',
+  ],
+];
+
 export const PAGE = new URL('../../docs/compatibility.md', import.meta.url);
 
 /** The generated part of the page. */
@@ -40,7 +53,7 @@ async function commandsOf(starting: Promise<ServerProcess>): Promise<string[]> {
 export interface Missing {
   readonly title: string;
   readonly total: number;
-  /** Subcommands as `cluster|slot-stats`. */
+  /** Subcommands as `cluster|syncslots`. */
   readonly names: readonly string[];
 }
 
@@ -54,16 +67,17 @@ export async function findMissing(): Promise<Missing[]> {
 
 /** The page with these lists. */
 export function pageWith(missing: readonly Missing[]): string {
-  const rows = missing.map(({ title, total, names }) => {
-    const shown = names.map((name) => name.toUpperCase().replace('|', ' ')).join(', ');
-    return `| ${title} | ${names.length} of ${total} | ${shown} |\n`;
+  const rows = missing.flatMap(({ title, names }) => {
+    const unexplained = names.find((name) => !REASONS.some(([pattern]) => pattern.test(name)));
+    if (unexplained !== undefined) throw new Error(`${unexplained} is missing, and REASONS does not say why`);
+    return REASONS.flatMap(([pattern, reason]) => {
+      const shown = names.filter((name) => pattern.test(name)).map((name) => name.toUpperCase().replace('|', ' '));
+      return shown.length === 0 ? [] : [`| ${title} | ${shown.join(', ')} | ${reason} |\n`];
+    });
   });
   const page = readFileSync(PAGE, 'utf8');
   if (!GENERATED.test(page)) throw new Error('docs/compatibility.md lacks the markers of the missing commands');
-  return page.replace(
-    GENERATED,
-    `\n| server | missing | commands and subcommands |\n|---|---:|---|\n${rows.join('')}\n`,
-  );
+  return page.replace(GENERATED, `\n| server | commands | why they do not apply |\n|---|---|---|\n${rows.join('')}\n`);
 }
 
 const HELP = `node dist/redis-compat-tests/missing-commands.js [options]

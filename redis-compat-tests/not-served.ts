@@ -25,6 +25,6 @@ export const NOT_SERVED: ReadonlyMap<string, string> = new Map([
   ['MODULE LOADEX', NO_MODULES],
   ['PSYNC', NO_REPLICATION],
   ['REPLCONF', NO_REPLICATION],
-  ['RESTORE-ASKING', 'not there: a part of MIGRATE, between nodes of Redis Cluster'],
+  ['RESTORE-ASKING', 'it shares the handler of RESTORE, whose cases cover it'],
   ['SYNC', NO_REPLICATION],
 ]);

@@ -14,21 +14,27 @@ import { aspect } from './harness/compare.ts';
 import { TestConnection } from './harness/connection.ts';
 import { leafBytes, show, type Tree } from './harness/tree.ts';
 import { drawCommands, fixedCommands } from './redis8-commands.ts';
+import { drawArrayCommands, fixedArrayCommands } from './redis8-arrays.ts';
 
 export interface Run {
   readonly seed: number;
   readonly count: number;
   readonly protocol: 2 | 3;
+  readonly onArrays?: boolean;
 }
 
 /** The runs whose answers are recorded. */
 export const RECORDED: readonly Run[] = [
   { seed: 1, count: 1200, protocol: 2 },
   { seed: 2, count: 1200, protocol: 3 },
+  { seed: 3, count: 700, protocol: 3, onArrays: true },
 ];
 
-function pathOf({ protocol }: Run): URL {
-  return new URL(`../../redis-compat-tests/recorded/redis-8.8-resp${protocol}.txt`, import.meta.url);
+function pathOf({ protocol, onArrays = false }: Run): URL {
+  return new URL(
+    `../../redis-compat-tests/recorded/redis-8.8-${onArrays ? 'arrays-' : ''}resp${protocol}.txt`,
+    import.meta.url,
+  );
 }
 
 export function recordedLines(run: Run): string[] {
@@ -38,11 +44,14 @@ export function recordedLines(run: Run): string[] {
 const EVENTS = ' | events:';
 
 /** Sends the commands of a run to the ports in turn. Returns a line for each: the command, its reply and its events. */
-export async function transcriptOf(ports: readonly number[], { seed, count, protocol }: Run): Promise<string[]> {
+export async function transcriptOf(
+  ports: readonly number[],
+  { seed, count, protocol, onArrays = false }: Run,
+): Promise<string[]> {
   const random = new SeededRandom(seed);
-  const fixed = fixedCommands();
+  const [fixed, draw] = onArrays ? [fixedArrayCommands(), drawArrayCommands] : [fixedCommands(), drawCommands];
   const commands = [...fixed];
-  while (commands.length < count) for (const words of drawCommands(random)) commands.push(words);
+  while (commands.length < count) for (const words of draw(random)) commands.push(words);
   const connections = await Promise.all(ports.map((port) => TestConnection.open(port)));
   const first = connections[0] as TestConnection;
   const listener = await TestConnection.open(ports[0] as number);
@@ -109,7 +118,7 @@ export function firstDifference(expected: readonly string[], got: readonly strin
   const wanted = hasEvents ? expected : expected.map((line) => line.split(EVENTS)[0] as string);
   const at = got.findIndex((line, i) => line !== wanted[i]);
   if (at < 0) return got.length === wanted.length ? '' : 'the numbers of commands differ';
-  const key = / [shnf]\d? /.exec(got[at] as string)?.[0] ?? '';
+  const key = / [ashnf]\d? /.exec(got[at] as string)?.[0] ?? '';
   const before = wanted.slice(0, at).filter((line) => line.includes(key));
   return [...before.slice(-8), `redis:  ${wanted[at]}`, `kvorum: ${got[at]}`].join('\n');
 }
@@ -161,7 +170,7 @@ async function compareSeeds(oracle: number, nodes: number, first: number, seeds:
   let failed = 0;
   try {
     for (let seed = first; seed < first + seeds; seed++) {
-      const run: Run = { seed, count, protocol: seed % 2 === 0 ? 3 : 2 };
+      const run: Run = { seed, count, protocol: seed % 2 === 0 ? 3 : 2, onArrays: seed % 3 === 0 };
       const [expected, got] = await Promise.all([transcriptOf([oracle], run), transcriptOf(subject.ports, run)]);
       const difference = firstDifference(expected, got, nodes === 1);
       if (difference === '') continue;

@@ -79,6 +79,8 @@ const FIRST_RELEASE = {
   'search-segments': 'next',
   /** Stores time series, and the index of their labels: commands/time-series/. */
   'time-series': 'next',
+  /** Stores arrays: commands/arrays/. */
+  arrays: 'next',
   /** Stores vector sets: commands/vector-sets/. */
   'vector-sets': 'next',
   /** Stores filters and sketches: commands/sketches/. */
@@ -105,6 +107,7 @@ export const FEATURES = [
   'index-options',
   'search-segments',
   'time-series',
+  'arrays',
   'vector-sets',
   'sketches',
 ] as const satisfies readonly Capability[];

@@ -11,6 +11,7 @@ export const CATEGORIES: readonly string[] = [
   'list',
   'hash',
   'string',
+  'array',
   'bitmap',
   'hyperloglog',
   'geo',

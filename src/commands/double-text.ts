@@ -9,11 +9,12 @@ export function doubleText(value: number): string {
   if (Number.isInteger(value) && Math.abs(value) < 1e15) return Object.is(value, -0) ? '-0' : String(value);
   if (Number.isNaN(value)) return 'nan';
   const sign = value < 0 ? '-' : '';
-  return value === Infinity || value === -Infinity ? `${sign}inf` : sign + positiveText(Math.abs(value));
+  return value === Infinity || value === -Infinity ? `${sign}inf` : sign + generalText(roundHalfEven(Math.abs(value)));
 }
 
-function positiveText(value: number): string {
-  const [mantissa, exponentText] = roundHalfEven(value).split('e') as [string, string];
+/** Lays out a positive number that is given in exponent form, with 17 digits, as `%.17g` does. */
+export function generalText(exponential: string): string {
+  const [mantissa, exponentText] = exponential.split('e') as [string, string];
   const exponent = Number(exponentText);
   const digits = mantissa.replace('.', '').replace(/0+$/, '');
   if (exponent < -4 || exponent >= DIGITS) {

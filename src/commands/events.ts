@@ -12,7 +12,7 @@ import type { Row } from '../keyspace/rows/row.ts';
 import type { Args } from './args.ts';
 
 /** Classes of events, by their letters in `notify-keyspace-events`. */
-export type EventLetter = 'g' | '$' | 'l' | 's' | 'h' | 'z' | 'x' | 'e' | 't' | 'd' | 'm' | 'n';
+export type EventLetter = 'g' | '$' | 'l' | 's' | 'h' | 'z' | 'x' | 'e' | 't' | 'd' | 'a' | 'm' | 'n';
 
 /** A row that a command has changed. */
 export interface TouchedRow {

@@ -2,12 +2,13 @@
 
 import type { RowType } from '../keyspace/rows/head.ts';
 import type { RdbValue } from '../rdb/value.ts';
+import { arrays } from './arrays/family.ts';
 import type { DataType, Family } from './family.ts';
 import { sketches } from './sketches/family.ts';
 import { timeSeries } from './time-series/family.ts';
 import { vectorSets } from './vector-sets/family.ts';
 
-export const FAMILIES: readonly Family[] = [vectorSets, sketches, timeSeries];
+export const FAMILIES: readonly Family[] = [vectorSets, sketches, timeSeries, arrays];
 
 export const DATA_TYPES: readonly DataType[] = FAMILIES.flatMap(({ types }) => types);
 

@@ -7,6 +7,7 @@ import type { Args } from './args.ts';
 import type { Command, CommandDoc, Context, KeyRange } from './command.ts';
 import { CommandError, INDEX_OUT_OF_RANGE, NOT_32_BITS, NOT_AN_INTEGER } from './errors.ts';
 import { parseInt64, parseSafeInteger } from './number.ts';
+import { SLOT_COUNT } from '../cluster/slot.ts';
 
 export const FIRST_KEY: KeyRange = { first: 1, last: 1, step: 1 };
 export const ALL_KEYS: KeyRange = { first: 1, last: -1, step: 1 };
@@ -38,6 +39,13 @@ export function bareRowAt(view: View, args: Args, i: number): Row {
 export function int32Of(args: Args, i: number): number | undefined {
   const value = parseSafeInteger(args.bytes, args.starts[i] as number, args.ends[i] as number);
   return value >= -INT32_MAX - 1 && value <= INT32_MAX ? value : undefined;
+}
+
+/** Argument i as the number of a slot. Throws `CommandError`. */
+export function slotNumberAt(args: Args, i: number): number {
+  const slot = int32Of(args, i) ?? -1;
+  if (slot < 0 || slot >= SLOT_COUNT) throw new CommandError('ERR Invalid or out of range slot');
+  return slot;
 }
 
 /** Argument i as a database index. Throws `CommandError`. */

@@ -127,7 +127,8 @@ function parsePercentiles(given: readonly string[]): readonly number[] {
 }
 
 /** Characters of `notify-keyspace-events` in the order in which Redis shows them. */
-const EVENT_CLASSES = 'Ag$lshzxetdnKEm';
+const EVENT_CLASSES = 'Ag$lshzxetdanKEm';
+/** As in Redis 7.0, these together are `A`, which also includes the newer class `a`. */
 const EVENTS_OF_A = 'g$lshzxetd';
 
 function parseEvents(word: string): string {
@@ -139,7 +140,7 @@ function parseEvents(word: string): string {
   const all = word.includes('A') || EVENTS_OF_A.split('').every((letter) => word.includes(letter));
   return EVENT_CLASSES.split('')
     .filter((letter) =>
-      all && EVENTS_OF_A.includes(letter) ? false : word.includes(letter) || (letter === 'A' && all),
+      all && `${EVENTS_OF_A}a`.includes(letter) ? false : word.includes(letter) || (letter === 'A' && all),
     )
     .join('');
 }
@@ -336,6 +337,26 @@ export const options = {
     summary: 'log commands slower than this many microseconds; 0: every command, -1: none',
   }),
   'slowlog-max-len': integer({ initial: 128, min: 0, summary: 'maximum number of entries in SLOWLOG' }),
+  'commandlog-request-larger-than': integer({
+    initial: 1_048_576,
+    min: -1,
+    summary: 'log requests of at least this many bytes in COMMANDLOG; -1: none',
+  }),
+  'commandlog-large-request-max-len': integer({
+    initial: 128,
+    min: 0,
+    summary: 'maximum number of large requests in COMMANDLOG',
+  }),
+  'commandlog-reply-larger-than': integer({
+    initial: 1_048_576,
+    min: -1,
+    summary: 'log replies of at least this many bytes in COMMANDLOG; -1: none',
+  }),
+  'commandlog-large-reply-max-len': integer({
+    initial: 128,
+    min: 0,
+    summary: 'maximum number of large replies in COMMANDLOG',
+  }),
   'hotkeys-top-k': integer({
     initial: 0,
     min: 0,

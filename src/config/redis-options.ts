@@ -231,10 +231,6 @@ const network = withoutEffect('connections use the defaults of the operating sys
 
 const watching = withoutEffect('SLOWLOG and the server log have a fixed format', {
   'availability-zone': text({ initial: '' }),
-  'commandlog-large-reply-max-len': whole(128),
-  'commandlog-large-request-max-len': whole(128),
-  'commandlog-reply-larger-than': whole(MIB, -1),
-  'commandlog-request-larger-than': whole(MIB, -1),
   'log-timestamp-format': choice({ initial: 'legacy', choices: ['legacy', 'iso8601', 'milliseconds'] }),
   'slowlog-entry-max-argc': whole(32, 2, INT_MAX),
   'slowlog-entry-max-string-len': whole(128, 1),

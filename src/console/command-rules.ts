@@ -21,6 +21,7 @@ const COMMANDS: ReadonlySet<string> = new Set(
     'llen lrange lindex lset lrem rpush',
     'scard sscan sismember sadd srem',
     'zcard zrange zscore zadd zrem',
+    'arcount arscan arget arset ardel',
     'xlen xrange xadd xdel',
     'json.get json.set json.del',
     'ft._list ft.info ft.search ft.explain',

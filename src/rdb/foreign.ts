@@ -19,7 +19,7 @@ const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-
 
 const MODULE_BEFORE_4_0 = 6;
 export const MODULE = 7;
-const ARRAY = 28;
+export const ARRAY = 28;
 
 /** The opcode before each part of what a module writes. */
 export const modulePart = { END: 0, SIGNED: 1, UNSIGNED: 2, FLOAT: 3, DOUBLE: 4, STRING: 5 } as const;

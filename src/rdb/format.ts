@@ -38,6 +38,9 @@ export const REDIS_IDEMPOTENT: Format = { dialect: 'redis', version: 13 };
 /** The first in which streams have pending entries that XNACK has released. */
 export const REDIS_NACKED: Format = { dialect: 'redis', version: 14 };
 
+/** The first that has arrays. */
+export const REDIS_ARRAYS: Format = { dialect: 'redis', version: 14 };
+
 /** The first in which hashes have templates, and in which a payload may lack its checksum. */
 export const REDIS_TEMPLATES: Format = { dialect: 'redis', version: 15 };
 

@@ -11,7 +11,7 @@
 
 import { DamagedError } from '../cluster/byte-cursor.ts';
 import { writeCrc64 } from './crc64.ts';
-import { COMMON, type Format, formatOf, REDIS_TEMPLATES } from './format.ts';
+import { COMMON, type Format, formatOf, REDIS_ARRAYS, REDIS_TEMPLATES } from './format.ts';
 import { skipKeyMeta } from './key-meta.ts';
 import { RdbReader } from './reader.ts';
 import { formatOfValue, type RdbValue, readValue, writeValue } from './value.ts';
@@ -22,7 +22,9 @@ export const FOOTER_BYTES = 10;
 
 /** The payload of a value. Requires: no foreign value. */
 export function dumpValue(value: RdbValue, format?: Format): Uint8Array {
-  const chosen = format ?? formatOfValue(value);
+  const needed = formatOfValue(value);
+  // No other format has arrays, and Valkey may use their number for another type.
+  const chosen = needed === REDIS_ARRAYS ? needed : (format ?? needed);
   const out = new RdbWriter();
   writeValue(out, value, chosen);
   return sealed(out, chosen.version);

@@ -33,8 +33,8 @@ import { DamagedError } from '../cluster/byte-cursor.ts';
 import { JsonError } from '../json/value.ts';
 import { readIntset, readListpack, readZiplist, readZipmap } from './listpack.ts';
 import type { RdbReader } from './reader.ts';
-import { COMMON, type Dialect, type Format, hasFieldDeadlines, REDIS_FIELD_DEADLINES } from './format.ts';
-import { MODULE, skipForeign } from './foreign.ts';
+import { COMMON, type Dialect, type Format, hasFieldDeadlines, REDIS_ARRAYS, REDIS_FIELD_DEADLINES } from './format.ts';
+import { ARRAY, MODULE, skipForeign } from './foreign.ts';
 import { type HashTemplates, isTemplateForm, readTemplateHash } from './hash-templates.ts';
 import { readJson, writeJson } from './rejson.ts';
 import { formatOfStream, isStreamForm, readStream, type StreamImage, writeStream } from './stream.ts';
@@ -99,6 +99,7 @@ export function canHold(format: Format, value: RdbValue): boolean {
 /** The oldest format, from Redis 7.0 on, that holds everything in the value. */
 export function formatOfValue(value: RdbValue): Format {
   if (value.kind === 'stream') return formatOfStream(value.stream);
+  if (value.kind === 'encoded' && value.form === ARRAY) return REDIS_ARRAYS;
   return canHold(COMMON, value) ? COMMON : REDIS_FIELD_DEADLINES;
 }
 

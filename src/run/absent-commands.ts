@@ -4,13 +4,9 @@
  */
 
 const NAMES = `
-arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop
-arring arscan arseek arset client|capa client|import-source clusterscan cluster|cancelslotmigrations
-cluster|flushslot cluster|getslotmigrations cluster|migrateslots cluster|migration
-cluster|slot-stats cluster|syncslots commandlog commandlog|get commandlog|help commandlog|len commandlog|reset
-hotkeys hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop restore-asking
-script|show trimslots
+client|import-source cluster|cancelslotmigrations cluster|flushslot cluster|getslotmigrations cluster|migrateslots
+cluster|migration cluster|syncslots trimslots
 `;
 
-/** Full names, with subcommands as `cluster|slot-stats`. */
+/** Full names, with subcommands as `cluster|syncslots`. */
 export const ABSENT_COMMANDS: ReadonlySet<string> = new Set(NAMES.trim().split(/\s+/));

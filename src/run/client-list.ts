@@ -14,6 +14,7 @@ export function clientType(word: string): ClientType | undefined {
     case 'normal':
       return 'normal';
     case 'master':
+    case 'primary':
       return 'master';
     case 'slave':
     case 'replica':
@@ -31,7 +32,7 @@ export function typeOf(client: Client): ClientType {
   return client.subscriptions === undefined ? 'normal' : 'pubsub';
 }
 
-function flagsOf(client: Client): string {
+export function flagsOf(client: Client): string {
   let flags = '';
   if (client.monitor) flags += 'O';
   if (client.subscriptions !== undefined) flags += 'P';

@@ -48,6 +48,8 @@ export class Client {
   name = '';
   libraryName = '';
   libraryVersion = '';
+  /** It has sent CLIENT CAPA REDIRECT. Only filters read this, since every node takes writes. */
+  followsRedirects = false;
   user = 'default';
   /** Its permissions. Undefined if it may do everything. Only acl/ reads them. */
   permissions: AclUser | undefined = undefined;

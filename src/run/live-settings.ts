@@ -6,7 +6,7 @@ import { AclUsers } from './acl/acl-users.ts';
 import { HotKeys } from './observe/hot-keys.ts';
 import { LatencyMonitor } from './observe/latency-monitor.ts';
 import { NotifyFeed } from './pubsub/notify-feed.ts';
-import { Slowlog } from './observe/slowlog-ring.ts';
+import { CommandLog } from './observe/slowlog-ring.ts';
 import { TrackingFeed } from './pubsub/tracking-feed.ts';
 import type { CommandSettings } from './client.ts';
 
@@ -15,7 +15,9 @@ interface ConfiguredServer {
   readonly settings: CommandSettings;
   readonly keyspace: Keyspace;
   readonly users: AclUsers;
-  readonly slowlog: Slowlog;
+  readonly slowlog: CommandLog;
+  readonly largeRequests: CommandLog;
+  readonly largeReplies: CommandLog;
   readonly latency: LatencyMonitor;
   readonly hotKeys: HotKeys;
   readonly tracking: TrackingFeed;
@@ -31,10 +33,16 @@ export function followConfig(server: ConfiguredServer): void {
     server.keyspace.features.isHeld = isHeld;
   });
   config.follow('requirepass', (password) => server.users.setPassword(password));
-  config.follow('slowlog-log-slower-than', (us) => {
-    server.slowlog.thresholdUs = us;
-  });
-  config.follow('slowlog-max-len', (entries) => server.slowlog.limit(entries));
+  for (const [log, threshold, length] of [
+    [server.slowlog, 'slowlog-log-slower-than', 'slowlog-max-len'],
+    [server.largeRequests, 'commandlog-request-larger-than', 'commandlog-large-request-max-len'],
+    [server.largeReplies, 'commandlog-reply-larger-than', 'commandlog-large-reply-max-len'],
+  ] as const) {
+    config.follow(threshold, (amount) => {
+      log.threshold = amount;
+    });
+    config.follow(length, (entries) => log.limit(entries));
+  }
   config.follow('latency-monitor-threshold', (ms) => {
     server.latency.thresholdMs = ms;
   });

@@ -15,6 +15,7 @@ import type { Keyspace } from '../keyspace/rows/keyspace.ts';
 
 /** What `kvorum export` leaves if it is killed, and files for clients that were not sent. */
 const HALF_FILE = /^(?:temp-[0-9a-f]{8}|sync-[0-9a-f]{12})\.rdb$/;
+const HALF_EXPORT = /^temp-[0-9a-f]{8}\.rdb$/;
 const HALF_COPY = /^export-[0-9a-f]{8}$/;
 
 const PARTIAL = "this node holds only a part of the cluster's keys";
@@ -61,6 +62,8 @@ export class Saves {
   private changesAtLastSave = 0;
   private readonly running = new Set<Promise<void>>();
   private readonly stopping = new AbortController();
+  /** Belongs to the latest save. */
+  private cancelling = new AbortController();
 
   constructor(options: {
     env: Env;
@@ -94,7 +97,7 @@ export class Saves {
   /** Removes what an earlier process has left unfinished; failures are logged. */
   async tidy(): Promise<void> {
     try {
-      this.removeHalfFiles();
+      this.removeHalfFiles(HALF_FILE);
     } catch (error) {
       this.env.log.warn('failed to remove an incomplete RDB file of an earlier run', { reason: String(error) });
     }
@@ -105,12 +108,12 @@ export class Saves {
     }
   }
 
-  private removeHalfFiles(): void {
+  private removeHalfFiles(files: RegExp): void {
     const { disk } = this.env;
     const directory = resolve(this.config.get('dir'));
     for (const name of disk.exists(directory) ? disk.list(directory) : []) {
       const path = join(directory, name);
-      if (HALF_FILE.test(name)) disk.unlink(path);
+      if (files.test(name)) disk.unlink(path);
       else if (HALF_COPY.test(name)) {
         for (const each of disk.list(path)) disk.unlink(join(path, each));
         disk.removeDirectory(path);
@@ -136,6 +139,15 @@ export class Saves {
     });
   }
 
+  /** Gives up the RDB file of the running save. Its checkpoint is still completed. */
+  cancelSave(): void {
+    this.cancelling.abort();
+  }
+
+  get isCancelled(): boolean {
+    return this.cancelling.signal.aborted;
+  }
+
   /** Writes an RDB file of the current data. The caller must delete it. */
   async makeRdb(what: 'everything' | 'functions'): Promise<string> {
     const { runTool } = this.machine;
@@ -158,7 +170,7 @@ export class Saves {
           ...this.wishes,
           ...(what === 'functions' ? ['--functions'] : []),
         ],
-        this.stopping.signal,
+        this.cancelling.signal,
       );
     });
     return path;
@@ -175,7 +187,7 @@ export class Saves {
     const path = join(resolve(this.config.get('dir')), this.config.get('dbfilename'));
     const isWanted = this.config.get('save-rdb');
     if (isWanted && checkpoint !== undefined && this.hasAll()) {
-      await runTool(['export', path, '--dir', checkpoint, '--replace', ...this.wishes], this.stopping.signal);
+      await runTool(['export', path, '--dir', checkpoint, '--replace', ...this.wishes], this.cancelling.signal);
       return;
     }
     if (!disk.exists(path)) return;
@@ -201,11 +213,13 @@ export class Saves {
   /** Settles when nothing runs any more; nothing new starts, and an RDB file that is being written is given up. */
   async stop(): Promise<void> {
     this.stopping.abort();
+    this.cancelSave();
     await Promise.allSettled(this.running);
   }
 
   private async run(work: Work, body: () => Promise<void>): Promise<void> {
     if (this.stopping.signal.aborted) throw new Error('the server is shutting down');
+    if (work === this.save) this.cancelling = new AbortController();
     work.isRunning = true;
     work.startedUs = this.env.clock.monotonicUs();
     const running = body();
@@ -214,7 +228,8 @@ export class Saves {
       await running;
       work.isLastGood = true;
     } catch (error) {
-      work.isLastGood = false;
+      if (work === this.save && this.isCancelled) this.removeHalfFiles(HALF_EXPORT);
+      else work.isLastGood = false;
       throw error;
     } finally {
       work.lastSeconds = work.secondsSoFar(this.env.clock.monotonicUs());

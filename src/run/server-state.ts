@@ -34,7 +34,7 @@ import { CursorTable } from './search/cursor-table.ts';
 import { Searches } from './search/searches.ts';
 import type { ScriptTrace } from './scripts/script-trace.ts';
 import { ServerObserver } from './observe/server-observer.ts';
-import { Slowlog } from './observe/slowlog-ring.ts';
+import { CommandLog } from './observe/slowlog-ring.ts';
 import { TrackingFeed } from './pubsub/tracking-feed.ts';
 import { LinkedRows } from './linked/linked-rows.ts';
 import { LocalPolicies } from './linked/local-policies.ts';
@@ -58,7 +58,9 @@ export class Server extends NodeServices {
   /** Positions of the walks of SCAN. */
   readonly scanTokens: ScanTokens;
   readonly stats = new ServerStats();
-  readonly slowlog = new Slowlog();
+  readonly slowlog = new CommandLog();
+  readonly largeRequests = new CommandLog();
+  readonly largeReplies = new CommandLog();
   readonly latency = new LatencyMonitor();
   readonly hotKeys: HotKeys;
   readonly keyUses: UseTracker;

@@ -38,6 +38,7 @@ import { dictionaryCommands } from '../commands/collections/set-dictionaries.ts'
 import { setCommands } from '../commands/collections/set.ts';
 import { siblingCommands } from './sibling-commands.ts';
 import { acrossShards } from './every-shard.ts';
+import { commandlogCommand } from './commandlog.ts';
 import { slowlogCommands } from './slowlog.ts';
 import { sortCommands } from '../commands/keys/sort.ts';
 import { sortedSetCommands } from '../commands/sorted-sets/sorted-set.ts';
@@ -77,7 +78,7 @@ export function allCommands(server: Server, ofModules: readonly ServerCommand[] 
     ...about(configCommands),
     ...about(infoCommands),
     ...about(serverCommands),
-    ...about(slowlogCommands),
+    ...about([...slowlogCommands, commandlogCommand]),
     ...about(latencyCommands),
     ...about(hotkeysCommands),
     ...about(memoryCommands),

@@ -43,6 +43,12 @@ function setInfo(_view: View, args: Args, { client }: ServerContext): Reply {
   return OK;
 }
 
+/** As in Valkey, an unknown capability is ignored. */
+function announce(_view: View, args: Args, { client }: ServerContext): Reply {
+  for (let i = 2; i < args.count; i++) if (args.upper(i) === 'REDIRECT') client.followsRedirects = true;
+  return OK;
+}
+
 function pause(_view: View, args: Args, { server }: ServerContext): Reply {
   const timeoutMs = integerOf(
     args,
@@ -152,6 +158,15 @@ const own: readonly PlainRow[] = [
     since: '7.2.0',
     summary: 'Sets the name or the version of the client library.',
     run: setInfo,
+  },
+  {
+    name: 'capa',
+    arity: -3,
+    syntax: 'capability...',
+    flags: [...OPEN, 'allow_busy'],
+    since: '8.0.0',
+    summary: 'Announces capabilities of the client.',
+    run: announce,
   },
   {
     name: 'reply',
@@ -290,6 +305,9 @@ export const clientCommands: readonly ServerCommand[] = [
       'KILL <ip:port>',
       'KILL <option> <value> [<option> <value> ...]',
       '    Close connections: ID <id>, ADDR <ip:port>, LADDR <ip:port>, TYPE <type>, USER <name>, SKIPME <YES|NO>.',
+      '    Also MAXAGE, IDLE, NAME, LIB-NAME, LIB-VER, DB, IP, FLAGS, CAPA, and NOT-<option>. LIST takes the same options.',
+      'CAPA <capability> [<capability> ...]',
+      '    Announce capabilities of the client.',
       'PAUSE <milliseconds> [WRITE|ALL] | UNPAUSE',
       '    Pause or resume commands.',
       'REPLY <ON|OFF|SKIP>',

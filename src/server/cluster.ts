@@ -34,6 +34,7 @@ import type { Server } from '../run/server-state.ts';
 import { container, plainRow, refusing, wrongSubcommand } from './server-row.ts';
 import type { Sliced } from '../commands/sliced.ts';
 import { usage } from '../commands/syntax-words.ts';
+import { slotStatsRow } from './slot-stats.ts';
 
 const STALE: readonly CommandFlag[] = ['stale'];
 const CHANGE: readonly CommandFlag[] = ['admin', 'stale', 'no_async_loading'];
@@ -343,6 +344,7 @@ export const clusterCommands: readonly ServerCommand[] = [
         },
         runSliced: getKeysInSlot,
       },
+      slotStatsRow,
       row('replicas node-id', 3, ['admin', 'stale'], 'Returns an empty list: every node is a master.', noReplicas),
       row('slaves node-id', 3, ['admin', 'stale'], 'The older name of REPLICAS.', noReplicas),
       row('count-failure-reports node-id', 3, ['admin', 'stale'], 'Always 0.', failureReports),
@@ -359,6 +361,8 @@ export const clusterCommands: readonly ServerCommand[] = [
       '    Return the state of the cluster, the id of this node or of its shard, or its connections.',
       'KEYSLOT <key> | COUNTKEYSINSLOT <slot> | GETKEYSINSLOT <slot> <count>',
       '    Return the slot of a key, the number of keys in a slot, or keys in a slot.',
+      'SLOT-STATS SLOTSRANGE <first> <last> | SLOT-STATS ORDERBY KEY-COUNT [LIMIT <count>] [ASC|DESC]',
+      '    Return the number of keys in each slot.',
       'MEET <host> <port> [<bus-port>]',
       '    Join this node and another one into one cluster; one of them must be a single node without keys.',
       'FORGET <node>',

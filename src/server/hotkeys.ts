@@ -14,6 +14,7 @@ import type { TopKey } from '../run/observe/top-keys.ts';
 import { SLOT_COUNT } from '../cluster/slot.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { container, plainRow } from './server-row.ts';
+import { slotNumberAt } from '../commands/key-row.ts';
 
 const DEFAULT_COUNT = 10;
 const MAX_COUNT = 64;
@@ -44,6 +45,7 @@ function optionsIn(args: Args): SessionOptions {
     throw new CommandError('ERR METRICS count does not match number of metric types provided');
   }
   const options = { cpu: metrics.has('CPU'), net: metrics.has('NET'), count: DEFAULT_COUNT, seconds: 0, sampledOf: 1 };
+  let slots: Set<number> | undefined;
   for (; i < args.count; i += 2) {
     const name = args.upper(i);
     if (i + 1 === args.count) throw new CommandError(SYNTAX_ERROR);
@@ -54,10 +56,32 @@ function optionsIn(args: Args): SessionOptions {
     } else if (name === 'SAMPLE') {
       options.sampledOf = numberAt(args, i + 1, 1, Number.MAX_SAFE_INTEGER, 'ERR SAMPLE ratio must be positive');
     } else if (name === 'SLOTS') {
-      throw new CommandError('ERR SLOTS parameter cannot be used in non-cluster mode');
+      if (slots !== undefined) throw new CommandError('ERR SLOTS parameter already specified');
+      slots = slotsAt(args, i + 1);
+      i += slots.size;
     } else throw new CommandError(SYNTAX_ERROR);
   }
-  return options;
+  return { ...options, slots };
+}
+
+function slotsAt(args: Args, at: number): Set<number> {
+  const count = numberAt(args, at, 1, SLOT_COUNT, `ERR SLOTS count must be between 1 and ${SLOT_COUNT}`);
+  if (at + count >= args.count) throw new CommandError('ERR not enough slot numbers provided');
+  const slots = new Set(Array.from({ length: count }, (_, i) => slotNumberAt(args, at + 1 + i)));
+  if (slots.size < count) throw new CommandError('ERR duplicate slot number');
+  return slots;
+}
+
+/** A range of one slot has no end. */
+function rangesOf(slots: ReadonlySet<number> | undefined): number[][] {
+  if (slots === undefined) return [[0, SLOT_COUNT - 1]];
+  const ranges: number[][] = [];
+  for (const slot of [...slots].sort((a, b) => a - b)) {
+    const range = ranges.at(-1);
+    if (range?.at(-1) === slot - 1) range[1] = slot;
+    else ranges.push([slot]);
+  }
+  return ranges;
 }
 
 function numberAt(args: Args, i: number, min: number, max: number, message: string): number {
@@ -111,11 +135,18 @@ function sessionFields(
 ): [string, Reply][] {
   const { options, startedMs, startedCpu } = session;
   const isRunning = hotKeys.isRunning(session);
+  const ofSlots = (measure: 'us' | 'bytes', name: (commands: string) => string): [string, Reply][] => {
+    if (options.slots === undefined) return [];
+    const all: [string, Reply] = [name('all'), Math.round(session.selected[measure])];
+    return options.sampledOf === 1 ? [all] : [[name('sampled'), Math.round(session.sampled[measure])], all];
+  };
   const fields: [string, Reply][] = [
     ['tracking-active', Number(isRunning)],
     ['sample-ratio', options.sampledOf],
-    ['selected-slots', [[0, SLOT_COUNT - 1]]],
+    ['selected-slots', rangesOf(options.slots)],
+    ...ofSlots('us', (commands) => `${commands}-commands-selected-slots-us`),
     ['all-commands-all-slots-us', session.allUs],
+    ...ofSlots('bytes', (commands) => `net-bytes-${commands}-commands-selected-slots`),
     ['net-bytes-all-commands-all-slots', session.allBytes],
     ['collection-start-time-unix-ms', startedMs],
     ['collection-duration-ms', (session.endedMs ?? nowMs) - startedMs],
@@ -164,7 +195,8 @@ export const hotkeysCommands: readonly ServerCommand[] = [
       plainRow(group, {
         name: 'start',
         arity: -2,
-        syntax: '(METRICS count:i [CPU] [NET]) [COUNT k:i] [DURATION seconds:i] [SAMPLE ratio:i]',
+        syntax:
+          '(METRICS count:i [CPU] [NET]) [COUNT k:i] [DURATION seconds:i] [SAMPLE ratio:i] [(SLOTS count:i slot:i...)]',
         flags: ['admin', 'noscript'],
         since: '8.6.0',
         summary: 'Starts a measurement.',
@@ -197,7 +229,7 @@ export const hotkeysCommands: readonly ServerCommand[] = [
       }),
     ],
     help: [
-      'START METRICS <count> [CPU] [NET] [COUNT <keys>] [DURATION <seconds>] [SAMPLE <ratio>]',
+      'START METRICS <count> [CPU] [NET] [COUNT <keys>] [DURATION <seconds>] [SAMPLE <ratio>] [SLOTS <count> <slot> ...]',
       '    Measure the time (CPU) and the bytes (NET) that each key costs.',
       'STOP',
       '    End the measurement; GET still has the result.',

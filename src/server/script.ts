@@ -23,6 +23,8 @@ const HELP = [
   '    Kill the running script, if it has not written anything. KV.KILL kills any script.',
   'LOAD <script>',
   '    Load a script into the script cache without executing it.',
+  'SHOW <sha1>',
+  '    Return the source of a cached script.',
   'HELP',
   '    Print this help.',
 ];
@@ -96,6 +98,10 @@ const scriptSubcommands: readonly ServerCommand[] = [
     ...subcommand('load script', 3, 'Compiles a script and caches it.', '2.6.0', load),
     flags: ['noscript', 'stale'],
     tips: AT_ALL_NODES,
+  },
+  {
+    ...subcommand('show sha1', 3, 'Returns the source of a cached script.', '8.0.0', show),
+    flags: ['noscript', 'stale'],
   },
   {
     ...subcommand('help', 2, 'Describes the subcommands of SCRIPT.', '5.0.0', () =>
@@ -190,6 +196,13 @@ function exists(args: Args, { server }: ServerContext): Reply | Promise<Reply> {
   const names = Array.from({ length: args.count - 2 }, (_, i) => args.text(2 + i).toLowerCase());
   if (rows?.isShared === true) return scripts.exchange.exist(names);
   return names.map((name) => Number(scripts.has(name)));
+}
+
+function show(args: Args, { server: { scripts, rows } }: ServerContext): Reply | Promise<Reply> {
+  const name = args.text(2).toLowerCase();
+  const source = (): Reply => scripts.find(name)?.body ?? new CommandError('NOSCRIPT No matching script.').reply;
+  const fetching = rows?.isShared === true ? scripts.exchange.bringOne(name) : undefined;
+  return fetching === undefined ? source() : fetching.then(source);
 }
 
 function load(args: Args, { server }: ServerContext): Reply | Promise<Reply> {

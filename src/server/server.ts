@@ -41,12 +41,23 @@ function inBackground(server: Server, command: string, work: Promise<void>): voi
 }
 
 function bgsave(_view: View, args: Args, { server }: ServerContext): Reply {
+  if (args.count === 2 && args.upper(1) === 'CANCEL') return cancelSave(server);
   // CHECKPOINT is for kvorum backup, which needs no RDB file.
   const isOnlyCheckpoint = args.count === 2 && args.upper(1) === 'CHECKPOINT';
   if (args.count > 2 || (args.count === 2 && !isOnlyCheckpoint && args.upper(1) !== 'SCHEDULE')) throw syntaxError();
   if (server.saves.save.isRunning) throw new CommandError(SAVE_RUNS);
-  inBackground(server, 'BGSAVE', server.saves.takeSave(isOnlyCheckpoint));
+  const saving = server.saves.takeSave(isOnlyCheckpoint).catch((error: unknown) => {
+    if (!server.saves.isCancelled) throw error;
+    server.env.log.info('BGSAVE was cancelled');
+  });
+  inBackground(server, 'BGSAVE', saving);
   return new SimpleString('Background saving started');
+}
+
+function cancelSave({ saves }: Server): Reply {
+  if (!saves.save.isRunning) throw new CommandError('ERR Background saving is currently not in progress or scheduled');
+  saves.cancelSave();
+  return new SimpleString('Background saving cancelled');
 }
 
 function bgrewriteaof(_view: View, _args: Args, { server }: ServerContext): Reply {

@@ -6,6 +6,7 @@ import type { CommandFlag } from '../commands/command.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { OK, type Reply } from '../commands/reply.ts';
 import { container, integerOf, plainRow, wrongSubcommand } from './server-row.ts';
+import type { LogEntry } from '../run/observe/slowlog-ring.ts';
 
 const DEFAULT_COUNT = 10;
 const FLAGS: readonly CommandFlag[] = ['admin', 'loading', 'stale'];
@@ -13,10 +14,16 @@ const FLAGS: readonly CommandFlag[] = ['admin', 'loading', 'stale'];
 function get(_view: View, args: Args, { server }: ServerContext): Reply {
   const onlyBlocking = args.count === 4 && args.upper(3) === 'BLOCKING';
   if (args.count > 3 && !onlyBlocking) throw wrongSubcommand(args);
-  const message = 'ERR count should be greater than or equal to -1';
-  const count = args.count > 2 ? integerOf(args, 2, message, -1) : DEFAULT_COUNT;
-  const entries = server.slowlog.latest(count === -1 ? server.slowlog.length : count, onlyBlocking);
-  return entries.map((entry) => [entry.id, entry.time, entry.durationUs, entry.words, entry.peer, entry.clientName]);
+  return server.slowlog.latest(args.count > 2 ? countAt(args, 2) : DEFAULT_COUNT, onlyBlocking).map(entryReply);
+}
+
+export function countAt(args: Args, i: number): number {
+  const count = integerOf(args, i, 'ERR count should be greater than or equal to -1', -1);
+  return count === -1 ? Infinity : count;
+}
+
+export function entryReply({ id, time, amount, words, peer, clientName }: LogEntry): Reply {
+  return [id, time, amount, words, peer, clientName];
 }
 
 function reset(_view: View, _args: Args, { server }: ServerContext): Reply {

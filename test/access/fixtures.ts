@@ -29,6 +29,7 @@ const CREATING: Readonly<Record<string, readonly string[]>> = {
   number: ['SET K 5'],
   hash: ['HSET K 1 1 text V'],
   list: ['RPUSH K V 1 V V V V V V V V V V V V V V'],
+  array: ['ARINSERT K V V 1'],
   set: ['SADD K V 1'],
   zset: ['ZADD K 1 V 1 1'],
   geo: ['GEOADD K 1 1 V 1 1 1'],

@@ -7,6 +7,7 @@ import { hashCommands } from '../../src/commands/collections/hash.ts';
 import { listCommands } from '../../src/commands/collections/list.ts';
 import { setCommands } from '../../src/commands/collections/set.ts';
 import { jsonCommands } from '../../src/commands/json/json.ts';
+import { geoCommands } from '../../src/commands/sorted-sets/geo.ts';
 import { sortedSetCommands } from '../../src/commands/sorted-sets/sorted-set.ts';
 import { suggestionCommands } from '../../src/commands/sorted-sets/suggestions.ts';
 import { streamCommands } from '../../src/commands/streams/stream.ts';
@@ -25,6 +26,7 @@ const COLLECTIONS = [
   ...listCommands,
   ...setCommands,
   ...sortedSetCommands,
+  ...geoCommands,
   ...streamCommands,
   ...jsonCommands,
   ...suggestionCommands,

@@ -13,8 +13,8 @@ import { NodeDisk } from '../../src/env/disk.ts';
 import { runProgram } from '../support/redis-process.ts';
 import { needs } from '../support/programs.ts';
 import { KVORUM_MAIN, type ServerProcess, type StartOptions, startKvorum } from '../support/server-process.ts';
-import { startCluster } from '../support/cluster-process.ts';
-import { eventually } from '../support/until.ts';
+import { isSettled, startCluster } from '../support/cluster-process.ts';
+import { eventually, until } from '../support/until.ts';
 import { optionsFor, releasedMain } from './release.ts';
 
 const LONG = 'x'.repeat(5_000);
@@ -108,6 +108,27 @@ void test('a member of an earlier release holds a feature back', needs('tar'), a
       assert.deepEqual(await client.call('TS.QUERYINDEX', 'a=b'), []);
       await assert.rejects(client.call('KV.DELPREFIX', 'START', 'k'), /prefix-deletion cannot be switched on yet/);
       assert.deepEqual(await client.call('KV.DELPREFIX', 'STATUS'), []);
+    });
+  });
+});
+
+void test('beside an earlier release, a newer command or option is refused or right', needs('tar'), async () => {
+  await withNode({ flags: ['--cluster-enabled', 'yes'] }, async (client, { port }) => {
+    await withNode({ flags: ['--join', `127.0.0.1:${port}`], main: old() }, async () => {
+      await until('both nodes have their slots', () => isSettled({ port }, 2), 120_000);
+      for (const key of 'abcdefgh') {
+        await assert.rejects(client.call('ARSET', key, 0, 'v'), /arrays cannot be switched on yet|release|upgrade/);
+        await client.geoadd(`{${key}}g`, 1, 1, 'in', 9, 9, 'out');
+        for (const [line, right] of [
+          [`HSETEX ${key} XX FIELDS 1 f v`, '0'],
+          [`ZSCAN {${key}}g 0 MATCH in NOSCORES`, '0,in'],
+          [`GEOSEARCHSTORE {${key}}s {${key}}g BYPOLYGON 3 0 0 6 0 0 7`, '1'],
+        ] as const) {
+          const [name = '', ...words] = line.split(' ');
+          assert.match(await client.call(name, words).then(String, String), new RegExp(`^${right}$|^ReplyError: ERR`));
+        }
+        assert.equal(await client.exists(key), 0);
+      }
     });
   });
 });

@@ -77,9 +77,9 @@ void test('the slow log has a transaction where it ran, with the time of its wor
   const change = (): Promise<Reply> => cluster.run(2, 'MSET', 'a', '1', 'b', '2', 'c', '3');
   assert.equal(await change(), OK);
   assert.equal(await logged(), 0, 'waiting for other nodes is no work');
-  for (const { server } of cluster.nodes) server.slowlog.thresholdUs = 0;
+  for (const { server } of cluster.nodes) server.slowlog.threshold = 0;
   assert.equal(await change(), OK);
-  for (const { server } of cluster.nodes) server.slowlog.thresholdUs = 10_000;
+  for (const { server } of cluster.nodes) server.slowlog.threshold = 10_000;
   assert.equal(await logged(), 1);
 });
 

@@ -13,7 +13,7 @@ void test('nothing is asked for without K or E', () => {
 
 void test('A stands for all classes but those of missing and new keys', () => {
   const all = eventMask('AKE');
-  assert.equal(all, eventMask('g$lshzxetdKE'));
+  assert.equal(all, eventMask('g$lshzxetdaKE'));
   assert.equal(all & (eventClass.m | eventClass.n), 0);
   assert.equal(eventMask('AKmn'), (all & ~eventClass.E) | eventClass.m | eventClass.n);
 });

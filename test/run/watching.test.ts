@@ -8,13 +8,13 @@ import { HISTORY_LENGTH, LatencyMonitor } from '../../src/run/observe/latency-mo
 import { monitorLine } from '../../src/run/observe/monitor-feed.ts';
 import { Pause } from '../../src/run/pause.ts';
 import { RateMeter } from '../../src/run/observe/rate-meter.ts';
-import { Slowlog } from '../../src/run/observe/slowlog-ring.ts';
+import { CommandLog } from '../../src/run/observe/slowlog-ring.ts';
 import type { Env } from '../../src/env/env.ts';
 
 const NOBODY = new Set<number>();
 
-function entry(durationUs: number): Parameters<Slowlog['record']>[1] {
-  return { time: 1, blockedUs: durationUs, durationUs, peer: '127.0.0.1:1', clientName: 'me' };
+function entry(amount: number): Parameters<CommandLog['record']>[1] {
+  return { time: 1, blockedUs: amount, amount, peer: '127.0.0.1:1', clientName: 'me' };
 }
 
 function texts(words: readonly Uint8Array[]): string[] {
@@ -22,12 +22,12 @@ function texts(words: readonly Uint8Array[]): string[] {
 }
 
 test('the slow log keeps the newest of the slow ones', () => {
-  const slowlog = new Slowlog();
-  slowlog.thresholdUs = 10;
+  const slowlog = new CommandLog();
+  slowlog.threshold = 10;
   slowlog.limit(3);
   for (const us of [9, 10, 11, 12, 13]) slowlog.record(Args.of('get', `k${us}`), entry(us), NOBODY);
   assert.deepEqual(
-    slowlog.latest(10).map(({ id, durationUs, words }) => [id, durationUs, texts(words)]),
+    slowlog.latest(10).map(({ id, amount, words }) => [id, amount, texts(words)]),
     [
       [3, 13, ['get', 'k13']],
       [2, 12, ['get', 'k12']],
@@ -38,14 +38,14 @@ test('the slow log keeps the newest of the slow ones', () => {
   slowlog.limit(1);
   assert.equal(slowlog.length, 1);
   slowlog.reset();
-  slowlog.thresholdUs = -1;
+  slowlog.threshold = -1;
   slowlog.record(Args.of('get'), entry(1e9), NOBODY);
   assert.equal(slowlog.length, 0);
 });
 
 test('the slow log shortens long commands and long words, and hides secrets', () => {
-  const slowlog = new Slowlog();
-  slowlog.thresholdUs = 0;
+  const slowlog = new CommandLog();
+  slowlog.threshold = 0;
   slowlog.record(Args.of('mset', ...Array.from({ length: 40 }, (_, i) => `w${i}`)), entry(1), NOBODY);
   const words = texts(slowlog.latest(1)[0]?.words ?? []);
   assert.equal(words.length, 32);

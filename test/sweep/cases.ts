@@ -163,6 +163,13 @@ const sketches = [
   'TDIGEST.CREATE new ; TDIGEST.MERGE new % {new}',
 ];
 
+const arrays = [
+  'ARSET new 0 {#} ; ARMGET new {#} ; ARGETRANGE new 1 % ; ARSCAN new % 0 ; AROP new 0 % SUM ; ARDEL new {#}',
+  'ARMSET new {#0 #} ; ARGREP new - + RE 7$ WITHVALUES ; DUMP new ; ARDELRANGE new {#0 #1}',
+  'ARINSERT new {#} ; ARLASTITEMS new % ; ARRING new 50 {#}',
+  '! ARGREP new - + {EXACT #}',
+];
+
 const vectorSets = [
   '! VADD new VALUES % {#} a ; VSIM new VALUES % {#} ; VEMB new a',
   '{VADD new VALUES 2 # 1000 # ;} VSIM new ELE 1 COUNT % WITHSCORES ; VRANGE new - + ; VRANDMEMBER new %',
@@ -273,6 +280,8 @@ const server = [
   'SSUBSCRIBE {c#} ; SUNSUBSCRIBE {c#}',
   ...each('NUMSUB SHARDNUMSUB', 'PUBSUB $ {c#}'),
   'CLIENT TRACKING ON BCAST {PREFIX p#:}',
+  'CLIENT CAPA {c#}',
+  '! HOTKEYS START METRICS 1 CPU SLOTS % {#} ; HOTKEYS STOP',
   'CLIENT TRACKING ON ; MGET {none#}/2',
   'CLIENT LIST ID {#}',
   'CLIENT KILL {ID 99999#}',
@@ -309,6 +318,7 @@ export const CASES: readonly string[] = [
   geo,
   json,
   sketches,
+  arrays,
   vectorSets,
   search,
   timeSeries,

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Args } from '../../src/commands/args.ts';
-import { Slowlog } from '../../src/run/observe/slowlog-ring.ts';
+import { CommandLog } from '../../src/run/observe/slowlog-ring.ts';
 import { findingsOf } from '../../src/tools/status/findings.ts';
 import {
   type ClusterFacts,
@@ -425,13 +425,13 @@ void test('a damaged table needs kvorum repair only if no other node has its key
 });
 
 void test('the slow log can leave out the time for which a command only waited', () => {
-  const log = new Slowlog();
-  const entry = { time: 1, durationUs: 2_000_000, peer: '', clientName: '' };
+  const log = new CommandLog();
+  const entry = { time: 1, amount: 2_000_000, peer: '', clientName: '' };
   const args = { count: 1, at: () => Buffer.from('DBSIZE') } as unknown as Args;
   for (const blockedUs of [0, 50, 300_000]) log.record(args, { ...entry, blockedUs }, new Set());
   assert.equal(log.latest(10).length, 3);
   assert.deepEqual(
-    log.latest(10, true).map(({ durationUs }) => durationUs),
+    log.latest(10, true).map(({ amount }) => amount),
     [300_000],
   );
 });

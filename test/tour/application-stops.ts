@@ -49,6 +49,14 @@ export const APPLICATION_STOPS: Stops = {
       TDIGEST.QUANTILE t-digest 0.5 => [2]`);
   },
 
+  async arrays(tour) {
+    await tour.play(`
+      ARRING ring 3 1 2 3 4 => 0
+      ARLASTITEMS ring 3 => [2 3 4]
+      AROP ring 0 9 SUM => 9
+      ARGREP ring - + RE ^[34] => [0 2]`);
+  },
+
   async 'vector sets'(tour) {
     await tour.play(
       range(80)

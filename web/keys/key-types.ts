@@ -133,6 +133,31 @@ const LIST: Collection = {
   },
 };
 
+const LAST_ARRAY_INDEX = 2n ** 64n - 2n;
+
+const ARRAY: Collection = {
+  noun: ['element', 'elements'],
+  titles: ['Index', 'Value'],
+  countCommand: 'ARCOUNT',
+  start: '0',
+  read: (key, from, count) => ['ARSCAN', key, from, String(LAST_ARRAY_INDEX), 'LIMIT', String(count)],
+  parse: (reply, _from, count) => {
+    const elements = listIn(reply).flatMap(pairedIn);
+    const last = elements.length < count ? LAST_ARRAY_INDEX : BigInt(bytesIn(elements.at(-1)?.id));
+    return { elements, next: last < LAST_ARRAY_INDEX ? String(last + 1n) : undefined };
+  },
+  reread: (key, id) => ['ARGET', key, id],
+  editor: {
+    part: 'value',
+    field: VALUE,
+    change: (key, { id, value }, bytes) => ({
+      commands: [['ARSET', key, bytesIn(id), bytes]],
+      guard: { key, command: ['ARGET', key, bytesIn(id)], reply: value },
+    }),
+  },
+  remove: (key, { id }) => ({ commands: [['ARDEL', key, bytesIn(id)]] }),
+};
+
 const SET: Collection = {
   noun: ['member', 'members'],
   titles: ['Member'],
@@ -279,6 +304,15 @@ export const KEY_TYPES: ReadonlyMap<string, KeyType> = new Map<string, KeyType>(
       fields: [{ label: 'Field' }, VALUE],
       add: (key, values) => ({ commands: [['XADD', key, '*', ...values]] }),
       collection: STREAM,
+    },
+  ],
+  [
+    'array',
+    {
+      label: 'array',
+      fields: [{ label: 'Index', initial: '0' }, VALUE],
+      add: (key, values) => ({ commands: [['ARSET', key, ...values]] }),
+      collection: ARRAY,
     },
   ],
   [

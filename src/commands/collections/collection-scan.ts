@@ -45,8 +45,8 @@ export interface ScanRow {
   open(elements: Elements, view: View): Walkable;
   /** Adds an element to the reply; key and value are valid during the call. */
   show(shown: Shown, key: Uint8Array, value: Uint8Array, withValues: boolean, elements: Elements): void;
-  /** Whether it knows NOVALUES. */
-  readonly mayOmitValues: boolean;
+  /** The option that omits the values, if it has one. */
+  readonly withoutValues?: 'NOVALUES' | 'NOSCORES';
 }
 
 /** The strings that a step returns. */
@@ -135,12 +135,12 @@ function* step(scan: ScanRow, view: View, args: Args, shown: Shown): Sliced<stri
 }
 
 /** Throws `CommandError`. */
-function filterOf({ mayOmitValues }: ScanRow, args: Args): Filter {
+function filterOf({ withoutValues }: ScanRow, args: Args): Filter {
   const filter: Filter = { count: DEFAULT_SCAN_COUNT, pattern: undefined, withValues: true };
   let i = CURSOR_AT + 1;
   while (i < args.count) {
     const name = optionName(args, i);
-    if (name === 'NOVALUES' && mayOmitValues) {
+    if (name === withoutValues) {
       filter.withValues = false;
       i++;
       continue;

@@ -101,6 +101,7 @@ function setWithOptions(view: View, args: Args): Reply {
   const options = accessOptions(args, 'hsetex', view.nowMs);
   const { condition, deadlineMs, hasFlag: keepsDeadline, first, end } = options;
   const row = typedRowAt(view, args, 1, rowType.HASH);
+  if (options.keyCondition === (row.live ? 'NX' : 'XX')) return 0;
   if (!row.live && condition === 'FXX') return 0;
   const fields = fieldsToFill(view, args);
   if (!meets(fields, args, options)) {

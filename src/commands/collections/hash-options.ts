@@ -4,7 +4,7 @@ import type { Args } from '../args.ts';
 import { CommandError, invalidExpire } from '../errors.ts';
 import { int32Of } from '../key-row.ts';
 import { int64Of } from '../number.ts';
-import { type ExpiryUnit, expiryUnit, optionName } from '../options.ts';
+import { type ExpiryUnit, expiryUnit, optionName, syntaxError } from '../options.ts';
 
 /** Latest deadline of a field, in ms since 1970, as in Redis. */
 const DEADLINE_MAX_MS = 2 ** 46 - 1;
@@ -70,6 +70,8 @@ export function expireOptions(args: Args): ExpireOptions {
 
 export interface AccessOptions extends FieldWords {
   readonly condition: 'FNX' | 'FXX' | undefined;
+  /** Valkey's condition on the key. */
+  readonly keyCondition: 'NX' | 'XX' | undefined;
   readonly deadlineMs: number | undefined;
   /** PERSIST for HGETEX, KEEPTTL for HSETEX. */
   readonly hasFlag: boolean;
@@ -81,6 +83,7 @@ export function accessOptions(args: Args, command: 'hgetex' | 'hsetex', nowMs: n
   const flag = isSet ? 'KEEPTTL' : 'PERSIST';
   let fields: FieldWords | undefined;
   let condition: AccessOptions['condition'];
+  let keyCondition: AccessOptions['keyCondition'];
   let deadlineMs: number | undefined;
   let hasFlag = false;
   for (let i = 2; i < args.count; i++) {
@@ -101,8 +104,10 @@ export function accessOptions(args: Args, command: 'hgetex' | 'hsetex', nowMs: n
     } else if (isSet && (name === 'FNX' || name === 'FXX')) {
       if (condition !== undefined) throw new CommandError('ERR Only one of FXX or FNX arguments can be specified');
       condition = name;
+    } else if (isSet && (name === 'NX' || name === 'XX')) {
+      if ((keyCondition ??= name) !== name) throw syntaxError();
     } else throw unknownArgument(args, i);
   }
   if (fields === undefined) throw new CommandError(NO_FIELDS);
-  return { ...fields, condition, deadlineMs, hasFlag };
+  return { ...fields, condition, keyCondition, deadlineMs, hasFlag };
 }

@@ -41,7 +41,7 @@ export const wholeHashCommands: readonly Command[] = [
       shown.add(memberOf(key));
       if (withValues) shown.add(value);
     },
-    mayOmitValues: true,
+    withoutValues: 'NOVALUES',
   }),
 ];
 

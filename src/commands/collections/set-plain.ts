@@ -104,7 +104,6 @@ export const plainSetCommands: readonly Command[] = [
     summary: 'Iterates over the members of a set.',
     open: walkable,
     show: (shown, key) => shown.add(memberOf(key)),
-    mayOmitValues: false,
   }),
 ];
 

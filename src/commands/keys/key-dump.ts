@@ -31,6 +31,21 @@ const NO_FIELD_DEADLINES =
 const BAD_DATA = 'ERR Bad data format';
 const BAD_CHECKSUM = 'ERR DUMP payload version or checksum are wrong';
 
+const restoreRow: Command = keyCommand({
+  name: 'restore',
+  syntax: 'key ttl:i serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds:i] [FREQ frequency:i]',
+  keyFlags: 'OW update',
+  events: each('g', 'restore'),
+  arity: -4,
+  flags: ['write', 'denyoom'],
+  keys: FIRST_KEY,
+  access: 'update',
+  categories: ['keyspace', 'dangerous'],
+  doc: keyDoc('Creates a key from the payload of a DUMP.', '2.6.0', 'O(N) for a value of N bytes'),
+  run: restore,
+  spansTicks: true,
+});
+
 export const dumpCommands: readonly Command[] = [
   keyCommand({
     name: 'dump',
@@ -45,20 +60,13 @@ export const dumpCommands: readonly Command[] = [
     isLong: (view, args) => isLongDump(view, args),
     runSliced: dumpInSlices,
   }),
-  keyCommand({
-    name: 'restore',
-    syntax: 'key ttl:i serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds:i] [FREQ frequency:i]',
-    keyFlags: 'OW update',
-    events: each('g', 'restore'),
-    arity: -4,
-    flags: ['write', 'denyoom'],
-    keys: FIRST_KEY,
-    access: 'update',
-    categories: ['keyspace', 'dangerous'],
-    doc: keyDoc('Creates a key from the payload of a DUMP.', '2.6.0', 'O(N) for a value of N bytes'),
-    run: restore,
-    spansTicks: true,
-  }),
+  restoreRow,
+  {
+    ...restoreRow,
+    name: 'restore-asking',
+    flags: [...restoreRow.flags, 'asking'],
+    doc: { ...restoreRow.doc, summary: 'The RESTORE that MIGRATE sends from a Redis Cluster.', since: '3.0.0' },
+  },
 ];
 
 function dump(view: View, args: Args, { config }: Context): Reply {

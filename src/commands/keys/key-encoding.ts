@@ -27,6 +27,7 @@ export type Encoding =
   | 'hashtable'
   | 'listpack'
   | 'skiplist'
+  | 'sliced-array'
   | 'stream';
 
 /** One of Redis's limits, which change nothing else here. */
@@ -51,6 +52,8 @@ export function encodingOf(view: View, row: Row, config: Config): Encoding {
       )
         ? 'listpack'
         : 'skiplist';
+    case rowType.ARRAY:
+      return 'sliced-array';
     case rowType.STREAM:
       return 'stream';
     case rowType.STRING:

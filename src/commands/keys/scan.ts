@@ -1,5 +1,5 @@
 /**
- * SCAN and KEYS: walks over the keys of a database.
+ * SCAN, CLUSTERSCAN and KEYS: walks over the keys of a database.
  *
  * A SCAN cursor is a position in the physical order of rows, which never changes for a key. So every key that exists
  * from the first call to the last is returned, whatever is written meanwhile, and none twice unless a token was
@@ -17,7 +17,7 @@ import type { Args } from '../args.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { globMatchesInTime, literalPrefix, matchesAll } from '../../util/glob.ts';
-import { keyCommand, keyDoc, typeName } from '../key-row.ts';
+import { keyCommand, keyDoc, slotNumberAt, typeName } from '../key-row.ts';
 import { clampedIntegerOf } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import type { Reply } from '../reply.ts';
@@ -61,7 +61,22 @@ export const scanCommands: readonly Command[] = [
     flags: ['readonly'],
     access: 'read',
     doc: keyDoc('Iterates over the keys of the database.', '2.8.0', 'O(1) per call, O(N) for a full iteration'),
-    runSliced: scan,
+    runSliced: (view, args, context) => scan('scan', view, args, context),
+  }),
+  // Without a `request_policy` it covers the whole cluster at a shard port too, so its cursor need not name a node.
+  keyCommand({
+    name: 'clusterscan',
+    arity: -2,
+    syntax: 'cursor [MATCH pattern:p] [COUNT count:i] [TYPE type] [SLOT slot:i]',
+    tips: ['nondeterministic_output'],
+    flags: ['readonly'],
+    access: 'read',
+    doc: keyDoc(
+      'Iterates over the keys of all nodes, or of one slot.',
+      '9.1.0',
+      'O(1) per call, O(N) for a full iteration',
+    ),
+    runSliced: (view, args, context) => scan('clusterscan', view, args, context),
   }),
   keyCommand({
     name: 'keys',
@@ -84,13 +99,15 @@ export interface ScanBounds {
 }
 
 export interface ScanFilter extends ScanBounds {
+  readonly command: 'scan' | 'clusterscan';
   type: string | undefined;
+  slot: number | undefined;
 }
 
-function* scan(view: View, args: Args, context: Context): Sliced<Reply> {
+function* scan(command: ScanFilter['command'], view: View, args: Args, context: Context): Sliced<Reply> {
   const { scanTokens } = context;
   const cursor = cursorOf(args);
-  const filter = scanFilter(args);
+  const filter = scanFilter(command, args);
   const limit = Math.max(filter.count * CELLS_PER_COUNT, MIN_CELLS);
   const range = orderedRest(view, cursor, filter, scanTokens);
   const reply = range && (yield* scanInOrder(view, { range, limit }, filter, context));
@@ -107,8 +124,13 @@ function* scan(view: View, args: Args, context: Context): Sliced<Reply> {
 }
 
 /** The keys that a SCAN in key order has left. Returns undefined if this SCAN goes slot by slot. Throws `Miss`. */
-function orderedRest(view: View, cursor: number, { pattern }: ScanFilter, tokens: ScanTokens): KeyRange | undefined {
-  if (pattern === undefined || slotOfCursor(cursor) > 0) return undefined;
+function orderedRest(
+  view: View,
+  cursor: number,
+  { pattern, slot }: ScanFilter,
+  tokens: ScanTokens,
+): KeyRange | undefined {
+  if (pattern === undefined || slot !== undefined || slotOfCursor(cursor) > 0) return undefined;
   const range = rangeOfPrefix(latin1(literalPrefix(pattern)));
   // A walk over all keys gains little from the order, and slot by slot it loses less if a node restarts.
   if (range.from === '') return undefined;
@@ -137,7 +159,7 @@ function* scanInOrder(
     mostEntries: limit,
   };
   const end = yield* walkInOrder(view, walk, (key, type) => {
-    if (isWanted({ key, type }, filter) && context.mayList('scan', key)) found.push(key);
+    if (isWanted({ key, type }, filter) && context.mayList(filter.command, key)) found.push(key);
     return ++seen < filter.count;
   });
   if (end === undefined) return undefined;
@@ -179,7 +201,7 @@ function* scanRows(
       if (++seen === filter.count) last = rows.physicalKey;
       if (!isWanted(rows, filter)) continue;
       const { key } = rows;
-      if (context.mayList('scan', key)) found.push(key);
+      if (context.mayList(filter.command, key)) found.push(key);
     }
   }
 }
@@ -187,7 +209,7 @@ function* scanRows(
 /** The start and end of the walk. Returns undefined if it is over. Throws `Miss`. */
 function scanStart(view: View, cursor: number, filter: ScanFilter, tokens: ScanTokens): ScanOptions | undefined {
   const slot = slotOfCursor(cursor);
-  const only = filter.pattern === undefined ? undefined : slotOfPattern(filter.pattern);
+  const only = filter.slot ?? (filter.pattern === undefined ? undefined : slotOfPattern(filter.pattern));
   const endSlot = only === undefined ? SLOT_COUNT : only + 1;
   if (slot >= endSlot) return undefined;
   if (only !== undefined && slot < only) return { slot: only, endSlot };
@@ -207,13 +229,21 @@ export function cursorOf(args: Args, at = 1): number {
   return sign === '-' && Number(digits) > 0 ? Number(CURSOR_MAX) : Number(digits);
 }
 
-function scanFilter(args: Args): ScanFilter {
-  const filter: ScanFilter = { count: DEFAULT_SCAN_COUNT, pattern: undefined, type: undefined };
+function scanFilter(command: ScanFilter['command'], args: Args): ScanFilter {
+  const filter: ScanFilter = {
+    count: DEFAULT_SCAN_COUNT,
+    pattern: undefined,
+    type: undefined,
+    slot: undefined,
+    command,
+  };
   for (let i = 2; i < args.count; i += 2) {
     const name = optionName(args, i);
     if (readScanOption(filter, name, args, i)) continue;
-    if (name !== 'TYPE') throw syntaxError();
-    filter.type = args.text(i + 1).toLowerCase();
+    if (name === 'TYPE') filter.type = args.text(i + 1).toLowerCase();
+    else if (name !== 'SLOT' || command === 'scan') throw syntaxError();
+    else if (filter.slot === undefined) filter.slot = slotNumberAt(args, i + 1);
+    else throw new CommandError('ERR SLOT option can only be specified once');
   }
   return filter;
 }

@@ -11,7 +11,7 @@ import { CommandError } from '../errors.ts';
 import { type Place, placeOfScore, scoresOf } from './geo-hash.ts';
 import { distanceText, geoCommand, geoDoc, placeAt, placeOfMember, placeReply, unitAt } from './geo-row.ts';
 import { cellsAround, distanceWithin, type Shape } from './geo-shape.ts';
-import { FIRST_KEY, rowAt, TWO_KEYS } from '../key-row.ts';
+import { FIRST_KEY, int32Of, rowAt, TWO_KEYS } from '../key-row.ts';
 import { inTicks } from '../collections/long-store.ts';
 import { clampedIntegerOf } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
@@ -31,8 +31,12 @@ import {
 import { scoreAt } from './sorted-set-words.ts';
 import { stores } from '../events.ts';
 import { COUNT_ANY, ORDER, SEARCH_SHAPE, UNIT, WITH_PLACE, usage } from '../syntax-words.ts';
+import { centreOf, polygonOf } from './geo-polygon.ts';
 
 const COMPLEXITY = 'O(N+log(M)) for N members in the cells around the shape and M in the shape';
+
+/** Each member near a polygon is tested against all of its edges, within one tick. */
+const MAX_VERTICES = 10_000;
 
 /** Matches converted into members in one slice. */
 const TURNED_BETWEEN_RESTS = 10_000;
@@ -131,7 +135,7 @@ function bothRadius(words: string, arity: number, summary: string, form: Form): 
 interface Request {
   /** Undefined: not given, or the given member does not exist. */
   centre: Place | undefined;
-  from: 'member' | 'place' | undefined;
+  from: 'member' | 'place' | 'polygon' | undefined;
   shape: Shape | undefined;
   /** Metres per unit of the distances in the reply. */
   unit: number;
@@ -203,6 +207,9 @@ function readOption(args: Args, i: number, form: Form, set: SortedSet | undefine
 function readSearchOption(args: Args, i: number, set: SortedSet | undefined, request: Request): number {
   const left = args.count - 1 - i;
   const name = optionName(args, i);
+  if (request.from === 'polygon') throw syntaxError();
+  if (name === 'BYPOLYGON' && left >= 2 && request.from === undefined && request.shape === undefined)
+    return polygonAt(args, i + 1, request);
   if (name === 'FROMMEMBER' && left >= 1 && request.from !== 'place') {
     request.from = 'member';
     if (set !== undefined) request.centre = placeNamed(args, i + 1, set);
@@ -257,6 +264,19 @@ function boxAt(args: Args, i: number, request: Request): void {
   if (width < 0 || height < 0) throw new CommandError('ERR height or width cannot be negative');
   request.unit = unitAt(args, i + 2);
   request.shape = { kind: 'box', width: width * request.unit, height: height * request.unit };
+}
+
+/** Returns the number of its arguments. */
+function polygonAt(args: Args, i: number, request: Request): number {
+  const count = int32Of(args, i);
+  if (count === undefined) throw new CommandError('ERR invalid number of vertices');
+  if (count < 3 || i + 2 * count >= args.count)
+    throw new CommandError('ERR GEOSEARCH BYPOLYGON must have at least 3 vertices');
+  if (count > MAX_VERTICES) throw new CommandError(`ERR GEOSEARCH BYPOLYGON may have at most ${MAX_VERTICES} vertices`);
+  request.shape = polygonOf(Array.from({ length: count }, (_, vertex) => placeAt(args, i + 1 + 2 * vertex)));
+  request.centre = centreOf(request.shape);
+  request.from = 'polygon';
+  return 1 + 2 * count;
 }
 
 function countAt(args: Args, i: number): number {

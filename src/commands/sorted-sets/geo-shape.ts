@@ -1,5 +1,5 @@
 /**
- * Circles and boxes on the map, and the grid cells that cover them; chosen as Redis does, since they decide the order
+ * Shapes on the map, and the grid cells that cover them; chosen as Redis does, since they decide the order
  * of replies.
  */
 
@@ -10,19 +10,23 @@ import {
   degreesOf,
   distanceOf,
   latitudeDistanceOf,
+  MAX_STEP,
   neighbour,
   type Place,
   radians,
   stepFor,
 } from './geo-hash.ts';
+import { contains, type Polygon } from './geo-polygon.ts';
 
 /** Lengths in metres. */
 export type Shape =
+  | Polygon
   | { readonly kind: 'circle'; readonly radius: number }
   | { readonly kind: 'box'; readonly width: number; readonly height: number };
 
 /** Distance in metres from `centre` to a place in the shape around it. Returns undefined if it is outside. */
 export function distanceWithin(shape: Shape, centre: Place, place: Place): number | undefined {
+  if (shape.kind === 'polygon') return contains(shape, place) ? distanceOf(centre, place) : undefined;
   if (shape.kind === 'circle') {
     const distance = distanceOf(centre, place);
     return distance > shape.radius ? undefined : distance;
@@ -39,7 +43,7 @@ interface Bounds {
   readonly north: number;
 }
 
-function boundsOf(shape: Shape, { longitude, latitude }: Place): Bounds {
+function boundsOf(shape: Exclude<Shape, Polygon>, { longitude, latitude }: Place): Bounds {
   const [width, height] = shape.kind === 'circle' ? [shape.radius, shape.radius] : [shape.width / 2, shape.height / 2];
   const up = degreesOf(height);
   // A degree of longitude is shortest at the edge nearer to the pole.
@@ -63,6 +67,7 @@ const AROUND: readonly (readonly [east: number, north: number])[] = [
 
 /** The cells that cover a shape around `centre`, in search order and without overlap. */
 export function cellsAround(shape: Shape, centre: Place): Cell[] {
+  if (shape.kind === 'polygon') return cellsOver(shape.bounds);
   const bounds = boundsOf(shape, centre);
   const radius = shape.kind === 'circle' ? shape.radius : Math.hypot(shape.width / 2, shape.height / 2);
   let step = stepFor(radius, centre.latitude);
@@ -85,6 +90,19 @@ export function cellsAround(shape: Shape, centre: Place): Cell[] {
     if (!cells.some((each) => each.column === cell.column && each.row === cell.row)) cells.push(cell);
   }
   return cells;
+}
+
+/** Returns the cells of the finest grid on which three by three of them cover the bounds. */
+function cellsOver({ west, east, south, north }: Bounds): Cell[] {
+  for (let step = MAX_STEP; ; step--) {
+    const low = cellOf({ longitude: west, latitude: south }, step);
+    const high = cellOf({ longitude: east, latitude: north }, step);
+    if (high.column - low.column > 2 || high.row - low.row > 2) continue;
+    const cells: Cell[] = [];
+    for (let row = low.row; row <= high.row; row++)
+      for (let column = low.column; column <= high.column; column++) cells.push({ column, row, step });
+    return cells;
+  }
 }
 
 /** Whether the cells around the middle one reach beyond the bounds. */

@@ -41,11 +41,11 @@ export const sortedSetDrawCommands: readonly Command[] = [
     group: 'sorted-set',
     summary: 'Iterates over the members of a sorted set.',
     open: walkable,
-    show: (shown, key, value, _withValues, elements) => {
+    show: (shown, key, value, withScores, elements) => {
       shown.add(memberOf(key));
-      shown.add(utf8(scannedScore(scoreOf(value), elements)));
+      if (withScores) shown.add(utf8(scannedScore(scoreOf(value), elements)));
     },
-    mayOmitValues: false,
+    withoutValues: 'NOSCORES',
   }),
 ];
 

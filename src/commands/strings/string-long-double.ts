@@ -6,6 +6,8 @@
  * rounded once, half to even, as the processor does.
  */
 
+import { generalText } from '../double-text.ts';
+
 const MANTISSA_BITS = 64;
 /** Exponents of the last bit: for the least number above 0, and for the greatest finite one. */
 const MIN_EXPONENT = -16_445;
@@ -101,6 +103,18 @@ export function formatLongDouble(value: LongDouble): string {
   const fraction = digits.slice(-FRACTION_DIGITS).replace(/0+$/, '');
   const text = fraction === '' ? whole : `${whole}.${fraction}`;
   return negative && text !== '0' ? `-${text}` : text;
+}
+
+/** The number with 17 significant digits, as C's `%.17Lg` prints it. */
+export function longDoubleText(value: LongDouble): string {
+  const { mantissa, exponent } = value;
+  if (value.infinity < 0 || mantissa < 0n) return `-${longDoubleText(negateLongDouble(value))}`;
+  if (mantissa === 0n) return isFinite(value) ? '0' : 'inf';
+  // All its decimal digits, since 2^-n = 5^n / 10^n.
+  const exact = exponent >= 0 ? mantissa << BigInt(exponent) : mantissa * 5n ** BigInt(-exponent);
+  const dropped = Math.max(0, String(exact).length - FRACTION_DIGITS);
+  const digits = String(divideToEven(exact, 10n ** BigInt(dropped)));
+  return generalText(`${digits}e${digits.length - 1 + dropped + Math.min(0, exponent)}`);
 }
 
 /** numerator ÷ denominator × 2^exponent, rounded to a long double. Requires: denominator > 0. */

@@ -15,6 +15,7 @@ import type { Env } from '../../env/env.ts';
 import { type HotKey, KeyWindow, type KeyWindowOptions } from './key-window.ts';
 import { TopKeys } from './top-keys.ts';
 import { replyWireBytes, requestWireBytes } from './wire-bytes.ts';
+import { slotOf } from '../../cluster/slot.ts';
 
 /** On a busy node one command of so many is looked at, on average: the cost must not show. */
 export const SAMPLED_OF = 64;
@@ -34,6 +35,8 @@ export interface SessionOptions {
   readonly seconds: number;
   /** One key use of so many is counted. */
   readonly sampledOf: number;
+  /** If given, only the keys of these slots are counted. */
+  readonly slots?: ReadonlySet<number> | undefined;
 }
 
 /** What HOTKEYS START has begun. */
@@ -45,6 +48,9 @@ export class HotKeySession {
   readonly byBytes = new TopKeys(KEPT_IN_SESSION);
   allUs = 0;
   allBytes = 0;
+  /** What the keys of the selected slots have cost, and the sampled ones among them. */
+  readonly selected = { us: 0, bytes: 0 };
+  readonly sampled = { us: 0, bytes: 0 };
   endedMs: number | undefined = undefined;
 
   constructor(options: SessionOptions, startedMs: number, startedCpu: { userUs: number; systemUs: number }) {
@@ -138,13 +144,18 @@ export class HotKeys {
     us: number,
     reply: Reply,
   ): void {
-    const { cpu, net, sampledOf } = session.options;
+    const { cpu, net, sampledOf, slots } = session.options;
     const bytes = net ? requestWireBytes(args) + replyWireBytes(reply) : 0;
     session.allUs += us;
     session.allBytes += bytes;
     const keys = keyIndexes(command, args);
     for (const i of keys) {
+      if (slots?.has(slotOf(args.at(i), 0, args.length(i))) === false) continue;
+      session.selected.us += us / keys.length;
+      session.selected.bytes += bytes / keys.length;
       if (sampledOf > 1 && this.env.random.next() * sampledOf >= 1) continue;
+      session.sampled.us += us / keys.length;
+      session.sampled.bytes += bytes / keys.length;
       if (cpu) session.byTime.add(database, args.at(i), us / keys.length);
       if (net) session.byBytes.add(database, args.at(i), bytes / keys.length);
     }

@@ -14,7 +14,7 @@ import type { LatencyMonitor } from './latency-monitor.ts';
 import type { MonitorFeed } from './monitor-feed.ts';
 import type { Pause } from '../pause.ts';
 import type { RenamedCommands } from '../renamed-commands.ts';
-import type { Slowlog } from './slowlog-ring.ts';
+import type { CommandLog } from './slowlog-ring.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { hiddenWords } from './hidden-words.ts';
@@ -23,6 +23,7 @@ import type { ScriptTrace } from '../scripts/script-trace.ts';
 import type { CommandObserver } from './observer.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import type { ServerStats } from './server-stats.ts';
+import { replyWireBytes, requestWireBytes } from './wire-bytes.ts';
 
 /** Words at the start of a line in an HTTP request, as the error for an unknown command quotes them. */
 const HTTP_WORDS = /^ERR unknown command '(?:post|host:)'/i;
@@ -38,7 +39,9 @@ interface ObservedServer {
   readonly pause: Pause;
   readonly monitors: MonitorFeed;
   readonly stats: ServerStats;
-  readonly slowlog: Slowlog;
+  readonly slowlog: CommandLog;
+  readonly largeRequests: CommandLog;
+  readonly largeReplies: CommandLog;
   readonly latency: LatencyMonitor;
   readonly hotKeys: HotKeys;
   readonly keyUses: UseTracker;
@@ -94,7 +97,9 @@ export class ServerObserver implements CommandObserver {
     if (!client.isInspecting) server.hotKeys.after(command, args, client.database, us, reply);
     server.keyUses.after(client, command, args, reply, endUs);
     if (client.tracking?.isNamed === true) this.forgetCaching(client, command);
-    const { latency } = server;
+    const { latency, largeRequests, largeReplies } = server;
+    if (largeRequests.threshold >= 0) this.recordIfLarge(largeRequests, client, command, args, requestWireBytes(args));
+    if (largeReplies.threshold >= 0) this.recordIfLarge(largeReplies, client, command, args, replyWireBytes(reply));
     this.worked(client, command, args, workUs ?? us, blockedUs);
     if (latency.thresholdMs > 0 && us >= latency.thresholdMs * 1000) {
       const event = command.flags.includes('fast') ? 'fast-command' : 'command';
@@ -105,9 +110,9 @@ export class ServerObserver implements CommandObserver {
 
   worked(client: Client, command: AnyCommand, args: Args, workUs: number, blockedUs = workUs): void {
     const { slowlog, stats } = this.server;
-    if (workUs < slowlog.thresholdUs || slowlog.thresholdUs < 0 || command.flags.includes('skip_slowlog')) return;
+    if (!slowlog.takes(workUs) || command.flags.includes('skip_slowlog')) return;
     stats.commands.of(command).slowUs += blockedUs;
-    this.recordSlow(client, args, workUs, blockedUs);
+    this.record(slowlog, client, args, workUs, blockedUs);
   }
 
   /** CLIENT CACHING applies to one command or transaction; other CLIENT commands in between do not count. */
@@ -139,10 +144,14 @@ export class ServerObserver implements CommandObserver {
     this.server.env.log.debug(eventText(name, args), { event: eventKind, user, client: connection.peer });
   }
 
-  private recordSlow(client: Client, args: Args, durationUs: number, blockedUs: number): void {
+  private recordIfLarge(log: CommandLog, client: Client, command: AnyCommand, args: Args, bytes: number): void {
+    if (log.takes(bytes) && !command.flags.includes('skip_slowlog')) this.record(log, client, args, bytes, 0);
+  }
+
+  private record(log: CommandLog, client: Client, args: Args, amount: number, blockedUs: number): void {
     const time = Math.floor(this.server.env.clock.wallMs() / 1000);
-    const entry = { time, durationUs, blockedUs, peer: client.connection.peer, clientName: client.name };
-    this.server.slowlog.record(args, entry, hiddenWords(args, this.server.renamed));
+    const entry = { time, amount, blockedUs, peer: client.connection.peer, clientName: client.name };
+    log.record(args, entry, hiddenWords(args, this.server.renamed));
   }
 
   traced({ line, calls }: ScriptTrace): void {

@@ -1,4 +1,4 @@
-/** The slow commands for SLOWLOG, at most `maxEntries`. Fast commands cost no memory. */
+/** The latest commands that were slow, or large, for SLOWLOG and COMMANDLOG. Other commands cost no memory. */
 
 import type { Args } from '../../commands/args.ts';
 
@@ -6,45 +6,49 @@ import type { Args } from '../../commands/args.ts';
 const MAX_WORDS = 32;
 const MAX_WORD_BYTES = 128;
 
-export interface SlowlogEntry {
+export interface LogEntry {
   readonly id: number;
   /** Seconds since 1970. */
   readonly time: number;
-  readonly durationUs: number;
-  /** The part of that time in which no other client was served. It is less if the command waited or ran in slices. */
+  /** Microseconds in the slow log, and bytes in the others. */
+  readonly amount: number;
+  /** The time in which no other client was served. It is less than the duration if the command waited or ran in slices. */
   readonly blockedUs: number;
   readonly words: readonly Uint8Array[];
   readonly peer: string;
   readonly clientName: string;
 }
 
-export class Slowlog {
-  /** `slowlog-log-slower-than`; negative: nothing is kept. */
-  thresholdUs = 10_000;
+export class CommandLog {
+  /** The least amount that is logged. If it is negative, nothing is. */
+  threshold = 10_000;
   private maxEntries = 128;
   private nextId = 0;
   /** Oldest first. */
-  private kept: SlowlogEntry[] = [];
+  private kept: LogEntry[] = [];
 
-  /** `slowlog-max-len`. */
   limit(maxEntries: number): void {
     this.maxEntries = maxEntries;
     this.trim();
   }
 
-  /** Keeps the command if it was slow enough. `hidden`: indexes of arguments that are secret. */
-  record(args: Args, entry: Omit<SlowlogEntry, 'id' | 'words'>, hidden: ReadonlySet<number>): void {
-    if (this.thresholdUs < 0 || entry.durationUs < this.thresholdUs) return;
+  takes(amount: number): boolean {
+    return amount >= this.threshold && this.threshold >= 0;
+  }
+
+  /** Keeps the command if it reaches the threshold. `hidden`: indexes of arguments that are secret. */
+  record(args: Args, entry: Omit<LogEntry, 'id' | 'words'>, hidden: ReadonlySet<number>): void {
+    if (!this.takes(entry.amount)) return;
     this.kept.push({ ...entry, id: this.nextId++, words: shortened(args, hidden) });
     this.trim();
   }
 
   /** Newest first. `onlyBlocking`: only the time for which a command blocked other clients counts as its duration. */
-  latest(count: number, onlyBlocking = false): SlowlogEntry[] {
+  latest(count: number, onlyBlocking = false): LogEntry[] {
     const kept = onlyBlocking
       ? this.kept
-          .filter(({ blockedUs }) => blockedUs > 0 && blockedUs >= this.thresholdUs)
-          .map((entry) => ({ ...entry, durationUs: entry.blockedUs }))
+          .filter(({ blockedUs }) => blockedUs > 0 && blockedUs >= this.threshold)
+          .map((entry) => ({ ...entry, amount: entry.blockedUs }))
       : this.kept;
     return kept.slice(Math.max(0, kept.length - count)).reverse();
   }

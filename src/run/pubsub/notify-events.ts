@@ -23,10 +23,11 @@ export const eventClass = {
   n: 2048,
   K: 4096,
   E: 8192,
+  a: 16_384,
 } as const satisfies Readonly<Record<EventLetter | 'K' | 'E', number>>;
 
 /** The classes that `A` includes. */
-const LETTERS_OF_A = 'g$lshzxetd';
+const LETTERS_OF_A = 'g$lshzxetda';
 
 /** The bits for the letters of `notify-keyspace-events`; 0 if they select no event. */
 export function eventMask(letters: string): number {

@@ -101,11 +101,15 @@ export class ScriptExchange {
     let fetches: Promise<void>[] | undefined;
     for (const { command, args } of calls) {
       if (command.runs !== 'digest') continue;
-      const name = args.text(1).toLowerCase();
-      if (this.scripts.has(name) || !NAME.test(name)) continue;
-      (fetches ??= []).push(this.coming.get(name) ?? this.fetch(name));
+      const fetching = this.bringOne(args.text(1).toLowerCase());
+      if (fetching !== undefined) (fetches ??= []).push(fetching);
     }
     return fetches === undefined ? undefined : Promise.all(fetches);
+  }
+
+  /** Like `bring`, for one name in lower case. */
+  bringOne(name: string): Promise<void> | undefined {
+    return this.scripts.has(name) || !NAME.test(name) ? undefined : (this.coming.get(name) ?? this.fetch(name));
   }
 
   private fetch(name: string): Promise<void> {

@@ -2,7 +2,7 @@
 
 import { pushAll } from '../../util/arrays.ts';
 import type { CommandStat } from '../../run/observe/command-stats.ts';
-import type { Slowlog } from '../../run/observe/slowlog-ring.ts';
+import type { CommandLog } from '../../run/observe/slowlog-ring.ts';
 import { type Metric, type Sample, single } from './exposition.ts';
 
 /**
@@ -70,11 +70,11 @@ function bucketsOf(stat: CommandStat): Sample[] {
   ];
 }
 
-export function slowlogMetrics(slowlog: Slowlog): Metric[] {
+export function slowlogMetrics(slowlog: CommandLog): Metric[] {
   const [last] = slowlog.latest(1);
   return [
     single('redis_slowlog_length', 'gauge', slowlog.length),
     single('redis_slowlog_last_id', 'gauge', last?.id ?? 0),
-    single('redis_last_slow_execution_duration_seconds', 'gauge', (last?.durationUs ?? 0) / 1e6),
+    single('redis_last_slow_execution_duration_seconds', 'gauge', (last?.amount ?? 0) / 1e6),
   ];
 }

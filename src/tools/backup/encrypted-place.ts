@@ -85,7 +85,10 @@ export class EncryptedPlace implements BackupPlace {
   async fetchPart(name: string, scratch: string, part: FilePart): Promise<void> {
     const { inner, dataKeys } = this.options;
     const stored = storedName(name);
-    if (inner.fetchPart === undefined) return this.fetchFromWhole(stored, scratch, part);
+    if (inner.fetchPart === undefined) {
+      await this.fetchFromWhole(stored, scratch, part);
+      return;
+    }
     const copy = copyFor(scratch);
     try {
       await inner.fetchPart(stored, copy, HEADER);

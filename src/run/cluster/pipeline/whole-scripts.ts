@@ -10,9 +10,17 @@ import type { RowCommand } from '../row-handler.ts';
  * The names of the commands on whole databases. A script is assumed to call such a command if the name appears in
  * quotes in the script's source, or is one of the script's arguments.
  */
-const ASKS_WHOLE = /["'](?:keys|scan|dbsize|randomkey|kv\.range)["']/i;
-const WHOLE: ReadonlySet<string> = new Set(['keys', 'scan', 'dbsize', 'randomkey', 'kv.range']);
-const MAX_WHOLE = 9;
+const ASKS_WHOLE = /["'](?:keys|scan|clusterscan|slot-stats|dbsize|randomkey|kv\.range)["']/i;
+const WHOLE: ReadonlySet<string> = new Set([
+  'keys',
+  'scan',
+  'clusterscan',
+  'slot-stats',
+  'dbsize',
+  'randomkey',
+  'kv.range',
+]);
+const MAX_WHOLE = 11;
 
 /** The most entries in `asksWhole`, which caches whether a script may call a command such as KEYS. */
 const MAX_KNOWN = 1_000;
