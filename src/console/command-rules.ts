@@ -24,6 +24,7 @@ const COMMANDS: ReadonlySet<string> = new Set(
     'arcount arscan arget arset ardel',
     'xlen xrange xadd xdel',
     'json.get json.set json.del',
+    'vcard vrange vadd vrem',
     'ft._list ft.info ft.search ft.explain',
   ].flatMap((line) => line.split(' ')),
 );
