@@ -32,6 +32,9 @@ const PARTS = 10;
 const TRAFFIC = { connections: 48, readShare: 0.8, maxInFlight: 30_000 };
 const FIRST_RATE = 8_000;
 
+/** At that rate, a server's own cache takes this long to reach its steady state. */
+const WARM_UP_SECONDS = 24;
+
 /** The room that a run needs, as a multiple of its data, and what it always leaves free. */
 const DISK_FACTOR = 1.8;
 const SPARE_DISK_BYTES = 2e9;
@@ -216,7 +219,7 @@ class DeepRun {
 
   private async searchRate(cache: 'warm' | 'cold'): Promise<void> {
     const { server } = this;
-    if (cache === 'warm') {
+    for (let left = cache === 'warm' ? WARM_UP_SECONDS : 0; left > 0; left -= this.plan.stepSeconds) {
       server.warmPageCache();
       await this.step('warming up', FIRST_RATE);
     }

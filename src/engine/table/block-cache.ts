@@ -33,6 +33,7 @@ function framesLimit(budgetBytes: number): number {
 }
 
 const MAX_FREQUENCY = 3;
+const MAX_SPARE = 1_024;
 
 /** Hits in the small queue that move a block to the main one: the first is the reader that waited for the load. */
 const PROMOTING_FREQUENCY = 2;
@@ -49,9 +50,14 @@ export interface Decoded {
   readonly extraBytes: number;
 }
 
+/**
+ * A minor garbage collection stops all clients while it copies the new objects that are still in use. So a block that
+ * is read only once leaves none behind: this object is reused, and a view of the frame is kept only after further hits.
+ */
 export class CachedBlock {
-  /** Undefined in a ghost. */
-  bytes: Uint8Array | undefined = undefined;
+  #view: Uint8Array | undefined = undefined;
+  #start = 0;
+  #length = 0;
   /** The frame that holds `bytes`. Undefined if they have memory of their own. */
   frame: Frame | undefined = undefined;
   decoded: Decoded | undefined = undefined;
@@ -62,12 +68,32 @@ export class CachedBlock {
   /** Number of readers that are positioned in this block, or will need it once they have loaded other data. */
   holds = 0;
   next: CachedBlock | undefined = undefined;
-  readonly slots: Slots;
-  readonly slot: number;
+  slots: Slots;
+  slot: number;
 
   constructor(slots: Slots, slot: number) {
     this.slots = slots;
     this.slot = slot;
+  }
+
+  get isEmpty(): boolean {
+    return this.#view === undefined && this.frame === undefined;
+  }
+
+  /** Undefined in a ghost. */
+  get bytes(): Uint8Array | undefined {
+    if (this.#view !== undefined || this.frame === undefined) return this.#view;
+    const view = new Uint8Array(this.frame.slab.buffer, this.#start, this.#length);
+    if (this.frequency === MAX_FREQUENCY) this.#view = view;
+    return view;
+  }
+
+  fill(bytes: Uint8Array | undefined, frame: Frame | undefined, decoded: Decoded | undefined): void {
+    this.#view = frame === undefined || decoded !== undefined ? bytes : undefined;
+    this.#start = frame === undefined ? 0 : (bytes?.byteOffset ?? 0);
+    this.#length = bytes?.length ?? 0;
+    this.frame = frame;
+    this.decoded = decoded;
   }
 
   touch(): void {
@@ -75,8 +101,8 @@ export class CachedBlock {
   }
 
   get size(): number {
-    if (this.bytes === undefined) return 0;
-    const bytes = this.frame === undefined ? this.bytes.length : this.frame.slab.frameBytes;
+    if (this.isEmpty) return 0;
+    const bytes = this.frame === undefined ? this.#length : this.frame.slab.frameBytes;
     return bytes + (this.decoded?.extraBytes ?? 0) + OVERHEAD_BYTES;
   }
 }
@@ -118,6 +144,8 @@ export class BlockCache {
   readonly #small = new Queue();
   readonly #main = new Queue();
   readonly #ghosts = new Queue();
+  /** Ghosts that have left their queue. */
+  readonly #spare: CachedBlock[] = [];
   #turn = 0;
   #turnsToCount = 0;
   /** The tick in which only pinned blocks were left to evict. Looking again for each new block would take quadratic time. */
@@ -181,12 +209,11 @@ export class BlockCache {
     const wasGhost = before?.place === place.GHOST;
     // The ghost stays linked in its queue, so a block that returns needs a new entry.
     if (wasGhost) before.place = place.NOWHERE;
-    const entry = new CachedBlock(slots, slot);
-    entry.bytes = bytes;
-    entry.frame = frame;
-    // The frame's own view can then die young: copying the objects of new blocks is most of a minor garbage collection.
-    if (frame !== undefined) frame.bytes = bytes;
-    entry.decoded = decoded;
+    const entry = this.#spare.pop() ?? new CachedBlock(slots, slot);
+    entry.slots = slots;
+    entry.slot = slot;
+    entry.fill(bytes, frame, decoded);
+    frame?.forgetView();
     slots.set(slot, entry);
     this.#pin(entry);
     this.#enter(entry, wasGhost ? place.MAIN : place.SMALL);
@@ -212,7 +239,7 @@ export class BlockCache {
   /** Drops all blocks of a table that is gone. */
   drop(slots: Slots): void {
     for (const block of slots.values()) {
-      if (block.bytes === undefined) continue;
+      if (block.isEmpty) continue;
       const queue = block.place === place.SMALL ? this.#small : this.#main;
       queue.bytes -= block.size;
       this.#empty(block);
@@ -238,13 +265,16 @@ export class BlockCache {
     while (this.#ghosts.count > this.#main.count + this.#small.count) {
       const ghost = this.#ghosts.shift();
       if (ghost?.place === place.GHOST && ghost.slots.get(ghost.slot) === ghost) ghost.slots.delete(ghost.slot);
+      // A table keeps a reference to the entry of its summary, whose number is negative like those of its pages.
+      if (ghost !== undefined && ghost.slot >= 0 && ghost.holds === 0 && this.#spare.length < MAX_SPARE)
+        this.#spare.push(ghost);
     }
   }
 
   /** Takes the oldest block of the small queue. Returns true if it stayed because it is pinned. */
   #shiftSmall(): boolean {
     const block = this.#small.shift();
-    if (block === undefined || block.bytes === undefined) return false;
+    if (block === undefined || block.isEmpty) return false;
     if (this.#isPinned(block)) {
       this.#small.push(block);
       return true;
@@ -262,7 +292,7 @@ export class BlockCache {
 
   #shiftMain(): boolean {
     const block = this.#main.shift();
-    if (block === undefined || block.bytes === undefined) return false;
+    if (block === undefined || block.isEmpty) return false;
     const pinned = this.#isPinned(block);
     if (pinned || block.frequency > 0) {
       if (!pinned) block.frequency--;
@@ -288,13 +318,11 @@ export class BlockCache {
   /** Releases a block's memory; what a look-up has found in it stays valid for the rest of the tick. */
   #empty(block: CachedBlock): void {
     const { frame } = block;
-    block.bytes = undefined;
-    block.frame = undefined;
-    block.decoded = undefined;
+    block.fill(undefined, undefined, undefined);
     // If the table is dropped while a reader is in its block, the frame is left to the garbage collector.
     if (frame === undefined || block.holds > 0) return;
     this.#leaving.push(frame);
-    if (this.#keepers > 0) this.keptBytes += frame.bytes.length;
+    if (this.#keepers > 0) this.keptBytes += frame.slab.frameBytes;
     this.#countTurns();
   }
 

@@ -26,6 +26,9 @@ const SPARE_PART = 1 / 16;
 
 const NOTHING = new Uint8Array(0);
 
+/** Stands for the view of a frame that is still taken. */
+const FORGOTTEN = new Uint8Array(0);
+
 /** Overwrites what is given back; no block begins or ends like this. */
 const SCRUBBED = 0xdd;
 
@@ -38,6 +41,11 @@ export class Frame {
   constructor(slab: Slab, start: number) {
     this.slab = slab;
     this.start = start;
+  }
+
+  /** Lets the garbage collector have `bytes`, once the frame is filled. */
+  forgetView(): void {
+    this.bytes = FORGOTTEN;
   }
 }
 
@@ -93,7 +101,7 @@ export class BlockFrames {
   give(frame: Frame): void {
     const { slab } = frame;
     assert(frame.bytes !== NOTHING, 'a block frame must be released only once');
-    if (this.#scrub) frame.bytes.fill(SCRUBBED);
+    if (this.#scrub) new Uint8Array(slab.buffer, frame.start, slab.frameBytes).fill(SCRUBBED);
     frame.bytes = NOTHING;
     slab.free.push(frame);
     this.takenBytes -= slab.frameBytes;

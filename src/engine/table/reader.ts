@@ -133,12 +133,12 @@ export class Table {
   /** Returns a part if it is in memory, without counting that as a use. */
   peek(part: number): CachedBlock | undefined {
     const cached = (part < 0 ? this.pages : this.blocks).get(part);
-    return cached?.bytes === undefined ? undefined : cached;
+    return cached?.isEmpty === false ? cached : undefined;
   }
 
   #use(slots: Slots, part: number): CachedBlock | undefined {
     const cached = slots.get(part);
-    if (cached === undefined || cached.bytes === undefined) {
+    if (cached === undefined || cached.isEmpty) {
       this.missing = part;
       return undefined;
     }
