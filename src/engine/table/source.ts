@@ -339,7 +339,8 @@ export class TableSource implements Source {
   /** Opens block `#ordinal` of this table. Returns false if it is missing, which has been noted. */
   #openBlock(table: Table): boolean {
     const block = table.block(this.#ordinal);
-    if (block?.bytes === undefined) {
+    const bytes = block?.bytes;
+    if (block === undefined || bytes === undefined) {
       this.#miss(table, table.missing);
       return false;
     }
@@ -348,7 +349,7 @@ export class TableSource implements Source {
       if (this.#standing !== undefined) this.#cache.blocks.leave(this.#standing);
       this.#standing = block;
     }
-    this.#cursor.open(block.bytes);
+    this.#cursor.open(bytes);
     return true;
   }
 

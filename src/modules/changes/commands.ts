@@ -65,7 +65,7 @@ export function changeCommands(feed: () => Feed): ServerCommand[] {
         name: 'kv.changeread',
         arity: 3,
         syntax: 'key part',
-        flags: ['readonly', 'admin', 'noscript', 'no_multi', 'skip_monitor', 'skip_slowlog'],
+        flags: ['readonly', 'noscript', 'no_multi', 'skip_monitor', 'skip_slowlog'],
         categories: ['keyspace'],
         keys: FIRST_KEY,
         tellsMisses: false,
