@@ -15,9 +15,16 @@ export interface Limits {
   readonly maxBytes: number;
 }
 
-/** Returns the oldest entry that is left. Rejects with an `EngineError`. */
-export async function trimLog(log: ChangeLog, { now, maxAge, maxBytes }: Limits): Promise<StoredEntry | undefined> {
-  const first = await log.find({});
+/**
+ * Returns the oldest entry that is left. Pass that as `oldest` next time, because a cursor makes the engine sort its
+ * memtable. Rejects with an `EngineError`.
+ */
+export async function trimLog(
+  log: ChangeLog,
+  oldest: StoredEntry | undefined,
+  { now, maxAge, maxBytes }: Limits,
+): Promise<StoredEntry | undefined> {
+  const first = oldest ?? (await log.find({}));
   const { endOffset } = log;
   if (first === undefined || (now - first.position <= maxAge * (1 + STEP) && endOffset - first.offset <= maxBytes))
     return first;

@@ -28,6 +28,8 @@ interface UpkeepDeps extends Pick<Kernel, 'server' | 'jobs' | 'cluster'> {
 export class Upkeep {
   private readonly deps: UpkeepDeps;
   private oldest: StoredEntry | undefined = undefined;
+  /** The `endOffset` at which the log was last found empty. */
+  private emptyAt = -1;
   private hasJob = false;
   private owned: { topology: Topology; slots: { from: number; end: number }[] } | undefined = undefined;
   private mayHaveLostEntries: boolean;
@@ -103,11 +105,14 @@ export class Upkeep {
     const now = env.clock.wallMs() * STAMPS_PER_MS;
     const maxAge = config.get('changes-retention') * 1000 * STAMPS_PER_MS;
     keyspace.changeLog.copiesSince = now - maxAge;
-    this.oldest = await trimLog(keyspace.changeLog, {
+    const { endOffset } = keyspace.changeLog;
+    if (endOffset === this.emptyAt) return;
+    this.oldest = await trimLog(keyspace.changeLog, this.oldest, {
       now,
       maxAge,
       maxBytes: config.get('changes-max-size') || Infinity,
     });
+    if (this.oldest === undefined) this.emptyAt = endOffset;
   }
 
   /** If a transaction's node dies after the commit, its rows are written only when somebody asks for them. */
