@@ -18,6 +18,7 @@ const PATHS = readdirSync(SOURCE, { recursive: true, encoding: 'utf8' }).filter(
 const STATE: Readonly<Record<string, readonly string[]>> = {
   'the content of a key': [
     'commands/streams/stream-group.ts lastId',
+    'commands/time-series/rules.ts open',
     'keyspace/cells/cell-memory.ts',
     'keyspace/linked/row-edits.ts stored',
     'keyspace/rows/row.ts',
@@ -42,7 +43,8 @@ const STATE: Readonly<Record<string, readonly string[]>> = {
     'keyspace/rows/database-view.ts long',
     'run/scripts/busy-script.ts',
   ],
-  'what exists only while there are indexes or ordered prefixes, or while eviction is on': [
+  'what exists only while there are indexes or ordered prefixes, or while the change feed or eviction is on': [
+    'keyspace/rows/keyspace-state.ts changes',
     'keyspace/rows/keyspace-state.ts indexes',
     'keyspace/rows/keyspace-state.ts order',
     'keyspace/rows/row-counts.ts sizes',

@@ -18,8 +18,8 @@ kvorum SUBCOMMAND ...
 ${subcommands.map(({ name, summary }) => `  ${name.padEnd(9)}${summary}`).join('\n')}
 
 kvorum --version
-kvorum --help SUBCOMMAND
-kvorum --help ${[...optionGroups.map(({ topic }) => topic), ALL_TOPICS].join('|')}`;
+kvorum --help SUBCOMMAND|TOPIC, with these topics:
+  ${[...optionGroups.map(({ topic }) => topic), ALL_TOPICS].join(' ')}`;
 
 /** `columns` is the width of the terminal, or undefined if the output goes to a pipe or a file. */
 export async function helpText(topic: string | undefined, columns: number | undefined): Promise<string> {
