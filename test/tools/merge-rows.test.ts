@@ -15,7 +15,7 @@ import { deltaState } from '../../src/keyspace/state/row-delta.ts';
 import { decodeRowState, deletedRowState, encodeRowState, isLockedState } from '../../src/keyspace/state/row-state.ts';
 import { elementsOf, wholeState } from '../../src/keyspace/state/row-whole.ts';
 import { encodeMarkRecord, EVERY_DATABASE, slotMarkKey } from '../../src/keyspace/state/slot-marks.ts';
-import type { RowName } from '../../src/keyspace/rows/row-name.ts';
+import { journalRowOf, type RowName, slotOfRow } from '../../src/keyspace/rows/row-name.ts';
 import { PromiseTable } from '../../src/repl/register/promise-table.ts';
 import { type Version, ZERO_VERSION } from '../../src/keyspace/versions/version.ts';
 import { rowType } from '../../src/keyspace/rows/head.ts';
@@ -24,6 +24,8 @@ import { headKey, slotOfHead } from '../../src/keyspace/rows/row-key.ts';
 import { applyRowOp, type Decision, type RowOp } from '../../src/repl/transactions/row-op.ts';
 import { transactionRecordRow, type RowLock } from '../../src/keyspace/state/row-lock.ts';
 import { mergeRows } from '../../src/tools/backup/merge-rows.ts';
+import { entriesWithin, pendingEntriesIn } from '../../src/tools/backup/pending-entries.ts';
+import { encodeEntry, encodeJournal } from '../../src/repl/replica/journal-state.ts';
 import { RestoredRows } from '../../src/tools/backup/restored-rows.ts';
 import { RowSource } from '../../src/tools/backup/row-source.ts';
 import { ByteWriter } from '../../src/cluster/byte-cursor.ts';
@@ -325,4 +327,26 @@ void test('the hint of an eventual write is merged, unless the row has a later w
     [absent, older, later, flushed].map((row) => target.valueOf(row)),
     ['hinted', 'hinted', 'later', undefined],
   );
+});
+
+void test('a chosen entry counts although the replica with the newest journal has missed it', async () => {
+  const row = rowOf('leased');
+  const slots = { from: slotOfRow(row), end: slotOfRow(row) + 1 };
+  const accepted = (stamp: number, chosen: number): Copy => {
+    const copy = new Copy();
+    const last = encodeEntry({ version: at(stamp), was: [], writes: new Map([[row, text('value', stamp)]]) });
+    const journal = { isOpen: true, isWide: false, id: at(1), chosen: at(chosen), discarded: [], past: [], last };
+    copy.put(journalRowOf(slots.from), stamp, encodeJournal(journal, at(stamp)));
+    return copy;
+  };
+  const applied = async (...copies: Copy[]): Promise<number[]> => {
+    const sources = await Promise.all(copies.map(({ store }) => RowSource.open(store, () => true)));
+    const entries = entriesWithin(await pendingEntriesIn(sources, slots), slots);
+    return entries.filter(({ writes }) => writes.has(row)).map(({ version }) => version.stamp);
+  };
+  const newest = accepted(30, 20);
+  assert.deepEqual(await applied(accepted(20, 10), newest), [20, 30]);
+  assert.deepEqual(await applied(accepted(20, 10), accepted(30, 10)), [30]);
+  newest.flush(row, 25);
+  assert.deepEqual(await applied(accepted(20, 10), newest), [30]);
 });

@@ -158,7 +158,7 @@ function baseOf(state: Uint8Array | undefined): Version | undefined {
  * Returns the entry of the given journal state, with the version under which the entry was chosen. Returns undefined if
  * none of the states in `copies` shows that it was chosen.
  */
-function chosenEntryOf({ journal, entry }: JournalCopy, copies: readonly JournalCopy[]): Entry | undefined {
+export function chosenEntryOf({ journal, entry }: JournalCopy, copies: readonly JournalCopy[]): Entry | undefined {
   if (journal === undefined || entry === undefined) return undefined;
   for (const other of copies) {
     const chosen = other.journal === undefined ? undefined : asChosen(entry, journal.id, other.journal);

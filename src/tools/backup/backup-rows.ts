@@ -10,7 +10,7 @@
 import { type MergeTarget, UndeliveredWrites } from '../../repl/handoff/undelivered.ts';
 import { EntryRows } from '../../repl/replica/entry-rows.ts';
 import { HeldRows } from '../../repl/replica/held-rows.ts';
-import { decodeEntry, decodeJournal, type Entry } from '../../repl/replica/journal-state.ts';
+import type { Entry } from '../../repl/replica/journal-state.ts';
 import { ReplicaRows } from '../../repl/replica/replica-rows.ts';
 import type { SlotRange } from '../../repl/replica/slot-list.ts';
 import { HOMES } from '../../repl/replica/span.ts';
@@ -19,7 +19,7 @@ import type { Engine } from '../../engine/engine.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { keyOfHead } from '../../keyspace/rows/row-key.ts';
-import { journalRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { must } from '../../util/assert.ts';
 import { latin1 } from '../../util/bytes.ts';
@@ -27,10 +27,11 @@ import { printable } from '../tool.ts';
 import { type BackupList, clockCeilingOf, ownershipOf } from './backup-list.ts';
 import { FetchedTables } from './fetched-tables.ts';
 import { isFlushed, mergeRows, type RowSink } from './merge-rows.ts';
+import { entriesWithin, pendingEntriesIn } from './pending-entries.ts';
 import type { BackupPlace } from './place.ts';
 import { cacheBytesOf, closeAll, databasesOf, openNewStore, type RestoreParts } from './restore-parts.ts';
 import { RestoredRows } from './restored-rows.ts';
-import { newestString, RowSource } from './row-source.ts';
+import { RowSource } from './row-source.ts';
 import { LockEnding } from './settle-locks.ts';
 
 /** How many rows get their undelivered writes before the scratch store may catch up. */
@@ -54,7 +55,7 @@ export class BackupRows {
   private readonly replicas: readonly ((slot: number) => boolean)[];
   /** The flush markers of each node, which are read once. */
   private readonly states: KeyspaceState[] = [];
-  /** The last entries of the journals that may cover any slot. */
+  /** The pending entries of the journals that may cover any slot. */
   private wideEntries: readonly Entry[] | undefined = undefined;
   private undelivered: UndeliveredWrites | undefined = undefined;
   private scratch: Scratch | undefined = undefined;
@@ -112,15 +113,12 @@ export class BackupRows {
     this.remove(this.directory);
   }
 
-  /** Returns the last entries of the open journals, with only their writes to these slots. */
+  /** Returns the pending entries of the open journals, with only their writes to these slots. */
   private async pendingEntries(sources: readonly RowSource[], { from, end }: SlotRange): Promise<Entry[]> {
     if (this.list.topology === undefined) return [];
-    this.wideEntries ??= await lastEntries(sources, { from: 0, end: HOMES });
-    const entries = [...this.wideEntries, ...(await lastEntries(sources, { from: Math.max(from, HOMES), end }))];
-    return entries.map((entry) => ({
-      ...entry,
-      writes: new Map([...entry.writes].filter(([row]) => from <= slotOfRow(row) && slotOfRow(row) < end)),
-    }));
+    this.wideEntries ??= await pendingEntriesIn(sources, { from: 0, end: HOMES });
+    const narrow = await pendingEntriesIn(sources, { from: Math.max(from, HOMES), end });
+    return entriesWithin([...this.wideEntries, ...narrow], { from, end });
   }
 
   /** Applies the journal entries, as a replica would that revokes the lease, ends the locks, and delivers the writes. */
@@ -219,14 +217,4 @@ async function undeliveredIn(sources: readonly RowSource[]): Promise<Undelivered
   const writes = new UndeliveredWrites();
   for (const { store } of sources) await writes.read(store);
   return writes;
-}
-
-/** Returns the last entry of each open journal that is stored in one of these slots. */
-async function lastEntries(sources: readonly RowSource[], { from, end }: SlotRange): Promise<Entry[]> {
-  const entries: Entry[] = [];
-  for (let slot = from; slot < end; slot++) {
-    const journal = decodeJournal(await newestString(sources, journalRowOf(slot)));
-    if (journal?.isOpen === true && journal.last !== undefined) entries.push(decodeEntry(journal.last));
-  }
-  return entries;
 }

@@ -8,7 +8,7 @@ import { readNow } from '../../keyspace/rows/read-now.ts';
 import { databaseStart, elementKey, headEnd, rowEnd, slotOfHead } from '../../keyspace/rows/row-key.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { encodeRowState } from '../../keyspace/state/row-state.ts';
-import { compareVersions } from '../../keyspace/versions/version.ts';
+import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { SlotRange } from '../../repl/replica/slot-list.ts';
 import { printable } from '../tool.ts';
 
@@ -117,17 +117,35 @@ export class RowSource {
 
 /** Returns the newest state of a row that holds a string, or undefined if the row is deleted or absent. */
 export async function newestString(sources: readonly RowSource[], row: RowName): Promise<Uint8Array | undefined> {
+  return (await stringCopies(sources, row))[0]?.state;
+}
+
+interface StringCopy {
+  readonly source: RowSource;
+  readonly version: Version;
+  /** Undefined if the row is deleted. */
+  readonly state: Uint8Array | undefined;
+}
+
+/** Returns each replica's state of a row that holds a string, the newest first. */
+export async function stringCopies(sources: readonly RowSource[], row: RowName): Promise<StringCopy[]> {
   const key = Buffer.from(row, 'latin1');
-  let newest: { readonly source: RowSource; readonly head: Head } | undefined;
+  const copies: StringCopy[] = [];
   for (const source of sources) {
     const bytes = source.owns(slotOfRow(row)) ? await readNow(source.store, key) : undefined;
     if (bytes === undefined) continue;
     const head = new Head();
     readHead(head, bytes, 0, bytes.length);
-    if (newest === undefined || compareVersions(head, newest.head) > 0) newest = { source, head };
+    copies.push({
+      source,
+      version: head,
+      state: head.type === rowType.DELETED ? undefined : await stateOf(source, key, head),
+    });
   }
-  if (newest === undefined || newest.head.type === rowType.DELETED) return undefined;
-  const { source, head } = newest;
+  return copies.sort((a, b) => compareVersions(b.version, a.version));
+}
+
+async function stateOf(source: RowSource, key: Uint8Array, head: Head): Promise<Uint8Array> {
   let value = (head.bytes as Uint8Array).subarray(head.valueStart, head.valueEnd);
   if ((head.flags & headFlag.APART) !== 0) {
     const element = await readNow(source.store, elementKey(key, key.length));
