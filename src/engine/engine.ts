@@ -59,6 +59,8 @@ import type { TableMeta } from './table/format.ts';
 import { MAX_DEVICE_READS } from './table/open-files.ts';
 import type { Wal, WalFile } from './log/wal.ts';
 import { WriteBatch } from './log/write-batch.ts';
+import { WalRetention } from './log/retention.ts';
+import { Emitter } from '../util/emitter.ts';
 import { stallOf } from './write-stall.ts';
 
 /** How full a memtable is when the memory of the last flushed one is prepared for the next. */
@@ -80,6 +82,9 @@ export class Engine implements Store {
   readonly log: Store['log'];
   readonly formats: FormatSwitch;
   readonly ingestion: Ingestion;
+  readonly retention: WalRetention;
+  /** A listener may call `writeMark`. If it throws, the write fails. */
+  readonly beforeWrite = new Emitter<[frees: boolean]>();
 
   readonly #env: EngineOpen;
   readonly #options: EngineOptions;
@@ -100,6 +105,8 @@ export class Engine implements Store {
   #memtable: Memtable;
   #walFile: WalFile;
   #turnEndAsked = false;
+  /** The sequence of the last mark, or -1. */
+  #markSequence = -1;
   readonly #turnEnd = (): void => this.flushGroup();
   readonly #listeners = new Set<() => void>();
   readonly #pins = new Pins();
@@ -144,6 +151,12 @@ export class Engine implements Store {
     wal.onLate.listen(() => this.#weigh());
     this.lastSequence = wal.durableSequence;
     const onChange = (): void => this.#weigh();
+    this.retention = new WalRetention({
+      ...env,
+      reserveBytes: options.diskReserveBytes,
+      values: this,
+      live: () => [...this.#frozen.map(({ walFile }) => walFile), this.#walFile],
+    });
     this.#space = new DiskSpace({
       ...env,
       reserveBytes: options.diskReserveBytes,
@@ -151,6 +164,7 @@ export class Engine implements Store {
       flush: () => this.flush(),
       onChange: (isFull) => {
         if (!isFull) this.#flusher.retry();
+        else if (this.retention.isOn) this.retention.dropAll();
         this.#weigh();
       },
     });
@@ -182,12 +196,16 @@ export class Engine implements Store {
       wal,
       tree: this.#tree,
       formats: this.formats,
+      retention: this.retention,
       present: () => this.#stateAt(this.lastSequence),
       onCommit: (table) => this.#forgetContent(table),
       onFull,
     });
     this.#flusher = new Flusher({
-      beforeFlush: ({ arena }) => this.ingestion.settle(arena.lastSequence),
+      beforeFlush: ({ arena }) => {
+        const settled = this.ingestion.settle(arena.lastSequence);
+        return this.retention.isOn ? settled.then(() => this.retention.save(arena)) : settled;
+      },
       tree: this.#tree,
       wal,
       timers: env.timers,
@@ -333,6 +351,18 @@ export class Engine implements Store {
   }
 
   write(batch: Batch, frees = false): number {
+    if (this.beforeWrite.isHeard) this.beforeWrite.emit(frees);
+    return this.#append(batch, frees);
+  }
+
+  /** Puts a record that divides the WAL: no later write replaces a record before it. */
+  writeMark(key: Uint8Array, value: Uint8Array, frees: boolean): void {
+    const batch = new WriteBatch();
+    batch.put(key, value);
+    this.#markSequence = this.#append(batch, frees);
+  }
+
+  #append(batch: Batch, frees: boolean): number {
     const { refusal } = this;
     if (refusal !== undefined && !(frees && this.#frees(refusal, batch.byteLength))) this.#refuse(refusal);
     assert(batch instanceof WriteBatch, 'the batch must come from newBatch()');
@@ -342,7 +372,7 @@ export class Engine implements Store {
     const end = memtable.arena.end + GROUP_HEADER_BYTES + batch.byteLength;
     if (end > this.#walFile.secured) this.#secure(end);
     if (end > this.#ahead.due) this.#ahead.goOn(end);
-    this.lastSequence += memtable.append(batch, this.#pins.newest);
+    this.lastSequence += memtable.append(batch, Math.max(this.#pins.newest, this.#markSequence));
     this.#noteWritten(batch);
     this.writeCount++;
     this.#userBytes += batch.byteLength;

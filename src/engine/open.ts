@@ -175,7 +175,7 @@ export function startGeneration(start: GenerationStart): Generation {
   return { memtable, walFile: wal.start(arena) };
 }
 
-function newSecret(random: Random): HashSecret {
+export function newSecret(random: Random): HashSecret {
   const bytes = viewOf(random.bytes(8));
   return { seed: bytes.getUint32(0), multiplier: bytes.getUint32(4) };
 }

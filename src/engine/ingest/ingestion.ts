@@ -60,6 +60,8 @@ export interface IngestionOptions {
   readonly tree: Tree;
   readonly wal: { readonly liveBytes: number };
   readonly formats: FormatSwitch;
+  /** A reader of the WAL would miss a run, so there are none while it is retained. */
+  readonly retention: { readonly isOn: boolean };
   /** Returns the present state of the store, which must be released. */
   present(): CursorState;
   /** The keys of this SSTable have appeared. */
@@ -89,9 +91,9 @@ export class Ingestion {
    * caller's second run leaves enough for the first runs of others.
    */
   takeRun(isSecond = false): SortedRun | undefined {
-    const { memtableBytes, minIngestBytes } = this.#options;
+    const { memtableBytes, minIngestBytes, retention } = this.#options;
     const capacity = Math.floor(memtableBytes / MAX_RUNS);
-    if (minIngestBytes === 0 || capacity <= minIngestBytes) return undefined;
+    if (minIngestBytes === 0 || capacity <= minIngestBytes || retention.isOn) return undefined;
     if (this.#runsInUse >= (isSecond ? MAX_RUNS / 2 : MAX_RUNS)) return undefined;
     this.#runsInUse++;
     return this.#spareRuns.pop() ?? new SortedRun(capacity);

@@ -34,6 +34,10 @@ export function commitKey(table: number): Uint8Array {
   return concatBytes(Uint8Array.of(0xff, 0xff), utf8(`ingested ${table}`));
 }
 
+export function isCommitKey(key: Uint8Array): boolean {
+  return key[0] === 0xff && key[1] === 0xff;
+}
+
 export interface PendingTable {
   readonly table: TableMeta;
   /** The sequence of its commit; Infinity if there is none. */

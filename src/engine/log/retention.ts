@@ -1,0 +1,222 @@
+/**
+ * Keeps the WAL for a reader that copies it elsewhere (docs/design/archive.md). A WAL file is reused once its memtable is
+ * flushed, so the part that the reader has not released by then is saved as `retained-wal/<number>-<first offset>`.
+ *
+ * Invariants: only fsynced bytes are read, so a crash never takes back what the reader has seen. Retention never fails a
+ * write or a flush: at a limit or after an error it drops files, and the reader finds its position gone.
+ */
+
+import { type Disk, DiskError, type Log, removeTree } from '../../env/env.ts';
+import { sum } from '../../util/arrays.ts';
+import { EMPTY } from '../../util/bytes.ts';
+import { must } from '../../util/assert.ts';
+import { type Arena, FILE_HEADER_BYTES } from './arena.ts';
+import type { WalFile } from './wal.ts';
+
+/** The durable value that is not empty while the WAL is retained. */
+const RETAINS_WAL = 'retains-wal';
+
+const CHECKSUM_BYTES = 4;
+
+/** A place between two groups. The checksum before it tells this WAL from one that was rolled back and written again. */
+export interface WalPosition {
+  readonly wal: number;
+  /** At 0 there is no checksum yet. */
+  readonly offset: number;
+  readonly checksumAt: number;
+  readonly checksum: number;
+}
+
+export interface WalChunk {
+  /** If this is the WAL after the one that was asked for, the bytes begin with its header. */
+  readonly wal: number;
+  readonly bytes: Uint8Array;
+  readonly hasMore: boolean;
+}
+
+/** Returns the position after the header, with which `words` begin. */
+export function startOfWal(wal: number, words: Uint32Array): WalPosition {
+  const checksumAt = FILE_HEADER_BYTES - CHECKSUM_BYTES;
+  return { wal, offset: FILE_HEADER_BYTES, checksumAt, checksum: words[checksumAt >> 2] as number };
+}
+
+/** The bytes of a WAL that can be read. */
+interface Extent {
+  readonly start: number;
+  readonly end: number;
+  readonly isComplete: boolean;
+}
+
+export interface RetentionOptions {
+  readonly disk: Disk;
+  readonly log: Log;
+  readonly directory: string;
+  readonly reserveBytes: number;
+  readonly values: {
+    getValue(name: string): Uint8Array | undefined;
+    setValue(name: string, value: Uint8Array): Promise<void>;
+  };
+  /** Returns the files of the memtables, oldest first. */
+  live(): readonly WalFile[];
+}
+
+export class WalRetention {
+  isOn: boolean;
+  maxBytes = Infinity;
+  readonly #options: RetentionOptions;
+  readonly #directory: string;
+  /** By the number of the WAL. */
+  readonly #saved = new Map<number, Extent>();
+  #released = { wal: 0, checksumAt: 0 };
+
+  constructor(options: RetentionOptions) {
+    this.#options = options;
+    this.#directory = `${options.directory}/retained-wal`;
+    this.isOn = (options.values.getValue(RETAINS_WAL)?.length ?? 0) > 0;
+    if (this.isOn) this.#tolerating(() => this.#load());
+  }
+
+  get savedBytes(): number {
+    return sum([...this.#saved.values()].map(({ start, end }) => end - start));
+  }
+
+  /** Where the WAL of the active memtable begins. */
+  get newest(): { readonly position: WalPosition; readonly sequence: number } {
+    const { arena } = must(this.#options.live().at(-1), 'there is an active memtable');
+    return { position: startOfWal(arena.number, arena.words), sequence: arena.firstSequence };
+  }
+
+  /** Takes effect at once, and survives a restart when it has resolved. */
+  turn(isOn: boolean): Promise<void> {
+    this.isOn = isOn;
+    if (!isOn) this.dropAll();
+    return this.#options.values.setValue(RETAINS_WAL, isOn ? Uint8Array.of(1) : EMPTY);
+  }
+
+  /** The reader will not ask for anything before this position again. */
+  release(position: Pick<WalPosition, 'wal' | 'checksumAt'>): void {
+    this.#released = position;
+    for (const wal of this.#saved.keys()) if (wal < position.wal) this.#drop(wal);
+  }
+
+  dropAll(): void {
+    this.#saved.clear();
+    this.#tolerating(() => removeTree(this.#options.disk, this.#directory));
+  }
+
+  /** Must be awaited before the memtable of this arena is flushed. */
+  async save(arena: Arena): Promise<void> {
+    const { number: wal, end } = arena;
+    if (wal < this.#released.wal) return;
+    const start = wal === this.#released.wal ? Math.min(end, this.#released.checksumAt) : 0;
+    // An attempt before a crash may have saved a tail that the WAL has lost.
+    this.#drop(wal);
+    const { disk, log, directory, reserveBytes } = this.#options;
+    try {
+      const room = Math.min(this.maxBytes - this.savedBytes, disk.freeBytes(directory) - 2 * reserveBytes);
+      if (end - start > room) {
+        log.error('dropped WAL that is not archived yet: it exceeds archive-max-size, or the disk is nearly full', {
+          event: 'backup',
+        });
+        this.dropAll();
+        // The reader has lost its position, so later files are of no use until it has a new one.
+        this.#released = { wal: Infinity, checksumAt: 0 };
+        return;
+      }
+      await this.#write(this.#pathOf(wal, start), arena.bytes.subarray(start, end));
+      this.#saved.set(wal, { start, end, isComplete: true });
+    } catch (error) {
+      this.#report(error);
+      this.dropAll();
+    }
+    if (!this.isOn) this.dropAll();
+  }
+
+  /** Retains the WAL from this position on, in addition to what is retained already. */
+  hold(position: WalPosition): void {
+    if (position.wal < this.#released.wal) this.#released = position;
+  }
+
+  /**
+   * Reads up to `length` bytes, from `skip` bytes after the position. Resolves to undefined if this store does not have
+   * the position. Rejects with a `DiskError`.
+   */
+  async read(position: WalPosition, skip: number, length: number): Promise<WalChunk | undefined> {
+    const { wal, offset, checksumAt, checksum } = position;
+    if (offset > 0) {
+      const stored = (await this.#chunk(wal, checksumAt, CHECKSUM_BYTES))?.bytes;
+      if (stored?.length !== CHECKSUM_BYTES || Buffer.from(stored).readUInt32LE() !== checksum) return undefined;
+    }
+    const chunk = await this.#chunk(wal, offset + skip, length);
+    return chunk?.bytes.length === 0 && chunk.hasMore ? this.#chunk(wal + 1, 0, length) : chunk;
+  }
+
+  async #chunk(wal: number, from: number, length: number): Promise<WalChunk | undefined> {
+    const files = this.#options.live();
+    const live = files.find(({ arena }) => arena.number === wal);
+    const extent =
+      live === undefined
+        ? this.#saved.get(wal)
+        : { start: 0, end: live.durable, isComplete: live !== files.at(-1) && live.durable === live.arena.end };
+    if (extent === undefined || from < extent.start || from > extent.end) return undefined;
+    const bytes = new Uint8Array(Math.min(length, extent.end - from));
+    if (live !== undefined) bytes.set(live.arena.bytes.subarray(from, from + bytes.length));
+    else {
+      const file = this.#options.disk.open(this.#pathOf(wal, extent.start), 'read');
+      await file.read(bytes, from - extent.start).finally(() => file.close());
+    }
+    return { wal, bytes, hasMore: extent.isComplete || from + bytes.length < extent.end };
+  }
+
+  /** A crash may leave a part of the file. The memtable is then recovered, and saved again. */
+  async #write(path: string, bytes: Uint8Array): Promise<void> {
+    const { disk, directory } = this.#options;
+    if (!disk.exists(this.#directory)) {
+      disk.makeDirectory(this.#directory);
+      disk.syncDirectory(directory);
+    }
+    const file = disk.open(path, 'create');
+    try {
+      await file.write(bytes, 0);
+      await file.sync();
+    } finally {
+      file.close();
+    }
+    if (disk.syncDirectoryInBackground === undefined) disk.syncDirectory(this.#directory);
+    else await disk.syncDirectoryInBackground(this.#directory);
+  }
+
+  #load(): void {
+    const { disk } = this.#options;
+    for (const name of disk.exists(this.#directory) ? disk.list(this.#directory) : []) {
+      const [, wal, start] = (/^(\d+)-(\d+)$/.exec(name) ?? []).map(Number);
+      if (wal === undefined || start === undefined) continue;
+      const file = disk.open(this.#pathOf(wal, start), 'read');
+      this.#saved.set(wal, { start, end: start + file.size(), isComplete: true });
+      file.close();
+    }
+  }
+
+  #drop(wal: number): void {
+    const extent = this.#saved.get(wal);
+    this.#saved.delete(wal);
+    if (extent !== undefined) this.#tolerating(() => this.#options.disk.unlink(this.#pathOf(wal, extent.start)));
+  }
+
+  #pathOf(wal: number, start: number): string {
+    return `${this.#directory}/${wal}-${start}`;
+  }
+
+  #tolerating(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.#report(error);
+    }
+  }
+
+  #report(error: unknown): void {
+    if (!(error instanceof DiskError)) throw error;
+    this.#options.log.error('failed to retain the WAL for the archive', { event: 'backup', cause: String(error) });
+  }
+}
