@@ -100,6 +100,20 @@ groups:
         annotations:
           summary: 'there is no backup of {{ $labels.job }}'
           what_to_do: 'Run kvorum backup --server once a day.'
+      - alert: KvorumArchiveBehind
+        expr: min by (job) (kvorum_archive_lag_seconds > 0) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'the archive of {{ $labels.job }} is {{ $value | humanizeDuration }} behind'
+          what_to_do: 'Check that kvorum backup --continuous runs, and read its output.'
+      - alert: KvorumArchiveGap
+        expr: max by (job) (kvorum_archive_gaps) > max by (job) (kvorum_archive_gaps offset 1h)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'the archive of {{ $labels.job }} has a new gap'
+          what_to_do: 'Run kvorum backup list to see which moments cannot be restored.'
       - alert: KvorumLinkBehind
         expr: kvorum_link_up == 0 or kvorum_link_lag_seconds > 60
         for: 5m

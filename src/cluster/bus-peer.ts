@@ -46,15 +46,23 @@ import {
   smoothed,
   UNHEALTHY_MS,
 } from './bus-silence.ts';
-import { type CapabilitySet, inferCapabilities, RELEASE_PROBE } from './capabilities.ts';
+import { type Capability, type CapabilitySet, inferCapabilities, RELEASE_PROBE } from './capabilities.ts';
 import { MESSAGE_HEADER_BYTES, messageType, priority, type FrameWriter, type Message } from './frame.ts';
 import type { NodeName } from './swim-message.ts';
+
+/** A notice that each peer with the capability gets once on a connection, ahead of the next message. */
+export interface Preface {
+  readonly method: number;
+  readonly needs: Capability;
+  readonly payload: Uint8Array;
+}
 
 /** The part of the bus that a peer uses. */
 export interface PeerHost {
   readonly identity: NodeName;
   readonly counters: BusCounters;
   readonly writer: FrameWriter;
+  readonly preface: Preface | undefined;
   /** The monotonic clock in milliseconds, as of the last `tick`. */
   readonly nowMs: number;
   /** Reads the monotonic clock, in milliseconds. */
@@ -163,6 +171,7 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
   private readonly probes = new Set<Probe>();
   private isIdentifying = false;
   private backlog = new Backlog();
+  private sentPreface: Preface | undefined = undefined;
 
   constructor(options: { name: NodeName; address: string; contact: Contact | undefined; host: PeerHost }) {
     const { contact } = options;
@@ -395,6 +404,7 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
     this.pingedMs = Number.NEGATIVE_INFINITY;
     this.doubtedMs = Number.POSITIVE_INFINITY;
     this.open = { count: 0 };
+    this.sentPreface = undefined;
     connection.give(this);
     this.core.connected();
     this.host.listPeer(this);
@@ -507,6 +517,8 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
 
   updateForeign(own: string | undefined): void {
     this.isForeign = own !== undefined && this.clusterId !== undefined && own !== this.clusterId;
+    // The peer has ignored the preface if it was foreign.
+    this.sentPreface = undefined;
     this.identifyRelease();
     this.updateHealth();
   }
@@ -636,9 +648,18 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
   }
 
   addToFrame(out: Outbound<Ended | Bundle>, timeLeftMs: number): void {
+    if (this.sentPreface !== this.host.preface) this.addPreface();
     this.host.counters.messagesOut++;
     this.linger.use(out.priority);
     this.host.writer.add(out, timeLeftMs);
+  }
+
+  private addPreface(): void {
+    const { preface, counters, writer } = this.host;
+    this.sentPreface = preface;
+    if (preface === undefined || this.capabilities?.has(preface.needs) !== true) return;
+    counters.messagesOut++;
+    writer.add({ ...control(preface.method, preface.payload), type: messageType.NOTICE, requestId: 0 }, 0);
   }
 
   sendFrame(): boolean {

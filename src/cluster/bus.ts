@@ -35,7 +35,7 @@ import {
   type DuplicateNode,
 } from './bus-meeting.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from './bus-method.ts';
-import { BusPeer, type PeerHost } from './bus-peer.ts';
+import { BusPeer, type PeerHost, type Preface } from './bus-peer.ts';
 import { BusQueue } from './bus-queue.ts';
 import { ListeningClock, ROUND_MS } from './bus-silence.ts';
 import { type CapabilitySet, type Feature, OWN_CAPABILITIES } from './capabilities.ts';
@@ -357,6 +357,11 @@ export class Bus {
     this.flushListeners.push(run);
   }
 
+  /** Sets the notice that precedes everything that is written from now on. It causes no frame of its own. */
+  setPreface(preface: Preface | undefined): void {
+    this.shared.preface = preface;
+  }
+
   /** Smoothed round trip in milliseconds; Infinity before the first measurement. */
   rttMs(name: NodeName): number {
     return this.peers.get(name)?.rttMs ?? this.contacts.all.get(name)?.last?.rttMs ?? Number.POSITIVE_INFINITY;
@@ -499,6 +504,7 @@ export class Bus {
       identity: this.options.identity,
       counters: this.counters,
       writer: this.writer,
+      preface: undefined,
       nowMs: this.clockMs(),
       wakeAtMs: Number.POSITIVE_INFINITY,
       clockMs: () => this.clockMs(),

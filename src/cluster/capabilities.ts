@@ -73,6 +73,8 @@ const FIRST_RELEASE = {
   'prefix-deletion': 'next',
   /** Records the changes of the keys under a policy with CHANGES, and answers CHANGE_LOG: modules/changes/. */
   'change-feed': 'next',
+  /** Takes CUT, and passes it on: modules/archive/. */
+  archive: 'next',
   /** It knows TEMPORARY, SKIPINITIALSCAN and Chinese in the definition of an index. */
   'index-options': 'next',
   /** Stores search indexes as segments, and answers with tables of their values: keyspace/segments/. */

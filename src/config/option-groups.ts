@@ -71,6 +71,7 @@ export const optionGroups: readonly OptionGroup[] = [
       'preserve-downgrade',
       'changes-retention',
       'changes-max-size',
+      'archive-max-size',
       'index-backfill-rate',
       'compaction-rate-limit',
       'compression',

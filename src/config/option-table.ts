@@ -473,6 +473,10 @@ export const options = {
     initial: 1024 ** 3,
     summary: "maximum size of a node's entries of the change feed; 0: no limit",
   }),
+  'archive-max-size': memory({
+    initial: 4 * 1024 ** 3,
+    summary: 'maximum size of the WAL files that a node retains while the archiver is behind; 0: no limit',
+  }),
   'index-backfill-rate': integer({
     initial: 50_000,
     min: 1,

@@ -3,6 +3,7 @@
 import { consoleModule } from '../console/module.ts';
 import type { Module } from '../kernel/module.ts';
 import { linksModule } from '../link/module.ts';
+import { archiveModule } from '../modules/archive/module.ts';
 import { backgroundModule } from '../modules/background/module.ts';
 import { backupsModule } from '../modules/backups/module.ts';
 import { batchesModule } from '../modules/batches/module.ts';
@@ -51,6 +52,8 @@ import { transferModule } from '../transfer/module.ts';
 
 export const MODULES: readonly Module[] = [
   historyModule,
+  // It marks the WAL before any later module can write a row.
+  archiveModule,
   backgroundModule,
   backupsModule,
   largeStoreModule,

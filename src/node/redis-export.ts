@@ -10,6 +10,7 @@ import { REDIS_VERSION } from '../config/option-table.ts';
 import { copyStore } from '../tools/copy-store.ts';
 import { noProgress } from '../tools/progress.ts';
 import { exportNode, type ExportOptions, type Exported } from '../transfer/file-export.ts';
+import { eachLocalRow, type LocalRow } from '../transfer/local-rows.ts';
 import { type FolderParts, openFolder } from './folder-node.ts';
 
 export function aboutFile(nowMs: number, version: string): ReadonlyMap<string, string> {
@@ -46,6 +47,20 @@ export async function exportFolder(
   } finally {
     removeTree(disk, scratch);
     if (disk.exists(half)) disk.unlink(half);
+  }
+}
+
+/** Calls `take` for each key of a temporary directory, which it opens in place. */
+export async function eachFolderRow(
+  parts: FolderParts,
+  directory: string,
+  take: (row: LocalRow) => Promise<void>,
+): Promise<void> {
+  const node = await openFolder(parts, directory);
+  try {
+    await eachLocalRow(node.server, new WritePace(node.server.keyspace.store, parts.env.timers), take);
+  } finally {
+    await node.close();
   }
 }
 

@@ -6,6 +6,7 @@ import { bucketOf } from '../env/bucket.ts';
 import { lockDirectory } from '../env/lock.ts';
 import { createNodeEnv } from '../env/node-env.ts';
 import { silentLog } from '../env/env.ts';
+import { eachFolderRow } from '../node/redis-export.ts';
 import { noProgress, terminalProgress } from '../tools/progress.ts';
 import { runBackup } from '../tools/run-backup.ts';
 import { secretSources } from '../env/secrets.ts';
@@ -14,10 +15,17 @@ import { secretSources } from '../env/secrets.ts';
 export function runBackupHere(argv: readonly string[]): Promise<number> {
   const env = createNodeEnv({ log: silentLog });
   const { disk } = env;
+  const openManifest = (directory: string): LmdbManifest => LmdbManifest.open(disk, directory);
   return runBackup(argv, {
     disk,
     env,
-    openManifest: (directory) => LmdbManifest.open(disk, directory),
+    openManifest,
+    eachRow: (directory, take) => eachFolderRow({ env, openManifest }, directory, take),
+    catchSignals() {
+      const ended = new AbortController();
+      for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => ended.abort());
+      return ended.signal;
+    },
     print: (line) => console.log(line),
     printError: (line) => console.error(line),
     progress: process.stderr.isTTY ? terminalProgress() : noProgress,

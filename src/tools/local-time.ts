@@ -4,13 +4,19 @@ import { LineMistake } from './command-line.ts';
 
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
+/** Returns the milliseconds of a text such as `15m`, or undefined if it has another form. */
+export function durationIn(text: string): number | undefined {
+  const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)([smhd])$/.exec(text) ?? [];
+  return amount === undefined ? undefined : Number(amount) * (UNIT_MS[unit] ?? 0);
+}
+
 /**
  * Returns the Unix time in milliseconds of an age, a time of day or a date. A time of day is its first occurrence from
  * `afterMs` on, or without that its latest one. Throws `LineMistake`.
  */
 export function timeIn(text: string, nowMs: number, afterMs?: number): number {
-  const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)([smhd])$/.exec(text) ?? [];
-  if (amount !== undefined) return Math.max(0, Math.round(nowMs - Number(amount) * (UNIT_MS[unit] ?? 0)));
+  const ageMs = durationIn(text);
+  if (ageMs !== undefined) return Math.max(0, Math.round(nowMs - ageMs));
 
   const [, hours, minutes, seconds = '0'] = /^([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d))?$/.exec(text) ?? [];
   if (hours !== undefined) {

@@ -1,13 +1,13 @@
 /** The command lines `kvorum backup` and `kvorum restore`. */
 
-import { bytesText } from '../util/bytes.ts';
+import { bytesText, utf8 } from '../util/bytes.ts';
 import { messageOf, type TlsIdentity } from '../env/env.ts';
 import { resolve } from 'node:path';
 import { SLOT_COUNT } from '../cluster/slot.ts';
 import { Config, ConfigError } from '../config/config.ts';
 import {
+  type BackupChoice,
   cancelRestore,
-  type ClusterToolParts,
   hasClusterBackups,
   isBucket,
   restoreCluster,
@@ -36,14 +36,22 @@ import {
   wantsTls,
 } from './command-line.ts';
 import { KEY_FLAGS, keyFlags, keyOf, NEW_KEY_FLAGS, type SecretSources } from './backup/key-flags.ts';
+import { runArchiver, stopArchiving } from './archive/run-archive.ts';
+import { type KeyRestoreParts, restoreKeys } from './backup/restore-keys.ts';
+import { durationIn, timeIn } from './local-time.ts';
+import { SYSTEM_DATABASE } from '../keyspace/rows/row-key.ts';
 
 const backupHelp = `kvorum backup --server HOST:PORT [options] [--keep N] [--rate RATE] [--force] TARGET
     Backs up all nodes of a cluster at one point in time, from any machine that reaches their client ports. One address
     is enough; if you give several, separated by commas, the first that answers is used. TARGET is a directory or
     s3://BUCKET/FOLDER. It holds any number of backups, and files that it already has are not sent again.
+kvorum backup --continuous --server HOST:PORT [options] [--keep AGE] [--rate RATE] TARGET
+    Archives every write in TARGET until it is ended, so that any moment can be restored. Started again, it continues.
+kvorum backup --stop --server HOST:PORT
+    Ends archiving for good, so that the nodes no longer retain their WAL for the archiver.
 kvorum backup list TARGET
 kvorum backup verify [--backup NAME] TARGET
-    Lists the cluster backups in TARGET, or reads them and verifies their checksums.
+    Lists the cluster backups and the archive in TARGET, or reads them and verifies their checksums.
 kvorum backup rotate-key --encryption-key-file OLD --new-encryption-key-file NEW TARGET
     Changes the key of an encrypted TARGET without rewriting the backups. After an interruption, repeat the command.
 kvorum backup [--host HOST] [--port N] [--pass WORD] [--tls ...] [--link] [kvorum.conf] TARGET
@@ -52,20 +60,29 @@ kvorum backup [--host HOST] [--port N] [--pass WORD] [--tls ...] [--link] [kvoru
     password and certificates; the password may also be in the environment variable KVORUM_AUTH.
 kvorum backup --dir DIR [--link] TARGET
     Copies the data of a stopped server.
-kvorum restore SOURCE --dir DIR [--backup NAME]
+kvorum restore SOURCE --dir DIR [--backup NAME | --at TIME]
     Restores the backup SOURCE into the new or empty directory DIR, for one server. If SOURCE holds several cluster
     backups, it uses the newest, or the one named.
-kvorum restore SOURCE --server HOST:PORT [--backup NAME] [--part I/N] [options]
+kvorum restore SOURCE --server HOST:PORT [--backup NAME | --at TIME] [--part I/N] [options]
     Loads a cluster backup into a running, empty cluster of any size. Each node gets only its own share. The cluster
     refuses clients until all is loaded. After an interruption, repeat the command to continue.
+kvorum restore SOURCE --server HOST:PORT [--backup NAME | --at TIME] --prefix PREFIX [options]
+    Writes only the keys with this prefix into a running server or cluster, which keeps its other keys.
 kvorum restore --server HOST:PORT --cancel
     Gives up an unfinished restore. The keys that were loaded remain.
 
---keep   removes all but the newest N backups in TARGET, once the new one is complete
+--at     restores a moment of the archive: "2030-01-31 14:02:59" (local, or UTC with Z), 14:02:59, 15m (ago) or latest
+--keep   removes all but the newest N backups in TARGET, once the new one is complete; with --continuous, it removes
+         what is not needed to go back by AGE, such as 12h or 7d
 --rate   limits how fast the files are copied
 --force  makes a backup even if nodes are missing; it may lack the newest writes of some slots
 --part   loads only the I-th of N equal shares of the slots; run all N at once, on any machines, to restore faster
 --link   makes hard links on the same file system instead of copies: instant and free, but the tables are not verified
+
+--rename-prefix NEW  with --prefix: gives the keys this prefix instead
+--db N               takes them only from this database; default: from all, or with --into-db from 0
+--into-db N          writes them into this database
+--replace            overwrites existing keys, which are otherwise kept
 
 --encryption-key-file FILE        encrypts and decrypts cluster backups; the key is 32 random bytes in hex or base64
 --encryption-key-command COMMAND  takes the key from the output of a shell command; so does --new-encryption-key-command
@@ -87,7 +104,9 @@ const LOCK_FILE = 'kvorum.lock';
 const DEFAULT_HOST = '127.0.0.1';
 const DEFAULT_PORT = 6379;
 
-export interface BackupParts extends ClusterToolParts {
+export interface BackupParts extends KeyRestoreParts {
+  /** Returns a signal that is aborted when the process is asked to end, which it then no longer does by itself. */
+  readonly catchSignals: () => { readonly aborted: boolean };
   /** For error messages. */
   readonly printError: (line: string) => void;
   /** Password from the environment. */
@@ -112,21 +131,36 @@ const flags = {
   backup: { type: 'string' },
   part: { type: 'string' },
   cancel: { type: 'boolean' },
+  continuous: { type: 'boolean' },
+  stop: { type: 'boolean' },
+  at: { type: 'string' },
+  prefix: { type: 'string' },
+  'rename-prefix': { type: 'string' },
+  db: { type: 'string' },
+  'into-db': { type: 'string' },
+  replace: { type: 'boolean' },
 } as const;
+
+const PREFIX_FLAGS = ['rename-prefix', 'db', 'into-db', 'replace'] as const;
 
 /** Runs `kvorum <argv>` and returns the exit code. */
 export async function runBackup(argv: readonly string[], given: BackupParts): Promise<number> {
   try {
     const line = parse(argv);
-    if (line.name !== 'restore') refuse(line.values, ['part', 'cancel'], 'a backup');
+    if (line.name !== 'restore') refuse(line.values, ['part', 'cancel', 'at', 'prefix'], 'a backup');
+    else refuse(line.values, ['continuous', 'stop'], 'a restore');
+    if (line.values.prefix === undefined) refuse(line.values, PREFIX_FLAGS, 'anything but kvorum restore --prefix');
     const isRotation = line.name !== 'restore' && line.words.length === 2 && line.words[0] === 'rotate-key';
     if (!isRotation) refuse(line.values, NEW_KEY_FLAGS, 'anything but kvorum backup rotate-key TARGET');
     const parts = { ...given, encryptionKey: keyOf(line.values, KEY_FLAGS, given.secrets) };
     if (line.values.help === true) parts.print(backupHelp);
     else if (isRotation) await rotate(line, parts);
+    else if (line.values.prefix !== undefined) await restorePrefix(line, line.values.prefix, parts);
     else if (line.name === 'restore' && line.servers.length > 0) await restoreOnline(line, parts);
     else if (line.name === 'restore') await restore(line, parts);
     else if (isShown(line.words)) return await show(line, parts);
+    else if (line.values.stop === true) await stop(line, parts);
+    else if (line.values.continuous === true) await archive(line, parts);
     else if (line.servers.length > 0) await backupAll(line, parts);
     else await backup(line, parts);
     return exitCode.FINE;
@@ -174,6 +208,8 @@ const COPY_FLAGS = [
   'keep',
   'rate',
   'force',
+  'continuous',
+  'stop',
   ...TLS_FLAGS,
 ] as const;
 
@@ -213,6 +249,26 @@ async function backupAll({ values, words, servers }: Line, parts: BackupParts): 
     throw new LineMistake('--keep needs a number of at least 1');
   const rate = rateOf(values) ?? 0;
   await runClusterBackup({ ...cluster, target, keep, rate, force: values.force === true }, parts);
+}
+
+async function archive({ values, words, servers }: Line, parts: BackupParts): Promise<void> {
+  const [target, ...more] = words;
+  if (target === undefined || more.length > 0 || servers.length === 0)
+    throw new LineMistake('usage: kvorum backup --continuous --server HOST:PORT TARGET');
+  refuse(values, ['host', 'port', 'dir', 'link', 'backup', 'force'], '--continuous');
+  const keepMs = values.keep === undefined ? undefined : (durationIn(values.keep) ?? 0);
+  if (keepMs === 0) throw new LineMistake('with --continuous, --keep needs an age such as 12h or 7d');
+  const cluster = { at: servers, login: loginOf(values, parts) };
+  await runArchiver(
+    { ...cluster, target, keepMs, rate: rateOf(values) ?? 0 },
+    { ...parts, signal: parts.catchSignals() },
+  );
+}
+
+async function stop({ values, words, servers }: Line, parts: BackupParts): Promise<void> {
+  if (words.length > 0 || servers.length === 0) throw new LineMistake('usage: kvorum backup --stop --server HOST:PORT');
+  refuse(values, ['host', 'port', 'dir', 'link', 'backup', 'force', 'keep', 'rate'], '--stop');
+  await stopArchiving({ at: servers, login: loginOf(values, parts) }, parts);
 }
 
 async function backup({ values, words }: Line, parts: BackupParts): Promise<void> {
@@ -266,11 +322,12 @@ async function restore({ values, words }: Line, parts: BackupParts): Promise<voi
   const from = resolve(source);
   if (!isBucket(source) && !parts.disk.exists(from)) throw new Error(`there is no directory ${from}`);
   if (hasClusterBackups(parts, source)) {
-    await restoreAll(source, values.backup, resolve(values.dir), parts);
+    await restoreAll(source, choiceOf(values, parts), resolve(values.dir), parts);
     return;
   }
   if (values.backup !== undefined)
     throw new LineMistake(`${from} is the backup of one node: --backup does not apply to it`);
+  refuse(values, ['at'], `${from}, which has no archive`);
   refuse(values, KEY_FLAGS, `${from}, which is the unencrypted backup of one node`);
   const sourceLock = await lockIfUsed(from, parts);
   try {
@@ -300,15 +357,47 @@ async function restoreOnline({ values, words, servers }: Line, parts: BackupPart
   if (number < 1 || number > count || count > SLOT_COUNT) throw new LineMistake('--part needs a share such as 2/4');
   if (!isBucket(source) && !parts.disk.exists(resolve(source)))
     throw new Error(`there is no directory ${resolve(source)}`);
-  await restoreIntoCluster({ ...cluster, source, only: values.backup, part: { number, count } }, parts);
+  await restoreIntoCluster({ ...cluster, source, choice: choiceOf(values, parts), part: { number, count } }, parts);
+}
+
+async function restorePrefix({ values, words, servers }: Line, prefix: string, parts: BackupParts): Promise<void> {
+  const [source, ...more] = words;
+  if (source === undefined || more.length > 0 || servers.length === 0)
+    throw new LineMistake('usage: kvorum restore SOURCE --server HOST:PORT --prefix PREFIX');
+  refuse(values, ['host', 'port', 'dir', 'link', 'keep', 'rate', 'force', 'part', 'cancel'], 'restore --prefix');
+  const intoDatabase = databaseOf(values, 'into-db');
+  const keys = {
+    prefix: utf8(prefix),
+    newPrefix: utf8(values['rename-prefix'] ?? prefix),
+    // Keys of several databases could collide in one.
+    database: databaseOf(values, 'db') ?? (intoDatabase === undefined ? undefined : 0),
+    intoDatabase,
+    replaces: values.replace === true,
+  };
+  const cluster = { at: servers, login: loginOf(values, parts) };
+  await restoreKeys({ ...cluster, ...keys, source, choice: choiceOf(values, parts) }, parts);
+}
+
+function databaseOf(values: Line['values'], flag: 'db' | 'into-db'): number | undefined {
+  const text = values[flag];
+  if (text === undefined) return undefined;
+  if (!/^\d+$/.test(text) || Number(text) >= SYSTEM_DATABASE)
+    throw new LineMistake(`--${flag} needs the number of a database`);
+  return Number(text);
+}
+
+function choiceOf(values: Line['values'], { env }: BackupParts): BackupChoice {
+  if (values.at === undefined) return values.backup;
+  refuse(values, ['backup'], 'a restore with --at');
+  return { time: values.at === 'latest' ? values.at : timeIn(values.at, env.clock.wallMs()) };
 }
 
 /** Restores a cluster backup into a directory. */
-async function restoreAll(source: string, only: string | undefined, target: string, parts: BackupParts): Promise<void> {
+async function restoreAll(source: string, choice: BackupChoice, target: string, parts: BackupParts): Promise<void> {
   await intoEmpty(target, parts, async () => {
     const lock = await parts.lock(target);
     try {
-      await restoreCluster(source, only, target, parts);
+      await restoreCluster(source, choice, target, parts);
     } finally {
       lock?.release();
     }

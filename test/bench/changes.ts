@@ -1,8 +1,10 @@
-/** What the change feed adds to a write, and how far a consumer is behind. */
+/** What the change feed adds to a write, and how far a consumer and the archive are behind. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis-5';
 import { withKvorum } from '../../src/client/index.ts';
+import { archiveField, ArchiverProcess } from '../support/archiver-process.ts';
+import { scratch } from '../support/scratch.ts';
 import { type ClusterProcess, startNodes } from '../support/cluster-process.ts';
 import { commandLine } from '../support/command-line.ts';
 import { cpuUs } from './process-cpu.ts';
@@ -39,6 +41,7 @@ export async function run(words: readonly string[]): Promise<void> {
   console.log(`${await machine()}; ${whole(KEYS)} keys with values of ${VALUE.length} bytes\n`);
   const costs: string[][] = [];
   const lags: string[][] = [];
+  const archives: string[][] = [];
   for (const nodes of values.nodes.split(',').map(Number)) {
     const start = (): Promise<ClusterProcess> => startNodes({ nodes, flags: ['--request-timeout', '30000'] });
     const [off, on] = [await start(), await start()];
@@ -56,6 +59,7 @@ export async function run(words: readonly string[]): Promise<void> {
         costs.push([String(nodes), String(pipeline), fixed(offUs, 1), fixed(onUs, 1), fixed(onUs / offUs, 2)]);
       }
       lags.push([String(nodes), ...(await feedLag(on, writer, load))]);
+      archives.push([String(nodes), ...(await archiveLag(off, load))]);
     } finally {
       writer.disconnect();
       await Promise.all([off.stop(), on.stop()]);
@@ -66,6 +70,10 @@ export async function run(words: readonly string[]): Promise<void> {
   console.log(
     `\nThe lag is from the time at which a write is due, at ${whole(load.rate)} a second, until a consumer has its value.`,
   );
+  console.log(
+    `\n${markdownTable(['nodes', 'archive lag p50, s', 'highest', "archiver's share of a core, %"], archives)}`,
+  );
+  console.log('\nThat is the age of the last moment that can be restored from a directory, at the same rate.');
 }
 
 async function costOf(cluster: ClusterProcess, requests: number, pipeline: number): Promise<number> {
@@ -88,6 +96,28 @@ async function writeAtRate(writer: Redis, total: number, rate: number, startMs: 
     replies.push(pipeline.exec());
   }
   await Promise.all(replies);
+}
+
+async function archiveLag(cluster: ClusterProcess, { rate, seconds }: Load): Promise<string[]> {
+  const { port } = cluster.node(0);
+  const archiver = new ArchiverProcess(cluster.node(0), [scratch()]);
+  const writer = new Redis({ host: '127.0.0.1', port });
+  try {
+    await archiver.catchUp();
+    const writing = writeAtRate(writer, rate * (WARM_UP_SECONDS + seconds), rate, performance.now());
+    await sleep(1000 * WARM_UP_SECONDS);
+    const usedUs = (): number => cpuUs(archiver.child.pid as number);
+    const [beforeUs, endMs] = [usedUs(), performance.now() + 1000 * seconds];
+    const lags: number[] = [];
+    for (; performance.now() < endMs; await sleep(70)) lags.push(await archiveField(port, 'lag_seconds'));
+    const percent = (usedUs() - beforeUs) / seconds / 10_000;
+    await writing;
+    lags.sort((a, b) => a - b);
+    return [fixed(quantile(lags, 0.5), 1), fixed(Math.max(...lags), 1), whole(percent)];
+  } finally {
+    writer.disconnect();
+    await archiver.end();
+  }
 }
 
 async function feedLag(cluster: ClusterProcess, writer: Redis, { rate, seconds }: Load): Promise<string[]> {

@@ -205,6 +205,12 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     lane: 'alone',
     runs: ['--nodes 3 --into 3 --keys 5000'],
   }),
+  'point-in-time': program({
+    about: 'random moments of a bank are restored from an archive',
+    path: 'test/nemesis/point-in-time',
+    lane: 'alone',
+    runs: ['--target directory', '--target bucket --seed 2'],
+  }),
   move: program({
     about: 'an application moves from redis-server to a cluster',
     path: 'test/transfer/move-main',

@@ -2,79 +2,26 @@
 
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import type { ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { bucketOf, type S3Bucket } from '../../src/env/bucket.ts';
+import { S3Store } from '../support/s3-store.ts';
 
-/** Entries of one answer to a list. */
-const PAGE = 2;
-
-const objects = new Map<string, Buffer>();
-/** What the next requests get instead of an answer. */
-const trouble: ((response: ServerResponse) => void)[] = [];
-const seen: { readonly method: string; readonly headers: IncomingMessage['headers'] }[] = [];
-
-const server = createServer((request, response) => {
-  const chunks: Buffer[] = [];
-  request.on('data', (chunk: Buffer) => chunks.push(chunk));
-  request.on('end', () => {
-    const { method = '', headers, url = '' } = request;
-    seen.push({ method, headers });
-    const fail = trouble.shift();
-    if (fail === undefined) answer(method, new URL(url, 'http://store'), Buffer.concat(chunks), response);
-    else fail(response);
-  });
-});
-
-function answer(method: string, { pathname, searchParams }: URL, body: Buffer, response: ServerResponse): void {
-  const key = decodeURIComponent(pathname).slice('/things/'.length);
-  const known = objects.get(key);
-  if (key === '') response.end(listed(searchParams));
-  else if (method === 'PUT') {
-    objects.set(key, body);
-    response.end();
-  } else if (method === 'DELETE') {
-    objects.delete(key);
-    response.writeHead(204).end();
-  } else if (known === undefined)
-    response.writeHead(404).end('<Error><Code>NoSuchKey</Code><Message>gone &amp; away</Message></Error>');
-  else response.end(known);
-}
-
-function listed(wanted: URLSearchParams): string {
-  const from = Number(wanted.get('continuation-token') ?? 0);
-  const keys = [...objects.keys()].filter((key) => key.startsWith(wanted.get('prefix') ?? '')).sort();
-  const page = keys.slice(from, from + PAGE).map((key) => {
-    const text = key.replaceAll('&', '&amp;');
-    return `<Contents><Key>${text}</Key><Size>${objects.get(key)?.length}</Size></Contents>`;
-  });
-  const hasMore = keys.length > from + PAGE;
-  const rest = hasMore ? `<NextContinuationToken>${from + PAGE}</NextContinuationToken>` : '';
-  return `<ListBucketResult><IsTruncated>${hasMore}</IsTruncated>${rest}${page.join('')}</ListBucketResult>`;
-}
-
+const store = new S3Store(2);
+const { objects, trouble, seen } = store;
 const directory = mkdtempSync(join(tmpdir(), 'kvorum-bucket-'));
 let bucket: S3Bucket;
 
 before(async () => {
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const { port } = server.address() as AddressInfo;
-  const environment = {
-    AWS_ACCESS_KEY_ID: 'me',
-    AWS_SECRET_ACCESS_KEY: 'secret',
-    AWS_SESSION_TOKEN: 'for today',
-    AWS_ENDPOINT_URL: `http://127.0.0.1:${port}/`,
-  };
+  const environment = { ...(await store.listen()), AWS_SESSION_TOKEN: 'for today' };
   bucket = bucketOf(environment, 'things', 'a & b');
 });
 
 after(async () => {
   rmSync(directory, { recursive: true, force: true });
-  server.closeAllConnections();
-  await new Promise((resolve) => server.close(resolve));
+  await store.close();
 });
 
 void test('a part of an object is asked for as a range, and any other length is refused', async () => {

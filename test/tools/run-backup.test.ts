@@ -26,6 +26,8 @@ async function run(on: Machine, used: string, ...argv: string[]): Promise<Ended>
   const print = (line: string): void => void lines.push(line);
   const nobody = (): never => assert.fail('nothing goes over the network');
   const parts: BackupParts = {
+    eachRow: () => assert.fail('no keys are read'),
+    catchSignals: () => ({ aborted: true }),
     disk,
     env: withJobs({
       clock: on.loop.clock,

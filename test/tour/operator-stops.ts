@@ -6,6 +6,7 @@ import { ConsoleClient } from '../console/console-client.ts';
 import { startMachine } from '../support/machine-process.ts';
 import { startRedis } from '../support/redis-process.ts';
 import { succeeds } from '../support/run-tool.ts';
+import { ArchiverProcess, momentNow } from '../support/archiver-process.ts';
 import { scratch } from '../support/scratch.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { eventually } from '../support/until.ts';
@@ -72,6 +73,23 @@ export const OPERATOR_STOPS: Stops = {
     await beside(tour.isCluster ? startKvorum({ directory }) : startMachine(2, { directory }), async (restored) => {
       await tour.soon(SAMPLE, await tour.connect(restored));
     });
+  },
+
+  async 'point-in-time recovery'(tour) {
+    const [node, target] = [tour.cluster.node(0), scratch()];
+    const archiver = new ArchiverProcess(node, [target]);
+    try {
+      await archiver.catchUp();
+      await tour.play('SET past:1 right => OK');
+      const moment = await momentNow();
+      await tour.play('SET past:1 wrong => OK');
+      await archiver.catchUp();
+      await succeeds('restore', target, '--at', moment, '--server', node.address, '--prefix', 'past:', '--replace');
+      await tour.play('GETDEL past:1 => right');
+    } finally {
+      await archiver.end();
+    }
+    await eventually(() => succeeds('backup', '--stop', '--server', node.address));
   },
 
   async 'export and import'(tour) {

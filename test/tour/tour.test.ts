@@ -10,9 +10,9 @@ import { APPLICATION_STOPS } from './application-stops.ts';
 import { migrateFromRedis, OPERATOR_STOPS } from './operator-stops.ts';
 import { Tour } from './tour.ts';
 
-/** Only nodes and tools send the first seven, and the last two are for emergencies. test/docs/ runs an example of each. */
+/** Only nodes and tools send these, except for the last two, which are for emergencies. test/docs/ runs an example of each. */
 const WITHOUT_STOP =
-  /^kv\.(?:backup|restore|xrestore|vrestore|deliver|delolder|changeread|linkread|linkwrite|kill|forgetcentre)$/;
+  /^kv\.(?:archive|backup|restore|xrestore|vrestore|deliver|delolder|changeread|linkread|linkwrite|kill|forgetcentre)$/;
 
 const STOP_TIMEOUT_MS = 90_000;
 

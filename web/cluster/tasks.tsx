@@ -3,7 +3,7 @@
 import type { VNode } from 'preact';
 import type { Words } from '../../src/console/api.ts';
 import { textOf } from '../lib/bytes.ts';
-import { agoText, counted, countText, durationText, microsText, sizeText, UNKNOWN } from '../lib/format.ts';
+import { agoText, counted, countText, dateText, durationText, microsText, sizeText, UNKNOWN } from '../lib/format.ts';
 import { useLoad, useWork } from '../lib/hooks.ts';
 import { bytesIn, mapsIn, ReplyMap } from '../lib/replies.ts';
 import { call } from '../lib/server.ts';
@@ -200,6 +200,28 @@ const BACKUP_COLUMNS: readonly Column<NodeRow>[] = [
   },
 ];
 
+/** The archiver reports to each node that it reaches, so the newest report counts. */
+function Archive({ cluster }: Props): VNode {
+  const infos = cluster.nodes.map(({ info }) => info).filter((info) => numberOf(info, 'archive_enabled') === 1);
+  const [newest] = infos.sort((a, b) => numberOf(b, 'archive_last_time') - numberOf(a, 'archive_last_time'));
+  if (newest === undefined) return <Note>For point-in-time recovery, run kvorum backup --continuous.</Note>;
+  const field = (name: string): number => numberOf(newest, `archive_${name}`);
+  const window = `from ${dateText(1000 * field('first_time'))} to ${dateText(1000 * field('last_time'))}`;
+  const isRunning = infos.some((info) => numberOf(info, 'archive_connected') === 1);
+  const gaps = `The archive has ${counted(field('gaps'), 'gap')}. See kvorum backup list.`;
+  return (
+    <>
+      <p>
+        {field('last_time') === 0
+          ? 'The archiver has not reported a moment that can be restored.'
+          : `The archive reaches ${window}, and is ${durationText(field('lag_seconds'))} behind.`}
+      </p>
+      <Problem error={isRunning ? undefined : 'No archiver is running.'} />
+      <Problem error={field('gaps') === 0 ? undefined : gaps} />
+    </>
+  );
+}
+
 function Backups({ cluster }: Props): VNode {
   const lastSeconds = cluster.nodes.reduce((last, { info }) => Math.max(last, numberOf(info, 'last_backup_time')), 0);
   const last =
@@ -210,6 +232,7 @@ function Backups({ cluster }: Props): VNode {
         {(replies) => (
           <>
             <p>{last}</p>
+            <Archive cluster={cluster} />
             <Table
               columns={BACKUP_COLUMNS}
               rows={replies.flatMap(({ node, reply }) => mapsIn(reply).map((status) => ({ node, status })))}

@@ -32,6 +32,8 @@ export interface ListedTable {
   readonly bytes: number;
   /** As in a manifest, base64. */
   readonly record: string;
+  /** Set if a restore has made the table from an archive's log. Then `file` is its path on this machine. */
+  readonly isLocal?: true;
 }
 
 export interface ListedNode {
@@ -81,7 +83,9 @@ export function policiesOf(list: BackupList): readonly Policy[] {
 /** Rejects with an error for the operator unless the place has every table of the backup. */
 export async function refuseMissingTables(place: BackupPlace, name: string, list: BackupList): Promise<void> {
   const sizes = await place.list(TABLES);
-  const missing = list.nodes.flatMap(({ tables }) => tables).find(({ file, bytes }) => sizes.get(file) !== bytes);
+  const missing = list.nodes
+    .flatMap(({ tables }) => tables)
+    .find(({ file, bytes, isLocal }) => isLocal !== true && sizes.get(file) !== bytes);
   if (missing !== undefined)
     throw new Error(`backup ${name} is damaged: ${missing.file} is missing or has the wrong size`);
 }

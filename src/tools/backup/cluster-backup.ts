@@ -18,7 +18,7 @@ import { counted, type ToolParts } from '../tool.ts';
 import { type BackupList, backupNamesIn, bytesOfList, listFile, newBackupName, writeList } from './backup-list.ts';
 import { type CopiedNode, TableCopy } from './copy-tables.ts';
 import { letGo, type Taken, takeMoment } from './moment.ts';
-import { NodeError, NodeConnection } from './node-connection.ts';
+import { type ConnectionParts, NodeError, NodeConnection } from './node-connection.ts';
 import { type BackupPlace, TABLES } from './place.ts';
 import { keepNewest } from './retention.ts';
 import { slotsText, unsureSlots } from './slot-cover.ts';
@@ -116,7 +116,7 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<void
 }
 
 /** Until they are copied. */
-function keepAll(taken: readonly Taken[], timers: Timers): Timer {
+export function keepAll(taken: readonly Taken[], timers: Timers): Timer {
   return timers.every(KEEP_MS, () => {
     // A node that does not answer is noticed when it is copied.
     for (const { connection, name } of taken) connection.call('KV.BACKUP', 'KEEP', name).catch(() => undefined);
@@ -163,11 +163,15 @@ async function connectionsToAll(options: ClusterBackupOptions): Promise<Nodes> {
   return { connections, members: new Set(members.map(({ id }) => id)) };
 }
 
-async function firstToAnswer({
+/** A standalone server has no members. The caller closes the connection. */
+export async function firstToAnswer({
   parts,
   at,
   login,
-}: ClusterBackupOptions): Promise<{ first: NodeConnection; members: readonly Member[] }> {
+}: Pick<ClusterBackupOptions, 'at' | 'login'> & { readonly parts: ConnectionParts }): Promise<{
+  first: NodeConnection;
+  members: readonly Member[];
+}> {
   const silent: string[] = [];
   for (const address of at) {
     const first = new NodeConnection(parts, address, login);

@@ -67,6 +67,7 @@ export class FetchedTables {
   }
 
   private fetch(listed: ListedTable): Promise<string> {
+    if (listed.isLocal === true) return Promise.resolve(listed.file);
     let path = this.paths.get(listed);
     if (path === undefined)
       this.paths.set(listed, (path = this.place.fetch(`${TABLES}/${listed.file}`, this.copyOf(listed))));

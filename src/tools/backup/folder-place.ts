@@ -4,14 +4,14 @@ import { dirname } from 'node:path';
 import type { Disk } from '../../env/env.ts';
 import type { BackupPlace } from './place.ts';
 
-const INCOMING = 'incoming';
-
 export class FolderPlace implements BackupPlace {
   readonly name: string;
   private readonly disk: Disk;
+  private readonly incoming: string;
 
-  /** Requires: no other process writes there. */
-  constructor(disk: Disk, folder: string) {
+  /** Requires: no other process writes the same files, or uses the same directory `incoming`. */
+  constructor(disk: Disk, folder: string, incoming = 'incoming') {
+    this.incoming = incoming;
     this.disk = disk;
     this.name = folder;
   }
@@ -19,7 +19,7 @@ export class FolderPlace implements BackupPlace {
   /** Prepares the folder for writing. `directories` mark it as a place; others are made with their first file. */
   create(directories: readonly string[]): void {
     const { disk, name } = this;
-    for (const directory of [...directories, INCOMING]) disk.makeDirectory(`${name}/${directory}`);
+    for (const directory of [...directories, this.incoming]) disk.makeDirectory(`${name}/${directory}`);
     this.clear();
     disk.syncDirectory(name);
     disk.syncDirectory(dirname(name));
@@ -53,6 +53,8 @@ export class FolderPlace implements BackupPlace {
 
   async write(name: string, bytes: Uint8Array): Promise<void> {
     const scratch = this.scratch(name);
+    // An earlier attempt may have failed.
+    if (this.disk.exists(scratch)) this.disk.unlink(scratch);
     const file = this.disk.open(scratch, 'create');
     try {
       await file.write(bytes, 0);
@@ -64,7 +66,7 @@ export class FolderPlace implements BackupPlace {
   }
 
   scratch(name: string): string {
-    return `${this.name}/${INCOMING}/${name.slice(name.indexOf('/') + 1)}`;
+    return `${this.name}/${this.incoming}/${name.slice(name.indexOf('/') + 1)}`;
   }
 
   put(name: string, scratch: string): Promise<void> {
@@ -96,7 +98,7 @@ export class FolderPlace implements BackupPlace {
   }
 
   private clear(): void {
-    const path = `${this.name}/${INCOMING}`;
+    const path = `${this.name}/${this.incoming}`;
     if (!this.disk.exists(path)) return;
     for (const name of this.disk.list(path)) this.disk.unlink(`${path}/${name}`);
   }

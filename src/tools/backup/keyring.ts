@@ -9,12 +9,15 @@
 
 import type { Random } from '../../env/env.ts';
 import { encryptedDirectory } from './encrypted-place.ts';
-import { BACKUPS, type BackupPlace, TABLES } from './place.ts';
+import { ARCHIVE_PREFIX, BACKUPS, type BackupPlace, CATALOG, TABLES } from './place.ts';
 import { KEY_BYTES, keyIdIn, keyIdOf, seal, unseal } from './sealed-file.ts';
 
 /** The directories by which each kind of place is recognized. */
 export const PLAIN_DIRECTORIES = [BACKUPS, TABLES];
 export const ENCRYPTED_DIRECTORIES = PLAIN_DIRECTORIES.map(encryptedDirectory);
+
+/** A place that is in use has a file in one of these. */
+const USED_DIRECTORIES = [...PLAIN_DIRECTORIES, ARCHIVE_PREFIX + CATALOG];
 
 const ENCRYPTION = 'encryption';
 const FILE = 'keyring';
@@ -24,7 +27,7 @@ const KEYRING = `${ENCRYPTION}/${FILE}`;
 export async function readKeyring(place: BackupPlace, key: Uint8Array | undefined): Promise<Uint8Array[] | undefined> {
   const sealed = await sealedKeyring(place);
   if (sealed !== undefined) return dataKeysIn(place, sealed, key);
-  if (key !== undefined && (await hasFiles(place, PLAIN_DIRECTORIES))) {
+  if (key !== undefined && (await hasFiles(place, USED_DIRECTORIES))) {
     throw new Error(
       `${place.name} is not encrypted: omit the key to use it, or begin encrypted backups in a new target`,
     );
@@ -66,7 +69,7 @@ async function writeKeyring(
 async function sealedKeyring(place: BackupPlace): Promise<Uint8Array | undefined> {
   if ((await place.list(ENCRYPTION)).has(FILE)) return place.read(KEYRING);
   // With a new keyring, an incremental backup would rely on tables that nobody can read.
-  if (await hasFiles(place, ENCRYPTED_DIRECTORIES))
+  if (await hasFiles(place, USED_DIRECTORIES.map(encryptedDirectory)))
     throw new Error(`${place.name} is encrypted, but ${KEYRING} is missing: put back a copy of that file`);
   return undefined;
 }

@@ -55,6 +55,11 @@ export class NodeConnection {
     return this.inTurn((client) => client.callForBytes(...words), TRIES, PATIENCE_MS);
   }
 
+  /** Like `read`, for a caller that must know when the connection was lost. */
+  readOnce(words: readonly string[]): Promise<BytesAnswer> {
+    return this.inTurn((client) => client.callListForBytes(words), 1, PATIENCE_MS);
+  }
+
   /** Like `read`, for what a slow disk may delay. */
   readDisk(...words: readonly string[]): Promise<BytesAnswer> {
     return this.inTurn((client) => client.callForBytes(...words), TRIES, DISK_PATIENCE_MS);

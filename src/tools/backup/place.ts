@@ -5,14 +5,20 @@
  * backups/20261224-010354.list                   one backup: which tables it has (backup-list.ts), written last
  * tables/<node>-<number>-<checksum>.sst          tables, each for all backups that have it (table-files.ts)
  * encryption/keyring                             only if the place is encrypted (keyring.ts, encrypted-place.ts)
+ * archive-…/                                     the archive (../archive/archive-files.ts)
  * incoming/…                                     what is being written; of no use to anybody else
  * ```
  *
- * Invariant: a file outside of `incoming` is complete and durable, and never changed. The keyring is replaced as a whole.
+ * Invariant: a file outside of `incoming` is complete and durable, and never changed. The keyring and the archive's
+ * catalog are replaced as a whole.
  */
 
 export const BACKUPS = 'backups';
 export const TABLES = 'tables';
+
+/** The directories of the archive have this prefix. Every archive has the directory `CATALOG`. */
+export const ARCHIVE_PREFIX = 'archive-';
+export const CATALOG = 'catalog';
 
 /** The bytes in [start, end) of a file. */
 export interface FilePart {

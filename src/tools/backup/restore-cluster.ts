@@ -22,6 +22,7 @@ import { RESTORED_POLICIES } from '../../repl/topology/topology-join.ts';
 import { dataFiles } from '../tool.ts';
 import { type BackupList, bytesOfList, policiesOf } from './backup-list.ts';
 import { BackupRows } from './backup-rows.ts';
+import type { RowSink } from './merge-rows.ts';
 import { type BackupPlace, TABLES } from './place.ts';
 import { openNewStore, type RestoreParts } from './restore-parts.ts';
 import { RestoredRows } from './restored-rows.ts';
@@ -45,14 +46,14 @@ export class ClusterRestore {
     this.target = target;
   }
 
-  /** Rejects with an error for the operator; then nothing remains in `target`. */
-  async run(): Promise<Restored> {
+  /** Rejects with an error for the operator; then nothing remains in `target`. `isWanted` gets each head key. */
+  async run(isWanted: (key: Uint8Array) => boolean = () => true): Promise<Restored> {
     const { disk } = this.parts;
     disk.makeDirectory(this.data);
     disk.syncDirectory(this.target);
     try {
       const backup = new BackupRows(this.parts, this.place, this.list, this.tables);
-      const restored = await this.merge(backup).finally(() => backup.close());
+      const restored = await this.merge(backup, isWanted).finally(() => backup.close());
       this.moveUp();
       return restored;
     } catch (error) {
@@ -73,7 +74,7 @@ export class ClusterRestore {
     return `${this.incoming}/${TABLES}`;
   }
 
-  private async merge(backup: BackupRows): Promise<Restored> {
+  private async merge(backup: BackupRows, isWanted: (key: Uint8Array) => boolean): Promise<Restored> {
     const { env, progress } = this.parts;
     const state = new KeyspaceState();
     const engine = await openNewStore(this.parts, this.data, state);
@@ -85,7 +86,8 @@ export class ClusterRestore {
       const total = bytesOfList(this.list);
       progress.begin('merging', total);
       let done = 0;
-      await backup.read({ from: 0, end: SLOT_COUNT }, rows, (slot) => {
+      const sink: RowSink = { copy: (source) => (isWanted(source.key as Uint8Array) ? rows.copy(source) : undefined) };
+      await backup.read({ from: 0, end: SLOT_COUNT }, sink, (slot) => {
         progress.advance(((slot - done) * total) / SLOT_COUNT);
         done = slot;
       });

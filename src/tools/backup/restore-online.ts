@@ -86,7 +86,11 @@ export class OnlineRestore {
       const loading = nodes.filter(isLoading);
       const other = loading.find(({ backup }) => backup !== name);
       if (other !== undefined) {
-        const advice = `continue with --backup ${other.backup}, or give up with --cancel`;
+        // A moment of an archive is named by its time, a slash, and the nodes that the archive had for it.
+        const [moment, digest] = other.backup.split('/');
+        const advice = name.startsWith(`${moment}/`)
+          ? 'the archive has gained a node for that moment since, so give up with --cancel, and begin again'
+          : `continue with ${digest === undefined ? '--backup' : '--at'} ${moment}, or give up with --cancel`;
         throw new Error(`the restore of backup ${other.backup} is unfinished: ${advice}`);
       }
       // A node that has joined since the restore began has no slots, and gets its keys by ordinary moves afterwards.

@@ -3,14 +3,14 @@
 import { type Login } from '../ask-server.ts';
 import { bytesText } from '../../util/bytes.ts';
 import { resolve } from 'node:path';
-import type { Env } from '../../env/env.ts';
+import { type Env, removeTree } from '../../env/env.ts';
 import type { Address } from '../address.ts';
 import { counted, dataFiles, type ToolParts } from '../tool.ts';
 import { type BackupList, backupNamesIn, readList, refuseMissingTables, topologyOf } from './backup-list.ts';
 import { type Bucket, BucketPlace } from './bucket-place.ts';
 import { backupCluster } from './cluster-backup.ts';
 import { FolderPlace } from './folder-place.ts';
-import type { BackupPlace } from './place.ts';
+import { ARCHIVE_PREFIX, type BackupPlace } from './place.ts';
 import { ClusterRestore } from './restore-cluster.ts';
 import { OnlineRestore, type RestorePart } from './restore-online.ts';
 import { RestoreTarget } from './restore-target.ts';
@@ -18,6 +18,9 @@ import { chosen, listBackups, verifyBackups } from './show-backups.ts';
 import { EncryptedPlace } from './encrypted-place.ts';
 import { createKeyring, ENCRYPTED_DIRECTORIES, PLAIN_DIRECTORIES, readKeyring, rotateKey } from './keyring.ts';
 import { keyIdOf } from './sealed-file.ts';
+import { ArchiveFiles } from '../archive/archive-files.ts';
+import { restorePoint, type RestoreTime } from '../archive/restore-point.ts';
+import { archiveLines, verifyArchive } from '../archive/show-archive.ts';
 
 export interface ClusterToolParts extends ToolParts {
   readonly env: Omit<Env, 'log'>;
@@ -39,9 +42,15 @@ export interface ClusterWords {
   readonly login: Login;
 }
 
+/** The name of a snapshot, or a moment of the archive. The default is the newest snapshot. */
+export type BackupChoice = string | { readonly time: RestoreTime } | undefined;
+
+/** What a command writes in a target. The archiver has its own lock, so snapshots can be made while it runs. */
+type Writes = 'nothing' | 'snapshots' | 'archive';
+
 export interface OnlineRestoreWords extends ClusterWords {
   readonly source: string;
-  readonly only: string | undefined;
+  readonly choice: BackupChoice;
   readonly part: RestorePart;
 }
 
@@ -63,13 +72,15 @@ export function hasClusterBackups({ disk }: ToolParts, source: string): boolean 
   return isPlace && dataFiles(disk, path).manifests.length === 0;
 }
 
+const ARCHIVE_LOCK = `${ARCHIVE_PREFIX}lock`;
+
 const BUCKET = 's3://';
 
 export function isBucket(target: string): boolean {
   return target.startsWith(BUCKET);
 }
 
-function temporaryDirectory({ env, temporary }: ClusterToolParts): string {
+export function temporaryDirectory({ env, temporary }: ClusterToolParts): string {
   return `${temporary}/kvorum-backup-${Buffer.from(env.random.bytes(6)).toString('hex')}`;
 }
 
@@ -83,7 +94,9 @@ function bucketPlace(target: string, parts: ClusterToolParts): BackupPlace {
 
 export async function runClusterBackup(words: ClusterBackupWords, parts: ClusterToolParts): Promise<void> {
   const { env } = parts;
-  await inPlace(words.target, parts, true, (place) => backupCluster({ ...words, place, parts: { ...parts, ...env } }));
+  await inPlace(words.target, parts, 'snapshots', (place) =>
+    backupCluster({ ...words, place, parts: { ...parts, ...env } }),
+  );
 }
 
 export async function rotateBackupKey(
@@ -92,7 +105,7 @@ export async function rotateBackupKey(
   parts: ClusterToolParts,
 ): Promise<void> {
   if (!hasClusterBackups(parts, target)) throw new Error(`there are no encrypted backups in ${resolve(target)}`);
-  await inStorage(target, parts, true, async (place) => {
+  await inStorage(target, parts, 'snapshots', async (place) => {
     if (place instanceof FolderPlace) place.create([]);
     const when = (await rotateKey(place, keys, parts.env.random)) ? 'now' : 'already';
     parts.print(`${place.name} is ${when} encrypted with the key whose id is ${keyIdOf(keys.next)}`);
@@ -106,9 +119,19 @@ export function showBackups(
   only: string | undefined,
   parts: ClusterToolParts,
 ): Promise<number> {
-  return inPlace(target, parts, false, async (place) => {
-    if (what === 'verify') return verifyBackups(place, only, parts);
-    await listBackups(place, parts.print);
+  return inPlace(target, parts, 'nothing', async (place) => {
+    const files = new ArchiveFiles(place, parts.disk);
+    const hasSnapshots = (await backupNamesIn(place)).length > 0;
+    let problems = 0;
+    // The snapshots come first, so that a damaged catalog does not hide them.
+    if (hasSnapshots || only !== undefined || (await files.readCatalog()) === undefined) {
+      if (what === 'verify') problems = await verifyBackups(place, only, parts);
+      else await listBackups(place, parts.print);
+    }
+    const catalog = only === undefined ? await files.readCatalog() : undefined;
+    if (catalog === undefined) return problems;
+    if (what === 'verify') return problems + (await verifyArchive(files, catalog, parts));
+    for (const line of archiveLines(catalog, parts.env.clock.wallMs())) parts.print(line);
     return 0;
   });
 }
@@ -116,13 +139,12 @@ export function showBackups(
 /** Restores a backup, the newest by default, into an existing directory without data. */
 export async function restoreCluster(
   source: string,
-  only: string | undefined,
+  choice: BackupChoice,
   target: string,
   parts: ClusterToolParts,
 ): Promise<void> {
   const { print } = parts;
-  await inPlace(source, parts, false, async (place) => {
-    const { name, list } = await openBackup(place, only, parts);
+  await inBackup(source, choice, parts, async ({ place, name, list }) => {
     await refuseMissingTables(place, name, list);
     const { rows, bytes } = await new ClusterRestore(parts, place, list, target).run();
     print(`${counted(rows, 'key')}, ${bytesText(bytes)}, in ${target}`);
@@ -137,11 +159,10 @@ export async function restoreCluster(
 
 /** Restores a backup, the newest by default, into a running cluster. */
 export async function restoreIntoCluster(words: OnlineRestoreWords, parts: ClusterToolParts): Promise<void> {
-  await inPlace(words.source, parts, false, async (place) => {
-    const backup = await openBackup(place, words.only, parts);
+  await inBackup(words.source, words.choice, parts, async (backup) => {
     const directory = temporaryDirectory(parts);
     await inTarget(words, parts, (target) =>
-      new OnlineRestore({ ...backup, parts, place, target, part: words.part, directory }).run(),
+      new OnlineRestore({ ...backup, parts, target, part: words.part, directory }).run(),
     );
   });
 }
@@ -149,6 +170,29 @@ export async function restoreIntoCluster(words: OnlineRestoreWords, parts: Clust
 export async function cancelRestore(words: ClusterWords, parts: ClusterToolParts): Promise<void> {
   await inTarget(words, parts, (target) => target.cancel());
   parts.print('no restore is in progress any more; keys that were loaded remain until you run FLUSHALL');
+}
+
+export function inBackup(
+  source: string,
+  choice: BackupChoice,
+  parts: ClusterToolParts,
+  work: (backup: { place: BackupPlace; name: string; list: BackupList }) => Promise<void>,
+): Promise<void> {
+  return inPlace(source, parts, 'nothing', async (place) => {
+    const files = new ArchiveFiles(place, parts.disk);
+    if (typeof choice !== 'object') {
+      if ((await backupNamesIn(place)).length === 0 && (await files.readCatalog()) !== undefined)
+        throw new Error(`${place.name} has an archive, but no snapshot: give --at TIME or --at latest`);
+      await work({ place, ...(await openBackup(place, choice, parts)) });
+      return;
+    }
+    const directory = temporaryDirectory(parts);
+    try {
+      await work({ place: files.place, ...(await restorePoint(files, choice.time, directory, parts)) });
+    } finally {
+      removeTree(parts.disk, directory);
+    }
+  });
 }
 
 async function openBackup(
@@ -180,14 +224,15 @@ async function inTarget(
 }
 
 /** Opens a target, with encryption if a key is given. Rejects unless the key, or its absence, suits the target. */
-function inPlace<T>(
+export function inPlace<T>(
   target: string,
   parts: ClusterToolParts,
-  isWritten: boolean,
+  writes: Writes,
   work: (place: BackupPlace) => Promise<T>,
 ): Promise<T> {
   const { disk, env, encryptionKey: key } = parts;
-  return inStorage(target, parts, isWritten, async (inner) => {
+  const isWritten = writes !== 'nothing';
+  return inStorage(target, parts, writes, async (inner) => {
     const known = await readKeyring(inner, key);
     if (isWritten && inner instanceof FolderPlace)
       inner.create(key === undefined ? PLAIN_DIRECTORIES : ENCRYPTED_DIRECTORIES);
@@ -213,7 +258,7 @@ function inPlace<T>(
 async function inStorage<T>(
   target: string,
   parts: ClusterToolParts,
-  isWritten: boolean,
+  writes: Writes,
   work: (place: BackupPlace) => Promise<T>,
 ): Promise<T> {
   const { disk } = parts;
@@ -226,16 +271,17 @@ async function inStorage<T>(
     }
   }
   const path = resolve(target);
-  const place = new FolderPlace(disk, path);
-  if (!isWritten) {
+  const place = new FolderPlace(disk, path, writes === 'archive' ? `${ARCHIVE_PREFIX}incoming` : undefined);
+  if (writes === 'nothing') {
     if (!hasClusterBackups(parts, path)) throw new Error(`there are no cluster backups in ${path}`);
     return work(place);
   }
-  if (disk.exists(path) && disk.list(path).length > 0 && !hasClusterBackups(parts, path)) {
+  if (disk.exists(path) && disk.list(path).some((name) => name !== ARCHIVE_LOCK) && !hasClusterBackups(parts, path)) {
     throw new Error(`${path} contains other files: specify a new or empty directory, or one with cluster backups`);
   }
-  disk.makeDirectory(path);
-  const lock = await parts.lock(path);
+  const locked = writes === 'archive' ? `${path}/${ARCHIVE_LOCK}` : path;
+  disk.makeDirectory(locked);
+  const lock = await parts.lock(locked);
   try {
     return await work(place);
   } finally {

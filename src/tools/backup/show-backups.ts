@@ -1,11 +1,13 @@
 /** `kvorum backup list` and `kvorum backup verify`. */
 
 import { bytesText } from '../../util/bytes.ts';
-import { type Disk, messageOf } from '../../env/env.ts';
-import { counted, type Progress } from '../tool.ts';
+import { messageOf } from '../../env/env.ts';
+import { counted, type ToolParts } from '../tool.ts';
 import { type BackupList, backupNamesIn, bytesOfList, type ListedTable, placedOf, readList } from './backup-list.ts';
 import { type BackupPlace, TABLES } from './place.ts';
 import { verifyTableFile } from './table-files.ts';
+
+type VerifyParts = Pick<ToolParts, 'disk' | 'progress' | 'print'>;
 
 export async function listBackups(place: BackupPlace, print: (line: string) => void): Promise<void> {
   const names = await backupNamesIn(place);
@@ -21,12 +23,8 @@ export async function listBackups(place: BackupPlace, print: (line: string) => v
 }
 
 /** Reads every table of these backups (default: of all). Returns the number of problems, which were printed. */
-export async function verifyBackups(
-  place: BackupPlace,
-  only: string | undefined,
-  parts: { readonly disk: Disk; readonly progress: Progress; readonly print: (line: string) => void },
-): Promise<number> {
-  const { disk, progress, print } = parts;
+export async function verifyBackups(place: BackupPlace, only: string | undefined, parts: VerifyParts): Promise<number> {
+  const { print } = parts;
   const all = await backupNamesIn(place);
   if (all.length === 0) {
     print(`there is no backup in ${place.name}`);
@@ -46,6 +44,22 @@ export async function verifyBackups(
       problems++;
     }
   }
+  const bad = await damagedTables(place, tables, parts);
+  for (const [name, { nodes }] of lists) {
+    const damaged = nodes.filter((node) => node.tables.some(({ file }) => bad.has(file)));
+    if (damaged.length === 0) print(`${name}: OK`);
+    else print(`${name}: damaged, in the data from ${damaged.map(({ address }) => address).join(', ')}`);
+    problems += damaged.length;
+  }
+  return problems;
+}
+
+/** Reads the tables. Returns the names of those that are missing or damaged, which were printed. */
+export async function damagedTables(
+  place: BackupPlace,
+  tables: ReadonlyMap<string, ListedTable>,
+  { disk, progress, print }: VerifyParts,
+): Promise<Set<string>> {
   const bad = new Set<string>();
   progress.begin(
     'reading',
@@ -68,13 +82,7 @@ export async function verifyBackups(
   } finally {
     progress.end();
   }
-  for (const [name, { nodes }] of lists) {
-    const damaged = nodes.filter((node) => node.tables.some(({ file }) => bad.has(file)));
-    if (damaged.length === 0) print(`${name}: OK`);
-    else print(`${name}: damaged, in the data from ${damaged.map(({ address }) => address).join(', ')}`);
-    problems += damaged.length;
-  }
-  return problems;
+  return bad;
 }
 
 /** `name`, if there is a backup of that name; the newest without one. */

@@ -7,6 +7,7 @@ import { maxOf, pushAll } from '../../util/arrays.ts';
 import { bytesText } from '../../util/bytes.ts';
 import { HOT_PER_SECOND } from '../../config/hot-keys.ts';
 import { counted } from '../tool.ts';
+import { ofArchive } from './archive.ts';
 import { ofBusExposure } from './bus-exposure.ts';
 import { ofCentres } from './centres.ts';
 import { ofDeletions } from './deletions.ts';
@@ -68,6 +69,7 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
     ...ofOrdering(nodes),
     ...(asked === undefined ? [] : ofDeletions(asked)),
     ...ofBackups(facts, nowMs),
+    ...ofArchive(nodes, nowMs),
   ].sort((a, b) => Number(b.isProblem) - Number(a.isProblem));
 }
 

@@ -3,9 +3,11 @@
 import { FileManifest } from '../../../src/engine/manifest/file.ts';
 import {
   type ClusterToolParts,
+  type ClusterWords,
   restoreCluster,
   runClusterBackup,
 } from '../../../src/tools/backup/run-cluster-backup.ts';
+import { runArchiver } from '../../../src/tools/archive/run-archive.ts';
 import { noProgress } from '../../../src/tools/progress.ts';
 import { Machine, type MachineWorld } from './machine.ts';
 import { argumentsOf, CLIENT_PORT, machineName } from './setting.ts';
@@ -14,6 +16,10 @@ import type { MemoryBucket } from './memory-bucket.ts';
 
 /** Above the indexes of a cluster's machines. */
 export const FIRST_INDEX = 100;
+
+function clusterOf(member: string): ClusterWords {
+  return { at: [{ host: member, port: CLIENT_PORT }], login: { user: '', password: '' } };
+}
 
 export class Backups {
   private readonly world: MachineWorld;
@@ -29,7 +35,30 @@ export class Backups {
   }
 
   /** Backs up the cluster of this member, and returns a machine that is down and has the restored data. */
-  async copy(member: string): Promise<Machine> {
+  copy(member: string): Promise<Machine> {
+    return this.onNewMachine(async (parts, target) => {
+      await runClusterBackup({ ...clusterOf(member), target, keep: undefined, force: false, rate: 0 }, parts);
+      parts.disk.makeDirectory('/data');
+      await restoreCluster(target, undefined, '/data', parts);
+    });
+  }
+
+  /** Archives the cluster of this member to the bucket, until the signal is aborted. */
+  async archive(member: string, signal: { readonly aborted: boolean }): Promise<void> {
+    await this.onNewMachine((parts, target) =>
+      runArchiver({ ...clusterOf(member), target, keepMs: undefined, rate: 0 }, { ...parts, signal }),
+    );
+  }
+
+  /** Like `copy`, for a moment of that archive. */
+  copyAt(time: number): Promise<Machine> {
+    return this.onNewMachine((parts, target) => {
+      parts.disk.makeDirectory('/data');
+      return restoreCluster(target, { time }, '/data', parts);
+    });
+  }
+
+  private async onNewMachine(run: (parts: ClusterToolParts, target: string) => Promise<void>): Promise<Machine> {
     const index = FIRST_INDEX + this.count++;
     const setting = { nodes: 1, replicas: 1, appendfsync: 'everysec', requestTimeoutMs: 0, copyThreshold: 0 };
     const args = argumentsOf({ ...setting, index, seeds: [] });
@@ -48,11 +77,7 @@ export class Backups {
         isTerminal: false,
         encryptionKey: this.encryptionKey,
       };
-      const target = this.bucket === undefined ? '/backups' : 's3://backups';
-      const cluster = { at: [{ host: member, port: CLIENT_PORT }], login: { user: '', password: '' } };
-      await runClusterBackup({ ...cluster, target, keep: undefined, force: false, rate: 0 }, parts);
-      disk.makeDirectory('/data');
-      await restoreCluster(target, undefined, '/data', parts);
+      await run(parts, this.bucket === undefined ? '/backups' : 's3://backups');
     });
     return machine;
   }

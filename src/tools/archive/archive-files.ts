@@ -1,0 +1,112 @@
+/**
+ * The files of an archive. Only the catalog is ever replaced. All methods reject with errors for the operator.
+ *
+ * ```
+ * archive-catalog/catalog          JSON: catalog.ts
+ * archive-log/<number>-<writer>    a segment: what one round has read from all nodes, as `SEGMENT` describes
+ * archive-settings/<digest>        keyspace/rows/cut-mark.ts
+ * archive-bases/<track>-<wal>      JSON: the SSTables of a base
+ * archive-tables/…                 the SSTables, as in a snapshot
+ *
+ * each file but an SSTable         "KVARCH" | u16 BE version (1) | u32 BE CRC32C of its name and the rest | LZ4 block
+ * ```
+ */
+
+import { crc32c } from '@node-rs/crc32';
+import { compressSync, uncompressSync } from 'lz4-napi';
+import { wire } from '../../cluster/wire.ts';
+import { type Disk, messageOf } from '../../env/env.ts';
+import { textOf, utf8 } from '../../util/bytes.ts';
+import type { ListedTable } from '../backup/backup-list.ts';
+import { type BackupPlace, CATALOG } from '../backup/place.ts';
+import { archivePlace } from './archive-place.ts';
+import type { Catalog } from './catalog.ts';
+
+export const LOG = 'log';
+export const SETTINGS = 'settings';
+export const BASES = 'bases';
+
+const MAGIC = 'KVARCH';
+const VERSION = 1;
+const HEADER_BYTES = 12;
+
+/** A bucket has a long round trip, so this many segments are requested at once. */
+const READ_AHEAD = 8;
+
+/** Records (engine/log/record.ts) from one WAL that follow the mark of `cut`. Without records it only reports that mark. */
+const PIECE = wire.struct({ track: wire.u32, wal: wire.u64, cut: wire.u64, records: wire.block });
+export type Piece = ReturnType<typeof PIECE.decode>;
+export const SEGMENT = wire.repeated(PIECE);
+
+/** With the writer in the name, a late request of a former archiver cannot replace a segment of the present one. */
+export function segmentName({ writers }: Catalog, number: number): string {
+  const writer = writers.findLast(({ firstSegment }) => firstSegment <= number);
+  return `${LOG}/${String(number).padStart(12, '0')}-${writer?.name}`;
+}
+
+export class ArchiveFiles {
+  readonly place: BackupPlace;
+
+  constructor(target: BackupPlace, disk: Disk) {
+    this.place = archivePlace(target, disk);
+  }
+
+  /** Resolves to undefined if the target has no archive. */
+  async readCatalog(): Promise<Catalog | undefined> {
+    if (!(await this.place.list(CATALOG)).has(CATALOG)) return undefined;
+    return JSON.parse(textOf(await this.read(`${CATALOG}/${CATALOG}`))) as Catalog;
+  }
+
+  writeCatalog(catalog: Catalog): Promise<void> {
+    return this.write(`${CATALOG}/${CATALOG}`, utf8(JSON.stringify(catalog)));
+  }
+
+  async readTables(list: string): Promise<ListedTable[]> {
+    return JSON.parse(textOf(await this.read(`${BASES}/${list}`))) as ListedTable[];
+  }
+
+  writeTables(list: string, tables: readonly ListedTable[]): Promise<void> {
+    return this.write(`${BASES}/${list}`, utf8(JSON.stringify(tables)));
+  }
+
+  /** Yields the segments in [first, end). One that is damaged rejects only when its turn comes. */
+  async *segments(catalog: Catalog, first: number, end: number): AsyncGenerator<readonly Piece[], void> {
+    for (let number = first; number < end; number += READ_AHEAD) {
+      const names = Array.from({ length: Math.min(READ_AHEAD, end - number) }, (_, i) =>
+        segmentName(catalog, number + i),
+      );
+      for (const each of await Promise.allSettled(names.map((name) => this.read(name)))) {
+        if (each.status === 'rejected') throw each.reason;
+        yield SEGMENT.decode(each.value);
+      }
+    }
+  }
+
+  write(name: string, content: Uint8Array): Promise<void> {
+    const packed = compressSync(bufferOf(content));
+    const header = Buffer.alloc(HEADER_BYTES, MAGIC);
+    header.writeUInt16BE(VERSION, 6);
+    header.writeUInt32BE(checksumOf(name, packed), 8);
+    return this.place.write(name, Buffer.concat([header, packed]));
+  }
+
+  async read(name: string): Promise<Uint8Array> {
+    const what = `the file ${name} of the archive`;
+    const bytes = await this.place.read(name).then(bufferOf, (error: unknown) => {
+      throw new Error(`${what} cannot be read: ${messageOf(error)}`, { cause: error });
+    });
+    const packed = bytes.subarray(HEADER_BYTES);
+    const hasHeader = packed.length > 0 && bytes.toString('latin1', 0, 6) === MAGIC;
+    if (hasHeader && bytes.readUInt16BE(6) !== VERSION) throw new Error(`${what} was made by a newer release`);
+    if (!hasHeader || bytes.readUInt32BE(8) !== checksumOf(name, packed)) throw new Error(`${what} is damaged`);
+    return uncompressSync(packed);
+  }
+}
+
+function checksumOf(name: string, packed: Uint8Array): number {
+  return crc32c(packed, crc32c(name)) >>> 0;
+}
+
+function bufferOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
+  return Buffer.from(buffer, byteOffset, length);
+}
