@@ -4,6 +4,8 @@
  */
 
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { mkdirSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CUT_MS } from '../../src/keyspace/rows/cut-mark.ts';
 import { Prng } from '../sim/prng.ts';
@@ -17,10 +19,12 @@ import { succeeds } from '../support/run-tool.ts';
 import { S3Store } from '../support/s3-store.ts';
 import { scratch } from '../support/scratch.ts';
 import { startKvorum } from '../support/server-process.ts';
-import { until } from '../support/until.ts';
+import { freePort } from '../support/free-port.ts';
+import { eventually, until } from '../support/until.ts';
 
 const HELP = `npm run suite -- point-in-time [options]
-  --target KIND    directory, or bucket, which is also encrypted (default directory)
+  --target KIND    directory (the default); bucket, a mock of S3; or rclone, the S3 server of that program, which must be
+                   on the PATH. The last two are encrypted
   --moments N      random moments that are restored (default 20)
   --seed N         of the transfers and the moments (default 1)
 `;
@@ -35,12 +39,14 @@ const options = {
   seed: { type: 'string', default: '1' },
 } as const;
 const { values } = commandLine(HELP, { options }, ['moments', 'seed']);
-assert.ok(['directory', 'bucket'].includes(values.target), HELP);
+assert.ok(['directory', 'bucket', 'rclone'].includes(values.target), HELP);
 
 const store = new S3Store();
 Object.assign(process.env, await store.listen());
+if (values.target === 'rclone')
+  process.env['AWS_ENDPOINT_URL'] = process.env['AWS_ENDPOINT_URL_S3'] = await startRclone();
 const target =
-  values.target === 'bucket'
+  values.target !== 'directory'
     ? ['s3://bank/archive', '--encryption-key-command', `echo ${'5a'.repeat(32)}`]
     : [scratch()];
 const random = new Prng(Number(values.seed));
@@ -50,6 +56,18 @@ const cluster = await startCluster({ nodes: 3, flags: ['--memtable-size', '1mb',
 const first = cluster.node(0);
 const closing = new AbortController();
 let archiver: ArchiverProcess | undefined;
+
+/** Returns its URL. It checks the signatures of requests, with the credentials of the mock. */
+async function startRclone(): Promise<string> {
+  const [root, address] = [scratch(), `127.0.0.1:${await freePort()}`];
+  mkdirSync(`${root}/bank`);
+  const keys = `${process.env['AWS_ACCESS_KEY_ID']},${process.env['AWS_SECRET_ACCESS_KEY']}`;
+  const server = spawn('rclone', ['serve', 's3', root, '--addr', address, '--auth-key', keys], { stdio: 'ignore' });
+  server.unref();
+  process.once('exit', () => server.kill());
+  await eventually(() => fetch(`http://${address}`));
+  return `http://${address}`;
+}
 
 async function ask(port: number, words: readonly string[]): Promise<unknown> {
   const client = await RawClient.connect({ port });
@@ -137,7 +155,7 @@ try {
     for (const [i, atMs] of pair.entries()) ledger.audit(replies[i], atMs);
   }
   console.log(
-    `${values.moments} random moments of ${(toMs - fromMs) / 1000} s are restored from a ${values.target}, and right`,
+    `${values.moments} random moments of ${(toMs - fromMs) / 1000} s are restored from the target ${values.target}, and right`,
   );
 } finally {
   closing.abort();

@@ -4,7 +4,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -135,7 +135,7 @@ async function serveBucket(reads: Map<string, number>): Promise<Server> {
       response.end(readFileSync(join(root, pathname)));
       return;
     }
-    const contents = readdirSync(join(place, prefix)).map(
+    const contents = (existsSync(join(place, prefix)) ? readdirSync(join(place, prefix)) : []).map(
       (name) =>
         `<Contents><Key>${prefix}${name}</Key><Size>${statSync(join(place, prefix, name)).size}</Size></Contents>`,
     );

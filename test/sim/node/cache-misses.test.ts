@@ -11,7 +11,7 @@ import { Stage } from './stage.ts';
 
 /** Their replies depend on chance or on the clock, so only their success is compared. */
 const VARYING =
-  /rand|^spop|ttl|time|expire|^xinfo|^xpending|^x(?:auto)?claim|^object|^getex|^p?setex|^hgetex|^hsetex|^kv\.get/;
+  /ts\.(?:in|de)crby|kv\.changeread|rand|^spop|ttl|time|expire|^xinfo|^xpending|^x(?:auto)?claim|^object|^getex|^p?setex|^hgetex|^hsetex|^kv\.get/;
 
 /** An id that XADD has taken from the clock. */
 const STREAM_ID = /\d{13}-\d+/g;
