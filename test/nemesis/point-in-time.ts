@@ -57,11 +57,12 @@ const first = cluster.node(0);
 const closing = new AbortController();
 let archiver: ArchiverProcess | undefined;
 
-/** Returns its URL. It checks the signatures of requests, with the credentials of the mock. */
+/** Returns its URL. It checks the signatures of requests. */
 async function startRclone(): Promise<string> {
   const [root, address] = [scratch(), `127.0.0.1:${await freePort()}`];
   mkdirSync(`${root}/bank`);
-  const keys = `${process.env['AWS_ACCESS_KEY_ID']},${process.env['AWS_SECRET_ACCESS_KEY']}`;
+  // rclone refuses credentials as short as those of the mock.
+  const keys = `${(process.env['AWS_ACCESS_KEY_ID'] = 'archiver')},${(process.env['AWS_SECRET_ACCESS_KEY'] = 'a-secret-for-tests')}`;
   const server = spawn('rclone', ['serve', 's3', root, '--addr', address, '--auth-key', keys], { stdio: 'ignore' });
   server.unref();
   process.once('exit', () => server.kill());

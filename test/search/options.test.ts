@@ -79,6 +79,16 @@ for (const nodes of [1, 3]) {
       assert.deepEqual(rows, [2, ['__score', numberText(ratio)], ['__score', '1']]);
     });
 
+    void test('SKIPINITIALSCAN in a script works on one node, and is refused in a cluster', async () => {
+      const created = call(
+        'EVAL',
+        "return redis.call('FT.CREATE', 'i', 'SKIPINITIALSCAN', 'SCHEMA', 't', 'TEXT')",
+        '0',
+      );
+      if (nodes === 1) assert.equal(await created, 'OK');
+      else await assert.rejects(created, /scripts cannot create/);
+    });
+
     void test('SKIPINITIALSCAN leaves out a key until it is written again', async () => {
       await call('HSET old t red g x');
       await call('FT.CREATE i SKIPINITIALSCAN SCHEMA t TEXT');
