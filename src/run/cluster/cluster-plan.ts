@@ -38,7 +38,8 @@ export function planOf(command: CommandRow, args: Args, planned: Planned): void 
   planned.kind = shape.otherwise;
   planned.keyAt = shape.keyAt;
   if (shape.keyAt !== 0) {
-    planned.kind = plan.ROW;
+    // A form such as JSON.DEBUG HELP ends before its key.
+    planned.kind = shape.keyAt < args.count ? plan.ROW : plan.LOCAL;
     return;
   }
   if (shape.otherwise !== plan.READ && shape.otherwise !== plan.ROWS) return;

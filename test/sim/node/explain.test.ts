@@ -35,6 +35,8 @@ void test('KV.EXPLAIN shows the route of a write', async () => {
   assert.deepEqual(await explain('quorum', 'MSET', 'a', '1', 'b', '2'), ['two-phase-commit', self, 0]);
   assert.deepEqual(await explain('quorum', 'EVAL', 'return 1', '1', '{t}script'), ['fast-path', self, 0]);
   assert.equal(await stage.ask(second, 'EXISTS', '{t}a', 'a'), ':0');
+  assert.match((await stage.ask(second, 'KV.EXPLAIN', 'JSON.DEBUG', 'HELP')) ?? '', /this node/);
+  assert.match((await stage.ask(second, 'JSON.DEBUG', 'HELP')) ?? '', /MEMORY/);
 
   for (let i = 0; i < 8; i++) await stage.ask(first, 'MSET', '{t}a', '1', '{t}b', '2');
   await stage.until(() => stage.openJournals(second) > 0, 'the slot has a lease');
