@@ -32,6 +32,11 @@ for (const nodes of [1, 3]) {
       return found;
     };
 
+    void test('a script without keys gets its reply after it has waited for a feature', async () => {
+      const script = "redis.pcall('FT.CREATE', 'i', 'TEMPORARY', '900', 'SCHEMA', 't', 'TEXT') return 7";
+      assert.equal(await call('EVAL', script, '0'), 7);
+    });
+
     void test('FT.HYBRID fuses the two rankings', async () => {
       await call('FT.CREATE i SCHEMA t TEXT g TAG v VECTOR FLAT 6 TYPE UINT8 DIM 1 DISTANCE_METRIC L2');
       await call('HSET a t red,red g x v', Buffer.of(3));

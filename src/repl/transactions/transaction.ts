@@ -264,6 +264,11 @@ export class Transactions {
       if (ticket === undefined) return 'no-quorum';
       const known = { ...transaction, rows, declared: transaction.rows, ticket };
       const scouted = mayScout ? await this.scout(known) : undefined;
+      // An attempt without rows does not run the commands, so it would report a commit that has no replies.
+      if (mayScout && scouted === undefined && rows.size === 0) {
+        ticket.leave();
+        return 'no-quorum';
+      }
       mayScout = false;
       const outcome = await this.attempt(known, lockMs, scouted, inherited);
       inherited = undefined;
@@ -287,7 +292,8 @@ export class Transactions {
   /**
    * Runs the transaction's commands on speculative reads, without locks, to discover which rows they use. All those
    * rows can then be locked in one round. Declared rows that are neither used nor watched need no lock. Returns
-   * undefined if there is no good guess for a declared row, or if the commands needed data from disk.
+   * undefined if there is no good guess for a declared row, or if the commands needed data from disk. Commands that
+   * use no row get no other run, so it waits for their data until the deadline.
    */
   private async scout(known: KnownRows): Promise<Ran | undefined> {
     const { rows, ticket } = known;
@@ -295,7 +301,11 @@ export class Transactions {
     // Wait until the previous transaction's writes have been sent, because only then do the local copies include them.
     await this.deps.sent?.();
     try {
-      const ran = this.runOn(NO_STATES, known, 0);
+      let ran = this.runOn(NO_STATES, known, 0);
+      while ('load' in ran.result && rows.size + ran.needed.size === 0 && this.deps.nowMs() < known.deadlineMs) {
+        await ran.result.load();
+        ran = this.runOn(NO_STATES, known, 0);
+      }
       for (const row of ran.needed) if (!rows.has(row)) rows.set(row, NO_MARKS);
       ticket.add(ran.needed);
       if ('load' in ran.result) return undefined;
