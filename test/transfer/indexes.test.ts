@@ -2,14 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test, type TestContext } from 'node:test';
+import { after, test } from 'node:test';
 import { SHARD_PORTS } from '../shards/support.ts';
 import { isSettled } from '../support/cluster-process.ts';
 import { freePorts } from '../support/machine-process.ts';
-import { encodeCommand, type Word } from '../support/raw-client.ts';
 import {
   AREA_SHAPE,
   BIKE_KEY,
@@ -25,6 +23,7 @@ import {
 import { kvorum } from '../support/run-tool.ts';
 import { startKvorum } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
+import { commands, mockSource } from './mock-source.ts';
 import { ask, askAll, type At, follow, infoOf, owned } from './replication-support.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'kvorum-indexes-'));
@@ -40,40 +39,12 @@ const DICTIONARY = bytes(
 const SNAPSHOT = rdbFile(15, searchData(27, BIKES, plainIndex('areas', AREA_SHAPE)), BIKE_KEY, DICTIONARY);
 const FOUND = [1, 'bike:1'];
 
-function commands(...lines: readonly (string | Word[])[]): Buffer {
-  return bytes(...lines.map((line) => encodeCommand(typeof line === 'string' ? line.split(' ') : line)));
-}
-
 function search(server: At, index: string, query: string): Promise<unknown> {
   return ask(server, 'FT.SEARCH', index, query, 'NOCONTENT');
 }
 
 async function indexesOf(server: At): Promise<string[]> {
   return ((await ask(server, 'FT._LIST')) as string[]).toSorted();
-}
-
-/** Answers the requests of a replica, which come one at a time, with a full synchronization. */
-async function mockSource(t: TestContext): Promise<At & { send(stream: Buffer): void; disconnect(): void }> {
-  let replica: Socket | undefined;
-  const server = createServer((socket) => {
-    socket.on('error', () => undefined);
-    socket.on('data', (request) => {
-      for (const [, name = '', argument] of request
-        .toString()
-        .matchAll(/\*\d+\r\n\$\d+\r\n(\w+)\r\n(?:\$\d+\r\n(\w+))?/g)) {
-        if (name === 'PSYNC') {
-          replica = socket.setNoDelay();
-          socket.write(bytes(`+FULLRESYNC ${'a'.repeat(40)} 0\r\n$${SNAPSHOT.length}\r\n`, SNAPSHOT));
-        } else if (name === 'CLUSTER') socket.write('-ERR This instance has cluster support disabled\r\n');
-        else if (name === 'INFO') socket.write('$19\r\ncluster_enabled:0\r\n\r\n');
-        else if (argument !== 'ACK') socket.write(name === 'PING' ? '+PONG\r\n' : '+OK\r\n');
-      }
-    });
-  });
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  t.after(() => void server.close());
-  const { port } = server.address() as AddressInfo;
-  return { port, send: (stream) => void replica?.write(stream), disconnect: () => void replica?.destroy() };
 }
 
 for (const [shape, flags] of [
@@ -83,7 +54,7 @@ for (const [shape, flags] of [
   test(`REPLICAOF copies the indexes of the snapshot and of the stream, and keeps its own, on ${shape}`, async (t) => {
     const node = await owned(t, startKvorum({ flags, port: await freePorts(2) }));
     if (flags.length > 0) await until('the shards are ready', () => isSettled({ port: node.port }, 2));
-    const source = await mockSource(t);
+    const source = await mockSource(t, SNAPSHOT);
     await ask(node, 'FT.CREATE', 'before', 'SCHEMA', 'kind', 'TAG');
     await ask(node, 'FT.ALIASADD', 'earlier', 'before');
     await ask(node, 'FT.CREATE', 'bikes', 'SCHEMA', 'other', 'TAG');
