@@ -4,10 +4,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { parseAggregation } from '../../src/search/aggregate/aggregate-parser.ts';
+import { ColumnPage } from '../../src/search/aggregate/column-page.ts';
 import { SLICE_ROWS } from '../../src/search/aggregate/limits.ts';
 import { Pipeline } from '../../src/search/aggregate/pipeline.ts';
-import type { Value } from '../../src/search/aggregate/value.ts';
+import type { ResultRow, Value } from '../../src/search/aggregate/value.ts';
 import { parseCreate } from '../../src/search/create-parser.ts';
+import type { Scalar } from '../../src/search/projection.ts';
 import { fuzzOptions } from '../support/fuzz-options.ts';
 
 const DEFINITION = parseCreate('i SCHEMA g TAG n NUMERIC'.split(' '));
@@ -15,6 +17,7 @@ const DEFINITION = parseCreate('i SCHEMA g TAG n NUMERIC'.split(' '));
 type Fields = Record<string, Value>;
 
 interface Options {
+  readonly byColumn?: boolean;
   readonly pageRows?: number;
   readonly replyRows?: number;
   readonly limitBytes?: number;
@@ -24,7 +27,7 @@ interface Options {
 function run(
   words: string,
   input: readonly Fields[],
-  { pageRows = 100, replyRows = Infinity, limitBytes }: Options = {},
+  { byColumn = false, pageRows = 100, replyRows = Infinity, limitBytes }: Options = {},
 ) {
   const defaults = { request: { query: '*', dialect: 2 }, timeoutMs: 0 };
   const pipeline = new Pipeline(parseAggregation(DEFINITION, defaults, words.split(' ')), (n) => n >> 1, limitBytes);
@@ -33,7 +36,10 @@ function run(
   for (;;) {
     const signal = pipeline.advance(replyRows);
     if (signal === 'pause') outcome.pauses++;
-    else if (signal === 'needs-matches') pipeline.supply(waiting.length > 0 ? waiting.splice(0, pageRows) : undefined);
+    else if (signal === 'needs-matches')
+      pipeline.supply(
+        waiting.length > 0 ? (byColumn ? columnsOf : Array.from<ResultRow>)(waiting.splice(0, pageRows)) : undefined,
+      );
     else {
       const { rows, total, isLast } = pipeline.take(replyRows);
       for (const { fields } of rows) outcome.rows.push(Object.fromEntries(fields));
@@ -41,6 +47,16 @@ function run(
       if (isLast) return outcome;
     }
   }
+}
+
+function columnsOf(rows: readonly ResultRow[]): ColumnPage {
+  const names = ['g', 'n'];
+  const columns = names.map((name) => rows.map(({ fields }) => fields.get(name) as Scalar));
+  return new ColumnPage(
+    names,
+    columns,
+    Float64Array.from(rows, ({ stamp }) => stamp),
+  );
 }
 
 function numbered(count: number): Fields[] {
@@ -158,4 +174,15 @@ void test('for any rows, pages and cursor reads, the results are those of a mode
     }),
     fuzzOptions(150),
   );
+});
+
+void test('pages of columns give the same results as their rows, also across pauses', () => {
+  const input = numbered(30_000).map((row, i): Fields => (i % 7 === 0 ? { n: i } : i % 11 === 0 ? { g: 'lone' } : row));
+  const reducers = 'REDUCE COUNT 0 REDUCE STDDEV 1 @n REDUCE FIRST_VALUE 4 @g BY @n DESC REDUCE COUNT_DISTINCT 1 @n';
+  for (const first of ['GROUPBY 0', 'GROUPBY 1 @g', 'GROUPBY 2 @g @n', 'FILTER exists(@n) GROUPBY 1 @g']) {
+    const words = `${first} ${reducers}`;
+    const { rows, pauses } = run(words, input, { byColumn: true, pageRows: 20_000 });
+    assert.deepEqual(rows, run(words, input).rows, first);
+    assert.ok(pauses > 2, first);
+  }
 });

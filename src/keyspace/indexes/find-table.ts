@@ -2,8 +2,7 @@
 
 import type { ByteText } from '../../search/byte-text.ts';
 import type { Tuple } from '../../search/projection.ts';
-import { file } from '../segments/columns.ts';
-import { type Docs, select } from '../segments/docs.ts';
+import type { Docs } from '../segments/docs.ts';
 import type { PartView } from '../segments/part-view.ts';
 import { PartMatcher } from '../segments/query/part-matcher.ts';
 import { isProjectable, projectPart, type TableSink } from '../segments/query/part-table.ts';
@@ -141,8 +140,6 @@ class TableFinder implements TableSink {
   private *inRange(view: PartView, docs: Docs): Sliced<Docs> {
     const { request } = this;
     if (request.to - request.from === ALL_HASHES) return docs;
-    const addresses = yield* view.numbers(file.ADDRESS, docs);
-    view.reading.spendItems(docs.length);
-    return select(docs, (place) => isInHashRange(request, (addresses[place] as number) >>> 0));
+    return yield* view.withHashIn(docs, request.from, request.to);
   }
 }

@@ -81,7 +81,10 @@ export function bytesOfTuples(count: number, lists: readonly (readonly Scalar[])
   let bytes = count * TUPLE_BYTES;
   for (const list of lists) {
     bytes += list.length * ELEMENT_BYTES;
-    for (const value of list) if (typeof value === 'string') bytes += STRING_BYTES + value.length;
+    for (let i = 0; i < list.length; i++) {
+      const value = list[i];
+      if (typeof value === 'string') bytes += STRING_BYTES + value.length;
+    }
   }
   return bytes;
 }

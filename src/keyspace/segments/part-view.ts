@@ -148,17 +148,43 @@ export class PartView {
 
   /** Returns the value of each document. */
   *numbers(ofFile: number, docs: Docs): Sliced<Float64Array> {
-    const { part, reading } = this;
     const values = new Float64Array(docs.length);
+    yield* this.numberPages(ofFile, docs, (page, from, to) => gather(page, docs, from, to, values));
+    return values;
+  }
+
+  /** Returns the documents whose `keyHash` is in [least, end). */
+  *withHashIn(docs: Docs, least: number, end: number): Sliced<Docs> {
+    const kept = new Int32Array(docs.length);
+    let count = 0;
+    yield* this.numberPages(file.ADDRESS, docs, (page, from, to) => {
+      let at = count;
+      for (let i = from; i < to; i++) {
+        const hash = (page[(docs[i] as number) & (NUMBER_PAGE_DOCS - 1)] as number) >>> 0;
+        // A branch on a hash could not be predicted.
+        kept[at] = docs[i] as number;
+        at += +(hash >= least) & +(hash < end);
+      }
+      count = at;
+    });
+    return kept.subarray(0, count);
+  }
+
+  /** Visits each page with the places [from, to) of its documents. */
+  private *numberPages(
+    ofFile: number,
+    docs: Docs,
+    visit: (page: Float64Array, from: number, to: number) => void,
+  ): Sliced<void> {
+    const { part, reading } = this;
     for (let from = 0; from < docs.length;) {
       const page = Math.floor((docs[from] as number) / NUMBER_PAGE_DOCS);
       const to = seek(docs, from, (page + 1) * NUMBER_PAGE_DOCS);
-      gather(yield* part.numberPage(reading, ofFile, page), docs, from, to, values);
+      visit(yield* part.numberPage(reading, ofFile, page), from, to);
       reading.spendItems(to - from);
       if (reading.isDue) yield* reading.rest();
       from = to;
     }
-    return values;
   }
 
   /** Visits the cell of each document, with its place in `docs`. The bytes stay valid only if the column is cached. */

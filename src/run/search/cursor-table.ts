@@ -2,8 +2,7 @@
 
 import { CommandError } from '../../commands/errors.ts';
 import type { Env, Timer } from '../../env/env.ts';
-import type { Pipeline } from '../../search/aggregate/pipeline.ts';
-import type { ResultRow } from '../../search/aggregate/value.ts';
+import type { MatchPage, Pipeline } from '../../search/aggregate/pipeline.ts';
 import type { Sliced } from '../../commands/sliced.ts';
 import { bytesText } from '../../util/bytes.ts';
 import type { Caller } from './search-service.ts';
@@ -25,7 +24,7 @@ export interface Cursor {
   readonly indexId: string;
   readonly pipeline: Pipeline;
   /** Returns the next matches as rows, or undefined at the end. */
-  readonly nextPage: (caller: Caller) => Sliced<readonly ResultRow[] | undefined>;
+  readonly nextPage: (caller: Caller) => Sliced<MatchPage | undefined>;
   /** The limit for each read; 0 means none. */
   readonly timeoutMs: number;
   readonly maxIdleMs: number;

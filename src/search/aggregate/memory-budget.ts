@@ -2,6 +2,7 @@
 
 import { bytesText } from '../../util/bytes.ts';
 import { SearchError } from '../search-error.ts';
+import type { ColumnPage } from './column-page.ts';
 import { isList, type ResultRow, type Value } from './value.ts';
 import { budget } from '../../util/budget.ts';
 import { cost } from '../limits.ts';
@@ -39,6 +40,18 @@ export function sizeOfRow({ fields }: ResultRow): number {
   let size = ROW_BYTES;
   budget.spend((fields.size + 1) * cost.CLAUSE);
   for (const [name, value] of fields) size += name.length + sizeOfValue(value);
+  return size;
+}
+
+export function sizeOfPage({ columns, stamps }: ColumnPage): number {
+  let size = columns.length * stamps.length * ENTRY_BYTES;
+  budget.spend(columns.length * stamps.length * cost.FOLDED_BYTE);
+  for (const column of columns) {
+    for (let i = 0; i < column.length; i++) {
+      const value = column[i];
+      if (typeof value === 'string') size += value.length;
+    }
+  }
   return size;
 }
 

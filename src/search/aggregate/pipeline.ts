@@ -1,12 +1,17 @@
 /** A running aggregation. It does no I/O: its driver supplies pages of matches when it asks for them. */
 
 import { assert } from '../../util/assert.ts';
-import { aggregationLimitBytes, MemoryBudget, sizeOfRow } from './memory-budget.ts';
+import { aggregationLimitBytes, MemoryBudget, sizeOfPage, sizeOfRow } from './memory-budget.ts';
 import type { Aggregation } from './plan.ts';
-import { type Flow, keepRows, runStep, type Signal } from './steps.ts';
+import { ColumnPage } from './column-page.ts';
+import type { Flow, Signal } from './flow.ts';
+import { group } from './group.ts';
+import { keepRows, runStep } from './steps.ts';
 import type { ResultRow } from './value.ts';
 import { Pacer } from '../../util/budget.ts';
 import { SLICE_ROWS } from './limits.ts';
+
+export type MatchPage = readonly ResultRow[] | ColumnPage;
 
 export interface Results {
   /** The rows that were counted for these results, before SORTBY's MAX and LIMIT. It is at least their number. */
@@ -20,9 +25,8 @@ export class Pipeline {
   private readonly memory: MemoryBudget;
   private readonly pacer = new Pacer();
   private readonly output: Flow;
-  private reversedPage: ResultRow[] = [];
-  private pageBytes = 0;
-  private hasAllMatches = false;
+  private page: MatchPage | undefined = undefined;
+  private needsPage = false;
   private hasEnded = false;
   private readonly ready: ResultRow[] = [];
   private counted = 0;
@@ -36,8 +40,16 @@ export class Pipeline {
     this.memory = new MemoryBudget(limitBytes);
     const context = { memory: this.memory, pacer: this.pacer, random, countsAll };
     const countedAt = steps.findLastIndex(({ kind }) => kind === 'group' || kind === 'filter') + 1;
-    let flow = this.matches();
-    for (const step of steps.slice(0, countedAt)) flow = runStep(step, flow, context);
+    const [first] = steps;
+    const isGrouped = first?.kind === 'group';
+    let flow = isGrouped
+      ? group(
+          first,
+          this.matches<ResultRow | ColumnPage>((page) => this.whole(page)),
+          context,
+        )
+      : this.matches((page) => this.oneByOne(page.rows()));
+    for (const step of steps.slice(Number(isGrouped), countedAt)) flow = runStep(step, flow, context);
     flow = keepRows(flow, context, () => ++this.counted > 0);
     for (const step of steps.slice(countedAt)) flow = runStep(step, flow, context);
     this.output = flow;
@@ -66,16 +78,11 @@ export class Pipeline {
     return 'ready';
   }
 
-  /** Answers `needs-matches` with further rows, or with undefined if there are no more. Throws `SearchError`. */
-  supply(page: readonly ResultRow[] | undefined): void {
-    assert(
-      this.reversedPage.length === 0 && !this.hasAllMatches,
-      'a pipeline must be given only the pages that it asks for',
-    );
-    this.reversedPage = page?.toReversed() ?? [];
-    this.pageBytes = this.reversedPage.reduce((sum, row) => sum + sizeOfRow(row), 0);
-    this.memory.take(this.pageBytes);
-    this.hasAllMatches = page === undefined;
+  /** Answers `needs-matches` with further rows, or with undefined if there are no more. */
+  supply(page: MatchPage | undefined): void {
+    assert(this.needsPage, 'a pipeline must be given only the pages that it asks for');
+    this.needsPage = false;
+    this.page = page;
   }
 
   /** Removes up to `count` rows that are ready. */
@@ -87,18 +94,34 @@ export class Pipeline {
     return { total, rows, isLast: this.hasEnded && this.ready.length === 0 };
   }
 
-  private *matches(): Flow {
-    while (!this.hasAllMatches) {
+  private *matches<Item>(ofColumns: (page: ColumnPage) => Flow<Item>): Flow<Item | ResultRow> {
+    for (;;) {
+      this.needsPage = true;
       yield 'needs-matches';
-      const { length } = this.reversedPage;
-      const share = Math.floor(this.pageBytes / Math.max(length, 1));
-      this.memory.release(this.pageBytes - share * length);
-      for (let row = this.reversedPage.pop(); row !== undefined; row = this.reversedPage.pop()) {
-        // A step that keeps the row counts it again.
-        this.memory.release(share);
-        yield row;
-        if ((length - this.reversedPage.length) % SLICE_ROWS === 0) yield 'pause';
-      }
+      if (this.page === undefined) return;
+      const flow = this.page instanceof ColumnPage ? ofColumns(this.page) : this.oneByOne([...this.page]);
+      this.page = undefined;
+      yield* flow;
+    }
+  }
+
+  private *whole(page: ColumnPage): Flow<ColumnPage> {
+    const bytes = sizeOfPage(page);
+    this.memory.take(bytes);
+    yield page;
+    this.memory.release(bytes);
+  }
+
+  /** Empties the array, so that it holds no row that has moved on. */
+  private *oneByOne(rows: ResultRow[]): Flow {
+    const { length } = rows.reverse();
+    const share = Math.ceil(rows.reduce((sum, row) => sum + sizeOfRow(row), 0) / Math.max(length, 1));
+    this.memory.take(share * length);
+    for (let row = rows.pop(); row !== undefined; row = rows.pop()) {
+      // A step that keeps the row counts it again.
+      this.memory.release(share);
+      yield row;
+      if ((length - rows.length) % SLICE_ROWS === 0) yield 'pause';
     }
   }
 }

@@ -4,13 +4,13 @@ import { badArguments, type ArgumentReader } from '../argument-reader.ts';
 import type { ByteText } from '../byte-text.ts';
 import { MAX_SAMPLE_SIZE } from './limits.ts';
 import { ENTRY_BYTES, sizeOfValue } from './memory-budget.ts';
-import { compareInDirection, identityOf, isList, numberOf, type ResultRow, type Value } from './value.ts';
+import { compareInDirection, identityOf, isList, numberOf, type ReadRow, type Value } from './value.ts';
 import { budget } from '../../util/budget.ts';
 import { cost } from '../limits.ts';
 
 export interface Accumulator {
   /** Returns by how many bytes its memory has grown. `random` returns an integer from 0 up to, but not including, its argument. */
-  add(row: ResultRow, random: (bound: number) => number): number;
+  add(row: ReadRow, random: (bound: number) => number): number;
   result(): Value;
 }
 

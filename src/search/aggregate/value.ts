@@ -15,6 +15,12 @@ export interface ResultRow {
   readonly stamp: number;
 }
 
+/** What a reducer needs of a row. It is valid only during the call. */
+export interface ReadRow {
+  readonly fields: Pick<ResultRow['fields'], 'get'>;
+  readonly stamp: number;
+}
+
 export function isList(value: Value | undefined): value is readonly Value[] {
   return Array.isArray(value);
 }

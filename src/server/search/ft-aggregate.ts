@@ -33,7 +33,7 @@ import { loadsTask } from './content-tasks.ts';
 import { ReplyRows } from '../../commands/reply-rows.ts';
 import { whenCompiled } from '../../run/search/waiting.ts';
 import { compileInTime } from '../../keyspace/indexes/query-job.ts';
-import type { Chunk } from '../../keyspace/indexes/table.ts';
+import { ColumnPage } from '../../search/aggregate/column-page.ts';
 import { isProjectable } from '../../keyspace/segments/query/part-table.ts';
 import { distanceNames } from '../../search/compile.ts';
 import type { ValuesProjection } from '../../search/projection.ts';
@@ -151,10 +151,11 @@ function pagesOf(server: Server, index: Index, aggregation: Aggregation): Cursor
   const { search, loads } = aggregation;
   const projection = projectionOf(aggregation);
   if (projection !== undefined && server.keyspace.features.isOn('search-segments')) {
+    const names = loads.map(({ name }) => name);
     const tuples = server.search.tuples(index, search, projection);
     return function* (caller) {
       const chunk = yield* tuples.next(caller);
-      return chunk && rowsOf(projection, chunk);
+      return chunk && new ColumnPage(names, chunk.columns, chunk.stamps);
     };
   }
   const load = loaderOf(aggregation);
@@ -191,20 +192,6 @@ function projectionOf({ search, loads, loadsAll, steps }: Aggregation): ValuesPr
     return undefined;
   const projection = { kind: 'values', loads: loads.map(({ request }) => request) } as const;
   return isProjectable(search.definition, projection) ? projection : undefined;
-}
-
-function rowsOf({ loads }: ValuesProjection, { stamps, columns }: Chunk): ResultRow[] {
-  const names = loads.map(({ name }) => name);
-  const rows: ResultRow[] = [];
-  for (let place = 0; place < stamps.length; place++) {
-    const fields = new Map<ByteText, Value>();
-    for (let i = 0; i < names.length; i++) {
-      const value = columns[i]?.[place];
-      if (value !== undefined) fields.set(names[i] as ByteText, value);
-    }
-    rows.push({ fields, stamp: stamps[place] as number });
-  }
-  return rows;
 }
 
 export function loaderOf({ search, loads, loadsAll }: Aggregation): Load<ResultRow> {

@@ -19,6 +19,7 @@ import { fieldOf, IRREGULAR, withoutField } from '../fields.ts';
 import type { PartView } from '../part-view.ts';
 import { fieldsOf, isCut, termsLike } from './expansion.ts';
 import type { PartMatcher } from './part-matcher.ts';
+import { TextPool } from './text-pool.ts';
 
 /** Whether the segments of this definition have the values of the projection. */
 export function isProjectable(definition: IndexDefinition, projection: Projection): boolean {
@@ -58,11 +59,12 @@ function* projectValues({ view }: PartMatcher, docs: Docs, { loads }: ValuesProj
   }
   const irregular = union.result();
   const regular = difference(docs, irregular);
+  const readers = loads.map((load) => readerOf(view, load));
   const step = Math.ceil(CHUNK_TUPLES / Math.max(1, loads.length / 4));
   for (let from = 0; from < regular.length; from += step) {
     const some = regular.subarray(from, from + step);
     const columns: Scalar[][] = [];
-    for (const load of loads) columns.push(yield* valuesOf(view, some, load));
+    for (const read of readers) columns.push(yield* read(some));
     const stamps = yield* view.numbers(file.STAMP, some);
     sink.add({ ...(yield* identify(view, some, sink)), stamps, columns }, (from + some.length) / regular.length);
   }
@@ -73,26 +75,29 @@ function* identify(view: PartView, docs: Docs, { request }: TableSink): Sliced<P
   return { addresses: yield* view.numbers(file.ADDRESS, docs), keys: request.withKeys ? yield* view.keys(docs) : [] };
 }
 
-function* valuesOf(view: PartView, docs: Docs, { source, isExplicit }: LoadRequest): Sliced<Scalar[]> {
-  if (source === KEY_PROPERTY) return yield* view.keys(docs);
+function readerOf(view: PartView, { source, isExplicit }: LoadRequest): (docs: Docs) => Sliced<Scalar[]> {
+  if (source === KEY_PROPERTY) return (docs) => view.keys(docs);
   const { definition } = view.part;
   const position = attributeNamed(definition, source);
   const attribute = definition.attributes[position];
-  const values: Scalar[] = [];
   if (attribute?.type === 'NUMERIC') {
-    (yield* view.numbers(valueFile(position), docs)).forEach((value) =>
-      values.push(Number.isNaN(value) ? undefined : value),
-    );
-    return values;
+    return function* (docs) {
+      return presentOf(yield* view.numbers(valueFile(position), docs));
+    };
   }
-  const convert = conversionOf(definition.on === 'hash' ? attribute : undefined, isExplicit);
-  // Equal texts become one string, whose hash is computed once.
-  const converted = new Map<ByteText | undefined, Scalar>();
-  yield* view.texts(cellColumnOf(definition, position), docs, (_, text) => {
-    let value = converted.get(text);
-    if (value === undefined && text !== undefined) converted.set(text, (value = convert(text)));
-    values.push(value);
-  });
+  const pool = new TextPool(conversionOf(definition.on === 'hash' ? attribute : undefined, isExplicit));
+  return function* (docs) {
+    const values: Scalar[] = [];
+    yield* view.cells(cellColumnOf(definition, position), docs, (_, bytes, start, end) => {
+      values.push(start === end ? undefined : pool.valueAt(bytes, start + 1, end));
+    });
+    return values;
+  };
+}
+
+function presentOf(numbers: Float64Array): Scalar[] {
+  const values: Scalar[] = [];
+  for (let i = 0; i < numbers.length; i++) values.push(Number.isNaN(numbers[i]) ? undefined : numbers[i]);
   return values;
 }
 
