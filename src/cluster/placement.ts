@@ -339,7 +339,7 @@ function fullness(place: Place): number {
   return place.load / place.share;
 }
 
-/** Shares are rounded up. In a large cluster their fractions add up to many slots, which somebody has to take. */
+/** Shares are rounded up. In a large cluster their fractions add up to many slots, which some members have to take. */
 function hasRoom(place: Place): boolean {
   return place.load < place.share;
 }

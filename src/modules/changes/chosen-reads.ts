@@ -2,16 +2,15 @@
 
 import { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
-import { ErrorReply, RawReply, type Reply } from '../../commands/reply.ts';
+import { RawReply, type Reply } from '../../commands/reply.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { DatabaseMark } from '../../keyspace/state/slot-marks.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import { QUORUM } from '../../repl/coordinator/level.ts';
 import { marksOf } from '../../repl/replica/flush-core.ts';
 import type { Client } from '../../run/client.ts';
-import type { LocalRunner } from '../../run/local-runner.ts';
 import { standInFor } from '../../run/no-connection.ts';
-import type { Server } from '../../run/server-state.ts';
+import { type CommandHost, runAtQuorum, scanPrefix, throwIfError } from '../../run/own-commands.ts';
 import { bytesOf, latin1 } from '../../util/bytes.ts';
 import { type KeyState, type Wanted, wireKeyState, wireWanted } from './key-state.ts';
 
@@ -19,10 +18,8 @@ export const NO_MAJORITY = 'NOQUORUM too few replicas have answered to read the 
 
 const LINE_FEED = 10;
 
-export interface ChosenReadsDeps {
-  readonly server: Server;
+export interface ChosenReadsDeps extends CommandHost {
   readonly coordinator: Coordinator | undefined;
-  runner(): LocalRunner;
 }
 
 /** All methods reject with a `CommandError`. An instance serves one request, since its clients gather session state. */
@@ -37,12 +34,8 @@ export class ChosenReads {
   }
 
   async key(database: number, key: string, wanted: Wanted): Promise<KeyState> {
-    const { rows } = this.deps.server;
-    const client = this.clientIn(database);
     const words = Args.ofList(['kv.changeread', bytesOf(key), wireWanted.encode(wanted)]);
-    const state = bulkOf(
-      await (rows?.isShared === true ? rows.runUncounted(client, words) : this.deps.runner().run(client, words)),
-    );
+    const state = bulkOf(await runAtQuorum(this.deps, this.clientIn(database), words));
     this.bytes += state.length;
     return wireKeyState.decode(state);
   }
@@ -53,12 +46,8 @@ export class ChosenReads {
     prefix: string,
     count: number,
   ): Promise<{ next: number; keys: string[] }> {
-    const pattern = bytesOf(`${prefix.replaceAll(/[*?[\\]/g, '\\$&')}*`);
-    const words = Args.ofList(['scan', String(cursor), 'MATCH', pattern, 'COUNT', String(count)]);
-    const reply = await this.deps.runner().run(this.clientIn(database), words);
-    if (reply instanceof ErrorReply) throw new CommandError(reply.message);
-    const [next, keys] = reply as readonly [string, readonly Uint8Array[]];
-    return { next: Number(next), keys: keys.map((key) => latin1(key)) };
+    const { next, keys } = await scanPrefix(this.deps, this.clientIn(database), { prefix, cursor, count });
+    return { next, keys: keys.map((key) => latin1(key)) };
   }
 
   flushMarkers(row: RowName): Promise<DatabaseMark[]> {
@@ -81,7 +70,7 @@ export class ChosenReads {
 
 /** The reply of a read that another node has run arrives encoded. */
 function bulkOf(reply: Reply): Uint8Array {
-  if (reply instanceof ErrorReply) throw new CommandError(reply.message);
+  throwIfError(reply);
   if (!(reply instanceof RawReply)) return reply as Uint8Array;
   const { bytes } = reply;
   if (latin1(bytes, 0, 1) === '-') throw new CommandError(latin1(bytes, 1, bytes.length - 2));

@@ -115,7 +115,7 @@ export class Upkeep {
     if (this.oldest === undefined) this.emptyAt = endOffset;
   }
 
-  /** If a transaction's node dies after the commit, its rows are written only when somebody asks for them. */
+  /** If a transaction's node dies after the commit, its rows are written only when a command reads them. */
   private finishTransactions(): void {
     const { server, coordinator, replica, cluster } = this.deps;
     const topology = cluster?.keeper.topology;

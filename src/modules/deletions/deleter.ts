@@ -6,16 +6,14 @@
 import { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { slotOfCursor } from '../../commands/keys/scan-tokens.ts';
-import { ErrorReply, type Reply } from '../../commands/reply.ts';
+import type { Reply } from '../../commands/reply.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { DiskError, monotonicMs } from '../../env/env.ts';
 import type { Client } from '../../run/client.ts';
 import { READ_ONLY } from '../../run/following.ts';
-import type { LocalRunner } from '../../run/local-runner.ts';
 import { standInFor } from '../../run/no-connection.ts';
-import type { Server } from '../../run/server-state.ts';
+import { type CommandHost, runAtQuorum, type ScannedKeys, scanPrefix, throwIfError } from '../../run/own-commands.ts';
 import type { SharedValue } from '../../run/shared/shared-value.ts';
-import { bytesOf } from '../../util/bytes.ts';
 import type { JobContext, Jobs } from '../../util/jobs.ts';
 import { SWAPPED } from './commands.ts';
 import {
@@ -36,11 +34,9 @@ const WAIT_MS = 250;
 const SCAN_COUNT = 512;
 const KEYS_AT_ONCE = 64;
 
-export interface DeleterDeps {
-  readonly server: Server;
+export interface DeleterDeps extends CommandHost {
   readonly jobs: Jobs;
   readonly list: SharedValue<DeletionList>;
-  runner(): LocalRunner;
   isResponsible(): boolean;
 }
 
@@ -120,26 +116,20 @@ export class Deleter {
     }
   }
 
-  private async scan(deletion: Deletion, cursor: number): Promise<{ next: number; keys: readonly Uint8Array[] }> {
-    const pattern = bytesOf(`${deletion.prefix.replaceAll(/[*?[\\]/g, '\\$&')}*`);
+  private async scan(deletion: Deletion, cursor: number): Promise<ScannedKeys> {
     const client = this.clientIn(deletion);
-    const words = Args.ofList(['scan', String(cursor), 'MATCH', pattern, 'COUNT', String(SCAN_COUNT)]);
-    const reply = await this.deps.runner().run(client, words);
-    throwIfError(reply);
+    const scanned = await scanPrefix(this.deps, client, { prefix: deletion.prefix, cursor, count: SCAN_COUNT });
     if (this.deps.server.keyspace.physicalDatabase(client.database) !== deletion.database)
       throw new CommandError(SWAPPED);
-    const [next, keys] = reply as readonly [string, readonly Uint8Array[]];
-    return { next: Number(next), keys };
+    return scanned;
   }
 
   private async deleteOlder(deletion: Deletion, keys: readonly Uint8Array[]): Promise<void> {
-    const { following, rows } = this.deps.server;
-    if (following.isOn) throw new CommandError(READ_ONLY);
+    if (this.deps.server.following.isOn) throw new CommandError(READ_ONLY);
     const client = this.clientIn(deletion);
     const deleteOne = (key: Uint8Array): Promise<Reply> => {
       const words = Args.ofList(['kv.delolder', key, String(deletion.cutoff), String(deletion.database)]);
-      // This runs at quorum, whatever the key's policy says.
-      return rows?.isShared === true ? rows.runUncounted(client, words) : this.deps.runner().run(client, words);
+      return runAtQuorum(this.deps, client, words);
     };
     const replies = await Promise.all(keys.map(deleteOne));
     this.deletedKeys += replies.filter((reply) => reply === 1).length;
@@ -150,8 +140,4 @@ export class Deleter {
     const { server } = this.deps;
     return standInFor(server, { isResp3: false, database: server.keyspace.logicalDatabase(database) });
   }
-}
-
-function throwIfError(reply: Reply): void {
-  if (reply instanceof ErrorReply) throw new CommandError(reply.message);
 }

@@ -62,11 +62,6 @@ export class CatalogStore {
     return this.known?.find((index) => index.id === id)?.definition;
   }
 
-  /** Throws unless the caller may change the catalog from where it runs. */
-  checkCaller({ view, client }: Caller): void {
-    if (view.isGiven && client.isOfScript) throw new CommandError(INDEXES_IN_SCRIPT);
-  }
-
   /** Changes the catalog. In an EXEC or a script of a standalone node, the change is only staged in the caller's view. */
   *change({ view, client }: Caller, change: CatalogChange): Sliced<void> {
     if (isStaging(view, client)) {
@@ -78,4 +73,9 @@ export class CatalogStore {
     if (own === undefined) yield* awaited(value.change(change));
     else yield whenDurable(keyspace.store, keyspace.store.lastSequence);
   }
+}
+
+/** Throws unless the caller may change the catalog from where it runs. */
+export function checkMayChangeCatalog({ view, client }: Caller): void {
+  if (view.isGiven && client.isOfScript) throw new CommandError(INDEXES_IN_SCRIPT);
 }

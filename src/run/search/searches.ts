@@ -27,7 +27,7 @@ import {
   withoutAlias,
   withoutIndex,
 } from './catalog.ts';
-import { CatalogStore } from './catalog-store.ts';
+import { CatalogStore, checkMayChangeCatalog } from './catalog-store.ts';
 import { isStaging, OwnSource } from './own-source.ts';
 import { findPage, MatchWalk, type QuerySource } from './query-run.ts';
 import type { Caller, Index, Load, Matches, Page, PageRequest, SearchService, Tuples } from './search-service.ts';
@@ -116,7 +116,7 @@ export class Searches implements SearchService {
   }
 
   *create(caller: Caller, definition: IndexDefinition): Sliced<void> {
-    this.catalog.checkCaller(caller);
+    checkMayChangeCatalog(caller);
     this.checkAccess(caller, definition, true);
     const change = withIndex(this.newId(), definition);
     // Some clients try to create their indexes before every write. A trial run refuses that at the cost of a read.
@@ -133,7 +133,7 @@ export class Searches implements SearchService {
   }
 
   *drop(caller: Caller, name: ByteText, { deletesKeys }: { readonly deletesKeys: boolean }): Sliced<void> {
-    this.catalog.checkCaller(caller);
+    checkMayChangeCatalog(caller);
     const index = yield* this.find(caller, name);
     if (index === undefined) throw new CommandError(UNKNOWN_INDEX_TO_DROP);
     this.checkAccess(caller, index.definition, true);
@@ -197,7 +197,7 @@ export class Searches implements SearchService {
 
   /** Changes the catalog, if the user may write the keys of the indexes that have this name or alias. */
   private *changeIndex(caller: Caller, name: ByteText, change: CatalogChange, alias = name): Sliced<void> {
-    this.catalog.checkCaller(caller);
+    checkMayChangeCatalog(caller);
     yield* this.catalog.change(caller, (catalog, isRepeated) => {
       for (const index of [findIndex(catalog, name), findIndex(catalog, alias)]) {
         if (index !== undefined) this.checkAccess(caller, index.definition, true);

@@ -1,7 +1,6 @@
 /** Completes the parts of a definition that depend on the cluster: its features and its clocks. */
 
-import { CommandError } from '../../commands/errors.ts';
-import { INDEXES_IN_SCRIPT } from '../../commands/errors-cluster.ts';
+import { checkMayChangeCatalog } from '../../run/search/catalog-store.ts';
 import { mayUseFeature, requireFeature } from '../../commands/features.ts';
 import type { Sliced } from '../../commands/sliced.ts';
 import { takeCutoff } from '../../run/cutoff.ts';
@@ -21,9 +20,10 @@ export function* completed(call: Call, definition: IndexDefinition): Sliced<Inde
 }
 
 /** Returns the timestamp up to which SKIPINITIALSCAN skips keys. In a cluster that takes about a second. */
-export function* stampToSkip({ view, server, client }: Call): Sliced<number> {
+export function* stampToSkip(call: Call): Sliced<number> {
+  const { view, server } = call;
   // A script would start over after the wait, and never come to this refusal.
-  if (view.isGiven && client.isOfScript) throw new CommandError(INDEXES_IN_SCRIPT);
+  checkMayChangeCatalog(call);
   const { hlc } = server.keyspace;
   yield* untilLoaded(() => requireFeature(view, 'index-options'));
   return view.isGiven ? yield* awaited(takeCutoff(hlc, server.env.timers, true)) : hlc.next();

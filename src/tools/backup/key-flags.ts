@@ -36,7 +36,7 @@ export function keyOf(
   }
 }
 
-/** A passphrase is refused, because whoever has a copy of the backups could try to guess it. */
+/** A passphrase is refused, because an attacker with a copy of the backups could try to guess it. */
 function parseKey(output: string): Uint8Array {
   const text = output.trim();
   if (/^[\da-f]{64}$/i.test(text)) return Buffer.from(text, 'hex');
