@@ -1,4 +1,8 @@
-/** The decoded blobs of all segments of a node. It evicts by the clock algorithm, so a hit costs one lookup. */
+/**
+ * The decoded blobs of all segments of a node. It evicts like the clock algorithm, so a hit costs one lookup, but its hand
+ * jumps about. A query may read a little more than fits, and a hand that went by age would then always evict the blob
+ * that the next such query needs first.
+ */
 
 export interface Decoded {
   readonly heldBytes: number;
@@ -12,6 +16,8 @@ interface Entry {
   readonly name: Name;
   readonly value: Decoded;
   isUsed: boolean;
+  /** Its index among all entries. */
+  place: number;
 }
 
 /** The entries of one segment. */
@@ -20,10 +26,15 @@ export type Shelf = Map<Name, Entry>;
 /** The entry, its objects and their typed arrays. */
 const ENTRY_BYTES = 500;
 
+/** The hand is a Lehmer generator, so that simulations stay deterministic. */
+const MULTIPLIER = 48_271;
+const MODULUS = 2 ** 31 - 1;
+
 export class BlobCache {
   maxBytes = 32 * 2 ** 20;
   usedBytes = 0;
-  private readonly entries = new Set<Entry>();
+  private readonly entries: Entry[] = [];
+  private hand = 1;
 
   get(shelf: Shelf, name: Name): Decoded | undefined {
     const entry = shelf.get(name);
@@ -36,32 +47,30 @@ export class BlobCache {
     const known = shelf.get(name);
     if (known !== undefined) this.remove(known);
     if (value.heldBytes > this.maxBytes) return;
-    const added = { shelf, name, value, isUsed: false };
     this.usedBytes += value.heldBytes + ENTRY_BYTES;
-    if (this.usedBytes > this.maxBytes) this.evict();
+    this.evict();
+    const added = { shelf, name, value, isUsed: false, place: entries.length };
     shelf.set(name, added);
-    entries.add(added);
+    entries.push(added);
   }
 
   clear(shelf: Shelf): void {
     for (const entry of shelf.values()) this.remove(entry);
   }
 
-  /** Frees a little more than is needed, since a walk over a `Set` first passes the holes of earlier ones. */
   private evict(): void {
     const { entries } = this;
-    for (const entry of entries) {
-      if (this.usedBytes <= this.maxBytes * (63 / 64)) return;
-      if (entry.isUsed) {
-        entry.isUsed = false;
-        entries.delete(entry);
-        entries.add(entry);
-      } else this.remove(entry);
+    while (this.usedBytes > this.maxBytes && entries.length > 0) {
+      this.hand = (this.hand * MULTIPLIER) % MODULUS;
+      const entry = entries[this.hand % entries.length] as Entry;
+      if (entry.isUsed) entry.isUsed = false;
+      else this.remove(entry);
     }
   }
 
   private remove(entry: Entry): void {
-    this.entries.delete(entry);
+    const last = this.entries.pop() as Entry;
+    if (last !== entry) this.entries[(last.place = entry.place)] = last;
     entry.shelf.delete(entry.name);
     this.usedBytes -= entry.value.heldBytes + ENTRY_BYTES;
   }
