@@ -13,7 +13,7 @@ import { joinBytes, EMPTY } from '../../util/bytes.ts';
 import { cost, type Reading, type Sliced } from '../indexes/reading.ts';
 import type { BlobCache, Decoded, Shelf } from './blob-cache.ts';
 import { bytesIn, Decoder, Encoder } from './coding.ts';
-import { type CellColumn, type CellPage, decodeCells, decodeNumbers, file } from './columns.ts';
+import { type CellColumn, type CellPage, decodeCells, decodeNumbers, file, NUMBER_PAGE_DOCS } from './columns.ts';
 import type { Dictionary } from './dictionary.ts';
 import type { Deletions, Part } from './part.ts';
 import type { PostingList } from './postings.ts';
@@ -45,6 +45,8 @@ export const MAX_BLOBS = 2 ** 20;
 
 /** Copying and decoding this many bytes costs one step. */
 const BYTES_PER_STEP = 256;
+
+const MAX_COLUMN_SHARE = 1 / 16;
 
 const LOST_BLOB = 'a part of a search index was lost with a damaged SSTable';
 
@@ -158,6 +160,21 @@ export class Segment implements Part {
 
   *numberPage(reading: Reading, ofFile: number, page: number): Sliced<Float64Array> {
     return (yield* this.cached(reading, ofFile, page, decodeNumbers)).values;
+  }
+
+  /** Returns a whole column, or undefined if it would take too much of the cache. */
+  *numberColumn(reading: Reading, ofFile: number): Sliced<Float64Array | undefined> {
+    if (this.size * Float64Array.BYTES_PER_ELEMENT > this.owner.cache.maxBytes * MAX_COLUMN_SHARE) return undefined;
+    return (yield* this.remembered(`column ${ofFile}`, () => this.joinPages(reading, ofFile))).values;
+  }
+
+  private *joinPages(reading: Reading, ofFile: number): Sliced<Decoded & { values: Float64Array }> {
+    const values = new Float64Array(this.size);
+    for (let first = 0; first < values.length; first += NUMBER_PAGE_DOCS) {
+      values.set(decodeNumbers(yield* this.borrow(reading, ofFile, first / NUMBER_PAGE_DOCS)).values, first);
+      reading.spendItems(NUMBER_PAGE_DOCS);
+    }
+    return { values, heldBytes: values.byteLength };
   }
 
   *cellPage(reading: Reading, column: CellColumn, page: number): Sliced<CellPage> {

@@ -58,14 +58,16 @@ export function* termsLike(view: PartView, field: ByteText, pattern: Pattern): S
   const name = field + JSON.stringify(pattern);
   const remembered = yield* view.part.remembered(name, function* () {
     const entries = yield* judgeTerms(view, field, from, pattern);
-    // A short list keeps its block of the dictionary alive.
-    const heldBytes = entries.reduce(
-      (sum, { list }) => sum + ENTRY_BYTES + (typeof list === 'number' ? 0 : list.bytes.length),
-      name.length,
-    );
-    return { entries, heldBytes: entries.length > MAX_REMEMBERED_TERMS ? Infinity : heldBytes };
+    return { entries, heldBytes: name.length + bytesToRemember(entries) };
   });
   return [...remembered.entries];
+}
+
+/** Returns infinity if they should not be cached. */
+export function bytesToRemember(entries: readonly TermEntry[]): number {
+  if (entries.length > MAX_REMEMBERED_TERMS) return Infinity;
+  // A short list keeps its block of the dictionary alive.
+  return entries.reduce((sum, { list }) => sum + ENTRY_BYTES + (typeof list === 'number' ? 0 : list.bytes.length), 0);
 }
 
 function* judgeTerms(view: PartView, field: ByteText, from: ByteText, pattern: Pattern): Sliced<TermEntry[]> {

@@ -12,12 +12,14 @@ import type {
 } from '../../../search/projection.ts';
 import { cost, type Sliced } from '../../indexes/reading.ts';
 import { type Chunk, CHUNK_TUPLES, type TableRequest } from '../../indexes/table.ts';
+import type { Decoded } from '../blob-cache.ts';
 import { cellColumnOf, file, isStored, valueFile } from '../columns.ts';
 import type { TermEntry } from '../dictionary.ts';
-import { difference, type Docs, DocUnion, NO_DOCS, seek } from '../docs.ts';
+import { difference, type Docs, DocUnion, seek } from '../docs.ts';
 import { fieldOf, IRREGULAR, withoutField } from '../fields.ts';
 import type { PartView } from '../part-view.ts';
-import { fieldsOf, isCut, termsLike } from './expansion.ts';
+import { Segment } from '../segment.ts';
+import { bytesToRemember, fieldsOf, isCut, termsLike } from './expansion.ts';
 import type { PartMatcher } from './part-matcher.ts';
 import { TextPool } from './text-pool.ts';
 
@@ -101,32 +103,53 @@ function presentOf(numbers: Float64Array): Scalar[] {
   return values;
 }
 
-/** Returns the terms of each word that a selector selects. The documents that have a cut one are added to `unsure`. */
-function* selected(
-  view: PartView,
-  { attributes, pattern }: TermSelector,
-  docs: Docs,
-  unsure: DocUnion,
-): Sliced<Map<ByteText, TermEntry[]>> {
-  const words = new Map<ByteText, TermEntry[]>();
+interface Word {
+  readonly word: ByteText;
+  readonly entries: readonly TermEntry[];
+  /** The document in which it was last found, or `NO_WITNESS`. While that one matches, no postings are read. */
+  witness: number;
+}
+
+/** The terms of one part that a selector selects. */
+interface Selection extends Decoded {
+  readonly words: readonly Word[];
+  /** These may stand for longer words, so the rows of their documents must decide. */
+  readonly cut: readonly TermEntry[];
+}
+
+const NO_WITNESS = -1;
+
+function selected(view: PartView, selector: TermSelector): Sliced<Selection> {
+  const { part } = view;
+  return part instanceof Segment
+    ? part.remembered(JSON.stringify(selector), () => select(view, selector))
+    : select(view, selector);
+}
+
+function* select(view: PartView, { attributes, pattern }: TermSelector): Sliced<Selection> {
+  const words = new Map<ByteText, Word>();
+  const cut: TermEntry[] = [];
+  let heldBytes = pattern.text.length + 8 * attributes.length;
   for (const field of attributes.flatMap((attribute) => fieldsOf(view, attribute))) {
-    for (const entry of yield* termsLike(view, field, pattern)) {
+    const entries = yield* termsLike(view, field, pattern);
+    heldBytes += 2 * bytesToRemember(entries);
+    for (const entry of entries) {
       const word = withoutField(entry.term).slice(1);
-      if (isCut(entry)) yield* view.addHolders(entry, docs, unsure);
-      else words.set(word, [...(words.get(word) ?? []), entry]);
+      if (isCut(entry)) cut.push(entry);
+      else words.set(word, { word, entries: [...(words.get(word)?.entries ?? []), entry], witness: NO_WITNESS });
       view.reading.spend(cost.STEP);
       if (view.reading.isDue) yield* view.reading.rest();
     }
   }
-  return words;
+  return { words: [...words.values()], cut, heldBytes };
 }
 
-function* firstHolder(view: PartView, entries: readonly TermEntry[], docs: Docs): Sliced<Docs> {
+function* firstHolder(view: PartView, entries: readonly TermEntry[], docs: Docs): Sliced<number> {
   for (const entry of entries) {
     const reader = yield* view.postings(entry);
-    if (reader.next(docs)) return docs.subarray(reader.place, reader.place + 1);
+    if (reader.next(docs)) return docs[reader.place] as number;
   }
-  return NO_DOCS;
+  return NO_WITNESS;
 }
 
 interface Occurrence {
@@ -143,19 +166,27 @@ function* projectTerms(
 ): Sliced<Docs> {
   const { view } = matcher;
   const union = new DocUnion(view.size);
-  const selections: Map<ByteText, TermEntry[]>[] = [];
-  for (const selector of selectors) selections.push(yield* selected(view, selector, docs, union));
+  const selections: (readonly Word[])[] = [];
+  for (const selector of selectors) {
+    const { words, cut } = yield* selected(view, selector);
+    for (const entry of cut) yield* view.addHolders(entry, docs, union);
+    selections.push(words);
+  }
   const unsure = union.result();
   const sure = difference(docs, unsure);
-  const words = selections.reduce((sum, { size }) => sum + size, 0);
+  const words = selections.reduce((sum, { length }) => sum + length, 0);
   const found: Occurrence[] = [];
   let done = 0;
   for (const [selector, selection] of selections.entries()) {
     const seen = (sink.seen[selector] ??= new Set());
-    for (const [word, entries] of selection) {
+    for (const each of selection) {
+      const { word, entries } = each;
       done++;
       if (seen.has(word)) continue;
-      for (const doc of yield* isDistinct ? firstHolder(view, entries, sure) : matcher.holdersOf(entries, sure)) {
+      if (isDistinct && sure[seek(sure, 0, each.witness)] !== each.witness)
+        each.witness = yield* firstHolder(view, entries, sure);
+      if (isDistinct && each.witness === NO_WITNESS) continue;
+      for (const doc of isDistinct ? [each.witness] : yield* matcher.holdersOf(entries, sure)) {
         if (isDistinct) seen.add(word);
         if (found.push({ doc, word, selector }) === CHUNK_TUPLES)
           sink.add(yield* chunkOf(view, found.splice(0), sink), done / words);
