@@ -40,7 +40,7 @@ interface Copy {
 interface Cell extends Copy {
   promise: number;
   /** The version from which the value was computed. Only the judge reads it. */
-  builtOn?: number;
+  builtOn?: number | undefined;
   /** The actors that have a claim, and those of them that still wait for it. */
   claims: number[];
   queued: number[];
@@ -80,27 +80,65 @@ export function firstState({ actors, losses = 0 }: Setup): State {
   return { cells: REPLICAS.map(() => [cell(), cell()]), actors: actors.map(progress), losses };
 }
 
-/** Replicas that the setup does not name are interchangeable. Sorting them makes equivalent states equal. */
-export function normalised({ actors: given, refusing }: Setup, { cells, actors, losses }: State): State {
-  const free = REPLICAS.filter((at) => at !== refusing && given.every(({ home }) => home !== at));
-  const partOf = (at: number): unknown[] =>
-    actors.map((each) => [
-      each.first[at],
-      each.second[at],
-      each.early[at],
-      each.witnesses.map((all) => all.includes(at)),
-    ]);
-  const texts = free.map((at) => JSON.stringify([cells[at], partOf(at)]) + at).sort();
-  const order = REPLICAS.map((at) => Number(texts[free.indexOf(at)]?.at(-1) ?? at));
-  const sorted = <T>(all: readonly T[]): T[] => order.map((at) => all[at] as T);
-  const renamed = (progress: Progress): Progress => ({
-    ...progress,
-    first: sorted(progress.first),
-    second: sorted(progress.second),
-    early: sorted(progress.early),
-    witnesses: progress.witnesses.map((all) => REPLICAS.filter((at) => all.includes(order[at] as number))),
+/** `structuredClone` or JSON would take most of a search's time. The answers and copies in a state never change. */
+export function copyOf({ cells, actors, losses }: State): State {
+  const cell = ({ version, value, promise, builtOn, claims, queued }: Cell): Cell => ({
+    version,
+    value,
+    promise,
+    builtOn,
+    claims: claims.slice(),
+    queued: queued.slice(),
   });
-  return { cells: sorted(cells), actors: actors.map(renamed), losses };
+  const progress = ({ phase, first, second, early, bases, witnesses, results }: Progress): Progress => ({
+    phase,
+    first: first.slice(),
+    second: second.slice(),
+    early: early.slice(),
+    bases: bases.slice(),
+    witnesses: witnesses.map((all) => all.slice()),
+    results,
+  });
+  return { cells: cells.map((all) => all.map(cell)), actors: actors.map(progress), losses };
+}
+
+/** Equivalent states have the same name. Replicas that the setup does not name are interchangeable, so they are sorted. */
+export function nameOf({ actors: given, refusing }: Setup, { cells, actors, losses }: State): string {
+  const parts = REPLICAS.map((at) => {
+    const codes = [at === refusing || given.some(({ home }) => home === at) ? at : REPLICAS.length];
+    for (const { version, value, promise, builtOn, claims, queued } of cells[at] as Cell[])
+      encode(codes, [version, value, promise, builtOn ?? null, claims, queued]);
+    for (const { first, second, early, witnesses } of actors) {
+      encode(codes, [first[at] ?? null, second[at] ?? null, early[at] ?? null]);
+      for (const all of witnesses) encode(codes, all.includes(at));
+    }
+    return String.fromCharCode.apply(null, codes);
+  });
+  const codes = [losses];
+  for (const { phase, bases, results } of actors) encode(codes, [phase, bases, results]);
+  parts.sort().push(String.fromCharCode.apply(null, codes));
+  return parts.join('');
+}
+
+type Part = number | string | boolean | null | Copy | Part[];
+
+/** All numbers of a state are below these. */
+const code = { NULL: 16, FALSE: 17, TRUE: 18, TEXT: 19, LIST: 20, COPY: 21 } as const;
+
+function encode(codes: number[], part: Part): void {
+  if (typeof part === 'number') codes.push(part);
+  else if (part === null || typeof part === 'boolean')
+    codes.push(part === null ? code.NULL : part ? code.TRUE : code.FALSE);
+  else if (typeof part === 'string') {
+    codes.push(code.TEXT, part.length);
+    for (let i = 0; i < part.length; i++) codes.push(part.charCodeAt(i));
+  } else if (Array.isArray(part)) {
+    codes.push(code.LIST, part.length);
+    for (let i = 0; i < part.length; i++) encode(codes, part[i] as Part);
+  } else {
+    codes.push(code.COPY, part.version);
+    encode(codes, part.value);
+  }
 }
 
 /** Each step changes the state that it is given, or returns false, without a change, if it is not enabled. */

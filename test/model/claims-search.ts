@@ -1,6 +1,6 @@
 /** Visits every state of the model of claims, and judges the runs that end. */
 
-import { firstState, normalised, type Operation, type Setup, type State, stepsOf } from './claims-model.ts';
+import { copyOf, firstState, nameOf, type Operation, type Setup, type State, stepsOf } from './claims-model.ts';
 import { hasOrder } from './order.ts';
 
 export interface Searched {
@@ -12,20 +12,23 @@ export interface Searched {
 
 export function search(setup: Setup): Searched {
   const steps = stepsOf(setup);
-  const seen = new Set([JSON.stringify(firstState(setup))]);
+  const waiting = [firstState(setup)];
+  const seen = new Set(waiting.map((state) => nameOf(setup, state)));
   let successes = 0;
-  for (const text of seen) {
-    let state = JSON.parse(text) as State;
+  for (let before = waiting.pop(); before !== undefined; before = waiting.pop()) {
+    let state = copyOf(before);
     let isFinal = true;
     for (const step of steps) {
       if (!step(state)) continue;
       isFinal = false;
-      seen.add(JSON.stringify(normalised(setup, state)));
-      state = JSON.parse(text) as State;
+      const { size } = seen;
+      if (seen.add(nameOf(setup, state)).size > size) waiting.push(state);
+      state = copyOf(before);
     }
     if (!isFinal) continue;
     const violation = violationIn(setup, state);
-    if (violation !== undefined) return { states: seen.size, successes, violation: `${violation}: ${text}` };
+    if (violation !== undefined)
+      return { states: seen.size, successes, violation: `${violation}: ${JSON.stringify(state)}` };
     if (state.actors.every(({ results }, i) => setup.actors[i]?.style === 'eventual' || !results.includes(null)))
       successes++;
   }

@@ -66,10 +66,11 @@ export function padded(text: string, bytes: number): string {
 
 /** What was padded as it was. */
 export function unpadded(text: string): string {
-  return text.replaceAll(PADDING, '');
+  return text.replaceAll(PADDING_RUN, '');
 }
 
 const PADDING = '~';
+const PADDING_RUN = new RegExp(`${PADDING}+`, 'g');
 
 /** Runs one command on a state. */
 export function applySingle(state: string, operation: Single): Effect {
