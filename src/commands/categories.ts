@@ -1,8 +1,9 @@
 /** ACL categories of a command: those in its row, and those implied by its flags, in the order of Redis. */
 
 import type { CommandRow } from './command.ts';
+import { FAMILIES } from './families.ts';
 
-export const CATEGORIES: readonly string[] = [
+const OF_CORE = [
   'keyspace',
   'read',
   'write',
@@ -27,13 +28,11 @@ export const CATEGORIES: readonly string[] = [
   'scripting',
   'json',
   'search',
-  'bloom',
-  'cuckoo',
-  'cms',
-  'topk',
-  'tdigest',
-  'timeseries',
 ];
+
+const OF_FAMILIES = FAMILIES.flatMap(({ commands }) => commands.flatMap(({ categories }) => categories));
+
+export const CATEGORIES: readonly string[] = [...new Set([...OF_CORE, ...OF_FAMILIES])];
 
 export function categoriesOf(command: CommandRow): readonly string[] {
   const { flags } = command;

@@ -1,6 +1,6 @@
 /** What handlers for keys of any type share. */
 
-import { rowType, type RowType, shownType } from '../keyspace/rows/head.ts';
+import { type RowType, traitsOf } from '../keyspace/rows/head.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { Row } from '../keyspace/rows/row.ts';
 import type { Args } from './args.ts';
@@ -57,26 +57,7 @@ export function databaseAt(args: Args, i: number, databases: number): number {
   return Number(index);
 }
 
-const TYPE_NAMES: Readonly<Partial<Record<RowType, string>>> = {
-  [rowType.DELETED]: 'none',
-  [rowType.STRING]: 'string',
-  [rowType.HASH]: 'hash',
-  [rowType.LIST]: 'list',
-  [rowType.SET]: 'set',
-  [rowType.SORTED_SET]: 'zset',
-  [rowType.STREAM]: 'stream',
-  [rowType.JSON]: 'ReJSON-RL',
-  [rowType.VECTOR_SET]: 'vectorset',
-  [rowType.BLOOM]: 'MBbloom--',
-  [rowType.CUCKOO]: 'MBbloomCF',
-  [rowType.COUNT_MIN]: 'CMSk-TYPE',
-  [rowType.TOP_K]: 'TopK-TYPE',
-  [rowType.T_DIGEST]: 'TDIS-TYPE',
-  [rowType.TIME_SERIES]: 'TSDB-TYPE',
-  [rowType.ARRAY]: 'array',
-};
-
 /** The name of a type as in the reply of TYPE. */
 export function typeName(type: RowType): string {
-  return TYPE_NAMES[shownType(type)] as string;
+  return traitsOf(type).name;
 }

@@ -62,6 +62,43 @@ export const rowType = {
 } as const;
 export type RowType = (typeof rowType)[keyof typeof rowType];
 
+/** What the layers below the commands know of a type. A replica stores and indexes rows without running any command. */
+interface TypeTraits {
+  /** As in the reply of TYPE. */
+  readonly name: string;
+  /** Its rows may have entries in secondary indexes. */
+  readonly isIndexable?: true;
+  /** A key exists even without elements. */
+  readonly mayBeEmpty?: true;
+  /** Each blocked reader has its own position, and takes nothing away from the others. */
+  readonly isLog?: true;
+}
+
+const TRAITS: Readonly<Partial<Record<RowType, TypeTraits>>> = {
+  [rowType.DELETED]: { name: 'none' },
+  [rowType.STRING]: { name: 'string' },
+  [rowType.HASH]: { name: 'hash', isIndexable: true },
+  [rowType.LIST]: { name: 'list' },
+  [rowType.SET]: { name: 'set' },
+  [rowType.SORTED_SET]: { name: 'zset' },
+  [rowType.STREAM]: { name: 'stream', isLog: true },
+  [rowType.JSON]: { name: 'ReJSON-RL', isIndexable: true },
+  [rowType.VECTOR_SET]: { name: 'vectorset' },
+  [rowType.BLOOM]: { name: 'MBbloom--', mayBeEmpty: true },
+  [rowType.CUCKOO]: { name: 'MBbloomCF', mayBeEmpty: true },
+  [rowType.COUNT_MIN]: { name: 'CMSk-TYPE', mayBeEmpty: true },
+  [rowType.TOP_K]: { name: 'TopK-TYPE', mayBeEmpty: true },
+  [rowType.T_DIGEST]: { name: 'TDIS-TYPE', mayBeEmpty: true },
+  [rowType.TIME_SERIES]: { name: 'TSDB-TYPE', isIndexable: true, mayBeEmpty: true, isLog: true },
+  [rowType.ARRAY]: { name: 'array' },
+};
+
+const UNKNOWN: TypeTraits = { name: 'unknown' };
+
+export function traitsOf(stored: RowType): TypeTraits {
+  return TRAITS[shownType(stored)] ?? UNKNOWN;
+}
+
 const LINKED = rowType.LINKED_ABSENT;
 
 export function isLinkedType(stored: number): boolean {
@@ -103,7 +140,7 @@ export function hasElements(type: RowType): boolean {
 
 /** Whether a key of this type exists even without elements. */
 export function mayBeEmpty(type: RowType): boolean {
-  return type === rowType.PIECED_STRING || (type >= rowType.BLOOM && type <= rowType.TIME_SERIES);
+  return type === rowType.PIECED_STRING || traitsOf(type).mayBeEmpty === true;
 }
 
 function formatOf(type: number): number {

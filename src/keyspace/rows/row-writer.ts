@@ -32,10 +32,9 @@ import {
   isAbsentType,
   isLinkedType,
   MAX_INLINE_BYTES,
-  rowType,
   type RowType,
-  shownType,
   writeHead,
+  traitsOf,
 } from './head.ts';
 import { elementKey, writeStamp } from './row-key.ts';
 import type { RowSizes } from './row-sizes.ts';
@@ -47,7 +46,7 @@ const VALUE_FLAGS = headFlag.SIBLINGS | headFlag.APART | headFlag.CELLS;
 
 /** Whether a row of this type may have entries in secondary indexes. */
 export function isIndexable(type: RowType): boolean {
-  return shownType(type) === rowType.HASH || shownType(type) === rowType.JSON || type === rowType.TIME_SERIES;
+  return traitsOf(type).isIndexable === true;
 }
 
 /** The parts of a row's new value that are outside its head, and that the store does not have yet. */

@@ -23,7 +23,7 @@
  */
 
 import { monotonicMs, sleep, type Timer } from '../../env/env.ts';
-import { rowType, type RowType } from '../../keyspace/rows/head.ts';
+import { rowType, type RowType, traitsOf } from '../../keyspace/rows/head.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { RowWatch } from '../../repl/feeds/row-watch.ts';
 import { MAX_ROWS } from '../../repl/transactions/transaction.ts';
@@ -407,5 +407,5 @@ function typeIn(reply: Reply | undefined): RowType | undefined {
 
 /** Whether waiters take what they find. Otherwise each has its own position, and may find what another does not. */
 function isConsumed({ type }: Blocking): boolean {
-  return type !== rowType.STREAM && type !== rowType.TIME_SERIES;
+  return traitsOf(type).isLog !== true;
 }
