@@ -9,6 +9,7 @@ import { linux, whyNoKoffi } from '../env/linux.ts';
 import { collectGarbage } from '../env/v8-flags.ts';
 import { readCgroupMemory } from '../env/cores.ts';
 import type { HeapGauge } from '../util/budget.ts';
+import { heapLimitOf } from './heap-limit.ts';
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' };
 
@@ -31,7 +32,10 @@ export function readMachine(supervisor: string, budgetBytes = 0, shard?: Machine
     koffiError: whyNoKoffi(),
     totalMemoryBytes: totalmem(),
     memoryLimitBytes,
-    heapLimitBytes: Math.min(getHeapStatistics().heap_size_limit, memoryLimitBytes),
+    heapLimitBytes: Math.min(
+      heapLimitOf(getHeapStatistics().heap_size_limit, [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv]),
+      memoryLimitBytes,
+    ),
     fileLimit: readFileLimit(),
     bootId: readBootId(),
     memory: readMemory,

@@ -56,7 +56,7 @@ const CHECK_LENGTH = 2048;
 const UNCHECKED_BYTES = 2_000_000;
 
 /** V8's limit includes the young generation, which cannot hold data for long. */
-const YOUNG_BYTES = 48 * 2 ** 20;
+export const YOUNG_BYTES = 48 * 2 ** 20;
 
 /** Share of the heap that may be in use. The rest is for the commit, the reply and other clients. */
 const MAX_SHARE = 0.5;
