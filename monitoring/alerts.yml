@@ -108,7 +108,7 @@ groups:
           summary: 'the archive of {{ $labels.job }} is {{ $value | humanizeDuration }} behind'
           what_to_do: 'Check that kvorum backup --continuous runs, and read its output.'
       - alert: KvorumArchiveGap
-        expr: max by (job) (kvorum_archive_gaps) > max by (job) (kvorum_archive_gaps offset 1h)
+        expr: max by (job) (kvorum_archive_gaps) > min_over_time(max by (job) (kvorum_archive_gaps)[1h:1m])
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -23,7 +23,13 @@ interface Case {
   readonly firing: readonly string[];
 }
 
-const WATCHED = ['KvorumDiskLow', 'KvorumDiskFullSoon', 'KvorumNeverBackedUp'];
+const WATCHED = [
+  'KvorumDiskLow',
+  'KvorumDiskFullSoon',
+  'KvorumNeverBackedUp',
+  'KvorumArchiveBehind',
+  'KvorumArchiveGap',
+];
 
 function disk(free: string, dataBytes: number): Record<string, string> {
   return { kvorum_disk_free_bytes: free, kvorum_tables_bytes: `${dataBytes}x120`, kvorum_wal_bytes: '0x120' };
@@ -54,6 +60,30 @@ const CASES: readonly Case[] = [
     name: 'no keys and no backup',
     series: { kvorum_last_backup_timestamp_seconds: '0x1500', redis_db_keys: '0x1500' },
     at: '25h',
+    firing: [],
+  },
+  {
+    name: 'an archiver that has stopped',
+    series: { kvorum_archive_lag_seconds: '1+60x120' },
+    at: '10m',
+    firing: ['KvorumArchiveBehind'],
+  },
+  {
+    name: 'a new gap in the archive',
+    series: { kvorum_archive_gaps: '0x80 1x40' },
+    at: '90m',
+    firing: ['KvorumArchiveGap'],
+  },
+  {
+    name: 'a gap in an archive of less than an hour',
+    series: { kvorum_archive_gaps: '0x10 1x40' },
+    at: '20m',
+    firing: ['KvorumArchiveGap'],
+  },
+  {
+    name: 'a current archive with an old gap',
+    series: { kvorum_archive_lag_seconds: '1x120', kvorum_archive_gaps: '0x10 1x110' },
+    at: '90m',
     firing: [],
   },
 ];
