@@ -18,6 +18,8 @@ export interface Family {
   /** Its entry in MODULE LIST, if it is a module in Redis. */
   readonly module?: { readonly name: string; readonly version: number; readonly commandPrefixes: readonly string[] };
   readonly commands: readonly Command[];
+  /** The names of those that the console's views of its types send, separated by spaces. */
+  readonly consoleCommands: string;
   readonly types: readonly DataType[];
 }
 

@@ -5,6 +5,7 @@
  */
 
 import { bytesOf } from '../util/bytes.ts';
+import { FAMILIES } from '../commands/families.ts';
 import { mayRead, mayReadAll } from '../run/acl/key-access.ts';
 import type { Client } from '../run/client.ts';
 import type { Value, Words } from './api.ts';
@@ -21,10 +22,9 @@ const COMMANDS: ReadonlySet<string> = new Set(
     'llen lrange lindex lset lrem rpush',
     'scard sscan sismember sadd srem',
     'zcard zrange zscore zadd zrem',
-    'arcount arscan arget arset ardel',
     'xlen xrange xadd xdel',
     'json.get json.set json.del',
-    'vcard vrange vadd vrem',
+    ...FAMILIES.map(({ consoleCommands }) => consoleCommands),
     'ft._list ft.info ft.search ft.explain',
   ].flatMap((line) => line.split(' ')),
 );

@@ -6,6 +6,8 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { Browser, Locator } from 'playwright-core';
+import { DATA_TYPES } from '../../src/commands/families.ts';
+import { typeName } from '../../src/commands/key-row.ts';
 import { PAGE_BYTES } from '../../src/console/api.ts';
 import { ClusterProcess, startCluster } from '../support/cluster-process.ts';
 import { commandLine } from '../support/command-line.ts';
@@ -57,6 +59,11 @@ before(async () => {
     ['JSON.SET', 'settings', '$', '{}'],
     ['SET', 'long:string', `${'a'.repeat(3 * PAGE_BYTES)}the end`],
     ['RPUSH', 'long:list', ...Array.from({ length: 5000 }, (_, i) => `job ${i}`)],
+    // A new format is switched on only while all nodes are up.
+    ['BF.ADD', 'first:filter', 'x'],
+    ['TS.ADD', 'first:series', 1, 1],
+    ['ARSET', 'first:array', 0, 'x'],
+    ['VADD', 'first:vectors', 'VALUES', 1, 1, 'x'],
     ['KV.SET', 'cart:settled', '', 'one value'],
   ]);
   stopTraffic = await startTraffic(cluster.node(1).port);
@@ -401,11 +408,31 @@ async function respectsRights(visitor: Visitor): Promise<void> {
   assert.equal(await redis.call('EXISTS', 'bike:2'), 1);
 }
 
+/** It walks the list of families, so a new type is covered too. */
+async function createsEveryType(visitor: Visitor): Promise<void> {
+  const { page } = visitor;
+  for (const type of DATA_TYPES.map((each) => typeName(each.type))) {
+    const name = `created:${type}`;
+    await visitor.visit('Keys');
+    await visitor.pressButton(page, 'New key');
+    const dialog = page.getByRole('dialog');
+    await dialog.getByRole('combobox').selectOption(type);
+    for (const field of await dialog.getByRole('textbox').all())
+      if ((await field.inputValue()) === '') await field.fill('1');
+    await visitor.confirm('Create', { Key: name });
+    await visitor.region('Key').getByRole('heading', { name }).waitFor();
+    await visitor.region('Key').locator('td, dd').first().waitFor();
+    assert.equal(String(await redis.callRaw('TYPE', name)), `+${type}\r\n`);
+    await redis.call('DEL', name);
+  }
+}
+
 const SCENES = {
   'the dead node': findsDeadNode,
   'the hot key, big keys and clients': findsHotKey,
   'two siblings': resolvesSiblings,
   'a key of each type': editsEveryType,
+  'a new key of each family': createsEveryType,
   'the writes of other clients': keepsOtherWrites,
   'long values': pagesLongValues,
   'a query and a timeline': searchesAndExplains,

@@ -236,7 +236,7 @@ function Backups({ cluster }: Props): VNode {
             <Table
               columns={BACKUP_COLUMNS}
               rows={replies.flatMap(({ node, reply }) => mapsIn(reply).map((status) => ({ node, status })))}
-              empty="None is running. Start one with kvorum backup --server."
+              empty="No snapshot is being copied. Start a backup with kvorum backup --server."
             />
           </>
         )}

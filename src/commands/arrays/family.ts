@@ -10,5 +10,6 @@ import { writeCommands } from './array-write.ts';
 export const arrays: Family = {
   noun: 'arrays',
   commands: [...writeCommands, ...readCommands, grepCommand, aggregateCommand],
+  consoleCommands: 'arcount arscan arget arset ardel',
   types: [arrayType],
 };

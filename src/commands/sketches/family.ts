@@ -16,5 +16,7 @@ export const sketches: Family = {
   noun: 'filters and sketches',
   module: { name: 'bf', version: 80_800, commandPrefixes: ['bf.', 'cf.', 'cms.', 'topk.', 'tdigest.'] },
   commands: [...bloomCommands, ...cuckooCommands, ...countMinCommands, ...topKCommands, ...digestCommands],
+  consoleCommands:
+    'bf.reserve bf.info cf.reserve cf.info cms.initbyprob cms.info topk.reserve topk.info tdigest.create tdigest.info',
   types: [bloomType, cuckooType, countMinType, topKType, digestType],
 };

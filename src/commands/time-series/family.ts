@@ -198,6 +198,7 @@ export const timeSeries: Family = {
   noun: 'time series',
   module: { name: 'timeseries', version: 80_800, commandPrefixes: ['ts.'] },
   commands,
+  consoleCommands: 'ts.info ts.range ts.add ts.del',
   types: [
     {
       ...encodedType({

@@ -14,6 +14,7 @@ export const vectorSets: Family = {
   noun: 'vector sets',
   module: { name: 'vectorset', version: 1, commandPrefixes: ['v'] },
   commands: vectorSetCommands,
+  consoleCommands: 'vcard vrange vadd vrem',
   types: [
     {
       type: rowType.VECTOR_SET,
