@@ -1,6 +1,6 @@
 /**
- * Numbers the distinct terms of a tail, from 1 on. A `Map` would need a string for every word of every document, and several
- * times as many cache misses.
+ * Numbers the distinct terms of a tail, or cells of a column, from 1 on. A `Map` would need a string for every occurrence,
+ * and several times as many cache misses.
  */
 
 import type { ByteText } from '../../search/byte-text.ts';

@@ -23,7 +23,7 @@ const MAX_ID = 2 ** 31 - 1;
 export interface Cursor {
   readonly indexId: string;
   readonly pipeline: Pipeline;
-  /** Returns the next matches as rows, or undefined at the end. */
+  /** Returns the next matches, or undefined at the end. */
   readonly nextPage: (caller: Caller) => Sliced<MatchPage | undefined>;
   /** The limit for each read; 0 means none. */
   readonly timeoutMs: number;

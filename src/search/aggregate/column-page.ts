@@ -1,10 +1,11 @@
 /** A page of matches as an index stores them: by column. GROUPBY reads it as it is, and the other steps need its rows. */
 
 import type { ByteText } from '../byte-text.ts';
+import type { Scalar } from '../projection.ts';
 import type { ReadRow, ResultRow, Value } from './value.ts';
 
 /** Undefined where a row lacks the property. */
-type Column = readonly (number | ByteText | null | undefined)[];
+type Column = readonly Scalar[];
 
 export class ColumnPage {
   readonly stamps: Float64Array;
