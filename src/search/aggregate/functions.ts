@@ -184,16 +184,29 @@ function split(args: readonly Value[], name: string): Value {
   charged(stripped, cost.READ_BYTE);
   for (let i = 0; i < stripped.length; i++) roles[stripped.charCodeAt(i)] = STRIPPED;
   for (let i = 0; i < separators.length; i++) roles[separators.charCodeAt(i)] = SEPARATOR;
+  // Growing a long list would copy it again and again, in a step that cannot yield.
   const parts: ByteText[] = [];
-  for (let at = 0, start = 0; at <= text.length; at++) {
-    if (at < text.length && roles[text.charCodeAt(at)] !== SEPARATOR) continue;
-    let end = at;
-    while (start < end && roles[text.charCodeAt(start)] === STRIPPED) start++;
-    while (start < end && roles[text.charCodeAt(end - 1)] === STRIPPED) end--;
-    if (start < end) parts.push(text.slice(start, end));
-    start = at + 1;
-  }
+  parts.length = Math.ceil(text.length / 2);
+  parts.length = findParts(text, parts);
   return parts;
+}
+
+/** Stores the parts from the start of the list, and returns their number. */
+function findParts(text: ByteText, parts: ByteText[]): number {
+  let count = 0;
+  let start = -1;
+  let end = 0;
+  for (let at = 0; at <= text.length; at++) {
+    const role = at < text.length ? ROLES[text.charCodeAt(at)] : SEPARATOR;
+    if (role === SEPARATOR) {
+      if (start >= 0) parts[count++] = text.slice(start, end);
+      start = -1;
+    } else if (role !== STRIPPED) {
+      if (start < 0) start = at;
+      end = at + 1;
+    }
+  }
+  return count;
 }
 
 function timeText(args: readonly Value[], name: string): Value {

@@ -31,7 +31,8 @@ export function sizeOfValue(value: Value): number {
   const known = isLong ? listSizes.get(value) : undefined;
   if (known !== undefined) return known;
   budget.spend(value.length * cost.FOLDED_BYTE);
-  const size = value.reduce<number>((sum, item) => sum + sizeOfValue(item), ENTRY_BYTES);
+  let size = ENTRY_BYTES;
+  for (let i = 0; i < value.length; i++) size += sizeOfValue(value[i] as Value);
   if (isLong) listSizes.set(value, size);
   return size;
 }
