@@ -53,7 +53,7 @@ import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { isCurrent, type Topology } from '../../cluster/topology.ts';
+import { isCurrent, type SlotEntry, type Topology } from '../../cluster/topology.ts';
 import { monotonicMs, type Env } from '../../env/env.ts';
 import { readSlots, slotRanges, type SlotRange, writeSlots } from '../replica/slot-list.ts';
 import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
@@ -272,13 +272,13 @@ export class Purge {
     const { env, view, trees, rowsIn } = this.options;
     const nowMs = monotonicMs(env.clock);
     const groups = new Map<string, Group>();
-    for (const [slot, { replicas }] of topology.slots.entries()) {
-      const { current, incoming } = replicas;
+    for (let slot = 0; slot < topology.slots.length; slot++) {
       const sinceMs = this.worthSinceMs[slot] as number;
       this.worthSinceMs[slot] = Number.NaN;
-      if (current[0] !== view.self || incoming.length > 0) continue;
       const deleted = trees.deletedIn(slot);
       if (deleted === 0) continue;
+      const { current, incoming } = (topology.slots[slot] as SlotEntry).replicas;
+      if (current[0] !== view.self || incoming.length > 0) continue;
       const name = current.join();
       if (!this.purgedMs.has(name)) this.purgedMs.set(name, nowMs);
       const isRecent = nowMs - (this.purgedMs.get(name) as number) < MAX_DELAY_MS;

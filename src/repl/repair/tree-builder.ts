@@ -94,12 +94,7 @@ export class TreeBuilder {
     } finally {
       cursor.close();
     }
-    const nothing = new Uint32Array(SLOT_WORDS);
-    for (let each = slot; each < filled; each++) {
-      if (!this.isMissing(each)) continue;
-      trees.begin(each);
-      trees.built(each, nothing, 0);
-    }
+    for (let each = slot; each < filled; each++) if (this.isMissing(each)) trees.foundEmpty(each);
     return filled;
   }
 

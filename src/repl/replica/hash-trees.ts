@@ -231,9 +231,16 @@ export class HashTrees implements RowListener {
     if (this.states[slot] !== slotState.BUILDING) return false;
     this.deleted[slot] = (this.deleted[slot] as number) + deleted;
     const base = slot * SLOT_WORDS;
-    for (let i = 0; i < SLOT_WORDS; i++) this.words[base + i] = (this.words[base + i] as number) ^ (found[i] as number);
+    const { words } = this;
+    for (let i = 0; i < SLOT_WORDS; i++) words[base + i] = (words[base + i] as number) ^ (found[i] as number);
     this.states[slot] = slotState.KNOWN;
     return true;
+  }
+
+  /** Makes the leaves of a slot valid in which the caller has found no row, in this tick. */
+  foundEmpty(slot: number): void {
+    this.begin(slot);
+    this.states[slot] = slotState.KNOWN;
   }
 
   /** Returns a copy of the slot's leaves, two words each. */
