@@ -13,9 +13,16 @@ const USUAL_BUDGET = 67_584;
 /** Seconds under load after which all that runs once a tick is optimized. */
 const WARM_SECONDS = 10;
 
-/** Node.js 20 starts its threads in this order: the main thread, a timer thread, and V8's four helpers. */
-const V8_HELPERS = { from: 2, end: 6 };
+/** Node.js 20 starts its threads in this order: the main thread, a timer thread, and V8's helpers. */
+const FIRST_HELPER = 2;
+const USUAL_HELPERS = 4;
 const HELPERS_NICER = 10;
+
+/**
+ * Shards run one to a core, so there is no core for further helpers. With four each, the compilers would keep the event
+ * loops waiting whenever a new kind of load begins.
+ */
+export const SHARD_NODE_FLAGS = ['--v8-pool-size=1'];
 
 /** Below this memory budget, V8 collects the old generation sooner. */
 const SMALL_BUDGET_BYTES = 512 * 2 ** 20;
@@ -54,7 +61,7 @@ function optimizeEarly(): void {
 }
 
 /**
- * V8 goes on compiling and collecting garbage in bursts, on four threads at once. On a machine with few cores they would
+ * V8 goes on compiling and collecting garbage in bursts, on several threads at once. On a machine with few cores they would
  * keep the event loop waiting for a processor. Only Linux has a priority for each thread.
  */
 function lowerHelperPriority(): void {
@@ -65,7 +72,9 @@ function lowerHelperPriority(): void {
     // Thread ids ascend, unless they have wrapped around. Then the order is unknown.
     threads.sort((a, b) => a - b);
     if (threads[0] !== process.pid) return;
-    for (const thread of threads.slice(V8_HELPERS.from, V8_HELPERS.end)) setPriority(thread, nice);
+    const poolFlag = process.execArgv.findLast((flag) => flag.startsWith('--v8-pool-size='));
+    const helpers = Number(poolFlag?.split('=')[1] ?? USUAL_HELPERS);
+    for (const thread of threads.slice(FIRST_HELPER, FIRST_HELPER + helpers)) setPriority(thread, nice);
   } catch {
     // A sandbox may forbid this. The helpers then keep their priority.
   }

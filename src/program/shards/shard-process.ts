@@ -7,6 +7,7 @@
 
 import cluster from 'node:cluster';
 import { type Env, messageOf, monotonicMs, type Timer } from '../../env/env.ts';
+import { SHARD_NODE_FLAGS } from '../../env/v8-flags.ts';
 import { SHARD_FLAG, type ShardCalls, type ShardSetup, type SupervisorCalls } from './calls.ts';
 import { Channel, ChannelClosed } from './channel.ts';
 import { closeLostHandovers } from './handover.ts';
@@ -78,7 +79,12 @@ export class ShardProcess {
   private async spawn(): Promise<void> {
     const { env, program, index, calls } = this.options;
     cluster.schedulingPolicy = cluster.SCHED_RR;
-    cluster.setupPrimary({ exec: program, args: [SHARD_FLAG, String(index)], serialization: 'advanced' });
+    cluster.setupPrimary({
+      exec: program,
+      execArgv: [...SHARD_NODE_FLAGS, ...process.execArgv],
+      args: [SHARD_FLAG, String(index)],
+      serialization: 'advanced',
+    });
     const worker = cluster.fork();
     closeLostHandovers(worker.process);
     const kill = (): void => void worker.process.kill('SIGKILL');
