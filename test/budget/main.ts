@@ -12,6 +12,7 @@ const HELP = `npm run suite -- budget [options]
 
 Sends seeded, legal but expensive requests to a real server. Exits with 1 if the server ends, if it reports a bug, or if
 another client waits for too much of its event loop's processor time. Each line begins with the seed of its case.
+A case that waits too long runs up to three times, and fails if it does so each time.
 
   --seed N      the first seed (default: a random one)
   --seeds N     the number of cases (120)
@@ -22,6 +23,9 @@ another client waits for too much of its event loop's processor time. Each line 
   --size N      the most values in a document (1900000)
   --wait MS     the longest wait that passes is below this (100)
 `;
+
+/** In a virtual machine, a thread's processor time includes the host's page faults. Unlike a long step, they do not recur. */
+const ATTEMPTS = 3;
 
 const { values } = commandLine(
   HELP,
@@ -83,20 +87,22 @@ for (let seed = first; seed < first + Number(values.seeds); seed++) {
     .slice(0, 110)}`;
   const server = nodes[0] as ServerProcess;
   try {
-    const startMs = performance.now();
-    const prepared = await measure(server, setup);
-    const { replies, waitedMs } = await measure(server, wrapped(command));
-    const errors = [errorIn(prepared.replies), errorIn(replies)].filter((error) => error !== undefined);
-    const worstMs = Math.max(prepared.waitedMs, mayBlock === true ? 0 : waitedMs);
-    const isOk = worstMs < Number(values.wait) && !errors.includes(INTERNAL_ERROR);
-    longestMs = Math.max(longestMs, worstMs);
-    if (!isOk) failures++;
-    const times = `waits ${prepared.waitedMs}, ${waitedMs} ms in ${((performance.now() - startMs) / 1000).toFixed(1)} s`;
-    console.log(
-      `${seed} ${isOk ? 'ok' : 'FAILED'} ${times}  ${label}${errors[0] ? `  => ${errors[0].slice(0, 70)}` : ''}`,
-    );
-    await send(server, [['FLUSHALL']]);
-    if (!nodes.every(({ running }) => running)) throw new Error('a node has ended');
+    for (let attempt = 1, verdict = 'slow'; verdict === 'slow'; attempt++) {
+      const startMs = performance.now();
+      const prepared = await measure(server, setup);
+      const { replies, waitedMs } = await measure(server, wrapped(command));
+      const errors = [errorIn(prepared.replies), errorIn(replies)].filter((error) => error !== undefined);
+      const worstMs = Math.max(prepared.waitedMs, mayBlock === true ? 0 : waitedMs);
+      if (errors.includes(INTERNAL_ERROR)) verdict = 'FAILED';
+      else if (worstMs < Number(values.wait)) verdict = 'ok';
+      else if (attempt === ATTEMPTS) verdict = 'FAILED';
+      longestMs = Math.max(longestMs, worstMs);
+      if (verdict === 'FAILED') failures++;
+      const times = `waits ${prepared.waitedMs}, ${waitedMs} ms in ${((performance.now() - startMs) / 1000).toFixed(1)} s`;
+      console.log(`${seed} ${verdict} ${times}  ${label}${errors[0] ? `  => ${errors[0].slice(0, 70)}` : ''}`);
+      await send(server, [['FLUSHALL']]);
+      if (!nodes.every(({ running }) => running)) throw new Error('a node has ended');
+    }
   } catch (error) {
     failures++;
     console.log(
