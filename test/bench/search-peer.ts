@@ -2,6 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 
+import { defaultReclaimOptions } from '../../src/engine/compaction/dead-space.ts';
 import { encodeCommand, RawClient, type Word } from '../support/raw-client.ts';
 import { RespError, RespSimple, type RespValue } from '../support/resp-decoder.ts';
 import type { ServerProcess } from '../support/server-process.ts';
@@ -16,6 +17,13 @@ const LOAD_PIPELINE = 200;
 /** A round repeats a query this often, unless the servers have used this much processor time before. */
 const ROUND_RUNS = 1_500;
 const ROUND_CPU_MS = 800;
+const WARM_ROUND_CPU_MS = 3_000;
+
+/** Only the second survey after the last write takes the store for quiet, and reclaims all that is worthwhile. */
+const SETTLED_SECONDS = (2 * defaultReclaimOptions.intervalMs) / 1000 + 2;
+
+/** A server that uses more than this in a second is not idle. */
+const IDLE_US = 200_000;
 
 export interface Latency {
   readonly p50Ms: number;
@@ -93,17 +101,31 @@ export class SearchPeer {
     }
   }
 
+  /** Waits until the dead space of earlier writes is reclaimed too. Returns the processor time that this took, in µs. */
+  async untilSettled(): Promise<number> {
+    let workUs = 0;
+    for (let idleSeconds = 0; this.isKvorum && idleSeconds < SETTLED_SECONDS;) {
+      const beforeUs = this.cpuUs();
+      await delay(1_000);
+      const usedUs = this.cpuUs() - beforeUs;
+      const isIdle = usedUs < IDLE_US * this.servers.length;
+      idleSeconds = isIdle ? idleSeconds + 1 : 0;
+      if (!isIdle) workUs += usedUs;
+    }
+    return workUs;
+  }
+
   /** Runs one query after another, first to warm up the server, and then to measure it. */
   async latency(
     commandOf: (i: number) => Command,
   ): Promise<Latency & { readonly cpuMs: number; readonly hasMatched: boolean }> {
     let hasMatched = false;
     let count = 0;
-    const round = async (): Promise<{ times: number[]; cpuMs: number }> => {
+    const round = async (mostCpuMs: number): Promise<{ times: number[]; cpuMs: number }> => {
       const times: number[] = [];
       const beforeUs = this.cpuUs();
       const usedMs = (): number => (this.cpuUs() - beforeUs) / 1000;
-      while (times.length < ROUND_RUNS && usedMs() < ROUND_CPU_MS) {
+      while (times.length < ROUND_RUNS && usedMs() < mostCpuMs) {
         const words = commandOf(count++);
         const beganMs = performance.now();
         const [total] = (await this.call(...words)) as readonly RespValue[];
@@ -112,8 +134,8 @@ export class SearchPeer {
       }
       return { times, cpuMs: usedMs() / times.length };
     };
-    await round();
-    const { times, cpuMs } = await round();
+    await round(WARM_ROUND_CPU_MS);
+    const { times, cpuMs } = await round(ROUND_CPU_MS);
     return { ...latencyOf(times), cpuMs, hasMatched };
   }
 

@@ -100,7 +100,8 @@ export async function text(
     const command = peer.isKvorum ? ['HSET', `text:${i}`] : ['FT.ADD', 'texts', `text:${i}`, 1, 'FIELDS'];
     return [...command, ...Object.entries(fields).flat()];
   });
-  report(`TEXT, ${documents} documents: indexing, CPU µs per document`, fixed(us, 0));
+  const laterUs = (await peer.untilSettled()) / documents;
+  report(`TEXT, ${documents} documents: indexing, CPU µs per document`, fixed(us + laterUs, 0));
   for (let i = 1; i <= WARM_UP_QUERIES; i++) await peer.call('FT.SEARCH', 'texts', word(VOCABULARY - i));
   for (const [name, commandOf] of Object.entries(commandsOf(word))) {
     const reply = (await peer.call(...commandOf(0))) as readonly RespValue[];

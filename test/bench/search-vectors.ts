@@ -4,7 +4,6 @@ import { execFileSync } from 'node:child_process';
 import { closeSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
 import { cosine } from '../../src/vectors/exact.ts';
@@ -23,9 +22,6 @@ const WARM_UP_QUERIES = 1_000;
 
 /** The numbers of the queries' vectors lie beyond those of the documents. */
 const FIRST_QUERY = 2 ** 29;
-
-/** A tail is flushed within this time of the last write. */
-const IDLE_MS = 2_200;
 
 const SCRIPT = fileURLToPath(new URL('../../../test/bench/search-hnswlib.py', import.meta.url));
 
@@ -95,9 +91,8 @@ export async function knn(peer: SearchPeer, report: Report, count: number, algor
     const beganMs = performance.now();
     const us = await peer.cost(writes, commandOf);
     const rate = (1000 * writes) / (performance.now() - beganMs);
-    report(`${algorithm}, ${name}: a second (CPU µs)`, `${fixed(rate, 0)} (${fixed(us, 0)})`);
-    await delay(IDLE_MS);
-    await peer.untilQuiet();
+    const laterUs = (await peer.untilSettled()) / writes;
+    report(`${algorithm}, ${name}: a second (CPU µs)`, `${fixed(rate, 0)} (${fixed(us + laterUs, 0)})`);
   };
   // No timed query is repeated, since its vectors would be cached.
   let nextQuery = QUERIES;
