@@ -28,6 +28,19 @@ void test('a fuzzy walk skips many words, and none that matches', () => {
   assert.ok(skipped > 10 * words.length, `${skipped} words were skipped`);
 });
 
+void test('a fuzzy walk goes straight to the next text that would match', () => {
+  const walk = new FuzzyWalk('house', 1);
+  assert.deepEqual(
+    ['maze', 'mild', 'muse', 'hotel'].map((word) => walk.skipFrom(word)),
+    ['mhouse', 'mouse', 'nhouse', 'hotse'],
+  );
+});
+
+void test('a fuzzy walk does not pass a matching word that the dictionary has cut short', () => {
+  const next = new FuzzyWalk('x'.repeat(300), 1).skipFrom('ab');
+  assert.ok(next !== undefined && next > 'ab' && next <= `a${'x'.repeat(250)}`, next);
+});
+
 void test('the shortcut of hasStem holds for words that are hardly more than an ending', () => {
   const endings = 'ies sses ing eed ational ization ousness iviti ement ying yed icate alize s e y'.split(' ');
   for (const word of ['', 'y', 'a', 's', "'"].flatMap((first) =>
