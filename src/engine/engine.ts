@@ -308,6 +308,12 @@ export class Engine implements Store {
     return loads > 0 && loads < MAX_DEVICE_READS / 4;
   }
 
+  /** The part of the index cache's present limit that holds nothing. */
+  get spareIndexCacheBytes(): number {
+    const { budgetBytes, bytes } = this.#tree.cache.indexes;
+    return Math.max(0, budgetBytes - bytes);
+  }
+
   /** Limits the block cache and the index cache to this part of their configured sizes. */
   scaleCaches(part: number): void {
     const { blocks, indexes } = this.#tree.cache;

@@ -4,10 +4,6 @@ import type { MemoryPlan } from '../config/memory-budget.ts';
 import { defaultSparseLimits } from '../engine/cursor/sparse-ranges.ts';
 import type { EngineOptions } from '../engine/options.ts';
 import type { Server } from '../run/server-state.ts';
-import { budget } from '../util/budget.ts';
-
-/** The terms of search indexes are cached on the heap, most of which must stay free for requests. */
-const INDEX_HEAP_SHARE = 0.125;
 
 export function engineMemory(plan: MemoryPlan): Partial<EngineOptions> {
   return {
@@ -23,7 +19,7 @@ export function engineMemory(plan: MemoryPlan): Partial<EngineOptions> {
 export function applyMemoryPlan({ config, keyspace, machine, memoryPlan: plan }: Server): void {
   const shards = machine.shard?.count ?? 1;
   keyspace.cells.maxBytes = plan.otherCacheBytes;
-  keyspace.indexes.upkeep.setMemory(Math.min(plan.otherCacheBytes, budget.heapBytes * INDEX_HEAP_SHARE));
+  keyspace.indexes.upkeep.setMemory(plan.otherCacheBytes);
   config.showDerived('memory-budget', shards * plan.budgetBytes);
   config.showDerived('memtable-size', shards * plan.memtableBytes);
   config.showDerived('block-cache-size', shards * plan.blockCacheBytes);

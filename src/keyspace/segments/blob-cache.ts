@@ -54,6 +54,11 @@ export class BlobCache {
     entries.push(added);
   }
 
+  resize(maxBytes: number): void {
+    this.maxBytes = maxBytes;
+    this.evict();
+  }
+
   clear(shelf: Shelf): void {
     for (const entry of shelf.values()) this.remove(entry);
   }

@@ -2,6 +2,7 @@
 
 import type { Store } from '../../engine/store.ts';
 import { type Env, monotonicMs, tickEnd } from '../../env/env.ts';
+import { budget } from '../../util/budget.ts';
 import type { JobContext, JobSpec } from '../../util/jobs.ts';
 import type { Sliced } from '../indexes/reading.ts';
 import { BlobCache } from './blob-cache.ts';
@@ -21,6 +22,9 @@ const IDLE_MS = 1_000;
 /** While the engine refuses writes, work in progress asks again this often. */
 const REFUSED_MS = 50;
 
+/** Terms are kept on the heap, most of which must stay free for requests. */
+const HEAP_SHARE = 0.125;
+
 export class SegmentUpkeep implements SegmentHost {
   readonly store: Store;
   readonly cache = new BlobCache();
@@ -32,6 +36,8 @@ export class SegmentUpkeep implements SegmentHost {
   private readonly running = new Set<JobSpec>();
   /** At least the memory of the tails that take writes. */
   private openBytes = 0;
+  /** The size of the cache without a loan. */
+  private ownBytes = this.cache.maxBytes;
 
   constructor(store: Store) {
     this.store = store;
@@ -43,8 +49,14 @@ export class SegmentUpkeep implements SegmentHost {
 
   /** Gives the cache this much memory, and a tail a quarter as much. */
   setMemory(bytes: number): void {
-    this.cache.maxBytes = bytes;
-    this.limits = { ...this.limits, tailBytes: Math.min(DEFAULT_SEGMENT_LIMITS.tailBytes, bytes / 4) };
+    this.ownBytes = Math.min(bytes, budget.heapBytes * HEAP_SHARE);
+    this.cache.resize(this.ownBytes);
+    this.limits = { ...this.limits, tailBytes: Math.min(DEFAULT_SEGMENT_LIMITS.tailBytes, this.ownBytes / 4) };
+  }
+
+  /** Lets the cache use this much more than its own memory, until the next call. */
+  setLoan(bytes: number): void {
+    this.cache.resize(Math.min(this.ownBytes + bytes, budget.heapBytes * HEAP_SHARE));
   }
 
   start(env: UpkeepEnv): void {

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BlobCache, type Shelf } from '../../../src/keyspace/segments/blob-cache.ts';
+import { IndexedNode } from './indexed-node.ts';
 
 /** Reads blobs, of which 1,000 fit, and returns the share of hits among the last 5,000 reads. */
 function hitRate(blobOf: (read: number) => number): number {
@@ -26,4 +27,15 @@ void test('a repeated scan of a little more than fits mostly hits', () => {
 void test('blobs that are no longer read give way to new ones', () => {
   const rate = hitRate((read) => (read % 800) + (read < 10_000 ? 0 : 800));
   assert.ok(rate > 0.98, `the hit rate is ${rate}`);
+});
+
+void test('the cache uses a loan, and gives it back at once', async () => {
+  const { upkeep } = (await IndexedNode.start(1)).indexes;
+  const shelf: Shelf = new Map();
+  upkeep.setMemory(1_050_000);
+  upkeep.setLoan(2_000_000);
+  for (let blob = 0; blob < 100; blob++) upkeep.cache.set(shelf, blob, { heldBytes: 100_000 });
+  assert.equal(shelf.size, 30);
+  upkeep.setLoan(0);
+  assert.equal(shelf.size, 10);
 });
