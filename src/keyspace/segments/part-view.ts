@@ -21,6 +21,7 @@ import {
 } from './docs.ts';
 import type { Deletions, Part } from './part.ts';
 import { hits, PostingReader } from './postings.ts';
+import { Segment } from './segment.ts';
 
 export class PartView {
   readonly part: Part;
@@ -153,6 +154,19 @@ export class PartView {
     return values;
   }
 
+  /**
+   * Like `numbers`, for the few columns that every search reads. If the documents may lie on most pages, one lookup of the
+   * whole column replaces one for each page.
+   */
+  *spreadNumbers(ofFile: number, docs: Docs): Sliced<Float64Array> {
+    const { part, reading } = this;
+    const isSpread = part instanceof Segment && docs.length * NUMBER_PAGE_DOCS >= part.size;
+    const column = isSpread ? yield* part.numberColumn(reading, ofFile) : undefined;
+    if (column === undefined) return yield* this.numbers(ofFile, docs);
+    reading.spendItems(docs.length);
+    return yield* reading.paced(valuesAt(column, docs));
+  }
+
   /** Returns the documents whose `keyHash` is in [least, end). */
   *withHashIn(docs: Docs, least: number, end: number): Sliced<Docs> {
     const kept = new Int32Array(docs.length);
@@ -239,6 +253,12 @@ export class PartView {
 
 function gather(page: Float64Array, docs: Docs, from: number, to: number, values: Float64Array): void {
   for (let i = from; i < to; i++) values[i] = page[(docs[i] as number) & (NUMBER_PAGE_DOCS - 1)] as number;
+}
+
+function valuesAt(column: Float64Array, docs: Docs): Float64Array {
+  const values = new Float64Array(docs.length);
+  for (let i = 0; i < docs.length; i++) values[i] = column[docs[i] as number] as number;
+  return values;
 }
 
 function addPostings(reader: PostingReader, docs: Docs, holders: DocUnion): void {

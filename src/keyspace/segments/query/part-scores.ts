@@ -8,11 +8,9 @@ import type { QueryNode, TextNode } from '../../../search/query.ts';
 import { FinalScorer, scorerOf, WordScorer } from '../../../search/scorers.ts';
 import type { Search, Statistics } from '../../../search/search.ts';
 import type { Sliced } from '../../indexes/reading.ts';
-import { file, NUMBER_PAGE_DOCS } from '../columns.ts';
+import { file } from '../columns.ts';
 import { type Docs, seek } from '../docs.ts';
 import { attributeOf, trait } from '../fields.ts';
-import type { PartView } from '../part-view.ts';
-import { Segment } from '../segment.ts';
 import { hits, type PostingReader } from '../postings.ts';
 import type { PartMatcher } from './part-matcher.ts';
 
@@ -33,7 +31,7 @@ export function* scoresOf(matcher: PartMatcher, scoring: Scoring, docs: Docs): S
     ? yield* view.numbers(file.SCORE, docs)
     : new Float64Array(docs.length).fill(search.definition.score);
   if (!search.isRanked) return scores;
-  const norms = yield* normsOf(view, scorerOf(search) === 'TFIDF' ? file.HIGHEST : file.LENGTH, docs);
+  const norms = yield* view.spreadNumbers(scorerOf(search) === 'TFIDF' ? file.HIGHEST : file.LENGTH, docs);
   finish(
     new FinalScorer(search),
     scores,
@@ -41,22 +39,6 @@ export function* scoresOf(matcher: PartMatcher, scoring: Scoring, docs: Docs): S
     norms,
   );
   return scores;
-}
-
-/** If the documents lie on most pages, one lookup of the whole column replaces one for each page. */
-function* normsOf(view: PartView, ofFile: number, docs: Docs): Sliced<Float64Array> {
-  const { part, reading } = view;
-  const isSpread = part instanceof Segment && docs.length * NUMBER_PAGE_DOCS >= part.size;
-  const column = isSpread ? yield* part.numberColumn(reading, ofFile) : undefined;
-  if (column === undefined) return yield* view.numbers(ofFile, docs);
-  reading.spendItems(docs.length);
-  return valuesAt(column, docs);
-}
-
-function valuesAt(column: Float64Array, docs: Docs): Float64Array {
-  const values = new Float64Array(docs.length);
-  for (let i = 0; i < docs.length; i++) values[i] = column[docs[i] as number] as number;
-  return values;
 }
 
 class ClauseScores {

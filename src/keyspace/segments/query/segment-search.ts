@@ -80,7 +80,7 @@ export class SegmentSearch {
     const { coverage } = this.snapshot;
     const live = yield* view.live(docs);
     if (live.length === 0 || coverage.usesAllSlots) return live;
-    const addresses = yield* view.numbers(file.ADDRESS, live);
+    const addresses = yield* view.spreadNumbers(file.ADDRESS, live);
     view.reading.spendItems(2 * live.length);
     return select(live, (place) => coverage.usesEntries(slotOfAddress(addresses[place] as number)));
   }
@@ -129,7 +129,7 @@ export function* collectFromSegments(
       continue;
     }
     if (request.buckets === undefined) collector.countMany(0, sure.length, 0);
-    else if (collector.isCounting) countAddresses(collector, yield* view.numbers(file.ADDRESS, sure));
+    else if (collector.isCounting) countAddresses(collector, yield* view.spreadNumbers(file.ADDRESS, sure));
     yield* fromRows(view, yield* new PartRanker(matcher, request, collector).rank(sure), true);
   }
 }
