@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import type { Column } from '../../src/search/column.ts';
 import { parseAggregation } from '../../src/search/aggregate/aggregate-parser.ts';
 import { ColumnPage } from '../../src/search/aggregate/column-page.ts';
 import { SLICE_ROWS } from '../../src/search/aggregate/limits.ts';
@@ -51,7 +52,12 @@ function run(
 
 function columnsOf(rows: readonly ResultRow[]): ColumnPage {
   const names = ['g', 'n'];
-  const columns = names.map((name) => rows.map(({ fields }) => fields.get(name) as Scalar));
+  const columns = names.map((name): Column => {
+    const all = rows.map(({ fields }) => fields.get(name) as Scalar);
+    if (all.every((value) => value === undefined || typeof value === 'number')) return Float64Array.from(all, Number);
+    const values = [...new Set(all)];
+    return { codes: Uint16Array.from(all, (value) => values.indexOf(value)), values };
+  });
   return new ColumnPage(
     names,
     columns,

@@ -15,6 +15,7 @@ import { cost, type Sliced } from './reading.ts';
 import { type SearchedStore, SnapshotSearch } from './snapshot-search.ts';
 import {
   ALL_HASHES,
+  bytesOfChunk,
   bytesOfTuples,
   type Chunk,
   chunksOf,
@@ -115,7 +116,7 @@ class TableFinder implements TableSink {
 
   add(chunk: Chunk, share: number): void {
     this.chunks.push(chunk);
-    this.grow(bytesOfTuples(chunk.addresses.length, [chunk.keys, ...chunk.columns]), share);
+    this.grow(bytesOfChunk(chunk), share);
   }
 
   private isWanted(key: ByteText): boolean {
@@ -124,7 +125,7 @@ class TableFinder implements TableSink {
 
   private addRow(key: ByteText, tuples: readonly Tuple[] = []): void {
     if (tuples.length === 0) return;
-    const bytes = bytesOfTuples(tuples.length, tuples) + tuples.length * bytesOfTuples(0, [[key]]);
+    const bytes = bytesOfTuples(key, tuples);
     if (bytes > this.request.maxBytes * MAX_SHARE_OF_KEY) throw new GivenUp(UNAVAILABLE);
     this.fromRows.push({ key, stamp: this.snapshot.stamp, tuples });
     this.grow(bytes, 1);

@@ -1,7 +1,8 @@
 /** A table: the tuples (search/projection.ts) of the matches whose keys have their `keyHash` in a range. */
 
 import type { ByteText } from '../../search/byte-text.ts';
-import type { Projection, Scalar, Tuple } from '../../search/projection.ts';
+import { bytesOfColumns, bytesOfValues, type Column, columnOf } from '../../search/column.ts';
+import type { Projection, Tuple } from '../../search/projection.ts';
 import { addressOf } from '../segments/columns.ts';
 import { slotOfKey } from './coverage.ts';
 import { keyHash } from './local-search.ts';
@@ -27,7 +28,7 @@ export interface Chunk {
   readonly stamps: Float64Array;
   /** Empty unless they were asked for. */
   readonly keys: readonly ByteText[];
-  readonly columns: readonly (readonly Scalar[])[];
+  readonly columns: readonly Column[];
 }
 
 export const CHUNK_TUPLES = 2048;
@@ -61,7 +62,7 @@ export function* chunksOf(read: readonly KeyTuples[]): Generator<Chunk> {
       addresses: new Float64Array(taken.map(({ address }) => address)),
       stamps: new Float64Array(taken.map(({ of }) => of.stamp)),
       keys: taken.map(({ of }) => of.key),
-      columns: taken[0]?.tuple.map((_, i) => taken.map(({ tuple }) => tuple[i])) ?? [],
+      columns: taken[0]?.tuple.map((_, i) => columnOf(taken.map(({ tuple }) => tuple[i]))) ?? [],
     };
   };
   for (const of of read) {
@@ -71,20 +72,17 @@ export function* chunksOf(read: readonly KeyTuples[]): Generator<Chunk> {
   if (rows.length > 0) yield take();
 }
 
-/** An address and a timestamp; an element of an array; a string besides its characters. */
+/** An address and a timestamp. */
 const TUPLE_BYTES = 16;
-const ELEMENT_BYTES = 9;
-const STRING_BYTES = 16;
 
-/** An estimate of the memory of these values, which is also at least their size in a message. */
-export function bytesOfTuples(count: number, lists: readonly (readonly Scalar[])[]): number {
-  let bytes = count * TUPLE_BYTES;
-  for (const list of lists) {
-    bytes += list.length * ELEMENT_BYTES;
-    for (let i = 0; i < list.length; i++) {
-      const value = list[i];
-      if (typeof value === 'string') bytes += STRING_BYTES + value.length;
-    }
-  }
+/** An estimate of its memory, which is also at least the size of its tuples in a message. */
+export function bytesOfChunk({ addresses, keys, columns }: Chunk): number {
+  return addresses.length * TUPLE_BYTES + bytesOfValues(keys) + bytesOfColumns(columns);
+}
+
+/** What the tuples of one key will add to `bytesOfChunk`. */
+export function bytesOfTuples(key: ByteText, tuples: readonly Tuple[]): number {
+  let bytes = tuples.length * (TUPLE_BYTES + bytesOfValues([key]));
+  for (const tuple of tuples) bytes += tuple.length * Uint16Array.BYTES_PER_ELEMENT + bytesOfValues(tuple);
   return bytes;
 }

@@ -1,5 +1,6 @@
 /** Finds and reads time series on behalf of one command. */
 
+import { valuesOf } from '../../search/column.ts';
 import type { Args } from '../../commands/args.ts';
 import type { Command } from '../../commands/command.ts';
 import { CommandError } from '../../commands/errors.ts';
@@ -52,7 +53,7 @@ export class Directory implements SeriesDirectory {
     const found: Labelled[] = [];
     const tuples = server.search.tuples(LABEL_INDEX, searchFor(filter), KEY_AND_LABELS);
     for (let chunk = yield* tuples.next(caller); chunk !== undefined; chunk = yield* tuples.next(caller)) {
-      const [keys = [], fields = []] = chunk.columns;
+      const [keys = [], fields = []] = chunk.columns.map(valuesOf);
       for (const [i, key] of keys.entries()) {
         const labels = decodeLabels(String(fields[i] ?? ''));
         if (satisfies(labels, filter)) found.push({ key: String(key), labels });

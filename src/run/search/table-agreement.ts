@@ -2,6 +2,8 @@
 
 import { keyHash } from '../../keyspace/indexes/local-search.ts';
 import type { Chunk } from '../../keyspace/indexes/table.ts';
+import type { Column } from '../../search/column.ts';
+import type { Scalar } from '../../search/projection.ts';
 import { budget, Pacer } from '../../util/budget.ts';
 
 /** The units in which tables are compared. */
@@ -67,6 +69,12 @@ export function* compareTables<U>(
   return { chunks, disputed };
 }
 
+const ABSENT_HASH = 0;
+const NULL_HASH = 1;
+
+/** Without it, the number 0 would have the hash of an absent value. */
+const NUMBER_SEED = 2;
+
 const double = new Float64Array(1);
 const halves = new Int32Array(double.buffer);
 
@@ -76,24 +84,44 @@ function mix(hash: number, word: number): number {
   return mixed ^ (mixed >>> 16);
 }
 
+function hashOfNumber(value: number): number {
+  double[0] = value;
+  return mix(mix(NUMBER_SEED, halves[0] as number), halves[1] as number);
+}
+
+function hashOf(value: Scalar): number {
+  if (typeof value === 'number') return hashOfNumber(value);
+  return typeof value === 'string' ? keyHash(value) | 0 : value === null ? NULL_HASH : ABSENT_HASH;
+}
+
+/** A value has the same hash in both forms of a column, since one replica may have read it from its row. */
+function mixColumn(hashes: Int32Array, column: Column): void {
+  if (column instanceof Float64Array) {
+    for (let place = 0; place < hashes.length; place++) {
+      const value = column[place] as number;
+      hashes[place] = mix(hashes[place] as number, Number.isNaN(value) ? ABSENT_HASH : hashOfNumber(value));
+    }
+    return;
+  }
+  const { codes } = column;
+  const ofCodes = column.values.map(hashOf);
+  for (let place = 0; place < hashes.length; place++)
+    hashes[place] = mix(hashes[place] as number, ofCodes[codes[place] as number] as number);
+}
+
 /** The timestamps are left out. Replicas with the same values may have indexed different writes of them. */
 function addDigests<U>(digests: Map<U, Digest>, table: number, chunk: Chunk, units: Units<U>): void {
   const { addresses, columns } = chunk;
   budget.spend(addresses.length * (columns.length + 1) * VALUE_COST);
+  const hashes = new Int32Array(addresses.length);
+  for (let place = 0; place < hashes.length; place++) hashes[place] = addresses[place] as number;
+  for (const column of columns) mixColumn(hashes, column);
   for (let place = 0; place < addresses.length; place++) {
-    let hash = (addresses[place] as number) | 0;
-    for (const column of columns) {
-      const value = column[place];
-      if (typeof value === 'number') {
-        double[0] = value;
-        hash = mix(mix(hash, halves[0] as number), halves[1] as number);
-      } else hash = mix(hash, typeof value === 'string' ? keyHash(value) | 0 : Number(value === null));
-    }
     const unit = units.of(chunk, place);
     let digest = digests.get(unit);
     if (digest === undefined) digests.set(unit, (digest = { table, count: 0, hash: 0, votes: 1 }));
     digest.count++;
-    digest.hash = (digest.hash + hash) | 0;
+    digest.hash = (digest.hash + (hashes[place] as number)) | 0;
   }
 }
 
@@ -101,10 +129,15 @@ function filtered({ addresses, stamps, columns }: Chunk, keeps: (place: number) 
   const places: number[] = [];
   for (let place = 0; place < addresses.length; place++) if (keeps(place)) places.push(place);
   budget.spend(addresses.length * (columns.length + 1) * VALUE_COST);
+  const kept = (numbers: ArrayLike<number>): number[] => places.map((place) => numbers[place] as number);
   return {
-    addresses: new Float64Array(places.map((place) => addresses[place] as number)),
-    stamps: new Float64Array(places.map((place) => stamps[place] as number)),
+    addresses: new Float64Array(kept(addresses)),
+    stamps: new Float64Array(kept(stamps)),
     keys: [],
-    columns: columns.map((column) => places.map((place) => column[place])),
+    columns: columns.map((column) =>
+      column instanceof Float64Array
+        ? new Float64Array(kept(column))
+        : { codes: new Uint16Array(kept(column.codes)), values: column.values },
+    ),
   };
 }

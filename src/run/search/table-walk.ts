@@ -22,6 +22,7 @@ import {
 import { inspectRow, stampOf } from '../../keyspace/indexes/view-document.ts';
 import { slotOfAddress } from '../../keyspace/segments/columns.ts';
 import type { ByteText } from '../../search/byte-text.ts';
+import { valuesOf } from '../../search/column.ts';
 import type { Projection } from '../../search/projection.ts';
 import type { Search } from '../../search/search.ts';
 import { budget } from '../../util/budget.ts';
@@ -176,8 +177,10 @@ function* compare<U>(answers: readonly TableAnswer[], units: Units<U>): Sliced<C
 
 /** Whether every tuple of terms in `others` is also in `chunks`. */
 function* includesAll(chunks: readonly Chunk[], others: readonly Chunk[]): Sliced<boolean> {
-  const namesOf = ({ columns: [words = [], selectors = []] }: Chunk): string[] =>
-    words.map((word, i) => `${selectors[i]} ${word}`);
+  const namesOf = ({ columns }: Chunk): string[] => {
+    const [words = [], selectors = []] = columns.map(valuesOf);
+    return words.map((word, i) => `${selectors[i]} ${word}`);
+  };
   const known = new Set<string>();
   for (const chunk of chunks) {
     for (const name of namesOf(chunk)) known.add(name);

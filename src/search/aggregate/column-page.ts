@@ -1,11 +1,8 @@
 /** A page of matches as an index stores them: by column. GROUPBY reads it as it is, and the other steps need its rows. */
 
 import type { ByteText } from '../byte-text.ts';
-import type { Scalar } from '../projection.ts';
+import { type Column, columnOf, valueAt, valuesOf } from '../column.ts';
 import type { ReadRow, ResultRow, Value } from './value.ts';
-
-/** Undefined where a row lacks the property. */
-type Column = readonly Scalar[];
 
 export class ColumnPage {
   readonly stamps: Float64Array;
@@ -20,8 +17,11 @@ export class ColumnPage {
 
   /** If several columns have the name, the last value that is present wins, as in a row. */
   column(name: ByteText): Column {
-    const [first = [], ...others] = this.columns.filter((_, i) => this.names[i] === name);
-    return others.reduce((old, next) => next.map((value, place) => (value === undefined ? old[place] : value)), first);
+    const named = this.columns.filter((_, i) => this.names[i] === name);
+    if (named.length === 0) return { codes: new Uint16Array(this.stamps.length), values: [undefined] };
+    return named.reduce((old, next) =>
+      columnOf(valuesOf(next).map((value, place) => (value === undefined ? valueAt(old, place) : value))),
+    );
   }
 
   rows(): ResultRow[] {
@@ -30,7 +30,7 @@ export class ColumnPage {
     for (let place = 0; place < stamps.length; place++) {
       const fields = new Map<ByteText, Value>();
       for (let i = 0; i < names.length; i++) {
-        const value = columns[i]?.[place];
+        const value = valueAt(columns[i] as Column, place);
         if (value !== undefined) fields.set(names[i] as ByteText, value);
       }
       rows.push({ fields, stamp: stamps[place] as number });
@@ -58,7 +58,7 @@ export class PageRow implements ReadRow {
 
   get(name: ByteText): Value | undefined {
     const { names, columns } = this;
-    for (let i = 0; i < names.length; i++) if (names[i] === name) return (columns[i] as Column)[this.place];
+    for (let i = 0; i < names.length; i++) if (names[i] === name) return valueAt(columns[i] as Column, this.place);
     names.push(name);
     columns.push(this.page.column(name));
     return this.get(name);

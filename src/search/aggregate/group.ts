@@ -3,6 +3,7 @@
 import { budget, type Pacer, work } from '../../util/budget.ts';
 import { Heap } from '../../util/heap.ts';
 import type { ByteText } from '../byte-text.ts';
+import { type Column, valueAt } from '../column.ts';
 import { cost } from '../limits.ts';
 import { ColumnPage, PageRow } from './column-page.ts';
 import type { Flow, StepContext } from './flow.ts';
@@ -76,7 +77,7 @@ function* addPage(step: GroupStep, groups: Groups, page: ColumnPage, context: St
   }
 }
 
-/** Appends the groups of further rows to `ofRows`, until the slice is over. */
+/** Appends the groups of further rows to `ofRows`, until the slice is over. Rows with the same code need one lookup. */
 function findGroups(
   step: GroupStep,
   groups: Groups,
@@ -87,9 +88,17 @@ function findGroups(
   const { stamps } = page;
   const columns = step.properties.map((property) => page.column(property));
   const values = columns.map((): Value => null);
+  const codes = columns.length === 1 && !(columns[0] instanceof Float64Array) ? columns[0]?.codes : undefined;
+  const ofCodes: (Group | undefined)[] = [];
   for (let place = ofRows.length; place < stamps.length && !pacer.isDue; place++) {
-    for (let i = 0; i < columns.length; i++) values[i] = columns[i]?.[place] ?? null;
-    const found = groupOf(step, groups, values, memory);
+    const code = codes?.[place];
+    let found = code === undefined ? undefined : ofCodes[code];
+    budget.spend(cost.POSITION);
+    if (found === undefined) {
+      for (let i = 0; i < columns.length; i++) values[i] = valueAt(columns[i] as Column, place) ?? null;
+      found = groupOf(step, groups, values, memory);
+      if (code !== undefined) ofCodes[code] = found;
+    }
     if ((stamps[place] as number) < found.stamp) found.stamp = stamps[place] as number;
     ofRows.push(found);
   }

@@ -1,6 +1,7 @@
 /** Bounds the memory of an aggregation. The sizes are estimates of what V8 uses. */
 
 import { bytesText } from '../../util/bytes.ts';
+import { bytesOfColumns } from '../column.ts';
 import { SearchError } from '../search-error.ts';
 import type { ColumnPage } from './column-page.ts';
 import { isList, type ResultRow, type Value } from './value.ts';
@@ -45,15 +46,8 @@ export function sizeOfRow({ fields }: ResultRow): number {
 }
 
 export function sizeOfPage({ columns, stamps }: ColumnPage): number {
-  let size = columns.length * stamps.length * ENTRY_BYTES;
   budget.spend(columns.length * stamps.length * cost.FOLDED_BYTE);
-  for (const column of columns) {
-    for (let i = 0; i < column.length; i++) {
-      const value = column[i];
-      if (typeof value === 'string') size += value.length;
-    }
-  }
-  return size;
+  return stamps.byteLength + bytesOfColumns(columns);
 }
 
 export class MemoryBudget {

@@ -5,6 +5,7 @@ import { CommandError } from '../../commands/errors.ts';
 import { DecimalReply, MapReply, type Reply } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
 import type { Index } from '../../run/search/search-service.ts';
+import { valuesOf } from '../../search/column.ts';
 import { ArgumentReader } from '../../search/argument-reader.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { compileSearch } from '../../search/compile.ts';
@@ -79,7 +80,7 @@ function* correct(call: Call, index: Index, options: SpellingOptions): Sliced<Co
     }));
     const tuples = service.tuples(index, everything, { kind: 'terms', selectors, isDistinct });
     for (let chunk = yield* tuples.next(call); chunk !== undefined; chunk = yield* tuples.next(call)) {
-      const [found = [], places = []] = chunk.columns;
+      const [found = [], places = []] = chunk.columns.map(valuesOf);
       for (const [i, word] of found.entries())
         check.addHolder(words[places[i] as number] as QueryWord, word as ByteText);
       yield undefined;

@@ -19,6 +19,7 @@ import { putEntryChanges } from '../../../src/keyspace/indexes/entries/terms-rec
 import { inspectRow } from '../../../src/keyspace/indexes/view-document.ts';
 import type { Keyspace } from '../../../src/keyspace/rows/keyspace.ts';
 import { Miss } from '../../../src/keyspace/rows/miss.ts';
+import { valueAt } from '../../../src/search/column.ts';
 import type { IndexDefinition } from '../../../src/search/definition.ts';
 import type { Document } from '../../../src/search/document.ts';
 import { matchDocument } from '../../../src/search/match.ts';
@@ -193,7 +194,7 @@ export function assertTable(chunks: readonly Chunk[], request: LocalTable, ofRow
     isWanted(key) ? tuples.map((tuple) => [key, ...tuple]) : [],
   );
   const actual = chunks.flatMap(({ keys, columns }) =>
-    keys.map((key, i) => [key, ...columns.map((column) => column[i])]),
+    keys.map((key, i) => [key, ...columns.map((column) => valueAt(column, i))]),
   );
   const plain = (tuples: Tuple[]): string[] =>
     projection.kind === 'terms' && projection.isDistinct

@@ -13,6 +13,7 @@ import type { QuerySource, Replicas } from '../../../src/run/search/query-run.ts
 import type { Caller } from '../../../src/run/search/search-service.ts';
 import { TableWalk } from '../../../src/run/search/table-walk.ts';
 import { untilLoaded } from '../../../src/run/search/waiting.ts';
+import { valueAt } from '../../../src/search/column.ts';
 import { compileSearch } from '../../../src/search/compile.ts';
 import { parseCreate } from '../../../src/search/create-parser.ts';
 import type { Projection } from '../../../src/search/projection.ts';
@@ -68,7 +69,8 @@ class Cluster {
     for (;;) {
       const chunk = inOneGo(walk.next({} as Caller));
       if (chunk === undefined) return tuples.sort();
-      for (const i of chunk.addresses.keys()) tuples.push(chunk.columns.map((column) => String(column[i])).join(' '));
+      for (const i of chunk.addresses.keys())
+        tuples.push(chunk.columns.map((column) => String(valueAt(column, i))).join(' '));
     }
   }
 

@@ -2,14 +2,9 @@
 
 import { conversionOf, KEY_PROPERTY, type LoadRequest } from '../../../search/aggregate/loads.ts';
 import type { ByteText } from '../../../search/byte-text.ts';
+import { type Column, columnOf } from '../../../search/column.ts';
 import { attributeNamed, type IndexDefinition } from '../../../search/definition.ts';
-import type {
-  Projection,
-  Scalar,
-  TermSelector,
-  TermsProjection,
-  ValuesProjection,
-} from '../../../search/projection.ts';
+import type { Projection, TermSelector, TermsProjection, ValuesProjection } from '../../../search/projection.ts';
 import { cost, type Sliced } from '../../indexes/reading.ts';
 import { type Chunk, CHUNK_TUPLES, type TableRequest } from '../../indexes/table.ts';
 import type { Decoded } from '../blob-cache.ts';
@@ -19,9 +14,9 @@ import { difference, type Docs, DocUnion, seek } from '../docs.ts';
 import { fieldOf, IRREGULAR, withoutField } from '../fields.ts';
 import type { PartView } from '../part-view.ts';
 import { Segment } from '../segment.ts';
+import { CellCoder } from './cell-coder.ts';
 import { bytesToRemember, fieldsOf, isCut, termsLike } from './expansion.ts';
 import type { PartMatcher } from './part-matcher.ts';
-import { TextPool } from './text-pool.ts';
 
 /** Whether the segments of this definition have the values of the projection. */
 export function isProjectable(definition: IndexDefinition, projection: Projection): boolean {
@@ -65,7 +60,7 @@ function* projectValues({ view }: PartMatcher, docs: Docs, { loads }: ValuesProj
   const step = Math.ceil(CHUNK_TUPLES / Math.max(1, loads.length / 4));
   for (let from = 0; from < regular.length; from += step) {
     const some = regular.subarray(from, from + step);
-    const columns: Scalar[][] = [];
+    const columns: Column[] = [];
     for (const read of readers) columns.push(yield* read(some));
     const stamps = yield* view.numbers(file.STAMP, some);
     sink.add({ ...(yield* identify(view, some, sink)), stamps, columns }, (from + some.length) / regular.length);
@@ -77,30 +72,24 @@ function* identify(view: PartView, docs: Docs, { request }: TableSink): Sliced<P
   return { addresses: yield* view.numbers(file.ADDRESS, docs), keys: request.withKeys ? yield* view.keys(docs) : [] };
 }
 
-function readerOf(view: PartView, { source, isExplicit }: LoadRequest): (docs: Docs) => Sliced<Scalar[]> {
-  if (source === KEY_PROPERTY) return (docs) => view.keys(docs);
+function readerOf(view: PartView, { source, isExplicit }: LoadRequest): (docs: Docs) => Sliced<Column> {
+  if (source === KEY_PROPERTY) {
+    return function* (docs) {
+      return columnOf(yield* view.keys(docs));
+    };
+  }
   const { definition } = view.part;
   const position = attributeNamed(definition, source);
   const attribute = definition.attributes[position];
-  if (attribute?.type === 'NUMERIC') {
-    return function* (docs) {
-      return presentOf(yield* view.numbers(valueFile(position), docs));
-    };
-  }
-  const pool = new TextPool(conversionOf(definition.on === 'hash' ? attribute : undefined, isExplicit));
+  if (attribute?.type === 'NUMERIC') return (docs) => view.numbers(valueFile(position), docs);
+  const convert = conversionOf(definition.on === 'hash' ? attribute : undefined, isExplicit);
   return function* (docs) {
-    const values: Scalar[] = [];
-    yield* view.cells(cellColumnOf(definition, position), docs, (_, bytes, start, end) => {
-      values.push(start === end ? undefined : pool.valueAt(bytes, start + 1, end));
-    });
-    return values;
+    const coder = new CellCoder(docs.length, convert);
+    yield* view.cells(cellColumnOf(definition, position), docs, (place, bytes, start, end) =>
+      coder.set(place, bytes, start, end),
+    );
+    return coder.column;
   };
-}
-
-function presentOf(numbers: Float64Array): Scalar[] {
-  const values: Scalar[] = [];
-  for (let i = 0; i < numbers.length; i++) values.push(Number.isNaN(numbers[i]) ? undefined : numbers[i]);
-  return values;
 }
 
 interface Word {
@@ -206,6 +195,6 @@ function* chunkOf(view: PartView, found: readonly Occurrence[], sink: TableSink)
     addresses: new Float64Array(places.map((place) => addresses[place] as number)),
     stamps: new Float64Array(found.length),
     keys: keys.length === 0 ? keys : places.map((place) => keys[place] as ByteText),
-    columns: [found.map(({ word }) => word), found.map(({ selector }) => selector)],
+    columns: [found.map(({ word }) => word), found.map(({ selector }) => selector)].map(columnOf),
   };
 }

@@ -7,8 +7,9 @@
  *          u8 1, too large: u32 parts
  *          u8 2, unavailable
  * chunk    u32 n | n f64 addresses | n f64 timestamps | u32 keys, each: text | u32 columns
- * column   n u16 codes | u32 distinct texts, each: text | u32 numbers | their f64
- * code     0: absent; 1: null; 2: the next number; 3 + i: the ith text
+ * column   u8 0 | n f64
+ *          u8 1 | n u16 codes | u32 values
+ * value    u8 0, absent; u8 1, null; u8 2 | f64; u8 3 | text
  * ```
  */
 
@@ -16,10 +17,12 @@ import { type ByteReader, type ByteWriter, DamagedError } from '../../../cluster
 import type { Chunk, TableAnswer } from '../../../keyspace/indexes/table.ts';
 import { bytesIn } from '../../../keyspace/segments/coding.ts';
 import type { ByteText } from '../../../search/byte-text.ts';
+import type { Column } from '../../../search/column.ts';
 import type { Scalar } from '../../../search/projection.ts';
 
 const KINDS = ['table', 'too-large', 'unavailable'] as const;
-const code = { ABSENT: 0, NULL: 1, NUMBER: 2, FIRST_TEXT: 3 } as const;
+const columnForm = { NUMBERS: 0, CODED: 1 } as const;
+const valueKind = { ABSENT: 0, NULL: 1, NUMBER: 2, TEXT: 3 } as const;
 
 export function writeTable(writer: ByteWriter, answer: TableAnswer): ByteWriter {
   writer.u8(KINDS.indexOf(answer.kind));
@@ -39,23 +42,17 @@ function writeTexts(writer: ByteWriter, texts: readonly ByteText[]): ByteWriter 
   return writer;
 }
 
-function writeColumn(writer: ByteWriter, column: readonly Scalar[]): void {
-  const codes = new Uint16Array(column.length);
-  const texts = new Map<ByteText, number>();
-  const numbers: number[] = [];
-  for (let i = 0; i < column.length; i++) {
-    const value = column[i];
-    if (typeof value === 'string') {
-      let known = texts.get(value);
-      if (known === undefined) texts.set(value, (known = code.FIRST_TEXT + texts.size));
-      codes[i] = known;
-    } else if (typeof value === 'number') {
-      codes[i] = code.NUMBER;
-      numbers.push(value);
-    } else codes[i] = value === null ? code.NULL : code.ABSENT;
+function writeColumn(writer: ByteWriter, column: Column): void {
+  if (column instanceof Float64Array) {
+    writer.u8(columnForm.NUMBERS).raw(bytesIn(column));
+    return;
   }
-  writeTexts(writer.raw(bytesIn(codes)), [...texts.keys()]);
-  writer.u32(numbers.length).raw(bytesIn(new Float64Array(numbers)));
+  writer.u8(columnForm.CODED).raw(bytesIn(column.codes)).u32(column.values.length);
+  for (const value of column.values) {
+    if (typeof value === 'string') writer.u8(valueKind.TEXT).name(value);
+    else if (typeof value === 'number') writer.u8(valueKind.NUMBER).f64(value);
+    else writer.u8(value === null ? valueKind.NULL : valueKind.ABSENT);
+  }
 }
 
 /** Throws `DamagedError`. */
@@ -90,12 +87,18 @@ function readChunk(reader: ByteReader): Chunk {
   };
 }
 
-function readColumn(reader: ByteReader, size: number): Scalar[] {
+function readColumn(reader: ByteReader, size: number): Column {
+  const form = reader.u8();
+  if (form === columnForm.NUMBERS) return readDoubles(reader, size);
+  if (form !== columnForm.CODED) throw new DamagedError('SEARCH answer has a column of an unknown form');
   const codes = new Uint16Array(new Uint8Array(reader.raw(size * Uint16Array.BYTES_PER_ELEMENT)).buffer);
-  const byCode: Scalar[] = [undefined, null, undefined, ...readTexts(reader)];
-  const numbers = readDoubles(reader, reader.u32());
-  const column: Scalar[] = [];
-  for (let i = 0, next = 0; i < size; i++)
-    column.push(codes[i] === code.NUMBER ? numbers[next++] : byCode[codes[i] as number]);
-  return column;
+  return { codes, values: readList(reader, () => readValue(reader)) };
+}
+
+function readValue(reader: ByteReader): Scalar {
+  const kind = reader.u8();
+  if (kind > valueKind.TEXT) throw new DamagedError('SEARCH answer has a value of an unknown kind');
+  if (kind === valueKind.TEXT) return reader.name();
+  if (kind === valueKind.NUMBER) return reader.f64();
+  return kind === valueKind.NULL ? null : undefined;
 }
