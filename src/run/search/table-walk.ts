@@ -113,8 +113,8 @@ export class TableWalk implements Tuples {
   }
 
   /**
-   * A replica names one key for each distinct tuple. If that key turns out to be stale, another may still have the tuple, so
-   * the tuples of all keys are needed after all.
+   * A replica names one key for each distinct tuple. That key is read unless the replicas agree on some key with the tuple.
+   * If it turns out to be stale, another may still have the tuple, so the tuples of all keys are needed after all.
    */
   private *confirmDistinct(
     source: QuerySource,
@@ -124,10 +124,11 @@ export class TableWalk implements Tuples {
   ): Sliced<Compared<ByteText> | Refusal> {
     const found = yield* compare(yield* replicas.tables({ ...request, withKeys: true }), byKey(replicas));
     if (found.kind !== 'compared' || found.disputed.length === 0) return found;
-    const keys = keysToRead(found);
+    const keys = keysToRead({ ...found, disputed: yield* keysOfUnconfirmed(found.chunks, found.offered) });
     if (keys.length <= MAX_READ_KEYS) {
       const chunks = [...found.chunks, ...(yield* this.read(source, keys))];
-      if (yield* includesAll(chunks, found.offered)) return { ...found, chunks, disputed: [], locked: [] };
+      const unconfirmed = yield* keysOfUnconfirmed(chunks, found.offered);
+      if (unconfirmed.length === 0) return { ...found, chunks, disputed: [], locked: [] };
     }
     return yield* settle(replicas, { ...request, projection: whole });
   }
@@ -175,8 +176,8 @@ function* compare<U>(answers: readonly TableAnswer[], units: Units<U>): Sliced<C
   };
 }
 
-/** Whether every tuple of terms in `others` is also in `chunks`. */
-function* includesAll(chunks: readonly Chunk[], others: readonly Chunk[]): Sliced<boolean> {
+/** Returns the keys of the offered tuples of terms that are not in `chunks`. */
+function* keysOfUnconfirmed(chunks: readonly Chunk[], offered: readonly Chunk[]): Sliced<ByteText[]> {
   const namesOf = ({ columns }: Chunk): string[] => {
     const [words = [], selectors = []] = columns.map(valuesOf);
     return words.map((word, i) => `${selectors[i]} ${word}`);
@@ -186,9 +187,11 @@ function* includesAll(chunks: readonly Chunk[], others: readonly Chunk[]): Slice
     for (const name of namesOf(chunk)) known.add(name);
     yield undefined;
   }
-  for (const chunk of others) {
-    if (!namesOf(chunk).every((name) => known.has(name))) return false;
+  const keys: ByteText[] = [];
+  for (const chunk of offered) {
+    for (const [place, name] of namesOf(chunk).entries())
+      if (!known.has(name)) keys.push(chunk.keys[place] as ByteText);
     yield undefined;
   }
-  return true;
+  return keys;
 }

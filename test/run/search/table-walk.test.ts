@@ -62,6 +62,14 @@ class Cluster {
       await node.run(...command.split(' '));
   }
 
+  /** The first replica then has its documents in the order of their slots. */
+  async rebuildFirst(): Promise<void> {
+    const node = this.replicas[0] as IndexedNode;
+    node.indexes.follow([]);
+    node.indexes.follow([{ id: 'id', definition }]);
+    await node.untilBuilt();
+  }
+
   tuples(projection: Projection): string[] {
     const walk = new TableWalk(() => this.source(), search, projection, true);
     const tuples: string[] = [];
@@ -165,4 +173,20 @@ void test('a tag is found although the keys that the replicas name for it are st
   );
   await cluster.write('DEL k1 k3', [1]);
   assert.deepEqual(tags(), ['red 0']);
+});
+
+void test('replicas that have indexed the same writes in different orders name the same key for a tag', async () => {
+  const cluster = await Cluster.start();
+  for (let i = 0; i < 12; i++) await cluster.write(`HSET k${i} color red`);
+  await cluster.rebuildFirst();
+  assert.deepEqual([cluster.tuples(TAGS), cluster.readKeys], [['red 0'], []]);
+});
+
+void test('a disputed key is not read for a tag that another key confirms', async () => {
+  const cluster = await Cluster.start();
+  // The dictionary cuts this tag short, so both replicas send all tags of its key.
+  const long = 'x'.repeat(300);
+  await cluster.write('HSET disputed color red', [0]);
+  await cluster.write(`HSET agreed color red,${long}`);
+  assert.deepEqual([cluster.tuples(TAGS), cluster.readKeys], [['red 0', `${long} 0`], []]);
 });

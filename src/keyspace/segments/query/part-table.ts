@@ -10,9 +10,9 @@ import { type Chunk, CHUNK_TUPLES, type TableRequest } from '../../indexes/table
 import type { Decoded } from '../blob-cache.ts';
 import { cellColumnOf, file, isStored, valueFile } from '../columns.ts';
 import type { TermEntry } from '../dictionary.ts';
-import { difference, type Docs, DocUnion, seek } from '../docs.ts';
+import { difference, type Docs, DocUnion, seek, selectRange } from '../docs.ts';
 import { fieldOf, IRREGULAR, withoutField } from '../fields.ts';
-import type { PartView } from '../part-view.ts';
+import { leastOf, type PartView } from '../part-view.ts';
 import { Segment } from '../segment.ts';
 import { CellCoder } from './cell-coder.ts';
 import { bytesToRemember, fieldsOf, isCut, termsLike } from './expansion.ts';
@@ -133,12 +133,33 @@ function* select(view: PartView, { attributes, pattern }: TermSelector): Sliced<
   return { words: [...words.values()], cut, heldBytes };
 }
 
-function* firstHolder(view: PartView, entries: readonly TermEntry[], docs: Docs): Sliced<number> {
+/** Replicas index concurrent writes in different orders. Up to this many holders, this close to the first, count as such. */
+const CONCURRENT_HOLDERS = 16;
+const CONCURRENT_DOCS = 1024;
+
+/** Returns the oldest of the first holders. Other replicas are likely to choose the same key, which then need not be read. */
+function* witnessOf(view: PartView, entries: readonly TermEntry[], docs: Docs): Sliced<number> {
   for (const entry of entries) {
     const reader = yield* view.postings(entry);
-    if (reader.next(docs)) return docs[reader.place] as number;
+    if (!reader.next(docs)) continue;
+    const first = docs[reader.place] as number;
+    const holders = [first];
+    while (holders.length < CONCURRENT_HOLDERS && reader.next(docs)) {
+      const doc = docs[reader.place] as number;
+      if (doc - first > CONCURRENT_DOCS) break;
+      holders.push(doc);
+    }
+    return holders.length === 1 ? first : yield* oldestOf(view, new Int32Array(holders));
   }
   return NO_WITNESS;
+}
+
+/** Of documents with the same timestamp, it returns the one with the least address. */
+function* oldestOf(view: PartView, docs: Docs): Sliced<number> {
+  const stamps = yield* view.numbers(file.STAMP, docs);
+  const oldest = selectRange(docs, stamps, -Infinity, leastOf(stamps));
+  const addresses = yield* view.numbers(file.ADDRESS, oldest);
+  return oldest[addresses.indexOf(leastOf(addresses))] as number;
 }
 
 interface Occurrence {
@@ -173,7 +194,7 @@ function* projectTerms(
       done++;
       if (seen.has(word)) continue;
       if (isDistinct && sure[seek(sure, 0, each.witness)] !== each.witness)
-        each.witness = yield* firstHolder(view, entries, sure);
+        each.witness = yield* witnessOf(view, entries, sure);
       if (isDistinct && each.witness === NO_WITNESS) continue;
       for (const doc of isDistinct ? [each.witness] : yield* matcher.holdersOf(entries, sure)) {
         if (isDistinct) seen.add(word);
