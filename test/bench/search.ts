@@ -115,6 +115,7 @@ async function queries(peer: SearchPeer, report: Report, documents: number): Pro
   report('another client during the backfill: p50 / p99 ms', latencyText(during));
   report('another client during the backfill: longest, ms', fixed(during.maxMs, 1));
   await peer.untilQuiet();
+  await peer.untilSettled();
   const all = queriesOver(documents);
   for (const query of all)
     if (peer.isKvorum || query.isInKvrocks === true) await measureQuery(peer, report, 'docs', query);
