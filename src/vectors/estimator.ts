@@ -10,6 +10,7 @@
  */
 
 import { budget } from '../util/budget.ts';
+import { loadBitset } from './bitsets.ts';
 import type { Centroids } from './centroids.ts';
 import { codeBytesOf, type Codes } from './codes.ts';
 import { innerProduct, squaredLength } from './exact.ts';
@@ -40,7 +41,7 @@ export interface EstimatorOptions {
   readonly point: Float32Array;
   /** A bound is this many standard deviations below the estimate. */
   readonly deviations: number;
-  /** A bitset of the ids that are wanted, or undefined if all are. */
+  /** A bitset of the ids that are wanted, or undefined if all are. It has a bit for every id. */
   readonly wanted: Int32Array | undefined;
 }
 
@@ -59,8 +60,8 @@ export class Estimator {
     this.length = Math.sqrt(squaredLength(options.point));
   }
 
-  /** Returns the numbers of the partitions, the most promising one first. */
-  order(centroids: Centroids, radii: Float32Array): number[] {
+  /** Returns a rank for each partition. The least is the most promising. They are valid until the next call of a kernel. */
+  ranks(centroids: Centroids, radii: Float32Array): Float32Array {
     const { metric, point } = this.options;
     const reach = (BEST_DEVIATIONS * this.length) / Math.sqrt(point.length);
     const ranks =
@@ -68,7 +69,7 @@ export class Estimator {
         ? radii.map((radius, i) => -innerProduct(point, centroids.at(i)) - reach * radius)
         : centroids.distancesTo(point);
     budget.spend(centroids.count * (200 + (metric === 'IP' ? point.length : 0)));
-    return [...ranks.keys()].sort((a, b) => (ranks[a] as number) - (ranks[b] as number));
+    return ranks;
   }
 
   /** Adds the wanted points whose bounds are at most `limit` to `found`. Returns how many are wanted. */
@@ -120,19 +121,14 @@ let everyPlace = new Int32Array(0);
 
 /** Stores the places of the wanted ids, and returns their number. */
 function selectPlaces(ids: Int32Array, wanted: Int32Array | undefined): number {
-  const { integers } = kernels();
-  if (wanted === undefined) {
+  const { integers, select } = kernels();
+  if (wanted === undefined || ids.length === 0) {
     if (everyPlace.length < ids.length) everyPlace = ids.map((_, place) => place);
     integers.set(everyPlace, PLACES >> 2);
     return ids.length;
   }
-  let count = 0;
-  for (let place = 0; place < ids.length; place++) {
-    const id = ids[place] as number;
-    integers[(PLACES >> 2) + count] = place;
-    count += ((wanted[id >>> 5] as number) >> id) & 1;
-  }
-  return count;
+  integers.set(ids, memoryArea.FIRST >> 2);
+  return (select(memoryArea.FIRST, ids.length, loadBitset(wanted), PLACES) - PLACES) >> 2;
 }
 
 /** Copies at least the selected codes to their places in the first area. */

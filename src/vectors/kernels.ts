@@ -11,6 +11,7 @@ interface Exports {
   readonly distances: (point: number, others: number, bytes: number, count: number, to: number) => void;
   readonly subtract: (point: number, other: number, bytes: number, weight: number) => number;
   readonly toPlanes: (point: number, bytes: number, scale: number, to: number) => void;
+  readonly select: (ids: number, count: number, bits: number, to: number) => number;
   readonly estimate: (
     planes: number,
     words: number,
@@ -39,12 +40,16 @@ export interface Kernels extends Exports {
 
 export const MAX_ELEMENTS = 65_536;
 export const MAX_CENTROID_BYTES = 2 * 2 ** 20;
+export const BITSET_AREA_BYTES = 2 ** 20;
 
 /** The surplus holds padding, and keeps the areas from competing for the same sets of the processor's cache. */
 const AREA_BYTES = 8 * MAX_ELEMENTS + 832;
 const areaAt = (number: number): number => 64 + number * AREA_BYTES;
 
-/** Addresses. `QUERY` belongs to exact.ts and `CENTROIDS` to centroids.ts. Any call may overwrite the others. */
+/**
+ * Addresses. `QUERY` belongs to exact.ts, `CENTROIDS` to centroids.ts and `BITSETS` to bitsets.ts. Any call may overwrite
+ * the others.
+ */
 export const memoryArea = {
   FIRST: areaAt(0),
   SECOND: areaAt(1),
@@ -52,6 +57,7 @@ export const memoryArea = {
   RESULTS: areaAt(3),
   QUERY: areaAt(4),
   CENTROIDS: areaAt(5),
+  BITSETS: areaAt(5) + MAX_CENTROID_BYTES,
 } as const;
 
 let instance: Kernels | undefined;

@@ -3,7 +3,7 @@
 ;; Arrays are passed as addresses. A point is an array of f32 whose length is a multiple of 64, and $bytes is its size.
 ;; A function with a second result stores it as an f64 at address 0. Every processor computes the same bits.
 (module
-  (memory (export "memory") 80 80)
+  (memory (export "memory") 96 96)
 
   ;; Converts f32 to f64. It may convert up to three elements too many.
   (func (export "widen") (param $from i32) (param $to i32) (param $count i32)
@@ -135,6 +135,20 @@
       (local.set $to
         (i32.add (local.get $to) (select (i32.const 2) (i32.const 26) (i32.and (local.get $bytes) (i32.const 255)))))
       (br_if $elements (local.get $bytes))))
+
+  ;; Stores the places of those of $count ids that are in a bitset. Returns where they end.
+  (func (export "select") (param $ids i32) (param $count i32) (param $bits i32) (param $to i32) (result i32)
+    (local $place i32) (local $id i32)
+    (loop $eachId
+      (local.set $id (i32.load (i32.add (local.get $ids) (i32.shl (local.get $place) (i32.const 2)))))
+      (i32.load8_u (i32.add (local.get $bits) (i32.shr_u (local.get $id) (i32.const 3))))
+      (i32.shr_u (i32.and (local.get $id) (i32.const 7)))
+      (if (i32.and (i32.const 1))
+        (then
+          (i32.store (local.get $to) (local.get $place))
+          (local.set $to (i32.add (local.get $to) (i32.const 4)))))
+      (br_if $eachId (i32.lt_u (local.tee $place (i32.add (local.get $place) (i32.const 1))) (local.get $count))))
+    (local.get $to))
 
   ;; Takes the places of $count codes (codes.ts). A code's mismatches are its Hamming distances to the four planes, with
   ;; the weights 8, 4, 2 and 1. Its value is $perOffset * offset + factor * ($perFactor + $perMismatch * mismatches).

@@ -6,11 +6,12 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { loadBitset } from '../../src/vectors/bitsets.ts';
 import { kMeans } from '../../src/vectors/centroids.ts';
 import { CodeList, decodeList } from '../../src/vectors/codes.ts';
 import { type Bounded, Estimator } from '../../src/vectors/estimator.ts';
 import { cosine, type Floats, innerProduct, squaredDistance } from '../../src/vectors/exact.ts';
-import { MAX_ELEMENTS } from '../../src/vectors/kernels.ts';
+import { BITSET_AREA_BYTES, kernels, MAX_ELEMENTS } from '../../src/vectors/kernels.ts';
 import { type Metric, toPoint, widthOf } from '../../src/vectors/points.ts';
 import { Prng } from '../sim/prng.ts';
 
@@ -112,4 +113,13 @@ test('k-means finds two clusters even if it starts within one', () => {
   let step = training.next();
   while (step.done !== true) step = training.next();
   assert.deepEqual(new Set(step.value.elements), new Set([2, 102]));
+});
+
+test('a bitset is loaded again after those of other searches have displaced it', () => {
+  const bitsets = Array.from({ length: 7 }, (_, i) => new Int32Array(BITSET_AREA_BYTES / 16).fill(i + 1));
+  for (let i = 0; i < 50; i++) {
+    const bits = random.pick(bitsets);
+    const at = loadBitset(bits) / 4;
+    assert.deepEqual(kernels().integers.subarray(at, at + bits.length), bits);
+  }
 });

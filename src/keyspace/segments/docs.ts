@@ -84,9 +84,21 @@ export function hasBit(bits: Int32Array, doc: number): boolean {
 
 export function withoutBits(docs: Docs, bits: Int32Array): Docs {
   if (bits.length === 0 || docs.length === 0) return docs;
+  if (docs[docs.length - 1] === docs.length - 1) return allWithout(docs.length, bits);
   const kept = new Int32Array(docs.length);
   let count = 0;
   for (let i = 0; i < docs.length; i++) if (!hasBit(bits, docs[i] as number)) kept[count++] = docs[i] as number;
+  return kept.subarray(0, count);
+}
+
+/** It passes the bitset word by word, which is faster than testing each number. */
+function allWithout(size: number, bits: Int32Array): Docs {
+  const kept = new Int32Array(size);
+  let count = 0;
+  for (let doc = 0, i = 0; doc < size; i++) {
+    const word = i < bits.length ? (bits[i] as number) : 0;
+    for (const end = Math.min(size, doc + 32); doc < end; doc++) if (((word >> doc) & 1) === 0) kept[count++] = doc;
+  }
   return kept.subarray(0, count);
 }
 

@@ -199,6 +199,29 @@ test('the effort of the query, or else of the index, trades reads for recall', a
   assert.ok(few < more / 2 && more < 400, `reads of ${reads.join(', ')}`);
 });
 
+test('recall is high with more segments than are searched at once', async () => {
+  const index = await open({ dimensions: 48 });
+  index.node.limitSegments({ tailChanges: 60, maxDocuments: 60 });
+  await index.fill(2_130, noise);
+  assert.equal(index.node.indexes.upkeep.counts.merges, 0);
+  for (const filter of ['*', '@n:[0 49]']) assertHigh(await index.recall(noise, { filter }), filter);
+});
+
+test('a segment whose codes leave too many candidates is searched exactly, without its deleted documents', async () => {
+  const index = await open({ dimensions: 2, isJson: true });
+  for (let i = 0; i < 500; i++) {
+    const v = i < 250 ? Array.from({ length: 150 }, () => [1, 1]) : [[i - 250, 0]];
+    await index.node.run('JSON.SET', `doc:${i}`, '$', JSON.stringify({ v }));
+    await index.node.untilBuilt();
+  }
+  await index.node.run('DEL', 'doc:0');
+  const found = await index.approximate([1, 0.25], { count: 3 });
+  assert.deepEqual(
+    found.map(({ key }) => key),
+    ['doc:251', 'doc:1', 'doc:10'],
+  );
+});
+
 test('a JSON document with many vectors counts once, by its nearest', async () => {
   const index = await open({ dimensions: 48, isJson: true });
   for (let i = 0; i < 500; i++) {

@@ -66,8 +66,8 @@ export const queryMutants = {
   },
   losesNeighbours: {
     why: 'a search of partitions drops the documents that it has measured',
-    file: 'keyspace/segments/nearest.js',
-    find: 'if (distance <= this.limit)',
+    file: 'keyspace/segments/probe.js',
+    find: 'if (distance <= limit)',
     replace: 'if (false)',
     seed: 1,
   },

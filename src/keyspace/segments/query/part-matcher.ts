@@ -17,7 +17,7 @@ import { valueFile } from '../columns.ts';
 import type { TermEntry } from '../dictionary.ts';
 import { difference, type Docs, DocUnion, NO_DOCS, select, selectRange } from '../docs.ts';
 import { fieldOf, trait } from '../fields.ts';
-import { distancesIn } from '../nearest.ts';
+import { distancesIn } from '../distances.ts';
 import type { PartView } from '../part-view.ts';
 import { expand, isCut, termsInRange } from './expansion.ts';
 import { PositionLists } from './position-lists.ts';

@@ -13,8 +13,9 @@ import { cost, type Sliced } from '../../indexes/reading.ts';
 import { cellColumnOf, isStored, KEY_COLUMN, valueFile } from '../columns.ts';
 import { difference, type Docs, DocUnion, NO_DOCS, select } from '../docs.ts';
 import { fieldOf, IRREGULAR, KEY_FIELD, trait } from '../fields.ts';
-import { distancesIn, nearestIn } from '../nearest.ts';
+import { distancesIn } from '../distances.ts';
 import type { PartView } from '../part-view.ts';
+import type { NearestRanker } from './nearest-ranker.ts';
 import type { PartMatcher } from './part-matcher.ts';
 import { scoresOf } from './part-scores.ts';
 import { boundsOf, reaching } from './score-bounds.ts';
@@ -29,11 +30,11 @@ const NUMBERS_PER_TERM = 16;
 
 export class PartRanker {
   private readonly matcher: PartMatcher;
-  private readonly view: PartView;
+  readonly view: PartView;
   private readonly request: LocalSearch;
   private readonly collector: MatchCollector;
   /** How many of the first matches the collector may want. */
-  private readonly wanted: number;
+  readonly wanted: number;
 
   constructor(matcher: PartMatcher, request: LocalSearch, collector: MatchCollector) {
     this.matcher = matcher;
@@ -43,9 +44,9 @@ export class PartRanker {
     this.wanted = request.after === undefined ? request.limit + 1 : Infinity;
   }
 
-  /** Returns the documents that it has left out because only their rows have their sort values. */
-  *rank(docs: Docs): Sliced<Docs> {
-    const { order, nearest, root } = this.request.search;
+  /** Returns the documents that it has left out because only their rows have their sort values. KNN needs `nearest`. */
+  *rank(docs: Docs, nearest: NearestRanker | undefined): Sliced<Docs> {
+    const { order, root } = this.request.search;
     if (docs.length === 0) return docs;
     // Without a page, any match shows that there are more.
     if (this.wanted === 1) yield* this.byKey(docs.subarray(0, 1), null);
@@ -56,12 +57,7 @@ export class PartRanker {
       const range = requiredVectorRange(root);
       if (range?.distanceName !== order.name) return docs;
       yield* this.byNumbers(docs, yield* distancesIn(this.view, docs, range));
-    } else {
-      const last = this.collector.last?.sortValue;
-      const within = typeof last === 'number' ? last : Infinity;
-      const found = yield* nearestIn(this.view, docs, nearest, { count: this.wanted, within });
-      yield* this.byNumbers(found.docs, found.distances);
-    }
+    } else yield* nearest.add(this, docs);
     return NO_DOCS;
   }
 
@@ -134,7 +130,7 @@ export class PartRanker {
   }
 
   /** NaN stands for no value. */
-  private *byNumbers(docs: Docs, values: Float64Array): Sliced<void> {
+  *byNumbers(docs: Docs, values: Float64Array): Sliced<void> {
     const { collector, wanted } = this;
     const sign = this.request.search.order.isDescending ? -1 : 1;
     for (let from = 0; from < docs.length; from += LONGEST_RUN) {

@@ -15,6 +15,7 @@ import { difference, type Docs, DocUnion, NO_DOCS, select } from '../docs.ts';
 import { fieldOf, HIDDEN_TERM, trait } from '../fields.ts';
 import type { PartView } from '../part-view.ts';
 import { type SegmentSet, serialOf } from '../segment-set.ts';
+import { NearestRanker } from './nearest-ranker.ts';
 import { PartMatcher } from './part-matcher.ts';
 import { PartRanker } from './part-ranker.ts';
 
@@ -118,6 +119,7 @@ export function* collectFromSegments(
       if (!isCounted) collector.count(key, slot);
       collector.rank(key, match.sortValue);
     });
+  const nearest = request.search.nearest && new NearestRanker(request.search.nearest, collector);
   // Documents are counted without their keys, so the watched ones are read instead.
   if (collector.isCounting) snapshot.coverage.distrust(request.watched ?? []);
   for (const view of search.views) {
@@ -130,8 +132,9 @@ export function* collectFromSegments(
     }
     if (request.buckets === undefined) collector.countMany(0, sure.length, 0);
     else if (collector.isCounting) countAddresses(collector, yield* view.spreadNumbers(file.ADDRESS, sure));
-    yield* fromRows(view, yield* new PartRanker(matcher, request, collector).rank(sure), true);
+    yield* fromRows(view, yield* new PartRanker(matcher, request, collector).rank(sure, nearest), true);
   }
+  if (nearest !== undefined) yield* nearest.flush();
 }
 
 function countAddresses(collector: MatchCollector, addresses: Float64Array): void {
