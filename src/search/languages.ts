@@ -72,21 +72,36 @@ function stemmerOf(language: string): Stemmer {
   return stemmer;
 }
 
+function isStemmable(word: ByteText, language: string): boolean {
+  return word.length >= MIN_STEM_LENGTH && word.length <= MAX_STEM_LENGTH && language !== CHINESE;
+}
+
+function stemWith({ stem }: Stemmer, word: ByteText): ByteText {
+  return encodeText(stem(decodeText(word))) || word;
+}
+
 /** Requires: the word is in lower case, and `isLanguage(language)`. */
 export function stemOf(word: ByteText, language: string): ByteText {
-  if (word.length < MIN_STEM_LENGTH || word.length > MAX_STEM_LENGTH || language === CHINESE) return word;
+  if (!isStemmable(word, language)) return word;
   // A cached stem is charged too, so that the same request always costs the same.
   budget.spend(cost.STEM);
-  const { stem, cache } = stemmerOf(language);
+  const stemmer = stemmerOf(language);
+  const { cache } = stemmer;
   let found = cache.get(word);
   if (found === undefined) {
     if (cache.size === MAX_CACHED_STEMS) cache.clear();
     // The word may be a slice of a long text, which the cache would keep alive.
     const copy = Buffer.from(word, 'latin1').toString('latin1');
-    found = encodeText(stem(decodeText(copy))) || copy;
-    cache.set(copy, found);
+    cache.set(copy, (found = stemWith(stemmer, copy)));
   }
   return found;
+}
+
+/** Like `stemOf`, for a caller that meets each word once. Its words would only displace the common ones from the cache. */
+export function uncachedStemOf(word: ByteText, language: string): ByteText {
+  if (!isStemmable(word, language)) return word;
+  budget.spend(cost.STEM);
+  return stemWith(stemmerOf(language), word);
 }
 
 /** An English stem keeps the first letter of its word, so most words need not be stemmed to tell. */

@@ -46,6 +46,18 @@ export class Encoder {
     return this;
   }
 
+  /** Copies varints from `source`, which it advances. */
+  varints(source: Decoder, count: number): void {
+    this.reserve(count * MAX_VARINT_BYTES);
+    const { bytes } = this;
+    const from = source.bytes;
+    let { length } = this;
+    let { at } = source;
+    for (let left = count; left > 0;) if ((bytes[length++] = from[at++] as number) < 0x80) left--;
+    this.length = length;
+    source.at = at;
+  }
+
   /** Writes the bytes of a text without its length. */
   characters(text: ByteText): this {
     this.reserve(text.length);

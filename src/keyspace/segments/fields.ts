@@ -17,7 +17,7 @@
 
 import type { ByteText } from '../../search/byte-text.ts';
 import type { IndexDefinition } from '../../search/definition.ts';
-import { soundOf, stemOf } from '../../search/languages.ts';
+import { soundOf, uncachedStemOf } from '../../search/languages.ts';
 import { VALUE } from '../../search/term-format.ts';
 
 export const KEY_FIELD = '\xff\xfe';
@@ -77,7 +77,7 @@ export function aliasesOf(definition: IndexDefinition, term: ByteText): ByteText
   if (term[at] !== VALUE) return [];
   const word = term.slice(at + 1);
   const language = at === ATTRIBUTE_BYTES ? definition.language : term.slice(ATTRIBUTE_BYTES + 1, at - 1);
-  const stem = attribute.isStemmed ? stemOf(word, language) : word;
+  const stem = attribute.isStemmed ? uncachedStemOf(word, language) : word;
   const sound = attribute.phonetic === undefined ? undefined : soundOf(word);
   const aliases: ByteText[] = [];
   if (stem !== word) aliases.push(aliasPrefix(term.slice(0, at), aliasKind.STEM, stem) + word);

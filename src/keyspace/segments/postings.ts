@@ -1,5 +1,5 @@
 /**
- * Posting lists: the documents that have a term, in blocks of 128 that can be skipped. All numbers are varints.
+ * Posting lists: the documents that have a term, in blocks of up to 128 that can be skipped. All numbers are varints.
  *
  * ```
  * block      first document - last one of the previous block | last - first | highest frequency | least length
@@ -21,11 +21,16 @@ const BLOCK_POSTINGS = 128;
 /** A word that occurs more often in one attribute has no stored positions, so a phrase must read the row. */
 export const MAX_POSITIONS = 4096;
 
-const ESCAPED_FREQUENCY = 3;
+export const ESCAPED_FREQUENCY = 3;
 const MAX_LENGTH = 2 ** 30 - 1;
 
 export function storedPositions(frequency: number): number {
   return frequency > MAX_POSITIONS ? 0 : frequency;
+}
+
+/** The first number of a posting. `distance` is that from the previous document. */
+export function postingCode(distance: number, frequency: number): number {
+  return 4 * distance + Math.min(frequency, ESCAPED_FREQUENCY);
 }
 
 /** The blocks are bytes[start, end). The positions, if they were asked for, begin at positions[positionsAt]. */
@@ -42,6 +47,8 @@ export class PostingWriter {
   readonly positions = new Encoder();
   count = 0;
   private readonly block = new Encoder();
+  /** The open block has at most this many postings. */
+  private inBlock = 0;
   private previousLast = 0;
   private first = 0;
   private last = 0;
@@ -57,31 +64,52 @@ export class PostingWriter {
 
   /** Copies the posting's positions from `source`, which it advances. Requires: the documents ascend. */
   add(doc: number, frequency: number, length: number, source: Decoder): void {
-    const { block } = this;
-    if (block.length === 0) {
+    this.begin(doc, frequency, frequency === 0 ? 0 : Math.min(length, MAX_LENGTH) | 0, 1);
+    this.block.varint(postingCode(doc - this.last, frequency));
+    if (frequency >= ESCAPED_FREQUENCY) this.block.varint(frequency);
+    this.positions.varints(source, storedPositions(frequency));
+    this.last = doc;
+    this.count++;
+  }
+
+  /**
+   * Adds a whole list of `count` postings without decoding them, and raises each document by `offset`. Short lists share
+   * a block. Requires: the reader was just opened, with the positions.
+   */
+  addList(reader: PostingReader, count: number, offset: number): void {
+    while (reader.nextBlock()) {
+      const first = reader.first + offset;
+      this.begin(first, reader.maxFrequency, reader.minLength, Math.min(count, BLOCK_POSTINGS));
+      reader.copyBlock(first - this.last, this.block, this.positions);
+      this.last = reader.last + offset;
+    }
+    this.count += count;
+  }
+
+  /** Makes the open block ready for up to `count` postings, which begin at `doc`. */
+  private begin(doc: number, maxFrequency: number, minLength: number, count: number): void {
+    if (this.inBlock + count > BLOCK_POSTINGS) this.endBlock();
+    if (this.inBlock === 0) {
       this.first = this.last = doc;
       this.maxFrequency = 0;
-      this.minLength = frequency === 0 ? 0 : MAX_LENGTH;
+      this.minLength = MAX_LENGTH;
       this.positionsAt = this.positions.length;
     }
-    block.varint(4 * (doc - this.last) + Math.min(frequency, ESCAPED_FREQUENCY));
-    if (frequency >= ESCAPED_FREQUENCY) block.varint(frequency);
-    this.last = doc;
-    if (frequency > this.maxFrequency) this.maxFrequency = frequency;
-    if (length < this.minLength) this.minLength = length | 0;
-    for (let left = storedPositions(frequency); left > 0; left--) this.positions.varint(source.varint());
-    if (++this.count % BLOCK_POSTINGS === 0) this.endBlock();
+    this.inBlock += count;
+    if (maxFrequency > this.maxFrequency) this.maxFrequency = maxFrequency;
+    if (minLength < this.minLength) this.minLength = minLength;
   }
 
   /** Must also be called after the last posting. */
   endBlock(): void {
     const { blocks, block, first, last } = this;
-    if (block.length === 0) return;
+    if (this.inBlock === 0) return;
     blocks.varint(first - this.previousLast).varint(last - first);
     blocks.varint(this.maxFrequency).varint(this.minLength);
     blocks.varint(this.positions.length - this.positionsAt).varint(block.length);
     blocks.raw(block.bytes, 0, block.length);
     block.clear();
+    this.inBlock = 0;
     this.previousLast = last;
   }
 }
@@ -135,6 +163,13 @@ export class PostingReader {
     this.unreadPositions = 0;
     this.decoded++;
     return true;
+  }
+
+  /** Copies the block that `nextBlock` has found, with its first posting at this distance from the previous document. */
+  copyBlock(distance: number, postings: Encoder, positions: Encoder): void {
+    const { input, positionInput } = this;
+    postings.varint(postingCode(distance, input.varint())).raw(input.bytes, input.at, this.blockEnd);
+    positions.raw(positionInput.bytes, positionInput.at, this.positionsEnd);
   }
 
   /** Moves to the next posting whose document is in `docs`, skipping the blocks that have none. Returns false at the end. */

@@ -104,7 +104,8 @@ function* writeTerms({ put, reading, definition }: SegmentWriter, inputs: readon
     const isAlias = entry.count === 0;
     if (!isAlias) {
       const reader = yield* view.postings(entry, true);
-      while (copyRun(reader, source, lengths, postings)) yield* reading.rest();
+      if (source.docs.length === view.size) postings.addList(reader, entry.count, source.first);
+      else while (copyRun(reader, source, lengths, postings)) yield* reading.rest();
     }
     if (!cursor.step()) yield* cursor.nextBlock();
     if (cursor.term === undefined) sources.pop();

@@ -25,13 +25,10 @@ import {
 import type { Dictionary, TermBlock } from './dictionary.ts';
 import { aliasesOf, KEY_FIELD } from './fields.ts';
 import { deletionsOf, type Part } from './part.ts';
-import { type PostingList, PostingWriter, storedPositions } from './postings.ts';
-import { type OrderedBlock, TermOrder } from './term-order.ts';
+import { type PostingList, PostingWriter } from './postings.ts';
+import { TailPostings } from './tail-postings.ts';
+import { TermOrder } from './term-order.ts';
 import { TermTable } from './term-table.ts';
-
-/** The fields of an element of `lists`, which has one for each term, and of `postings`. Neither uses element 0. */
-const list = { COUNT: 0, LAST: 1, FIELDS: 2 } as const;
-const posting = { DOC: 0, FREQUENCY: 1, POSITIONS: 2, PREVIOUS: 3, FIELDS: 4 } as const;
 
 /** What a term takes once it is sorted, and what a document takes in the columns that all indexes have. */
 const TERM_BYTES = 64;
@@ -53,10 +50,7 @@ export class Tail implements Part {
   private readonly numbers: (Float64Array | undefined)[] = [];
   private readonly cells: (Cells | undefined)[] = [];
   private readonly terms: TermTable;
-  private lists = new Int32Array(2 * list.FIELDS);
-  private postings = new Int32Array(2 * posting.FIELDS);
-  private lastPosting = 0;
-  private readonly positions = new Encoder();
+  private readonly postings = new TailPostings();
   /** It has the first `sortedTerms` terms, and their aliases. */
   private readonly order = new TermOrder();
   private sortedTerms = 0;
@@ -74,7 +68,7 @@ export class Tail implements Part {
   /** An estimate of its memory. */
   get heldBytes(): number {
     const { terms } = this;
-    return this.columnBytes + terms.heldBytes + terms.size * TERM_BYTES + 4 * this.lastPosting + this.positions.length;
+    return this.columnBytes + terms.heldBytes + terms.size * TERM_BYTES + this.postings.heldBytes;
   }
 
   /** Adds a document. It copies what it needs of the analysis (analysis.ts). */
@@ -95,12 +89,12 @@ export class Tail implements Part {
     keys.output.characters(VALUE).characters(key);
     keys.endCell();
     this.columnBytes += DOCUMENT_BYTES + input.at + key.length;
-    const { terms, lastPosting } = this;
+    const { terms, postings, size: doc } = this;
     keyTerm.clear().characters(KEY_FIELD).characters(key);
-    this.addPosting(terms.numberOf(keyTerm.bytes, 0, keyTerm.length), 0, input, lastPosting);
+    postings.add(terms.numberOf(keyTerm.bytes, 0, keyTerm.length), doc, 0, input);
     while (!input.isAtEnd) {
       const length = input.varint();
-      this.addPosting(terms.numberOf(analysis, input.at, (input.at += length)), input.varint(), input, lastPosting);
+      postings.add(terms.numberOf(analysis, input.at, (input.at += length)), doc, input.varint(), input);
     }
     this.size++;
   }
@@ -111,26 +105,12 @@ export class Tail implements Part {
       reading.spend(4 * cost.STEP);
       if (reading.isDue) yield* reading.rest();
     }
-    return { bounds: this.order.bounds.texts, block: (number) => reading.paced(this.blockAt(number)) };
+    return { bounds: this.order.bounds, block: (number) => reading.paced(this.blockAt(number)) };
   }
 
   longList(reading: Reading, number: number): Sliced<PostingList> {
-    const { postings } = this;
-    const lengths = this.numbers[file.LENGTH] as Float64Array;
-    const source = new Decoder(this.positions.bytes);
-    const newestFirst: number[] = [];
-    for (
-      let at = this.lists[number * list.FIELDS + list.LAST] as number;
-      at !== 0;
-      at = postings[at + posting.PREVIOUS] as number
-    )
-      newestFirst.push(at);
     writer.clear();
-    for (let at = newestFirst.pop(); at !== undefined; at = newestFirst.pop()) {
-      const doc = postings[at + posting.DOC] as number;
-      source.at = postings[at + posting.POSITIONS] as number;
-      writer.add(doc, postings[at + posting.FREQUENCY] as number, lengths[doc] as number, source);
-    }
+    this.postings.copyTo(writer, number, this.numbers[file.LENGTH] as Float64Array);
     writer.endBlock();
     const { blocks, positions } = writer;
     const bytes = pooledBytes(blocks.length + positions.length);
@@ -163,26 +143,6 @@ export class Tail implements Part {
     cells.endCell();
   }
 
-  /** The postings of earlier documents end at `earlier`. A term that the document has had already is ignored. */
-  private addPosting(term: number, frequency: number, input: Decoder, earlier: number): void {
-    const of = term * list.FIELDS;
-    if (of === this.lists.length) this.lists = grown(this.lists, 0);
-    const { lists, positions } = this;
-    const positionsAt = positions.length;
-    for (let left = storedPositions(frequency); left > 0; left--) positions.varint(input.varint());
-    const last = lists[of + list.LAST] as number;
-    if (last > earlier) return;
-    const at = (this.lastPosting += posting.FIELDS);
-    if (at === this.postings.length) this.postings = grown(this.postings, 0);
-    const { postings } = this;
-    postings[at + posting.DOC] = this.size;
-    postings[at + posting.FREQUENCY] = frequency;
-    postings[at + posting.POSITIONS] = positionsAt;
-    postings[at + posting.PREVIOUS] = last;
-    lists[of + list.LAST] = at;
-    lists[of + list.COUNT] = (lists[of + list.COUNT] as number) + 1;
-  }
-
   private sortNextTerm(): void {
     const term = this.terms.termOf(this.sortedTerms + 1);
     for (const alias of aliasesOf(this.definition, term)) this.order.add(alias, 0);
@@ -190,15 +150,14 @@ export class Tail implements Part {
   }
 
   private blockAt(number: number): TermBlock {
-    const block = this.order.blocks[number] as OrderedBlock;
-    const [terms, numbers] = [[...block.texts], [...block.numbers]];
+    const { terms, numbers } = this.order.blockAt(number);
     return {
       terms,
       entry: (place) => {
         const term = numbers[place] as number;
         return {
           term: terms[place] as ByteText,
-          count: this.lists[term * list.FIELDS + list.COUNT] as number,
+          count: this.postings.countOf(term),
           list: term,
         };
       },

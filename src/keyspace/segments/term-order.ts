@@ -3,43 +3,76 @@
 import type { ByteText } from '../../search/byte-text.ts';
 import { BLOCK_TERMS } from './dictionary.ts';
 
-/** Sorted texts. Their first bytes are kept as numbers too, which decide most comparisons without a cache miss. */
+/** Texts in their order. It holds only numbers, which are cheap to move. */
 interface Run {
-  readonly texts: ByteText[];
+  /** The first bytes of each text, which decide most comparisons without a cache miss. */
   readonly heads: number[];
+  /** Where each is in `TermOrder.texts`. */
+  readonly places: number[];
 }
 
-export interface OrderedBlock extends Run {
-  /** The number of each term, or 0 for an alias. */
-  readonly numbers: number[];
+export class TermOrder {
+  /** See `Dictionary.bounds`. */
+  readonly bounds: ByteText[] = [''];
+  /** In the order in which they were added. The first text is the first bound. */
+  private readonly texts: ByteText[] = [''];
+  private readonly numbers: number[] = [0];
+  private readonly firsts: Run = { heads: [0], places: [0] };
+  private readonly blocks: Run[] = [{ heads: [], places: [] }];
+
+  /** `number` is that of the term, or 0 for an alias. Requires: the term is new. */
+  add(term: ByteText, number: number): void {
+    const { firsts, blocks, texts } = this;
+    const head = headOf(term);
+    const next = this.placeAfter(firsts, term, head);
+    const block = blocks[next - 1] as Run;
+    insert(block, this.placeAfter(block, term, head), head, texts.length);
+    texts.push(term);
+    this.numbers.push(number);
+    if (block.heads.length < BLOCK_TERMS) return;
+    const upper = { heads: block.heads.splice(BLOCK_TERMS / 2), places: block.places.splice(BLOCK_TERMS / 2) };
+    const first = upper.places[0] as number;
+    insert(firsts, next, upper.heads[0] as number, first);
+    this.bounds.splice(next, 0, texts[first] as ByteText);
+    blocks.splice(next, 0, upper);
+  }
+
+  /** Returns a copy of a block: its terms, and the number of each. */
+  blockAt(number: number): { terms: ByteText[]; numbers: number[] } {
+    const { places } = this.blocks[number] as Run;
+    return {
+      terms: places.map((place) => this.texts[place] as ByteText),
+      numbers: places.map((place) => this.numbers[place] as number),
+    };
+  }
+
+  private placeAfter({ heads, places }: Run, text: ByteText, head: number): number {
+    let low = 0;
+    for (let high = heads.length; low < high;) {
+      const middle = (low + high) >>> 1;
+      const other = heads[middle] as number;
+      if (other < head || (other === head && (this.texts[places[middle] as number] as ByteText) <= text))
+        low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
+
+/** `splice` would take several times as long. */
+function insert({ heads, places }: Run, at: number, head: number, place: number): void {
+  heads.push(head);
+  places.push(place);
+  for (let i = heads.length - 1; i > at; i--) {
+    heads[i] = heads[i - 1] as number;
+    places[i] = places[i - 1] as number;
+  }
+  heads[at] = head;
+  places[at] = place;
 }
 
 /** A double cannot hold all their bits, but rounding keeps the order. */
 const HEAD_BYTES = 8;
-
-export class TermOrder {
-  /** See `Dictionary.bounds`. */
-  readonly bounds: Run = { texts: [''], heads: [0] };
-  readonly blocks: OrderedBlock[] = [{ texts: [], heads: [], numbers: [] }];
-
-  /** Requires: the term is new. */
-  add(term: ByteText, number: number): void {
-    const { bounds, blocks } = this;
-    const head = headOf(term);
-    const next = placeAfter(bounds, term, head);
-    const block = blocks[next - 1] as OrderedBlock;
-    const { texts, heads, numbers } = block;
-    const place = placeAfter(block, term, head);
-    texts.splice(place, 0, term);
-    heads.splice(place, 0, head);
-    numbers.splice(place, 0, number);
-    if (texts.length < BLOCK_TERMS) return;
-    const half = BLOCK_TERMS / 2;
-    bounds.texts.splice(next, 0, texts[half] as ByteText);
-    bounds.heads.splice(next, 0, heads[half] as number);
-    blocks.splice(next, 0, { texts: texts.splice(half), heads: heads.splice(half), numbers: numbers.splice(half) });
-  }
-}
 
 function headOf(text: ByteText): number {
   let [high, low] = [0, 0];
@@ -49,15 +82,4 @@ function headOf(text: ByteText): number {
     else low = low * 256 + byte;
   }
   return high * 2 ** 32 + low;
-}
-
-function placeAfter({ texts, heads }: Run, text: ByteText, head: number): number {
-  let low = 0;
-  for (let high = heads.length; low < high;) {
-    const middle = (low + high) >>> 1;
-    const other = heads[middle] as number;
-    if (other < head || (other === head && (texts[middle] as ByteText) <= text)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }
