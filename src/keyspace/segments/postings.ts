@@ -115,7 +115,18 @@ export class PostingWriter {
 }
 
 /** What `nextHits` has found: the places of the documents, and the term's frequency in each. */
-export const hits = { places: new Int32Array(BLOCK_POSTINGS), frequencies: new Int32Array(BLOCK_POSTINGS) };
+export const hits = {
+  places: new Int32Array(BLOCK_POSTINGS),
+  frequencies: new Int32Array(BLOCK_POSTINGS),
+  /** How many of the block's positions belong to earlier postings. */
+  earlierPositions: new Int32Array(BLOCK_POSTINGS),
+};
+
+/** For each document from the first of a block on, its place plus 1, or else 0. It is all zeros between two blocks. */
+const marks = new Int32Array(8192);
+
+/** Marking more documents for each posting would take longer than seeking each posting among them. */
+const MARKS_PER_POSTING = 12;
 
 /** A list is read with either `next` or `nextHits`. */
 export class PostingReader {
@@ -137,6 +148,8 @@ export class PostingReader {
   private positionsEnd = 0;
   /** The positions between `positionInput` and the end of those of the current posting. */
   private unreadPositions = 0;
+  /** With `nextHits`, the positions of the block that `positionInput` has passed. */
+  private passedPositions = 0;
 
   open({ bytes, start, end, positions, positionsAt }: PostingList): this {
     this.input.bytes = bytes;
@@ -160,7 +173,7 @@ export class PostingReader {
     this.positionInput.at = this.positionsEnd;
     this.positionsEnd += input.varint();
     this.blockEnd = input.varint() + input.at;
-    this.unreadPositions = 0;
+    this.unreadPositions = this.passedPositions = 0;
     this.decoded++;
     return true;
   }
@@ -192,35 +205,21 @@ export class PostingReader {
   /** Like `next`, but several times as fast: it fills `hits` from a whole block. Returns their number, or -1 at the end. */
   nextHits(docs: Docs): number {
     if (!this.nextBlockWith(docs)) return -1;
-    const { input, blockEnd, first, last } = this;
-    const { bytes } = input;
-    const { places, frequencies } = hits;
-    const base = this.place - first;
-    const hasAll = base + last < docs.length && docs[base + last] === last;
-    let { place, doc } = this;
-    let count = 0;
-    this.decoded += (blockEnd - input.at) >> 1;
-    for (let { at } = input; at < blockEnd;) {
-      let code = bytes[at++] as number;
-      let frequency = code & 3;
-      if (code >= 0x80 || frequency === ESCAPED_FREQUENCY) {
-        input.at = at - 1;
-        code = input.varint() | 0;
-        if (frequency === ESCAPED_FREQUENCY) frequency = input.varint() | 0;
-        ({ at } = input);
-      }
-      doc += code >> 2;
-      if (hasAll) place = base + doc;
-      else {
-        place = seek(docs, place, doc);
-        if (place === docs.length) break;
-        if (docs[place] !== doc) continue;
-      }
-      places[count] = place;
-      frequencies[count++] = frequency;
-    }
-    this.place = place;
-    return count;
+    const { first, last, place: from } = this;
+    const to = (this.place = seek(docs, from, last + 1));
+    const count = this.decodeUpTo(docs[to - 1] as number);
+    this.decoded += count;
+    if (to - from > last - first) return keepAll(count, from - first);
+    const isDense = last - first < marks.length && to - from <= MARKS_PER_POSTING * count;
+    return isDense ? keepMarked(count, docs, from, to, first) : keepFound(count, docs, from);
+  }
+
+  /** Returns a decoder at the positions of a hit. The caller must read all of them, and ask for hits in their order. */
+  positionsOfHit(hit: number): Decoder {
+    const earlier = hits.earlierPositions[hit] as number;
+    this.positionInput.skipVarints(earlier - this.passedPositions);
+    this.passedPositions = earlier + storedPositions(hits.frequencies[hit] as number);
+    return this.positionInput;
   }
 
   /** Returns a decoder at the positions of the current posting. The caller must read all of them. */
@@ -228,6 +227,28 @@ export class PostingReader {
     this.positionInput.skipVarints(this.unreadPositions - storedPositions(this.frequency));
     this.unreadPositions = 0;
     return this.positionInput;
+  }
+
+  /** Puts postings of the block into `hits` until it reaches `last`, with documents instead of places. Returns their number. */
+  private decodeUpTo(last: number): number {
+    const { input } = this;
+    const { bytes } = input;
+    const { places, frequencies, earlierPositions } = hits;
+    for (let { at } = input, doc = this.first, positions = 0, count = 0; ;) {
+      let code = bytes[at++] as number;
+      let frequency = code & 3;
+      earlierPositions[count] = positions;
+      if (code >= 0x80 || frequency === ESCAPED_FREQUENCY) {
+        input.at = at - 1;
+        code = input.varint() | 0;
+        if (frequency === ESCAPED_FREQUENCY) frequency = input.varint() | 0;
+        positions += storedPositions(frequency);
+        ({ at } = input);
+      } else positions += frequency;
+      places[count] = doc += code >> 2;
+      frequencies[count++] = frequency;
+      if (doc >= last) return count;
+    }
   }
 
   private nextBlockWith(docs: Docs): boolean {
@@ -238,4 +259,44 @@ export class PostingReader {
     }
     return false;
   }
+}
+
+// These turn the documents in `hits` into places, drop the postings that have none, and return how many are left.
+
+/** The documents have no gaps here. */
+function keepAll(count: number, offset: number): number {
+  const { places } = hits;
+  if (offset !== 0) for (let i = 0; i < count; i++) places[i] = (places[i] as number) + offset;
+  return count;
+}
+
+/** It has no branch, since none on whether a posting is wanted could be predicted. */
+function keepMarked(count: number, docs: Docs, from: number, to: number, first: number): number {
+  for (let place = from; place < to; place++) marks[(docs[place] as number) - first] = place + 1;
+  let kept = 0;
+  for (let i = 0; i < count; i++) {
+    const mark = marks[(hits.places[i] as number) - first] as number;
+    moveHit(i, kept, mark - 1);
+    kept += (0 - mark) >>> 31;
+  }
+  for (let place = from; place < to; place++) marks[(docs[place] as number) - first] = 0;
+  return kept;
+}
+
+function keepFound(count: number, docs: Docs, from: number): number {
+  let kept = 0;
+  for (let i = 0, place = from; i < count; i++) {
+    const doc = hits.places[i] as number;
+    place = seek(docs, place, doc);
+    if (place === docs.length) break;
+    if (docs[place] === doc) moveHit(i, kept++, place);
+  }
+  return kept;
+}
+
+function moveHit(from: number, to: number, place: number): void {
+  const { places, frequencies, earlierPositions } = hits;
+  places[to] = place;
+  frequencies[to] = frequencies[from] as number;
+  earlierPositions[to] = earlierPositions[from] as number;
 }

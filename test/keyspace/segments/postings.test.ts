@@ -3,15 +3,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Decoder, Encoder } from '../../../src/keyspace/segments/coding.ts';
-import { everyDoc } from '../../../src/keyspace/segments/docs.ts';
+import { DocUnion, everyDoc, select } from '../../../src/keyspace/segments/docs.ts';
 import {
+  hits,
   MAX_POSITIONS,
   type PostingList,
   PostingReader,
   PostingWriter,
   storedPositions,
 } from '../../../src/keyspace/segments/postings.ts';
+import { PositionLists } from '../../../src/keyspace/segments/query/position-lists.ts';
 import { TailPostings } from '../../../src/keyspace/segments/tail-postings.ts';
+import { areClose } from '../../../src/search/occurrences.ts';
 import { Prng } from '../../sim/prng.ts';
 
 interface Posting {
@@ -85,5 +88,50 @@ void test('lists that are joined without decoding keep their postings, and the b
       found.push({ doc, frequency, gaps: gapsIn(reader.positions(), frequency) });
     }
     assert.deepEqual(found, expected, `seed ${seed}`);
+  }
+});
+
+void test('the hits of each block are the wanted postings, however dense the wanted documents are', () => {
+  for (let seed = 1; seed <= 100; seed++) {
+    const random = new Prng(seed);
+    const { list, expected } = randomList(random);
+    const share = random.pick([1, 0.9, 0.3, 0.01]);
+    const docs = select(everyDoc(random.pick([100, 4 * PART_DOCS])), () => random.chance(share));
+    const reader = new PostingReader().open(list);
+    const found: Posting[] = [];
+    for (let count = reader.nextHits(docs); count >= 0; count = reader.nextHits(docs)) {
+      for (let hit = 0; hit < count; hit++) {
+        const [doc, frequency] = [docs[hits.places[hit] as number] as number, hits.frequencies[hit] as number];
+        found.push({ doc, frequency, gaps: doc % 3 === 0 ? [] : gapsIn(reader.positionsOfHit(hit), frequency) });
+      }
+    }
+    const wanted = new Set(docs);
+    assert.deepEqual(
+      found,
+      expected.filter(({ doc }) => wanted.has(doc)).map((each) => (each.doc % 3 === 0 ? { ...each, gaps: [] } : each)),
+      `seed ${seed}`,
+    );
+  }
+});
+
+void test('the masks of positions exclude most documents whose words are far apart, and no other', () => {
+  const random = new Prng(1);
+  const docs = everyDoc(2_000);
+  for (const clauses of [2, 3]) {
+    const lists = new PositionLists(docs, clauses);
+    for (let clause = 0; clause < clauses; clause++) {
+      const postings = Array.from(
+        select(docs, () => random.chance(0.95)),
+        (doc) => ({ doc, frequency: 2, gaps: [20 + random.below(30), 1 + random.below(30)] }),
+      );
+      lists.add(clause, new PostingReader().open(listOf(throughTail(postings))), docs, new DocUnion(docs.length));
+    }
+    for (const slop of [0, 1, 5, 40, Infinity]) {
+      for (const isInOrder of [true, false]) {
+        const excluded = select(docs, (place) => !lists.mayBeClose(place, { slop, isInOrder }));
+        assert.ok(excluded.every((doc) => !areClose(lists.at(doc), { slop, isInOrder })));
+        assert.ok(slop > 0 || excluded.length > docs.length / 2);
+      }
+    }
   }
 });

@@ -191,9 +191,11 @@ export class PartMatcher {
       const lists = new PositionLists(some, children.length);
       for (const [i, child] of children.entries()) yield* this.addPositions(child, some, lists, i);
       for (let place = 0; place < some.length; place++) {
+        if (!lists.mayBeClose(place, proximity)) continue;
         if (areClose(lists.at(place), proximity)) close.add(some[place] as number);
         if (reading.isDue) yield* reading.rest();
       }
+      reading.spendItems(4 * some.length * children.length);
       count = Math.min(8 * count, Math.ceil((count * GATHERED_POSITIONS) / (lists.size + count * children.length)));
     }
     return close.result();
