@@ -2,6 +2,7 @@
 
 import type { ByteText } from '../../search/byte-text.ts';
 import type { Tuple } from '../../search/projection.ts';
+import { slotOfAddress } from '../segments/columns.ts';
 import type { Docs } from '../segments/docs.ts';
 import type { PartView } from '../segments/part-view.ts';
 import { PartMatcher } from '../segments/query/part-matcher.ts';
@@ -13,6 +14,7 @@ import type { Choice } from './index-choice.ts';
 import { keyHash, type StatisticsRequest } from './local-search.ts';
 import { cost, type Sliced } from './reading.ts';
 import { type SearchedStore, SnapshotSearch } from './snapshot-search.ts';
+import { TableDigest } from './table-digest.ts';
 import {
   ALL_HASHES,
   bytesOfChunk,
@@ -21,6 +23,7 @@ import {
   chunksOf,
   isInHashRange,
   type KeyTuples,
+  selectTuples,
   type TableAnswer,
   type TableRequest,
 } from './table.ts';
@@ -74,6 +77,9 @@ class TableFinder implements TableSink {
   private readonly locked: ReadonlySet<ByteText>;
   private readonly chunks: Chunk[] = [];
   private readonly fromRows: KeyTuples[] = [];
+  private readonly digest: TableDigest | undefined;
+  /** Undefined if all buckets are supplied. Otherwise it has 1 for those that are. */
+  private readonly isSupplied: Uint8Array | undefined;
   private bytes = 0;
   /** The shares of all documents that are in the finished parts, and in the current one. */
   private finished = 0;
@@ -83,6 +89,11 @@ class TableFinder implements TableSink {
     this.request = request;
     this.snapshot = snapshot;
     this.locked = new Set(request.locked.filter((key) => isInHashRange(request, keyHash(key))));
+    const { buckets, supplied } = request;
+    if (buckets === undefined || supplied === undefined) return;
+    this.digest = new TableDigest(buckets);
+    this.isSupplied = new Uint8Array(buckets.count);
+    for (const bucket of supplied) this.isSupplied[bucket] = 1;
   }
 
   *run(set: SegmentSet): Sliced<TableAnswer> {
@@ -109,14 +120,32 @@ class TableFinder implements TableSink {
     );
     for (const chunk of chunksOf(this.fromRows)) {
       reading.spend(chunk.keys.length * cost.STEP);
-      chunks.push(yield* reading.paced(request.withKeys ? chunk : { ...chunk, keys: [] }));
+      this.keep(yield* reading.paced(request.withKeys ? chunk : { ...chunk, keys: [] }));
     }
-    return { kind: 'table', chunks, locked: [...this.locked] };
+    return { kind: 'table', chunks, counts: this.digest?.result() ?? [], locked: [...this.locked] };
   }
 
   add(chunk: Chunk, share: number): void {
-    this.chunks.push(chunk);
-    this.grow(bytesOfChunk(chunk), share);
+    this.grow(this.keep(chunk), share);
+  }
+
+  /** Adds a chunk to the digests, and its supplied tuples to the table. Returns the memory that those take. */
+  private keep(chunk: Chunk): number {
+    const { isSupplied } = this;
+    const { buckets, supplied } = this.request;
+    this.digest?.add(chunk);
+    if (supplied?.length === 0) return 0;
+    const { addresses } = chunk;
+    const kept =
+      buckets === undefined || isSupplied === undefined
+        ? chunk
+        : selectTuples(
+            chunk,
+            (place) => isSupplied[buckets.ofSlot[slotOfAddress(addresses[place] as number)] as number] === 1,
+          );
+    if (kept.addresses.length === 0) return 0;
+    this.chunks.push(kept);
+    return bytesOfChunk(kept);
   }
 
   private isWanted(key: ByteText): boolean {

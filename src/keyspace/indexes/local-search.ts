@@ -54,6 +54,23 @@ export interface LocalMatches {
   readonly watchedMatches: readonly ByteText[];
 }
 
+/** The number of a replica's matches or tuples in a bucket, and the sum of their hashes. */
+export interface BucketCount {
+  readonly bucket: number;
+  readonly count: number;
+  readonly hash: number;
+}
+
+/** Leaves out the empty buckets. */
+export function bucketCountsOf({ counts, hashes }: Pick<LocalMatches, 'counts' | 'hashes'>): BucketCount[] {
+  const found: BucketCount[] = [];
+  for (let bucket = 0; bucket < counts.length; bucket++) {
+    const count = counts[bucket] as number;
+    if (count > 0) found.push({ bucket, count, hash: hashes[bucket] ?? 0 });
+  }
+  return found;
+}
+
 /** What FT.INFO reports about the asked slots of one replica. During a backfill it covers the keys indexed so far. */
 export interface IndexFigures {
   readonly documents: number;

@@ -3,9 +3,10 @@
 import type { ByteText } from '../../search/byte-text.ts';
 import { bytesOfColumns, bytesOfValues, type Column, columnOf } from '../../search/column.ts';
 import type { Projection, Tuple } from '../../search/projection.ts';
+import { budget } from '../../util/budget.ts';
 import { addressOf } from '../segments/columns.ts';
 import { slotOfKey } from './coverage.ts';
-import { keyHash } from './local-search.ts';
+import { type BucketCount, keyHash } from './local-search.ts';
 
 export const ALL_HASHES = 2 ** 32;
 
@@ -16,6 +17,8 @@ export interface TableRequest {
   readonly from: number;
   readonly to: number;
   readonly withKeys: boolean;
+  /** If given, the table has the tuples of only these buckets, and a digest of every bucket that was asked for. */
+  readonly supplied?: readonly number[] | undefined;
   /** The most memory that the table may take. */
   readonly maxBytes: number;
 }
@@ -33,9 +36,20 @@ export interface Chunk {
 
 export const CHUNK_TUPLES = 2048;
 
+/** The work to hash or to copy one value of a tuple. */
+export const VALUE_COST = 10;
+
+export interface Table {
+  readonly kind: 'table';
+  readonly chunks: readonly Chunk[];
+  /** The digests (table-digest.ts), if they were asked for. */
+  readonly counts: readonly BucketCount[];
+  /** These keys are neither in the chunks nor in the digests. */
+  readonly locked: readonly ByteText[];
+}
+
 export type TableAnswer =
-  /** The locked keys have no tuples in it. */
-  | { readonly kind: 'table'; readonly chunks: readonly Chunk[]; readonly locked: readonly ByteText[] }
+  | Table
   /** The range should be divided into this many. */
   | { readonly kind: 'too-large'; readonly parts: number }
   /** The rows of the matches must be read instead. */
@@ -70,6 +84,30 @@ export function* chunksOf(read: readonly KeyTuples[]): Generator<Chunk> {
     for (const tuple of of.tuples) if (rows.push({ of, address, tuple }) === CHUNK_TUPLES) yield take();
   }
   if (rows.length > 0) yield take();
+}
+
+/** Returns the tuples at the places that `keeps` accepts. */
+export function selectTuples(chunk: Chunk, keeps: (place: number) => boolean): Chunk {
+  const { addresses, stamps, keys, columns } = chunk;
+  const places: number[] = [];
+  for (let place = 0; place < addresses.length; place++) if (keeps(place)) places.push(place);
+  budget.spend(addresses.length * (columns.length + 4) * VALUE_COST);
+  if (places.length === addresses.length) return chunk;
+  const pick = <T extends Float64Array | Uint16Array>(source: T, target: T): T => {
+    for (let i = 0; i < places.length; i++) target[i] = source[places[i] as number] as number;
+    return target;
+  };
+  const numbersOf = (source: Float64Array): Float64Array => pick(source, new Float64Array(places.length));
+  return {
+    addresses: numbersOf(addresses),
+    stamps: numbersOf(stamps),
+    keys: keys.length === 0 ? keys : places.map((place) => keys[place] as ByteText),
+    columns: columns.map((column) =>
+      column instanceof Float64Array
+        ? numbersOf(column)
+        : { codes: pick(column.codes, new Uint16Array(places.length)), values: column.values },
+    ),
+  };
 }
 
 /** An address and a timestamp. */

@@ -1,11 +1,11 @@
 /** Asks this node's indexes for the list with which a replica answers a query. */
 
 import type { Sliced } from '../../commands/sliced.ts';
-import type { StatisticsRequest } from '../../keyspace/indexes/local-search.ts';
+import { bucketCountsOf, type StatisticsRequest } from '../../keyspace/indexes/local-search.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import type { Statistics } from '../../search/search.ts';
-import { type BucketCount, BY_KEY, type ListRequest, type ReplicaList } from './replica-lists.ts';
+import { BY_KEY, type ListRequest, type ReplicaList } from './replica-lists.ts';
 
 export interface LocalListOptions {
   readonly request: ListRequest;
@@ -31,12 +31,7 @@ export function* listLocally(
     counts: isCounted,
     watched: locked.length === 0 ? undefined : new Set(locked),
   });
-  const counts: BucketCount[] = [];
-  const bucketCount = isCounted ? found.counts.length : 0;
-  for (let bucket = 0; bucket < bucketCount; bucket++) {
-    const count = found.counts[bucket] as number;
-    if (count > 0) counts.push({ bucket, count, hash: found.hashes[bucket] ?? 0 });
-  }
+  const counts = isCounted ? bucketCountsOf(found) : [];
   const isMatch = new Map(locked.map((key) => [key, false]));
   for (const key of found.watchedMatches) isMatch.set(key, true);
   return { matches: found.matches, hasMore: found.hasMore, counts, locked: isMatch };

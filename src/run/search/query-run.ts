@@ -24,7 +24,10 @@ export type Inspect<R> = (view: View, row: Row, key: ByteText) => R;
 /** The replicas that one attempt at a query asks. They cover every slot that the index can have keys in. */
 export interface Replicas extends Buckets {
   list(request: ListRequest, statistics: Statistics): Sliced<readonly ReplicaList[]>;
-  /** If `buckets` are given, only those are asked for. */
+  /**
+   * With keys, each replica sends all its tuples. Otherwise only one does for each bucket, and all send its digest. If
+   * `buckets` are given, only those are asked for.
+   */
   tables(request: TableRequest, buckets?: readonly number[]): Sliced<readonly TableAnswer[]>;
   bucketOfSlot(slot: number): number;
   /** The number of nodes that are asked. */

@@ -1,5 +1,6 @@
 /** What a replica answers to a query, and the pure functions that compare the answers of several replicas. */
 
+import type { BucketCount } from '../../keyspace/indexes/local-search.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { compareRanked, type Order, type Ranked } from '../../search/search.ts';
 import { assert } from '../../util/assert.ts';
@@ -19,13 +20,6 @@ export interface ListRequest {
   readonly isCounted: boolean;
   /** If given, matches come in the order of their keys: those after this key, and only those of these buckets. */
   readonly byKey?: { readonly after?: ByteText | undefined; readonly buckets?: readonly number[] };
-}
-
-/** The number of a replica's matches in a bucket, and a hash of their keys. */
-export interface BucketCount {
-  readonly bucket: number;
-  readonly count: number;
-  readonly hash: number;
 }
 
 /** The answer of one replica, from one snapshot. */
@@ -90,20 +84,24 @@ export function lockedKeys(lists: readonly ReplicaList[]): ReadonlyMap<ByteText,
 
 /** Adds up the buckets for which all replicas report the same keys, and returns the other buckets as disputed. */
 export function agreedCounts(
-  lists: readonly ReplicaList[],
+  lists: readonly Pick<ReplicaList, 'counts'>[],
   buckets: Buckets,
 ): { readonly sum: number; readonly disputed: ReadonlySet<number> } {
-  const byBucket = new Map<number, { first: BucketCount; votes: number }>();
+  const firsts: (BucketCount | undefined)[] = [];
+  const allVotes: number[] = [];
   for (const { counts } of lists) {
     for (const each of counts) {
-      const known = byBucket.get(each.bucket);
-      if (known === undefined) byBucket.set(each.bucket, { first: each, votes: 1 });
-      else if (known.first.count === each.count && known.first.hash === each.hash) known.votes++;
+      const first = (firsts[each.bucket] ??= each);
+      const isSame = first.count === each.count && first.hash === each.hash;
+      if (isSame) allVotes[each.bucket] = (allVotes[each.bucket] ?? 0) + 1;
     }
   }
   let sum = 0;
   const disputed = new Set<number>();
-  for (const [bucket, { first, votes }] of byBucket) {
+  for (const first of firsts) {
+    if (first === undefined) continue;
+    const { bucket } = first;
+    const votes = allVotes[bucket];
     if (votes === buckets.replicasOf(bucket)) sum += first.count;
     else disputed.add(bucket);
   }

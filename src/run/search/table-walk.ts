@@ -1,8 +1,8 @@
 /**
  * Finds the tuples of all matches without reading their rows (docs/design/queries.md), one range of key hashes at a time:
  *
- * 1. Each replica sends its table. The buckets in which the tables agree are done.
- * 2. The other buckets are asked for again, with their keys. The keys on which the tables agree are done.
+ * 1. One replica of each bucket sends its tuples, and all send a digest. The buckets whose digests agree are done.
+ * 2. The other buckets are asked for again, from all and with their keys. The keys on which the tables agree are done.
  * 3. The remaining keys are read, and so are the locked ones.
  *
  * If a replica cannot make a table, the remaining matches are listed and read.
@@ -16,11 +16,11 @@ import {
   type Chunk,
   chunksOf,
   type KeyTuples,
+  type Table,
   type TableAnswer,
   type TableRequest,
 } from '../../keyspace/indexes/table.ts';
 import { inspectRow, stampOf } from '../../keyspace/indexes/view-document.ts';
-import { slotOfAddress } from '../../keyspace/segments/columns.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { valuesOf } from '../../search/column.ts';
 import type { Projection } from '../../search/projection.ts';
@@ -29,10 +29,10 @@ import { budget } from '../../util/budget.ts';
 import { MAX_READ_KEYS } from './query-core.ts';
 import { MatchWalk, type QuerySource, type Replicas } from './query-run.ts';
 import type { Caller, Load, Tuples } from './search-service.ts';
-import { type Agreement, compareTables, type Units } from './table-agreement.ts';
+import { type Agreement, compareBuckets, compareKeys } from './table-agreement.ts';
 
 /** The size of one replica's table, and the share of the heap that those of all replicas may take. */
-const MAX_TABLE_BYTES = 8 * 2 ** 20;
+const MAX_TABLE_BYTES = 32 * 2 ** 20;
 const HEAP_SHARE = 1 / 8;
 
 /** Each range costs the replicas a pass over all matches. Beyond this many ranges, reading the rows is cheaper. */
@@ -122,7 +122,7 @@ export class TableWalk implements Tuples {
     request: TableRequest,
     whole: Projection,
   ): Sliced<Compared<ByteText> | Refusal> {
-    const found = yield* compare(yield* replicas.tables({ ...request, withKeys: true }), byKey(replicas));
+    const found = yield* byKey(replicas, request);
     if (found.kind !== 'compared' || found.disputed.length === 0) return found;
     const keys = keysToRead({ ...found, disputed: yield* keysOfUnconfirmed(found.chunks, found.offered) });
     if (keys.length <= MAX_READ_KEYS) {
@@ -138,41 +138,39 @@ function keysToRead({ disputed, locked }: Compared<ByteText>): ByteText[] {
   return [...new Set([...disputed, ...locked])];
 }
 
-function byKey(replicas: Replicas): Units<ByteText> {
-  return {
-    of: ({ keys }, place) => keys[place] as ByteText,
-    replicasOf: (key) => replicas.replicasOf(replicas.bucketOf(key)),
-  };
+function* byKey(
+  replicas: Replicas,
+  request: TableRequest,
+  buckets?: readonly number[],
+): Sliced<Compared<ByteText> | Refusal> {
+  const answers = yield* replicas.tables({ ...request, withKeys: true }, buckets);
+  return yield* compare(answers, (tables) => compareKeys(tables, replicas));
 }
 
 /** A replica leaves its locked keys out, so no unit on which all agree has a tuple of one. */
 function* settle(replicas: Replicas, request: TableRequest): Sliced<Compared<ByteText> | Refusal> {
-  const first = yield* compare(yield* replicas.tables(request), {
-    of: ({ addresses }, place) => replicas.bucketOfSlot(slotOfAddress(addresses[place] as number)),
-    replicasOf: (bucket) => replicas.replicasOf(bucket),
-  });
+  const first = yield* compare(yield* replicas.tables(request), (tables) => compareBuckets(tables, replicas));
   if (first.kind !== 'compared') return first;
   if (first.disputed.length === 0) return { ...first, disputed: [] };
-  const second = yield* compare(
-    yield* replicas.tables({ ...request, withKeys: true }, first.disputed),
-    byKey(replicas),
-  );
+  const second = yield* byKey(replicas, request, first.disputed);
   if (second.kind !== 'compared') return second;
   const repeated = new Set(first.disputed);
   const locked = [...first.locked.filter((key) => !repeated.has(replicas.bucketOf(key))), ...second.locked];
   return { ...second, chunks: [...first.chunks, ...second.chunks], locked };
 }
 
-function* compare<U>(answers: readonly TableAnswer[], units: Units<U>): Sliced<Compared<U> | Refusal> {
+function* compare<U>(
+  answers: readonly TableAnswer[],
+  agree: (tables: readonly Table[]) => Sliced<Agreement<U>>,
+): Sliced<Compared<U> | Refusal> {
   const refusal = answers.find((answer) => answer.kind !== 'table');
   if (refusal !== undefined) return refusal;
   const tables = answers.filter((answer) => answer.kind === 'table');
-  const offered = tables.map(({ chunks }) => chunks);
   return {
     kind: 'compared',
-    ...(yield* compareTables(offered, units)),
+    ...(yield* agree(tables)),
     locked: tables.flatMap(({ locked }) => locked),
-    offered: offered.flat(),
+    offered: tables.flatMap(({ chunks }) => chunks),
   };
 }
 

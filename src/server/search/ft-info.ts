@@ -5,7 +5,7 @@ import { DecimalReply, type Reply, SetReply, SimpleString } from '../../commands
 import type { Sliced } from '../../commands/sliced.ts';
 import { UNKNOWN_INDEX } from '../../run/search/catalog.ts';
 import { MAX_CURSORS } from '../../run/search/cursor-table.ts';
-import { valuesOf } from '../../search/column.ts';
+import { type Column, valuesOf } from '../../search/column.ts';
 import { type ByteText, compareText } from '../../search/byte-text.ts';
 import { compileSearch } from '../../search/compile.ts';
 import { type Attribute, attributeNamed, type IndexDefinition } from '../../search/definition.ts';
@@ -167,7 +167,7 @@ function* tagValues(call: Call): Sliced<Reply> {
   const tags = new Set<ByteText>();
   let seen = 0;
   for (let chunk = yield* tuples.next(call); chunk !== undefined; chunk = yield* tuples.next(call)) {
-    for (const tag of chunk.columns.map(valuesOf)[0] ?? []) {
+    for (const tag of valuesOf(chunk.columns[0] as Column)) {
       tags.add(tag as ByteText);
       if (++seen % SLICE_TAGS === 0) yield undefined;
     }

@@ -43,6 +43,10 @@ class Cluster {
   /** The replicas make no tables from this hash on. */
   unavailableFrom = Infinity;
   readKeys: string[] = [];
+  /** The number of tuples that the replicas have sent. */
+  sentTuples = 0;
+  /** Which replica sends the tuples of a bucket. */
+  supplierOf: (bucket: number) => number = () => 0;
   readonly ranges = new Set<number>();
   private readonly truth: IndexedNode;
   private readonly replicas: readonly IndexedNode[];
@@ -74,6 +78,7 @@ class Cluster {
     const walk = new TableWalk(() => this.source(), search, projection, true);
     const tuples: string[] = [];
     this.readKeys = [];
+    this.sentTuples = 0;
     for (;;) {
       const chunk = inOneGo(walk.next({} as Caller));
       if (chunk === undefined) return tuples.sort();
@@ -119,15 +124,20 @@ class Cluster {
       some?.includes(slot % BUCKETS) === false ? NOT_ASKED : slot % BUCKETS,
     );
     const locked = allLocked.filter((key) => ofSlot[slotOfKey(key)] !== NOT_ASKED);
+    const supplied = Array.from({ length: BUCKETS }, (_, bucket) => bucket).filter(
+      (bucket) => this.replicas[this.supplierOf(bucket)] === node,
+    );
     const table = yield* node.indexes.table({
       ...QUERY,
       ...request,
+      supplied: request.withKeys ? undefined : supplied,
       buckets: { count: BUCKETS, ofSlot },
       maxBytes: this.maxBytes,
       locked,
     });
     const received = decodeAnswer(encodeAnswer({ kind: 'table', table }));
     assert.deepEqual(received, { kind: 'table', table });
+    if (table.kind === 'table') for (const { addresses } of table.chunks) this.sentTuples += addresses.length;
     return table;
   }
 }
@@ -136,7 +146,9 @@ void test('only the keys on which the replicas differ, and the locked ones, are 
   const cluster = await Cluster.start();
   const all = Array.from({ length: 200 }, (_, i) => `k${i} red ${i}`);
   for (const i of all.keys()) await cluster.write(`HSET k${i} color red rank ${i}`);
-  assert.deepEqual([cluster.tuples(VALUES), cluster.readKeys], [all.toSorted(), []]);
+  const suppliers = [() => 0, () => 1, (bucket: number) => bucket % 2];
+  for (cluster.supplierOf of suppliers)
+    assert.deepEqual([cluster.tuples(VALUES), cluster.readKeys, cluster.sentTuples], [all.toSorted(), [], 200]);
 
   await cluster.write('DEL k0', [0]);
   await cluster.write('HSET k1 rank 0.5', [1]);
@@ -145,12 +157,13 @@ void test('only the keys on which the replicas differ, and the locked ones, are 
   await cluster.write('HSET unborn rank 7', []);
   cluster.locked = ['k2', 'unborn'];
   const expected = [...all.slice(3), 'k1 red 0.5', 'new blue undefined', 'k2 pink 2', 'unborn undefined 7'].sort();
-  for (const maxBytes of [Infinity, 3_000]) {
-    cluster.maxBytes = maxBytes;
-    assert.deepEqual(
-      [cluster.tuples(VALUES), cluster.readKeys.sort()],
-      [expected, ['k0', 'k1', 'k2', 'new', 'unborn']],
-    );
+  for (cluster.maxBytes of [Infinity, 3_000]) {
+    for (cluster.supplierOf of suppliers) {
+      assert.deepEqual(
+        [cluster.tuples(VALUES), cluster.readKeys.sort()],
+        [expected, ['k0', 'k1', 'k2', 'new', 'unborn']],
+      );
+    }
   }
   assert.ok(cluster.ranges.size > 4);
   cluster.unavailableFrom = 2 ** 31;

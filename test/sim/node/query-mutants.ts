@@ -53,7 +53,14 @@ export const queryMutants = {
   trustsFirstTable: {
     why: 'an aggregation takes the values of one replica for a bucket on which they differ',
     file: 'run/search/table-agreement.js',
-    find: 'if (votes === units.replicasOf(unit))',
+    find: 'if (disputed.size === 0)',
+    replace: 'if (true)',
+    seed: 1,
+  },
+  trustsFirstTuple: {
+    why: 'an aggregation takes the values of one replica for a key on which they differ',
+    file: 'run/search/table-agreement.js',
+    find: 'if (votes === buckets.replicasOf(buckets.bucketOf(key)))',
     replace: 'if (true)',
     seed: 1,
   },

@@ -52,7 +52,9 @@ export class ClusterSource implements QuerySource {
    */
   *statistics(): Sliced<Statistics> {
     const { asks } = this;
-    const answers = yield* asks.withChoice(this.demandOf(ONE), (choice) => asks.ask(choice, { kind: 'statistics' }));
+    const answers = yield* asks.withChoice(this.demandOf(ONE), (choice) =>
+      asks.ask(choice, () => ({ kind: 'statistics' })),
+    );
     return answers.map(({ statistics }) => statistics).reduce(addStatistics);
   }
 
@@ -79,7 +81,7 @@ export class ClusterSource implements QuerySource {
 
   private *figuresOf(demand: Demand): Sliced<IndexFigures> {
     const { asks } = this;
-    const answers = yield* asks.withChoice(demand, (choice) => asks.ask(choice, { kind: 'figures' }));
+    const answers = yield* asks.withChoice(demand, (choice) => asks.ask(choice, () => ({ kind: 'figures' })));
     return answers.map(({ figures }) => figures).reduce(addFigures);
   }
 
@@ -112,7 +114,13 @@ function replicasOf(asks: ReplicaAsks, choice: ReplicaChoice): Replicas {
       return choice.bucketsByMember().size;
     },
     *tables(request, buckets) {
-      return (yield* asks.ask(choice, { kind: 'table', request }, buckets)).map(({ table }) => table);
+      const isDigested = !request.withKeys && this.count > 1;
+      const questionFor = (member: MemberId) =>
+        ({
+          kind: 'table',
+          request: isDigested ? { ...request, supplied: choice.bucketsLedBy(member) } : request,
+        }) as const;
+      return (yield* asks.ask(choice, questionFor, buckets)).map(({ table }) => table);
     },
     list: (request, statistics) => listsOf(asks, choice, request, statistics),
   };
@@ -124,7 +132,7 @@ function* listsOf(
   request: ListRequest,
   statistics: Statistics,
 ): Sliced<ReplicaList[]> {
-  const answers = yield* asks.ask(choice, { kind: 'list', request, statistics }, request.byKey?.buckets);
+  const answers = yield* asks.ask(choice, () => ({ kind: 'list', request, statistics }), request.byKey?.buckets);
   return answers.map(({ list }) => list);
 }
 

@@ -40,15 +40,23 @@ export class ReplicaAsks {
   }
 
   /**
-   * Sends the question to each chosen replica, for the buckets that it was chosen for. If `some` is given, asks only
+   * Sends a question to each chosen replica, for the buckets that it was chosen for. If `some` is given, asks only
    * about those buckets. Must be called from the `work` of `withChoice`, which retries if a replica does not answer.
    */
-  *ask<Q extends Question>(choice: ReplicaChoice, question: Q, some?: readonly number[]): Sliced<AnswerTo<Q>[]> {
+  *ask<Q extends Question>(
+    choice: ReplicaChoice,
+    questionFor: (member: MemberId) => Q,
+    some?: readonly number[],
+  ): Sliced<AnswerTo<Q>[]> {
     const { id, search, nowMs } = this.query;
-    const asked = [...choice.bucketsByMember(some)];
+    const asked = Array.from(choice.bucketsByMember(some), ([member, buckets]) => ({
+      member,
+      buckets,
+      question: questionFor(member),
+    }));
     const answers = yield* awaited(
       Promise.all(
-        asked.map(([member, buckets]) => {
+        asked.map(({ member, buckets, question }) => {
           const request = { buckets, nowMs, id, definition: search.definition, search: search.request, question };
           if (member !== this.deps.view.self) return this.askOther(member, request, choice.layout.epoch);
           return this.askSelf(request, choice.layout.epoch, asked.length > 1);
@@ -56,7 +64,7 @@ export class ReplicaAsks {
       ),
     );
     for (const answer of answers) if (answer?.kind === 'failed') throw new CommandError(answer.error);
-    const silent = asked.filter((_, i) => answers[i]?.kind !== question.kind).map(([member]) => member);
+    const silent = asked.filter(({ question }, i) => answers[i]?.kind !== question.kind).map(({ member }) => member);
     if (silent.length > 0) throw new Unanswered(silent);
     return answers as AnswerTo<Q>[];
   }

@@ -56,6 +56,16 @@ export class ReplicaChoice implements Buckets {
     return this.byGroup.get(this.layout.groupOf(bucket))?.length ?? 0;
   }
 
+  /** Returns the buckets for which this is the most preferred of the chosen members. */
+  bucketsLedBy(member: MemberId): number[] {
+    const { bucketsPerGroup } = this.layout;
+    const buckets: number[] = [];
+    for (const [group, [first]] of this.byGroup) {
+      if (first === member) for (let i = 0; i < bucketsPerGroup; i++) buckets.push(group * bucketsPerGroup + i);
+    }
+    return buckets;
+  }
+
   /**
    * Returns the buckets that each chosen member is asked about. If `some` is given, only those buckets are included.
    */

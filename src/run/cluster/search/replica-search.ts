@@ -28,7 +28,7 @@ import { listLocally } from '../../search/local-lists.ts';
 import { awaited, whenCompiled } from '../../search/waiting.ts';
 import type { Server } from '../../server-state.ts';
 import { layoutOf, type Selection } from './bucket-layout.ts';
-import type { ReplicaAnswer, ReplicaRequest } from './search-codec.ts';
+import type { Question, ReplicaAnswer, ReplicaRequest } from './search-codec.ts';
 import { compileInTime } from '../../../keyspace/indexes/query-job.ts';
 import type { Handler } from '../../../cluster/peers.ts';
 
@@ -37,6 +37,15 @@ import type { Handler } from '../../../cluster/peers.ts';
  * refused, and their senders ask another replica or retry later.
  */
 const MAX_SEARCHES = 1_024;
+
+/** A table for another node is encoded and decoded within one tick, so it may be smaller than that node allows. */
+const MAX_SENT_TABLE_BYTES = 8 * 2 ** 20;
+
+function withinMessage(question: Question): Question {
+  if (question.kind !== 'table') return question;
+  const maxBytes = Math.min(question.request.maxBytes, MAX_SENT_TABLE_BYTES);
+  return { ...question, request: { ...question.request, maxBytes } };
+}
 
 export interface ReplicaSearchOptions {
   readonly server: Server;
@@ -62,7 +71,8 @@ export class ReplicaSearch {
   /** Answers a SEARCH request from another node. Throws `DamagedError`. */
   readonly serve: Handler<ReplicaRequest, ReplicaAnswer> = (request, { epoch, timeLeftMs }) => {
     const { server } = this.options;
-    const { buckets, nowMs, id, search, question } = request;
+    const { buckets, nowMs, id, search } = request;
+    const question = withinMessage(request.question);
     const definition = server.search.catalog.definitionOf(id) ?? request.definition;
     const occasion = { epoch, deadlineMs: monotonicMs(server.env.clock) + timeLeftMs };
     return this.answer({ buckets, nowMs, id, definition, search, question }, occasion);

@@ -28,12 +28,12 @@ import type { IndexDefinition } from '../../../search/definition.ts';
 import type { Ranked, SearchRequest, SortValue, Statistics } from '../../../search/search.ts';
 import { unreachable } from '../../../util/assert.ts';
 import { textOf, utf8 } from '../../../util/bytes.ts';
-import type { BucketCount, ListRequest, ReplicaList } from '../../search/replica-lists.ts';
+import type { ListRequest, ReplicaList } from '../../search/replica-lists.ts';
 import type { BucketRange } from './bucket-layout.ts';
 import { MAX_CARRIED_BYTES } from '../../../cluster/frame.ts';
 import { method } from '../../../cluster/rpc.ts';
 import type { TableAnswer, TableRequest } from '../../../keyspace/indexes/table.ts';
-import { readTable, writeTable } from './table-codec.ts';
+import { readCounts, readTable, writeCounts, writeTable } from './table-codec.ts';
 
 export type Question =
   | { readonly kind: 'list'; readonly request: ListRequest; readonly statistics: Statistics }
@@ -142,8 +142,7 @@ function writeList(writer: ByteWriter, { matches, hasMore, counts, locked }: Rep
     else if (typeof sortValue === 'number') writer.u8(valueKind.NUMBER).f64(sortValue);
     else writer.u8(valueKind.TEXT).name(sortValue);
   }
-  writer.u32(counts.length);
-  for (const { bucket, count, hash } of counts) writer.u16(bucket).u32(count).u32(hash);
+  writeCounts(writer, counts);
   writer.u32(locked.size);
   for (const [key, isCounted] of locked) writer.name(key).u8(Number(isCounted));
   return writer;
@@ -153,10 +152,7 @@ function readList(reader: ByteReader): ReplicaList {
   const hasMore = reader.u8() !== 0;
   const matches: Ranked[] = [];
   for (let left = reader.u32(); left > 0; left--) matches.push({ key: reader.name(), sortValue: readValue(reader) });
-  const counts: BucketCount[] = [];
-  for (let left = reader.u32(); left > 0; left--) {
-    counts.push({ bucket: reader.u16(), count: reader.u32(), hash: reader.u32() });
-  }
+  const counts = readCounts(reader);
   const locked = new Map<ByteText, boolean>();
   for (let left = reader.u32(); left > 0; left--) locked.set(reader.name(), reader.u8() !== 0);
   reader.finish();

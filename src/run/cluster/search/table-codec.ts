@@ -3,9 +3,10 @@
  * search-codec.ts, but arrays are little-endian, so that they are copied at once.
  *
  * ```
- * answer   u8 0, a table: u32 locked keys, each: text | u32 chunks
+ * answer   u8 0, a table: u32 locked keys, each: text | digests | u32 chunks
  *          u8 1, too large: u32 parts
  *          u8 2, unavailable
+ * digests  u32 buckets, each: u16 bucket | u32 count | u32 hash
  * chunk    u32 n | n f64 addresses | n f64 timestamps | u32 keys, each: text | u32 columns
  * column   u8 0 | n f64
  *          u8 1 | n u16 codes | u32 values
@@ -14,6 +15,7 @@
  */
 
 import { type ByteReader, type ByteWriter, DamagedError } from '../../../cluster/byte-cursor.ts';
+import type { BucketCount } from '../../../keyspace/indexes/local-search.ts';
 import type { Chunk, TableAnswer } from '../../../keyspace/indexes/table.ts';
 import { bytesIn } from '../../../keyspace/segments/coding.ts';
 import type { ByteText } from '../../../search/byte-text.ts';
@@ -27,12 +29,18 @@ const valueKind = { ABSENT: 0, NULL: 1, NUMBER: 2, TEXT: 3 } as const;
 export function writeTable(writer: ByteWriter, answer: TableAnswer): ByteWriter {
   writer.u8(KINDS.indexOf(answer.kind));
   if (answer.kind !== 'table') return answer.kind === 'too-large' ? writer.u32(answer.parts) : writer;
-  writeTexts(writer, answer.locked).u32(answer.chunks.length);
+  writeCounts(writeTexts(writer, answer.locked), answer.counts).u32(answer.chunks.length);
   for (const { addresses, stamps, keys, columns } of answer.chunks) {
     writer.u32(addresses.length).raw(bytesIn(addresses)).raw(bytesIn(stamps));
     writeTexts(writer, keys).u32(columns.length);
     for (const column of columns) writeColumn(writer, column);
   }
+  return writer;
+}
+
+export function writeCounts(writer: ByteWriter, counts: readonly BucketCount[]): ByteWriter {
+  writer.u32(counts.length);
+  for (const { bucket, count, hash } of counts) writer.u16(bucket).u32(count).u32(hash);
   return writer;
 }
 
@@ -60,13 +68,22 @@ export function readTable(reader: ByteReader): TableAnswer {
   const kind = KINDS[reader.u8()];
   if (kind === undefined) throw new DamagedError('SEARCH answer has a table of an unknown kind');
   if (kind !== 'table') return kind === 'too-large' ? { kind, parts: reader.u32() } : { kind };
-  return { kind, locked: readTexts(reader), chunks: readList(reader, () => readChunk(reader)) };
+  return {
+    kind,
+    locked: readTexts(reader),
+    counts: readCounts(reader),
+    chunks: readList(reader, () => readChunk(reader)),
+  };
 }
 
 function readList<T>(reader: ByteReader, readItem: () => T): T[] {
   const items: T[] = [];
   for (let left = reader.u32(); left > 0; left--) items.push(readItem());
   return items;
+}
+
+export function readCounts(reader: ByteReader): BucketCount[] {
+  return readList(reader, () => ({ bucket: reader.u16(), count: reader.u32(), hash: reader.u32() }));
 }
 
 function readTexts(reader: ByteReader): ByteText[] {

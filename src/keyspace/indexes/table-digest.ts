@@ -1,0 +1,89 @@
+/** The hashes by which tables (table.ts) are compared. Replicas of different releases must compute the same ones. */
+
+import type { Column } from '../../search/column.ts';
+import type { Scalar } from '../../search/projection.ts';
+import { budget } from '../../util/budget.ts';
+import { slotOfAddress } from '../segments/columns.ts';
+import { type BucketCount, bucketCountsOf, type Buckets, keyHash } from './local-search.ts';
+import { type Chunk, VALUE_COST } from './table.ts';
+
+/** Counts the tuples of each bucket, and adds up their hashes. */
+export class TableDigest {
+  private readonly ofSlot: Uint16Array;
+  private readonly counts: Uint32Array;
+  private readonly hashes: Uint32Array;
+
+  constructor({ count, ofSlot }: Buckets) {
+    this.ofSlot = ofSlot;
+    this.counts = new Uint32Array(count);
+    this.hashes = new Uint32Array(count);
+  }
+
+  add(chunk: Chunk): void {
+    const { ofSlot, counts, hashes } = this;
+    const { addresses } = chunk;
+    const ofTuples = hashesOf(chunk);
+    for (let place = 0; place < addresses.length; place++) {
+      const bucket = ofSlot[slotOfAddress(addresses[place] as number)] as number;
+      counts[bucket] = (counts[bucket] as number) + 1;
+      hashes[bucket] = (hashes[bucket] as number) + (ofTuples[place] as number);
+    }
+  }
+
+  result(): BucketCount[] {
+    return bucketCountsOf({ counts: this.counts, hashes: this.hashes });
+  }
+}
+
+/**
+ * Returns a hash of each tuple's key and values. The timestamps are left out, since replicas with the same values may
+ * have indexed different writes of them.
+ */
+export function hashesOf({ addresses, columns }: Chunk): Int32Array {
+  budget.spend(addresses.length * (columns.length + 1) * VALUE_COST);
+  const hashes = new Int32Array(addresses);
+  for (const column of columns) mixColumn(hashes, column);
+  return hashes;
+}
+
+const ABSENT_HASH = 0;
+const NULL_HASH = 1;
+
+/** Without it, the number 0 would have the hash of an absent value. */
+const NUMBER_SEED = 2;
+
+const double = new Float64Array(1);
+const halves = new Int32Array(double.buffer);
+
+function mix(hash: number, word: number): number {
+  const product = Math.imul(hash ^ word, 0x85ebca6b);
+  const mixed = Math.imul(product ^ (product >>> 15), 0xc2b2ae35);
+  return mixed ^ (mixed >>> 16);
+}
+
+function hashOfNumber(value: number): number {
+  double[0] = value;
+  return mix(mix(NUMBER_SEED, halves[0] as number), halves[1] as number);
+}
+
+function hashOf(value: Scalar): number {
+  if (typeof value === 'number') return hashOfNumber(value);
+  if (typeof value !== 'string') return value === null ? NULL_HASH : ABSENT_HASH;
+  budget.spend(VALUE_COST + 2 * value.length);
+  return keyHash(value) | 0;
+}
+
+/** A value has the same hash in both forms of a column, since one replica may have read it from its row. */
+function mixColumn(hashes: Int32Array, column: Column): void {
+  if (column instanceof Float64Array) {
+    for (let place = 0; place < hashes.length; place++) {
+      const value = column[place] as number;
+      hashes[place] = mix(hashes[place] as number, Number.isNaN(value) ? ABSENT_HASH : hashOfNumber(value));
+    }
+    return;
+  }
+  const { codes } = column;
+  const ofCodes = column.values.map(hashOf);
+  for (let place = 0; place < hashes.length; place++)
+    hashes[place] = mix(hashes[place] as number, ofCodes[codes[place] as number] as number);
+}
