@@ -30,9 +30,9 @@ export const REDUCERS: ReadonlyMap<string, Reducer> = new Map(
     COUNT: () => count,
     COUNT_DISTINCT: ofProperty(countDistinct),
     COUNT_DISTINCTISH: ofProperty(estimateDistinct),
-    SUM: ofProperty((property) => moments(property, ({ sum, n }) => (n === 0 ? NaN : sum))),
-    AVG: ofProperty((property) => moments(property, ({ sum, n }) => sum / n)),
-    STDDEV: ofProperty((property) => moments(property, ({ squares, n }) => (n < 2 ? 0 : Math.sqrt(squares / (n - 1))))),
+    SUM: ofProperty((property) => total(property, (sum, n) => (n === 0 ? NaN : sum))),
+    AVG: ofProperty((property) => total(property, (sum, n) => sum / n)),
+    STDDEV: ofProperty(deviation),
     MIN: ofProperty((property) => extreme(property, false)),
     MAX: ofProperty((property) => extreme(property, true)),
     TOLIST: ofProperty(toList),
@@ -130,27 +130,32 @@ function hashOf(text: string): number {
   return (hash ^ (hash >>> 16)) >>> 0;
 }
 
-interface Moments {
-  n: number;
-  sum: number;
-  mean: number;
-  /** The sum of the squared distances from the mean. */
-  squares: number;
+/** `result` gets the sum of the numbers, and how many there are. */
+function total(property: ByteText, result: (sum: number, n: number) => number): Accumulator {
+  const state = { n: 0, sum: 0 };
+  const add = (value: Value): number => {
+    const number = numberOf(value);
+    if (number === undefined) return 0;
+    state.sum += number;
+    state.n++;
+    return 0;
+  };
+  return ofValues(property, add, () => result(state.sum, state.n));
 }
 
 /** Uses Welford's method, which stays accurate when the deviation is small beside the mean. */
-function moments(property: ByteText, result: (moments: Moments) => number): Accumulator {
-  const state: Moments = { n: 0, sum: 0, mean: 0, squares: 0 };
+function deviation(property: ByteText): Accumulator {
+  // `squares` is the sum of the squared distances from the mean.
+  const state = { n: 0, mean: 0, squares: 0 };
   const add = (value: Value): number => {
     const number = numberOf(value);
     if (number === undefined) return 0;
     const distance = number - state.mean;
-    state.sum += number;
     state.mean += distance / ++state.n;
     state.squares += distance * (number - state.mean);
     return 0;
   };
-  return ofValues(property, add, () => result(state));
+  return ofValues(property, add, () => (state.n < 2 ? 0 : Math.sqrt(state.squares / (state.n - 1))));
 }
 
 function extreme(property: ByteText, isMaximum: boolean): Accumulator {

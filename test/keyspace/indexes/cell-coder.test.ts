@@ -3,13 +3,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CellCoder } from '../../../src/keyspace/segments/query/cell-coder.ts';
-import { valuesOf } from '../../../src/search/column.ts';
 import type { Scalar } from '../../../src/search/projection.ts';
 
 function coded(cells: readonly string[], convert: (text: string) => Scalar): Scalar[] {
-  const coder = new CellCoder(cells.length, convert);
-  for (const [place, cell] of cells.entries()) coder.set(place, Buffer.from(`<${cell}>`), 1, 1 + cell.length);
-  return valuesOf(coder.column);
+  const coder = new CellCoder(convert);
+  const codes = cells.map((cell) => coder.codeOf(Buffer.from(`<${cell}>`), 1, 1 + cell.length));
+  return codes.map((code) => coder.values[code]);
 }
 
 void test('equal cells are converted once, different ones stay apart, and an empty one has no value', () => {
@@ -29,4 +28,22 @@ void test('a column with thousands of distinct cells has the right values', () =
     ),
     numbers,
   );
+});
+
+void test('chunks share their codes only while there are few', () => {
+  const coder = new CellCoder(Number);
+  const chunk = (from: number, count: number): number[] => {
+    coder.beginChunk();
+    const cells = Array.from({ length: count }, (_, i) => Buffer.from(`v${from + i}`));
+    return cells.map((cell) => coder.codeOf(cell, 0, cell.length));
+  };
+  assert.deepEqual(
+    [chunk(10, 2), chunk(11, 2)],
+    [
+      [1, 2],
+      [2, 3],
+    ],
+  );
+  chunk(0, 1_000);
+  assert.deepEqual([chunk(11, 1), coder.values], [[1], [undefined, 11]]);
 });

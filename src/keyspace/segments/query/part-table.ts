@@ -83,12 +83,14 @@ function readerOf(view: PartView, { source, isExplicit }: LoadRequest): (docs: D
   const attribute = definition.attributes[position];
   if (attribute?.type === 'NUMERIC') return (docs) => view.numbers(valueFile(position), docs);
   const convert = conversionOf(definition.on === 'hash' ? attribute : undefined, isExplicit);
+  const coder = new CellCoder(convert);
   return function* (docs) {
-    const coder = new CellCoder(docs.length, convert);
-    yield* view.cells(cellColumnOf(definition, position), docs, (place, bytes, start, end) =>
-      coder.set(place, bytes, start, end),
-    );
-    return coder.column;
+    const codes = new Uint16Array(docs.length);
+    coder.beginChunk();
+    yield* view.cells(cellColumnOf(definition, position), docs, (place, bytes, start, end) => {
+      codes[place] = coder.codeOf(bytes, start, end);
+    });
+    return { codes, values: coder.values.slice() };
   };
 }
 
