@@ -30,7 +30,6 @@ interface Trust {
 
 export class Coverage {
   private readonly buckets: Buckets | undefined;
-  private asksAll: boolean | undefined = undefined;
   private frontier: number;
   private readonly scanned: Set<number>;
   /** With their slots. */
@@ -59,7 +58,7 @@ export class Coverage {
 
   /** Like `isWhole`, but there may be buckets. */
   get usesAllSlots(): boolean {
-    return !this.scansAnySlot && (this.asksAll ??= this.buckets?.ofSlot.includes(NOT_ASKED) !== true);
+    return !this.scansAnySlot && (this.buckets === undefined || this.buckets.hasAllSlots === true);
   }
 
   isAsked(slot: number): boolean {

@@ -18,6 +18,8 @@ export interface Buckets {
   readonly count: number;
   /** For each slot, its bucket or `NOT_ASKED`. */
   readonly ofSlot: Uint16Array;
+  /** If true, no slot is `NOT_ASKED`, so a search need not look at the slots of its matches to filter them. */
+  readonly hasAllSlots?: boolean;
 }
 
 export interface StatisticsRequest {

@@ -88,7 +88,7 @@ export class BucketLayout {
     const ofSlot = this.ofSlot.map((bucket) => (isAsked[bucket] === 1 ? bucket : NOT_ASKED));
     const slots: number[] = [];
     for (let slot = 0; slot < SLOT_COUNT; slot++) if (ofSlot[slot] !== NOT_ASKED) slots.push(slot);
-    return { count: this.bucketCount, ofSlot, slots: slotRanges(slots) };
+    return { count: this.bucketCount, ofSlot, hasAllSlots: slots.length === SLOT_COUNT, slots: slotRanges(slots) };
   }
 }
 
