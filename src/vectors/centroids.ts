@@ -2,6 +2,7 @@
 
 import { assert } from '../util/assert.ts';
 import { budget } from '../util/budget.ts';
+import { placeOfLeast } from '../util/least.ts';
 import { kernels, MAX_CENTROID_BYTES, memoryArea } from './kernels.ts';
 
 /** Later iterations move few points. */
@@ -42,11 +43,7 @@ export class Centroids {
 
   /** Of several nearest centroids it returns the first. */
   nearestTo(point: Float32Array): number {
-    const distances = this.distancesTo(point);
-    let nearest = 0;
-    for (let i = 1; i < distances.length; i++)
-      if ((distances[i] as number) < (distances[nearest] as number)) nearest = i;
-    return nearest;
+    return placeOfLeast(this.distancesTo(point));
   }
 }
 

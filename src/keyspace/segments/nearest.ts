@@ -1,6 +1,7 @@
 /** The approximate search for the nearest vectors, in several segments at once. See docs/design/vectors.md. */
 
 import { Heap } from '../../util/heap.ts';
+import { ascending, Least, placeOfLeast } from '../../util/least.ts';
 import { cost, type Sliced } from '../indexes/reading.ts';
 import { type Candidate, MAX_CANDIDATES, type Probe } from './probe.ts';
 
@@ -59,9 +60,7 @@ export function* findNearest(probes: readonly Probe[], wanted: NearestWanted): S
 /** The best partition of each segment precedes all others, since a vector that equals the query would be there. */
 function addPartitions(probe: Probe, partitions: Heap<Partition>): void {
   const ranks = probe.ranks();
-  let best = 0;
-  for (let number = 1; number < ranks.length; number++)
-    if ((ranks[number] as number) < (ranks[best] as number)) best = number;
+  const best = placeOfLeast(ranks);
   for (let number = 0; number < ranks.length; number++)
     partitions.push({ probe, number, rank: number === best ? -Infinity : (ranks[number] as number) });
 }
@@ -95,29 +94,6 @@ class Rounds {
     this.gains = gains;
     this.roundEnd = Math.min(ROUND_GROWTH * this.codes, this.searchEnd);
     return this.codes < this.searchEnd;
-  }
-}
-
-/** Keeps some of the least distances. */
-class Least {
-  private readonly count: number;
-  private readonly kept = new Heap<number>((a, b) => ascending(b, a));
-
-  constructor(count: number) {
-    this.count = count;
-  }
-
-  /** Infinite until it has enough. */
-  get greatest(): number {
-    return this.kept.size < this.count ? Infinity : (this.kept.top as number);
-  }
-
-  /** Returns whether it keeps the distance. */
-  add(distance: number): boolean {
-    if (this.kept.size < this.count) this.kept.push(distance);
-    else if (distance < this.greatest) this.kept.replaceTop(distance);
-    else return false;
-    return true;
   }
 }
 
@@ -156,9 +132,4 @@ class Reranking {
       if (results.add(distance)) this.limit = Math.min(this.limit, results.greatest);
     }
   }
-}
-
-/** A subtraction would give NaN for two infinities. */
-function ascending(a: number, b: number): number {
-  return a < b ? -1 : a > b ? 1 : 0;
 }

@@ -6,7 +6,7 @@ import { textSortValue } from '../../../search/match.ts';
 import { requiredVectorRange } from '../../../search/plan.ts';
 import type { SortValue } from '../../../search/search.ts';
 import { afterPrefix, VALUE } from '../../../search/term-format.ts';
-import { Heap } from '../../../util/heap.ts';
+import { Least } from '../../../util/least.ts';
 import type { LocalSearch } from '../../indexes/local-search.ts';
 import type { MatchCollector } from '../../indexes/match-collector.ts';
 import { cost, type Sliced } from '../../indexes/reading.ts';
@@ -186,14 +186,11 @@ export class PartRanker {
 /** Returns the nth least of the values times `sign`, or `ceiling` if that is less. */
 function nthLeast(values: Float64Array, sign: number, n: number, ceiling: number): number {
   if (n >= values.length) return ceiling;
-  const least = new Heap<number>((a, b) => (a < b ? 1 : a > b ? -1 : 0));
+  const least = new Least(n);
   let limit = ceiling;
   for (let i = 0; i < values.length; i++) {
     const value = sign * (values[i] as number);
-    if (!(value < limit)) continue;
-    if (least.size < n) least.push(value);
-    else least.replaceTop(value);
-    if (least.size === n) limit = least.top as number;
+    if (value < limit && least.add(value)) limit = Math.min(limit, least.greatest);
   }
   return limit;
 }

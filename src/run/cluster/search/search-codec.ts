@@ -33,7 +33,7 @@ import type { BucketRange } from './bucket-layout.ts';
 import { MAX_CARRIED_BYTES } from '../../../cluster/frame.ts';
 import { method } from '../../../cluster/rpc.ts';
 import type { TableAnswer, TableRequest } from '../../../keyspace/indexes/table.ts';
-import { readCounts, readTable, writeCounts, writeTable } from './table-codec.ts';
+import { readCounts, readTable, readValue, writeCounts, writeTable, writeValue } from './table-codec.ts';
 
 export type Question =
   | { readonly kind: 'list'; readonly request: ListRequest; readonly statistics: Statistics }
@@ -60,7 +60,6 @@ export type ReplicaAnswer =
   | { readonly kind: 'failed'; readonly error: string };
 
 const answerKind = { list: 0, statistics: 1, figures: 2, refused: 3, failed: 4, table: 5 } as const;
-const valueKind = { NONE: 0, NUMBER: 1, TEXT: 2 } as const;
 
 const encodedDefinitions = new WeakMap<IndexDefinition, Uint8Array>();
 
@@ -136,12 +135,7 @@ export function decodeAnswer(payload: Uint8Array): ReplicaAnswer {
 
 function writeList(writer: ByteWriter, { matches, hasMore, counts, locked }: ReplicaList): ByteWriter {
   writer.u8(Number(hasMore)).u32(matches.length);
-  for (const { key, sortValue } of matches) {
-    writer.name(key);
-    if (sortValue === null) writer.u8(valueKind.NONE);
-    else if (typeof sortValue === 'number') writer.u8(valueKind.NUMBER).f64(sortValue);
-    else writer.u8(valueKind.TEXT).name(sortValue);
-  }
+  for (const { key, sortValue } of matches) writeValue(writer.name(key), sortValue);
   writeCounts(writer, counts);
   writer.u32(locked.size);
   for (const [key, isCounted] of locked) writer.name(key).u8(Number(isCounted));
@@ -151,7 +145,8 @@ function writeList(writer: ByteWriter, { matches, hasMore, counts, locked }: Rep
 function readList(reader: ByteReader): ReplicaList {
   const hasMore = reader.u8() !== 0;
   const matches: Ranked[] = [];
-  for (let left = reader.u32(); left > 0; left--) matches.push({ key: reader.name(), sortValue: readValue(reader) });
+  for (let left = reader.u32(); left > 0; left--)
+    matches.push({ key: reader.name(), sortValue: readSortValue(reader) });
   const counts = readCounts(reader);
   const locked = new Map<ByteText, boolean>();
   for (let left = reader.u32(); left > 0; left--) locked.set(reader.name(), reader.u8() !== 0);
@@ -159,10 +154,10 @@ function readList(reader: ByteReader): ReplicaList {
   return { matches, hasMore, counts, locked };
 }
 
-function readValue(reader: ByteReader): SortValue {
-  const kind = reader.u8();
-  if (kind > valueKind.TEXT) throw new DamagedError('SEARCH answer has a sort value of an unknown kind');
-  return kind === valueKind.NONE ? null : kind === valueKind.NUMBER ? reader.f64() : reader.name();
+function readSortValue(reader: ByteReader): SortValue {
+  const value = readValue(reader);
+  if (value === undefined) throw new DamagedError('SEARCH answer has a match without a sort value');
+  return value;
 }
 
 function parsed(bytes: Uint8Array): unknown {

@@ -10,8 +10,10 @@
  * chunk    u32 n | n f64 addresses | n f64 timestamps | u32 keys, each: text | u32 columns
  * column   u8 0 | n f64
  *          u8 1 | n u16 codes | u32 values
- * value    u8 0, absent; u8 1, null; u8 2 | f64; u8 3 | text
+ * value    u8 0, null; u8 1 | f64; u8 2 | text; u8 3, absent
  * ```
+ *
+ * A list of matches has its counts in the form of `digests`, and its sort values in that of `value`.
  */
 
 import { type ByteReader, type ByteWriter, DamagedError } from '../../../cluster/byte-cursor.ts';
@@ -24,7 +26,7 @@ import type { Scalar } from '../../../search/projection.ts';
 
 const KINDS = ['table', 'too-large', 'unavailable'] as const;
 const columnForm = { NUMBERS: 0, CODED: 1 } as const;
-const valueKind = { ABSENT: 0, NULL: 1, NUMBER: 2, TEXT: 3 } as const;
+const valueKind = { NULL: 0, NUMBER: 1, TEXT: 2, ABSENT: 3 } as const;
 
 export function writeTable(writer: ByteWriter, answer: TableAnswer): ByteWriter {
   writer.u8(KINDS.indexOf(answer.kind));
@@ -56,11 +58,13 @@ function writeColumn(writer: ByteWriter, column: Column): void {
     return;
   }
   writer.u8(columnForm.CODED).raw(bytesIn(column.codes)).u32(column.values.length);
-  for (const value of column.values) {
-    if (typeof value === 'string') writer.u8(valueKind.TEXT).name(value);
-    else if (typeof value === 'number') writer.u8(valueKind.NUMBER).f64(value);
-    else writer.u8(value === null ? valueKind.NULL : valueKind.ABSENT);
-  }
+  for (const value of column.values) writeValue(writer, value);
+}
+
+export function writeValue(writer: ByteWriter, value: Scalar): void {
+  if (typeof value === 'string') writer.u8(valueKind.TEXT).name(value);
+  else if (typeof value === 'number') writer.u8(valueKind.NUMBER).f64(value);
+  else writer.u8(value === null ? valueKind.NULL : valueKind.ABSENT);
 }
 
 /** Throws `DamagedError`. */
@@ -112,9 +116,9 @@ function readColumn(reader: ByteReader, size: number): Column {
   return { codes, values: readList(reader, () => readValue(reader)) };
 }
 
-function readValue(reader: ByteReader): Scalar {
+export function readValue(reader: ByteReader): Scalar {
   const kind = reader.u8();
-  if (kind > valueKind.TEXT) throw new DamagedError('SEARCH answer has a value of an unknown kind');
+  if (kind > valueKind.ABSENT) throw new DamagedError('SEARCH answer has a value of an unknown kind');
   if (kind === valueKind.TEXT) return reader.name();
   if (kind === valueKind.NUMBER) return reader.f64();
   return kind === valueKind.NULL ? null : undefined;
