@@ -31,7 +31,7 @@ import { TermOrder } from './term-order.ts';
 import { TermTable } from './term-table.ts';
 
 /** What a term takes once it is sorted, and what a document takes in the columns that all indexes have. */
-const TERM_BYTES = 64;
+const TERM_BYTES = 80;
 const DOCUMENT_BYTES = 64;
 
 const keyTerm = new Encoder();
