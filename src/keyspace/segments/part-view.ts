@@ -19,8 +19,9 @@ import {
   setBit,
   withoutBits,
 } from './docs.ts';
+import { hits } from './hits.ts';
 import type { Deletions, Part } from './part.ts';
-import { hits, PostingReader } from './postings.ts';
+import { PostingReader } from './postings.ts';
 import { Segment } from './segment.ts';
 
 export class PartView {

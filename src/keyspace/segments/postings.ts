@@ -15,8 +15,7 @@
 import { EMPTY } from '../../util/bytes.ts';
 import { Decoder, Encoder } from './coding.ts';
 import { type Docs, seek } from './docs.ts';
-
-const BLOCK_POSTINGS = 128;
+import { BLOCK_POSTINGS, hits, keepWanted } from './hits.ts';
 
 /** A word that occurs more often in one attribute has no stored positions, so a phrase must read the row. */
 export const MAX_POSITIONS = 4096;
@@ -114,20 +113,6 @@ export class PostingWriter {
   }
 }
 
-/** What `nextHits` has found: the places of the documents, and the term's frequency in each. */
-export const hits = {
-  places: new Int32Array(BLOCK_POSTINGS),
-  frequencies: new Int32Array(BLOCK_POSTINGS),
-  /** How many of the block's positions belong to earlier postings. */
-  earlierPositions: new Int32Array(BLOCK_POSTINGS),
-};
-
-/** For each document from the first of a block on, its place plus 1, or else 0. It is all zeros between two blocks. */
-const marks = new Int32Array(8192);
-
-/** Marking more documents for each posting would take longer than seeking each posting among them. */
-const MARKS_PER_POSTING = 12;
-
 /** A list is read with either `next` or `nextHits`. */
 export class PostingReader {
   /** The header of the current block. */
@@ -205,13 +190,11 @@ export class PostingReader {
   /** Like `next`, but several times as fast: it fills `hits` from a whole block. Returns their number, or -1 at the end. */
   nextHits(docs: Docs): number {
     if (!this.nextBlockWith(docs)) return -1;
-    const { first, last, place: from } = this;
+    const { last, place: from } = this;
     const to = (this.place = seek(docs, from, last + 1));
     const count = this.decodeUpTo(docs[to - 1] as number);
     this.decoded += count;
-    if (to - from > last - first) return keepAll(count, from - first);
-    const isDense = last - first < marks.length && to - from <= MARKS_PER_POSTING * count;
-    return isDense ? keepMarked(count, docs, from, to, first) : keepFound(count, docs, from);
+    return keepWanted(count, this, docs, from, to);
   }
 
   /** Returns a decoder at the positions of a hit. The caller must read all of them, and ask for hits in their order. */
@@ -259,44 +242,4 @@ export class PostingReader {
     }
     return false;
   }
-}
-
-// These turn the documents in `hits` into places, drop the postings that have none, and return how many are left.
-
-/** The documents have no gaps here. */
-function keepAll(count: number, offset: number): number {
-  const { places } = hits;
-  if (offset !== 0) for (let i = 0; i < count; i++) places[i] = (places[i] as number) + offset;
-  return count;
-}
-
-/** It has no branch, since none on whether a posting is wanted could be predicted. */
-function keepMarked(count: number, docs: Docs, from: number, to: number, first: number): number {
-  for (let place = from; place < to; place++) marks[(docs[place] as number) - first] = place + 1;
-  let kept = 0;
-  for (let i = 0; i < count; i++) {
-    const mark = marks[(hits.places[i] as number) - first] as number;
-    moveHit(i, kept, mark - 1);
-    kept += (0 - mark) >>> 31;
-  }
-  for (let place = from; place < to; place++) marks[(docs[place] as number) - first] = 0;
-  return kept;
-}
-
-function keepFound(count: number, docs: Docs, from: number): number {
-  let kept = 0;
-  for (let i = 0, place = from; i < count; i++) {
-    const doc = hits.places[i] as number;
-    place = seek(docs, place, doc);
-    if (place === docs.length) break;
-    if (docs[place] === doc) moveHit(i, kept++, place);
-  }
-  return kept;
-}
-
-function moveHit(from: number, to: number, place: number): void {
-  const { places, frequencies, earlierPositions } = hits;
-  places[to] = place;
-  frequencies[to] = frequencies[from] as number;
-  earlierPositions[to] = earlierPositions[from] as number;
 }

@@ -147,7 +147,7 @@ function* byKey(
   return yield* compare(answers, (tables) => compareKeys(tables, replicas));
 }
 
-/** A replica leaves its locked keys out, so no unit on which all agree has a tuple of one. */
+/** A replica leaves its locked keys out, so no bucket or key on which all agree has a tuple of one. */
 function* settle(replicas: Replicas, request: TableRequest): Sliced<Compared<ByteText> | Refusal> {
   const first = yield* compare(yield* replicas.tables(request), (tables) => compareBuckets(tables, replicas));
   if (first.kind !== 'compared') return first;

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Decoder, Encoder } from '../../../src/keyspace/segments/coding.ts';
 import { DocUnion, everyDoc, select } from '../../../src/keyspace/segments/docs.ts';
+import { hits } from '../../../src/keyspace/segments/hits.ts';
 import {
-  hits,
   MAX_POSITIONS,
   type PostingList,
   PostingReader,

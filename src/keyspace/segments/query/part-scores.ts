@@ -11,7 +11,8 @@ import type { Sliced } from '../../indexes/reading.ts';
 import { file } from '../columns.ts';
 import { type Docs, seek } from '../docs.ts';
 import { attributeOf, trait } from '../fields.ts';
-import { hits, type PostingReader } from '../postings.ts';
+import { hits } from '../hits.ts';
+import type { PostingReader } from '../postings.ts';
 import type { PartMatcher } from './part-matcher.ts';
 
 export interface Scoring {

@@ -3,7 +3,8 @@
 import type { Proximity } from '../../../search/query.ts';
 import { type Decoder, grown } from '../coding.ts';
 import { type Docs, type DocUnion, seek } from '../docs.ts';
-import { hits, MAX_POSITIONS, type PostingReader } from '../postings.ts';
+import { hits } from '../hits.ts';
+import { MAX_POSITIONS, type PostingReader } from '../postings.ts';
 
 /** Comparing more positions of one document would delay other clients. Its row is matched instead, in the worker thread. */
 const MAX_OF_DOCUMENT = 4 * MAX_POSITIONS;
