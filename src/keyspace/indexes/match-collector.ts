@@ -10,6 +10,7 @@ export class MatchCollector {
   private readonly request: LocalSearch;
   /** The first `limit` matches and one more, which shows that more follow. The last of them is on top. */
   private readonly first: Heap<Ranked>;
+  private readonly bucketOfSlot: Uint16Array | undefined;
   private readonly counts: Uint32Array;
   private readonly hashes: Uint32Array;
   private readonly watchedMatches: ByteText[] = [];
@@ -20,6 +21,7 @@ export class MatchCollector {
     const { order } = request.search;
     this.request = request;
     this.first = new Heap((a, b) => compareRanked(order, b, a));
+    this.bucketOfSlot = request.buckets?.ofSlot;
     this.counts = new Uint32Array(request.buckets?.count ?? 1);
     this.hashes = new Uint32Array(this.counts.length);
     this.isCounting = request.counts !== false;
@@ -56,11 +58,10 @@ export class MatchCollector {
 
   /** Counts matches of one slot, none of which is watched. Negative numbers take matches back. */
   countMany(slot: number, count: number, hash: number): void {
-    const { counts, hashes } = this;
-    const { buckets } = this.request;
-    const bucket = buckets === undefined ? 0 : (buckets.ofSlot[slot] as number);
+    const { bucketOfSlot, counts, hashes } = this;
+    const bucket = bucketOfSlot === undefined ? 0 : (bucketOfSlot[slot] as number);
     counts[bucket] = (counts[bucket] as number) + count;
-    if (buckets !== undefined) hashes[bucket] = (hashes[bucket] as number) + hash;
+    if (bucketOfSlot !== undefined) hashes[bucket] = (hashes[bucket] as number) + hash;
   }
 
   forgetCounts(): void {

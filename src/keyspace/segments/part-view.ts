@@ -24,6 +24,18 @@ import type { Deletions, Part } from './part.ts';
 import { PostingReader } from './postings.ts';
 import { Segment } from './segment.ts';
 
+/** A reader may rest after this many documents of a whole column. */
+const LONGEST_RUN = 32_768;
+
+/** The documents at the places [from, to) of `docs`. The value of a document is at `doc - firstDoc` of `values`. */
+export interface NumberRun {
+  readonly docs: Docs;
+  readonly from: number;
+  readonly to: number;
+  readonly values: Float64Array;
+  readonly firstDoc: number;
+}
+
 export class PartView {
   readonly part: Part;
   readonly reading: Reading;
@@ -151,31 +163,42 @@ export class PartView {
   /** Returns the value of each document. */
   *numbers(ofFile: number, docs: Docs): Sliced<Float64Array> {
     const values = new Float64Array(docs.length);
-    yield* this.numberPages(ofFile, docs, (page, from, to) => gather(page, docs, from, to, values));
+    yield* this.numberPages(ofFile, docs, (run) => gather(run, values));
+    return values;
+  }
+
+  /** Like `numbers`, for the columns of `spreadRuns`. */
+  *spreadNumbers(ofFile: number, docs: Docs): Sliced<Float64Array> {
+    const values = new Float64Array(docs.length);
+    yield* this.spreadRuns(ofFile, docs, (run) => gather(run, values));
     return values;
   }
 
   /**
-   * Like `numbers`, for the few columns that every search reads. If the documents may lie on most pages, one lookup of the
-   * whole column replaces one for each page.
+   * Visits the values of the documents in one of the few columns that every search reads. If the documents may lie on most
+   * pages, one lookup of the whole column replaces one for each page.
    */
-  *spreadNumbers(ofFile: number, docs: Docs): Sliced<Float64Array> {
+  *spreadRuns(ofFile: number, docs: Docs, visit: (run: NumberRun) => void): Sliced<void> {
     const { part, reading } = this;
     const isSpread = part instanceof Segment && docs.length * NUMBER_PAGE_DOCS >= part.size;
-    const column = isSpread ? yield* part.numberColumn(reading, ofFile) : undefined;
-    if (column === undefined) return yield* this.numbers(ofFile, docs);
-    reading.spendItems(docs.length);
-    return yield* reading.paced(valuesAt(column, docs));
+    const values = isSpread ? yield* part.numberColumn(reading, ofFile) : undefined;
+    if (values === undefined) return yield* this.numberPages(ofFile, docs, visit);
+    for (let from = 0; from < docs.length; from += LONGEST_RUN) {
+      const to = Math.min(from + LONGEST_RUN, docs.length);
+      visit({ docs, from, to, values, firstDoc: 0 });
+      reading.spendItems(to - from);
+      if (reading.isDue) yield* reading.rest();
+    }
   }
 
   /** Returns the documents whose `keyHash` is in [least, end). */
   *withHashIn(docs: Docs, least: number, end: number): Sliced<Docs> {
     const kept = new Int32Array(docs.length);
     let count = 0;
-    yield* this.numberPages(file.ADDRESS, docs, (page, from, to) => {
+    yield* this.numberPages(file.ADDRESS, docs, ({ from, to, values, firstDoc }) => {
       let at = count;
       for (let i = from; i < to; i++) {
-        const hash = (page[(docs[i] as number) & (NUMBER_PAGE_DOCS - 1)] as number) >>> 0;
+        const hash = (values[(docs[i] as number) - firstDoc] as number) >>> 0;
         // A branch on a hash could not be predicted.
         kept[at] = docs[i] as number;
         at += +(hash >= least) & +(hash < end);
@@ -185,17 +208,13 @@ export class PartView {
     return kept.subarray(0, count);
   }
 
-  /** Visits each page with the places [from, to) of its documents. */
-  private *numberPages(
-    ofFile: number,
-    docs: Docs,
-    visit: (page: Float64Array, from: number, to: number) => void,
-  ): Sliced<void> {
+  private *numberPages(ofFile: number, docs: Docs, visit: (run: NumberRun) => void): Sliced<void> {
     const { part, reading } = this;
     for (let from = 0; from < docs.length;) {
       const page = Math.floor((docs[from] as number) / NUMBER_PAGE_DOCS);
       const to = seek(docs, from, (page + 1) * NUMBER_PAGE_DOCS);
-      visit(yield* part.numberPage(reading, ofFile, page), from, to);
+      const values = yield* part.numberPage(reading, ofFile, page);
+      visit({ docs, from, to, values, firstDoc: page * NUMBER_PAGE_DOCS });
       reading.spendItems(to - from);
       if (reading.isDue) yield* reading.rest();
       from = to;
@@ -252,14 +271,8 @@ export class PartView {
 
 // V8 optimizes a loop sooner and better outside a generator.
 
-function gather(page: Float64Array, docs: Docs, from: number, to: number, values: Float64Array): void {
-  for (let i = from; i < to; i++) values[i] = page[(docs[i] as number) & (NUMBER_PAGE_DOCS - 1)] as number;
-}
-
-function valuesAt(column: Float64Array, docs: Docs): Float64Array {
-  const values = new Float64Array(docs.length);
-  for (let i = 0; i < docs.length; i++) values[i] = column[docs[i] as number] as number;
-  return values;
+function gather({ docs, from, to, values, firstDoc }: NumberRun, gathered: Float64Array): void {
+  for (let i = from; i < to; i++) gathered[i] = values[(docs[i] as number) - firstDoc] as number;
 }
 
 function addPostings(reader: PostingReader, docs: Docs, holders: DocUnion): void {

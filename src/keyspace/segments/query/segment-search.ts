@@ -13,7 +13,7 @@ import { slotOfKey } from '../../indexes/coverage.ts';
 import { file, slotOfAddress } from '../columns.ts';
 import { difference, type Docs, DocUnion, NO_DOCS, select } from '../docs.ts';
 import { fieldOf, HIDDEN_TERM, trait } from '../fields.ts';
-import type { PartView } from '../part-view.ts';
+import type { NumberRun, PartView } from '../part-view.ts';
 import { type SegmentSet, serialOf } from '../segment-set.ts';
 import { NearestRanker } from './nearest-ranker.ts';
 import { PartMatcher } from './part-matcher.ts';
@@ -131,14 +131,15 @@ export function* collectFromSegments(
       continue;
     }
     if (request.buckets === undefined) collector.countMany(0, sure.length, 0);
-    else if (collector.isCounting) countAddresses(collector, yield* view.spreadNumbers(file.ADDRESS, sure));
+    else if (collector.isCounting) yield* view.spreadRuns(file.ADDRESS, sure, (run) => countAddresses(collector, run));
     yield* fromRows(view, yield* new PartRanker(matcher, request, collector).rank(sure, nearest), true);
   }
   if (nearest !== undefined) yield* nearest.flush();
 }
 
-function countAddresses(collector: MatchCollector, addresses: Float64Array): void {
-  for (let i = 0; i < addresses.length; i++) {
-    collector.countMany(slotOfAddress(addresses[i] as number), 1, (addresses[i] as number) | 0);
+function countAddresses(collector: MatchCollector, { docs, from, to, values, firstDoc }: NumberRun): void {
+  for (let i = from; i < to; i++) {
+    const address = values[(docs[i] as number) - firstDoc] as number;
+    collector.countMany(slotOfAddress(address), 1, address | 0);
   }
 }
