@@ -40,7 +40,7 @@ export function* findMatches(
     if (index !== undefined && coverage.usesAnyEntries) {
       if (index.segments === undefined)
         yield* new EntryMatches(searched, snapshot, request, collector).collect(index, isExact);
-      else yield* collectFromSegments(snapshot, index.segments, request, collector, isExact);
+      else yield* collectFromSegments(snapshot, index.segments, index.totals, request, collector, isExact);
       yield* snapshot.visitKeys(coverage.rechecked(), read);
     }
     yield* snapshot.scan(

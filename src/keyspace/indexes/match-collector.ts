@@ -1,10 +1,13 @@
 /** Counts the matches of a search, and keeps the first ones. Its memory depends on the limit only. */
 
+import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { compareRanked, type Ranked, type SortValue } from '../../search/search.ts';
 import { Heap } from '../../util/heap.ts';
+import type { Coverage } from './coverage.ts';
 import { keyHash, type LocalMatches, type LocalSearch } from './local-search.ts';
 import { cost, type Reading, type Sliced } from './reading.ts';
+import { type SlotTotals, total } from './slot-totals.ts';
 
 export class MatchCollector {
   private readonly request: LocalSearch;
@@ -62,6 +65,23 @@ export class MatchCollector {
     const bucket = bucketOfSlot === undefined ? 0 : (bucketOfSlot[slot] as number);
     counts[bucket] = (counts[bucket] as number) + count;
     if (bucketOfSlot !== undefined) hashes[bucket] = (hashes[bucket] as number) + hash;
+  }
+
+  /** Counts every document of the slots that the index answers for. Requires: the totals are those of the snapshot. */
+  countTotals(totals: SlotTotals, coverage: Coverage): void {
+    if (coverage.isWhole) {
+      this.countMany(0, totals.sum(total.DOCUMENTS), 0);
+      return;
+    }
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      const documents = totals.of(slot, total.DOCUMENTS);
+      if (documents > 0 && coverage.usesEntries(slot)) this.countMany(slot, documents, totals.of(slot, total.KEY_HASH));
+    }
+  }
+
+  /** Takes back a key that `countTotals` has counted. */
+  uncount(key: ByteText, slot: number): void {
+    this.countMany(slot, -1, -keyHash(key));
   }
 
   forgetCounts(): void {

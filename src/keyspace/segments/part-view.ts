@@ -182,7 +182,10 @@ export class PartView {
     const { part, reading } = this;
     const isSpread = part instanceof Segment && docs.length * NUMBER_PAGE_DOCS >= part.size;
     const values = isSpread ? yield* part.numberColumn(reading, ofFile) : undefined;
-    if (values === undefined) return yield* this.numberPages(ofFile, docs, visit);
+    if (values === undefined) {
+      yield* this.numberPages(ofFile, docs, visit);
+      return;
+    }
     for (let from = 0; from < docs.length; from += LONGEST_RUN) {
       const to = Math.min(from + LONGEST_RUN, docs.length);
       visit({ docs, from, to, values, firstDoc: 0 });

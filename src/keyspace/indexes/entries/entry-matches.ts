@@ -9,7 +9,7 @@ import type { Candidates, Plan } from '../../../search/term.ts';
 import { IGNORED, slotOfKey } from '../coverage.ts';
 import { distanceRanker, type Ranker, scoredTerms, scoreRanker } from './entry-rankers.ts';
 import { entryKey, EVERY_DOCUMENT } from '../index-keys.ts';
-import { keyHash, type LocalSearch } from '../local-search.ts';
+import type { LocalSearch } from '../local-search.ts';
 import type { MatchCollector } from '../match-collector.ts';
 import { KEY_OVERHEAD_BYTES } from './plan-streams.ts';
 import { cost, type Sliced } from '../reading.ts';
@@ -128,24 +128,16 @@ export class EntryMatches {
   private *countFromTotals(index: StoredIndex): Sliced<void> {
     const { snapshot, collector } = this;
     const { coverage, reading } = snapshot;
-    const { totals } = index;
     if (this.store.lastSequence !== reading.snapshot.sequence) return;
     this.isCounted = true;
-    if (coverage.isWhole) collector.countMany(0, totals.sum(total.DOCUMENTS), 0);
-    else {
-      for (let slot = 0; slot < SLOT_COUNT; slot++) {
-        const documents = totals.of(slot, total.DOCUMENTS);
-        if (documents === 0 || !coverage.usesEntries(slot)) continue;
-        collector.countMany(slot, documents, totals.of(slot, total.KEY_HASH));
-      }
-    }
+    collector.countTotals(index.totals, coverage);
     const special = new Map(coverage.rechecked());
     for (const key of this.request.watched ?? []) special.set(key, slotOfKey(key));
     yield* snapshot.visitKeys([...special], (key, slot) => {
       reading.begin(cost.LOOKUP);
       const entry = entryKey(index.number, EVERY_DOCUMENT, '', key);
       if (!coverage.usesEntries(slot) || reading.get(entry, entry.length) === undefined) return;
-      collector.countMany(slot, -1, -keyHash(key));
+      collector.uncount(key, slot);
       if (coverage.slotOfEntry(key) !== IGNORED) collector.count(key, slot);
     });
   }

@@ -8,6 +8,8 @@ import { recordKey, recordKind } from '../../indexes/index-keys.ts';
 import type { LocalSearch, StatisticsRequest } from '../../indexes/local-search.ts';
 import type { MatchCollector } from '../../indexes/match-collector.ts';
 import { cost, type Sliced } from '../../indexes/reading.ts';
+import { termsKind } from '../../indexes/record-header.ts';
+import type { SlotTotals } from '../../indexes/slot-totals.ts';
 import type { SnapshotSearch } from '../../indexes/snapshot-search.ts';
 import { slotOfKey } from '../../indexes/coverage.ts';
 import { file, slotOfAddress } from '../columns.ts';
@@ -86,13 +88,18 @@ export class SegmentSearch {
     return select(live, (place) => coverage.usesEntries(slotOfAddress(addresses[place] as number)));
   }
 
+  /** Returns the terms record of a key. Throws `Miss`. */
+  recordOf(key: ByteText, slot: number): Uint8Array | undefined {
+    const { reading } = this.snapshot;
+    reading.begin(cost.LOOKUP);
+    const name = recordKey(this.number, recordKind.TERMS, slot, key);
+    return reading.get(name, name.length);
+  }
+
   private *findRechecked(): Sliced<number[]> {
-    const { coverage, reading } = this.snapshot;
     const serials: number[] = [];
-    yield* this.snapshot.visitKeys(coverage.rechecked(), (key, slot) => {
-      reading.begin(cost.LOOKUP);
-      const name = recordKey(this.number, recordKind.TERMS, slot, key);
-      const record = reading.get(name, name.length);
+    yield* this.snapshot.visitKeys(this.snapshot.coverage.rechecked(), (key, slot) => {
+      const record = this.recordOf(key, slot);
       if (record !== undefined) serials.push(serialOf(record));
     });
     return serials;
@@ -106,6 +113,7 @@ export class SegmentSearch {
 export function* collectFromSegments(
   snapshot: SnapshotSearch,
   set: SegmentSet,
+  totals: SlotTotals,
   request: LocalSearch,
   collector: MatchCollector,
   isExact: boolean,
@@ -122,6 +130,16 @@ export function* collectFromSegments(
   const nearest = request.search.nearest && new NearestRanker(request.search.nearest, collector);
   // Documents are counted without their keys, so the watched ones are read instead.
   if (collector.isCounting) snapshot.coverage.distrust(request.watched ?? []);
+  // The totals count all documents by bucket without a look at each. Those whose rows are read are taken back.
+  const isAll = isExact && request.search.root.kind === 'all' && nearest === undefined;
+  const usesTotals = isAll && collector.isCounting && request.buckets !== undefined;
+  const uncount = (key: ByteText, slot: number): void => {
+    if (search.recordOf(key, slot)?.[0] === termsKind.DOCUMENT) collector.uncount(key, slot);
+  };
+  if (usesTotals) {
+    collector.countTotals(totals, snapshot.coverage);
+    yield* snapshot.visitKeys(snapshot.coverage.rechecked(), uncount);
+  }
   for (const view of search.views) {
     const matcher = new PartMatcher(view);
     const { sure, unsure } = yield* search.match(matcher);
@@ -130,7 +148,8 @@ export function* collectFromSegments(
       yield* fromRows(view, sure, false);
       continue;
     }
-    if (request.buckets === undefined) collector.countMany(0, sure.length, 0);
+    if (usesTotals) yield* search.visitKeys(view, unsure, uncount);
+    else if (request.buckets === undefined) collector.countMany(0, sure.length, 0);
     else if (collector.isCounting) yield* view.spreadRuns(file.ADDRESS, sure, (run) => countAddresses(collector, run));
     yield* fromRows(view, yield* new PartRanker(matcher, request, collector).rank(sure, nearest), true);
   }
