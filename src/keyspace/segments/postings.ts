@@ -131,9 +131,8 @@ export class PostingReader {
   private end = 0;
   private blockEnd = 0;
   private positionsEnd = 0;
-  /** The positions between `positionInput` and the end of those of the current posting. */
-  private unreadPositions = 0;
-  /** With `nextHits`, the positions of the block that `positionInput` has passed. */
+  /** How many of the block's positions belong to the postings that `next` has decoded, and how many `positionInput` has passed. */
+  private reachedPositions = 0;
   private passedPositions = 0;
 
   open({ bytes, start, end, positions, positionsAt }: PostingList): this {
@@ -158,7 +157,7 @@ export class PostingReader {
     this.positionInput.at = this.positionsEnd;
     this.positionsEnd += input.varint();
     this.blockEnd = input.varint() + input.at;
-    this.unreadPositions = this.passedPositions = 0;
+    this.reachedPositions = this.passedPositions = 0;
     this.decoded++;
     return true;
   }
@@ -177,7 +176,7 @@ export class PostingReader {
       const code = input.varint();
       const doc = (this.doc += code >> 2);
       const frequency = (code & 3) === ESCAPED_FREQUENCY ? input.varint() : code & 3;
-      this.unreadPositions += storedPositions(frequency);
+      this.reachedPositions += storedPositions(frequency);
       this.decoded++;
       const place = (this.place = seek(docs, this.place, doc));
       if (place === docs.length) return false;
@@ -199,16 +198,19 @@ export class PostingReader {
 
   /** Returns a decoder at the positions of a hit. The caller must read all of them, and ask for hits in their order. */
   positionsOfHit(hit: number): Decoder {
-    const earlier = hits.earlierPositions[hit] as number;
-    this.positionInput.skipVarints(earlier - this.passedPositions);
-    this.passedPositions = earlier + storedPositions(hits.frequencies[hit] as number);
-    return this.positionInput;
+    return this.positionsAfter(hits.earlierPositions[hit] as number, storedPositions(hits.frequencies[hit] as number));
   }
 
   /** Returns a decoder at the positions of the current posting. The caller must read all of them. */
   positions(): Decoder {
-    this.positionInput.skipVarints(this.unreadPositions - storedPositions(this.frequency));
-    this.unreadPositions = 0;
+    const count = storedPositions(this.frequency);
+    return this.positionsAfter(this.reachedPositions - count, count);
+  }
+
+  /** Skips to the end of the block's first `earlier` positions. The caller then reads `count` more. */
+  private positionsAfter(earlier: number, count: number): Decoder {
+    this.positionInput.skipVarints(earlier - this.passedPositions);
+    this.passedPositions = earlier + count;
     return this.positionInput;
   }
 
