@@ -11,10 +11,11 @@ import { SegmentSearch } from '../segments/query/segment-search.ts';
 import type { SegmentSet } from '../segments/segment-set.ts';
 import { projectionTask } from './document-tasks.ts';
 import type { Choice } from './index-choice.ts';
-import { keyHash, type StatisticsRequest } from './local-search.ts';
+import { BucketSums } from './bucket-sums.ts';
+import { bucketCountsOf, keyHash, type StatisticsRequest } from './local-search.ts';
 import { cost, type Sliced } from './reading.ts';
 import { type SearchedStore, SnapshotSearch } from './snapshot-search.ts';
-import { TableDigest } from './table-digest.ts';
+import { addToDigests } from './table-digest.ts';
 import {
   ALL_HASHES,
   bytesOfChunk,
@@ -77,7 +78,7 @@ class TableFinder implements TableSink {
   private readonly locked: ReadonlySet<ByteText>;
   private readonly chunks: Chunk[] = [];
   private readonly fromRows: KeyTuples[] = [];
-  private readonly digest: TableDigest | undefined;
+  private readonly digests: BucketSums | undefined;
   /** Undefined if all buckets are supplied. Otherwise it has 1 for those that are. */
   private readonly isSupplied: Uint8Array | undefined;
   private bytes = 0;
@@ -91,7 +92,7 @@ class TableFinder implements TableSink {
     this.locked = new Set(request.locked.filter((key) => isInHashRange(request, keyHash(key))));
     const { buckets, supplied } = request;
     if (buckets === undefined || supplied === undefined) return;
-    this.digest = new TableDigest(buckets);
+    this.digests = new BucketSums(buckets);
     this.isSupplied = new Uint8Array(buckets.count);
     for (const bucket of supplied) this.isSupplied[bucket] = 1;
   }
@@ -122,7 +123,8 @@ class TableFinder implements TableSink {
       reading.spend(chunk.keys.length * cost.STEP);
       this.keep(yield* reading.paced(request.withKeys ? chunk : { ...chunk, keys: [] }));
     }
-    return { kind: 'table', chunks, counts: this.digest?.result() ?? [], locked: [...this.locked] };
+    const counts = this.digests === undefined ? [] : bucketCountsOf(this.digests);
+    return { kind: 'table', chunks, counts, locked: [...this.locked] };
   }
 
   add(chunk: Chunk, share: number): void {
@@ -133,7 +135,7 @@ class TableFinder implements TableSink {
   private keep(chunk: Chunk): number {
     const { isSupplied } = this;
     const { buckets, supplied } = this.request;
-    this.digest?.add(chunk);
+    if (this.digests !== undefined) addToDigests(this.digests, chunk);
     if (supplied?.length === 0) return 0;
     const { addresses } = chunk;
     const kept =

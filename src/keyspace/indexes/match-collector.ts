@@ -4,6 +4,7 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { compareRanked, type Ranked, type SortValue } from '../../search/search.ts';
 import { Heap } from '../../util/heap.ts';
+import { BucketSums } from './bucket-sums.ts';
 import type { Coverage } from './coverage.ts';
 import { keyHash, type LocalMatches, type LocalSearch } from './local-search.ts';
 import { cost, type Reading, type Sliced } from './reading.ts';
@@ -13,9 +14,7 @@ export class MatchCollector {
   private readonly request: LocalSearch;
   /** The first `limit` matches and one more, which shows that more follow. The last of them is on top. */
   private readonly first: Heap<Ranked>;
-  private readonly bucketOfSlot: Uint16Array | undefined;
-  private readonly counts: Uint32Array;
-  private readonly hashes: Uint32Array;
+  private sums: BucketSums;
   private readonly watchedMatches: ByteText[] = [];
   /** Whether matches must be counted even if they are not among the first. */
   readonly isCounting: boolean;
@@ -24,9 +23,7 @@ export class MatchCollector {
     const { order } = request.search;
     this.request = request;
     this.first = new Heap((a, b) => compareRanked(order, b, a));
-    this.bucketOfSlot = request.buckets?.ofSlot;
-    this.counts = new Uint32Array(request.buckets?.count ?? 1);
-    this.hashes = new Uint32Array(this.counts.length);
+    this.sums = new BucketSums(request.buckets);
     this.isCounting = request.counts !== false;
   }
 
@@ -61,10 +58,7 @@ export class MatchCollector {
 
   /** Counts matches of one slot, none of which is watched. Negative numbers take matches back. */
   countMany(slot: number, count: number, hash: number): void {
-    const { bucketOfSlot, counts, hashes } = this;
-    const bucket = bucketOfSlot === undefined ? 0 : (bucketOfSlot[slot] as number);
-    counts[bucket] = (counts[bucket] as number) + count;
-    if (bucketOfSlot !== undefined) hashes[bucket] = (hashes[bucket] as number) + hash;
+    this.sums.add(slot, count, hash);
   }
 
   /** Counts every document of the slots that the index answers for. Requires: the totals are those of the snapshot. */
@@ -85,8 +79,7 @@ export class MatchCollector {
   }
 
   forgetCounts(): void {
-    this.counts.fill(0);
-    this.hashes.fill(0);
+    this.sums = new BucketSums(this.request.buckets);
     this.watchedMatches.length = 0;
   }
 
@@ -102,7 +95,8 @@ export class MatchCollector {
   }
 
   *finish(reading: Reading): Sliced<LocalMatches> {
-    const { first, counts, hashes, watchedMatches } = this;
+    const { first, watchedMatches } = this;
+    const { counts, hashes } = this.sums;
     const hasMore = this.last !== undefined;
     if (hasMore) first.pop();
     const matches: Ranked[] = [];

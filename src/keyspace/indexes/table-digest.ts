@@ -4,35 +4,16 @@ import type { Column } from '../../search/column.ts';
 import type { Scalar } from '../../search/projection.ts';
 import { budget } from '../../util/budget.ts';
 import { slotOfAddress } from '../segments/columns.ts';
-import { type BucketCount, bucketCountsOf, type Buckets, keyHash } from './local-search.ts';
+import type { BucketSums } from './bucket-sums.ts';
+import { keyHash } from './local-search.ts';
 import { type Chunk, VALUE_COST } from './table.ts';
 
 /** Counts the tuples of each bucket, and adds up their hashes. */
-export class TableDigest {
-  private readonly ofSlot: Uint16Array;
-  private readonly counts: Uint32Array;
-  private readonly hashes: Uint32Array;
-
-  constructor({ count, ofSlot }: Buckets) {
-    this.ofSlot = ofSlot;
-    this.counts = new Uint32Array(count);
-    this.hashes = new Uint32Array(count);
-  }
-
-  add(chunk: Chunk): void {
-    const { ofSlot, counts, hashes } = this;
-    const { addresses } = chunk;
-    const ofTuples = hashesOf(chunk);
-    for (let place = 0; place < addresses.length; place++) {
-      const bucket = ofSlot[slotOfAddress(addresses[place] as number)] as number;
-      counts[bucket] = (counts[bucket] as number) + 1;
-      hashes[bucket] = (hashes[bucket] as number) + (ofTuples[place] as number);
-    }
-  }
-
-  result(): BucketCount[] {
-    return bucketCountsOf({ counts: this.counts, hashes: this.hashes });
-  }
+export function addToDigests(digests: BucketSums, chunk: Chunk): void {
+  const { addresses } = chunk;
+  const hashes = hashesOf(chunk);
+  for (let place = 0; place < addresses.length; place++)
+    digests.add(slotOfAddress(addresses[place] as number), 1, hashes[place] as number);
 }
 
 /**
