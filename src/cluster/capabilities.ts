@@ -10,7 +10,7 @@ import type { BusOutcome } from './bus-core.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from './bus-method.ts';
 
 /** The releases, oldest first. `next` is the one being built. */
-const RELEASES = ['967697f', 'f7e18b6', '9acbb08', 'next'] as const;
+const RELEASES = ['967697f', 'f7e18b6', '9acbb08', '53a3ffc2', 'next'] as const;
 export type Release = (typeof RELEASES)[number];
 
 /** Each capability, with the first release that has it. The names are sent to peers, so they never change. */
@@ -60,33 +60,33 @@ const FIRST_RELEASE = {
   /** Places no two replicas of a slot on the shards of one machine: cluster/machines.ts. */
   machines: '9acbb08',
   /** Answers LEAVE: repl/topology/leaving.ts. */
-  leaving: 'next',
+  leaving: '53a3ffc2',
   /** Takes part in batches of pipelined commands: repl/batch/. */
-  claims: 'next',
+  claims: '53a3ffc2',
   /** Answers EVENT_LOG and METRIC_LOG: modules/history/. */
-  history: 'next',
+  history: '53a3ffc2',
   /** Reads the engine's formats for large stores: engine/format-switch.ts. */
-  'large-store': 'next',
+  'large-store': '53a3ffc2',
   /** Keeps the keys under a policy with ORDERED in one order, and answers RANGE: modules/order/. */
-  'ordered-prefixes': 'next',
+  'ordered-prefixes': '53a3ffc2',
   /** Runs KV.DELOLDER, and continues the deletions of KV.DELPREFIX: modules/deletions/. */
-  'prefix-deletion': 'next',
+  'prefix-deletion': '53a3ffc2',
   /** Records the changes of the keys under a policy with CHANGES, and answers CHANGE_LOG: modules/changes/. */
-  'change-feed': 'next',
+  'change-feed': '53a3ffc2',
   /** Takes CUT, and passes it on: modules/archive/. */
-  archive: 'next',
+  archive: '53a3ffc2',
   /** It knows TEMPORARY, SKIPINITIALSCAN and Chinese in the definition of an index. */
-  'index-options': 'next',
+  'index-options': '53a3ffc2',
   /** Stores search indexes as segments, and answers with tables of their values: keyspace/segments/. */
-  'search-segments': 'next',
+  'search-segments': '53a3ffc2',
   /** Stores time series, and the index of their labels: commands/time-series/. */
-  'time-series': 'next',
+  'time-series': '53a3ffc2',
   /** Stores arrays: commands/arrays/. */
-  arrays: 'next',
+  arrays: '53a3ffc2',
   /** Stores vector sets: commands/vector-sets/. */
-  'vector-sets': 'next',
+  'vector-sets': '53a3ffc2',
   /** Stores filters and sketches: commands/sketches/. */
-  sketches: 'next',
+  sketches: '53a3ffc2',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;

@@ -10,6 +10,9 @@ const DATABASES = [0, 5];
 /** A longer value is told by its length and digest. */
 const WHOLE_CHARACTERS = 100;
 
+/** What the releases have added to their filters and sketches. */
+const ITEMS = Array.from({ length: 400 }, (_, i) => `item${i}`);
+
 type Plain = string | number | null | readonly Plain[];
 
 /** A reply as JSON can hold it: bytes as Latin-1. */
@@ -58,6 +61,22 @@ class Reader {
         return this.ask('GET', key);
       case 'ReJSON-RL':
         return this.ask('JSON.GET', key);
+      case 'MBbloom--':
+        return this.ask('BF.MEXISTS', key, ...ITEMS, 'absent');
+      case 'MBbloomCF':
+        return this.ask('CF.MEXISTS', key, ...ITEMS);
+      case 'CMSk-TYPE':
+        return this.ask('CMS.QUERY', key, ...ITEMS);
+      case 'TopK-TYPE':
+        return this.ask('TOPK.LIST', key, 'WITHCOUNT');
+      case 'TDIS-TYPE':
+        return this.ask('TDIGEST.QUANTILE', key, '0', '0.5', '1');
+      case 'TSDB-TYPE':
+        return this.ask('TS.RANGE', key, '-', '+');
+      case 'array':
+        return this.ask('ARGETRANGE', key, '90', '510');
+      case 'vectorset':
+        return [await this.ask('VCARD', key), await this.ask('VSIM', key, 'VALUES', '2', '3.2', '7', 'COUNT', '3')];
       case 'list':
         return this.ask('LRANGE', key, '0', '-1');
       case 'set':
@@ -100,6 +119,14 @@ class Reader {
     }
     return lines;
   }
+
+  /** Queries the labels of the time series and an index in segments, which the data of 53a3ffc2 and later has. */
+  async labelsAndSegments(): Promise<string[]> {
+    if ((await this.ask('EXISTS', 'series')) === 0) return [];
+    const series = await this.ask('TS.QUERYINDEX', 'room=hall');
+    const notes = await this.ask('FT.SEARCH', 'notes', 'w700', 'NOCONTENT', 'SORTBY', 'n', 'LIMIT', '0', '50');
+    return [JSON.stringify([series, notes])];
+  }
 }
 
 /** Reads every key of the server, a function, a user, an index and, of a cluster, the policies. */
@@ -118,6 +145,7 @@ export async function readContents(port: number, isCluster: boolean): Promise<st
     lines.push(
       JSON.stringify(['FCALL', await reader.ask('FCALL', 'twice', '0', '21'), 'ACL', user]),
       ...(await reader.searches()),
+      ...(await reader.labelsAndSegments()),
     );
     if (isCluster) {
       const policies = (await reader.list('KV.POLICY', 'LIST')).map((policy) => JSON.stringify(policy));

@@ -48,48 +48,40 @@ void test('preserve-downgrade keeps a directory readable; a feature locks the re
   await assert.rejects(startKvorum({ directory, main: old() }), /unknown format version 2/);
 });
 
-void test(
-  'the last release refuses a directory and a backup with large-store, and says why',
-  needs('tar'),
-  async (t) => {
-    const root = mkdtempSync(join(tmpdir(), 'kvorum-features-'));
-    t.after(() => rmSync(root, { recursive: true, force: true }));
-    const [directory, place, main] = [join(root, 'data'), join(root, 'backups'), releasedMain('9acbb08', 'features')];
-    await withNode({ directory, main }, async (client) => assert.equal(await client.set('key', 'value'), 'OK'));
-    const manifest = LmdbManifest.open(new NodeDisk(), directory);
-    await manifest.setValue(FEATURES_VALUE, Buffer.from(LARGE_STORE));
-    await manifest.close();
-    await assert.rejects(startKvorum({ directory, main }), /this directory needs a later release/);
-    await withNode({ directory }, async (client, { address }) => {
-      assert.equal(await client.get('key'), 'value');
-      assert.equal((await runProgram(process.execPath, [KVORUM_MAIN, 'backup', '--cluster', address, place])).code, 0);
-      const { stdout, stderr } = await runProgram(process.execPath, [main, 'restore', place, '--cluster', address]);
-      assert.match(stdout + stderr, /made by a newer release/);
-    });
-  },
-);
+void test('9acbb08 refuses a directory and a backup with large-store, and says why', needs('tar'), async (t) => {
+  const root = mkdtempSync(join(tmpdir(), 'kvorum-features-'));
+  t.after(() => rmSync(root, { recursive: true, force: true }));
+  const [directory, place, main] = [join(root, 'data'), join(root, 'backups'), releasedMain('9acbb08', 'features')];
+  await withNode({ directory, main }, async (client) => assert.equal(await client.set('key', 'value'), 'OK'));
+  const manifest = LmdbManifest.open(new NodeDisk(), directory);
+  await manifest.setValue(FEATURES_VALUE, Buffer.from(LARGE_STORE));
+  await manifest.close();
+  await assert.rejects(startKvorum({ directory, main }), /this directory needs a later release/);
+  await withNode({ directory }, async (client, { address }) => {
+    assert.equal(await client.get('key'), 'value');
+    assert.equal((await runProgram(process.execPath, [KVORUM_MAIN, 'backup', '--cluster', address, place])).code, 0);
+    const { stdout, stderr } = await runProgram(process.execPath, [main, 'restore', place, '--cluster', address]);
+    assert.match(stdout + stderr, /made by a newer release/);
+  });
+});
 
-void test(
-  'deleting by prefix waits until the member of the last release is upgraded',
-  optionsFor('9acbb08'),
-  async (t) => {
-    const main = releasedMain('9acbb08', 'features');
-    const cluster = await startCluster({ nodes: 2, each: (i) => (i === 1 ? { main } : {}) });
-    const client = new Redis({ host: '127.0.0.1', port: cluster.node(0).port });
-    t.after(() => {
-      client.disconnect();
-      return cluster.destroy();
-    });
-    await client.mset('p:1', 'v', 'p:2', 'v', 'other', 'v');
-    const start = (): Promise<unknown> => client.call('KV.DELPREFIX', 'START', 'p:');
-    await assert.rejects(start(), /prefix-deletion cannot be switched on yet/);
-    assert.equal(await client.dbsize(), 3);
-    await cluster.restart(1, { main: KVORUM_MAIN });
-    await eventually(start);
-    await eventually(async () => assert.deepEqual(await client.keys('*'), ['other']));
-    await assert.rejects(cluster.restart(1), /later release/);
-  },
-);
+void test('deleting by prefix waits until the member of 9acbb08 is upgraded', optionsFor('9acbb08'), async (t) => {
+  const main = releasedMain('9acbb08', 'features');
+  const cluster = await startCluster({ nodes: 2, each: (i) => (i === 1 ? { main } : {}) });
+  const client = new Redis({ host: '127.0.0.1', port: cluster.node(0).port });
+  t.after(() => {
+    client.disconnect();
+    return cluster.destroy();
+  });
+  await client.mset('p:1', 'v', 'p:2', 'v', 'other', 'v');
+  const start = (): Promise<unknown> => client.call('KV.DELPREFIX', 'START', 'p:');
+  await assert.rejects(start(), /prefix-deletion cannot be switched on yet/);
+  assert.equal(await client.dbsize(), 3);
+  await cluster.restart(1, { main: KVORUM_MAIN });
+  await eventually(start);
+  await eventually(async () => assert.deepEqual(await client.keys('*'), ['other']));
+  await assert.rejects(cluster.restart(1), /later release/);
+});
 
 void test('a member of an earlier release holds a feature back', needs('tar'), async () => {
   await withNode({ flags: ['--cluster-enabled', 'yes'] }, async (client, { port }) => {

@@ -5,20 +5,25 @@
  * stopped.tar.gz, one-node.jsonl   the data directory of a node that was stopped, and its contents as `readContents` tells them
  * killed.tar.gz                   the same contents, by a node that was killed
  * cluster.tar.gz, cluster.jsonl    three nodes, and the contents of their cluster
+ * backups.tar.gz                  from 53a3ffc2 on: an encrypted snapshot and an archive of the stopped node
  * surface.txt                     what programs could rely on, as `surfaceOf` lists it
  * kvorum-*.tgz                    the package
  * ```
  */
 
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, readFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
 import { long } from '../support/long-tests.ts';
 import { needs } from '../support/programs.ts';
 
-export const RELEASES: readonly string[] = ['967697f', 'f7e18b6', '9acbb08'];
+export const RELEASES: readonly string[] = ['967697f', 'f7e18b6', '9acbb08', '53a3ffc2'];
+export const LAST_RELEASE = RELEASES.at(-1) as string;
+
+/** The contents of the key file with which `backups.tar.gz` is encrypted. */
+export const BACKUP_KEY = `${'7'.padStart(64, '0')}\n`;
 
 /** The nodes of `cluster.tar.gz` know each other by these ports. Their folders are named after them. */
 export const CLUSTER_PORTS: readonly number[] = [7811, 7812, 7813];
@@ -30,6 +35,12 @@ const PROGRAMS = fileURLToPath(new URL('../../released/', import.meta.url));
 
 function pathOf(release: string, name: string): string {
   return fileURLToPath(new URL(`${release}/${name}`, FIXTURES));
+}
+
+/** Returns `first` and the releases after it. */
+export function releasesFrom(first: string): string[] {
+  if (!RELEASES.includes(first)) throw new Error(`there is no release ${first}`);
+  return RELEASES.slice(RELEASES.indexOf(first));
 }
 
 export function linesOf(release: string, name: string): string[] {
@@ -49,11 +60,13 @@ export function unpack(release: string, name: string, directory: string): void {
  */
 export function releasedMain(release: string, copy = ''): string {
   const directory = join(PROGRAMS, release, copy);
-  unpack(release, 'kvorum-0.1.0.tgz', directory);
+  const name = readdirSync(pathOf(release, '')).find((file) => file.endsWith('.tgz'));
+  if (name === undefined) throw new Error(`${release} has no package`);
+  unpack(release, name, directory);
   return join(directory, 'package/dist/src/main.js');
 }
 
 /** Options for a test with a running cluster of this release. `npm test` runs it for the oldest and the newest one. */
 export function optionsFor(release: string): { readonly skip: string | false } {
-  return { skip: long(release === RELEASES[0] || release === RELEASES.at(-1)).skip || needs('tar').skip };
+  return { skip: long(release === RELEASES[0] || release === LAST_RELEASE).skip || needs('tar').skip };
 }

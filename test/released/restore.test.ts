@@ -1,18 +1,19 @@
-/** A backup that a release has made restores into a running cluster. test/nemesis/restore.ts has larger clusters. */
+/** A backup that a release has made restores into a running cluster, or into a directory. test/nemesis/restore.ts has larger clusters. */
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { startCluster } from '../support/cluster-process.ts';
+import { needs } from '../support/programs.ts';
 import { runProgram } from '../support/redis-process.ts';
 import { KVORUM_MAIN, startKvorum } from '../support/server-process.ts';
 import { readContents } from './contents.ts';
-import { linesOf, optionsFor, releasedMain, unpack } from './release.ts';
+import { BACKUP_KEY, linesOf, optionsFor, releasedMain, releasesFrom, unpack } from './release.ts';
 
 /** The releases that have `kvorum backup --cluster`. */
-const RELEASES = ['f7e18b6', '9acbb08'];
+const RELEASES = releasesFrom('f7e18b6');
 
 const root = mkdtempSync(join(tmpdir(), 'kvorum-released-restore-'));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -47,4 +48,22 @@ for (const release of RELEASES) {
       await cluster.stop();
     }
   });
+}
+
+for (const release of releasesFrom('53a3ffc2')) {
+  for (const [kind, ...flags] of [['snapshot'], ['archive', '--at', 'latest']] as const) {
+    test(`an encrypted ${kind} of ${release} has every value`, needs('tar'), async () => {
+      const folder = join(root, release, kind);
+      const [place, key, directory] = [join(folder, 'backups'), join(folder, 'key'), join(folder, 'data')];
+      unpack(release, 'backups.tar.gz', folder);
+      writeFileSync(key, BACKUP_KEY, { mode: 0o600 });
+      await runs(KVORUM_MAIN, 'restore', place, '--encryption-key-file', key, '--dir', directory, ...flags);
+      const node = await startKvorum({ directory });
+      try {
+        assert.deepEqual(await readContents(node.port, false), linesOf(release, 'one-node.jsonl'));
+      } finally {
+        await node.stop();
+      }
+    });
+  }
 }

@@ -18,7 +18,7 @@ import { EMPTY, textOf, utf8 } from '../../util/bytes.ts';
 export const CUT = notice({
   name: 'CUT',
   number: 231,
-  since: 'next',
+  since: '53a3ffc2',
   needs: 'archive',
   route: 'any → any',
   purpose: 'the following messages were sent after this cut of the archive',

@@ -34,7 +34,7 @@ export type LogPage = ReturnType<typeof answer.decode>;
 export const CHANGE_LOG = method({
   name: 'CHANGE_LOG',
   number: 230,
-  since: 'next',
+  since: '53a3ffc2',
   needs: 'change-feed',
   route: 'any → all',
   purpose: 'list the rows that have changed at a node since a position',

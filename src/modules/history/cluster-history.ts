@@ -7,7 +7,7 @@ import type { Kernel } from '../../kernel/kernel.ts';
 import type { EventQuery, NodeEvent } from './event-log.ts';
 import type { Series, Steps } from './metric-log.ts';
 
-const COMMON = { since: 'next', needs: 'history', route: "client's node → members", timeoutMs: 5_000 } as const;
+const COMMON = { since: '53a3ffc2', needs: 'history', route: "client's node → members", timeoutMs: 5_000 } as const;
 
 export const EVENT_LOG = method({
   name: 'EVENT_LOG',

@@ -16,7 +16,7 @@ import { Upkeep } from './upkeep.ts';
 const ORDER_PROGRESS = method({
   name: 'ORDER_PROGRESS',
   number: 193,
-  since: 'next',
+  since: '53a3ffc2',
   needs: 'ordered-prefixes',
   route: 'any → all',
   purpose: 'report how far the backfills of ordered prefixes have come',

@@ -17,7 +17,7 @@ const CHECK_MS = 500;
 const INDEX_IDLE = method({
   name: 'INDEX_IDLE',
   number: 208,
-  since: 'next',
+  since: '53a3ffc2',
   route: 'any → all',
   purpose: 'tell whether a temporary index has been unused for its time',
   request: wire.text,

@@ -189,7 +189,7 @@ function takeState(from: ByteReader, payload: Uint8Array): Uint8Array {
 export const CLAIM = method({
   name: 'CLAIM',
   number: busMethod.CLAIM,
-  since: 'next',
+  since: '53a3ffc2',
   needs: 'claims',
   route: "client's node → replica",
   purpose: 'read and claim the keys of a batch; in a direct batch, write them too',
@@ -200,7 +200,7 @@ export const CLAIM = method({
 export const COMMIT = method({
   name: 'COMMIT',
   number: busMethod.COMMIT,
-  since: 'next',
+  since: '53a3ffc2',
   needs: 'claims',
   route: "client's node → replica",
   purpose: 'accept the writes of a batch, and release its claims',

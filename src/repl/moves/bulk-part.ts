@@ -70,7 +70,7 @@ export const BULK_PART = method({
 export const BULK_RUN_PART = method({
   name: 'BULK_RUN_PART',
   number: 130,
-  since: 'next',
+  since: '53a3ffc2',
   needs: 'large-store',
   route: 'replica → new replica',
   purpose: 'add such a part to a sorted run, which is ingested as an SSTable',

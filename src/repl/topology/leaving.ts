@@ -30,7 +30,7 @@ const LEAVING = 'leaving';
 export const LEAVE = method({
   name: 'LEAVE',
   number: 168,
-  since: 'next',
+  since: '53a3ffc2',
   needs: 'leaving',
   route: 'node that runs CLUSTER FORGET → the member',
   purpose: 'take no more writes that only the member would store; count those left',

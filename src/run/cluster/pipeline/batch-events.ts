@@ -64,7 +64,7 @@ export function readEvents(from: ByteReader): KeyNote[] {
 export const BATCH_EVENTS = method({
   name: 'BATCH_EVENTS',
   number: busMethod.BATCH_EVENTS,
-  since: 'next',
+  since: '53a3ffc2',
   needs: 'claims',
   route: "client's node → coordinator",
   purpose: 'publish the keyspace events of a batch',

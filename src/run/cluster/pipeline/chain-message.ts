@@ -168,7 +168,7 @@ export function takeResults(answer: Uint8Array, parts: readonly Part[]): void {
 export const CHAIN = method({
   name: 'CHAIN',
   number: busMethod.CHAIN,
-  since: 'next',
+  since: '53a3ffc2',
   needs: 'claims',
   route: "client's node or replica → replica",
   purpose: 'run commands of a batch at the only replica of their keys',

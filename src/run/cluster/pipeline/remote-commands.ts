@@ -178,7 +178,7 @@ async function runAll(
 export const EVALUATE = method({
   name: 'EVALUATE',
   number: busMethod.EVALUATE,
-  since: 'next',
+  since: '53a3ffc2',
   needs: 'claims',
   route: "client's node → replica",
   purpose: 'run commands of a batch on a large collection, without storing the result',

@@ -36,7 +36,7 @@ const optionalKey = wire.field<ByteText | undefined>(
 export const RANGE = method<RangeRequest, RangeAnswer>({
   name: 'RANGE',
   number: 192,
-  since: 'next',
+  since: '53a3ffc2',
   needs: 'ordered-prefixes',
   route: "client's node → replica",
   purpose: 'list the first keys of a range within an ordered prefix',
