@@ -1,6 +1,7 @@
 /** Finds out from a row's old and new head what a write changes for clients. */
 
 import type { Bytes } from '../../util/bytes.ts';
+import { readMetaStamp } from '../cells/element-pack.ts';
 import { ELEMENT } from '../cells/elements.ts';
 import { type Head, headFlag, isAbsentType, rowType } from '../rows/head.ts';
 import type { WrittenRow } from '../rows/row-writer.ts';
@@ -9,6 +10,9 @@ import { entryKind, NO_ELEMENTS } from './change-entry.ts';
 
 /** A write whose element keys take more than this counts as replacing the collection. */
 const MAX_ELEMENT_BYTES = 256 * 1024;
+
+/** The feed sends a longer string as its pieces. */
+export const MAX_STRING_BYTES = 1024 * 1024;
 
 export function hasSameModification(before: Head, after: Head): boolean {
   return before.modifiedStamp === after.modifiedStamp && before.modifiedActor === after.modifiedActor;
@@ -23,6 +27,12 @@ export function changedElements(
   if (before.generation !== after.generation || before.type !== after.type) return undefined;
   // A reader may have found the key expired before its deadline was extended.
   if (before.expiresAtMs !== after.expiresAtMs && isDue(before, nowMs + MAX_AHEAD_MS)) return undefined;
+  // A consumer has no pieces of a string that it got as one value.
+  if (
+    before.type === rowType.PIECED_STRING &&
+    readMetaStamp(before.bytes as Bytes, before.valueStart) <= MAX_STRING_BYTES
+  )
+    return undefined;
   if (changes.length === 0) return NO_ELEMENTS;
   // These two drop ranges only at their ends, which every change reports.
   const hasEnds = after.type === rowType.LIST || after.type === rowType.STREAM;

@@ -12,6 +12,7 @@ import { scoreBulk, scoreOf } from '../../commands/sorted-sets/sorted-set-row.ts
 import { ID_BYTES, textOfId } from '../../commands/streams/stream-id.ts';
 import { Stream, wordsOfEntry } from '../../commands/streams/stream-row.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
+import { MAX_STRING_BYTES } from '../../keyspace/changes/row-change.ts';
 import { hasElements, rowType } from '../../keyspace/rows/head.ts';
 import { readStamp } from '../../keyspace/rows/row-key.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
@@ -22,9 +23,6 @@ import { type KeyValue, NO_VALUE, valueForm, type Wanted, wantedPart, wireKeySta
 /** One change has at most so many elements, and ends after so many bytes. */
 const PART_ELEMENTS = 1_000;
 const PART_BYTES = 256 * 1024;
-
-/** A longer string is sent as its pieces. */
-const MAX_STRING_BYTES = 1024 * 1024;
 
 /** How consumers see the elements of a type. */
 interface Shape {

@@ -23,6 +23,18 @@ function rankOf(name: string): bigint {
 const byName = (pairs: Iterable<readonly unknown[]>): string[] =>
   Array.from(pairs, (pair) => JSON.stringify(pair)).sort();
 
+function valueOf({ write: { type, value, length = 0 }, elements }: Kept): unknown {
+  if (value !== undefined) return value;
+  if (type === 'string') {
+    const bytes = Buffer.alloc(length);
+    for (const [offset, piece] of elements) Buffer.from(String(piece)).copy(bytes, Number(offset));
+    return bytes.toString();
+  }
+  if (type !== 'list' && type !== 'stream') return byName(elements);
+  const inOrder = [...elements].sort(([a], [b]) => Number(rankOf(a) - rankOf(b)));
+  return type === 'list' ? inOrder.map(([, item]) => item) : inOrder;
+}
+
 export class Mirror {
   private readonly keys = new Map<string, Kept>();
 
@@ -39,14 +51,10 @@ export class Mirror {
 
   get contents(): Contents {
     return Object.fromEntries(
-      Array.from(this.keys, ([name, { write, elements }]) => {
-        const { type, expires, first } = write;
-        const inOrder = first === undefined ? [] : [...elements].sort(([a], [b]) => Number(rankOf(a) - rankOf(b)));
-        const value =
-          write.value ??
-          (type === 'list' ? inOrder.map(([, item]) => item) : type === 'stream' ? inOrder : byName(elements));
-        return [name, JSON.stringify([type, expires ?? -1, value])];
-      }),
+      Array.from(this.keys, ([name, kept]) => [
+        name,
+        JSON.stringify([kept.write.type, kept.write.expires ?? -1, valueOf(kept)]),
+      ]),
     );
   }
 

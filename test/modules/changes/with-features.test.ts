@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../sim/prng.ts';
+import { startNodes } from '../../support/cluster-process.ts';
 import { long } from '../../support/long-tests.ts';
 import { startMachine } from '../../support/machine-process.ts';
 import { needs } from '../../support/programs.ts';
@@ -57,6 +58,26 @@ void test('the feed has the writes of every caller, and of every type', async (t
     assert.deepEqual(summary(await read()).sort(), ['del 0 k', 'set 0 renamed', 'set 0 restored'], line);
   }
 });
+
+for (const nodes of [1, 3]) {
+  void test(
+    `a consumer has all of a string that grows past 1 MiB, on ${nodes === 1 ? 'one node' : 'three nodes'}`,
+    long(nodes === 1),
+    async (t) => {
+      const cluster = await startNodes({ nodes, flags: ['--request-timeout', '20000'] });
+      t.after(() => cluster.stop());
+      const client = connect(t, cluster.node(0));
+      await eventually(() => client.call('KV.POLICY', 'SET', '', 'CHANGES'));
+      const untilLike = await eventually(() => mirrorAt(client));
+      for (const growth of ['APPEND k y', 'SETRANGE k 1100000 y', 'SETBIT k 9000000 0']) {
+        for (const line of [`SET k ${'x'.repeat(2 ** 20 - 1)}`, 'APPEND k x', growth, 'APPEND k z']) {
+          await sendLines(client, line);
+          await untilLike(client);
+        }
+      }
+    },
+  );
+}
 
 void test('consumers rebuild the data of a machine with shards', long(), async (t) => {
   const machine = await startMachine(2, { flags: ['--request-timeout', '20000'] });
