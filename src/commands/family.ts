@@ -43,6 +43,8 @@ export interface DataType {
    * differ between servers that ran the same writes. Throws `DamagedError`.
    */
   contentOf?(value: EncodedValue, isReplica: boolean): string;
-  /** Updates the keys that refer to a row which RENAME is moving. Throws `Miss`. */
+  /** Updates the references between other keys and the row that RENAME has made. Throws `Miss`. */
   renamed?(view: View, row: Row, from: Uint8Array, to: Uint8Array): void;
+  /** Removes the references to other keys from the row that COPY has made. Throws `Miss`. */
+  copied?(view: View, row: Row): void;
 }

@@ -164,6 +164,8 @@ for (const { name, nodes, flags } of SHAPES) {
       await run(process.execPath, KVORUM_MAIN, 'import', file, '--server', to);
       await run(process.execPath, KVORUM_MAIN, 'compare', from, to);
       assert.equal(textOf(plain(await other.call(...query))), counts);
+      assert.deepEqual([await call('COPY', 'moved', 'spare'), await call('COPY', 'spare', 'moved', 'REPLACE')], [1, 1]);
+      assert.match(textOf(await call('TS.INFO', 'moved')), /totalSamples 20001 .* rules \[\]/);
     });
 
     if (nodes > 1) return;

@@ -173,7 +173,7 @@ function renameIfFree(view: View, args: Args): Reply {
 
 function renameRow(view: View, args: Args, from: Row, to: Row): void {
   view.copyRow(from, to);
-  dataTypeOf(from.type)?.renamed?.(view, from, args.at(1), args.at(2));
+  dataTypeOf(to.type)?.renamed?.(view, to, args.at(1), args.at(2));
   view.remove(from);
 }
 
@@ -191,6 +191,7 @@ function copy(view: View, args: Args, { databases }: Context): Reply {
   if (from === to) throw new CommandError(SAME_OBJECT);
   if (!from.live || (to.live && !replace)) return 0;
   view.copyRow(from, to);
+  dataTypeOf(to.type)?.copied?.(view, to);
   return 1;
 }
 

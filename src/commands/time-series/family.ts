@@ -14,7 +14,7 @@ import { info, isLongInfo } from './info.ts';
 import { pivot } from './pivot.ts';
 import { contentOfSeries, dumpSeries, isSeriesValue, restoreSeries } from './rdb.ts';
 import { get, hasLatest, longRead, range } from './read.ts';
-import { renameReferences } from './rules.ts';
+import { removeReferences, renameReferences } from './rules.ts';
 import { add, addMany, alter, create, createRule, deleteRule, increment, remove } from './write.ts';
 
 export const seriesDoc = docsOf('timeseries');
@@ -35,6 +35,7 @@ type Entry = Omit<Command, 'flags' | 'access' | 'categories'> & Partial<Command>
 function writing(entry: Entry): Command {
   return {
     keys: FIRST_KEY,
+    keyFlags: 'RW update',
     flags: ['write', 'denyoom', 'module'],
     access: 'update',
     categories: ['timeseries'],
@@ -43,7 +44,13 @@ function writing(entry: Entry): Command {
 }
 
 function reading(entry: Entry): Command {
-  return writing({ flags: ['readonly', 'module'], access: 'read', meetsOtherRows: hasLatest, ...entry });
+  return writing({
+    flags: ['readonly', 'module'],
+    keyFlags: 'RO access',
+    access: 'read',
+    meetsOtherRows: hasLatest,
+    ...entry,
+  });
 }
 
 /** The key in argument 1, and in every `step`th one after it, has the event `named`. Any other key has `other`. */
@@ -80,6 +87,7 @@ const commands: readonly Command[] = [
   }),
   writing({
     name: 'ts.add',
+    keyFlags: 'RW insert',
     arity: -4,
     syntax: `key timestamp value:d [ON_DUPLICATE override] ${ENCODING} ${SETTINGS}`,
     followsReferences: true,
@@ -116,6 +124,7 @@ const commands: readonly Command[] = [
   ),
   writing({
     name: 'ts.del',
+    keyFlags: 'RW delete',
     arity: 4,
     syntax: 'key from to',
     flags: ['write', 'module'],
@@ -128,6 +137,8 @@ const commands: readonly Command[] = [
     name: 'ts.createrule',
     arity: -6,
     syntax: 'source:k destination:k AGGREGATION aggregator duration:i [align:i]',
+    // The rule shows the source's values to whoever may read the destination.
+    keyFlags: ['RW access update', 'RW update'],
     keys: TWO_KEYS,
     access: 'transaction',
     events: eventsOf('d', 'ts.createrule:src', 'ts.createrule:dest'),
@@ -210,6 +221,7 @@ export const timeSeries: Family = {
         contentOf: contentOfSeries,
       }),
       renamed: renameReferences,
+      copied: removeReferences,
     },
   ],
 };

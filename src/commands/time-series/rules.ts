@@ -1,6 +1,7 @@
 /**
  * Stores compaction rules. A source lists its rules, and a destination names its source. A rule counts only while both
- * agree, so deleting, expiring or copying a key need not change the other one. The functions throw `Miss`.
+ * agree, so deleting or expiring a key need not change the other one. A series that gets a new name keeps no reference
+ * that has ended, since that could agree again. The functions throw `Miss`.
  *
  * ```
  * each rule   u32 length, the destination | u8 aggregator | f64 duration | f64 alignment | f64 for each of BUCKET_FIELDS
@@ -120,10 +121,20 @@ export function latestOf(view: View, key: Uint8Array, series: Series): Sample | 
 export function renameReferences(view: View, row: Row, from: Uint8Array, to: Uint8Array): void {
   const series = new Series(view.elements(row));
   const source = sourceOf(view, from, series);
-  const destinations = storedRules(series).map((rule) => destinationOf(view, from, rule));
-  for (const destination of destinations) destination?.elements.replace(SOURCE, EMPTY, to);
-  if (source === undefined) return;
+  const rules = rulesOf(view, from, series);
+  for (const rule of rules) destinationOf(view, from, rule)?.elements.replace(SOURCE, EMPTY, to);
+  saveRules(series, rules);
+  if (source === undefined) {
+    series.elements.delete(SOURCE, EMPTY);
+    return;
+  }
   const kept = source.rules.filter(({ destination }) => !equalBytes(destination, to));
   source.rule.destination = to;
   saveRules(source.series, kept);
+}
+
+export function removeReferences(view: View, row: Row): void {
+  const series = new Series(view.elements(row));
+  saveRules(series, []);
+  series.elements.delete(SOURCE, EMPTY);
 }
