@@ -33,6 +33,9 @@ const WAYS = Object.entries<(call: Call) => Call[]>({
 /** As in Redis, a reader may run these, although they update a consumer group or the encoding of a HyperLogLog. */
 const KEEP_BOOKS: ReadonlySet<string> = new Set(['xreadgroup', 'pfcount', 'pfdebug']);
 
+/** As in Redis, a writer may run these, although they reply with the items that they expel. */
+const EXPELS = /^topk\.(?:add|incrby) write:/;
+
 const MALFORMED = /wrong number of arg|syntax error|unknown (?:sub)?command|unknown argument/i;
 
 /**
@@ -128,7 +131,8 @@ class Walk {
   }
 
   private judge(way: string, { call, mustFail }: Attempt, reply: string, hasFailed: boolean): void {
-    const wrong = reply.includes(SECRET) ? 'shows a secret' : mustFail && !hasFailed ? 'is not refused' : undefined;
+    const showsSecret = reply.includes(SECRET) && !EXPELS.test(call.join(' '));
+    const wrong = showsSecret ? 'shows a secret' : mustFail && !hasFailed ? 'is not refused' : undefined;
     if (wrong !== undefined) this.problems.push(`${call.join(' ')} ${way} ${wrong}: ${reply.slice(0, 100)}`);
   }
 }

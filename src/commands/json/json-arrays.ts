@@ -32,6 +32,7 @@ export const jsonArrayCommands: readonly JsonCommand[] = [
   }),
   jsonWriter({
     name: 'json.arrpop',
+    keyFlags: 'RW access delete',
     arity: -2,
     maxArity: 4,
     syntax: 'key [path [index:i]]',

@@ -131,9 +131,10 @@ interface JsonWriter extends JsonReader, Partial<Pick<Command, 'access'>> {
   readonly onlyRemoves?: true;
 }
 
-/** Completes the table entry of a command that writes. */
+/** Completes the table entry of a command that writes. One that replies with a stored value must give its `keyFlags`. */
 export function jsonWriter({ event, onlyRemoves, access = 'update', ...row }: JsonWriter): JsonCommand {
   return {
+    keyFlags: 'RW update',
     ...jsonReader(row, true),
     flags: onlyRemoves ? ['write', 'module'] : ['write', 'denyoom', 'module'],
     access,

@@ -32,6 +32,7 @@ export const jsonScalarCommands: readonly JsonCommand[] = [
   }),
   jsonWriter({
     name: 'json.toggle',
+    keyFlags: 'RW access update',
     arity: 3,
     syntax: 'key path',
     summary: 'Negates the booleans at a path.',
@@ -59,6 +60,7 @@ export const jsonScalarCommands: readonly JsonCommand[] = [
 function arithmeticCommand(name: string, summary: string, arithmetic: Arithmetic): JsonCommand {
   return jsonWriter({
     name,
+    keyFlags: 'RW access update',
     arity: 4,
     syntax: 'key path value:d',
     summary,

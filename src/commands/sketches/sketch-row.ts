@@ -33,7 +33,7 @@ export const WRITES: readonly CommandFlag[] = ['write', 'denyoom', 'module'];
 /** The keys of a command that merges some sketches into another. */
 export const MERGES = {
   keys: numberedKeys(2, true),
-  keyFlags: ['RW access update', 'RO access'],
+  keyFlags: ['RW update', 'RO access'],
   access: 'transaction',
   flags: [...WRITES, 'movablekeys'],
 } as const satisfies Partial<Command>;
@@ -55,7 +55,9 @@ export function sketchCommands(
   return entries.map(({ summary, complexity = doc.complexity, run, ...entry }) => ({
     keys: FIRST_KEY,
     categories: [category],
-    ...(entry.flags.includes('write') ? { access: 'update', events: noEvents } : { access: 'read' }),
+    ...(entry.flags.includes('write')
+      ? { access: 'update', keyFlags: 'RW update', events: noEvents }
+      : { access: 'read' }),
     ...entry,
     doc: { ...doc, summary, complexity },
     // The parameters of a sketch can make a short command arbitrarily expensive.
