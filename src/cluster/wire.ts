@@ -83,6 +83,14 @@ function list<T>(item: Field<T>): Field<readonly T[]> {
   );
 }
 
+/** A last field that may be missing, as it is when an earlier release has written the payload. */
+function optional<T>(plain: Field<T>): Field<T | undefined> {
+  return field<T | undefined>(
+    (writer, value) => value === undefined || plain.write(writer, value),
+    (reader) => (reader.left > 0 ? plain.read(reader) : undefined),
+  );
+}
+
 /** Like `plain`, but a value that fails the check is malformed. */
 function checked<T, Valid extends T = T>(plain: Field<T>, what: string, isValid: (value: T) => boolean): Field<Valid> {
   return field<Valid>(
@@ -158,6 +166,7 @@ export const wire = {
   struct,
   repeated,
   list,
+  optional,
   checked,
   last,
   json,

@@ -50,6 +50,8 @@ export class ChangeLog implements ChangeHook {
   stored: LogState = { prefixes: [], floor: 0, soleUntil: 0 };
   /** A row that a bulk copy brings gets no entry if it was last written before this stamp. */
   copiesSince = 0;
+  /** Entries above this position were made since the node started. */
+  loadedUpTo = 0;
   private escaped: readonly Uint8Array[] = [];
   private readonly writer = new EntryWriter();
   private readonly store: Store;
@@ -69,6 +71,7 @@ export class ChangeLog implements ChangeHook {
 
   /** Must be called before any row is written. */
   async load(): Promise<void> {
+    this.loadedUpTo = this.hlc.newest;
     const bytes = await readNow(this.store, STATE_KEY);
     if (bytes === undefined) return;
     this.adopt(logState.decode(bytes));
@@ -184,6 +187,11 @@ export class ChangeLog implements ChangeHook {
       return false;
     });
     return found;
+  }
+
+  /** Whether the log has an entry at this position, or may have trimmed one. Rejects with an `EngineError`. */
+  async hasHad(position: number): Promise<boolean> {
+    return (await readNow(this.store, entryKey(position))) !== undefined || position <= this.stored.floor;
   }
 
   private records(head: Bytes, start: number, end: number): boolean {

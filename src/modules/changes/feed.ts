@@ -20,7 +20,7 @@ import { type FeedCursor, NO_COPY } from './cursor.ts';
 import { WITHOUT_VALUE } from './key-state.ts';
 import { changeOf, copyTask, groupByRow, type KeyTask, tasksOf, versionText } from './key-tasks.ts';
 import { CHANGE_LOG, hasSlot, type LogPage, type Scope } from './log-page.ts';
-import { advance, coversAllSlots, type Pages, positionOf, progressAtEnd } from './progress-core.ts';
+import { advance, coversAllSlots, hasLostEpoch, type Pages, positionOf, progressAtEnd } from './progress-core.ts';
 import type { Roster } from './roster.ts';
 
 const READS_AT_ONCE = 128;
@@ -66,21 +66,27 @@ export class Feed {
   }
 
   async start(scope: Scope, withCopy: boolean): Promise<FeedCursor> {
-    const roster = this.rosterFor(scope);
+    const roster = this.rosterFor();
+    this.checkPolicy(scope);
     const earliest = (this.deps.server.env.clock.wallMs() - MAX_AHEAD_MS) * STAMPS_PER_MS;
-    const progress = progressAtEnd(roster, await this.readLogs(roster, scope, () => NEVER, 0), earliest);
+    const ends = await this.readEnds(roster, { scope, witnesses: [] });
     return {
       origin: roster.origins[0],
       scope,
-      progress,
+      progress: progressAtEnd(roster, ends, earliest),
       copy: { database: withCopy ? 0 : NO_COPY, scan: 0 },
       tasks: [],
+      witnesses: nextWitnesses([], roster, ends),
     };
   }
 
   async read(before: FeedCursor, request: PageRequest): Promise<FeedPage> {
-    const { keyspace, rows } = this.deps.server;
-    const roster = this.rosterFor(before.scope, before);
+    const roster = this.rosterFor(before);
+    if (roster.epoch < before.progress.epoch) {
+      const ends = await this.askLogs(roster, before, () => NEVER, 0);
+      throw hasLostEpoch(before.progress, roster, ends) ? this.lose(FOREIGN) : new CommandError(OLD_TOPOLOGY);
+    }
+    this.checkPolicy(before.scope);
     const reads = new ChosenReads(this.deps);
     let found: FeedPage = { cursor: before, changes: [], hasMore: true };
     if (before.tasks.length === 0) {
@@ -89,26 +95,29 @@ export class Feed {
         : this.findExisting(before, request, reads));
     }
     const { changes, left } = await this.readKeys(found.cursor.tasks, request, reads);
-    // No replica would bring back what a power failure takes from a node that is alone.
-    if (rows?.isShared !== true && (reads.bytes > 0 || found.changes.length > 0 || before.copy.database !== NO_COPY))
-      await syncStore(keyspace.store);
+    let { witnesses } = found.cursor;
+    // The keys may show writes that were made after the logs were read.
+    if (reads.bytes > 0 || found.changes.length > 0 || before.copy.database !== NO_COPY)
+      witnesses = nextWitnesses(witnesses, roster, await this.readEnds(roster, found.cursor));
     this.sentChanges += found.changes.length + changes.length;
     return {
-      cursor: { ...found.cursor, origin: roster.origins[0], tasks: left },
+      cursor: { ...found.cursor, origin: roster.origins[0], tasks: left, witnesses },
       changes: [...found.changes, ...changes],
       hasMore: found.hasMore || left.length > 0,
     };
   }
 
-  private rosterFor({ prefix }: Scope, cursor?: FeedCursor): Roster {
+  private rosterFor(cursor?: FeedCursor): Roster {
     const roster = this.deps.roster();
     if (roster === undefined) throw new CommandError(OLD_TOPOLOGY);
     if (cursor !== undefined && !roster.origins.includes(cursor.origin)) throw this.lose(FOREIGN);
-    if (cursor !== undefined && roster.epoch < cursor.progress.epoch) throw new CommandError(OLD_TOPOLOGY);
+    return roster;
+  }
+
+  private checkPolicy({ prefix }: Scope): void {
     const { policies } = this.deps.server.keyspace.linkedKeys;
     if (!policies.some((policy) => policy.changes === true && prefix.startsWith(policy.prefix)))
       throw new CommandError(OFF);
-    return roster;
   }
 
   private lose(message: string): CommandError {
@@ -116,9 +125,23 @@ export class Feed {
     return new CommandError(message);
   }
 
-  private async readLogs(
+  private async readEnds(roster: Roster, cursor: Pick<FeedCursor, 'scope' | 'witnesses'>): Promise<Pages> {
+    const { keyspace, rows } = this.deps.server;
+    const ends = await this.readLogs(roster, cursor, () => NEVER, 0);
+    // No replica would bring back what a power failure takes from a node that is alone.
+    if (rows?.isShared !== true) await syncStore(keyspace.store);
+    return ends;
+  }
+
+  private async readLogs(...question: Parameters<Feed['askLogs']>): Promise<Pages> {
+    const pages = await this.askLogs(...question);
+    if (!coversAllSlots(question[0], pages)) throw new CommandError(NO_MAJORITY);
+    return pages;
+  }
+
+  private async askLogs(
     roster: Roster,
-    scope: Scope,
+    { scope, witnesses }: Pick<FeedCursor, 'scope' | 'witnesses'>,
     positionAt: (id: MemberId) => number,
     count: number,
   ): Promise<Pages> {
@@ -129,11 +152,11 @@ export class Feed {
       roster.members
         .filter(({ name }) => reachable.has(name))
         .map(async ({ id, name }) => {
-          const page = await peers.ask(name, CHANGE_LOG, { scope, after: positionAt(id), count });
+          const witness = witnesses?.find((each) => each.id === id)?.witness;
+          const page = await peers.ask(name, CHANGE_LOG, { scope, after: positionAt(id), count, witness });
           if (page !== undefined && page.epoch >= roster.epoch && page.since !== NEVER) pages.set(id, page);
         }),
     );
-    if (!coversAllSlots(roster, pages)) throw new CommandError(NO_MAJORITY);
     return pages;
   }
 
@@ -145,12 +168,18 @@ export class Feed {
     reads: ChosenReads,
   ): Promise<FeedPage> {
     const { keyspace } = this.deps.server;
-    const pages = await this.readLogs(roster, cursor.scope, (id) => positionOf(cursor.progress, id), count);
+    const pages = await this.readLogs(roster, cursor, (id) => positionOf(cursor.progress, id), count);
     const step = advance(cursor.progress, roster, pages);
     if (step === undefined) throw this.lose(FALLEN_BEHIND);
     const { progress, entries, hasMore } = step;
     const tasks = tasksOf(entries, (physical) => keyspace.logicalDatabase(physical));
-    return { cursor: { ...cursor, progress, tasks }, changes: await this.flushesOf(entries, reads), hasMore };
+    // The progress has counted each rollback as a loss, which must not happen twice.
+    const witnesses = cursor.witnesses?.filter(({ id }) => pages.get(id)?.isRolledBack !== true);
+    return {
+      cursor: { ...cursor, progress, tasks, witnesses },
+      changes: await this.flushesOf(entries, reads),
+      hasMore,
+    };
   }
 
   private async findExisting(cursor: FeedCursor, { count }: PageRequest, reads: ChosenReads): Promise<FeedPage> {
@@ -224,4 +253,12 @@ export class Feed {
     pushAll(left, tasks.slice(at));
     return { changes, left };
   }
+}
+
+/** A member that is silent or rolled back keeps its witness, so that a later read of its log checks it. */
+function nextWitnesses(before: FeedCursor['witnesses'], { members }: Roster, ends: Pages): FeedCursor['witnesses'] {
+  return members.flatMap(({ id }) => {
+    const witness = ends.get(id)?.witness ?? before?.find((each) => each.id === id)?.witness;
+    return witness === undefined ? [] : [{ id, witness }];
+  });
 }

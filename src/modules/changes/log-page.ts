@@ -3,10 +3,11 @@
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
 import { type ChangeEntry, entryKind, wireEntry } from '../../keyspace/changes/change-entry.ts';
-import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import { NEVER } from '../../keyspace/changes/change-log.ts';
 import { escapedPrefix, KEY_AT } from '../../keyspace/rows/row-key.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { latin1 } from '../../util/bytes.ts';
+import { hasWitness, type LogHost, newestWitness, NO_WITNESS, wireWitness } from './witness.ts';
 
 /** A page ends after so many bytes of entries, wanted or not, which takes a few milliseconds. */
 const MAX_SCANNED_BYTES = 256 * 1024;
@@ -15,7 +16,13 @@ const MAX_SCANNED_BYTES = 256 * 1024;
 export const wireScope = wire.struct({ prefix: wire.name, firstSlot: wire.u16, lastSlot: wire.u16 });
 export type Scope = ReturnType<typeof wireScope.decode>;
 
-const request = wire.struct({ scope: wireScope, after: wire.u64, count: wire.u32 });
+/** With NEVER as `after`, it asks where the log ends. */
+const request = wire.struct({
+  scope: wireScope,
+  after: wire.u64,
+  count: wire.u32,
+  witness: wire.optional(wireWitness),
+});
 
 const answer = wire.struct({
   epoch: wire.u64,
@@ -28,6 +35,10 @@ const answer = wire.struct({
   /** Whether a limit has ended the page. */
   isCut: wire.flag,
   entries: wire.list(wireEntry),
+  /** Whether the log lacks the request's witness. */
+  isRolledBack: wire.optional(wire.flag),
+  /** The next witness, if the request asks where the log ends and the log has the last one. */
+  witness: wire.optional(wireWitness),
 });
 export type LogPage = ReturnType<typeof answer.decode>;
 
@@ -48,10 +59,11 @@ export function hasSlot({ firstSlot, lastSlot }: Scope, slot: number): boolean {
 
 /** Rejects with an `EngineError`. */
 export async function readLogPage(
-  { changeLog, hlc }: Keyspace,
-  { scope, after, count }: ReturnType<typeof request.decode>,
+  host: LogHost,
+  { scope, after, count, witness = NO_WITNESS }: ReturnType<typeof request.decode>,
   epoch: number,
 ): Promise<LogPage> {
+  const { changeLog, hlc } = host.keyspace;
   const prefix = latin1(escapedPrefix(scope.prefix));
   const isWanted = ({ kind, row }: ChangeEntry): boolean =>
     kind === entryKind.FLUSH ||
@@ -79,5 +91,6 @@ export async function readLogPage(
     bytes += entry.bytes;
     return !page.isCut;
   });
-  return page;
+  const isRolledBack = !(await hasWitness(host, witness));
+  return { ...page, isRolledBack, witness: after === NEVER && !isRolledBack ? await newestWitness(host) : undefined };
 }

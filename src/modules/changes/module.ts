@@ -27,7 +27,7 @@ export const changesModule = defineModule({
     const feed = new Feed({ server, peers, coordinator, runner: hooks.later(LOCAL_RUNNER), roster });
     peers.serve(CHANGE_LOG, (request) =>
       upkeep.tryToFollow()
-        ? readLogPage(server.keyspace, request, roster()?.epoch ?? 0)
+        ? readLogPage(server, request, roster()?.epoch ?? 0)
         : new Failed('the change log is not ready'),
     );
     return {

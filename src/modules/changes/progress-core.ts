@@ -57,6 +57,13 @@ export function progressAtEnd({ epoch, nextId, members }: Roster, pages: Pages, 
   return { epoch, nextId, logs, lost: [] };
 }
 
+/** Whether the cursor is from a topology that a rollback has undone, rather than one that this node has yet to learn. */
+export function hasLostEpoch({ epoch, nextId }: Progress, roster: Roster, pages: Pages): boolean {
+  if (roster.members.some(({ id }) => (pages.get(id)?.epoch ?? Infinity) >= epoch)) return false;
+  // The node that made the cursor knew its topology, and has answered unless it is a new member.
+  return nextId <= roster.nextId || [...pages.values()].some(({ isRolledBack }) => isRolledBack === true);
+}
+
 /** Returns undefined if a change may have been missed. */
 export function advance(before: Progress, roster: Roster, pages: Pages): Advance | undefined {
   assert(roster.epoch >= before.epoch, 'a roster must know every member that the cursor knows');
@@ -85,7 +92,7 @@ export function advance(before: Progress, roster: Roster, pages: Pages): Advance
   };
 }
 
-/** Returns the logs that may have lost entries above the consumer's position. */
+/** Returns the logs that may have lost entries above the consumer's position, or entries that it has seen. */
 function lossesOf(before: Progress, roster: Roster, pages: Pages): { machine: number; position: number }[] {
   const ids = new Set(roster.members.map(({ id }) => id));
   const oldest = minOf(before.logs.flatMap(({ position }) => (position === UNREAD ? [] : [position])));
@@ -98,7 +105,8 @@ function lossesOf(before: Progress, roster: Roster, pages: Pages): { machine: nu
   for (const { id, machine } of roster.members) {
     const page = pages.get(id);
     const position = positionOf(before, id);
-    if (page !== undefined && (position < page.floor || (position !== UNREAD && position < page.since)))
+    if (page === undefined) continue;
+    if (page.isRolledBack === true || position < page.floor || (position !== UNREAD && position < page.since))
       losses.push({ machine, position });
   }
   return losses.map(({ machine, position }) => ({ machine, position: position === UNREAD ? oldest : position }));

@@ -6,6 +6,7 @@ import type { LogPage } from '../../../src/modules/changes/log-page.ts';
 import {
   advance,
   coversAllSlots,
+  hasLostEpoch,
   type Pages,
   positionOf,
   type Progress,
@@ -27,7 +28,21 @@ function rosterOf(ids: number[], more: Partial<Roster> = {}, drained: number[] =
 
 function pagesOf(ids: number[], upTo: number, more: Record<number, Partial<LogPage>> = {}): Pages {
   return new Map(
-    ids.map((id) => [id, { epoch: 1, since: 1, floor: 0, soleUntil: 0, upTo, isCut: false, entries: [], ...more[id] }]),
+    ids.map((id) => [
+      id,
+      {
+        epoch: 1,
+        since: 1,
+        floor: 0,
+        soleUntil: 0,
+        upTo,
+        isCut: false,
+        entries: [],
+        isRolledBack: false,
+        witness: undefined,
+        ...more[id],
+      },
+    ]),
   );
 }
 
@@ -75,4 +90,19 @@ void test('new members are read from their beginning, and count as lost if they 
   const grown = [...ALL, 5, 6];
   assert.ok(advance(START, rosterOf(grown, { nextId: 7 }), pagesOf(grown, 20, { 5: { since: 15 }, 6: { since: 15 } })));
   assert.equal(advance(START, rosterOf(ALL, { nextId: 7 }), pagesOf(ALL, 20)), undefined);
+});
+
+void test('a log that was rolled back counts as lost', () => {
+  const back = { isRolledBack: true };
+  assert.ok(advance(START, ROSTER, pagesOf(ALL, 20, { 1: back })));
+  assert.equal(advance(START, ROSTER, pagesOf(ALL, 20, { 1: back, 2: back })), undefined);
+});
+
+void test('a cursor from a later topology ends only if no member can know that one', () => {
+  const later = { ...START, epoch: 2 };
+  assert.ok(hasLostEpoch(later, ROSTER, pagesOf(ALL, 20)));
+  assert.ok(!hasLostEpoch(later, ROSTER, pagesOf(ALL, 20, { 3: { epoch: 2 } })));
+  assert.ok(!hasLostEpoch(later, ROSTER, pagesOf([1, 2, 3], 20)));
+  assert.ok(!hasLostEpoch({ ...later, nextId: 6 }, ROSTER, pagesOf(ALL, 20)));
+  assert.ok(hasLostEpoch({ ...later, nextId: 6 }, ROSTER, pagesOf(ALL, 20, { 1: { isRolledBack: true } })));
 });
