@@ -78,12 +78,16 @@ const SCRIPTS = {
     TDIGEST.BYRANK k 0 3 4 => 10,40,Infinity
     TDIGEST.BYREVRANK k 0 3 4 => 40,10,-Infinity
     TDIGEST.TRIMMED_MEAN k 0.25 1 => 30
+    EXPIRE k 9 => 1
     TDIGEST.MERGE k 1 k => OK
+    TTL k => -1
     TDIGEST.RANK k 99 => 8
     TDIGEST.MERGE k 1 k OVERRIDE => OK
     TDIGEST.RANK k 99 => 8
     TDIGEST.MERGE new 1 new => -ERR T-Digest: key does not exist
+    EXPIRE k 9 => 1
     TDIGEST.RESET k => OK
+    TTL k => 9
     TDIGEST.MIN k => NaN`,
 };
 

@@ -73,10 +73,16 @@ export function refuseArity(args: Args): never {
   refuse(wrongArity(args.text(0).toLowerCase()));
 }
 
-/** Makes the row a sketch whose array is all zeros. A key that exists keeps its deadline. */
-export function createSketch(view: View, row: Row, type: RowType, meta: Uint8Array): Elements {
+/** Makes the row a sketch whose array is all zeros. By default, a key that exists keeps its deadline. */
+export function createSketch(
+  view: View,
+  row: Row,
+  type: RowType,
+  meta: Uint8Array,
+  expiresAtMs = row.live ? row.expiresAtMs : 0,
+): Elements {
   requireFeature(view, 'sketches');
-  const elements = view.create(row, type, row.live ? row.expiresAtMs : 0);
+  const elements = view.create(row, type, expiresAtMs);
   elements.meta = meta;
   return elements;
 }

@@ -192,8 +192,8 @@ function compressionAt(args: Args, i: number): number {
   return compression > 0 ? compression : fail('compression parameter needs to be a positive integer');
 }
 
-function makeEmpty(view: View, args: Args, compression: number): Elements {
-  return createSketch(view, rowAt(view, args, 1), rowType.T_DIGEST, emptyDigestMeta(compression));
+function makeEmpty(view: View, args: Args, compression: number, expiresAtMs?: number): Elements {
+  return createSketch(view, rowAt(view, args, 1), rowType.T_DIGEST, emptyDigestMeta(compression), expiresAtMs);
 }
 
 function create(view: View, args: Args): Reply {
@@ -239,7 +239,8 @@ function merge(view: View, args: Args): Reply {
   if (compression > MAX_COMPRESSION) fail('allocation of destination digest failed');
   if (sum(sources.map(({ total }) => total)) >= WEIGHT_LIMIT) fail('overflow detected');
   const contents = sources.map((source) => source.centroids());
-  const digest = new StoredDigest(makeEmpty(view, args, compression));
+  // As in Redis, the result replaces the destination, which loses its expiry.
+  const digest = new StoredDigest(makeEmpty(view, args, compression, 0));
   for (const centroids of contents) {
     digest.merge();
     for (const centroid of centroids) digest.add(centroid);
