@@ -12,6 +12,7 @@ import type { Args } from './args.ts';
 import type { ErrorReply, Reply } from './reply.ts';
 import type { EventRule } from './events.ts';
 import type { ScanTokens } from './keys/scan-tokens.ts';
+import type { ScriptQuery } from './script-query.ts';
 import type { Sliced } from './sliced.ts';
 
 /** Flags as COMMAND INFO shows them. */
@@ -146,6 +147,8 @@ export interface Blocking {
   readonly target?: number;
   /** The reply when a row is deleted (DELETED) or has another type; default: continue waiting. */
   gone?(type: RowType): Reply;
+  /** It may wait for the row of argument 1 to be created, so `gone` applies only once the row has existed. */
+  readonly awaitsCreation?: true;
   /** The read that gives the reply after the timeout instead, for the arguments with which the command has waited. */
   atTimeout?(args: Args): Args;
   /** Translates an error of a try for the waiting client. */
@@ -253,6 +256,8 @@ export interface CommandRow {
 export interface Command<C = Context> extends CommandRow {
   readonly run?: Run<C>;
   readonly runSliced?: RunSliced<C>;
+  /** For a read of a whole database: its handler in a script of a cluster, if the script's writes can matter. */
+  readonly inScript?: (query: ScriptQuery<C>) => Reply;
   /** For a blocking command. */
   readonly blocks?: Blocking;
   /**

@@ -50,6 +50,7 @@ const EVERY_FIELD: Readonly<Record<keyof Command, undefined>> = {
   spansTicks: undefined,
   run: undefined,
   runSliced: undefined,
+  inScript: undefined,
   blocks: undefined,
   unwrap: undefined,
   subcommands: undefined,

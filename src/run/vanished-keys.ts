@@ -35,6 +35,6 @@ export function announceEviction(server: KeyAudience, head: Uint8Array): void {
 /** Tells clients of a row that was deleted without a command. */
 function vanished(server: KeyAudience, head: Uint8Array): void {
   if (server.tracking.isActive) server.tracking.changed(keyOfHead(head), undefined);
-  // Wake clients that wait for this stream in XREADGROUP, so that they learn that it is gone.
+  // Wake clients that wait for this key in XREADGROUP or TS.READ, so that they learn that it is gone.
   if (server.blocked.count > 0) server.blocked.changed(latin1(head));
 }

@@ -32,6 +32,7 @@ import { clampedIntegerOf } from '../commands/number.ts';
 import { ErrorReply, MapReply, OK, type Reply, VerbatimReply } from '../commands/reply.ts';
 import type { Server } from '../run/server-state.ts';
 import { container, plainRow, refusing, wrongSubcommand } from './server-row.ts';
+import { growthBy, isListedAnew, outdatedError, type ScriptQuery, type WrittenKey } from '../commands/script-query.ts';
 import type { Sliced } from '../commands/sliced.ts';
 import { usage } from '../commands/syntax-words.ts';
 import { slotStatsRow } from './slot-stats.ts';
@@ -184,6 +185,11 @@ function* getKeysInSlot(view: View, args: Args, { client }: ServerContext): Slic
   return keys;
 }
 
+function writtenInSlot({ args, writes }: ScriptQuery<ServerContext>): WrittenKey[] {
+  const slot = clampedIntegerOf(args, 2);
+  return writes.all().filter(({ key }) => slotOf(key, 0, key.length) === slot);
+}
+
 /** Throws unless `name` is this node or a member. */
 function checkKnown(name: string, context: ServerContext): void {
   const members = context.server.cluster?.topology?.members ?? [];
@@ -326,6 +332,7 @@ export const clusterCommands: readonly ServerCommand[] = [
         ...row('countkeysinslot slot:i', 3, STALE, 'Counts the keys in a slot.', countKeysInSlot),
         access: 'read',
         slotAt: 2,
+        inScript: (query) => Math.max(0, Number(query.ask()) + growthBy(writtenInSlot(query))),
       },
       {
         name: 'getkeysinslot',
@@ -343,6 +350,10 @@ export const clusterCommands: readonly ServerCommand[] = [
           complexity: 'O(N) for N keys',
         },
         runSliced: getKeysInSlot,
+        inScript(query) {
+          if (writtenInSlot(query).some(isListedAnew)) throw outdatedError(query.args);
+          return query.ask();
+        },
       },
       slotStatsRow,
       row('replicas node-id', 3, ['admin', 'stale'], 'Returns an empty list: every node is a master.', noReplicas),

@@ -13,6 +13,7 @@ import { optionName, syntaxError } from '../options.ts';
 import { OK, type Reply } from '../reply.ts';
 import { dropIndexes } from './index-catalog.ts';
 import { SLICE_CELLS } from './scan.ts';
+import { growthBy, outdatedError, type ScriptQuery } from '../script-query.ts';
 import type { Sliced } from '../sliced.ts';
 import { SYNC } from '../syntax-words.ts';
 
@@ -27,6 +28,7 @@ export const databaseCommands: readonly Command[] = [
     access: 'read',
     doc: { ...keyDoc('Returns the number of keys in the database.', '1.0.0'), group: 'server' },
     run: (view) => view.size(),
+    inScript: ({ ask, writes }) => Math.max(0, Number(ask()) + growthBy(writes.all())),
   }),
   keyCommand({
     name: 'flushdb',
@@ -72,6 +74,7 @@ export const databaseCommands: readonly Command[] = [
     access: 'read',
     doc: keyDoc('Returns a random key of the database.', '1.0.0', 'O(N) for N keys in a slot'),
     runSliced: randomKey,
+    inScript: randomKeyInScript,
   }),
 ];
 
@@ -132,6 +135,19 @@ function* randomKey(view: View, _args: Args, context: Context): Sliced<Reply> {
   const slot = slotOf(drawn, 0, drawn.length);
   const later = yield* rowAfter(view, { slot }, 0, isShown);
   return later ?? (slot === 0 ? undefined : yield* rowAfter(view, { endSlot: slot }, 0, isShown)) ?? null;
+}
+
+/** How often a script draws before it gives up, if it has deleted each key that it gets. */
+const MAX_DRAWS = 32;
+
+function randomKeyInScript({ args, context, writes, ask }: ScriptQuery<Context>): Reply {
+  for (let draws = 0; draws < MAX_DRAWS; draws++) {
+    const drawn = ask() as Uint8Array | null;
+    if (drawn !== null && writes.find(drawn)?.live !== false) return drawn;
+    const own = writes.all().find(({ key, row }) => row.live && context.mayList('randomkey', key));
+    if (own !== undefined || drawn === null) return own?.key ?? null;
+  }
+  throw outdatedError(args);
 }
 
 /**

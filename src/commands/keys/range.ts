@@ -23,6 +23,7 @@ import { clampedIntegerOf } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import type { Reply } from '../reply.ts';
 import { SLICE_CELLS, slotOfPrefix } from './scan.ts';
+import { isListedAnew, outdatedError, type ScriptQuery } from '../script-query.ts';
 import type { Sliced } from '../sliced.ts';
 import { containsRange, isEmptyRange, keyAfter, type KeyRange } from '../../keyspace/order/key-range.ts';
 import { walkInOrder } from './ordered-walk.ts';
@@ -59,6 +60,7 @@ export const rangeCommands: readonly Command[] = [
       'O(N) for N keys returned from an ordered prefix, and otherwise O(S+N) for S slots and N keys in the range',
     ),
     runSliced: range,
+    inScript: rangeInScript,
   }),
 ];
 
@@ -99,6 +101,13 @@ function* range(view: View, args: Args, context: Context): Sliced<Reply> {
     }
   }
   return options.withValues ? yield* withValues(view, keys, context.protocol) : keys;
+}
+
+function rangeInScript({ args, writes, ask }: ScriptQuery<Context>): Reply {
+  const [min, max, options] = [endOf(args, 1), endOf(args, 2), rangeOptions(args)];
+  if (writes.all().some((each) => isWithin(each.key, min, max) && (options.withValues || isListedAnew(each))))
+    throw outdatedError(args);
+  return ask();
 }
 
 function keyRangeOf(min: End, max: End): KeyRange {

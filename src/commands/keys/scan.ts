@@ -22,6 +22,7 @@ import { clampedIntegerOf } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import type { Reply } from '../reply.ts';
 import { cursorOfSlot, type ScanTokens, slotOfCursor } from './scan-tokens.ts';
+import { isListedAnew, type OwnWrites, type ScriptQuery, type WrittenKey } from '../script-query.ts';
 import type { Sliced } from '../sliced.ts';
 import { Pacer } from '../../util/budget.ts';
 import { copyOf, latin1 } from '../../util/bytes.ts';
@@ -62,6 +63,7 @@ export const scanCommands: readonly Command[] = [
     access: 'read',
     doc: keyDoc('Iterates over the keys of the database.', '2.8.0', 'O(1) per call, O(N) for a full iteration'),
     runSliced: (view, args, context) => scan('scan', view, args, context),
+    inScript: (query) => scanInScript('scan', query),
   }),
   // Without a `request_policy` it covers the whole cluster at a shard port too, so its cursor need not name a node.
   keyCommand({
@@ -77,6 +79,7 @@ export const scanCommands: readonly Command[] = [
       'O(1) per call, O(N) for a full iteration',
     ),
     runSliced: (view, args, context) => scan('clusterscan', view, args, context),
+    inScript: (query) => scanInScript('clusterscan', query),
   }),
   keyCommand({
     name: 'keys',
@@ -88,6 +91,7 @@ export const scanCommands: readonly Command[] = [
     access: 'read',
     doc: keyDoc('Returns all keys that match a pattern.', '1.0.0', 'O(N) for N keys in the database'),
     runSliced: keys,
+    inScript: keysInScript,
   }),
 ];
 
@@ -300,6 +304,42 @@ function* keys(view: View, args: Args, context: Context): Sliced<Reply> {
   } finally {
     rows.close();
   }
+}
+
+function scanInScript(command: ScanFilter['command'], { args, context, writes, ask }: ScriptQuery<Context>): Reply {
+  const [next, found] = ask() as [Reply, Uint8Array[]];
+  const filter = scanFilter(command, args);
+  // A walk need not return the keys that are created after its first page.
+  const added = cursorOf(args) === 0 ? writes.all() : [];
+  const isShown = ({ key, row: { type } }: WrittenKey): boolean =>
+    isWanted({ key, type }, filter) &&
+    (filter.slot === undefined || filter.slot === slotOf(key, 0, key.length)) &&
+    context.mayList(command, key);
+  return [next, corrected(found, writes, added, isShown)];
+}
+
+function keysInScript({ args, context, writes, ask }: ScriptQuery<Context>): Reply {
+  const pattern = args.at(1);
+  const isShown = ({ key }: WrittenKey): boolean =>
+    (matchesAll(pattern) || globMatchesInTime(pattern, key)) && context.mayList('keys', key);
+  return corrected(ask() as Uint8Array[], writes, writes.all(), isShown);
+}
+
+/** Removes the found keys that the writes have hidden, and appends those of `added` that they have brought. */
+function corrected(
+  found: readonly Uint8Array[],
+  writes: OwnWrites,
+  added: readonly WrittenKey[],
+  isShown: (written: WrittenKey) => boolean,
+): Uint8Array[] {
+  const brought = new Map(
+    added.filter((each) => each.row.live && isListedAnew(each) && isShown(each)).map(({ row, key }) => [row, key]),
+  );
+  const kept = found.filter((key) => {
+    const row = writes.find(key);
+    return row === undefined || (row.live && !brought.has(row) && isShown({ key, row }));
+  });
+  return [...kept, ...brought.values()];
 }
 
 /** The only slot with keys that begin with `prefix`: that of its hash tag, if it has one. */

@@ -7,11 +7,11 @@ import { readAtOnce, readSnapshot, type SlicedRead } from '../collections/collec
 import type { Blocking, Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { rowAt } from '../key-row.ts';
-import { NULL_ARRAY, type Reply } from '../reply.ts';
+import { ErrorReply, NULL_ARRAY, type Reply } from '../reply.ts';
 import { arityError, findOption, integerIn, wordAt } from './arguments.ts';
 import { lookUp, rangeReply, SLICED_ABOVE } from './read.ts';
 import { MAX_TIME } from './samples.ts';
-import { seriesAt, seriesIn } from './series.ts';
+import { OTHER_TYPE, seriesAt, seriesIn } from './series.ts';
 
 const UNFILTERED = {
   to: MAX_TIME,
@@ -60,6 +60,8 @@ const blocks: Blocking = {
   type: rowType.TIME_SERIES,
   timeoutMs: (args) => optionsOf(args).timeoutMs,
   only: (args) => args,
+  gone: (type) => (type === rowType.DELETED ? [] : new ErrorReply(OTHER_TYPE)),
+  awaitsCreation: true,
   waitWords: (view, args) => withStart(args, seriesIn(view, rowAt(view, args, 1))?.last?.time),
   async waitWordsInCluster(args, ask) {
     const newest = await ask(Args.of('ts.read', args.at(1), '+'));

@@ -2,15 +2,18 @@
 
 import type { CommandRow } from '../../commands/command.ts';
 import type { Reply } from '../../commands/reply.ts';
-import type { Sliced } from '../../commands/sliced.ts';
+import { isOrWas } from '../../commands/script-query.ts';
+import { inOneGo, type Sliced } from '../../commands/sliced.ts';
 import { LabelQuery } from '../../commands/time-series/by-labels.ts';
 import { PER_SAMPLE, RANGE_SYNTAX, seriesDoc } from '../../commands/time-series/family.ts';
 import { defineModule } from '../../kernel/module.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
 import { CLUSTER_RUNNER } from '../../run/cluster/cluster-runner.ts';
 import type { Caller } from '../../run/search/search-service.ts';
 import type { ServerCommand } from '../../server/server-command.ts';
 import { Directory } from './directory.ts';
 import { LABEL_INDEX } from './label-index.ts';
+import { ScriptDirectory } from './script-directory.ts';
 
 const SELECTION = '[WITHLABELS|SELECTED_LABELS label...]';
 const PER_SERIES = 'O(N) for N matching series';
@@ -67,15 +70,10 @@ export const seriesLabelsModule = defineModule({
         features.onStored.listen(keepIndex);
         keepIndex();
       },
-      queryFor(caller: Caller): LabelQuery {
+      directoryFor(caller: Caller): Directory {
         // The store may have refused the index before.
         keepIndex();
-        return new LabelQuery(
-          new Directory(server, runner.provider, caller),
-          caller.view,
-          caller.args,
-          caller.client.context,
-        );
+        return new Directory(server, runner.provider, caller);
       },
     };
   },
@@ -86,6 +84,12 @@ export const seriesLabelsModule = defineModule({
       access: 'read',
       categories: ['timeseries'],
       tellsMisses: false,
-      runSliced: (view, args, { client }) => answer(parts().queryFor({ view, args, client })),
+      runSliced: (view, args, { client }) =>
+        answer(new LabelQuery(parts().directoryFor({ view, args, client }), view, args, client.context)),
+      inScript(query) {
+        if (!query.writes.all().some((each) => isOrWas(rowType.TIME_SERIES, each))) return query.ask();
+        const directory = new ScriptDirectory(query, (caller) => parts().directoryFor(caller));
+        return inOneGo(answer(new LabelQuery(directory, query.view, query.args, query.context.client.context)));
+      },
     })),
 });

@@ -113,12 +113,15 @@ export class Waiter {
   placeByRow: Map<string, number> | undefined = undefined;
   /** The reply with which it ends if the present try brings nothing. */
   ending: Reply | undefined = undefined;
+  private hasRowExisted: boolean;
 
   constructor(options: {
     client: Client;
     command: AnyCommand;
     args: Args;
     beyond?: Beyond;
+    /** The type of its row as it begins, if it may wait for that to be created. */
+    type?: RowType | undefined;
     answer(reply: Reply): void;
   }) {
     this.client = options.client;
@@ -128,6 +131,14 @@ export class Waiter {
     this.database = options.client.database;
     this.beyond = options.beyond ?? NOTHING_BEYOND;
     this.answer = (reply) => options.answer(reply);
+    this.hasRowExisted = this.blocks.awaitsCreation !== true || options.type === this.blocks.type;
+  }
+
+  /** Notes the type that a row has now. Returns the reply that ends the wait if the row is gone. */
+  notice(type: RowType): Reply | undefined {
+    if (type !== this.blocks.type) return this.hasRowExisted ? this.blocks.gone?.(type) : undefined;
+    this.hasRowExisted = true;
+    return undefined;
   }
 
   /** Indexes of the arguments that name the rows it waits for. */
@@ -185,8 +196,9 @@ export class BlockedClients {
     if (blocks === undefined || timeoutMs === undefined || !client.connection.isOpen) return undefined;
     const words = blocks.waitWords?.(view, args) ?? args.copy();
     const readyInMs = blocks.readyInMs?.(view, args);
+    const type = blocks.awaitsCreation && view.row(args.at(1)).type;
     return new Promise((answer) => {
-      const waiter = new Waiter({ client, command, args: words, answer });
+      const waiter = new Waiter({ client, command, args: words, type, answer });
       this.add(waiter, timeoutMs);
       this.retryIn(waiter, readyInMs);
     });
@@ -337,8 +349,8 @@ export class BlockedClients {
     const startUs = server.env.clock.monotonicUs();
     view.begin(waiter.database, server.env.clock.wallMs());
     const row = view.rowIn(args.bytes, args.starts[at] as number, args.ends[at] as number);
+    const gone = waiter.notice(row.live ? row.type : rowType.DELETED);
     if (!row.live || row.type !== blocks.type) {
-      const gone = blocks.gone?.(row.live ? row.type : rowType.DELETED);
       if (gone !== undefined) this.end(waiter, ownBytes(gone));
       return;
     }

@@ -70,6 +70,7 @@ interface BlockingCommand {
   /** A copy. */
   readonly args: Args;
   readonly beyond: Beyond;
+  readonly type?: RowType | undefined;
 }
 
 export class ClusterWaits implements SharedWaits {
@@ -103,7 +104,8 @@ export class ClusterWaits implements SharedWaits {
     const keyCount = (command.blocks?.rows?.(args) ?? keyIndexes(command, args)).length;
     if (keyCount > MAX_ROWS) return Promise.resolve(new ErrorReply(TOO_MANY_KEYS));
     const isMistaken = !isNothing(this.rows.onNoRows(client, command, args));
-    if (isMistaken && command.blocks?.gone === undefined) return undefined;
+    const needsRow = command.blocks?.gone !== undefined && command.blocks.awaitsCreation !== true;
+    if (isMistaken && !needsRow) return undefined;
     const blocking = { client, command, args: args.copy(), beyond: this.rows.levels.beyondOf(client) };
     return command.blocks?.waitWordsInCluster === undefined
       ? this.wait(blocking, timeoutMs)
@@ -128,9 +130,13 @@ export class ClusterWaits implements SharedWaits {
       if (reply instanceof ErrorReply && reply.message !== WRONG_TYPE && reply.message !== NO_SUCH_KEY) failure = reply;
       return reply;
     };
-    const args = await this.startingPoints.during(rows, blocks.waitWordsInCluster(blocking.args, ask));
+    const reading = command.blocks?.awaitsCreation && ask(Args.of('type', blocking.args.at(1)));
+    const [args, type] = await this.startingPoints.during(
+      rows,
+      Promise.all([blocks.waitWordsInCluster(blocking.args, ask), reading]),
+    );
     if (failure !== undefined || !client.connection.isOpen) return failure ?? NULL_ARRAY;
-    const reply = await this.wait({ ...blocking, args }, timeoutMs);
+    const reply = await this.wait({ ...blocking, args, type: typeIn(type) }, timeoutMs);
     if (!isNothing(reply) || !client.connection.isOpen) return reply;
     const places = keyIndexes(command, args);
     for (let from = 0; from < places.length; from += KEYS_AT_ONCE) {
@@ -176,6 +182,8 @@ export class ClusterWaits implements SharedWaits {
   heard(row: RowName, type: RowType): void {
     if (type !== rowType.DELETED) this.noteQuiet(row, false);
     const { table } = this.blocked;
+    // The row may be gone again before it is read.
+    if (traitsOf(type).isLog === true) for (const waiter of table.waitersOf(row)) waiter.notice(type);
     for (const { blocks } of table.waitersOf(row)) {
       if (blocks.type !== type && blocks.gone === undefined) continue;
       // A waiter that must be told that its row is gone needs a read, since the notice may be outdated.
@@ -282,10 +290,8 @@ export class ClusterWaits implements SharedWaits {
 
   /** Whether a row of this type may have data for the waiter. Ends a waiter that must be told that its row is gone. */
   private fits(waiter: Waiter, row: RowName, type: RowType): boolean {
-    const { blocks } = waiter;
-    if (type === blocks.type) return true;
-    const gone = blocks.gone?.(type);
-    if (gone === undefined) return false;
+    const gone = waiter.notice(type);
+    if (gone === undefined) return type === waiter.blocks.type;
     if (waiter.isTrying) this.poll(row);
     else if (this.isWaiting(waiter)) this.blocked.end(waiter, gone);
     return false;
@@ -307,6 +313,7 @@ export class ClusterWaits implements SharedWaits {
     this.noteQuiet(row, isNothing(reply) && isConsumed(blocks));
     if (isNothing(reply)) {
       if (blocks.dependsOnTime?.(args) === true) this.poll(row, POLL_AGAIN_MS);
+      if (blocks.awaitsCreation === true) await this.endIfGone(waiter, row, at);
       return false;
     }
     if (!isFirst && reply instanceof ErrorReply && isPassing(reply) && !(await this.isTargetWrong(waiter, at, reply))) {
@@ -318,6 +325,13 @@ export class ClusterWaits implements SharedWaits {
     if (this.isWaiting(waiter)) this.blocked.end(waiter, told, workUs);
     else if (!(reply instanceof ErrorReply)) void this.putBack(waiter, at, reply);
     return true;
+  }
+
+  /** For a try that has found nothing, which does not tell a missing row from one without news. */
+  private async endIfGone(waiter: Waiter, row: RowName, at: number): Promise<void> {
+    const type = await this.typeOf(waiter, at);
+    if (type === undefined) this.poll(row, POLL_AGAIN_MS);
+    else waiter.ending ??= waiter.notice(type);
   }
 
   /** The reply for an error: that the row no longer exists, if that is the reason. */

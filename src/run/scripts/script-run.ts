@@ -37,6 +37,7 @@ import type { BusyScript } from './busy-script.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import { type KnownCommand, ScriptCommands, type TableServer } from './script-commands.ts';
 import type { ScriptTrace, TracedCall } from './script-trace.ts';
+import { OwnWrites } from '../../commands/script-query.ts';
 import { WholeWanted } from './script-wholes.ts';
 import { inOneGo } from '../../commands/sliced.ts';
 import { keyIndexes } from '../../commands/table.ts';
@@ -194,6 +195,7 @@ class CallingScript implements ScriptWorld {
   private readonly keys: readonly string[];
   /** How often it has asked each question about a whole database. */
   private asked: Map<string, number> | undefined = undefined;
+  private writes: OwnWrites | undefined = undefined;
 
   constructor(client: Client, call: ScriptCall, keys: readonly string[], commands: ScriptCommands) {
     this.keys = keys;
@@ -278,7 +280,7 @@ class CallingScript implements ScriptWorld {
 
   private answer({ command, publishes, readsWhole }: KnownCommand, args: Args): Reply {
     if (publishes !== undefined) return this.publish(publishes, args);
-    return this.view.isGiven && readsWhole ? this.askOnce(command, args) : this.run(command, args);
+    return this.view.isGiven && readsWhole ? this.query(command, args) : this.run(command, args);
   }
 
   mayCall(given: Args): boolean | undefined {
@@ -302,10 +304,34 @@ class CallingScript implements ScriptWorld {
     }
   }
 
-  /** A command on whole databases in a cluster. Throws `WholeWanted` unless its answer is known. */
-  private askOnce(command: AnyCommand, args: Args): Reply {
-    const { database } = this.client;
-    const words = [database, ...args.words().map((word) => latin1(word))].join('\0');
+  /** A command on whole databases in a cluster. Throws `WholeWanted` unless the answers that it needs are known. */
+  private query(command: AnyCommand, args: Args): Reply {
+    const { view, client } = this;
+    if (command.inScript === undefined) return this.askOnce(command, args);
+    view.database = client.database;
+    const ask = (handler?: AnyCommand['runSliced']): Reply => {
+      const reply = this.askOnce(command, args, handler);
+      if (reply instanceof ErrorReply) throw new CommandError(reply.message);
+      return reply;
+    };
+    try {
+      return command.inScript({
+        view,
+        args,
+        context: client.context,
+        writes: (this.writes ??= new OwnWrites(view)),
+        ask,
+      });
+    } catch (thrown) {
+      if (thrown instanceof CommandError) return thrown.reply;
+      throw thrown;
+    }
+  }
+
+  private askOnce(own: AnyCommand, args: Args, runSliced?: AnyCommand['runSliced']): Reply {
+    const { database, protocol } = this.client;
+    const command = runSliced === undefined ? own : { ...own, runSliced };
+    const words = [database, protocol, command === own, ...args.words().map((word) => latin1(word))].join('\0');
     const asked = (this.asked ??= new Map());
     const times = asked.get(words) ?? 0;
     asked.set(words, times + 1);
@@ -313,7 +339,7 @@ class CallingScript implements ScriptWorld {
     const question = `${times}\0${words}`;
     const known = answers.get(question);
     if (known !== undefined) return known;
-    throw new WholeWanted({ command, args: args.copy(), database, answers, question });
+    throw new WholeWanted({ command, args: args.copy(), database, protocol, answers, question });
   }
 
   private run(command: AnyCommand, args: Args): Reply {

@@ -1,7 +1,7 @@
 /**
  * Commands on whole databases (KEYS, SCAN, DBSIZE, RANDOMKEY) that a script runs in a cluster. Other nodes must be
  * asked, so the script is abandoned there, and starts over with the answer. These commands are not part of the atomic
- * change, and do not see the script's own changes.
+ * change. commands/script-query.ts reconciles their answers with the script's own changes.
  */
 
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -19,6 +19,8 @@ export class WholeWanted extends Error {
   readonly args: Args;
   /** The logical database. */
   readonly database: number;
+  /** The version of RESP that the script has chosen. */
+  readonly protocol: 2 | 3;
   private readonly answers: Map<string, Reply>;
   private readonly question: string;
 
@@ -26,6 +28,7 @@ export class WholeWanted extends Error {
     command: CommandRow;
     args: Args;
     database: number;
+    protocol: 2 | 3;
     /** Where the answer is to be put, and under what name. */
     answers: Map<string, Reply>;
     question: string;
@@ -34,6 +37,7 @@ export class WholeWanted extends Error {
     this.command = options.command;
     this.args = options.args;
     this.database = options.database;
+    this.protocol = options.protocol;
     this.answers = options.answers;
     this.question = options.question;
   }

@@ -45,6 +45,7 @@ export const ftAggregateCommands: readonly ServerCommand[] = [
   ftRow({
     name: 'ft.aggregate',
     arity: -3,
+    readsDocuments: true,
     syntax:
       'index query [VERBATIM] [LOAD count field...] [TIMEOUT milliseconds:i] ' +
       '[(GROUPBY count:i property... [(REDUCE function count:i argument... [AS name])]...)]... ' +

@@ -30,6 +30,7 @@ import { ReplyRows } from '../../commands/reply-rows.ts';
 export const ftHybridCommand: ServerCommand = ftRow({
   name: 'ft.hybrid',
   arity: -7,
+  readsDocuments: true,
   syntax:
     'index SEARCH query [SCORER scorer] [YIELD_SCORE_AS name] VSIM attribute vector [(KNN|RANGE) count:i (name value)...] ' +
     '[FILTER query] [YIELD_SCORE_AS name] [COMBINE (RRF|LINEAR) count:i [name value]...] [LOAD count field...] [step]... ' +

@@ -195,6 +195,7 @@ export const ftInfoCommands: readonly ServerCommand[] = [
   ftRow({
     name: 'ft.tagvals',
     arity: 3,
+    readsDocuments: true,
     syntax: 'index attribute',
     summary: 'Returns the distinct values of a TAG attribute.',
     since: '1.0.0',

@@ -70,6 +70,7 @@ function milliseconds(microseconds: number): Reply {
 export const ftProfileCommand: ServerCommand = ftRow({
   name: 'ft.profile',
   arity: -5,
+  readsDocuments: true,
   syntax: 'index (SEARCH|AGGREGATE|HYBRID) [LIMITED] QUERY query',
   summary: 'Runs FT.SEARCH or FT.AGGREGATE, and also returns its duration and plan.',
   since: '2.2.0',

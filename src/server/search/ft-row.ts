@@ -3,18 +3,22 @@
 import type { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { MapReply, type Reply, SimpleString } from '../../commands/reply.ts';
+import { isOrWas, outdatedError, type ScriptQuery } from '../../commands/script-query.ts';
 import type { Sliced } from '../../commands/sliced.ts';
 import { noEvents } from '../../commands/events.ts';
 import type { Env } from '../../env/env.ts';
 import { JsonError } from '../../json/value.ts';
+import { coveredRowsOf } from '../../keyspace/indexes/covered-rows.ts';
+import { INDEXED_DATABASE } from '../../keyspace/indexes/local-indexes.ts';
 import type { Caller, Index } from '../../run/search/search-service.ts';
 import type { Server } from '../../run/server-state.ts';
 import { type ByteText, encodeText } from '../../search/byte-text.ts';
 import type { QueryOptions } from '../../search/request-parser.ts';
 import { SearchError } from '../../search/search-error.ts';
 import type { Search } from '../../search/search.ts';
-import type { ServerCommand } from '../server-command.ts';
+import type { ServerCommand, ServerContext } from '../server-command.ts';
 import { budget } from '../../util/budget.ts';
+import { latin1 } from '../../util/bytes.ts';
 
 /** One call of an FT.* command. */
 export interface Call extends Caller {
@@ -38,6 +42,8 @@ export interface FtRow {
   readonly complexity?: string;
   /** It changes definitions. */
   readonly writes?: true;
+  /** Its reply depends on the documents of the index in argument 1. */
+  readonly readsDocuments?: true;
   readonly categories?: readonly string[];
   /** May throw `SearchError` and `JsonError`, as well as `CommandError`. */
   readonly run: (call: Call) => Sliced<Reply>;
@@ -54,6 +60,7 @@ export function ftRow(row: FtRow): ServerCommand {
       : { flags: ['readonly', 'module'], access: 'read' }),
     categories: ['search', ...categories],
     doc: { summary, since, group: 'search', complexity },
+    ...(row.readsDocuments && { inScript: queryInScript }),
     *runSliced(view, args, { client, server }) {
       try {
         return yield* run({ view, args, client, server });
@@ -63,6 +70,19 @@ export function ftRow(row: FtRow): ServerCommand {
       }
     },
   };
+}
+
+/** The replicas search their indexes, which lack what the script has written. */
+function queryInScript({ args, writes, ask }: ScriptQuery<ServerContext>): Reply {
+  const written = writes.all(INDEXED_DATABASE);
+  if (written.length === 0) return ask();
+  const [type, ...prefixes] = ask(function* (view, words, { client, server }) {
+    const index = yield* server.search.find({ view, args: words, client }, words.text(1));
+    return index === undefined ? [] : [coveredRowsOf(index.definition).type, ...index.definition.prefixes];
+  }) as [number, ...ByteText[]];
+  if (prefixes.some((prefix) => written.some((each) => isOrWas(type, each) && latin1(each.key).startsWith(prefix))))
+    throw outdatedError(args);
+  return ask();
 }
 
 /** The arguments from `first` on. */

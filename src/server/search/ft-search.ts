@@ -142,6 +142,7 @@ export const ftSearchCommands: readonly ServerCommand[] = [
   ftRow({
     name: 'ft.search',
     arity: -3,
+    readsDocuments: true,
     syntax:
       'index query [NOCONTENT] [VERBATIM] [NOSTOPWORDS] [WITHSCORES] [WITHPAYLOADS] [WITHSORTKEYS] ' +
       '[(FILTER attribute min:d max:d)].. [(GEOFILTER attribute longitude:d latitude:d radius:d unit)].. ' +
@@ -161,6 +162,7 @@ export const ftSearchCommands: readonly ServerCommand[] = [
   ftRow({
     name: 'ft.mget',
     arity: -3,
+    readsDocuments: true,
     syntax: 'index name...',
     summary: 'Returns the contents of keys, or null for those that are not in the index. Older clients use it.',
     since: '1.0.0',

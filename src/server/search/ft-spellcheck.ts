@@ -112,6 +112,7 @@ function* spellcheck(call: Call): Sliced<Reply> {
 export const ftSpellcheckCommand: ServerCommand = ftRow({
   name: 'ft.spellcheck',
   arity: -3,
+  readsDocuments: true,
   syntax: 'index query [DISTANCE distance:i] [(TERMS (INCLUDE|EXCLUDE) dictionary)].. [DIALECT dialect:i]',
   summary: 'Suggests corrections for the words of a query that no document has.',
   since: '1.4.0',

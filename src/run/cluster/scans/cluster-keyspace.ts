@@ -27,6 +27,8 @@ import { CommandError } from '../../../commands/errors.ts';
 import { asFault } from '../../handler-faults.ts';
 import { DAMAGED_ROW, FLUSHED_IN_PART, NO_SWAP, UNLISTED } from '../../../commands/errors-cluster.ts';
 import { ErrorReply, OK, ownBytes, type Reply } from '../../../commands/reply.ts';
+import { QUORUM } from '../../../repl/coordinator/level.ts';
+import { standInFor } from '../../no-connection.ts';
 import { likelyRows, WholeWanted } from '../../scripts/script-wholes.ts';
 import type { Server } from '../../server-state.ts';
 import { Miss } from '../../../keyspace/rows/miss.ts';
@@ -88,12 +90,7 @@ export class ClusterKeyspace {
     if (command.needsUnsharedRows === true) return new ErrorReply(NO_SWAP);
     const { keyspace, env, cluster, search } = this.server;
     const { lists, reader, replicas } = this;
-    // At a shard port, two kinds of command cover only the slots of which this node is shown as master: those that name
-    // a slot, and those that Redis Cluster clients send to every node. Clients do that if COMMAND lists a
-    // `request_policy` tip for the command.
-    const isOfShard =
-      command.slotAt !== undefined || command.tips?.some((tip) => tip.startsWith('request_policy:')) === true;
-    const covers = (): CoversSlot | undefined => (isOfShard ? coverageOf(client, cluster) : undefined);
+    const covers = (): CoversSlot | undefined => (isOfShard(command) ? coverageOf(client, cluster) : undefined);
     const wallMs = (): number => this.server.following.expiryMs(client, command, env.clock.wallMs());
     const deadlineMs = (): number => this.deadlineMs();
     const database = keyspace.physicalDatabase(logical);
@@ -154,7 +151,7 @@ export class ClusterKeyspace {
    */
   async tell(client: Client, wanted: WholeWanted): Promise<RowName[]> {
     const { command, args, database } = wanted;
-    const reply = ownBytes(await this.run(client, command, args, database));
+    const reply = ownBytes(await this.run(this.askerFor(client, wanted), command, args, database));
     wanted.answer(reply);
     const physical = this.server.keyspace.physicalDatabase(database);
     return likelyRows([reply], (key) => rowNameOf(physical, key, 0, key.length));
@@ -175,6 +172,15 @@ export class ClusterKeyspace {
       }
     }
     return tooOften;
+  }
+
+  /** The shape of a reply must follow the script's protocol, not its caller's. Those about a shard have only one shape. */
+  private askerFor(client: Client, { command, protocol, database }: WholeWanted): Client {
+    if (protocol === client.protocol || isOfShard(command)) return client;
+    const asker = standInFor(this.server, { isResp3: protocol === 3, database });
+    asker.caller = client;
+    asker.cluster.choose(QUORUM);
+    return asker;
   }
 
   private deadlineMs(): number {
@@ -232,4 +238,13 @@ async function covered(
   if (counts === undefined) throw new CommandError(UNLISTED);
   const covers = coverage();
   return covers === undefined ? counts : counts.map((count, slot) => (covers(slot) ? count : 0));
+}
+
+/**
+ * At a shard port, two kinds of command cover only the slots of which this node is shown as master: those that name a
+ * slot, and those that Redis Cluster clients send to every node. Clients do that if COMMAND lists a `request_policy`
+ * tip for the command.
+ */
+function isOfShard({ slotAt, tips }: AnyCommand): boolean {
+  return slotAt !== undefined || tips?.some((tip) => tip.startsWith('request_policy:')) === true;
 }
