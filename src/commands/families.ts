@@ -19,3 +19,10 @@ export function dataTypeOf(type: RowType): DataType | undefined {
 export function dataTypeOfValue(value: RdbValue): DataType | undefined {
   return DATA_TYPES.find((each) => each.isValue(value));
 }
+
+/** Describes a value that Kvorum cannot store. Returns undefined for any other. */
+export function unsupportedValue(value: RdbValue): string | undefined {
+  if (value.kind !== 'encoded') return value.kind === 'foreign' ? value.what : undefined;
+  const dataType = dataTypeOfValue(value);
+  return dataType === undefined ? value.what : dataType.unsupported?.(value);
+}

@@ -43,6 +43,8 @@ export interface DataType {
    * differ between servers that ran the same writes. Throws `DamagedError`.
    */
   contentOf?(value: EncodedValue, isReplica: boolean): string;
+  /** Describes a value that is valid in Redis but beyond a limit of Kvorum. Returns undefined for any other. */
+  unsupported?(value: EncodedValue): string | undefined;
   /** Updates the references between other keys and the row that RENAME has made. Throws `Miss`. */
   renamed?(view: View, row: Row, from: Uint8Array, to: Uint8Array): void;
   /** Removes the references to other keys from the row that COPY has made. Throws `Miss`. */

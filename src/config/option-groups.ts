@@ -3,6 +3,7 @@
 import { clusterOptionNames } from './cluster-options.ts';
 import { evictionOptionNames } from './eviction-options.ts';
 import { filterOptionNames } from './filter-options.ts';
+import { seriesOptionNames } from './series-options.ts';
 import { searchOptionNames } from './search-options.ts';
 import { serviceOptionNames } from './service-options.ts';
 import { tlsOptionNames } from './tls-options.ts';
@@ -83,6 +84,7 @@ export const optionGroups: readonly OptionGroup[] = [
   { topic: 'replication', title: 'Replication', names: clusterOptionNames },
   { topic: 'search', title: 'Search', names: searchOptionNames },
   { topic: 'filters', title: 'Bloom and cuckoo filters', names: filterOptionNames },
+  { topic: 'series', title: 'Time series', names: seriesOptionNames },
   { topic: 'tls', title: 'TLS', names: tlsOptionNames },
   {
     topic: 'monitoring',

@@ -8,6 +8,7 @@ import { clusterOptions } from './cluster-options.ts';
 import { evictionOptions } from './eviction-options.ts';
 import { ALWAYS_LOGGED } from './redis-options.ts';
 import { filterOptions } from './filter-options.ts';
+import { seriesOptions } from './series-options.ts';
 import { searchOptions } from './search-options.ts';
 import { serviceOptions } from './service-options.ts';
 import { tlsOptions } from './tls-options.ts';
@@ -505,6 +506,7 @@ export const options = {
   }),
   ...searchOptions,
   ...filterOptions,
+  ...seriesOptions,
   ...serviceOptions,
   ...clusterOptions,
   ...tlsOptions,

@@ -104,7 +104,7 @@ export function integer(common: Common & { initial: number; min: number; max?: n
 }
 
 /** For a directive that earlier releases ignored: a file with a bad value must still start. */
-export function tolerant(option: Option<number>): Option<number> {
+export function tolerant<T>(option: Option<T>): Option<T> {
   return { ...option, ignoresBadValue: true };
 }
 

@@ -241,6 +241,9 @@ const modules = withoutEffect('Redis modules are not supported', {
   'extended-redis-compatibility': no,
   'hash-seed': fixedText,
   'import-mode': no,
+  'ts-libmr-protocol': text({ initial: 'INTERNAL', change: 'start' }),
+  'ts-num-threads': integer({ initial: 3, min: 1, max: 16, change: 'start' }),
+  'ts-topology-events': yes,
 });
 
 const sorting = withoutEffect('SORT ALPHA compares bytes', { 'locale-collate': text({ initial: '' }) });

@@ -1,6 +1,6 @@
 /** Takes the rows of an RDB file, and counts what becomes of them. */
 
-import { dataTypeOfValue } from '../commands/families.ts';
+import { unsupportedValue } from '../commands/families.ts';
 import { latin1 } from '../util/bytes.ts';
 import { oneLine } from '../util/one-line.ts';
 import type { SavedDictionary, SavedIndex } from '../rdb/redisearch.ts';
@@ -56,9 +56,10 @@ export function isTaken(row: RdbRow, nowMs: number, counts: RowCounts, options: 
   const { tell, isOfSource = false } = options;
   const { value, expiresAtMs, database } = row;
   if (database > counts.highestDatabase) counts.highestDatabase = database;
-  if (value.kind === 'foreign' || (value.kind === 'encoded' && dataTypeOfValue(value) === undefined)) {
+  const unsupported = unsupportedValue(value);
+  if (unsupported !== undefined) {
     counts.leftOut++;
-    tell(`${rowName(row)} is ${value.what}, which Kvorum does not support`);
+    tell(`${rowName(row)} is ${unsupported}, which Kvorum does not support`);
     return false;
   }
   if (expiresAtMs > 0 && expiresAtMs <= nowMs && !isOfSource) {

@@ -144,3 +144,55 @@ void test('the encoding of RedisTimeSeries is read, and a damaged one is refused
     else assert.ok((await runner.reply('DUMP', 's')) instanceof Uint8Array);
   }
 });
+
+void test('LATEST of countnan is 0 in a bucket without NaN, also after DUMP and RESTORE', async () => {
+  const { call, move } = start();
+  for (const key of ['s', 'd']) await call('TS.CREATE', key);
+  await call('TS.CREATERULE', 's', 'd', 'AGGREGATION', 'countnan', 10);
+  assert.deepEqual(await call('TS.GET', 'd', 'LATEST'), []);
+  await call('TS.ADD', 's', 12, 1);
+  await move('s');
+  assert.equal(String(await call('TS.GET', 'd', 'LATEST')), '10,0');
+  await call('TS.ADD', 's', 22, 'nan');
+  assert.equal(String(await call('TS.RANGE', 'd', '-', '+', 'LATEST')), '20,1');
+});
+
+for (let version = 0; version <= 5; version++) {
+  void test(`version ${version} of the encoding is read, and its rules go on`, async () => {
+    const { runner, call } = start();
+    const since = (first: number, ...parts: Part[]): Part[] => (version >= first ? parts : []);
+    const two = { double: 2 };
+    /** Each series has the one sample 110 → 2. */
+    const restore = async (key: string, source: Part[], rules: Part[][]): Promise<void> => {
+      const chunk = Buffer.alloc(48).fill(110, 0, 1);
+      chunk.writeDoubleLE(2, 8);
+      const parts = [
+        [bytes(key), 0, version < 2 ? 4 : 64, ...since(1, 1), ...since(2, 110, two, 1, ...since(3, 0), ...source)],
+        [1, bytes('a'), bytes('b'), rules.length, ...rules.flat()],
+        version < 2 ? [1, 110, two] : [1, 110, 1, 48, chunk],
+      ].flat();
+      const body = bytes(moduleId('TSDB-TYPE', version), moduleParts(parts), [0]);
+      assert.equal(plain(await runner.reply('RESTORE', key, 0, payloadOf(7, body, 9))), 'OK');
+    };
+    const rules: [key: string, aggregator: number, state: Part[], result: number][] = [
+      ['range', 8, [two, two, Uint8Array.of(0)], 6],
+      ['avg', 4, [two, { double: 1 }, ...since(4, 0)], 5],
+      ['var', 11, [two, { double: 4 }, 1], 9],
+      ['first', 6, [two, ...since(3, 0)], 2],
+      ['sum', 3, [two, ...since(3, 0)], 10],
+    ];
+    await restore(
+      's',
+      [0],
+      rules.map(([key, aggregator, state]) => [bytes(key), 100, aggregator, 100, ...state]),
+    );
+    for (const [key] of rules) await restore(key, [1, bytes('s')], []);
+    await call('TS.MADD', 's', 120, 8, 's', 200, 1);
+    assert.equal(String(await call('TS.RANGE', 's', '-', '+')), '110,2,120,8,200,1');
+    for (const [key, , , result] of rules) {
+      assertPoints(await call('TS.RANGE', key, 0, 100), [[100, result]], key);
+      const { sourceKey, chunkSize } = (await call('TS.INFO', key)) as Record<string, unknown>;
+      assert.deepEqual([sourceKey, chunkSize], ['s', 64]);
+    }
+  });
+}

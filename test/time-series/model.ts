@@ -65,7 +65,7 @@ export function answer(all: readonly Point[], { from, to, keeps = () => true, bu
   const points = all.filter((point) => point[0] >= from && point[0] <= to && keeps(point));
   if (buckets === undefined) return points;
   const { aggregator, duration, align, offset = 0, withEmpty = false } = buckets;
-  const line = all.filter((point) => point[0] < from || point[0] > to || keeps(point));
+  const line = all.filter(keeps);
   const first = Math.max(from, line[0]?.[0] ?? Infinity);
   const last = Math.min(to, line.at(-1)?.[0] ?? -1);
   const results: Point[] = [];

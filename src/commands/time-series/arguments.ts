@@ -1,11 +1,11 @@
 /** Parses the arguments that the TS.* commands share. The functions throw `CommandError`. */
 
+import { type Aggregator, AGGREGATORS } from '../../config/series-options.ts';
 import type { Args } from '../args.ts';
 import { CommandError, wrongArity } from '../errors.ts';
 import { clampToSafe, parseInt64 } from '../number.ts';
 import { optionName } from '../options.ts';
 import { scoreAt } from '../sorted-sets/sorted-set-words.ts';
-import { type Aggregator, AGGREGATORS } from './bucket.ts';
 import { MAX_TIME, type Span } from './samples.ts';
 
 const MAX_AGGREGATORS = 16;

@@ -1,26 +1,7 @@
 /** Summarizes the samples of a time bucket, so that every aggregator can be answered. */
 
+import type { Aggregator } from '../../config/series-options.ts';
 import type { Sample } from './samples.ts';
-
-/** Their positions are stored. RDB files count them from 1. */
-export const AGGREGATORS = [
-  'min',
-  'max',
-  'sum',
-  'avg',
-  'count',
-  'first',
-  'last',
-  'range',
-  'std.p',
-  'std.s',
-  'var.p',
-  'var.s',
-  'twa',
-  'countnan',
-  'countall',
-] as const;
-export type Aggregator = (typeof AGGREGATORS)[number];
 
 export interface Grid {
   readonly durationMs: number;

@@ -1,5 +1,6 @@
 /** The handlers that find their series by labels. Each series is then read with an ordinary TS.GET or TS.RANGE. */
 
+import type { Aggregator } from '../../config/series-options.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { groupBy } from '../../util/arrays.ts';
 import { budget, Pacer } from '../../util/budget.ts';
@@ -11,7 +12,7 @@ import { ReplyRows } from '../reply-rows.ts';
 import { ErrorReply, MapReply, type Reply, SetReply } from '../reply.ts';
 import type { Sliced } from '../sliced.ts';
 import { aggregatorNamed, arityError, findOption, seriesError, wordAt } from './arguments.ts';
-import { type Aggregator, Bucket } from './bucket.ts';
+import { Bucket } from './bucket.ts';
 import { type Condition, filterAt, type Label } from './labels.ts';
 import { type RangeQuery, rangeQueryAt } from './range-options.ts';
 import { VALUE_COST } from './range.ts';

@@ -7,7 +7,7 @@ import type { View } from '../../keyspace/rows/view.ts';
 import { budget, work } from '../../util/budget.ts';
 import { inOneGo } from '../sliced.ts';
 import { Bucket, bucketStart } from './bucket.ts';
-import { destinationOf, type Rule, saveRules, storedRules, UNSTARTED } from './rules.ts';
+import { claimDestination, type Rule, saveRules, storedRules, UNSTARTED } from './rules.ts';
 import type { Sample, Span } from './samples.ts';
 import type { Series } from './series.ts';
 
@@ -17,7 +17,7 @@ export function compactNewest(view: View, key: Uint8Array, series: Series, sampl
     const start = bucketStart(rule, sample.time);
     if (start > open.start) {
       if (open.has(rule.aggregator)) {
-        const destination = destinationOf(view, key, rule);
+        const destination = claimDestination(view, key, rule);
         if (destination === undefined) return false;
         open.extend(open.start + rule.durationMs, sample);
         writeResult(destination, rule, open);
@@ -38,7 +38,7 @@ export function compactAgain(view: View, key: Uint8Array, series: Series, { from
     const [first, final] = [bucketStart(rule, from), bucketStart(rule, to)];
     const open = last === undefined ? UNSTARTED : bucketStart(rule, last.time);
     if (first !== open || final !== open) {
-      const destination = destinationOf(view, key, rule);
+      const destination = claimDestination(view, key, rule);
       if (destination === undefined) return false;
       // Deleting the newest samples opens an earlier bucket again.
       const oldest = last === undefined ? first : Math.min(first, open);

@@ -12,7 +12,7 @@ import { encodedType } from '../keys/encoded-type.ts';
 import { follow } from './follow.ts';
 import { info, isLongInfo } from './info.ts';
 import { pivot } from './pivot.ts';
-import { contentOfSeries, dumpSeries, isSeriesValue, restoreSeries } from './rdb.ts';
+import { contentOfSeries, dumpSeries, isSeriesValue, restoreSeries, unsupportedInSeries } from './rdb.ts';
 import { get, hasLatest, longRead, range } from './read.ts';
 import { removeReferences, renameReferences } from './rules.ts';
 import { add, addMany, alter, create, createRule, deleteRule, increment, remove } from './write.ts';
@@ -61,8 +61,8 @@ function eventsOf(letter: EventLetter, named: string, other: string, step = Infi
     const { own = [], others = [] } = Object.fromEntries(
       groupBy(touched, ({ row }) => (keys.has(keyText(row.head, row.headLength)) ? 'own' : 'others')),
     );
-    // Redis compacts before it reports the new sample.
-    if (other === COMPACTED) for (const one of others) put('d', other, one);
+    // Redis compacts before it reports the new sample. A destination that has just been created has none.
+    if (other === COMPACTED) for (const one of others) if (one.wasLive) put('d', other, one);
     for (const one of own) put(letter, named, one);
     if (other !== COMPACTED) for (const one of others) put('d', other, one);
   };
@@ -119,7 +119,7 @@ const commands: readonly Command[] = [
       followsReferences: true,
       events: eventsOf('g', name, COMPACTED),
       doc: seriesDoc(`Adds a sample that is ${word} than the newest one by an amount.`, '1.0.0', PER_RULE),
-      run: (view, args) => increment(view, args, sign),
+      run: (view, args, context) => increment(view, args, context, sign),
     }),
   ),
   writing({
@@ -220,6 +220,7 @@ export const timeSeries: Family = {
         restore: restoreSeries,
         contentOf: contentOfSeries,
       }),
+      unsupported: unsupportedInSeries,
       renamed: renameReferences,
       copied: removeReferences,
     },

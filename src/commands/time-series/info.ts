@@ -65,10 +65,14 @@ export function info(view: View, args: Args, { protocol }: Context): SlicedRead<
   };
 }
 
-/** Returns the labels in a reply of TS.INFO. */
-export function labelsIn(reply: Reply): Label[] {
+/** Returns a field of a reply of TS.INFO. */
+export function fieldIn(reply: Reply, field: string): Reply | undefined {
   assert(reply instanceof MapReply, 'TS.INFO replies with a map');
-  const labels = reply.entries.find(([name]) => name instanceof SimpleString && name.text === 'labels')?.[1];
+  return reply.entries.find(([name]) => name instanceof SimpleString && name.text === field)?.[1];
+}
+
+export function labelsIn(reply: Reply): Label[] {
+  const labels = fieldIn(reply, 'labels');
   assert(labels instanceof EntriesReply, 'TS.INFO shows the labels');
   return labels.entries.map(([name, value]) => [latin1(name as Uint8Array), latin1(value as Uint8Array)]);
 }

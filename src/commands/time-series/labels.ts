@@ -19,7 +19,10 @@ export const LABELS_FIELD = 'labels';
 export const LABELS_KEY = fieldKey(LABELS_FIELD);
 
 /** Labels and filters are parsed within one tick, which this keeps short. */
-export const MAX_LABEL_BYTES = 256 * 1024;
+const MAX_LABEL_BYTES = 256 * 1024;
+
+/** `ts-compaction-policy` adds two short labels. */
+export const MAX_STORED_LABEL_BYTES = MAX_LABEL_BYTES + 64;
 
 /** The work of decoding a label or checking a condition. */
 const LABEL_COST = 500;
@@ -53,6 +56,12 @@ export function decodeLabels(field: string): Label[] {
     const at = tag.indexOf('__');
     return [unescaped(tag.slice(0, at)), unescaped(tag.slice(at + 2))];
   });
+}
+
+/** Throws `Miss`. */
+export function setLabels(elements: Elements, labels: readonly Label[]): void {
+  if (labels.length === 0) elements.delete(LABELS, LABELS_KEY);
+  else elements.set(LABELS, LABELS_KEY, encodeLabels(labels));
 }
 
 /** Throws `Miss`. */

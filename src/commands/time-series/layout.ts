@@ -31,7 +31,7 @@ export const TAIL_SAMPLES = 16;
 const TAIL_AT = 38;
 const SAMPLE_BYTES = 16;
 
-/** Their positions are stored, here and in RDB files. A series from before Redis 8 may have none, which means `block`. */
+/** Their positions are stored, here and in RDB files. A series that has none follows `ts-duplicate-policy`. */
 export const POLICIES = ['', 'block', 'last', 'first', 'min', 'max', 'sum'] as const;
 export type Policy = (typeof POLICIES)[number];
 

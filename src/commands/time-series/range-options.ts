@@ -1,5 +1,6 @@
 /** Parses the span and the options of TS.RANGE and its variants. */
 
+import type { Aggregator } from '../../config/series-options.ts';
 import type { Args } from '../args.ts';
 import {
   aggregationAt,
@@ -12,7 +13,7 @@ import {
   spanAt,
   wordAt,
 } from './arguments.ts';
-import type { Aggregator, Grid } from './bucket.ts';
+import type { Grid } from './bucket.ts';
 import type { Span } from './samples.ts';
 
 /** Redis ignores further timestamps of FILTER_BY_TS. */

@@ -47,15 +47,16 @@ export class RangeRead {
     return --this.left > 0;
   }
 
+  private readonly accepts = (time: number, value: number): boolean => {
+    const { times, values } = this.query;
+    return times?.has(time) !== false && (values === undefined || (value >= values.min && value <= values.max));
+  };
+
   private *scan(visit: Visit): Sliced<void> {
     const { series, query, latest } = this;
-    const { times, values, reverse } = query;
+    const { reverse } = query;
     let wantsMore = true;
-    const filtered: Visit = (time, value) => {
-      if (times?.has(time) === false || (values !== undefined && !(value >= values.min && value <= values.max)))
-        return true;
-      return (wantsMore = visit(time, value) !== false);
-    };
+    const filtered: Visit = (time, value) => !this.accepts(time, value) || (wantsMore = visit(time, value) !== false);
     if (reverse) latest.each(query, filtered);
     if (wantsMore) yield* series.scan(series.retained(query), filtered);
     if (wantsMore && !reverse) latest.each(query, filtered);
@@ -84,8 +85,8 @@ export class RangeRead {
     const { aggregators, reportsEmpty, offsetMs } = aggregation;
     const { from, to, reverse } = this.query;
     const looksOutside = reportsEmpty || aggregators.includes('twa') || aggregators.length > 1;
-    const before = looksOutside ? yield* this.series.neighbour(from, 'before') : undefined;
-    const after = looksOutside ? yield* this.series.neighbour(to, 'after') : undefined;
+    const before = looksOutside ? yield* this.series.neighbour(from, 'before', this.accepts) : undefined;
+    const after = looksOutside ? yield* this.series.neighbour(to, 'after', this.accepts) : undefined;
     const valued = buckets.filter(({ count }) => count > 0);
     const pacer = new Pacer();
     let passed = 0;

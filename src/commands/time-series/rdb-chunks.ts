@@ -19,7 +19,7 @@ import { bitsOf, Gorilla, MAX_SAMPLE_BYTES } from './gorilla.ts';
 import type { Header } from './layout.ts';
 import type { Sample, Samples } from './samples.ts';
 
-const PLAIN_BYTES = 16;
+export const PLAIN_BYTES = 16;
 
 export function check(isValid: boolean): asserts isValid {
   if (!isValid) throw new DamagedError('a time series is invalid');

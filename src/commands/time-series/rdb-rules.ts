@@ -13,13 +13,15 @@
  * ```
  */
 
+import { type Aggregator, AGGREGATORS } from '../../config/series-options.ts';
 import { modulePart } from '../../rdb/foreign.ts';
 import { doublePart, stringPart, unsignedPart, writeDoubleParts, writeUnsignedParts } from '../../rdb/module-parts.ts';
 import type { RdbReader } from '../../rdb/reader.ts';
 import type { RdbWriter } from '../../rdb/writer.ts';
-import { type Aggregator, AGGREGATORS, Bucket, bucketStart, SHRINK } from './bucket.ts';
+import { Bucket, bucketStart, SHRINK } from './bucket.ts';
 import { check } from './rdb-chunks.ts';
-import { type Rule, UNSTARTED } from './rules.ts';
+import { SINCE } from './rdb-versions.ts';
+import { hasLatestResult, type Rule, UNSTARTED } from './rules.ts';
 import { MAX_TIME } from './samples.ts';
 
 const MINUS_ONE = new Uint8Array(8).fill(0xff);
@@ -27,7 +29,8 @@ const MINUS_ONE = new Uint8Array(8).fill(0xff);
 /** More than the longest state and the integers after it. */
 const MAX_NUMBERS = 32;
 
-export function writeRule(out: RdbWriter, { destination, durationMs, alignment, aggregator, open }: Rule): void {
+export function writeRule(out: RdbWriter, rule: Rule): void {
+  const { destination, durationMs, alignment, aggregator, open } = rule;
   const integers = (...values: readonly number[]): void =>
     writeUnsignedParts(
       out,
@@ -37,7 +40,7 @@ export function writeRule(out: RdbWriter, { destination, durationMs, alignment, 
   const { start, count, sum, lastTime } = open;
   out.length(modulePart.STRING).string(destination);
   integers(durationMs, alignment, AGGREGATORS.indexOf(aggregator) + 1);
-  if (open.has(aggregator)) integers(start);
+  if (hasLatestResult(rule)) integers(start);
   else out.length(modulePart.UNSIGNED).length64(MINUS_ONE);
   if (isOfExtremes(aggregator)) doubles(Math.max(open.max, -Number.MAX_VALUE), Math.min(open.min, Number.MAX_VALUE));
   else if (aggregator === 'avg') {
@@ -56,22 +59,34 @@ export function writeRule(out: RdbWriter, { destination, durationMs, alignment, 
 }
 
 /** `following` is the number of integers between this rule and the next string. Throws `DamagedError`. */
-export function readRule(from: RdbReader, following: number): Rule {
+export function readRule(from: RdbReader, version: number, following: number): Rule {
   const destination = stringPart(from);
-  const grid = { durationMs: Math.min(unsignedPart(from), MAX_TIME), alignment: unsignedPart(from) };
+  const isOld = version < SINCE.ALIGNMENT;
+  const grid = { durationMs: Math.min(unsignedPart(from), MAX_TIME), alignment: isOld ? 0 : unsignedPart(from) };
   const aggregator = AGGREGATORS[unsignedPart(from) - 1];
   check(aggregator !== undefined && grid.durationMs > 0 && grid.alignment <= MAX_TIME);
   const start = unsignedPart(from);
   // An integer before the state says whether the bucket has a sample.
   const hasSamples = from.bytes[from.at] === modulePart.DOUBLE || unsignedPart(from) !== 0;
-  const state = readState(from, following);
+  const state = isOld ? readOldState(from, version, aggregator) : readState(from, following);
   const open = new Bucket(start > MAX_TIME ? UNSTARTED : bucketStart(grid, start));
-  if (start <= MAX_TIME && hasSamples) Object.assign(open, fieldsOf(aggregator, state));
+  if (start <= MAX_TIME && hasSamples && state !== undefined) Object.assign(open, fieldsOf(aggregator, state));
   check(open.lastTime <= MAX_TIME);
   return { destination, aggregator, ...grid, open };
 }
 
-/** The versions differ in the flags that end a state, so its length is found from what follows it. */
+/** Returns undefined if the state says that its bucket is empty. */
+function readOldState(from: RdbReader, version: number, aggregator: Aggregator): number[] | undefined {
+  check(AGGREGATORS.indexOf(aggregator) < AGGREGATORS.indexOf('twa'));
+  const first = doublePart(from);
+  if (isOfSquares(aggregator)) return [first, doublePart(from), unsignedPart(from)];
+  if (aggregator === 'avg') return [first, doublePart(from), version < SINCE.OVERFLOW ? 0 : unsignedPart(from)];
+  if (!isOfExtremes(aggregator)) return [first, version < SINCE.DUPLICATE_POLICY ? 0 : unsignedPart(from)];
+  const extremes = [first, doublePart(from)];
+  return stringPart(from)[0] === 0 ? extremes : undefined;
+}
+
+/** Later versions differ in the flags that end a state, so its length is found from what follows it. */
 function readState(from: RdbReader, following: number): number[] {
   const numbers: number[] = [];
   const ends: number[] = [];

@@ -3,12 +3,16 @@
  *
  * ```
  * key | retention | CHUNK_SIZE | 1 uncompressed, or 2 | last time | last value | samples | duplicate policy
- * 0, or 1 and the source | from version 8 on, the limits of IGNORE | count, then the name and value of each label
+ * 0, or 1 and the source | the limits of IGNORE | count, then the name and value of each label
  * count, then the rules (rdb-rules.ts) | count, then the chunks (rdb-chunks.ts)
  * ```
+ *
+ * Earlier versions lack some of these parts (rdb-versions.ts).
  */
 
 import { createHash } from 'node:crypto';
+import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { MAX_CHUNK_BYTES, MAX_RULES, MIN_CHUNK_BYTES } from '../../config/series-options.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import { MODULE, moduleId, modulePart, moduleVersion } from '../../rdb/foreign.ts';
 import {
@@ -30,26 +34,27 @@ import { eachStepSliced } from '../collections/collection-steps.ts';
 import type { DumpTarget, RestoreTarget } from '../keys/encoded-type.ts';
 import type { Sliced } from '../sliced.ts';
 import { decodeChunk, extendChunk, fullness, lastTime, SAMPLE_COST } from './chunk.ts';
-import { encodeLabels, type Label, LABELS_KEY, labelsOf, MAX_LABEL_BYTES } from './labels.ts';
+import { encodeLabels, type Label, LABELS_KEY, labelsOf, MAX_STORED_LABEL_BYTES } from './labels.ts';
 import { chunkKey, encodeMeta, Header, LABELS, OPEN, POLICIES, RULES, SOURCE, TAIL_SAMPLES, tailOf } from './layout.ts';
-import { check, integersOfChunk, readChunk, writeChunk } from './rdb-chunks.ts';
+import { check, integersOfChunk, PLAIN_BYTES, readChunk, writeChunk } from './rdb-chunks.ts';
 import { readRule, writeRule } from './rdb-rules.ts';
-import { encodeRules, MAX_RULES, type Rule, storedRules } from './rules.ts';
+import { SINCE } from './rdb-versions.ts';
+import { encodeRules, type Rule, storedRules, UNKNOWN_SOURCE } from './rules.ts';
 import { MAX_TIME, type Sample, Samples } from './samples.ts';
 import { Series } from './series.ts';
-import { MAX_CHUNK_BYTES, MIN_CHUNK_BYTES } from './settings.ts';
 
 const TYPE_NAME = 'TSDB-TYPE';
 
-/** Every release of Redis 8 reads this version, which is the first with IGNORE. */
-const VERSION = 8;
+/** Every release of Redis 8 reads this version. */
+const VERSION = SINCE.IGNORE;
 
-export const isSeriesValue = ofModuleType(TYPE_NAME, 6, 9);
+export const isSeriesValue = ofModuleType(TYPE_NAME, 0, SINCE.NAN);
 
 /** All that precedes the chunks. */
 interface Preamble {
   readonly header: Header;
-  readonly newest: number;
+  readonly version: number;
+  readonly newest: number | undefined;
   readonly source: Uint8Array | undefined;
   readonly labels: readonly Label[];
   readonly rules: readonly Rule[];
@@ -88,30 +93,40 @@ function writePreamble(out: RdbWriter, series: Series, key: Uint8Array): void {
   for (const rule of rules) writeRule(out, rule);
 }
 
-function readPreamble(from: RdbReader): Preamble {
+/** Reads the parts up to the newest timestamp. */
+function readStart(from: RdbReader): Pick<Preamble, 'version' | 'header' | 'newest'> {
   const version = moduleVersion(from.length64());
   const header = new Header();
   stringPart(from);
   header.retentionMs = Math.min(unsignedPart(from), MAX_TIME);
-  header.chunkBytes = Math.min(Math.max(8 * Math.ceil(unsignedPart(from) / 8), MIN_CHUNK_BYTES), MAX_CHUNK_BYTES);
-  header.isUncompressed = unsignedPart(from) % 2 === 1;
-  const newest = unsignedPart(from);
-  doublePart(from);
-  unsignedPart(from);
-  const policy = POLICIES[unsignedPart(from)];
+  const chunkBytes = unsignedPart(from) * (version < SINCE.CHUNKS ? PLAIN_BYTES : 1);
+  header.chunkBytes = Math.min(Math.max(8 * Math.ceil(chunkBytes / 8), MIN_CHUNK_BYTES), MAX_CHUNK_BYTES);
+  header.isUncompressed = version < SINCE.ENCODING || unsignedPart(from) % 2 === 1;
+  return { version, header, newest: version < SINCE.CHUNKS ? undefined : unsignedPart(from) };
+}
+
+function readPreamble(from: RdbReader): Preamble {
+  const { version, header, newest } = readStart(from);
+  if (version >= SINCE.CHUNKS) {
+    doublePart(from);
+    unsignedPart(from);
+  }
+  const policy = POLICIES[version < SINCE.DUPLICATE_POLICY ? 0 : unsignedPart(from)];
   check(policy !== undefined);
   header.policy = policy;
-  const source = unsignedPart(from) === 0 ? undefined : stringPart(from);
-  if (version >= VERSION) {
+  const source = version < SINCE.CHUNKS ? UNKNOWN_SOURCE : unsignedPart(from) === 0 ? undefined : stringPart(from);
+  if (version >= SINCE.IGNORE) {
     header.ignoredMs = Math.min(unsignedPart(from), MAX_TIME);
     header.ignoredChange = doublePart(from);
   }
   const labels = readLabels(from);
   const length = unsignedPart(from);
   check(length <= MAX_RULES);
-  const rules = Array.from({ length }, (_, i) => readRule(from, i + 1 < length ? 0 : 1 + integersOfChunk(header)));
+  const rules = Array.from({ length }, (_, i) =>
+    readRule(from, version, i + 1 < length ? 0 : 1 + integersOfChunk(header)),
+  );
   header.hasRules = length > 0;
-  return { header, newest, source, labels, rules };
+  return { version, header, newest, source, labels, rules };
 }
 
 function readLabels(from: RdbReader): Label[] {
@@ -119,26 +134,30 @@ function readLabels(from: RdbReader): Label[] {
   for (let left = unsignedPart(from), bytes = 0; left > 0; left--) {
     const [name, value] = [stringPart(from), stringPart(from)];
     bytes += name.length + value.length;
-    check(name.length > 0 && bytes <= MAX_LABEL_BYTES);
+    check(name.length > 0 && bytes <= MAX_STORED_LABEL_BYTES);
     labels.push([latin1(name), latin1(value)]);
   }
   return labels;
 }
 
-function* readSamples(from: RdbReader, header: Header): Generator<Sample> {
-  for (let left = unsignedPart(from); left > 0; left--) yield* readChunk(from, header);
+function* readSamples(from: RdbReader, { version, header }: Preamble): Generator<Sample> {
+  for (let left = unsignedPart(from); left > 0; left--) {
+    if (version < SINCE.CHUNKS) yield { time: unsignedPart(from), value: doublePart(from) };
+    else yield* readChunk(from, header);
+  }
   expectPart(from, modulePart.END);
 }
 
 export function* restoreSeries(from: RdbReader, target: RestoreTarget): Sliced<void> {
-  const { header, source, labels, rules } = readPreamble(from);
+  const preamble = readPreamble(from);
+  const { header, source, labels, rules } = preamble;
   if (source !== undefined) target.add(SOURCE, EMPTY, source);
   if (labels.length > 0) target.add(LABELS, LABELS_KEY, encodeLabels(labels));
   if (rules.length > 0) target.add(RULES, EMPTY, encodeRules(rules));
   const pacer = new Pacer();
   const tail = new Samples();
   let open: Uint8Array | undefined;
-  for (const { time, value } of readSamples(from, header)) {
+  for (const { time, value } of readSamples(from, preamble)) {
     check(time > (tail.times.at(-1) ?? -1) && time <= MAX_TIME);
     tail.push(time, value);
     budget.spend(3 * SAMPLE_COST);
@@ -157,11 +176,30 @@ export function* restoreSeries(from: RdbReader, target: RestoreTarget): Sliced<v
 /** It leaves out the rules, which Redis's DUMP lacks, and the samples that are past the retention. */
 export function contentOfSeries({ body }: EncodedValue): string {
   const from = new RdbReader(body);
-  const { header, newest, labels } = readPreamble(from);
+  const preamble = readPreamble(from);
+  const { header, labels, newest = newestIn(body) } = preamble;
   header.hasRules = false;
   header.policy ||= 'block';
   const hash = createHash('sha256').update(JSON.stringify([header, labels]));
-  for (const { time, value } of readSamples(from, header))
+  for (const { time, value } of readSamples(from, preamble))
     if (header.retentionMs === 0 || time >= newest - header.retentionMs) hash.update(`${time} ${value},`);
   return hash.digest('hex');
+}
+
+function newestIn(body: Uint8Array): number {
+  const from = new RdbReader(body);
+  let newest = 0;
+  for (const { time } of readSamples(from, readPreamble(from))) newest = time;
+  return newest;
+}
+
+export function unsupportedInSeries({ body }: EncodedValue): string | undefined {
+  try {
+    const { newest = 0 } = readStart(new RdbReader(body));
+    return newest > MAX_TIME ? `a time series with timestamps above ${MAX_TIME}, such as nanoseconds` : undefined;
+  } catch (error) {
+    // The attempt to restore the value reports the damage.
+    if (error instanceof DamagedError) return undefined;
+    throw error;
+  }
 }

@@ -9,16 +9,17 @@
  */
 
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import { type Aggregator, AGGREGATORS } from '../../config/series-options.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
-import { copyOf, EMPTY, equalBytes } from '../../util/bytes.ts';
-import { type Aggregator, AGGREGATORS, Bucket, type Grid } from './bucket.ts';
+import { bytesOf, copyOf, EMPTY, equalBytes } from '../../util/bytes.ts';
+import { Bucket, type Grid } from './bucket.ts';
 import { RULES, SOURCE } from './layout.ts';
 import type { Sample } from './samples.ts';
 import { Series, seriesIn } from './series.ts';
 
-/** Each sample rewrites all rules of its series. */
-export const MAX_RULES = 1024;
+/** The source of a series from an encoding that names none. It agrees with any rule, until one has written a bucket. */
+export const UNKNOWN_SOURCE = bytesOf('\0unknown source');
 
 const BUCKET_FIELDS = [
   'start',
@@ -85,7 +86,15 @@ export function saveRules(series: Series, rules: readonly Rule[]): void {
 export function destinationOf(view: View, key: Uint8Array, { destination }: Rule): Series | undefined {
   const series = equalBytes(key, destination) ? undefined : seriesIn(view, view.row(destination));
   const source = series?.elements.get(SOURCE, EMPTY);
-  return source !== undefined && equalBytes(source, key) ? series : undefined;
+  return source !== undefined && (equalBytes(source, key) || equalBytes(source, UNKNOWN_SOURCE)) ? series : undefined;
+}
+
+/** Like `destinationOf`, for a caller that writes to it. */
+export function claimDestination(view: View, key: Uint8Array, rule: Rule): Series | undefined {
+  const series = destinationOf(view, key, rule);
+  if (equalBytes(series?.elements.get(SOURCE, EMPTY) ?? EMPTY, UNKNOWN_SOURCE))
+    series?.elements.replace(SOURCE, EMPTY, key);
+  return series;
 }
 
 export function rulesOf(view: View, key: Uint8Array, series: Series): Rule[] {
@@ -109,10 +118,15 @@ export function sourceOf(view: View, destination: Uint8Array, { elements }: Seri
   return rule && { key: copyOf(key), series, rules, rule };
 }
 
+/** As in Redis, LATEST shows a count of 0, although such a bucket is not written when it ends. */
+export function hasLatestResult({ open, aggregator }: Rule): boolean {
+  return aggregator.startsWith('count') ? open.start !== UNSTARTED : open.has(aggregator);
+}
+
 /** Returns what LATEST adds to a destination: the result so far of its source's open bucket. */
 export function latestOf(view: View, key: Uint8Array, series: Series): Sample | undefined {
   const rule = sourceOf(view, key, series)?.rule;
-  if (rule === undefined || !rule.open.has(rule.aggregator)) return undefined;
+  if (rule === undefined || !hasLatestResult(rule)) return undefined;
   const time = Math.max(0, rule.open.start);
   return time > (series.last?.time ?? -1) ? { time, value: rule.open.result(rule.aggregator) } : undefined;
 }

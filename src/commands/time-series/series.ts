@@ -105,12 +105,16 @@ export class Series {
     walk.end();
   }
 
-  /** Returns the nearest sample on one side of this time that is not NaN. */
-  *neighbour(time: number, side: 'before' | 'after'): Sliced<Sample | undefined> {
+  /** Returns the nearest sample on one side of this time that is not NaN, and that `accepts` accepts. */
+  *neighbour(
+    time: number,
+    side: 'before' | 'after',
+    accepts?: (time: number, value: number) => boolean,
+  ): Sliced<Sample | undefined> {
     const span = side === 'before' ? { from: 0, to: time - 1, reverse: true } : { from: time + 1, to: MAX_TIME };
     let found: Sample | undefined;
     yield* this.scan(this.retained(span), (at, value) => {
-      if (!Number.isNaN(value)) found = { time: at, value };
+      if (!Number.isNaN(value) && accepts?.(at, value) !== false) found = { time: at, value };
       return found === undefined;
     });
     return found;

@@ -1,13 +1,11 @@
 /** Parses the options with which a series is created or altered. The functions throw `CommandError`. */
 
+import { CHUNK_SIZES, isChunkSize } from '../../config/series-options.ts';
 import type { Args } from '../args.ts';
 import { CommandError } from '../errors.ts';
 import { arityError, doubleAt, findOption, integerAt, seriesError, wordAt } from './arguments.ts';
 import { type Label, labelsAt } from './labels.ts';
 import { type Header, POLICIES, type Policy } from './layout.ts';
-
-export const MIN_CHUNK_BYTES = 48;
-export const MAX_CHUNK_BYTES = 1_048_576;
 
 /** It has only what the arguments name. */
 export interface Settings {
@@ -29,6 +27,7 @@ export function settingsAt(args: Args, first: number): Settings {
   if (after('ENCODING') > 0 && !['COMPRESSED', 'UNCOMPRESSED'].includes(wordAt(args, after('ENCODING'))))
     throw seriesError('unknown ENCODING parameter');
   if (after('UNCOMPRESSED') > 0) header.isUncompressed = true;
+  else if (after('COMPRESSED') > 0) header.isUncompressed = false;
   const policy = policyAfter(args, 'DUPLICATE_POLICY', first);
   if (policy !== undefined) header.policy = policy;
   if (after('IGNORE') > 0) {
@@ -41,8 +40,8 @@ export function settingsAt(args: Args, first: number): Settings {
 
 function chunkBytesAt(args: Args, i: number): number {
   const bytes = integerAt(args, i, "Couldn't parse CHUNK_SIZE");
-  if (bytes >= MIN_CHUNK_BYTES && bytes <= MAX_CHUNK_BYTES && bytes % 8 === 0) return bytes;
-  throw seriesError(`CHUNK_SIZE value must be a multiple of 8 in the range [${MIN_CHUNK_BYTES} .. ${MAX_CHUNK_BYTES}]`);
+  if (isChunkSize(bytes)) return bytes;
+  throw seriesError(`CHUNK_SIZE value must be ${CHUNK_SIZES}`);
 }
 
 export function policyAfter(args: Args, option: string, first: number): Policy | undefined {

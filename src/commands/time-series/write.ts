@@ -1,13 +1,13 @@
 /** The handlers that change time series. */
 
-import { rowType } from '../../keyspace/rows/head.ts';
-import type { Row } from '../../keyspace/rows/row.ts';
+import type { Config } from '../../config/config.ts';
+import { MAX_RULES } from '../../config/series-options.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { budget, work } from '../../util/budget.ts';
 import { EMPTY, equalBytes } from '../../util/bytes.ts';
-import type { Args } from '../args.ts';
+import { Args } from '../args.ts';
+import type { Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
-import { requireFeature } from '../features.ts';
 import { rowAt } from '../key-row.ts';
 import { OK, type Reply } from '../reply.ts';
 import {
@@ -24,12 +24,13 @@ import {
 } from './arguments.ts';
 import { Bucket, bucketStart } from './bucket.ts';
 import { compactAgain, compactNewest } from './compaction.ts';
-import { encodeLabels, type Label, LABELS_KEY } from './labels.ts';
-import { encodeMeta, Header, LABELS, type Policy, SOURCE } from './layout.ts';
-import { MAX_RULES, rulesOf, saveRules, sourceOf, UNSTARTED } from './rules.ts';
-import { type Sample, Samples } from './samples.ts';
-import { Series, seriesAt, seriesIn } from './series.ts';
-import { policyAfter, type Settings, settingsAt } from './settings.ts';
+import { newSeries, newSeriesWithRules } from './create.ts';
+import { setLabels } from './labels.ts';
+import { type Header, type Policy, SOURCE } from './layout.ts';
+import { rulesOf, saveRules, sourceOf, UNSTARTED } from './rules.ts';
+import type { Sample } from './samples.ts';
+import { type Series, seriesAt, seriesIn } from './series.ts';
+import { policyAfter, settingsAt } from './settings.ts';
 
 /** The last increment may have run at a node whose clock is ahead, which must not make the next one fail. */
 const MAX_CLOCK_SKEW_MS = 500;
@@ -40,70 +41,61 @@ const DUPLICATE =
 const PAST_RETENTION =
   'When a series has compactions, deleting samples or compaction buckets beyond the series retention period is not possible';
 
-export function create(view: View, args: Args): Reply {
+export function create(view: View, args: Args, { config }: Context): Reply {
   const settings = settingsAt(args, 2);
   const row = rowAt(view, args, 1);
   if (row.live) throw seriesError('key already exists');
-  newSeries(view, row, settings);
+  newSeries(view, row, settings, config);
   return OK;
-}
-
-function newSeries(view: View, row: Row, { header, labels = [] }: Settings): Series {
-  requireFeature(view, 'time-series');
-  const elements = view.create(row, rowType.TIME_SERIES);
-  elements.meta = encodeMeta(Object.assign(new Header(), header), new Samples());
-  const series = new Series(elements);
-  setLabels(series, labels);
-  return series;
-}
-
-function setLabels({ elements }: Series, labels: readonly Label[]): void {
-  if (labels.length === 0) elements.delete(LABELS, LABELS_KEY);
-  else elements.set(LABELS, LABELS_KEY, encodeLabels(labels));
 }
 
 export function alter(view: View, args: Args): Reply {
   const { header, labels } = settingsAt(args, 2);
   const series = seriesAt(view, args, 1);
-  if (labels !== undefined) setLabels(series, labels);
+  if (labels !== undefined) setLabels(series.elements, labels);
   Object.assign(series.header, header, { isUncompressed: series.header.isUncompressed });
   series.save();
   return OK;
 }
 
-export function add(view: View, args: Args): Reply {
+export function add(view: View, args: Args, { config }: Context): Reply {
   const sample = sampleAt(view, args, 2);
   const row = rowAt(view, args, 1);
   const series = row.live ? seriesIn(view, row) : undefined;
   if (row.live && series === undefined) throw seriesError(NOT_A_SERIES);
   const policy = series && policyAfter(args, 'ON_DUPLICATE', 4);
-  return addSample(view, args.at(1), series ?? newSeries(view, row, settingsAt(args, 4)), sample, policy);
+  const target = series ?? newSeriesWithRules(view, args.at(1), settingsAt(args, 4), config);
+  return addSample(view, args.at(1), target, sample, policy ?? policyOf(target, config));
 }
 
-export function addMany(view: View, args: Args): Reply {
+function policyOf({ header }: Series, config: Config): Policy {
+  return header.policy || config.get('ts-duplicate-policy');
+}
+
+export function addMany(view: View, args: Args, { config }: Context): Reply {
   if (args.count % 3 !== 1) throw arityError(args);
   view.expect(args, 1, 3);
   const replies: Reply[] = [];
   budget.within(work.REQUEST, undefined, () => {
-    for (let i = 1; i < args.count; i += 3) replies.push(addOneOfMany(view, args, i));
+    for (let i = 1; i < args.count; i += 3) replies.push(addOneOfMany(view, args, i, config));
   });
   return replies;
 }
 
-function addOneOfMany(view: View, args: Args, i: number): Reply {
+function addOneOfMany(view: View, args: Args, i: number, config: Config): Reply {
   budget.step();
   try {
     const sample = sampleAt(view, args, i + 1);
     const series = seriesIn(view, rowAt(view, args, i));
     if (series === undefined) throw seriesError(NOT_A_SERIES);
-    return addSample(view, args.at(i), series, sample);
+    return addSample(view, args.at(i), series, sample, policyOf(series, config));
   } catch (error) {
     if (error instanceof CommandError) return error.reply;
     throw error;
   }
 }
 
-export function increment(view: View, args: Args, sign: 1 | -1): Reply {
+export function increment(view: View, args: Args, { config, isReplayed }: Context, sign: 1 | -1): Reply {
   const row = rowAt(view, args, 1);
   const existing = row.live ? seriesAt(view, args, 1) : undefined;
   const change = sign * doubleAt(args, 2, 'invalid increase/decrease value');
@@ -114,7 +106,9 @@ export function increment(view: View, args: Args, sign: 1 | -1): Reply {
   if (time < last.time - (isNow ? MAX_CLOCK_SKEW_MS : 0))
     throw new CommandError('TSDB: timestamp must be equal to or higher than the maximum existing timestamp');
   if (Number.isNaN(last.value)) throw seriesError('cannot increment/decrement NaN value');
-  const series = existing ?? newSeries(view, row, settingsAt(args, 3));
+  // Some releases of Redis replicate the time of their clock by appending it, where it would count as a label.
+  const given = isReplayed && timeAt === args.count - 1 ? Args.ofList(args.words().slice(0, -2)) : args;
+  const series = existing ?? newSeriesWithRules(view, args.at(1), settingsAt(given, 3), config);
   return addSample(view, args.at(1), series, { value: last.value + change, time: Math.max(time, last.time) }, 'last');
 }
 
@@ -123,7 +117,7 @@ function sampleAt(view: View, args: Args, i: number): Sample {
 }
 
 /** Returns the timestamp for the reply. If it throws `CommandError`, it has changed nothing. */
-function addSample(view: View, key: Uint8Array, series: Series, sample: Sample, policy = series.header.policy): number {
+function addSample(view: View, key: Uint8Array, series: Series, sample: Sample, policy: Policy): number {
   const { header, last } = series;
   const { time, value } = sample;
   if (policy === 'last' && last !== undefined && isIgnored(header, last, sample)) return last.time;
