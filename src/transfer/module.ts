@@ -7,13 +7,16 @@ import { followingModule } from '../modules/following/module.ts';
 import { memberModule } from '../modules/member/module.ts';
 import { TRANSFER_CONTROL } from '../run/node-services.ts';
 
+import { DirectiveCheck, FOLLOWER_DEFAULTS } from './follow/directives.ts';
 import { Transfer } from './follow/transfer.ts';
 
 export const transferModule = defineModule({
   name: 'transfer',
   needs: { member: memberModule, following: followingModule, eviction: evictionModule },
-  create({ env, config, server, dispatcher, hooks }) {
-    const transfer = new Transfer({ server, dispatcher, tls: () => outgoingTls(config, env.disk) });
+  methods: [FOLLOWER_DEFAULTS],
+  create({ env, config, server, dispatcher, hooks, peers }) {
+    const directives = new DirectiveCheck(server, peers);
+    const transfer = new Transfer({ server, dispatcher, directives, tls: () => outgoingTls(config, env.disk) });
     hooks.provide(TRANSFER_CONTROL, transfer);
     return {
       // While the source is copied, the node has only a part of its keys. Its own clients, which make the copy, have no

@@ -10,10 +10,14 @@ export function commands(...lines: readonly (string | Word[])[]): Buffer {
   return bytes(...lines.map((line) => encodeCommand(typeof line === 'string' ? line.split(' ') : line)));
 }
 
-/** Answers the requests of a replica, which come one at a time, with a full synchronization. */
+/**
+ * Answers the requests of a replica, which come one at a time, with a full synchronization.
+ * `replies` has those to other commands, by name; null closes the connection.
+ */
 export async function mockSource(
   t: TestContext,
-  snapshot: Buffer,
+  snapshot: Buffer | (() => Buffer),
+  replies: Readonly<Record<string, Buffer | string | null>> = {},
 ): Promise<At & { send(stream: Buffer): void; disconnect(): void }> {
   let replica: Socket | undefined;
   const server = createServer((socket) => {
@@ -21,10 +25,14 @@ export async function mockSource(
     socket.on('data', (request) => {
       for (const [, name = '', argument] of request
         .toString()
-        .matchAll(/\*\d+\r\n\$\d+\r\n(\w+)\r\n(?:\$\d+\r\n(\w+))?/g)) {
-        if (name === 'PSYNC') {
+        .matchAll(/\*\d+\r\n\$\d+\r\n([\w.]+)\r\n(?:\$\d+\r\n(\w+))?/g)) {
+        const reply = replies[name];
+        if (reply === null) socket.destroy();
+        else if (reply !== undefined) socket.write(reply);
+        else if (name === 'PSYNC') {
+          const file = typeof snapshot === 'function' ? snapshot() : snapshot;
           replica = socket.setNoDelay();
-          socket.write(bytes(`+FULLRESYNC ${'a'.repeat(40)} 0\r\n$${snapshot.length}\r\n`, snapshot));
+          socket.write(bytes(`+FULLRESYNC ${'a'.repeat(40)} 0\r\n$${file.length}\r\n`, file));
         } else if (name === 'CLUSTER') socket.write('-ERR This instance has cluster support disabled\r\n');
         else if (name === 'INFO') socket.write('$19\r\ncluster_enabled:0\r\n\r\n');
         else if (argument !== 'ACK') socket.write(name === 'PING' ? '+PONG\r\n' : '+OK\r\n');

@@ -25,6 +25,8 @@ export interface FollowState {
   readonly isComplete?: boolean;
   /** The cluster of this node has recorded that this node follows (run/cluster/system/shared-following.ts). */
   readonly isClaimed?: boolean;
+  /** REPLICAOF has compared the directives. What an earlier release began goes on even if they differ. */
+  readonly isCompared?: boolean;
   /** Not named `places`: earlier releases would resume from those without knowing the database and the slots. */
   readonly streams?: readonly SavedPlace[];
 }

@@ -13,6 +13,7 @@ import { formatHostPort } from '../../config/cluster-options.ts';
 import { messageOf } from '../../env/env.ts';
 import { outcomeOf, wordsOf } from '../command-stream.ts';
 import type { ServerAddress } from '../remote-server.ts';
+import type { DirectiveCheck } from './directives.ts';
 import { CannotApply, failureOf, type FollowDeps, NoReplication, sourceStream, Wakeup } from './follow-deps.ts';
 import type { LocalCopy } from './local-copy.ts';
 import type { FollowState, SavedPlace } from './follow-state.ts';
@@ -33,6 +34,7 @@ export interface FollowerOptions {
   /** With the credentials that are configured now. */
   address(): ServerAddress;
   readonly state: FollowState;
+  readonly directives: DirectiveCheck;
   /** Called when `isPartial` or `isComplete` has changed; it must store them. */
   changed(): void;
   /** Rejects unless this node is still the one that follows for its cluster. */
@@ -74,6 +76,10 @@ export class Follower implements LocalCopy {
     this.isPartial = isPartial;
     this.isComplete = isComplete;
     this.places = streams;
+  }
+
+  get isCompared(): boolean {
+    return this.options.state.isCompared === true;
   }
 
   get isUp(): boolean {
@@ -178,6 +184,8 @@ export class Follower implements LocalCopy {
   private async followStream(connections: SourceConnections): Promise<ServerAddress | undefined> {
     const { deps, places } = this;
     const start = places === undefined ? { masters: await connections.masters(this.known) } : { places };
+    // A restart forgets what CONFIG SET has changed.
+    await this.options.directives.compare(connections, start.masters ?? start.places, this.isCompared);
     if (this.isEnding) return undefined;
     // The source may have few connections to spare.
     connections.disconnect();

@@ -22,6 +22,7 @@ import type { LocalCopy } from './local-copy.ts';
 import type { SavedPlace } from './follow-state.ts';
 import { loadSnapshot } from './load-snapshot.ts';
 import type { AppliedPlace, ReceivedStream } from './received-stream.ts';
+import { altersRetention, applyAndCompare } from './revived-samples.ts';
 import type { Endpoint } from './source-connections.ts';
 import { SourceFeed } from './source-feed.ts';
 import type { ClusterShard } from './source-shards.ts';
@@ -183,7 +184,9 @@ export class StreamFollower {
       if (commands[0]?.name === 'REPLCONF') isAsked = true;
       else {
         const routed = cluster === undefined ? commands : commands.flatMap((each) => cluster.route(feed, each) ?? []);
-        const busy = applier.apply(routed);
+        const busy = routed.some(altersRetention)
+          ? applyAndCompare(deps, applier, feed.address, routed)
+          : applier.apply(routed);
         if (busy !== undefined) await busy;
       }
       hasMore = isAsked || deps.nowMs() >= untilMs || this.ending === 'abort';

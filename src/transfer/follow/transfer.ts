@@ -13,6 +13,7 @@ import type { Server } from '../../run/server-state.ts';
 import type { MigrateRequest, TransferControl } from '../../run/transfer-control.ts';
 import { migrateKeys } from '../migrate.ts';
 import type { ServerAddress } from '../remote-server.ts';
+import type { DirectiveCheck } from './directives.ts';
 import type { FollowDeps } from './follow-deps.ts';
 import { appliedOffset, followFields } from './follow-fields.ts';
 import { type FollowState, StateFile } from './follow-state.ts';
@@ -28,6 +29,7 @@ const TICK_MS = 1_000;
 export interface TransferParts {
   readonly server: Server;
   readonly dispatcher: Pick<Dispatcher, 'execute' | 'table'>;
+  readonly directives: DirectiveCheck;
   /** Returns the TLS identity for the source under `tls-replication`, or undefined for a plain connection. */
   readonly tls: () => TlsIdentity | undefined;
 }
@@ -93,7 +95,13 @@ export class Transfer implements TransferControl {
         throw error;
       }
       await before?.abort();
-      const state = { host, port, isPartial: before?.isPartial === true, isClaimed: claims !== undefined };
+      const state = {
+        host,
+        port,
+        isPartial: before?.isPartial === true,
+        isClaimed: claims !== undefined,
+        isCompared: true,
+      };
       this.start(this.become(state));
     });
   }
@@ -185,7 +193,7 @@ export class Transfer implements TransferControl {
     const { server } = this.parts;
     const connections = new SourceConnections(impatient(this.deps), this.addressOf(source));
     try {
-      await connections.masters();
+      const masters = await connections.masters();
       // The copy would begin by deleting the data that it is meant to read.
       const [id] = await connections.pipeline(source, 0, [['CLUSTER', 'MYID']]);
       const [info] = await connections.pipeline(source, 0, [['INFO', 'server']]);
@@ -193,6 +201,7 @@ export class Transfer implements TransferControl {
       if (isMember || String(info).includes(`run_id:${server.runId}`)) {
         throw new Error(`${formatHostPort(source)} is this node, or a member of its cluster`);
       }
+      await this.parts.directives.compare(connections, masters, true);
     } finally {
       connections.close();
     }
@@ -210,6 +219,7 @@ export class Transfer implements TransferControl {
       deps: this.deps,
       address: () => this.addressOf(state),
       state,
+      directives: this.parts.directives,
       changed: () => this.file.write(this.stateOf(follower)),
       confirm: () => this.confirm(follower),
       hasLease: () => this.claims === undefined || this.deps.nowMs() < this.leaseUntilMs,
@@ -228,8 +238,8 @@ export class Transfer implements TransferControl {
     follower.start();
   }
 
-  private stateOf({ source, isPartial, isComplete }: Follower): FollowState {
-    return { host: source.host, port: source.port, isPartial, isComplete, isClaimed: this.isClaimed };
+  private stateOf({ source, isPartial, isComplete, isCompared }: Follower): FollowState {
+    return { host: source.host, port: source.port, isPartial, isComplete, isCompared, isClaimed: this.isClaimed };
   }
 
   private tick(): void {
