@@ -5,6 +5,8 @@
  */
 
 import { openSync, readSync } from 'node:fs';
+import { isMainThread } from 'node:worker_threads';
+import { TICKS_SEEN } from './ticks-seen.ts';
 
 export interface TicksSeen {
   readonly ticks: number;
@@ -12,9 +14,6 @@ export interface TicksSeen {
   /** Turns that held the loop for more than 10 ms. */
   readonly long: number;
 }
-
-/** What the line begins with. */
-export const TICKS_SEEN = 'turns seen: ';
 
 const LONG_MS = 10;
 const TICK_MS = 1;
@@ -41,9 +40,12 @@ function tick(): void {
   if (heldMs > LONG_MS) seen.long++;
 }
 
-setInterval(tick, TICK_MS).unref();
+// Worker threads load this file too.
+if (isMainThread) setInterval(tick, TICK_MS).unref();
 
 process.on('SIGUSR2', () => {
+  // The signal may arrive in the very tick that is to be measured.
+  tick();
   console.log(`${TICKS_SEEN}${JSON.stringify(seen)}`);
   seen = { ticks: 0, longestMs: 0, long: 0 };
 });

@@ -1,6 +1,7 @@
 /** `npm run suite -- budget`: expensive requests neither end a server with a small heap nor keep its other clients waiting. */
 
 import { INTERNAL_ERROR } from '../../src/run/handler-faults.ts';
+import { PROBE_FLAGS } from '../bench/ticks-seen.ts';
 import { Prng } from '../sim/prng.ts';
 import { startNodes } from '../support/cluster-process.ts';
 import { commandLine } from '../support/command-line.ts';
@@ -11,8 +12,7 @@ import { errorIn, measure, send } from './measure.ts';
 const HELP = `npm run suite -- budget [options]
 
 Sends seeded, legal but expensive requests to a real server. Exits with 1 if the server ends, if it reports a bug, or if
-another client waits for too much of its event loop's processor time. Each line begins with the seed of its case.
-A case that waits too long runs up to three times, and fails if it does so each time.
+one tick of its event loop uses too much processor time. Each case runs once, and its line begins with its seed.
 
   --seed N      the first seed (default: a random one)
   --seeds N     the number of cases (120)
@@ -21,11 +21,8 @@ A case that waits too long runs up to three times, and fails if it does so each 
   --nodes N     the size of the cluster; the node that gets the requests is measured (1)
   --heap MIB    the heap of each server (256)
   --size N      the most values in a document (1900000)
-  --wait MS     the longest wait that passes is below this (100)
+  --wait MS     the processor time of every tick must be below this (100)
 `;
-
-/** In a virtual machine, a thread's processor time includes the host's page faults. Unlike a long step, they do not recur. */
-const ATTEMPTS = 3;
 
 const { values } = commandLine(
   HELP,
@@ -54,7 +51,7 @@ if (kinds.length === 0 || !['multi', 'script', undefined].includes(values.within
 }
 
 async function start(): Promise<readonly ServerProcess[]> {
-  const options = { nodeFlags: [`--max-old-space-size=${values.heap}`] };
+  const options = { nodeFlags: [`--max-old-space-size=${values.heap}`, ...PROBE_FLAGS] };
   const count = Number(values.nodes);
   return (await startNodes({ nodes: count, ...options })).nodes;
 }
@@ -87,22 +84,18 @@ for (let seed = first; seed < first + Number(values.seeds); seed++) {
     .slice(0, 110)}`;
   const server = nodes[0] as ServerProcess;
   try {
-    for (let attempt = 1, verdict = 'slow'; verdict === 'slow'; attempt++) {
-      const startMs = performance.now();
-      const prepared = await measure(server, setup);
-      const { replies, waitedMs } = await measure(server, wrapped(command));
-      const errors = [errorIn(prepared.replies), errorIn(replies)].filter((error) => error !== undefined);
-      const worstMs = Math.max(prepared.waitedMs, mayBlock === true ? 0 : waitedMs);
-      if (errors.includes(INTERNAL_ERROR)) verdict = 'FAILED';
-      else if (worstMs < Number(values.wait)) verdict = 'ok';
-      else if (attempt === ATTEMPTS) verdict = 'FAILED';
-      longestMs = Math.max(longestMs, worstMs);
-      if (verdict === 'FAILED') failures++;
-      const times = `waits ${prepared.waitedMs}, ${waitedMs} ms in ${((performance.now() - startMs) / 1000).toFixed(1)} s`;
-      console.log(`${seed} ${verdict} ${times}  ${label}${errors[0] ? `  => ${errors[0].slice(0, 70)}` : ''}`);
-      await send(server, [['FLUSHALL']]);
-      if (!nodes.every(({ running }) => running)) throw new Error('a node has ended');
-    }
+    const startMs = performance.now();
+    const prepared = await measure(server, setup);
+    const { replies, tickMs } = await measure(server, wrapped(command));
+    const errors = [errorIn(prepared.replies), errorIn(replies)].filter((error) => error !== undefined);
+    const worstMs = Math.max(prepared.tickMs, mayBlock === true ? 0 : tickMs);
+    const verdict = worstMs < Number(values.wait) && !errors.includes(INTERNAL_ERROR) ? 'ok' : 'FAILED';
+    longestMs = Math.max(longestMs, worstMs);
+    if (verdict === 'FAILED') failures++;
+    const times = `ticks of ${prepared.tickMs}, ${tickMs} ms in ${((performance.now() - startMs) / 1000).toFixed(1)} s`;
+    console.log(`${seed} ${verdict} ${times}  ${label}${errors[0] ? `  => ${errors[0].slice(0, 70)}` : ''}`);
+    await send(server, [['FLUSHALL']]);
+    if (!nodes.every(({ running }) => running)) throw new Error('a node has ended');
   } catch (error) {
     failures++;
     console.log(
@@ -113,5 +106,5 @@ for (let seed = first; seed < first + Number(values.seeds); seed++) {
   }
 }
 await stop(nodes);
-console.log(`${values.seeds} cases from seed ${first}: ${failures} failed; the longest wait was ${longestMs} ms`);
+console.log(`${values.seeds} cases from seed ${first}: ${failures} failed; the longest tick took ${longestMs} ms`);
 if (failures > 0) process.exitCode = 1;
