@@ -1,6 +1,7 @@
 /**
  * Every case of `cases/` against a real redis-server and against Kvorum, in RESP2 and in RESP3. With
  * KVORUM_COMPAT_SELF=1 the subject is a second redis-server: what differs then is a fault of the case.
+ * With KVORUM_TEST_NODES=3 it is a cluster of three nodes.
  */
 
 import assert from 'node:assert/strict';
@@ -13,8 +14,10 @@ import { describe as explain, Reset, runCase } from './harness/run-case.ts';
 import { type Servers, startServers } from './harness/servers.ts';
 
 const SELF = process.env['KVORUM_COMPAT_SELF'] === '1';
+const NODES = Number(process.env['KVORUM_TEST_NODES'] ?? 1);
 
 function runsNow(entry: Case, protocol: 2 | 3): boolean {
+  if (NODES > 1 && entry.apart !== undefined) return false;
   return entry.protocols.includes(protocol) && !(SELF && (entry.from !== undefined || entry.oracle === 'cluster'));
 }
 
@@ -23,7 +26,7 @@ describe('compatibility with redis-server', needs('redis-server 7.0'), () => {
   let reset: Reset;
 
   before(async () => {
-    servers = await startServers(SELF ? 'self' : 1);
+    servers = await startServers(SELF ? 'self' : NODES);
     reset = new Reset(servers.ports);
   });
 
@@ -36,12 +39,8 @@ describe('compatibility with redis-server', needs('redis-server 7.0'), () => {
     for (const protocol of [2, 3] as const) {
       test(`${file}, RESP${protocol}`, async (context) => {
         for (const entry of cases.filter((candidate) => runsNow(candidate, protocol)))
-          await context.test(entry.title, async (context) => {
-            const missing = await reset.missing(entry.needs);
-            if (missing.length > 0) {
-              context.skip(`Kvorum has no ${missing.join(', ')} yet`);
-              return;
-            }
+          await context.test(entry.title, async () => {
+            assert.deepEqual(await reset.missing(entry.needs), [], 'the server lacks these commands');
             const outcomes = await runCase(entry, protocol, servers.ports, reset);
             const different = outcomes.filter((outcome) => outcome.verdict === 'differs');
             assert.ok(outcomes.length > 0, 'a case without commands');

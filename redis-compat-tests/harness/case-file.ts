@@ -29,7 +29,7 @@
  *     %everywhere              in a cluster what connection b says, and every CONFIG SET, is said to all nodes, and the pushes
  *                              of b are those of all of them, in any order
  *     %apart REASON            about what is not served in a cluster: not run there, and its replies are counted apart
- *     %needs COMMAND …         skipped, and said so, while the subject does not know one of the commands
+ *     %needs COMMAND …         if the subject lacks one of the commands, the test fails and the table skips the case
  *     %only resp2 | resp3      otherwise a case runs in both
  *     %times N COMMAND         sends the command N times in one pipeline, `{i}` counts from 0; replies are one array
  *     %scan COMMAND 0 …        follows the cursor from 0 to the end; the reply is the sorted set of all keys seen

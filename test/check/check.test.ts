@@ -1,10 +1,13 @@
 /** `npm run check -- full` leaves nothing out, and no failure gets lost in its totals. */
 
 import assert from 'node:assert/strict';
-import { readdirSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
+import { SHARES } from './ci.ts';
 import { countsIn, runSteps } from './run-steps.ts';
-import { ROOT, type Step } from './steps.ts';
+import { ROOT, type Step, testFiles } from './steps.ts';
 import { stepsOf } from './selection.ts';
 
 /** Programs that another program or a test starts, or that judge speed instead of correctness. */
@@ -43,4 +46,39 @@ void test('a step that is running at the deadline is stopped, and neither it nor
   };
   assert.deepEqual(await endedBy([endless, later], performance.now() + 100), []);
   assert.deepEqual(await endedBy([later], Infinity), ['later']);
+});
+
+void test('a required step fails if it is stopped, left out or skipped', async () => {
+  const failuresOf = async (script: string, deadlineMs: number): Promise<number[]> => {
+    const failures: number[] = [];
+    const step: Step = { name: 'required', lane: 'real', command: ['sh', '-c', script], isRequired: true };
+    await runSteps([step], { deadlineMs, logOf: () => log, ended: (_, { failed }) => failures.push(failed) });
+    return failures;
+  };
+  const log = join(tmpdir(), `kvorum-required-step-${process.pid}.log`);
+  try {
+    assert.deepEqual(await failuresOf('true', Infinity), [0]);
+    assert.deepEqual(await failuresOf('true', 0), [1]);
+    assert.deepEqual(await failuresOf('sleep 1000; true', performance.now() + 100), [1]);
+    assert.deepEqual(await failuresOf('echo "# skipped 1"', Infinity), [1]);
+  } finally {
+    rmSync(log, { force: true });
+  }
+});
+
+void test('successive commits run every test file, and each runs the fixed set', () => {
+  const turns = Array.from({ length: SHARES }, (_, i) => stepsOf('ci', 1_003 + i));
+  const started = new Set([...stepsOf('quick'), ...turns.flat()].map(({ name }) => name));
+  assert.deepEqual(
+    testFiles().filter((file) => !started.has(file)),
+    [],
+  );
+  for (const steps of turns) {
+    const required = steps.flatMap(({ name, isRequired }) => (isRequired === true ? [name] : []));
+    for (const part of [/compat.test$/, /compat.* three nodes/, /access\/walk/, /combined/, /nemesis/, /released/])
+      assert.ok(
+        required.some((name) => part.test(name)),
+        String(part),
+      );
+  }
 });

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import { commandLine, refuse } from '../support/command-line.ts';
 import { describeMissing, PROGRAMS_ARE_REQUIRED } from '../support/programs.ts';
+import { SHARES } from './ci.ts';
 import { saveDurations } from './durations.ts';
 import { CheckRecord } from './record.ts';
 import { type Outcome, runSteps } from './run-steps.ts';
@@ -13,9 +14,10 @@ import { describeSuites } from './suites.ts';
 
 const HELP = `npm test              the tour of all features, and the fast test files
 npm test -- TEXT ...  the test files whose paths contain a text, without their long tests
-npm run check -- quick|short|full|SUITE|TEXT ... [options]
+npm run check -- quick|ci|short|full|SUITE|TEXT ... [options]
 
   quick             the suite lint, and npm test
+  ci                what .ci/run must pass after quick: a fixed set, and one of ${SHARES} shares of the other test files
   short             all test files, without their long tests
   full              all suites:
 
@@ -25,6 +27,7 @@ ${describeSuites((suite) => suite.steps().length > 0)}
 
   --resume          leaves out the steps that have passed since the sources last changed
   --seconds N       stops after this time, and lists the steps that it left out
+  --turn N          chooses the share of ci; .ci/run passes the number of commits (0)
   --list            prints the steps instead of running them
   --short           chooses and runs test files as npm test does
   --save-durations  writes the times of the steps that passed to test/check/durations.json
@@ -39,15 +42,23 @@ const flag = { type: 'boolean', default: false } as const;
 const { values, positionals } = commandLine(
   HELP,
   {
-    options: { resume: flag, list: flag, short: flag, seconds: { type: 'string' }, 'save-durations': flag },
+    options: {
+      resume: flag,
+      list: flag,
+      short: flag,
+      seconds: { type: 'string' },
+      turn: { type: 'string', default: '0' },
+      'save-durations': flag,
+    },
     allowPositionals: true,
   },
-  ['seconds'],
+  ['seconds', 'turn'],
 );
 
 function chosenSteps(): Step[] {
-  if (!values.short && positionals.length === 0) refuse('name quick, short, full or a suite');
-  const stepsFor = (name: string): Step[] => (values.short ? shortTests(name) : stepsOf(name));
+  if (!values.short && positionals.length === 0) refuse('name quick, ci, short, full or a suite');
+  if (!/^\d+$/.test(values.turn)) refuse('--turn takes a whole number');
+  const stepsFor = (name: string): Step[] => (values.short ? shortTests(name) : stepsOf(name, Number(values.turn)));
   const unknown = positionals.find((name) => stepsFor(name).length === 0);
   if (unknown !== undefined) refuse(`no step matches ${unknown}`);
   const steps = positionals.length === 0 ? quickTests() : positionals.flatMap(stepsFor);

@@ -27,7 +27,7 @@ export interface Outcome {
 }
 
 export interface StepRunner {
-  /** At this `performance.now()`, running steps are stopped. `ended` is not called for them, nor for later ones. */
+  /** At this `performance.now()`, running steps are stopped. They and later ones count only if they are required. */
   readonly deadlineMs: number;
   logOf(step: Step): string;
   ended(step: Step, outcome: Outcome): void;
@@ -39,7 +39,10 @@ export async function runSteps(steps: readonly Step[], runner: StepRunner): Prom
     const work = async (): Promise<void> => {
       for (let step = waiting.shift(); step !== undefined; step = waiting.shift()) {
         const outcome = await runStep(step, runner.logOf(step), runner.deadlineMs - performance.now());
-        if (outcome !== undefined) runner.ended(step, outcome);
+        if (step.isRequired === true && (outcome === undefined || outcome.passed + outcome.failed === 0)) {
+          appendFileSync(runner.logOf(step), '\nThe step is required, but it was skipped or ran out of time.\n');
+          runner.ended(step, { passed: 0, skipped: 0, seconds: 0, ...outcome, failed: 1 });
+        } else if (outcome !== undefined) runner.ended(step, outcome);
       }
     };
     await Promise.all(Array.from({ length: workers }, work));

@@ -1,5 +1,6 @@
 /** Which steps the words of a command line choose. */
 
+import { fixedSteps, shareOf } from './ci.ts';
 import { inRunningOrder, usualSeconds } from './durations.ts';
 import { type Step, testFiles, testStep } from './steps.ts';
 import { SUITES } from './suites.ts';
@@ -29,8 +30,17 @@ export function shortTests(text: string): Step[] {
   return inRunningOrder(files.map((file) => testStep(file)));
 }
 
-/** Returns the steps of `quick`, `short`, `full` or a suite. Any other name chooses the steps whose names contain it. */
-export function stepsOf(name: string): Step[] {
+/** The fixed set, and this turn's share of the files that neither it nor `npm test` has. */
+function ciSteps(turn: number): Step[] {
+  const fixed = fixedSteps();
+  const taken = new Set([...quickTests(), ...fixed].map(({ name }) => name));
+  const others = shortTests('').filter(({ name }) => !taken.has(name));
+  return [...fixed, ...shareOf(others, turn)];
+}
+
+/** Returns the steps of a set that the help names, or of a suite. Any other name chooses the steps whose names contain it. */
+export function stepsOf(name: string, turn = 0): Step[] {
+  if (name === 'ci') return ciSteps(turn);
   if (name === 'quick') return [...stepsOf('lint'), ...quickTests()];
   if (name === 'short') return shortTests('');
   const suite = SUITES[name];

@@ -21,6 +21,8 @@ export interface Step {
   readonly env?: Readonly<Record<string, string>>;
   /** The step is skipped if one of these is missing. */
   readonly needs?: readonly Program[];
+  /** Whether the step fails if it does not run, for lack of time or of a program, or because all its tests are skipped. */
+  readonly isRequired?: boolean;
 }
 
 /** Simulations make much short-lived garbage, and threads that collect it in parallel only take the other steps' time. */

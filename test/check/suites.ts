@@ -35,6 +35,8 @@ function onThreeNodes(file: string, variable: string): Step {
   return { ...testStep(file, { [variable]: '3' }), name: `${file} on three nodes` };
 }
 
+export const COMPAT_ON_THREE_NODES = onThreeNodes('redis-compat-tests/compat.test', 'KVORUM_TEST_NODES');
+
 const npm = (script: string): Step => ({ name: `npm run ${script}`, lane: 'real', command: ['npm', 'run', script] });
 
 export const SUITES: Readonly<Record<string, Suite>> = {
@@ -46,6 +48,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
       ...testFiles()
         .filter((file) => file !== 'test/released/upgrade.test')
         .map((file) => testStep(file, { [LONG_TESTS]: '1' })),
+      COMPAT_ON_THREE_NODES,
       onThreeNodes('test/search/aggregate.test', 'KVORUM_AGGREGATE_NODES'),
       onThreeNodes('test/search/commands.test', 'KVORUM_SEARCH_NODES'),
       onThreeNodes('test/keyspace/cells/used-collections.test', 'KVORUM_TEST_NODES'),

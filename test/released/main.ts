@@ -5,7 +5,7 @@ import { KVORUM_MAIN } from '../support/server-process.ts';
 import { releasedMain, RELEASES } from './release.ts';
 import { upgrade } from './upgrade.ts';
 
-const help = `npm run suite -- upgrade [--release NAME] [--rounds N] [--slowest-ms MS]
+const help = `npm run suite -- upgrade [--release NAME] [--rounds N] [--slowest-ms MS] [--untimed]
 
 Starts a cluster of a released version, and restarts it node by node with this version and then with the released one
 again, while clients count. Exit code 1: an acknowledged increment was lost, or one took too long.
@@ -13,6 +13,7 @@ again, while clients count. Exit code 1: an acknowledged increment was lost, or 
   --release NAME    one of ${RELEASES.join(', ')}; all by default
   --rounds N        there and back so many times; 2 by default
   --slowest-ms MS   what an increment may take with its retries; 3000 by default
+  --untimed         sets no such limit, for a machine that has other work
 `;
 
 const { values } = commandLine(
@@ -22,6 +23,7 @@ const { values } = commandLine(
       release: { type: 'string' },
       rounds: { type: 'string', default: '2' },
       'slowest-ms': { type: 'string', default: '3000' },
+      untimed: { type: 'boolean', default: false },
     },
   },
   ['rounds', 'slowest-ms'],
@@ -32,6 +34,6 @@ for (const release of values.release === undefined ? RELEASES : [values.release]
   const rounds = Array.from({ length: Number(values.rounds) }, () => [KVORUM_MAIN, old]);
   const outcome = await upgrade([old, ...rounds.flat()]);
   console.log(`${release}: ${JSON.stringify(outcome)}`);
-  if (outcome.problems.length > 0 || outcome.done <= 100 || outcome.slowestMs > Number(values['slowest-ms']))
-    process.exitCode = 1;
+  const isSlow = !values.untimed && outcome.slowestMs > Number(values['slowest-ms']);
+  if (outcome.problems.length > 0 || outcome.done <= 100 || isSlow) process.exitCode = 1;
 }

@@ -1,0 +1,30 @@
+/** What `.ci/run` must pass besides `npm test`: a fixed set of steps, and one share of the other test files. */
+
+import { LAST_RELEASE } from '../released/release.ts';
+import { usualSeconds } from './durations.ts';
+import { programStep, type Step, testStep } from './steps.ts';
+import { COMPAT_ON_THREE_NODES } from './suites.ts';
+
+/** The steps that run on every commit. */
+const FIXED: readonly Step[] = [
+  testStep('redis-compat-tests/compat.test'),
+  COMPAT_ON_THREE_NODES,
+  testStep('test/access/walk.test'),
+  testStep('test/sim/node/combined.test'),
+  testStep('test/nemesis/nemesis.test'),
+  programStep('alone', `test/released/main --release ${LAST_RELEASE} --rounds 1 --untimed`, 'tar'),
+];
+
+/** Every test file runs at least once in so many successive commits. */
+export const SHARES = 8;
+
+export function fixedSteps(): Step[] {
+  return FIXED.map((step) => ({ ...step, isRequired: true }));
+}
+
+/** Deals the steps out like cards, from the longest down, so that all shares take about the same time. */
+export function shareOf(steps: readonly Step[], turn: number): Step[] {
+  return steps
+    .toSorted((a, b) => usualSeconds(b) - usualSeconds(a) || (a.name < b.name ? -1 : 1))
+    .filter((_, i) => i % SHARES === turn % SHARES);
+}
