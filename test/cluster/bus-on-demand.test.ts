@@ -7,6 +7,7 @@ import { OWN_DIGEST } from '../../src/cluster/capabilities.ts';
 import { priority } from '../../src/cluster/frame.ts';
 import { Town, type TownNode } from './bus-town.ts';
 import { SWIM } from '../../src/cluster/swim-codec.ts';
+import { counterOf } from '../support/counters.ts';
 
 const ALIVE = { isGone: false, digest: OWN_DIGEST };
 
@@ -21,7 +22,7 @@ async function strangers(seed = 1): Promise<[Town, TownNode, TownNode]> {
 }
 
 function metricOf({ bus }: TownNode, name: string): number | undefined {
-  return bus.metrics()[name];
+  return counterOf(bus.metrics(), name);
 }
 
 void test('a connection is opened for a request, carries no heartbeats, and is closed when it is unused', async () => {

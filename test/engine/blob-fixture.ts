@@ -11,6 +11,7 @@ import { type BlobFormat, defaultTableFormat } from '../../src/engine/table/writ
 import { utf8 } from '../../src/util/bytes.ts';
 import { openSimEngine } from '../sim/engine-open.ts';
 import { get, key, machine, paths } from '../tools/tool-fixture.ts';
+import { counterOf } from '../support/counters.ts';
 
 export const KEYS = 1_000;
 export const VALUE_BYTES = 1_000;
@@ -113,7 +114,7 @@ export class BlobStore {
   }
 
   metric(name: string): number {
-    return this.engine.metrics()[name] ?? assert.fail(`there is no metric ${name}`);
+    return counterOf(this.engine.metrics(), name);
   }
 
   get diskBytes(): number {

@@ -9,6 +9,7 @@ import { SimDisk } from '../sim/disk.ts';
 import { openSimEngine } from '../sim/engine-open.ts';
 import { EventLoop } from '../sim/event-loop.ts';
 import { Prng } from '../sim/prng.ts';
+import { counterOf } from '../support/counters.ts';
 
 const KEYS = 1_000;
 const INTERVAL_MS = 1_000;
@@ -67,7 +68,7 @@ class Bench {
   }
 
   get bytes(): number {
-    return this.engine.metrics()['tables_bytes'] ?? 0;
+    return counterOf(this.engine.metrics(), 'tables_bytes');
   }
 
   async liveKeys(): Promise<number> {
@@ -135,7 +136,7 @@ for (const [name, { kill, part, live }] of Object.entries(DEATHS)) {
 
 void test('a few dead records cause neither a flush nor a compaction', async () => {
   const bench = await Bench.filled();
-  const work = (): unknown[] => ['flushes', 'compactions'].map((name) => bench.engine.metrics()[name]);
+  const work = (): unknown[] => ['flushes', 'compactions'].map((name) => counterOf(bench.engine.metrics(), name));
   const before = work();
   await bench.each((i) => i % 20 === 0, remove);
   await bench.rest();
@@ -149,9 +150,9 @@ void test('what a snapshot sees stays, without compactions in vain, until it is 
   await bench.each(() => true, remove);
   await bench.loop.settle(bench.engine.compact());
   await bench.rest();
-  const compactions = bench.engine.metrics()['compactions'];
+  const compactions = counterOf(bench.engine.metrics(), 'compactions');
   await bench.rest();
-  assert.equal(bench.engine.metrics()['compactions'], compactions);
+  assert.equal(counterOf(bench.engine.metrics(), 'compactions'), compactions);
   assert.ok(bench.bytes >= before);
   snapshot.release();
   await bench.assertShrinks(before, 0.1);

@@ -11,6 +11,7 @@ import { openSimEngine } from '../sim/engine-open.ts';
 import { EventLoop, type Life } from '../sim/event-loop.ts';
 import { Prng } from '../sim/prng.ts';
 import { silent } from '../support/silent-log.ts';
+import { counterOf } from '../support/counters.ts';
 
 const KEYS = 400;
 
@@ -112,9 +113,9 @@ void test('level 0 does not grow without bound while a table is damaged, and wha
       latest.set(index, round);
     }
     await on.loop.advance(200);
-    most = Math.max(most, engine.metrics()['level0_tables'] ?? 0);
+    most = Math.max(most, counterOf(engine.metrics(), 'level0_tables'));
   }
-  assert.ok((engine.metrics()['flushes'] ?? 0) > 40, 'memtables become tables');
+  assert.ok(counterOf(engine.metrics(), 'flushes') > 40, 'memtables become tables');
   assert.ok(most <= 12, `${most} tables in level 0`);
   for (const [index, round] of latest)
     assert.equal(await get(on, engine, index), Buffer.from(value(index, round)).toString());

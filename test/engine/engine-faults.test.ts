@@ -14,6 +14,7 @@ import { openSimEngine } from '../sim/engine-open.ts';
 import { EventLoop, Halted, type Life } from '../sim/event-loop.ts';
 import { Prng } from '../sim/prng.ts';
 import { silent } from '../support/silent-log.ts';
+import { counterOf } from '../support/counters.ts';
 
 const ROUNDS = 12;
 /** More operations than the script below ever needs. */
@@ -334,7 +335,7 @@ void test('everysec: a sync that hangs holds writers back until it is done, with
   assert.ok(heldMs > 10 && heldMs < 60_000, `held for ${heldMs} ms`);
   writeRound(engine, 3);
   assert.equal(engine.metrics()['wal_syncs_late'], 1);
-  assert.ok((engine.metrics()['stall_us'] ?? 0) > 1000 * (heldMs - 20), `${engine.metrics()['stall_us']} us`);
+  assert.ok(counterOf(engine.metrics(), 'stall_us') > 1000 * (heldMs - 20), `${engine.metrics()['stall_us']} us`);
   assert.deepEqual(lines, [
     'a WAL fsync is slow: writes are blocked until it completes',
     'the slow WAL fsync has completed: writes resume',

@@ -10,6 +10,7 @@ import type { FsyncPolicy, Store } from '../../src/engine/store.ts';
 import { Found, lookup } from '../../src/engine/store.ts';
 import { createNodeEnv } from '../../src/env/node-env.ts';
 import { silent } from '../support/silent-log.ts';
+import { counterOf } from '../support/counters.ts';
 
 async function withDirectory(run: (directory: string) => Promise<void>): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'kvorum-engine-'));
@@ -123,7 +124,7 @@ test('a range delete hides what came before it and nothing after', async () => {
 test('the memtable that was flushed last still answers look-ups, as tables would', async () => {
   await withDirectory(async (directory) => {
     const store = await Engine.open(opening(directory));
-    const metric = (name: string): number => store.metrics()[name] as number;
+    const metric = (name: string): number => counterOf(store.metrics(), name);
     for (let i = 0; i < 100; i++) put(store, `key-${i}`, `old ${i}`);
     await store.flush();
     const batch = store.newBatch();
@@ -150,7 +151,7 @@ test('the memtable that was flushed last still answers look-ups, as tables would
 test('random look-ups while memtables fill up and are flushed one after another', async () => {
   await withDirectory(async (directory) => {
     const store = await Engine.open(opening(directory));
-    const metric = (name: string): number => store.metrics()[name] as number;
+    const metric = (name: string): number => counterOf(store.metrics(), name);
     const model = new Map<string, string>();
     const found = new Found();
     let state = 20_261_121;

@@ -14,6 +14,7 @@ import { SimDisk } from '../sim/disk.ts';
 import { openSimEngine } from '../sim/engine-open.ts';
 import { EventLoop } from '../sim/event-loop.ts';
 import { Prng } from '../sim/prng.ts';
+import { counterOf } from '../support/counters.ts';
 
 const SEEDS = Number(process.env['KVORUM_SIM_SEEDS'] ?? 12);
 
@@ -57,7 +58,7 @@ class Subject {
   }
 
   metric(metric: string): number {
-    return this.engine.metrics()[metric] as number;
+    return counterOf(this.engine.metrics(), metric);
   }
 
   /** Without a value it deletes the key. */

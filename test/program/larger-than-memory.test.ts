@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { RawClient } from '../support/raw-client.ts';
 import { startKvorum } from '../support/server-process.ts';
+import { infoCounter } from '../support/counters.ts';
 
 test('a node with a memory budget shows its parts, and answers a pipeline from a cold disk in order', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kvorum-budget-'));
@@ -20,7 +21,7 @@ test('a node with a memory budget shows its parts, and answers a pipeline from a
     rmSync(directory, { recursive: true });
   });
   const field = async (name: string): Promise<number> =>
-    Number(new RegExp(`^${name}:(\\d+)`, 'm').exec((await client.call('INFO', 'everything')) as string)?.[1]);
+    infoCounter((await client.call('INFO', 'everything')) as string, name);
   assert.equal(await field('memory_budget_bytes'), 256 * 2 ** 20);
   const [, shown] = (await client.call('CONFIG', 'GET', 'block-cache-size')) as readonly string[];
   assert.equal(Number(shown), await field('memory_budget_block_cache_bytes'));

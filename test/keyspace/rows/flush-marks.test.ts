@@ -11,6 +11,7 @@ import { SimDisk } from '../../sim/disk.ts';
 import { openSimEngine } from '../../sim/engine-open.ts';
 import { EventLoop, type Life } from '../../sim/event-loop.ts';
 import { Prng } from '../../sim/prng.ts';
+import { counterOf } from '../../support/counters.ts';
 
 const SEEDS = 10;
 /** Tables of level 0 at which it is compacted. */
@@ -66,21 +67,21 @@ async function rowsOf(loop: EventLoop, keyspace: Keyspace): Promise<number> {
 }
 
 async function compacted(loop: EventLoop, engine: Engine, life: Life): Promise<void> {
-  while (engine.metrics()['compactions'] === 0) {
+  while (counterOf(engine.metrics(), 'compactions') === 0) {
     await loop.settle(new Promise<void>((resolve) => life.after(10, resolve)));
   }
 }
 
 /** Once a flush is durable its rows do go. */
 async function assertSpaceComesBack(loop: EventLoop, engine: Engine, keyspace: Keyspace): Promise<void> {
-  const before = Number(engine.metrics()['tables_bytes']);
+  const before = counterOf(engine.metrics(), 'tables_bytes');
   const view = keyspace.newView();
   view.begin(0, 1);
   view.flush(0);
   keyspace.commit(view);
   await loop.settle(engine.flush());
   await loop.settle(engine.compact());
-  assert.ok(Number(engine.metrics()['tables_bytes']) < before);
+  assert.ok(counterOf(engine.metrics(), 'tables_bytes') < before);
 }
 
 test('rows that a flush has killed stay on the disk until the flush itself is durable', async () => {

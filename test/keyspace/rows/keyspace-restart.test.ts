@@ -19,6 +19,7 @@ import { SimDisk } from '../../sim/disk.ts';
 import { openSimEngine } from '../../sim/engine-open.ts';
 import { EventLoop, Life } from '../../sim/event-loop.ts';
 import { Prng } from '../../sim/prng.ts';
+import { counterOf } from '../../support/counters.ts';
 
 /** For each policy; a seed takes some 0.2 s. */
 const SEEDS = Number(process.env['KVORUM_SIM_SEEDS'] ?? 12);
@@ -86,7 +87,7 @@ class Run {
     }
     await this.#keepUp(engine, life);
     await this.#check(keyspace);
-    this.compactions += engine.metrics()['compactions'] ?? 0;
+    this.compactions += counterOf(engine.metrics(), 'compactions');
     let isSafe = this.#policy === 'always';
     if (random.chance(0.4)) {
       await this.#loop.settle(engine.close());

@@ -11,6 +11,7 @@ import { SimDisk } from '../../sim/disk.ts';
 import { openSimEngine } from '../../sim/engine-open.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
 import { Prng } from '../../sim/prng.ts';
+import { counterOf } from '../../support/counters.ts';
 
 const ROWS = 40;
 const VALUE_BYTES = 40_000;
@@ -52,7 +53,7 @@ test('a walk over keys leaves long strings on the disk', async () => {
   }
   scan.close();
   assert.deepEqual(found, names);
-  const read = engine.metrics()['block_cache_bytes'] ?? 0;
+  const read = counterOf(engine.metrics(), 'block_cache_bytes');
   assert.ok(read < VALUE_BYTES * 2, `${read} bytes of blocks were read`);
   await loop.settle(engine.close());
 });

@@ -2,12 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { SIMULATION_FLAGS } from '../../check/steps.ts';
 import type { Machine } from '../node/machine.ts';
-import { patched } from '../node/mutant-loader.ts';
 import { longScenario, scenario } from '../node/scenario.ts';
 import { linkMutants } from './mutants.ts';
 import { runScene, settingOf } from './scene.ts';
@@ -260,13 +258,6 @@ scenario('three single nodes agree after a short run with random faults', async 
   const { wrong, acknowledged } = await runScene(seed, setting);
   assert.deepEqual(wrong, []);
   assert.ok(acknowledged > 20);
-});
-
-void test('every mutant fits the compiled product', () => {
-  for (const mutant of Object.values(linkMutants)) {
-    const source = readFileSync(new URL(`../../../src/${mutant.file}`, import.meta.url), 'utf8');
-    assert.notEqual(patched(source, mutant), source);
-  }
 });
 
 for (const name of Object.keys(linkMutants)) {

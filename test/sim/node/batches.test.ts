@@ -10,6 +10,7 @@ import { sendPipeline } from './pipeline-schedules.ts';
 import { distantNodes, msOf, repliesTo, ROUND_TRIP_MS } from './round-trips.ts';
 import { longScenario, scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
+import { infoCounter } from '../../support/counters.ts';
 
 const LONG = 'v'.repeat(2_000);
 const INCREMENT = "return redis.call('INCR', KEYS[1])";
@@ -66,7 +67,7 @@ function randomCommands(seed: number, forms: string): string[][] {
 }
 
 async function countOf(stage: Stage, field: string): Promise<number> {
-  return Number(new RegExp(`\\n${field}:(\\d+)`).exec((await stage.ask(0, 'INFO', 'everything')) ?? '')?.[1]);
+  return infoCounter(await stage.ask(0, 'INFO', 'everything'), field);
 }
 
 function errorsIn(replies: readonly ReplyText[]): ReplyText[] {

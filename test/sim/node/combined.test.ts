@@ -2,14 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { hunt } from './mutant-run.ts';
 import { long } from '../../support/long-tests.ts';
-import { combinedMutants, FAVOURED, INGREDIENTS } from './combined-mutants.ts';
-import { patched } from './mutant-loader.ts';
+import { FAVOURED, INGREDIENTS } from './combined-mutants.ts';
 import { SIMULATION_FLAGS } from '../../check/steps.ts';
 
 /** The number of slots can be changed only before the product is loaded, so the runs have a process of their own. */
@@ -41,10 +39,3 @@ for (const name of Object.keys(INGREDIENTS)) {
     assert.match((await hunt(name, { seed, seeds: 1, words: [...COMBINED, '--intact'] })).output, /^not caught/m);
   });
 }
-
-void test('every mutant fits the compiled product', () => {
-  for (const patch of Object.values(combinedMutants).flatMap((mutant) => [mutant, mutant.also ?? []].flat())) {
-    const source = readFileSync(new URL(`../../../src/${patch.file}`, import.meta.url), 'utf8');
-    assert.notEqual(patched(source, patch), source);
-  }
-});

@@ -12,6 +12,7 @@ import { clusterOf, repairOf } from './inside-repair.ts';
 import { rowOf, transactionsOf } from './inside.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
+import { counterOf } from '../../support/counters.ts';
 
 const NODES = [0, 1, 2] as const;
 const READY_MS = 400;
@@ -104,7 +105,7 @@ scenario('DBSIZE at any node counts the last entry of a journal', async (seed) =
   const stage = await Stage.open({ nodes: 3, seed });
   await stage.loop.advance(READY_MS);
   const journaled = (): number =>
-    clusterOf(must(stage.machines[0], 'a machine')).coordinator.leases?.metrics['journalTransactions'] ?? 0;
+    counterOf(clusterOf(must(stage.machines[0], 'a machine')).coordinator.leases?.metrics, 'journalTransactions');
   let keys = 0;
   const write = (): Promise<unknown> => stage.ask(0, 'MSET', `k${keys++}`, 'v', `k${keys++}`, 'v');
   for (let i = 0; i < 500 && journaled() === 0; i++) await write();

@@ -5,17 +5,17 @@ import { defaultReclaimOptions } from '../../../src/engine/compaction/dead-space
 import { must } from '../../../src/util/assert.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
+import { counterOf } from '../../support/counters.ts';
 
 const { intervalMs, quiet } = defaultReclaimOptions;
 const ELEMENT_BYTES = 16_000;
 const LISTS = ['a', 'b', 'c', 'd'];
 
-// Three nodes take several seconds, so only `KVORUM_SCENARIO_SEEDS=1-20 npm run check -- test/sim/node/` runs them.
-for (const nodes of process.env['KVORUM_SCENARIO_SEEDS'] === undefined ? [1] : [1, 3]) {
+for (const nodes of [1, 3]) {
   scenario(`space comes back after expiry and after FLUSHDB, with ${nodes} in all`, async (seed) => {
     const stage = await Stage.open({ nodes, seed, appendfsync: 'everysec' });
     const stores = stage.machines.map(({ node }) => must(node, 'it serves').server.keyspace.store);
-    const sizes = (): number[] => stores.map((store) => store.metrics()['tables_bytes'] ?? 0);
+    const sizes = (): number[] => stores.map((store) => counterOf(store.metrics(), 'tables_bytes'));
     await stage.askAll(0, [
       ['SELECT', '1'],
       ['SET', 'kept', 'value'],

@@ -15,6 +15,7 @@ import { Failed } from '../../../src/cluster/rpc.ts';
 import { replicaEndpointModule } from '../../../src/modules/replica-endpoint/module.ts';
 import { repairOf } from './inside-repair.ts';
 import { wrongEntries } from '../../keyspace/order/order-checks.ts';
+import { counterOf } from '../../support/counters.ts';
 
 const PAGE_ROWS = 4_096;
 
@@ -33,7 +34,7 @@ export function rowsToCopy(nodes: readonly Node[]): string | undefined {
 
 /** Rows that the product has brought to replicas that lacked them. */
 export function rowsBrought(nodes: readonly Node[]): number {
-  return nodes.reduce((sum, node) => sum + (node.server.repair?.metrics()['rowsBrought'] ?? 0), 0);
+  return nodes.reduce((sum, node) => sum + counterOf(node.server.repair?.metrics(), 'rowsBrought'), 0);
 }
 
 /**

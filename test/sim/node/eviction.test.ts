@@ -6,6 +6,7 @@ import { Prng } from '../prng.ts';
 import { together } from './company.ts';
 import { longScenario, scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
+import { infoCounter } from '../../support/counters.ts';
 
 type Commands = (readonly string[])[];
 
@@ -28,7 +29,7 @@ function sets(keys: readonly string[], ...options: string[]): Commands {
 
 async function info(stage: Stage, index: number, field: string): Promise<number> {
   const text = (await stage.ask(index, 'INFO', 'memory', 'stats')) ?? '';
-  return Number(new RegExp(`^${field}:(\\d+)`, 'm').exec(text)?.[1]);
+  return infoCounter(text, field);
 }
 
 async function existing(stage: Stage, keys: readonly string[]): Promise<number> {

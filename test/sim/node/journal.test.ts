@@ -11,6 +11,7 @@ import { clusterOf, rowOf } from './inside.ts';
 import { scenario } from './scenario.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
+import { infoCounter } from '../../support/counters.ts';
 
 const LEFT = '{slot}left';
 const RIGHT = '{slot}right';
@@ -18,7 +19,7 @@ const MOVE = `redis.call('DECR', KEYS[1]) return redis.call('INCR', KEYS[2])`;
 
 async function infoOf(stage: Stage, index: number, field: string): Promise<number> {
   const text = (await stage.ask(index, 'INFO', 'everything')) ?? '';
-  return Number(new RegExp(`${field}:(\\d+)`).exec(text)?.[1] ?? 0);
+  return infoCounter(text, field);
 }
 
 async function move(stage: Stage, index: number): Promise<string | undefined> {

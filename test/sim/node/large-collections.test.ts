@@ -7,6 +7,7 @@ import { Prng } from '../prng.ts';
 import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
+import { infoCounter } from '../../support/counters.ts';
 
 const FIELDS = 3_000;
 const FIELDS_AT_ONCE = 100;
@@ -31,7 +32,7 @@ async function fill(
 
 async function copied(stage: Stage, index: number): Promise<{ rows: number; changes: number; forwarded: number }> {
   const info = (await stage.ask(index, 'INFO', 'everything')) ?? '';
-  const count = (name: string): number => Number(new RegExp(`${name}:(\\d+)`).exec(info)?.[1]);
+  const count = (name: string): number => infoCounter(info, name);
   return { rows: count('rows_copied'), changes: count('changes_copied'), forwarded: count('forwarded') };
 }
 

@@ -22,10 +22,10 @@ export function initialize({ also, ...patch }: Patch): void {
 
 export const load: LoadHook = async (url, context, nextLoad) => {
   const loaded = await nextLoad(url, context);
-  const patch = patches.find(({ file }) => url.endsWith(`/src/${file}`));
-  if (patch === undefined) return loaded;
+  const fitting = patches.filter(({ file }) => url.endsWith(`/src/${file}`));
+  if (fitting.length === 0) return loaded;
   const source = String(loaded.source instanceof Uint8Array ? Buffer.from(loaded.source) : loaded.source);
-  return { ...loaded, source: patched(source, patch) };
+  return { ...loaded, source: fitting.reduce(patched, source) };
 };
 
 /** The source with the patch made. Throws where it does not fit. */

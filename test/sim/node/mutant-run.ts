@@ -1,9 +1,10 @@
 /** Looks for a mutant, in a process of its own whose modules are patched: see mutants.ts. */
 
 import { spawn } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { register } from 'node:module';
 import type { Patch } from './mutant-loader.ts';
-import { SIMULATION_FLAGS } from '../../check/steps.ts';
+import { ROOT, SIMULATION_FLAGS } from '../../check/steps.ts';
 
 /** Breaks the product in one place. Must be called before anything of `src/` is loaded. */
 export function applyMutant(name: string, among: Readonly<Record<string, Patch>>): void {
@@ -11,7 +12,15 @@ export function applyMutant(name: string, among: Readonly<Record<string, Patch>>
   if (mutant === undefined) throw new Error(`no mutant ${name}; there are ${Object.keys(among).join(', ')}`);
   const { file, find, replace, also } = mutant;
   const data: Patch = { file, find, replace, ...(also === undefined ? {} : { also }) };
-  register<Patch>(new URL('mutant-loader.js', import.meta.url), { data });
+  registerPatch('mutant-loader.js', data);
+}
+
+/** The loader sees only the files that are loaded, so it would not notice that the file of a patch is gone. */
+function registerPatch(loader: string, data: Patch): void {
+  for (const { file } of [data, data.also ?? data]) {
+    if (!existsSync(`${ROOT}src/${file.replace(/js$/, 'ts')}`)) throw new Error(`the patched file ${file} is gone`);
+  }
+  register<Patch>(new URL(loader, import.meta.url), { data });
 }
 
 /** Has the product divide its keys into fewer slots. Must be called before anything of `src/` is loaded. The last call counts. */
@@ -28,7 +37,7 @@ export function useSlots(count: number): void {
     },
   };
   // A module of its own, since a mutant may be there too.
-  register<Patch>(new URL(`mutant-loader.js?slots=${count}`, import.meta.url), { data });
+  registerPatch(`mutant-loader.js?slots=${count}`, data);
 }
 
 /**
@@ -50,6 +59,9 @@ export function hunt(
       output += bytes.toString();
     });
     child.on('error', reject);
-    child.on('close', () => resolve({ caught: /^caught by seed/m.test(output), output }));
+    child.on('close', () => {
+      if (/^(?:not )?caught /m.test(output)) resolve({ caught: /^caught by seed/m.test(output), output });
+      else reject(new Error(`the run of the mutant ${name} ended without a verdict\n${output}`));
+    });
   });
 }

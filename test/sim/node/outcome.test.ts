@@ -2,11 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { SIMULATION_FLAGS } from '../../check/steps.ts';
-import { patched } from './mutant-loader.ts';
 import { outcomeMutants } from './outcome-mutants.ts';
 import { long } from '../../support/long-tests.ts';
 
@@ -23,13 +21,6 @@ void test('when a node fails, clients of the others see no error, and each write
   const { status, output } = run(['--seeds', '4']);
   assert.equal(status, 0, output);
   assert.match(output, /[1-9]\d* writes were found applied, [1-9]\d* were made again/);
-});
-
-void test('every wrong way to find an outcome is still a change of the product', () => {
-  for (const mutant of Object.values(outcomeMutants)) {
-    const source = readFileSync(new URL(`../../../src/${mutant.file}`, import.meta.url), 'utf8');
-    assert.notEqual(patched(source, mutant), source);
-  }
 });
 
 for (const [i, [name, { seed }]] of Object.entries(outcomeMutants).entries()) {

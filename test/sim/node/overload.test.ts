@@ -7,6 +7,7 @@ import type { ReplyText } from './operation.ts';
 import { scenario } from './scenario.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
+import { counterOf, infoCounter } from '../../support/counters.ts';
 
 /** Sends the commands in one piece on a new connection. The result grows as the replies arrive. */
 function pipeline(stage: Stage, index: number, commands: readonly string[]): ReplyText[] {
@@ -21,7 +22,7 @@ function pipeline(stage: Stage, index: number, commands: readonly string[]): Rep
 
 async function infoField(stage: Stage, index: number, name: string): Promise<number> {
   const info = (await stage.ask(index, 'INFO', 'everything')) ?? '';
-  return Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(info)?.[1]);
+  return infoCounter(info, name);
 }
 
 scenario(
@@ -90,7 +91,7 @@ scenario('a replica that is far behind is sent no more writes, and gets them lat
       keys.map((key) => ['SET', key, value.repeat(1_000)]),
     );
   const unsent = (): number =>
-    must(stage.machines[0]?.node, 'a node').server.cluster?.busMetrics()['requests_unsent'] ?? 0;
+    counterOf(must(stage.machines[0]?.node, 'a node').server.cluster?.busMetrics(), 'requests_unsent');
   const before = unsent();
   // The lag grows in steps, so the link is never silent for long.
   for (let lagMs = 100; lagMs <= 700; lagMs += 100) {

@@ -2,11 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { SIMULATION_FLAGS } from '../../check/steps.ts';
-import { patched, type Patch } from './mutant-loader.ts';
 import { queryMutants } from './query-mutants.ts';
 import { long } from '../../support/long-tests.ts';
 
@@ -23,15 +21,6 @@ void test('queries are right while nodes fail', () => {
   const { status, output } = run(['--seeds', '1']);
   assert.equal(status, 0, output);
   assert.match(output, /[1-9]\d+ queries were judged, with [1-9]\d* merges of segments/);
-});
-
-void test('every wrong way to answer a query is still a change of the product', () => {
-  for (const mutant of Object.values<Patch>(queryMutants)) {
-    for (const patch of mutant.also === undefined ? [mutant] : [mutant, mutant.also]) {
-      const source = readFileSync(new URL(`../../../src/${patch.file}`, import.meta.url), 'utf8');
-      assert.notEqual(patched(source, patch), source);
-    }
-  }
 });
 
 for (const [name, { seed }] of Object.entries(queryMutants)) {

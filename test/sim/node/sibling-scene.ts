@@ -10,6 +10,7 @@ import { clusterOf } from './inside-repair.ts';
 import type { Machine } from './machine.ts';
 import { Purging } from './purging.ts';
 import { Stage } from './stage.ts';
+import { counterOf } from '../../support/counters.ts';
 
 const CLIENTS = 6;
 const KEYS = Array.from({ length: 60 }, (_, i) => `cart:${i}`);
@@ -29,7 +30,7 @@ export function replyOf(text: string | undefined): unknown {
 
 /** The number of keys whose writes the machine has yet to deliver. */
 export function pendingKeys(machine: Machine): number {
-  return clusterOf(machine).pending.metrics()['pendingSiblingKeys'] as number;
+  return counterOf(clusterOf(machine).pending.metrics(), 'pendingSiblingKeys');
 }
 
 /** Heals all faults, and waits until every node has delivered its pending writes. */

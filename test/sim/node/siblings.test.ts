@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
@@ -11,7 +10,6 @@ import { SIMULATION_FLAGS } from '../../check/steps.ts';
 import { type Versions, versionsOf } from '../../support/sibling-history.ts';
 import { deletedRows, purge } from './inside-repair.ts';
 import type { Machine } from './machine.ts';
-import { patched } from './mutant-loader.ts';
 import { scenario } from './scenario.ts';
 import { siblingMutants } from './sibling-mutants.ts';
 import { heal, pendingKeys, replyOf } from './sibling-scene.ts';
@@ -141,13 +139,6 @@ scenario('a restored copy delivers its writes again, and brings nothing back, ev
   await write(stage, 0, 'cart:replaced', '', 'concurrent');
   await heal(stage);
   for (const key of keys) await expectEverywhere(stage, key, key === 'cart:replaced' ? ['concurrent', 'new'] : []);
-});
-
-void test('every wrong way to merge siblings is still a change of the product', () => {
-  for (const mutant of Object.values(siblingMutants)) {
-    const source = readFileSync(new URL(`../../../src/${mutant.file}`, import.meta.url), 'utf8');
-    assert.notEqual(patched(source, mutant), source);
-  }
 });
 
 const main = fileURLToPath(new URL('sibling-main.js', import.meta.url));

@@ -6,6 +6,7 @@ import { differingRows, rowsToCopy } from './equality.ts';
 import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
+import { infoCounter } from '../../support/counters.ts';
 
 /** Enough for its first files, less than the reserve for flushes. */
 const SPACE_BYTES = 3_000_000;
@@ -27,7 +28,7 @@ scenario('a node without space becomes a member once it has some', async (seed) 
 scenario('rows that a full disk lacks are copied once it has space, and nobody tries before', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   const number = async (at: number, field: string): Promise<number> =>
-    Number(new RegExp(`^${field}:(\\d+)`, 'm').exec((await stage.ask(at, 'INFO', 'everything')) ?? '')?.[1]);
+    infoCounter(await stage.ask(at, 'INFO', 'everything'), field);
   const write = async (value: string): Promise<void> => {
     for (let i = 0; i < KEYS; i++) assert.equal(await stage.ask(i % 3, 'SET', `key:${i}`, value), '+OK');
   };

@@ -6,6 +6,7 @@ import { differingRows } from './equality.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 import { clusterOf, idOf, rowOf } from './inside.ts';
+import { infoCounter } from '../../support/counters.ts';
 
 const LEFT = 'left';
 const RIGHT = 'right';
@@ -13,7 +14,7 @@ const MOVE = `redis.call('DECR', KEYS[1]) return redis.call('INCR', KEYS[2])`;
 
 async function infoOf(stage: Stage, index: number, field: string): Promise<number> {
   const text = (await stage.ask(index, 'INFO', 'everything')) ?? '';
-  return Number(new RegExp(`${field}:(\\d+)`).exec(text)?.[1] ?? 0);
+  return infoCounter(text, field);
 }
 
 async function move(stage: Stage, index: number): Promise<string | undefined> {

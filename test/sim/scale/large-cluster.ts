@@ -10,6 +10,7 @@ import type { TopologyKeeper } from '../../../src/repl/topology/topology-keeper.
 import { EventLoop } from '../event-loop.ts';
 import { CLIENT_PORT } from '../node/setting.ts';
 import { SimCluster } from '../node/sim-cluster.ts';
+import { counterOf } from '../../support/counters.ts';
 
 export const BUS_PORT = CLIENT_PORT + 10_000;
 
@@ -65,7 +66,7 @@ export abstract class LargeCluster extends SimCluster {
 
   /** The mean number of open bus connections of a running node. */
   get connections(): number {
-    const counts = this.running.map(({ bus }) => bus.metrics()['peers_connected'] ?? 0);
+    const counts = this.running.map(({ bus }) => counterOf(bus.metrics(), 'peers_connected'));
     return counts.reduce((sum, count) => sum + count, 0) / counts.length;
   }
 

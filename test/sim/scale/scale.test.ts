@@ -7,7 +7,7 @@ import { deletedRows, repairOf } from '../node/inside-repair.ts';
 import { scenario } from '../node/scenario.ts';
 import { idleFigures, loadTraffic } from './figures.ts';
 import { MemberCluster } from './member-cluster.ts';
-import { trafficDuring } from './traffic.ts';
+import { countOf, trafficDuring } from './traffic.ts';
 import { WholeCluster } from './whole-cluster.ts';
 
 const NODES = 10;
@@ -44,10 +44,10 @@ scenario('background work, writes and the purge involve few members', async (see
   const cluster = await settled(seed, ['--eviction', 'yes', '--maxmemory', '1gb']);
   const { loop, machines } = cluster;
   const { traffic } = await idleFigures(cluster, 3);
-  const perSecond = (kind: string): number => (traffic.get(kind) ?? 0) / NODES / 3;
-  assert.ok(perSecond('EVICTION_STATUS') <= 4 * 6 && perSecond('OWNER') < 1, [...traffic].join());
+  const perSecond = (kind: string): number => countOf(traffic, kind) / NODES / 3;
+  assert.ok(perSecond('EVICTION_STATUS') <= 4 * 6 && perSecond('REPLICA') < 1, [...traffic].join());
   const writes = await loadTraffic(cluster, { command: 'SET', isRouted: true, operationsPerNode: 20 });
-  assert.ok((writes.get('PROGRESS') ?? 0) < 7 * 20 * NODES, [...writes].join());
+  assert.ok(countOf(writes, 'PROGRESS') < 7 * 20 * NODES, [...writes].join());
 
   const session = await loop.settle(cluster.connect(0));
   for (let i = 0; i < 300; i++) {
@@ -74,7 +74,7 @@ scenario('a message goes only to nodes with a subscriber, from the moment at whi
       assert.equal(await loop.settle(publisher.ask(command, channel, 'text')), ':0');
       await loop.advance(100);
     });
-    return [traffic.get('PUBLISH') ?? 0, subscriber.replies.length - before];
+    return [countOf(traffic, 'PUBLISH'), subscriber.replies.length - before];
   };
   await loop.settle(subscriber.ask('SUBSCRIBE', 'early'));
   assert.deepEqual(await publish('PUBLISH', 'early'), [1, 1]);

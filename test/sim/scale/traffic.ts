@@ -38,6 +38,13 @@ export async function trafficDuring(run: () => Promise<unknown>): Promise<Traffi
   return traffic;
 }
 
+/** Throws if no message is counted under this name, since a limit on a renamed message would always hold. */
+export function countOf(traffic: Traffic, kind: string): number {
+  const kinds = [...NAMES.values(), 'heartbeat', 'handshake', 'answer'];
+  if (!kinds.includes(kind)) throw new Error(`there is no message ${kind}`);
+  return traffic.get(kind) ?? 0;
+}
+
 export function totalOf(traffic: Traffic): number {
   return [...traffic.values()].reduce((sum, count) => sum + count, 0);
 }
