@@ -107,7 +107,8 @@ export async function loadKeyspace({ engine, state, keyspace }: NodeStorage, log
   state.order?.rebuild();
   state.changes?.markIncomplete();
   await mending(engine, log, async () => {
-    log.warn('records were lost in a repair; counting the keys again');
+    const loss = 'unless other replicas have them, keys are missing or may have older values';
+    log.warn(`records were lost in a repair; counting the keys again; ${loss}`, { event: 'repair' });
     const { rows, isDurable } = await recountRows(engine, state, keyspace);
     if (isDurable) await engine.setValue(RECOUNT, new Uint8Array(0));
     log.info('finished counting the keys', { rows });

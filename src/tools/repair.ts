@@ -3,8 +3,8 @@
  * reports what is lost. Files that are removed are moved to `lost/` in the directory, none is deleted.
  *
  * - A damaged table is replaced by a new one with its valid blocks. For keys of the others, older values in deeper
- *   levels may reappear; these key ranges are reported.
- * - The readable values of a damaged blob file move into the tables that refer to them. The others are lost likewise.
+ *   levels may reappear; these keys are named (damage/).
+ * - The readable values of a damaged blob file move into the tables that refer to them. The others become tombstones.
  * - A damaged WAL is cut at the damage, and later WALs, whose records would leave a gap, are removed.
  * - A missing, empty or damaged manifest is restored from its copy (restore-manifest.ts).
  * - If the copy is lost too, all tables are merged into one level, the newest record of each key wins, and the
@@ -26,22 +26,24 @@ import { firstFreeNumber } from '../engine/ingest/pending-tables.ts';
 import { readWals } from '../engine/log/recovery.ts';
 import { tableName, type TableMeta } from '../engine/table/format.ts';
 import { defaultTableFormat } from '../engine/table/writer.ts';
-import { describeTable, readProperties } from '../engine/table/describe.ts';
-import { type LostKeys, salvageTable } from '../engine/table/salvage.ts';
-import { verifyTable } from '../engine/table/scan.ts';
+import { describeTable } from '../engine/table/describe.ts';
 import { fromWire, toWire } from '../engine/compaction/table-wire.ts';
-import { LEVELS, placeAt, type Placed } from '../engine/manifest/version.ts';
+import { LEVELS, placeAt } from '../engine/manifest/version.ts';
 import { messageOf, silentLog } from '../env/env.ts';
 import { RECOUNT } from '../keyspace/rows/recount.ts';
 import { BOOT, LOST_RECORDS } from '../repl/recovery/slot-recovery.ts';
 import { ReadOnlyDisk } from './read-only-disk.ts';
 import { copiedState, renewedValues } from './restore-manifest.ts';
-import { counted, dataFiles, LOST_DIRECTORY, printable, type DataFiles, type ToolParts } from './tool.ts';
+import { counted, dataFiles, LOST_DIRECTORY, type DataFiles, type ToolParts, unusedLostPath } from './tool.ts';
 import { repairWals, walsToKeep } from './wal-repair.ts';
-import { referencedFiles } from '../engine/blob/reference.ts';
+import { reportLosses } from './damage/loss-report.ts';
+import { StoreSalvage } from './damage/store-salvage.ts';
 
 /** Size of the tables of a rebuilt level. */
 const REBUILT_TABLE_BYTES = 8 << 20;
+
+const LOSS_WARNING =
+  'WARNING: records were lost. Unless other replicas have them, keys are missing, older values may be back, and deleted keys may reappear.';
 
 export interface RepairOptions {
   /** Wall clock, written into new tables. */
@@ -59,14 +61,13 @@ class Repair {
   readonly #nowMs: number;
   #nextNumber = 1;
   #changes = 0;
-  #hasLost = false;
-  /** The blob files that have been verified. References to any other file are resolved or dropped. */
-  readonly #soundFiles = new Set<number>();
+  readonly #salvage: StoreSalvage;
 
   constructor(parts: ToolParts, directory: string, nowMs: number) {
     this.#parts = parts;
     this.#directory = directory;
     this.#nowMs = nowMs;
+    this.#salvage = new StoreSalvage({ ...parts, directory, createdMs: nowMs, takeNumber: () => this.#nextNumber++ });
   }
 
   async run(): Promise<number> {
@@ -131,70 +132,25 @@ class Repair {
 
   /** Replaces the damaged tables of the manifest. */
   async #repairTables(manifest: ManifestStore): Promise<void> {
-    const { progress } = this.#parts;
-    const placed = manifest.state.version.placed();
-    progress.begin(
-      'tables',
-      placed.reduce((sum, { table }) => sum + table.bytes, 0),
-    );
-    const damaged: Placed[] = [];
-    const isBlobFile = ({ table }: Placed): number => Number(table.isBlobFile === true);
-    for (const each of placed.sort((a, b) => isBlobFile(b) - isBlobFile(a))) {
-      try {
-        this.#verify(each.table);
-      } catch (error) {
-        this.#did(messageOf(error));
-        damaged.push(each);
-      }
-      progress.advance(each.table.bytes);
-    }
-    progress.end();
-    // A blob file is removed only after the tables have taken its values.
-    for (const { level, table } of damaged.sort((a, b) => isBlobFile(a) - isBlobFile(b))) {
-      const salvaged = table.isBlobFile ? undefined : this.#salvage(table.number);
+    const { disk, print } = this.#parts;
+    const { version } = manifest.state;
+    const edit = this.#salvage.replaceDamaged(version.placed());
+    if (edit.removed.length === 0) return;
+    this.#changes++;
+    const { losses } = this.#salvage;
+    if (losses.ranges.length > 0) {
+      // After the commit, a repair that is repeated could no longer find out what was lost.
+      reportLosses({ disk, directory: this.#directory, version: version.with(edit) }, losses, print);
       await this.#markLosses(manifest);
-      await manifest.commit({
-        added: salvaged === undefined ? [] : [{ level, table: salvaged }],
-        removed: [table.number],
-        nextFileNumber: this.#nextNumber,
-      });
-      this.#takeOut([tableName(table.number)]);
     }
-  }
-
-  /** Throws if the file has to be replaced. Requires: the blob files come first. */
-  #verify(table: TableMeta): void {
-    const { disk } = this.#parts;
-    verifyTable(disk, this.#directory, table);
-    if (table.isBlobFile) this.#soundFiles.add(table.number);
-    const files = referencedFiles(readProperties(disk, this.#directory, table.number));
-    const unsound = files.find((file) => !this.#soundFiles.has(file));
-    if (unsound !== undefined)
-      throw new Error(`table ${tableName(table.number)} refers to ${tableName(unsound)}, which is damaged or missing`);
+    await manifest.commit({ ...edit, nextFileNumber: this.#nextNumber });
+    this.#takeOut(edit.removed.map(tableName));
   }
 
   /** Records are gone, or older ones have reappeared: the row counts and the other replicas depend on it. */
   async #markLosses(manifest: ManifestStore): Promise<void> {
-    if (!this.#hasLost) return;
     await manifest.setValue(BOOT, Buffer.from(LOST_RECORDS, 'latin1'));
     await manifest.setValue(RECOUNT, Uint8Array.of(1));
-  }
-
-  #salvage(number: number): TableMeta | undefined {
-    const { disk, print } = this.#parts;
-    const newNumber = this.#nextNumber++;
-    const { meta, lost } = salvageTable({
-      disk,
-      directory: this.#directory,
-      number,
-      newNumber,
-      damagedFiles: { has: (file) => !this.#soundFiles.has(file) },
-      createdMs: this.#nowMs,
-    });
-    for (const keys of lost) print(`lost: ${tableName(number)}, ${lostText(keys)}`);
-    if (lost.length > 0) this.#hasLost = true;
-    if (meta !== undefined) print(`kept: ${counted(meta.records, 'record')}, now in ${tableName(newNumber)}`);
-    return meta;
   }
 
   /** Creates a manifest from the tables and WALs alone. */
@@ -206,11 +162,11 @@ class Repair {
     for (const number of new Set([...tables.filter((each) => this.#isBlobFile(each)), ...tables])) {
       try {
         const meta = describeTable(disk, this.#directory, number);
-        this.#verify(meta);
+        this.#salvage.verify(meta);
         (meta.isBlobFile ? blobFiles : metas).push(meta);
       } catch (error) {
         this.#did(messageOf(error));
-        const meta = this.#salvage(number);
+        const meta = this.#salvage.salvage(number);
         if (meta !== undefined) metas.push(meta);
       }
     }
@@ -220,7 +176,6 @@ class Repair {
     this.#takeOut(manifests);
     const manifest = await openManifest(this.#directory);
     await this.#setValues(manifest, new Map(blobFiles.length > 0 ? [[FEATURES_VALUE, utf8(LARGE_STORE)]] : []));
-    this.#hasLost = true;
     await this.#markLosses(manifest);
     await manifest.commit({
       added: [...merged, ...blobFiles].map((table) => placeAt(LEVELS - 1, table)),
@@ -229,8 +184,9 @@ class Repair {
       ...wals,
     });
     print('lost: the node metadata in the manifest, so the node restarts with a new identity');
+    print('warning: without the manifest it is unknown which tables were in use, so any key may have an older value');
     const names = [...new Set([...tables, ...metas.map(({ number }) => number)])]
-      .filter((number) => !this.#soundFiles.has(number))
+      .filter((number) => !this.#salvage.soundFiles.has(number))
       .map(tableName);
     this.#takeOut(names.filter((name) => disk.exists(`${this.#directory}/${name}`)));
     return manifest;
@@ -297,7 +253,7 @@ class Repair {
     const problem = await this.#walProblem(manifest);
     if (problem !== undefined) {
       this.#did(problem);
-      this.#hasLost = true;
+      print('warning: the writes after the damage in the WAL are undone, so their keys have older values again');
       await this.#markLosses(manifest);
       const { oldestWal, flushedSequence } = manifest.state;
       const out = repairWals({ disk, print, directory: this.#directory, oldestWal, flushedSequence });
@@ -309,6 +265,8 @@ class Repair {
       }
     }
     print(this.#changes === 0 ? 'nothing had to be repaired' : 'the directory is repaired');
+    // The mark stays until the next start, so this also reports the losses of a repair that was interrupted.
+    if ((manifest.getValue(RECOUNT) ?? '').length > 0) print(LOSS_WARNING);
     return 0;
   }
 
@@ -339,9 +297,7 @@ class Repair {
     disk.makeDirectory(lost);
     for (const name of names) {
       if (!disk.exists(`${this.#directory}/${name}`)) continue;
-      let target = `${lost}/${name}`;
-      for (let copy = 2; disk.exists(target); copy++) target = `${lost}/${name}.${copy}`;
-      disk.rename(`${this.#directory}/${name}`, target);
+      disk.rename(`${this.#directory}/${name}`, unusedLostPath(disk, this.#directory, name));
     }
     disk.syncDirectory(lost);
     disk.syncDirectory(this.#directory);
@@ -352,12 +308,4 @@ class Repair {
     this.#changes++;
     this.#parts.print(`found: ${what}`);
   }
-}
-
-function lostText({ after, upTo, what, why }: LostKeys): string {
-  if (what === 'range tombstones') return `all range tombstones: ${why}`;
-  if (upTo === undefined) return `everything: ${why}`;
-  if (what === 'values') return `values of keys from ${printable(after ?? upTo)} to ${printable(upTo)}: ${why}`;
-  const from = after === undefined ? 'keys' : `keys after ${printable(after)}`;
-  return `${from} up to ${printable(upTo)}: ${why}`;
 }

@@ -75,7 +75,7 @@ kvorum restore --server HOST:PORT --cancel
 --keep   removes all but the newest N backups in TARGET, once the new one is complete; with --continuous, it removes
          what is not needed to go back by AGE, such as 12h or 7d
 --rate   limits how fast the files are copied
---force  makes a backup even if nodes are missing; it may lack the newest writes of some slots
+--force  makes a backup even if nodes are missing or files are damaged, and says what it may lack
 --part   loads only the I-th of N equal shares of the slots; run all N at once, on any machines, to restore faster
 --link   makes hard links on the same file system instead of copies: instant and free, but the tables are not verified
 

@@ -13,6 +13,15 @@ import { isWalName } from '../engine/log/wal.ts';
 /** Damaged files are moved to this directory within the data directory. */
 export const LOST_DIRECTORY = 'lost';
 
+/** Creates that directory, and returns a path in it that no earlier repair has used. */
+export function unusedLostPath(disk: Disk, directory: string, name: string): string {
+  const lost = `${directory}/${LOST_DIRECTORY}`;
+  disk.makeDirectory(lost);
+  let path = `${lost}/${name}`;
+  for (let copy = 2; disk.exists(path); copy++) path = `${lost}/${name}.${copy}`;
+  return path;
+}
+
 /** A bar on a terminal, or nothing. */
 export interface Progress {
   begin(what: string, totalBytes: number): void;

@@ -3,7 +3,7 @@
 import { GROUP_HEADER_BYTES } from '../engine/log/arena.ts';
 import type { FileHeader } from '../engine/log/arena.ts';
 import type { Disk } from '../env/env.ts';
-import { counted, dataFiles, LOST_DIRECTORY } from './tool.ts';
+import { counted, dataFiles, LOST_DIRECTORY, unusedLostPath } from './tool.ts';
 import { readWalFile, type WalFileContent } from './wal-file.ts';
 
 /** Bytes copied or overwritten at a time. */
@@ -90,15 +90,11 @@ function hasMoreGroups({ bytes, header, end }: LiveWal): boolean {
 
 /** Copies the file to the directory `lost`, then overwrites everything after its valid groups. */
 function cut(disk: Disk, directory: string, name: string, wal: LiveWal): void {
-  const lost = `${directory}/${LOST_DIRECTORY}`;
-  disk.makeDirectory(lost);
-  let target = `${lost}/${name}`;
-  for (let copy = 2; disk.exists(target); copy++) target = `${lost}/${name}.${copy}`;
-  const copy = disk.open(target, 'create');
+  const copy = disk.open(unusedLostPath(disk, directory, name), 'create');
   copy.writeSync(wal.bytes, 0);
   copy.syncSync();
   copy.close();
-  disk.syncDirectory(lost);
+  disk.syncDirectory(`${directory}/${LOST_DIRECTORY}`);
   const file = disk.open(wal.path, 'write');
   const zeros = new Uint8Array(CHUNK_BYTES);
   for (let at = wal.end; at < wal.bytes.length; at += zeros.length) {

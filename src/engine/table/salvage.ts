@@ -2,6 +2,7 @@
 
 import { KeyIndex } from './key-index.ts';
 import { BlockCursor } from './block-reader.ts';
+import { isFilter } from './bloom-filter.ts';
 import { RangeTombstones } from './range-tombstones.ts';
 import {
   decodeFooter,
@@ -27,11 +28,17 @@ export interface SalvageOptions {
   readonly createdMs: number;
   readonly format?: TableFormat;
   readonly prefix?: KeyPrefix | undefined;
-  /** Damaged blob files. The new table has their readable values itself, and lacks the records of the others. */
+  /** Damaged blob files. The new table has their readable values itself, and tombstones in place of the others. */
   readonly damagedFiles?: FileSet;
+  /** Where the new table is written, if not beside the damaged one. */
+  readonly target?: { readonly disk: Disk; readonly directory: string };
+  /** The table's range tombstones as the manifest has them, so that damage to the file cannot lose them. */
+  readonly rangeTombstones?: RangeTombstones;
+  /** Called with each record that becomes a tombstone. */
+  readonly onLostValue?: (key: Uint8Array, sequence: number) => void;
 }
 
-/** Records that are lost, or deletions: older records of these keys may have reappeared. */
+/** Records or deletions that are lost. Except for `values`, older records of these keys may have reappeared. */
 export interface LostKeys {
   /** The lost keys are above this one, or for `values` begin with it. If undefined, they start at the table's first key. */
   readonly after: Uint8Array | undefined;
@@ -46,6 +53,8 @@ export interface Salvaged {
   /** The new table, durable. Undefined if nothing was readable. */
   readonly meta: TableMeta | undefined;
   readonly lost: readonly LostKeys[];
+  /** The Bloom filter of the damaged table, if it is readable. It also has the lost keys. */
+  readonly filter: Uint8Array | undefined;
 }
 
 const EVERYTHING = { after: undefined, upTo: undefined } as const;
@@ -56,26 +65,32 @@ export function salvageTable(options: SalvageOptions): Salvaged {
   const lost: LostKeys[] = [];
   let file: DiskFile | undefined;
   try {
-    let tail: SavedTail;
+    let tail: SavedTail | undefined;
     try {
       file = disk.open(tablePath(directory, number), 'read');
-      tail = readTail(file, number, lost);
+      tail = readTail(file, options, lost);
     } catch (error) {
-      return { meta: undefined, lost: [{ ...EVERYTHING, what: 'records', why: messageOf(error) }] };
+      lost.push({ ...EVERYTHING, what: 'records', why: messageOf(error) });
     }
-    return { meta: writeSaved(options, file, tail, lost), lost };
+    const reader = file && tail && new LenientReader(file, options, tail, lost);
+    const meta = writeSaved(options, reader, tail?.rangeTombstones ?? options.rangeTombstones ?? RangeTombstones.NONE);
+    return { meta, lost, filter: tail?.filter };
   } finally {
     file?.close();
   }
 }
 
-function writeSaved(options: SalvageOptions, from: DiskFile, tail: SavedTail, lost: LostKeys[]): TableMeta | undefined {
-  const { disk, directory, newNumber, createdMs, format = defaultTableFormat, prefix } = options;
+function writeSaved(
+  options: SalvageOptions,
+  reader: LenientReader | undefined,
+  rangeTombstones: RangeTombstones,
+): TableMeta | undefined {
+  const { newNumber, createdMs, format = defaultTableFormat, prefix } = options;
+  const { disk, directory } = options.target ?? options;
   const writer = new TableWriter({ disk, directory, number: newNumber, format, createdMs, prefix });
   try {
-    const values = new Relocation(disk, directory, options.damagedFiles ?? new Set());
-    new LenientReader(from, options.number, tail, lost, values).readAll(writer);
-    writer.setRangeTombstones(tail.rangeTombstones);
+    reader?.readAll(writer);
+    writer.setRangeTombstones(rangeTombstones);
     if (!writer.isEmpty) return writer.finish();
     writer.abandon();
     return undefined;
@@ -90,13 +105,14 @@ interface SavedTail {
   readonly index: KeyIndex;
   readonly twoLevel: boolean;
   readonly rangeTombstones: RangeTombstones;
+  readonly filter: Uint8Array | undefined;
 }
 
 /**
- * Reads the parts of the tail that cannot be recreated (unlike filter and properties). Throws `corruption` if the
+ * Reads the parts of the tail that cannot be recreated from the readable records. Throws `corruption` if the
  * footer or the index is damaged, or a `DiskError`; other losses are noted.
  */
-function readTail(file: DiskFile, number: number, lost: LostKeys[]): SavedTail {
+function readTail(file: DiskFile, { number, rangeTombstones: known }: SalvageOptions, lost: LostKeys[]): SavedTail {
   const bytes = file.size();
   const footerBytes = new Uint8Array(Math.min(FOOTER_BYTES, bytes));
   file.readSync(footerBytes, bytes - footerBytes.length);
@@ -106,18 +122,25 @@ function readTail(file: DiskFile, number: number, lost: LostKeys[]): SavedTail {
     return openPiece(content, 0, file.readSync(content, offset), number, offset);
   };
   const index = KeyIndex.parse(piece(footer.index));
-  let rangeTombstones = RangeTombstones.NONE;
+  let rangeTombstones = known ?? RangeTombstones.NONE;
   try {
-    if (footer.rangeTombstones.length > 0) rangeTombstones = decodeRangeTombstones(piece(footer.rangeTombstones));
+    if (known === undefined && footer.rangeTombstones.length > 0)
+      rangeTombstones = decodeRangeTombstones(piece(footer.rangeTombstones));
   } catch (error) {
     lost.push({ ...EVERYTHING, what: 'range tombstones', why: messageOf(error) });
   }
-  return { index, twoLevel: footer.twoLevel, rangeTombstones };
+  let filter: Uint8Array | undefined;
+  try {
+    filter = piece(footer.filter);
+  } catch {
+    // Without it, any key of a lost range may have had a record.
+  }
+  return { index, twoLevel: footer.twoLevel, rangeTombstones, filter: filter && isFilter(filter) ? filter : undefined };
 }
 
 class LenientReader {
   readonly #file: DiskFile;
-  readonly #number: number;
+  readonly #options: SalvageOptions;
   readonly #tail: SavedTail;
   readonly #lost: LostKeys[];
   readonly #cursor = new BlockCursor();
@@ -128,10 +151,10 @@ class LenientReader {
   /** Index key of the previous block. */
   #before: Uint8Array | undefined;
 
-  constructor(file: DiskFile, number: number, tail: SavedTail, lost: LostKeys[], values: Relocation) {
-    this.#values = values;
+  constructor(file: DiskFile, options: SalvageOptions, tail: SavedTail, lost: LostKeys[]) {
+    this.#values = new Relocation(options.disk, options.directory, options.damagedFiles ?? new Set());
     this.#file = file;
-    this.#number = number;
+    this.#options = options;
     this.#tail = tail;
     this.#lost = lost;
   }
@@ -143,8 +166,12 @@ class LenientReader {
       return;
     }
     for (let i = 0; i < tail.index.count; i++) {
+      const before = this.#before;
       const partition = this.#piece(tail.index, i);
-      if (partition !== undefined) this.#readBlocks(KeyIndex.parse(partition), writer);
+      if (partition === undefined) continue;
+      // The keys of its first block follow those of the previous partition.
+      this.#before = before;
+      this.#readBlocks(KeyIndex.parse(partition), writer);
     }
   }
 
@@ -166,13 +193,17 @@ class LenientReader {
       return;
     }
     const value = this.#values.read(reference);
-    if (value === undefined) this.#loseValue(keyBytes.slice(keyStart, keyEnd), reference.file);
-    else writer.add(keyBytes, keyStart, keyEnd, kind.PUT, sequence, value, 0, value.length);
+    if (value === undefined) {
+      // Without a tombstone, an older value of the key would take the place of this one.
+      writer.add(keyBytes, keyStart, keyEnd, kind.DELETE, sequence, block, 0, 0);
+      this.#loseValue(keyBytes.slice(keyStart, keyEnd), sequence, reference.file);
+    } else writer.add(keyBytes, keyStart, keyEnd, kind.PUT, sequence, value, 0, value.length);
     this.#isLosingValues = value === undefined;
   }
 
   /** Successive losses are one entry, since a missing file has tens of thousands of values. */
-  #loseValue(key: Uint8Array, file: number): void {
+  #loseValue(key: Uint8Array, sequence: number, file: number): void {
+    this.#options.onLostValue?.(key, sequence);
     const previous = this.#isLosingValues && this.#lost.at(-1)?.what === 'values' ? this.#lost.pop() : undefined;
     this.#lost.push({ after: key, what: 'values', why: this.#values.damaged.get(file) ?? '', ...previous, upTo: key });
   }
@@ -186,7 +217,7 @@ class LenientReader {
     this.#before = upTo;
     try {
       const count = this.#file.readSync(bytes, offset);
-      return openPiece(bytes, 0, count, this.#number, offset);
+      return openPiece(bytes, 0, count, this.#options.number, offset);
     } catch (error) {
       this.#lost.push({ after: from, upTo, what: 'records', why: messageOf(error) });
       return undefined;

@@ -46,6 +46,8 @@ export interface ListedNode {
   readonly tables: readonly ListedTable[];
   /** The features that the tables may use. Absent in backups of earlier releases. */
   readonly features?: readonly string[];
+  /** What this copy lacks because the node's files were damaged, as lines for the operator. */
+  readonly omitted?: readonly string[] | undefined;
 }
 
 export interface BackupList {

@@ -49,7 +49,7 @@ export interface ClusterBackupOptions {
   readonly place: BackupPlace;
   /** Older backups than so many are removed, if any. */
   readonly keep: number | undefined;
-  /** Whether a backup is made that may lack the newest writes of some slots. */
+  /** Whether a backup is made that may lack the newest writes of some slots, or damaged keys. */
   readonly force: boolean;
   /** Bytes a second; 0: no limit. */
   readonly rate: number;
@@ -80,7 +80,7 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<void
       await letGo(moment.taken);
       throw new Error("a node joined during the backup, and its clients' writes were not paused: try again");
     }
-    const copy = new TableCopy({ ...parts, rate: options.rate }, place);
+    const copy = new TableCopy({ ...parts, rate: options.rate, salvages: force }, place);
     const copied = await copy.run(nodes);
     if (copied.length === 0) throw new Error('no node could be copied');
     for (const { connection, mayLackWrites, policies, features } of nodes) {
@@ -94,10 +94,10 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<void
       if (mayLackWrites)
         parts.print(`${connection.address} is still recovering writes that it may have lost in a crash`);
     }
-    const sound = copied.filter(({ from }) => !from.mayLackWrites).map(({ from }) => from.node);
-    const unsure = topology === undefined ? [] : unsureSlots(topology, new Set(sound));
+    const unsure = unsureSlots(topology, copied);
     if (unsure.length > 0) {
-      const what = `the backup lacks a majority of the replicas of ${counted(unsure.length, 'slot')}: ${slotsText(unsure)}`;
+      const lacking = topology === undefined ? 'the damaged keys' : 'a majority of the replicas';
+      const what = `the backup lacks ${lacking} of ${counted(unsure.length, 'slot')}: ${slotsText(unsure)}`;
       if (!force)
         throw new Error(`${what}; --force makes the backup anyway, but it may lack the newest writes to these slots`);
       parts.print(`THIS BACKUP IS NOT COMPLETE: ${what}`);
@@ -280,9 +280,9 @@ function listOf(made: {
     heldMs: moment.heldMs,
     sentBytes,
     unsureSlots: unsure.length,
-    nodes: copied.map(({ from, tables }) => {
+    nodes: copied.map(({ from, tables, omissions }) => {
       const { node, version, clockCeiling, features, connection } = from;
-      return { node, address: connection.address, version, clockCeiling, tables, features };
+      return { node, address: connection.address, version, clockCeiling, tables, features, omitted: omissions?.notes };
     }),
     ...(topology === undefined
       ? { policies: copied[0]?.from.policies ?? [] }

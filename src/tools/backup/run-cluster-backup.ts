@@ -206,6 +206,7 @@ async function openBackup(
   print(`backup ${name} of ${when}, ${counted(list.nodes.length, 'node')}`);
   if (list.unsureSlots > 0) {
     print(`THIS BACKUP IS NOT COMPLETE: the newest writes of ${counted(list.unsureSlots, 'slot')} may be missing`);
+    for (const { address, omitted = [] } of list.nodes) for (const line of omitted) print(`${address}: ${line}`);
   }
   return { name, list };
 }

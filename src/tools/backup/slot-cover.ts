@@ -2,12 +2,17 @@
 
 import { slotRanges } from '../../repl/replica/slot-list.ts';
 import type { Topology } from '../../cluster/topology.ts';
+import type { CopiedNode } from './copy-tables.ts';
 
-/** Slots of which some write may be missing, if only these nodes (by identity) are there. */
-export function unsureSlots({ members, slots }: Topology, nodes: ReadonlySet<string>): number[] {
-  const there = new Set(members.filter(({ identity }) => nodes.has(identity)).map(({ id }) => id));
-  return slots.flatMap(({ replicas: { current } }, slot) => {
-    const count = current.filter((id) => there.has(id)).length;
+/** Returns the slots of which some write may be missing from these copies. Without a topology there is one node. */
+export function unsureSlots(topology: Topology | undefined, copied: readonly CopiedNode[]): number[] {
+  if (topology === undefined) return [...(copied[0]?.omissions?.slots ?? [])].sort((a, b) => a - b);
+  const sound = copied.filter(({ from }) => !from.mayLackWrites);
+  const copies = new Map(
+    topology.members.map(({ id, identity }) => [id, sound.find(({ from }) => from.node === identity)]),
+  );
+  return topology.slots.flatMap(({ replicas: { current } }, slot) => {
+    const count = current.map((id) => copies.get(id)).filter((copy) => copy && !copy.omissions?.slots.has(slot)).length;
     return 2 * count > current.length ? [] : [slot];
   });
 }
