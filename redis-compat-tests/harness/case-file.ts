@@ -34,11 +34,12 @@
  *     %times N COMMAND         sends the command N times in one pipeline, `{i}` counts from 0; replies are one array
  *     %scan COMMAND 0 …        follows the cursor from 0 to the end; the reply is the sorted set of all keys seen
  *     %raw "bytes" [# replies N | # closes]      bytes as they are (inline commands, broken requests)
- *     %later @b COMMAND        sends without waiting; `%await @b` compares its reply
+ *     %later @b COMMAND        sends it, and waits only until a blocking command has blocked; `%await @b` compares its reply
  *     %none @b                 nothing must have come on b
  *     %next @b                 compares the next reply that comes on b (MONITOR)
- *     %push @b                 compares the pushes of b so far
- *     %sleep MS
+ *     %push @b                 compares the pushes of b so far, and waits for those that are missing
+ *     %until "pattern" COMMAND repeats the command at each server until its reply matches the regular expression
+ *     %sleep MS                lets a deadline pass; for anything else there is %until
  *
  * `%together` and `%apart` before the first case are for all cases of the file.
  */
@@ -49,7 +50,18 @@ export type Comparison =
   | { readonly how: 'lines' | 'has'; readonly names: readonly string[] }
   | { readonly how: 'differs'; readonly reason: string };
 
-export type StepKind = 'command' | 'times' | 'scan' | 'raw' | 'later' | 'await' | 'none' | 'next' | 'push' | 'sleep';
+export type StepKind =
+  | 'command'
+  | 'times'
+  | 'scan'
+  | 'raw'
+  | 'later'
+  | 'await'
+  | 'none'
+  | 'next'
+  | 'push'
+  | 'sleep'
+  | 'until';
 
 export interface Step {
   readonly kind: StepKind;
@@ -269,6 +281,7 @@ const DIRECTIVES: ReadonlySet<string> = new Set<StepKind>([
   'next',
   'push',
   'sleep',
+  'until',
 ]);
 
 function parseStep(source: string, line: number): Step {

@@ -22,7 +22,7 @@ export function encode(words: readonly Word[]): Buffer {
 }
 
 export class TestConnection {
-  private readonly port: number;
+  readonly port: number;
   private readonly socket: Socket;
   private readonly decoder = new TreeDecoder();
   private readonly waiting: ((tree: Tree) => void)[] = [];
@@ -56,6 +56,11 @@ export class TestConnection {
         resolve(new TestConnection(port, socket));
       });
     });
+  }
+
+  /** Whether a reply is outstanding. */
+  get isWaiting(): boolean {
+    return this.waiting.length > 0;
   }
 
   /** This connection, or another one in its place if it is closed. */

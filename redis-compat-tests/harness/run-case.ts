@@ -3,9 +3,12 @@
  * differ. Each case starts on an empty server with fresh connections.
  */
 
+import { setTimeout as sleep } from 'node:timers/promises';
+import { infoCounter } from '../../test/support/counters.ts';
 import type { Case, Step } from './case-file.ts';
 import { alike, aspect, asWritten } from './compare.ts';
-import { TestConnection, type Word } from './connection.ts';
+import { TestConnection } from './connection.ts';
+import { comesTrue, Side } from './side.ts';
 import { leafBytes, show, type Tree } from './tree.ts';
 
 export interface Outcome {
@@ -43,150 +46,6 @@ export function commandOf(words: readonly Uint8Array[]): string {
   const second = words[1];
   if (!CONTAINERS.has(name) || second === undefined) return name;
   return `${name} ${Buffer.from(second).toString().toUpperCase()}`;
-}
-
-const BETWEEN_NODES_MS = 10;
-
-function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
-}
-
-/** The connection that listens, in cases that are about every node. */
-const LISTENER = 'b';
-
-/** A push that says that a subscription is there, which every node says. */
-function isConfirmation(push: Tree): boolean {
-  const what = push.kind === 'push' ? push.items[0] : undefined;
-  return what?.kind === 'bulk' && what.bytes.toString().endsWith('subscribe');
-}
-
-/** One server, one case: its named connections and what was kept. */
-class Side {
-  readonly kept = new Map<string, Tree>();
-  private readonly connections = new Map<string, TestConnection>();
-  private readonly pending = new Map<string, Promise<Tree>[]>();
-  private readonly ports: readonly number[];
-  private readonly protocol: 2 | 3;
-  private readonly isEverywhere: boolean;
-  private readonly mirrors: TestConnection[] = [];
-  private last: string | undefined = undefined;
-
-  /** Each connection goes to the next of the ports. */
-  constructor(ports: readonly number[], protocol: 2 | 3, isEverywhere = false) {
-    this.ports = ports;
-    this.isEverywhere = isEverywhere && ports.length > 1;
-    this.protocol = protocol;
-  }
-
-  async connection(name: string): Promise<TestConnection> {
-    let connection = this.connections.get(name);
-    // What nodes tell one another (messages to subscribers, who waits for what) takes a moment.
-    if (this.ports.length > 1 && this.last !== undefined && this.last !== name) await sleep(BETWEEN_NODES_MS);
-    this.last = name;
-    if (connection === undefined || connection.isLate) {
-      const port = this.ports[this.connections.size % this.ports.length] as number;
-      connection = await (connection?.renewed() ?? TestConnection.open(port));
-      if (this.protocol === 3) await connection.send('HELLO', '3');
-      this.connections.set(name, connection);
-    }
-    return connection;
-  }
-
-  async send(name: string, words: readonly Word[]): Promise<Tree> {
-    const reply = await (await this.connection(name)).send(...words);
-    const isConfig = /^config set$/i.test(words.slice(0, 2).map(String).join(' '));
-    if (!this.isEverywhere || (name !== LISTENER && !isConfig)) return reply;
-    for (const mirror of await this.openMirrors()) await mirror.send(...words);
-    if (name !== LISTENER) await (await this.connection(LISTENER)).send(...words);
-    return reply;
-  }
-
-  /** Connections to the other nodes, for what is said to all of them. */
-  private async openMirrors(): Promise<TestConnection[]> {
-    if (this.mirrors.length === 0) {
-      await this.connection(LISTENER);
-      const at = [...this.connections.keys()].indexOf(LISTENER) % this.ports.length;
-      for (const port of this.ports.filter((_, i) => i !== at)) {
-        const mirror = await TestConnection.open(port);
-        if (this.protocol === 3) await mirror.send('HELLO', '3');
-        this.mirrors.push(mirror);
-      }
-    }
-    return this.mirrors;
-  }
-
-  async times(name: string, count: number, words: readonly Buffer[]): Promise<Tree> {
-    const connection = await this.connection(name);
-    const replies: Promise<Tree>[] = [];
-    for (let i = 0; i < count; i++) replies.push(connection.send(...words.map((word) => counted(word, i))));
-    return { kind: 'array', items: await Promise.all(replies) };
-  }
-
-  /** Follows the cursor that stands as the word `0` and answers with the sorted set of what was seen. */
-  async scan(name: string, words: readonly Buffer[]): Promise<Tree> {
-    const place = words.findIndex((word) => word.toString() === '0');
-    const seen = new Map<string, Tree>();
-    let cursor = '0';
-    for (let round = 0; round < 100_000; round++) {
-      const reply = await this.send(
-        name,
-        words.map((word, i) => (i === place ? Buffer.from(cursor) : word)),
-      );
-      const [next, items] = reply.kind === 'array' ? reply.items : [];
-      if (next === undefined || items?.kind !== 'array') return reply;
-      for (const item of items.items) seen.set(show(item), item);
-      cursor = leafBytes(next).toString();
-      if (cursor === '0') break;
-    }
-    const sorted = [...seen.keys()].sort().map((key) => seen.get(key) as Tree);
-    return { kind: 'set', items: sorted };
-  }
-
-  async raw(step: Step): Promise<Tree> {
-    const connection = await this.connection(step.connection);
-    const items: Tree[] = [];
-    if (step.count > 0) items.push(await connection.sendBytes(step.words[0] as Buffer));
-    else connection.write(step.words[0] as Buffer);
-    if (this.isEverywhere && step.connection === LISTENER)
-      for (const mirror of await this.openMirrors()) mirror.write(step.words[0] as Buffer);
-    while (items.length < step.count) items.push(await connection.next());
-    if (step.closes) items.push(await connection.next());
-    return items.length === 1 ? (items[0] as Tree) : { kind: 'array', items };
-  }
-
-  async later(name: string, words: readonly Buffer[]): Promise<void> {
-    const connection = await this.connection(name);
-    const queue = this.pending.get(name) ?? [];
-    queue.push(connection.send(...words));
-    this.pending.set(name, queue);
-  }
-
-  async awaited(name: string): Promise<Tree> {
-    return (await this.pending.get(name)?.shift()) ?? { kind: 'timeout' };
-  }
-
-  async none(name: string): Promise<Tree> {
-    const waiting = this.pending.get(name)?.[0];
-    const nothing = new Promise<Tree>((resolve) => setTimeout(() => resolve({ kind: 'timeout' }), 30));
-    if (waiting !== undefined) return Promise.race([waiting, nothing]);
-    return (await this.connection(name)).silence(30);
-  }
-
-  async pushes(name: string): Promise<Tree> {
-    const connection = await this.connection(name);
-    const items = connection.pushes.splice(0);
-    const others = this.mirrors.flatMap((mirror) => mirror.pushes.splice(0)).filter((push) => !isConfirmation(push));
-    return { kind: 'array', items: [...items, ...others] };
-  }
-
-  close(): void {
-    for (const connection of [...this.connections.values(), ...this.mirrors]) connection.close();
-  }
-}
-
-function counted(word: Buffer, i: number): Buffer {
-  const text = word.toString('latin1');
-  return text.includes('{i}') ? Buffer.from(text.replaceAll('{i}', String(i)), 'latin1') : word;
 }
 
 /** Puts the clock and kept replies in the place of `$…` words. */
@@ -228,7 +87,9 @@ async function runStep(step: Step, side: Side, other: Side | undefined, nowMs: n
     case 'next':
       return (await side.connection(step.connection)).next();
     case 'push':
-      return side.pushes(step.connection);
+      return side.takePushes(step.connection);
+    case 'until':
+      return side.until(step.connection, words);
     case 'sleep':
       await sleep(step.count);
       return { kind: 'null' };
@@ -268,6 +129,10 @@ export class Reset {
     }
   }
 
+  async blockedClients(port: number): Promise<number> {
+    return infoCounter(leafBytes(await this.send(port, ['INFO', 'clients'])).toString(), 'blocked_clients');
+  }
+
   /** Those of the commands that the subject does not know. */
   async missing(commands: readonly string[]): Promise<string[]> {
     const missing: string[] = [];
@@ -296,6 +161,8 @@ export class Reset {
 
 function verdictOf(step: Step, written: boolean, oracle: Tree | undefined, subject: Tree): Outcome['verdict'] {
   if (step.kind === 'sleep' || step.kind === 'later') return 'not-compared';
+  if (step.kind === 'until')
+    return subject.kind === 'timeout' || oracle?.kind === 'timeout' ? 'differs' : 'not-compared';
   if (written) {
     const expected = step.expected ?? (step.comparison.how === 'ignore' ? undefined : 'any');
     if (expected === undefined) return 'not-compared';
@@ -313,7 +180,7 @@ function forgiven(step: Step, isCluster: boolean, verdict: Outcome['verdict']): 
 }
 
 function isCompared(step: Step): boolean {
-  return step.kind !== 'sleep' && step.kind !== 'later' && step.comparison.how !== 'ignore';
+  return !['sleep', 'later', 'until'].includes(step.kind) && step.comparison.how !== 'ignore';
 }
 
 /** Of a step of a case that is about what is not served in a cluster, and not run there. */
@@ -329,11 +196,23 @@ export async function runCase(entry: Case, protocol: 2 | 3, ports: Ports, reset:
   const isCluster = ports.subjects.length > 1;
   const subjects = entry.together ? ports.subjects.slice(0, 1) : ports.subjects;
   if (isCluster && entry.apart !== undefined) return entry.steps.filter(isCompared).map(notServed);
-  const subject = new Side(subjects, protocol, entry.everywhere);
-  const oracle = written ? undefined : new Side([entry.oracle === 'cluster' ? ports.cluster : ports.oracle], protocol);
+  const subject = new Side(subjects, protocol, reset, entry.everywhere);
+  const oracle = written
+    ? undefined
+    : new Side([entry.oracle === 'cluster' ? ports.cluster : ports.oracle], protocol, reset);
   const outcomes: Outcome[] = [];
   try {
     for (const step of entry.steps) {
+      // What several nodes push has no order.
+      const isMixed = isCluster && entry.everywhere && step.kind === 'push';
+      const compared: Step = isMixed ? { ...step, comparison: { how: 'unordered' } } : step;
+      const verdictOn = (replies: [oracle: Tree | undefined, subject: Tree]): Outcome['verdict'] =>
+        forgiven(step, isCluster, verdictOf(compared, written, ...replies));
+      // A push may still be on its way from another node, or wait for the expiry of a key.
+      if (step.kind === 'push')
+        await comesTrue(
+          () => verdictOn([oracle?.pushesOf(step.connection), subject.pushesOf(step.connection)]) !== 'differs',
+        );
       const [oracleReply, subjectReply] = await Promise.all([
         oracle === undefined ? undefined : runStep(step, oracle, subject, nowMs),
         runStep(step, subject, oracle, nowMs),
@@ -342,13 +221,10 @@ export async function runCase(entry: Case, protocol: 2 | 3, ports: Ports, reset:
         subject.kept.set(step.keepAs, subjectReply);
         if (oracleReply !== undefined) oracle?.kept.set(step.keepAs, oracleReply);
       }
-      // What several nodes push has no order.
-      const isMixed = isCluster && entry.everywhere && step.kind === 'push';
-      const compared: Step = isMixed ? { ...step, comparison: { how: 'unordered' } } : step;
       outcomes.push({
         step,
         command: commandOf(step.words),
-        verdict: forgiven(step, isCluster, verdictOf(compared, written, oracleReply, subjectReply)),
+        verdict: verdictOn([oracleReply, subjectReply]),
         oracle: oracleReply === undefined ? (step.expected ?? 'any') : aspect(oracleReply, compared.comparison),
         subject: oracleReply === undefined ? show(subjectReply) : aspect(subjectReply, compared.comparison),
       });
