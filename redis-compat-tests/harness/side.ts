@@ -45,6 +45,7 @@ export class Side {
   private readonly isEverywhere: boolean;
   private readonly mirrors: TestConnection[] = [];
   private readonly observer: Observer;
+  private isMonitored = false;
   private last: string | undefined = undefined;
 
   /** Each connection goes to the next of the ports. */
@@ -71,6 +72,7 @@ export class Side {
 
   async send(name: string, words: readonly Word[]): Promise<Tree> {
     const reply = await (await this.connection(name)).send(...words);
+    this.isMonitored ||= /^monitor$/i.test(String(words[0]));
     const isConfig = /^config set$/i.test(words.slice(0, 2).map(String).join(' '));
     if (!this.isEverywhere || (name !== LISTENER && !isConfig)) return reply;
     for (const mirror of await this.openMirrors()) await mirror.send(...words);
@@ -140,7 +142,8 @@ export class Side {
     const queue = this.pending.get(name) ?? [];
     queue.push(connection.send(...words));
     this.pending.set(name, queue);
-    if (!BLOCKING.test(String(words[0]))) return;
+    // A monitor would show the observer's commands. Its own line tells that the command has arrived.
+    if (this.isMonitored || !BLOCKING.test(String(words[0]))) return;
     // The next step may count on this client being blocked, or on its place among the blocked ones.
     const atNode = [...this.connections.values()].filter(({ port }) => port === connection.port);
     await comesTrue(
