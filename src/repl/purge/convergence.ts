@@ -81,7 +81,11 @@ export class Convergence {
     const converged = new Set(slots);
     for (const replica of replicas) {
       if (replica === this.options.self) continue;
-      const { unequal, busy } = await this.byDigests(replica, [...converged]);
+      // A busy slot has returned to the end of the set, but a request names its slots in ascending order.
+      const { unequal, busy } = await this.byDigests(
+        replica,
+        [...converged].sort((a, b) => a - b),
+      );
       for (const slot of unequal) converged.delete(slot);
       if (busy.length > MAX_LISTED) continue;
       for (const slot of busy) if (await this.byRows(replica, slot)) converged.add(slot);
