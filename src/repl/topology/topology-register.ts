@@ -59,6 +59,9 @@ const RETRY_MS = 50;
  */
 export type TopologyPlan = (topology: Topology) => readonly TopologyChange[];
 
+/** After this error, the change may still happen. */
+export const TOO_FEW_VOTERS = 'too few voters of the topology answered in time';
+
 /** A change of the topology has failed. */
 export class TopologyError extends Error {
   override readonly name = 'TopologyError';
@@ -213,7 +216,7 @@ export class TopologyRegister {
     this.waiting = [];
     for (const planned of batch) {
       if (nowMs < planned.deadlineMs) this.waiting.push(planned);
-      else planned.reject(new TopologyError('no-quorum', 'too few voters of the topology answered in time'));
+      else planned.reject(new TopologyError('no-quorum', TOO_FEW_VOTERS));
     }
     if (this.waiting.length === 0) return;
     this.isBusy = true;

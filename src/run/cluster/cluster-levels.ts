@@ -9,6 +9,7 @@ import { must } from '../../util/assert.ts';
 import { latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { isOnlyAdditive, type Policy, policyOf } from '../../cluster/policy.ts';
+import { TOO_FEW_VOTERS } from '../../repl/topology/topology-register.ts';
 import type { Config } from '../../config/config.ts';
 import {
   type Level,
@@ -177,7 +178,8 @@ export class ClusterLevels implements RowPolicies {
       return OK;
     } catch (thrown) {
       const reason = thrown instanceof Error ? thrown.message : 'unknown';
-      return new ErrorReply(`ERR the policies were not changed: ${reason}`);
+      const outcome = reason === TOO_FEW_VOTERS ? 'may or may not have been' : 'were not';
+      return new ErrorReply(`ERR the policies ${outcome} changed: ${reason}`);
     }
   }
 

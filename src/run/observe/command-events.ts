@@ -1,6 +1,7 @@
-/** The commands that the event log records when they succeed, and what it shows of them. */
+/** The commands that the event log records if they may have taken effect, and what it shows of them. */
 
 import type { Args } from '../../commands/args.ts';
+import { TOO_FEW_VOTERS } from '../../repl/topology/topology-register.ts';
 import { hiddenWords } from './hidden-words.ts';
 
 const MAX_WORDS = 24;
@@ -23,6 +24,11 @@ export const EVENT_KINDS: ReadonlyMap<string, string> = new Map(
 
 /** Only the first words of these are shown, because rules and code may contain passwords. */
 const SHOWN_WORDS: Readonly<Record<string, number>> = { 'acl|setuser': 3, 'function|load': 2, 'function|restore': 2 };
+
+/** Whether a command that has failed with this error may still have changed something, wholly or in part. */
+export function mayHaveTakenEffect(error: string): boolean {
+  return error.startsWith('UNCERTAIN') || error.endsWith(TOO_FEW_VOTERS);
+}
 
 /** Returns a command as a short line without its secrets. */
 export function eventText(name: string, args: Args): string {

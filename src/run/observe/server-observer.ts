@@ -7,7 +7,7 @@ import type { Config } from '../../config/config.ts';
 import { type Env, sleep } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { UseTracker } from '../eviction/use-tracker.ts';
-import { eventText } from './command-events.ts';
+import { eventText, mayHaveTakenEffect } from './command-events.ts';
 import type { CommandStat } from './command-stats.ts';
 import type { HotKeys } from './hot-keys.ts';
 import type { LatencyMonitor } from './latency-monitor.ts';
@@ -93,7 +93,7 @@ export class ServerObserver implements CommandObserver {
     const stat = server.stats.commands.of(command);
     stat.record(us, failed, this.isTracking);
     if (failed) server.stats.errors.count(reply.message);
-    else if (stat.eventKind !== undefined) this.recordEvent(client, stat, args);
+    if (stat.eventKind !== undefined) this.recordEvent(client, stat, args, reply);
     if (!client.isInspecting) server.hotKeys.after(command, args, client.database, us, reply);
     server.keyUses.after(client, command, args, reply, endUs);
     if (client.tracking?.isNamed === true) this.forgetCaching(client, command);
@@ -140,8 +140,10 @@ export class ServerObserver implements CommandObserver {
     client.connection.close();
   }
 
-  private recordEvent({ user, connection }: Client, { name, eventKind }: CommandStat, args: Args): void {
-    this.server.env.log.debug(eventText(name, args), { event: eventKind, user, client: connection.peer });
+  private recordEvent({ user, connection }: Client, { name, eventKind }: CommandStat, args: Args, reply: Reply): void {
+    if (reply instanceof ErrorReply && !mayHaveTakenEffect(reply.message)) return;
+    const outcome = reply instanceof ErrorReply ? { outcome: 'uncertain' } : {};
+    this.server.env.log.debug(eventText(name, args), { event: eventKind, user, client: connection.peer, ...outcome });
   }
 
   private recordIfLarge(log: CommandLog, client: Client, command: AnyCommand, args: Args, bytes: number): void {
