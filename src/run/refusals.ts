@@ -123,6 +123,11 @@ export class Refusals {
   }
 }
 
+/** While a restore or REPLICAOF loads the keys, tools and operators still need to see the cluster. */
+export function worksWhileLoading(command: AnyCommand): boolean {
+  return command.flags.includes('loading') || (command.doc.group === 'cluster' && !command.name.endsWith('keysinslot'));
+}
+
 export function refusedWrites(reason: string): string {
   return `MISCONF Kvorum is currently refusing writes: ${reason}`;
 }

@@ -435,3 +435,8 @@ void test('the slow log can leave out the time for which a command only waited',
     [300_000],
   );
 });
+
+void test('a cluster node that refuses to name the members is not called standalone', () => {
+  const nodes = [node('a:1', { cluster_enabled: '1' }, { member: undefined })];
+  assert.match(textOf({ cluster: new Map(), nodes }), /^a cluster node that DOES NOT REPORT the other members/);
+});

@@ -2,8 +2,8 @@
 
 import { ErrorReply } from '../../commands/reply.ts';
 import { defineClusterModule } from '../../kernel/module.ts';
-import type { AnyCommand } from '../../run/client.ts';
 import { NODE_RESTORE } from '../../run/node-services.ts';
+import { worksWhileLoading } from '../../run/refusals.ts';
 import { NodeRestore, RESTORING } from '../../run/restore/node-restore.ts';
 import { memberModule } from '../member/module.ts';
 import { replicaModule } from '../replica/module.ts';
@@ -26,13 +26,8 @@ export const restoreModule = defineClusterModule({
     const restore = new NodeRestore({ env, keyspace, hlc: identity.hlc, values: engine, view, replica, reload });
     hooks.provide(NODE_RESTORE, restore);
     return {
-      gate: (_client, command) => (restore.isOn && !worksWithoutKeys(command) ? new ErrorReply(RESTORING) : undefined),
+      gate: (_client, command) => (restore.isOn && !worksWhileLoading(command) ? new ErrorReply(RESTORING) : undefined),
       stop: () => restore.close(),
     };
   },
 });
-
-/** During a restore, tools and operators still need to see the cluster. */
-function worksWithoutKeys(command: AnyCommand): boolean {
-  return command.flags.includes('loading') || command.doc.group === 'cluster';
-}

@@ -56,6 +56,9 @@ function headline(facts: ClusterFacts): string {
   const { cluster, nodes } = facts;
   if (!cluster.has('cluster_id')) {
     if (nodes[0]?.contact !== 'answers') return 'a node that DOES NOT REPORT its state';
+    // A node refuses the CLUSTER commands while a script blocks it, and an earlier release also while it loads keys.
+    if (nodes[0].clusterState === undefined && nodes[0].info.get('cluster_enabled') === '1')
+      return 'a cluster node that DOES NOT REPORT the other members now';
     return nodes[0]?.clusterState === 'fail' ? 'a node that HAS NOT JOINED its cluster' : 'a standalone node';
   }
   let state = cluster.get('cluster_state') === 'ok' ? 'every slot is served' : 'NOT EVERY SLOT IS SERVED';

@@ -19,6 +19,7 @@ import { appliedOffset, followFields } from './follow-fields.ts';
 import { type FollowState, StateFile } from './follow-state.ts';
 import { clearData, Follower } from './follower.ts';
 import { type Endpoint, impatient, SourceConnections } from './source-connections.ts';
+import { worksWhileLoading } from '../../run/refusals.ts';
 
 const LOADING = 'LOADING Kvorum is loading the dataset in memory';
 
@@ -160,7 +161,7 @@ export class Transfer implements TransferControl {
     if (!(follower === undefined ? this.parts.server.following.member?.isPartial : follower.isPartial))
       return undefined;
     const command = this.parts.dispatcher.table.resolve(args);
-    if (command === undefined || command.flags.includes('loading')) return undefined;
+    if (command === undefined || worksWhileLoading(command)) return undefined;
     return command.name === 'replicaof' || command.name === 'slaveof' ? undefined : new ErrorReply(LOADING);
   }
 
