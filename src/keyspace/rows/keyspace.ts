@@ -198,8 +198,10 @@ export class Keyspace {
    * The in-memory state is updated after the write, because `write` may first freeze the memtable, and the counts at
    * the end of the frozen memtable must not include this batch. For a linked row it throws like `sealLinked`, before
    * it has written anything.
+   *
+   * `leadsToFreeing` lets a small write use the reserve of a full disk, as the removal of keys does.
    */
-  commit(view: View): number {
+  commit(view: View, leadsToFreeing = false): number {
     const { writer } = this;
     const { batch } = writer;
     if (this.state.indexes !== undefined && this.replacesIndexedDatabase(view)) this.indexes.rebuild();
@@ -221,7 +223,7 @@ export class Keyspace {
       this.putRow(row, stamp, view.showsBytes);
     }
     if (batch.count === 0) return 0;
-    const sequence = writer.write(frees);
+    const sequence = writer.write(frees || leadsToFreeing);
     this.committedStamp = stamp;
     if (flushStamp !== 0) this.flushed(view.flushes, flushStamp);
     if (view.databases !== undefined) this.state.databases.set(view.databases);

@@ -28,7 +28,7 @@ export const deletionsModule = defineModule({
     const isPolled = (): boolean =>
       server.keyspace.features.isOn('prefix-deletion') &&
       (list.known === undefined || deleter.running.length > 0 || isResponsible());
-    const list = shared.json<DeletionList>('deletions', [], { isPolled });
+    const list = shared.json<DeletionList>('deletions', [], { isPolled, leadsToFreeing: true });
     const deleter = new Deleter({ server, jobs, list, runner: hooks.later(LOCAL_RUNNER), isResponsible });
     const failing = (): number => deleter.running.filter(({ error }) => error !== null).length;
     return {

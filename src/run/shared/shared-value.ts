@@ -36,6 +36,8 @@ export interface SharedSpec<T> {
   readonly isAnnounced?: boolean;
   /** Whether the node now reads the value every second, in case it has missed a change. By default it always does. */
   isPolled?(): boolean;
+  /** Whether its changes serve to delete data, so that a node that is alone makes them even on a full disk. */
+  readonly leadsToFreeing?: boolean;
   /** The error if the value cannot be read. It begins with NOQUORUM. */
   readonly unreadError?: string;
 }
@@ -166,7 +168,7 @@ export class SharedValue<T> {
     const view = this.newView();
     this.stage(view, change);
     const value = this.readOwn(view);
-    this.deps.keyspace.commit(view);
+    this.deps.keyspace.commit(view, this.spec.leadsToFreeing);
     try {
       return this.readOwn();
     } catch (thrown) {

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { deletionsModule } from '../../../src/modules/deletions/module.ts';
 import { must } from '../../../src/util/assert.ts';
+import { engineOf } from './inside-repair.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
@@ -112,3 +113,22 @@ scenario('a write that joins a slow one does not get its old timestamp', async (
   assert.deepEqual(await stage.loop.settle(Promise.all([slow, later])), [':1', ':2']);
   assert.equal(await stage.ask(first, 'KV.DELOLDER', 'slow', String(cutoff), '0'), ':0');
 });
+
+for (const [nodes, full] of [
+  [1, 0],
+  [3, 0],
+  [3, 1],
+  [3, 2],
+] as const) {
+  scenario(`${nodes} nodes: a deletion runs while the disk of node ${full} is full`, async (seed) => {
+    const stage = await filled(nodes, seed, 100);
+    const machine = must(stage.machines[full], 'it exists');
+    // This is less than the reserve for flushes.
+    machine.disk.capacityBytes = machine.disk.usedBytes + 2_500_000;
+    await stage.until(() => engineOf(machine).refusal?.code === 'disk-full', 'the disk is full', 100);
+    assert.equal(await stage.ask(full, ...START), '+OK');
+    await untilStatus(stage, full, /done/);
+    assert.equal(await stage.ask(full, 'EXISTS', 'p', 'p:0', 'p:99'), ':1');
+    if (nodes === 1) assert.match(String(await stage.ask(0, 'SET', 'new', 'v')), /^-MISCONF/);
+  });
+}
