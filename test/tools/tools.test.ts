@@ -129,6 +129,7 @@ void test('a damaged WAL is cut where the damage is; the records before it stay'
   const repaired = await tool(on, 'repair', DIRECTORY);
   assert.equal(repaired.code, 0, repaired.text);
   assert.match(repaired.text, /lost: wal-\d+\.log/);
+  assert.match(repaired.text, /WAL are undone, so their keys have older values/);
   assert.equal((await tool(on, 'check', DIRECTORY)).code, 0);
   const engine = await open(on);
   for (let index = 0; index < 30; index++) {

@@ -91,7 +91,7 @@ async function readOpened(options: ReplayOptions, opened: readonly DiskFile[]): 
     const { arena, tail } = await readArena(file, header, options);
     if (tail !== undefined) {
       torn.push(tail);
-      options.log.warn('truncated a torn tail of the WAL; these bytes had never been synced', {
+      options.log.warn('truncated a torn tail of the WAL; its writes, which were not known to be synced, are undone', {
         path: file.path,
         offset: arena.end,
         lastSequence: arena.lastSequence,

@@ -35,9 +35,9 @@ export class Backups {
   }
 
   /** Backs up the cluster of this member, and returns a machine that is down and has the restored data. */
-  copy(member: string): Promise<Machine> {
+  copy(member: string, { force = false } = {}): Promise<Machine> {
     return this.onNewMachine(async (parts, target) => {
-      await runClusterBackup({ ...clusterOf(member), target, keep: undefined, force: false, rate: 0 }, parts);
+      await runClusterBackup({ ...clusterOf(member), target, keep: undefined, force, rate: 0 }, parts);
       parts.disk.makeDirectory('/data');
       await restoreCluster(target, undefined, '/data', parts);
     });
