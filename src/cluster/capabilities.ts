@@ -87,6 +87,8 @@ const FIRST_RELEASE = {
   'vector-sets': '53a3ffc2',
   /** Stores filters and sketches: commands/sketches/. */
   sketches: '53a3ffc2',
+  /** Tells the members of its `preserve-downgrade`, and respects theirs: repl/topology/downgrade-holds.ts. */
+  'downgrade-holds': 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
@@ -130,7 +132,7 @@ export function missingFeature(
 /** A peer's set may contain names that only a later release knows. */
 export type CapabilitySet = ReadonlySet<string>;
 
-function capabilitiesOf(release: Release): CapabilitySet {
+export function capabilitiesOf(release: Release): CapabilitySet {
   const included = RELEASES.slice(0, RELEASES.indexOf(release) + 1);
   return new Set(Object.entries(FIRST_RELEASE).flatMap(([name, first]) => (included.includes(first) ? [name] : [])));
 }

@@ -3,7 +3,8 @@
  * and reports delays of the event loop to it.
  *
  * Each member gossips a description of itself (`about`): `epoch=<topology epoch> version=<Kvorum version> since=<start
- * of the process, wall clock in ms>`, then `recovering=1` while it recovers, `caps=<digest of its capabilities>`, and
+ * of the process, wall clock in ms>`, then `recovering=1` while it recovers, `caps=<digest of its capabilities>`,
+ * `hold=1` with `preserve-downgrade`, `acl=allkeys` if that is its default of `acl-keyspace-commands`, and
  * its ports (member-ports.ts). Unknown fields are ignored.
  *
  * The durable value `swim-lives` counts the starts of this node, in decimal. A process begins with incarnation starts ×
@@ -48,6 +49,10 @@ export interface About {
   readonly isRecovering?: boolean;
   /** The digest of the member's capabilities. Undefined if its release does not gossip one. */
   readonly digest?: string;
+  /** The member has `preserve-downgrade yes`. */
+  readonly isHolding?: boolean;
+  /** The member's data makes `allkeys` the default of `acl-keyspace-commands`. */
+  readonly keepsRedisRule?: boolean;
   /** Undefined if the member's release does not gossip its ports, or it has no client ports. */
   readonly ports?: MemberPorts | undefined;
 }
@@ -215,7 +220,9 @@ export class Membership {
     this.aboutTimer?.cancel();
   }
 
-  private tellAbout(): void {
+  /** Begins to gossip this node's description if it has changed. */
+  tellAbout(): void {
+    if (this.state !== 'running') return;
     const next = this.about();
     const about = aboutText(next, this.sinceMs);
     const isEpochDue = this.nowMs() - this.toldMs >= EPOCH_MS_PER_MEMBER * this.core.size;
@@ -243,10 +250,15 @@ export class Membership {
   }
 }
 
-function aboutText({ epoch, version, ports, isRecovering, digest }: About, sinceMs: number): string {
+function aboutText(
+  { epoch, version, ports, isRecovering, digest, isHolding, keepsRedisRule }: About,
+  sinceMs: number,
+): string {
   const words = [`epoch=${epoch} version=${version} since=${sinceMs}`];
   if (isRecovering === true) words.push('recovering=1');
   if (digest !== undefined) words.push(`caps=${digest}`);
+  if (isHolding === true) words.push('hold=1');
+  if (keepsRedisRule === true) words.push('acl=allkeys');
   if (ports !== undefined) words.push(portWords(ports));
   return words.join(' ');
 }
@@ -264,6 +276,8 @@ export function aboutOf(text: string): About {
     epoch: Number.isSafeInteger(epoch) && epoch > 0 ? epoch : 0,
     version: words.get('version') ?? '',
     ...(words.get('recovering') === '1' ? { isRecovering: true } : {}),
+    ...(words.get('hold') === '1' ? { isHolding: true } : {}),
+    ...(words.get('acl') === 'allkeys' ? { keepsRedisRule: true } : {}),
     ...(digest === undefined ? {} : { digest }),
   };
   const ports = portsOf(words);

@@ -38,7 +38,7 @@ export const FEATURE_AGREEMENT = hook<FeatureAgreement>('feature agreement', 'cl
 
 export class Features {
   private readonly agreementHook: Hooked<FeatureAgreement>;
-  /** The value of `preserve-downgrade`: this node switches no feature on, but still follows its cluster. */
+  /** The value of `preserve-downgrade`: no member switches a feature on. This node still gets those that its cluster has. */
   isHeld = false;
   /** Called when a feature has been stored. */
   readonly onStored = new Emitter<[feature: Feature]>();
@@ -84,7 +84,11 @@ export class Features {
   refusal(feature: Feature): string | undefined {
     if (this.isOn(feature)) return undefined;
     const obstacle = this.obstacle(feature);
-    if (obstacle !== undefined) return obstacle;
+    if (obstacle !== undefined) {
+      // An attempt that has run into the obstacle must not refuse the first write after it is gone.
+      this.failures.delete(feature);
+      return obstacle;
+    }
     const attempt = this.attempt(feature);
     // After a failure the next attempts run in the background, so that a write which can do without the feature does
     // not wait for a timeout each time.

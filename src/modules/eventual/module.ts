@@ -17,10 +17,12 @@ import { purgeModule } from '../purge/module.ts';
 import { repairModule } from '../repair/module.ts';
 import { replicaModule } from '../replica/module.ts';
 import type { Deliver } from '../../repl/eventual/run-deps.ts';
+import { topologyModule } from '../topology/module.ts';
 
 export const eventualModule = defineClusterModule({
   name: 'eventual',
   needs: {
+    topology: topologyModule,
     replica: replicaModule,
     coordinator: coordinatorModule,
     handoff: handoffModule,
@@ -66,8 +68,9 @@ export const eventualModule = defineClusterModule({
       whenKept: (run) => replica.whenDurable(engine.lastSequence, run),
       centreOf: (id) => view.topology?.members.find((member) => member.id === id)?.dataCentre ?? '',
     });
-    const isEarlier = (member: Member): boolean =>
-      bus.lastCapabilitiesOf(member.identity)?.has('sibling-merges') === false;
+    const holdsBack = (member: Member): boolean =>
+      bus.lastCapabilitiesOf(member.identity)?.has('sibling-merges') === false ||
+      needs.topology.holds.isHolding(member.identity) === true;
     const pendingRunner = new PendingRunner({
       timers,
       view,
@@ -75,7 +78,7 @@ export const eventualModule = defineClusterModule({
       hasMajority,
       features: server.keyspace.features,
       writes: pending,
-      hasEarlierRelease: () => view.topology?.members.some(isEarlier) === true,
+      isHeldBack: () => view.topology?.members.some(holdsBack) === true,
     });
     return { parked, levelRunner, pendingRunner, stop: () => levelRunner.close() };
   },

@@ -10,6 +10,7 @@ import { defineClusterModule } from '../../kernel/module.ts';
 import { FEATURE_AGREEMENT } from '../../keyspace/rows/features.ts';
 import { CentreForget } from '../../repl/topology/centre-forget.ts';
 import { LOST_CENTRE } from '../../repl/topology/centre-message.ts';
+import { DOWNGRADE_HOLD, DowngradeHolds } from '../../repl/topology/downgrade-holds.ts';
 import { TopologyFeatures } from '../../repl/topology/topology-features.ts';
 import { TOPOLOGY_GET } from '../../repl/topology/topology-keeper.ts';
 import { TopologyRegister } from '../../repl/topology/topology-register.ts';
@@ -21,7 +22,7 @@ import { OwnRows } from './own-rows.ts';
 export const topologyModule = defineClusterModule({
   name: 'topology',
   needs: { rollback: rollbackModule },
-  methods: [JOIN, TOPOLOGY_GET, TOPOLOGY_ASK, LOST_CENTRE],
+  methods: [JOIN, TOPOLOGY_GET, TOPOLOGY_ASK, LOST_CENTRE, DOWNGRADE_HOLD],
   create(kernel, needs) {
     const { env, config, engine, identity, server, hooks, peers, bus, keeper, lostMembers, entry, promisedBefore } =
       kernel;
@@ -41,7 +42,13 @@ export const topologyModule = defineClusterModule({
     const register = new TopologyRegister({ env, keeper, voter, bus, hlc, actor: () => actor });
     const centres = new CentreForget({ env, keeper, register, lostMembers, bus, peers, hlc });
     const { features } = server.keyspace;
-    hooks.provide(FEATURE_AGREEMENT, new TopologyFeatures({ env, keeper, register, bus }));
+    const holds = new DowngradeHolds({ peers, membership: kernel.membership, isHolding: () => features.isHeld });
+    config.onChange('preserve-downgrade', () => holds.exchange());
+    hooks.provide(FEATURE_AGREEMENT, new TopologyFeatures({ env, keeper, register, bus, holds }));
+    features.onStored.listen((feature) => {
+      if (features.isHeld)
+        env.log.warn('this node stores a feature despite preserve-downgrade, because its cluster uses it', { feature });
+    });
     // Each member also lists the cluster's features and policies in its own manifest, from which checkpoints and
     // backups of one node take them.
     keeper.onTopology((next) => {
@@ -78,6 +85,7 @@ export const topologyModule = defineClusterModule({
     return {
       register,
       centres,
+      holds,
       joining,
       stop() {
         joining.close();

@@ -1,6 +1,6 @@
 /**
  * Enables a feature that changes what nodes store, for the whole cluster, by adding it to the topology document. Every
- * member's release must support the feature.
+ * member's release must support the feature, and no member may have `preserve-downgrade yes`.
  */
 
 import type { Bus } from '../../cluster/bus.ts';
@@ -8,6 +8,7 @@ import { type Feature, OWN_CAPABILITIES } from '../../cluster/capabilities.ts';
 import type { Topology, TopologyChange } from '../../cluster/topology.ts';
 import { type Env, monotonicMs } from '../../env/env.ts';
 import type { FeatureAgreement } from '../../keyspace/rows/features.ts';
+import type { DowngradeHolds } from './downgrade-holds.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyRegister } from './topology-register.ts';
 
@@ -22,6 +23,7 @@ export interface TopologyFeaturesOptions {
   readonly keeper: TopologyKeeper;
   readonly register: TopologyRegister;
   readonly bus: Pick<Bus, 'lastCapabilitiesOf'>;
+  readonly holds: DowngradeHolds;
 }
 
 export class TopologyFeatures implements FeatureAgreement {
@@ -43,10 +45,12 @@ export class TopologyFeatures implements FeatureAgreement {
   }
 
   async add(feature: Feature): Promise<void> {
-    const { env, register } = this.options;
+    const { env, register, holds } = this.options;
     const obstacle = this.obstacle(feature);
     if (obstacle !== undefined) throw new TopologyError('refused', obstacle);
-    await register.change((topology) => this.plan(topology, feature), monotonicMs(env.clock) + SWITCH_TIMEOUT_MS);
+    const deadlineMs = monotonicMs(env.clock) + SWITCH_TIMEOUT_MS;
+    await holds.exchange();
+    await register.change((topology) => this.plan(topology, feature), deadlineMs);
   }
 
   /**
@@ -57,6 +61,12 @@ export class TopologyFeatures implements FeatureAgreement {
     if (topology.features.includes(feature)) return [];
     const obstacle = this.obstacleIn(topology, feature);
     if (obstacle !== undefined) throw new TopologyError('refused', obstacle);
+    const { bus, holds } = this.options;
+    const unheard = topology.members.find(
+      ({ identity }) =>
+        holds.isHolding(identity) === undefined && bus.lastCapabilitiesOf(identity)?.has('downgrade-holds'),
+    );
+    if (unheard !== undefined) throw new TopologyError('refused', notHeardFrom(unheard));
     return [{ kind: 'add-feature', feature }];
   }
 
@@ -66,12 +76,17 @@ export class TopologyFeatures implements FeatureAgreement {
    * that member comes back with an earlier release, the others refuse it in the handshake.
    */
   private obstacleIn({ members }: Topology, feature: Feature): string | undefined {
-    const { keeper, bus } = this.options;
+    const { keeper, bus, holds } = this.options;
     for (const { id, identity, host, port } of members) {
       const capabilities = id === keeper.self ? OWN_CAPABILITIES : bus.lastCapabilitiesOf(identity);
-      if (capabilities === undefined) return `this node has not heard from the member ${host}:${port} yet`;
+      if (capabilities === undefined) return notHeardFrom({ host, port });
       if (!capabilities.has(feature)) return `the member ${host}:${port} runs an earlier release`;
+      if (holds.isHolding(identity) === true) return `preserve-downgrade is set on the member ${host}:${port}`;
     }
     return undefined;
   }
+}
+
+function notHeardFrom({ host, port }: { readonly host: string; readonly port: number }): string {
+  return `this node has not heard from the member ${host}:${port} yet`;
 }

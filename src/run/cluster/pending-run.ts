@@ -48,8 +48,8 @@ export interface PendingRunDeps {
   readonly levelRunner: LevelRunner;
   readonly writes: PendingWrites;
   hasMajority(row: RowName): boolean;
-  /** Whether some member last announced a release that cannot merge siblings. */
-  hasEarlierRelease(): boolean;
+  /** Whether some member last announced a release that cannot merge siblings, or `preserve-downgrade`. */
+  isHeldBack(): boolean;
 }
 
 /** A KV.SET or KV.DEL. */
@@ -78,9 +78,9 @@ export class PendingRunner implements PendingReads {
    * has restarted in a partition cannot know whether they do, and assumes it rather than refuse all writes.
    */
   accepts(row: RowName): boolean {
-    const { features, hasMajority, hasEarlierRelease } = this.deps;
+    const { features, hasMajority, isHeldBack } = this.deps;
     if (features.isAvailable('sibling-merges')) return true;
-    return !features.isHeld && !hasMajority(row) && !hasEarlierRelease();
+    return !features.isHeld && !hasMajority(row) && !isHeldBack();
   }
 
   metrics(): Readonly<Record<string, number>> {

@@ -47,7 +47,7 @@ scenario('a feature stays off without a majority of the voters, and then makes n
   assert.deepEqual(stage.violations, []);
 });
 
-scenario('an engine gets its new formats when it asks, unless preserve-downgrade is set', async (seed) => {
+scenario('an engine gets its new formats when it asks, unless a member has preserve-downgrade', async (seed) => {
   const stage = await open(seed);
   const formats = stage.machines.map(({ node }) => {
     const store = node?.server.keyspace.store;
@@ -56,8 +56,36 @@ scenario('an engine gets its new formats when it asks, unless preserve-downgrade
   });
   featuresOf(stage, 0).isHeld = true;
   assert.equal(formats[0]?.request(), false);
-  await stage.loop.advance(1_000);
+  // Gossip has not yet told this member.
+  assert.equal(formats[1]?.request(), false);
+  await stage.loop.advance(2_000);
+  assert.ok(formats.every(({ isOn }) => !isOn));
+  assert.equal(await stage.ask(0, 'CONFIG', 'SET', 'preserve-downgrade', 'no'), '+OK');
   assert.equal(formats[1]?.request(), false);
   await stage.until(() => formats.every(({ isOn }) => isOn), 'every engine may write them', 10);
+  assert.deepEqual(stage.violations, []);
+});
+
+scenario('preserve-downgrade of one member counts from CONFIG SET on, and while that member is down', async (seed) => {
+  const stage = await open(seed);
+  const hold = (index: number, value: string): Promise<unknown> =>
+    stage.ask(index, 'CONFIG', 'SET', 'preserve-downgrade', value);
+  const write = async (): Promise<string> => String(await stage.ask(0, 'JSON.SET', 'doc', '$', '1'));
+  await hold(2, 'yes');
+  assert.match(await write(), /preserve-downgrade is set on the member/);
+  await stage.loop.advance(2_000);
+  stage.machines[2]?.end('killed');
+  assert.match(await write(), /preserve-downgrade is set on the member/);
+  stage.machines[0]?.end('killed');
+  await start(stage, 0);
+  await stage.loop.advance(5_000);
+  assert.match(await write(), /json cannot be switched on yet/);
+  // It returns without the setting.
+  await start(stage, 2);
+  await hold(1, 'yes');
+  await stage.loop.advance(3_000);
+  assert.deepEqual(featuresOf(stage, 2).names, []);
+  await hold(1, 'no');
+  assert.equal(await write(), '+OK');
   assert.deepEqual(stage.violations, []);
 });
