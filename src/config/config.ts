@@ -142,7 +142,15 @@ export class Config {
     return (narrow === undefined ? value : narrow(value as never)) as Values[Name];
   }
 
-  /** Makes `get` and the listeners see a shard's part of the machine's value. CONFIG GET and REWRITE see the whole. */
+  /** Returns the value as it was configured, before `narrow`. */
+  given<Name extends OptionName>(name: Name): OptionValue<Name> {
+    return this.current.get(name) as Values[Name];
+  }
+
+  /**
+   * Makes `get` and the listeners see what the value means for this node, such as a shard's part of the machine's
+   * value. CONFIG GET and REWRITE see the given one.
+   */
   narrow<Name extends OptionName>(name: Name, part: (value: OptionValue<Name>) => OptionValue<Name>): void {
     this.narrowed.set(name, part);
   }

@@ -420,9 +420,10 @@ export const options = {
     summary: 'channels of a new user: allchannels, or resetchannels (none)',
   }),
   'acl-keyspace-commands': choice({
-    initial: 'patterns',
-    choices: ['patterns', 'allkeys'],
-    summary: "patterns: a user's key patterns also limit SCAN, KEYS, FLUSHALL and the like; allkeys: as in Redis",
+    initial: 'auto',
+    choices: ['patterns', 'allkeys', 'auto'],
+    summary:
+      "patterns: a user's key patterns also limit SCAN, KEYS, FLUSHALL and the like; allkeys: as in Redis; auto: allkeys only for data from version 0.1.0",
   }),
   'memory-budget': memory({
     initial: 0,
@@ -462,7 +463,7 @@ export const options = {
   }),
   'preserve-downgrade': yesNo({
     initial: false,
-    summary: 'start to use no stored format that the previous release cannot read',
+    summary: 'start to use no stored format that the previous release cannot read, on any member',
   }),
   'changes-retention': integer({
     initial: 86_400,

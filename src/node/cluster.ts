@@ -3,6 +3,7 @@
 import type { DuplicateNode } from '../cluster/bus-meeting.ts';
 import { Bus } from '../cluster/bus.ts';
 import { OWN_DIGEST } from '../cluster/capabilities.ts';
+import { aclDefaultIn } from '../keyspace/rows/acl-default.ts';
 import { Membership } from '../cluster/membership.ts';
 import { formatHostPort } from '../config/cluster-options.ts';
 import type { Timer, TlsIdentity } from '../env/env.ts';
@@ -120,6 +121,8 @@ export class NodeCluster {
         epoch: keeper.epoch,
         version: server.version,
         digest: OWN_DIGEST,
+        isHolding: server.keyspace.features.isHeld,
+        keepsRedisRule: aclDefaultIn(engine) === 'allkeys',
         ...(description.provider?.() ?? { isRecovering: boot.mayHaveLostWrites, ports: ports(() => true) }),
       }),
     });

@@ -3,6 +3,7 @@
 import { consoleModule } from '../console/module.ts';
 import type { Module } from '../kernel/module.ts';
 import { linksModule } from '../link/module.ts';
+import { accessModule } from '../modules/access/module.ts';
 import { archiveModule } from '../modules/archive/module.ts';
 import { backgroundModule } from '../modules/background/module.ts';
 import { backupsModule } from '../modules/backups/module.ts';
@@ -54,6 +55,7 @@ export const MODULES: readonly Module[] = [
   historyModule,
   // It marks the WAL before any later module can write a row.
   archiveModule,
+  accessModule,
   backgroundModule,
   backupsModule,
   largeStoreModule,

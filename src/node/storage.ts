@@ -10,6 +10,7 @@ import { type EngineOptions, RESERVED_MEMTABLES } from '../engine/options.ts';
 import { defaultTableFormat } from '../engine/table/writer.ts';
 import type { Env, Log } from '../env/env.ts';
 import { type Identity, identify } from '../kernel/identity.ts';
+import { ACL_DEFAULT, aclDefaultIn, inferAclDefault } from '../keyspace/rows/acl-default.ts';
 import { Features } from '../keyspace/rows/features.ts';
 import { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
 import { Keyspace } from '../keyspace/rows/keyspace.ts';
@@ -19,6 +20,7 @@ import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
 import { RESTORED_POLICIES } from '../repl/topology/topology-join.ts';
 import { TOPOLOGY_KNOWN } from '../repl/topology/topology-keeper.ts';
 import type { Machine } from '../run/machine.ts';
+import { utf8 } from '../util/bytes.ts';
 import { hook, Hooks } from '../util/hooks.ts';
 import { engineMemory } from './memory.ts';
 import { mending, readOwnRows } from './mend-at-start.ts';
@@ -63,7 +65,7 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     ...env,
     directory,
     hooks: state.hooks,
-    copiedValues: [CLOCK_CEILING, FEATURES_VALUE, RESTORED_POLICIES],
+    copiedValues: [CLOCK_CEILING, FEATURES_VALUE, RESTORED_POLICIES, ACL_DEFAULT],
     frequentValues: [CLOCK_CEILING],
     rules: {
       moduleUrl: ROW_THREAD,
@@ -79,6 +81,8 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     await mending(engine, env.log, () => readOwnRows(engine));
     await mending(engine, env.log, () => state.load(engine, !mustRecount(engine)));
     state.countsAll = engine.getValue(TOPOLOGY_KNOWN) === undefined;
+    if (aclDefaultIn(engine) === undefined)
+      await engine.setValue(ACL_DEFAULT, utf8(inferAclDefault(engine, env.disk, directory)));
     const identity = await identify(env, engine, sequenceBefore);
     const pieceBytes = config.get('string-piece-size');
     const keyspace = new Keyspace({

@@ -17,6 +17,7 @@ import type { Policy } from '../cluster/policy.ts';
 import type { Topology } from '../cluster/topology.ts';
 import { sleep, type Env, type Timer } from '../env/env.ts';
 import type { RetainedTables, Store } from '../engine/store.ts';
+import { aclDefaultIn } from '../keyspace/rows/acl-default.ts';
 import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
 import type { Pause } from './pause.ts';
 
@@ -93,6 +94,11 @@ export class Backups {
   /** All versions in the store are below this stamp. */
   get clockCeiling(): number {
     return Number(Buffer.from(this.options.values.getValue(CLOCK_CEILING) ?? '').toString('latin1'));
+  }
+
+  /** Whether the data makes `allkeys` the default of `acl-keyspace-commands`. */
+  get keepsRedisRule(): boolean {
+    return aclDefaultIn(this.options.values) === 'allkeys';
   }
 
   async note(momentMs: number): Promise<void> {

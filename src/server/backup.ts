@@ -80,6 +80,7 @@ async function tables(_view: View, args: Args, context: ServerContext): Promise<
     ['tables', placed.map(encodeTable)],
     ['features', server.keyspace.features.names],
     ['policies', utf8(JSON.stringify(topology?.policies ?? policies))],
+    ['keeps-redis-rule', Number(server.backups.keepsRedisRule)],
   ]);
 }
 

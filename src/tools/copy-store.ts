@@ -8,7 +8,7 @@
  * is changed in the source, not even LMDB's lock file.
  */
 
-import { bytesText } from '../util/bytes.ts';
+import { bytesText, utf8 } from '../util/bytes.ts';
 import { dirname } from 'node:path';
 import { UNFINISHED_COPY } from '../engine/open.ts';
 import { FEATURES_VALUE, type ManifestState, type ManifestStore } from '../engine/manifest/manifest.ts';
@@ -18,6 +18,7 @@ import { tableName, tablePath } from '../engine/table/format.ts';
 import { verifyTable } from '../engine/table/scan.ts';
 import { DiskError, type Disk, type DiskFile, type Log, messageOf } from '../env/env.ts';
 import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
+import { ACL_DEFAULT, aclDefaultIn, inferAclDefault } from '../keyspace/rows/acl-default.ts';
 import { RECOUNT } from '../keyspace/rows/recount.ts';
 import { RESTORED_POLICIES } from '../repl/topology/topology-join.ts';
 import { ReadOnlyDisk } from './read-only-disk.ts';
@@ -142,6 +143,8 @@ class StoreCopy {
       const value = manifest.getValue(name);
       if (value !== undefined) values.set(name, value);
     }
+    // The copy lacks the history, from which the default may have to be inferred.
+    values.set(ACL_DEFAULT, utf8(aclDefaultIn(manifest) ?? inferAclDefault(manifest, this.#disk, source)));
     await manifest.close();
     if (state.oldestWal === 0) throw new Error(`${source} holds no data: its manifest is empty`);
     return { state, values };

@@ -25,5 +25,9 @@ export type CutMark = ReturnType<typeof CUT_MARK.decode>;
 /** What a restore needs, but the manifest holds. A standalone node has an empty topology. */
 export const NODE_SETTINGS = wire.struct({
   topology: wire.block,
-  others: wire.json<{ readonly features: readonly string[]; readonly policies: readonly Policy[] }>(),
+  others: wire.json<{
+    readonly features: readonly string[];
+    readonly policies: readonly Policy[];
+    readonly keepsRedisRule?: boolean;
+  }>(),
 });

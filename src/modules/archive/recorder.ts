@@ -198,7 +198,11 @@ export class Recorder {
     const keeper = this.kernel.cluster?.keeper;
     return NODE_SETTINGS.encode({
       topology: keeper?.topology === undefined ? EMPTY : keeper.bytesOf(keeper.topology),
-      others: { features: features.names, policies: keeper === undefined ? linkedKeys.policies : [] },
+      others: {
+        features: features.names,
+        policies: keeper === undefined ? linkedKeys.policies : [],
+        keepsRedisRule: this.kernel.server.backups.keepsRedisRule,
+      },
     });
   }
 }

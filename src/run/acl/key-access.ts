@@ -53,5 +53,5 @@ export function userOf(client: Subject): AclUser | undefined {
 }
 
 export function limitsKeyspace(config: Config): boolean {
-  return config.get('acl-keyspace-commands') === 'patterns';
+  return config.get('acl-keyspace-commands') !== 'allkeys';
 }

@@ -53,12 +53,13 @@ export async function restorePoint(
     heldMs: 0,
     sentBytes: 0,
     unsureSlots: 0,
-    nodes: nodes.map(({ track: { node, address, clockCeiling }, others: { features }, replay }) => ({
+    nodes: nodes.map(({ track: { node, address, clockCeiling }, others: { features, keepsRedisRule }, replay }) => ({
       node,
       address,
       version: '',
       clockCeiling,
       features,
+      keepsRedisRule,
       tables: replay.finish(),
     })),
     ...(topology.length === 0 ? { policies: others.policies } : { topology: Buffer.from(topology).toString('base64') }),

@@ -20,6 +20,7 @@ import { VarintReader } from '../../engine/varint.ts';
 import type { Policy } from '../../cluster/policy.ts';
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import type { Topology } from '../../cluster/topology.ts';
+import { type AclDefault, hasRedisRule } from '../../keyspace/rows/acl-default.ts';
 import { BACKUPS, type BackupPlace, TABLES } from './place.ts';
 
 const FORMAT = 'kvorum-backup 1';
@@ -46,6 +47,8 @@ export interface ListedNode {
   readonly tables: readonly ListedTable[];
   /** The features that the tables may use. Absent in backups of earlier releases. */
   readonly features?: readonly string[];
+  /** Whether the node's data makes `allkeys` the default of `acl-keyspace-commands`. */
+  readonly keepsRedisRule?: boolean | undefined;
   /** What this copy lacks because the node's files were damaged, as lines for the operator. */
   readonly omitted?: readonly string[] | undefined;
 }
@@ -80,6 +83,15 @@ export function topologyOf({ topology }: BackupList): Topology | undefined {
 
 export function policiesOf(list: BackupList): readonly Policy[] {
   return topologyOf(list)?.policies ?? list.policies ?? [];
+}
+
+/** Returns the default of `acl-keyspace-commands` for the restored data. As in a cluster, the oldest member decides. */
+export function aclDefaultOf(list: BackupList): AclDefault {
+  const members = topologyOf(list)?.members.flatMap(({ identity }) =>
+    list.nodes.filter(({ node }) => node === identity),
+  );
+  const [oldest] = members ?? list.nodes;
+  return oldest !== undefined && hasRedisRule(oldest) ? 'allkeys' : 'new';
 }
 
 /** Rejects with an error for the operator unless the place has every table of the backup. */

@@ -281,8 +281,17 @@ function listOf(made: {
     sentBytes,
     unsureSlots: unsure.length,
     nodes: copied.map(({ from, tables, omissions }) => {
-      const { node, version, clockCeiling, features, connection } = from;
-      return { node, address: connection.address, version, clockCeiling, tables, features, omitted: omissions?.notes };
+      const { node, version, clockCeiling, features, keepsRedisRule, connection } = from;
+      return {
+        node,
+        address: connection.address,
+        version,
+        clockCeiling,
+        tables,
+        features,
+        keepsRedisRule,
+        omitted: omissions?.notes,
+      };
     }),
     ...(topology === undefined
       ? { policies: copied[0]?.from.policies ?? [] }

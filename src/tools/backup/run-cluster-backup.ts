@@ -6,7 +6,14 @@ import { resolve } from 'node:path';
 import { type Env, removeTree } from '../../env/env.ts';
 import type { Address } from '../address.ts';
 import { counted, dataFiles, type ToolParts } from '../tool.ts';
-import { type BackupList, backupNamesIn, readList, refuseMissingTables, topologyOf } from './backup-list.ts';
+import {
+  aclDefaultOf,
+  type BackupList,
+  backupNamesIn,
+  readList,
+  refuseMissingTables,
+  topologyOf,
+} from './backup-list.ts';
 import { type Bucket, BucketPlace } from './bucket-place.ts';
 import { backupCluster } from './cluster-backup.ts';
 import { FolderPlace } from './folder-place.ts';
@@ -164,6 +171,11 @@ export async function restoreIntoCluster(words: OnlineRestoreWords, parts: Clust
     await inTarget(words, parts, (target) =>
       new OnlineRestore({ ...backup, parts, target, part: words.part, directory }).run(),
     );
+    // A restore does not loosen the access rules of nodes that are running.
+    if (aclDefaultOf(backup.list) === 'allkeys')
+      parts.print(
+        "the backup's source had the default acl-keyspace-commands allkeys; set that here if users rely on it",
+      );
   });
 }
 

@@ -21,6 +21,8 @@ export interface TakenTables extends Taken {
   readonly features: readonly string[];
   /** Undefined if the node's release does not report them. */
   readonly policies: readonly Policy[] | undefined;
+  /** Whether the node's data makes `allkeys` the default of `acl-keyspace-commands`. */
+  readonly keepsRedisRule: boolean;
 }
 
 /** Rejects if the node does not answer, or could not write its tables. */
@@ -41,6 +43,7 @@ export async function tablesOf(taken: Taken): Promise<TakenTables> {
     version: text('version'),
     clockCeiling: Number(text('clock-ceiling')),
     mayLackWrites: text('may-lack-writes') === '1',
+    keepsRedisRule: text('keeps-redis-rule') === '1',
     topology: topology instanceof Uint8Array ? topology : undefined,
     placed: strings('tables').map((record) => readTable(new VarintReader(record))),
     features: strings('features').map((name) => textOf(name)),

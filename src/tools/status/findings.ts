@@ -7,6 +7,7 @@ import { maxOf, pushAll } from '../../util/arrays.ts';
 import { bytesText } from '../../util/bytes.ts';
 import { HOT_PER_SECOND } from '../../config/hot-keys.ts';
 import { counted } from '../tool.ts';
+import { ofAccess } from './access.ts';
 import { ofArchive } from './archive.ts';
 import { ofBusExposure } from './bus-exposure.ts';
 import { ofCentres } from './centres.ts';
@@ -58,6 +59,7 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
     ...ofCluster(facts),
     ...ofCentres(facts),
     ...ofLinks(facts),
+    ...ofAccess(nodes),
     ...ofBusExposure(nodes),
     ...ofMachines(nodes, asked),
     ...nodes.flatMap((node) => (isShardDown(node, nodes) ? [] : ofNode(node, facts, asked))),
