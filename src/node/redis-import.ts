@@ -17,10 +17,11 @@ import { removeTree } from '../env/env.ts';
 import { COMMON } from '../rdb/format.ts';
 import { WritePace } from '../run/write-pace.ts';
 import { EVERYTHING, FileImport, isWanted, type RowFilter, wantsIndexes } from '../transfer/file-import.ts';
+import { defaultsAt, type KeyDefaults } from '../transfer/key-defaults.ts';
 import { eachLocalRow, libraryCodesOf } from '../transfer/local-rows.ts';
 import { LocalStream } from '../transfer/local-stream.ts';
 import { TransferProgress } from '../transfer/progress.ts';
-import type { RemoteServer } from '../transfer/remote-server.ts';
+import { RemoteError, type RemoteServer } from '../transfer/remote-server.ts';
 import { RowCommands } from '../transfer/row-commands.ts';
 import { rowsOf } from '../transfer/row-parts.ts';
 import type { RowCounts, RowOptions, RowSink } from '../transfer/row-sink.ts';
@@ -34,6 +35,8 @@ export interface ImportRequest extends RowOptions {
   /** Called with a line about the progress, at most once every `everyMs`. */
   readonly say: (line: string) => void;
   readonly everyMs: number;
+  /** For the commands of an append-only file. */
+  readonly defaults?: KeyDefaults;
 }
 
 export interface Imported {
@@ -76,10 +79,25 @@ export async function importIntoFolder(
 }
 
 /** Imports into a running server. Rejects with an error for the operator. */
-export function importIntoServer(parts: FolderParts, server: RemoteServer, request: ImportRequest): Promise<Imported> {
-  const run = new Import(parts, request);
+export async function importIntoServer(
+  parts: FolderParts,
+  server: RemoteServer,
+  request: ImportRequest,
+): Promise<Imported> {
+  const defaults = request.source.isAppendOnly ? await defaultsOf(server, request) : {};
+  const run = new Import(parts, { ...request, defaults });
   const { env } = parts;
-  return run.into(new RowCommands({ stream: server, env, options: request, format: () => run.format }));
+  return await run.into(new RowCommands({ stream: server, env, options: request, format: () => run.format }));
+}
+
+async function defaultsOf(server: RemoteServer, { say }: ImportRequest): Promise<KeyDefaults> {
+  try {
+    return await defaultsAt((words) => server.call(...words));
+  } catch (error) {
+    if (!(error instanceof RemoteError)) throw error;
+    say('the server refuses CONFIG GET, so its directives for new series and filters are not used');
+    return {};
+  }
 }
 
 /** Reads everything and writes nothing. */
@@ -108,6 +126,7 @@ class Import {
 
   /** Replays a whole append-only file on this node. */
   async whole(node: Node): Promise<Imported> {
+    await node.server.config.set(Object.entries(this.request.defaults ?? {}));
     node.server.following.setHere(true);
     const sink = localSink(node, { ...this.request, isOfSource: true }, { format: () => this.format, isNew: true });
     const stream = new LocalStream(node.server, node.dispatcher);

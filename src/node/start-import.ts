@@ -7,6 +7,7 @@ import { messageOf } from '../env/env.ts';
 import { join, resolve } from 'node:path';
 import type { Config } from '../config/config.ts';
 import { EVERYTHING } from '../transfer/file-import.ts';
+import { defaultsIn } from '../transfer/key-defaults.ts';
 import { findSource, sourcesIn } from '../transfer/source-files.ts';
 import { type FolderParts, stateOfFolder } from './folder-node.ts';
 import { importIntoFolder } from './redis-import.ts';
@@ -51,6 +52,7 @@ export async function importAtStart(parts: FolderParts, config: Config): Promise
     source: findSource(disk, path, { appendfilename: config.get('appendfilename') }),
     filter: EVERYTHING,
     replaces: true,
+    defaults: defaultsIn(config),
     tell(what) {
       if (++told <= MAX_LINES) log.warn(what);
     },

@@ -1,29 +1,17 @@
-/**
- * Compares the defaults of series and filters with those of a source. Redis replicates the bare command that creates
- * such a key, so a follower with other defaults builds another key.
- */
+/** Compares the defaults of series and filters (key-defaults.ts) at all members with those of a source. */
 
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
-import { filterOptions } from '../../config/filter-options.ts';
 import { type Option, OptionError } from '../../config/option.ts';
-import { seriesOptions } from '../../config/series-options.ts';
 import { messageOf } from '../../env/env.ts';
 import type { Server } from '../../run/server-state.ts';
+import { DEFAULT_OPTIONS, defaultsAt, defaultsIn, type KeyDefaults } from '../key-defaults.ts';
 import type { Endpoint, SourceConnections } from './source-connections.ts';
-
-const OPTIONS = new Map<string, Option<unknown>>(Object.entries({ ...seriesOptions, ...filterOptions }));
-
-/** Redis before version 7 takes only one pattern at a time. */
-const PATTERNS = ['ts-*', 'bf-*', 'cf-*'];
 
 /** These decide which samples a series has. The others change only sizes and error rates. */
 const ESSENTIAL = /^ts-(?!encoding|chunk-size-bytes)/;
-
-/** The values by name, as CONFIG GET shows them. */
-type Directives = Readonly<Record<string, string>>;
 
 export const FOLLOWER_DEFAULTS = method({
   name: 'FOLLOWER_DEFAULTS',
@@ -34,7 +22,7 @@ export const FOLLOWER_DEFAULTS = method({
   purpose: 'report the directives that REPLICAOF compares with those of its source',
   timeoutMs: 5_000,
   request: wire.nothing,
-  answer: wire.json<Directives>(),
+  answer: wire.json<KeyDefaults>(),
 });
 
 export class DirectiveCheck {
@@ -45,7 +33,7 @@ export class DirectiveCheck {
   constructor(server: Server, peers: Peers) {
     this.server = server;
     this.peers = peers;
-    peers.serve(FOLLOWER_DEFAULTS, () => Object.fromEntries(server.config.matching([...OPTIONS.keys()])));
+    peers.serve(FOLLOWER_DEFAULTS, () => defaultsIn(server.config));
   }
 
   /** With `isStrict` it rejects if an essential directive differs. It logs every other difference. */
@@ -69,18 +57,13 @@ export class DirectiveCheck {
   }
 
   /** A managed service or a proxy may refuse CONFIG, or close the connection, and can be followed all the same. */
-  private async ofSource(connections: SourceConnections, at: Endpoint): Promise<Directives> {
-    const directives: Record<string, string> = {};
+  private async ofSource(connections: SourceConnections, at: Endpoint): Promise<KeyDefaults> {
     try {
-      for (const pattern of PATTERNS) {
-        const reply = await connections.call(at, 0, ['CONFIG', 'GET', pattern]);
-        const words = Array.isArray(reply) ? reply.map((word) => String(word ?? '')) : [];
-        for (let i = 0; i + 1 < words.length; i += 2) directives[words[i] as string] = words[i + 1] as string;
-      }
+      return await defaultsAt((words) => connections.call(at, 0, words));
     } catch (error) {
       this.warn("cannot compare the directives ts-*, bf-* and cf-* with the source's", messageOf(error));
+      return {};
     }
-    return directives;
   }
 
   /** The follower compares again at each retry, which must not fill the log. */
@@ -91,8 +74,8 @@ export class DirectiveCheck {
 }
 
 /** Each text begins with the name of its directive. */
-function differences(theirs: Directives, ours: Directives, where: string): string[] {
-  return [...OPTIONS].flatMap(([name, option]) => {
+function differences(theirs: KeyDefaults, ours: KeyDefaults, where: string): string[] {
+  return [...DEFAULT_OPTIONS].flatMap(([name, option]) => {
     const [their, our = option.format(option.initial)] = [theirs[name], ours[name]];
     return their === undefined || isSame(option, their, our)
       ? []
