@@ -114,6 +114,13 @@ groups:
         annotations:
           summary: 'the archive of {{ $labels.job }} has a new gap'
           what_to_do: 'Run kvorum backup list to see which moments cannot be restored.'
+      - alert: KvorumArchiveLostFiles
+        expr: max by (job) (kvorum_archive_lost_files) > min_over_time(max by (job) (kvorum_archive_lost_files)[1h:1m])
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'the target of the archive of {{ $labels.job }} has lost files'
+          what_to_do: 'Find out what removes them. kvorum backup list shows what can still be restored.'
       - alert: KvorumLinkBehind
         expr: kvorum_link_up == 0 or kvorum_link_lag_seconds > 60
         for: 5m

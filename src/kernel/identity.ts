@@ -7,11 +7,14 @@ import type { Engine } from '../engine/engine.ts';
 import type { Env } from '../env/env.ts';
 import { CLOCK_CEILING, Hlc } from '../keyspace/versions/hlc.ts';
 import { actorOf } from '../keyspace/versions/version.ts';
+import { EMPTY, textOf, utf8 } from '../util/bytes.ts';
 
 export interface Identity {
   readonly hlc: Hlc;
   /** The clock ceiling that the previous run stored, which is above all its promises. 0 in the first run. */
   readonly ceilingBefore: number;
+  /** The ceiling that an earlier release, or a tool, has stored last, or 0. It changes whenever one of them has run. */
+  readonly foreignCeiling: number;
   /** The last sequence that the engine had when it was opened. */
   readonly sequenceBefore: number;
   /** This node's id in versions: a non-zero u32. */
@@ -22,6 +25,15 @@ export interface Identity {
 
 const NODE_ID_BYTES = 20;
 
+/**
+ * Every release stores a new ceiling before its first write. Those up to 53a3ffc2 accept this sign and never write it,
+ * so a ceiling without it is the trace of a downgrade.
+ */
+const SIGN = '+';
+
+/** The durable value with `Identity.foreignCeiling`, in decimal. */
+const FOREIGN_CEILING = 'foreign-ceiling';
+
 /** Loads the identity of this node, or creates it in a new directory. */
 export async function identify(
   env: Env,
@@ -31,16 +43,18 @@ export async function identify(
   const known = values.getValue('node-id');
   const id = known?.length === NODE_ID_BYTES ? known : env.random.bytes(NODE_ID_BYTES);
   if (known === undefined) await values.setValue('node-id', id);
-  const ceiling = values.getValue(CLOCK_CEILING);
-  const ceilingBefore = ceiling === undefined ? 0 : Number(Buffer.from(ceiling).toString('latin1'));
+  const ceiling = textOf(values.getValue(CLOCK_CEILING) ?? EMPTY);
+  const ceilingBefore = Number(ceiling);
+  if (ceiling !== '' && !ceiling.startsWith(SIGN)) await values.setValue(FOREIGN_CEILING, utf8(ceiling));
+  const foreignCeiling = Number(textOf(values.getValue(FOREIGN_CEILING) ?? EMPTY));
   const hlc = new Hlc({
     wallMs: () => env.clock.wallMs(),
     ceiling: ceilingBefore,
-    persist: (stamp) => values.setValue(CLOCK_CEILING, Buffer.from(String(stamp), 'latin1')),
-    persistNow: (stamp) => values.setValueNow(CLOCK_CEILING, Buffer.from(String(stamp), 'latin1')),
+    persist: (stamp) => values.setValue(CLOCK_CEILING, utf8(SIGN + stamp)),
+    persistNow: (stamp) => values.setValueNow(CLOCK_CEILING, utf8(SIGN + stamp)),
   });
   await hlc.ready;
   const nodeId = Buffer.from(id).toString('hex');
   // Stamps are never issued twice, so all runs of a node can share its actor.
-  return { hlc, ceilingBefore, sequenceBefore, actor: actorOf(nodeId), nodeId };
+  return { hlc, ceilingBefore, foreignCeiling, sequenceBefore, actor: actorOf(nodeId), nodeId };
 }

@@ -10,6 +10,7 @@ import { EventFeed } from '../kernel/event-feed.ts';
 import type { ClusterBase, Kernel } from '../kernel/kernel.ts';
 import { ModuleSet } from '../kernel/module-set.ts';
 import type { Module } from '../kernel/module.ts';
+import { archiveModule } from '../modules/archive/module.ts';
 import { handoffModule } from '../modules/handoff/module.ts';
 import { hasRows } from '../modules/topology/own-rows.ts';
 import { TOPOLOGY_KNOWN } from '../repl/topology/topology-keeper.ts';
@@ -196,6 +197,11 @@ export class Node {
   holdsData(): boolean {
     const pending = this.modules.partsOf(handoffModule)?.pending.metrics()['pendingSiblingKeys'] ?? 0;
     return pending > 0 || hasRows(this.storage.state);
+  }
+
+  /** Returns how far the archive is behind this node's WAL, or 0 if there is none. */
+  archiveLagMs(): number {
+    return this.modules.partsOf(archiveModule)?.nodeLagMs() ?? 0;
   }
 
   /** Returns why clients should use another node for now, or undefined if this one is ready. */

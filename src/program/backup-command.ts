@@ -2,7 +2,7 @@
 
 import { tmpdir } from 'node:os';
 import { LmdbManifest } from '../engine/manifest/lmdb.ts';
-import { bucketOf } from '../env/bucket.ts';
+import { bucketOf } from '../env/s3/bucket.ts';
 import { lockDirectory } from '../env/lock.ts';
 import { createNodeEnv } from '../env/node-env.ts';
 import { silentLog } from '../env/env.ts';

@@ -5,11 +5,10 @@ import { messageOf, type TlsIdentity } from '../env/env.ts';
 import { resolve } from 'node:path';
 import { SLOT_COUNT } from '../cluster/slot.ts';
 import { Config, ConfigError } from '../config/config.ts';
+import { hasClusterBackups, isBucket } from './backup/open-place.ts';
 import {
   type BackupChoice,
   cancelRestore,
-  hasClusterBackups,
-  isBucket,
   restoreCluster,
   restoreIntoCluster,
   rotateBackupKey,

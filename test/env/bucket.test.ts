@@ -6,17 +6,18 @@ import type { ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { bucketOf, type S3Bucket } from '../../src/env/bucket.ts';
+import { bucketOf, type S3Bucket } from '../../src/env/s3/bucket.ts';
 import { S3Store } from '../support/s3-store.ts';
 
 const store = new S3Store(2);
 const { objects, trouble, seen } = store;
 const directory = mkdtempSync(join(tmpdir(), 'kvorum-bucket-'));
 let bucket: S3Bucket;
+let environment: Record<string, string>;
 
 before(async () => {
-  const environment = { ...(await store.listen()), AWS_SESSION_TOKEN: 'for today' };
-  bucket = bucketOf(environment, 'things', 'a & b');
+  environment = { ...(await store.listen()), AWS_SESSION_TOKEN: 'for today' };
+  bucket = await bucketOf(environment, 'things', 'a & b');
 });
 
 after(async () => {
@@ -81,7 +82,10 @@ void test('what the store refuses is told in its words, and at once', async () =
   const before = seen.length;
   await assert.rejects(bucket.read('nothing'), /^Error: bucket things at http:\/\/127\.0\.0\.1:\d+\/: gone & away$/);
   assert.equal(seen.length, before + 1);
-  assert.throws(() => bucketOf({ AWS_ACCESS_KEY_ID: '' }, 'things', ''), /AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY/);
+  await assert.rejects(
+    bucketOf({ AWS_ACCESS_KEY_ID: 'me' }, 'things', ''),
+    /AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY/,
+  );
 });
 
 function reply(status: number, body: string, headers: Record<string, string> = {}) {
@@ -95,6 +99,7 @@ function errorDocument(code: string, more = ''): string {
 void test('RequestTimeout, a conflict and an internal error with status 200 are retried', async () => {
   for (const [status, code] of [
     [400, 'RequestTimeout'],
+    [400, 'BadDigest'],
     [409, 'OperationAborted'],
     [200, 'InternalError'],
   ] as const) {
@@ -149,7 +154,7 @@ void test('the region of a redirect is named, and the redirect is not followed',
 void test('the bucket is part of the host name or of the path, as the addressing style says', async (context) => {
   const fetched = context.mock.method(globalThis, 'fetch', () => Promise.resolve(new Response('content')));
   const urlWith = async (name: string, variables: Record<string, string>): Promise<unknown> => {
-    await bucketOf({ AWS_ACCESS_KEY_ID: 'me', AWS_SECRET_ACCESS_KEY: 's', ...variables }, name, 'f').read('k');
+    await (await bucketOf({ AWS_ACCESS_KEY_ID: 'me', AWS_SECRET_ACCESS_KEY: 's', ...variables }, name, 'f')).read('k');
     const url = fetched.mock.calls.at(-1)?.arguments[0];
     assert.ok(url instanceof URL);
     return url.href;
@@ -162,4 +167,54 @@ void test('the bucket is part of the host name or of the path, as the addressing
   assert.equal(await urlWith('my.things', {}), 'https://s3.us-east-1.amazonaws.com/my.things/f/k');
   await assert.rejects(urlWith('things', { AWS_ENDPOINT_URL: 'http://127.0.0.1:9000', ...virtual }), /host name/);
   await assert.rejects(urlWith('things', { AWS_S3_ADDRESSING_STYLE: 'other' }), /auto, path or virtual/);
+});
+
+void test('a request is given up and repeated if its reply does not begin, or stops', async () => {
+  const impatient = await bucketOf(environment, 'things', '', { retryMs: [0, 0, 0, 0], silenceMs: 300 });
+  trouble.push(() => undefined);
+  await impatient.write('late', Buffer.from('whole'));
+  trouble.push((response) => void response.writeHead(200, { 'content-length': 5 }).write('wh'));
+  await impatient.download('late', join(directory, 'late'));
+  assert.equal(readFileSync(join(directory, 'late'), 'utf8'), 'whole');
+  assert.deepEqual(trouble, []);
+
+  const silent = new S3Store();
+  for (let i = 0; i < 3; i++) silent.trouble.push(() => undefined);
+  const unanswered = await bucketOf(await silent.listen(), 'things', '', { retryMs: [0, 0, 0, 0], silenceMs: 20 });
+  await assert.rejects(unanswered.list(''), /no answer within/).finally(() => silent.close());
+});
+
+void test('a conditional write fails if another came first, but not because its own reply was lost', async () => {
+  const [one, two, three] = [Buffer.from('1'), Buffer.from('2'), Buffer.from('3')];
+  assert.equal(await bucket.readTagged('once'), undefined);
+  const first = await bucket.writeIf('once', one, undefined);
+  assert.equal(await bucket.writeIf('once', two, undefined), undefined);
+  assert.deepEqual(await bucket.readTagged('once'), { bytes: one, tag: first });
+  trouble.push((response) => {
+    objects.set('a & b/once', two);
+    response.destroy();
+  });
+  const second = await bucket.writeIf('once', two, first);
+  assert.equal(await bucket.writeIf('once', three, first), undefined);
+  assert.deepEqual(await bucket.readTagged('once'), { bytes: two, tag: second });
+  await bucket.remove('once');
+  assert.equal(await bucket.writeIf('once', three, second), undefined);
+});
+
+void test('a store that refuses a condition although it holds is written without one', async () => {
+  for (const status of [501, 412]) {
+    const plain = await bucketOf(environment, 'things', String(status));
+    trouble.push(reply(status, ''));
+    assert.notEqual(await plain.writeIf('a', Buffer.from('a'), undefined), undefined);
+    assert.equal(objects.get(`${status}/a`)?.toString(), 'a');
+    await plain.writeIf('b', Buffer.from('b'), undefined);
+    assert.equal(seen.at(-1)?.headers['if-none-match'], undefined);
+  }
+});
+
+void test('a listing may use any form that XML allows', async () => {
+  const entry = '<Contents x="1">\n<Key>a &#38; b/<![CDATA[<007>]]></Key><Size> 3 </Size></Contents >';
+  const comment = '<!-- <Contents><Key>a &amp; b/no</Key></Contents> -->';
+  trouble.push(reply(200, `<ListBucketResult xmlns="urn:s3">${comment}${entry}</ListBucketResult>`));
+  assert.deepEqual(await bucket.list(''), new Map([['<007>', 3]]));
 });

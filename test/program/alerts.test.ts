@@ -29,6 +29,7 @@ const WATCHED = [
   'KvorumNeverBackedUp',
   'KvorumArchiveBehind',
   'KvorumArchiveGap',
+  'KvorumArchiveLostFiles',
 ];
 
 function disk(free: string, dataBytes: number): Record<string, string> {
@@ -67,6 +68,12 @@ const CASES: readonly Case[] = [
     series: { kvorum_archive_lag_seconds: '1+60x120' },
     at: '10m',
     firing: ['KvorumArchiveBehind'],
+  },
+  {
+    name: 'an archive that has lost files',
+    series: { kvorum_archive_lost_files: '0x80 3x40' },
+    at: '90m',
+    firing: ['KvorumArchiveLostFiles'],
   },
   {
     name: 'a new gap in the archive',

@@ -1,5 +1,6 @@
-/** The part of S3 that backups use, for one bucket in memory. It checks no signatures. */
+/** The part of S3 that backups use, for one bucket in memory. It checks no signatures, and demands checksums as under Object Lock. */
 
+import { createHash } from 'node:crypto';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
@@ -50,14 +51,21 @@ export class S3Store {
     const [, first, last = 0] = (/^bytes=(\d+)-(\d+)$/.exec(headers.range ?? '') ?? []).map(Number);
     if (key === '') response.end(this.listed(searchParams));
     else if (method === 'PUT') {
-      this.objects.set(key, body);
-      response.end();
+      const { 'if-match': tag, 'if-none-match': none, 'content-md5': checksum } = headers;
+      if (checksum !== createHash('md5').update(body).digest('base64')) response.writeHead(400).end();
+      else if (known === undefined && tag !== undefined) response.writeHead(404).end();
+      else if (known !== undefined && (none === '*' || (tag ?? tagOf(known)) !== tagOf(known)))
+        response.writeHead(412).end();
+      else {
+        this.objects.set(key, body);
+        response.setHeader('etag', tagOf(body)).end();
+      }
     } else if (method === 'DELETE') {
       this.objects.delete(key);
       response.writeHead(204).end();
     } else if (known === undefined)
       response.writeHead(404).end('<Error><Code>NoSuchKey</Code><Message>gone &amp; away</Message></Error>');
-    else if (first === undefined) response.end(known);
+    else if (first === undefined) response.setHeader('etag', tagOf(known)).end(known);
     else response.writeHead(206).end(known.subarray(first, last + 1));
   }
 
@@ -72,4 +80,8 @@ export class S3Store {
     const rest = keys.length > end ? `<NextContinuationToken>${end}</NextContinuationToken>` : '';
     return `<ListBucketResult><IsTruncated>${keys.length > end}</IsTruncated>${rest}${page.join('')}</ListBucketResult>`;
   }
+}
+
+function tagOf(bytes: Buffer): string {
+  return `"${createHash('md5').update(bytes).digest('hex')}"`;
 }

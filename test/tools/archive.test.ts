@@ -4,54 +4,14 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { archiveField, ArchiverProcess, momentNow } from '../support/archiver-process.ts';
-import { startNodes } from '../support/cluster-process.ts';
 import { long } from '../support/long-tests.ts';
 import { startMachine } from '../support/machine-process.ts';
-import { RawClient, type Word } from '../support/raw-client.ts';
-import { RespError } from '../support/resp-decoder.ts';
-import { kvorum, succeeds } from '../support/run-tool.ts';
+import { succeeds } from '../support/run-tool.ts';
 import { scratch } from '../support/scratch.ts';
-import { startKvorum } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
-
-async function ask(port: number, ...commands: Word[][]): Promise<unknown> {
-  const client = await RawClient.connect({ port });
-  const replies = await Promise.all(commands.map((words) => client.call(...words))).finally(() => client.close());
-  assert.deepEqual(
-    replies.filter((reply) => reply instanceof RespError),
-    [],
-  );
-  return replies.at(-1);
-}
-
-async function fails(expected: RegExp, ...words: string[]): Promise<void> {
-  const { code, stdout, stderr } = await kvorum(...words);
-  assert.match(stdout + stderr, expected);
-  assert.notEqual(code, 0);
-}
-
-async function setUp(t: TestContext, key: readonly string[] = []) {
-  const nodes = await startNodes({ nodes: 1, flags: ['--memtable-size', '1mb'] });
-  t.after(() => nodes.destroy());
-  const { port, address, directory } = nodes.node(0);
-  const folder = scratch();
-  const target = [folder, ...key];
-  const archive = async (...words: string[]): Promise<ArchiverProcess> => {
-    const archiver = new ArchiverProcess(nodes.node(0), [...target, ...words]);
-    t.after(() => archiver.end('SIGKILL'));
-    await archiver.catchUp();
-    return archiver;
-  };
-  const askAt = async (time: string, words: Word[]): Promise<unknown> => {
-    const restored = scratch();
-    await succeeds('restore', ...target, '--at', time, '--dir', restored);
-    const server = await startKvorum({ directory: restored });
-    return ask(server.port, words).finally(() => server.kill());
-  };
-  return { nodes, port, address, directory, folder, target, archive, askAt };
-}
+import { ask, fails, setUp } from './archive-fixture.ts';
 
 test('keys with a prefix come back under another name or into another database', long(), async (t) => {
   const { port, address, target, archive } = await setUp(t);

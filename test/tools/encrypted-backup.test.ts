@@ -54,7 +54,7 @@ void test('backups are incremental, pruned, verified and restored across a rotat
   await ask(server, 'SET', 'b', 'later');
   assert.match(await succeeds(...backup, ...NEW), /removed 1 old backup/);
   assert.deepEqual(readFileSync(table), stored);
-  assert.deepEqual(readdirSync(target).sort(), ['backups.enc', 'encryption', 'incoming', 'tables.enc']);
+  assert.deepEqual(readdirSync(target).sort(), ['backups.enc', 'encryption', 'incoming', 'readers', 'tables.enc']);
   assert.match(await succeeds('backup', 'list', target, ...NEW), /1 node/);
   assert.match(await succeeds('backup', 'verify', target, ...NEW), /: OK/);
 

@@ -7,7 +7,7 @@ import { NodeDisk } from '../../src/env/disk.ts';
 import { BucketPlace } from '../../src/tools/backup/bucket-place.ts';
 import { EncryptedPlace } from '../../src/tools/backup/encrypted-place.ts';
 import { FolderPlace } from '../../src/tools/backup/folder-place.ts';
-import { createKeyring, readKeyring, rotateKey } from '../../src/tools/backup/keyring.ts';
+import { ForeignKeyring, Keyring, rotateKey } from '../../src/tools/backup/keyring.ts';
 import type { BackupPlace } from '../../src/tools/backup/place.ts';
 import { CHUNK_BYTES, HEADER_BYTES, seal, unseal } from '../../src/tools/backup/sealed-file.ts';
 import { must } from '../../src/util/assert.ts';
@@ -31,7 +31,7 @@ function bucket(objects = new MemoryBucket()): BackupPlace {
 }
 
 async function opened(inner: BackupPlace, key = current): Promise<EncryptedPlace> {
-  const dataKeys = (await readKeyring(inner, key)) ?? (await createKeyring(inner, key, random));
+  const { dataKeys } = (await Keyring.read(inner, key)) ?? (await Keyring.create(inner, key, random));
   return new EncryptedPlace({ inner, dataKeys, disk, random, directory: scratch() });
 }
 
@@ -111,16 +111,16 @@ for (const isStored of [false, true]) {
     const inner = bucket();
     const before = await opened(inner);
     await before.write('tables/old', Buffer.from('old'));
-    const write = inner.write.bind(inner);
-    const failing = t.mock.method(inner, 'write', async (name: string, bytes: Uint8Array) => {
+    const write = inner.writeIf.bind(inner);
+    const failing = t.mock.method(inner, 'writeIf', async (name: string, bytes: Uint8Array, tag?: string) => {
       assert.equal(name, 'encryption/keyring');
-      if (isStored) await write(name, bytes);
+      if (isStored) await write(name, bytes, tag);
       throw new Error('interrupted');
     });
     await assert.rejects(rotateKey(inner, { current, next }, random), /interrupted/);
     failing.mock.restore();
     assert.equal(await rotateKey(inner, { current, next }, random), !isStored);
-    assert.equal(must(await readKeyring(inner, next), 'there is a keyring').length, 2);
+    assert.equal(must(await Keyring.read(inner, next), 'there is a keyring').dataKeys.length, 2);
     await assert.rejects(opened(inner), /wrong key/);
     const after = await opened(inner, next);
     assert.equal(String(await after.read('tables/old')), 'old');
@@ -132,9 +132,54 @@ for (const isStored of [false, true]) {
 void test('plain and encrypted backups are never mixed, even if the keyring is lost', async () => {
   const [plain, inner] = [bucket(), bucket()];
   await plain.write('tables/a', next);
-  await assert.rejects(readKeyring(plain, current), /is not encrypted/);
+  await assert.rejects(Keyring.read(plain, current), /is not encrypted/);
   await (await opened(inner)).write('tables/a', next);
-  await assert.rejects(readKeyring(inner, undefined), /give --encryption-key-file/);
+  await assert.rejects(Keyring.read(inner, undefined), /give --encryption-key-file/);
   await inner.remove('encryption/keyring');
-  for (const key of [current, undefined]) await assert.rejects(readKeyring(inner, key), /keyring is missing/);
+  for (const key of [current, undefined]) await assert.rejects(Keyring.read(inner, key), /keyring is missing/);
 });
+
+const KEYRING = 'encryption/keyring';
+
+void test('two commands that begin together on a new target share one keyring', async () => {
+  const [path, objects] = [scratch(), new MemoryBucket()];
+  const folders = ['incoming', 'archive-incoming'].map((incoming) => new FolderPlace(disk, path, incoming));
+  for (const each of folders) each.create([]);
+  for (const places of [folders, [bucket(objects), bucket(objects)]]) {
+    const together = await Promise.all(places.map((place) => Keyring.create(place, current, random)));
+    const place = must(places[0], 'there are two');
+    const late = await Keyring.create(place, current, random);
+    for (const { dataKeys } of [...together, late])
+      assert.deepEqual(dataKeys, (await Keyring.read(place, current))?.dataKeys);
+    await assert.rejects(Keyring.create(place, next, random), /wrong key/);
+  }
+});
+
+for (const make of [folder, bucket]) {
+  void test(`${make.name}: a keyring that is lost, damaged or overwritten is repaired, unless it is foreign`, async () => {
+    const [inner, twin, stranger] = [make(), make(), make()];
+    const keyring = await Keyring.create(inner, current, random);
+    const stored = async (key = current) => (await Keyring.read(inner, key))?.dataKeys;
+    assert.equal(await keyring.confirm(random), undefined);
+    await inner.remove(KEYRING);
+    assert.match(String(await keyring.confirm(random)), /was missing/);
+    await inner.write(KEYRING, (await inner.read(KEYRING)).subarray(0, -1));
+    assert.match(String(await keyring.confirm(random)), /was damaged/);
+    assert.deepEqual(await stored(), keyring.dataKeys);
+
+    const { dataKeys } = await Keyring.create(twin, current, random);
+    await inner.write(KEYRING, await twin.read(KEYRING));
+    assert.match(String(await keyring.confirm(random)), /had lost a data key/);
+    assert.deepEqual(await stored(), [...keyring.dataKeys, ...dataKeys]);
+
+    await rotateKey(inner, { current, next }, random);
+    assert.match(String(await keyring.confirm(random)), /was rotated/);
+    await inner.remove(KEYRING);
+    await keyring.confirm(random);
+    assert.equal((await stored(next))?.length, 3);
+
+    await Keyring.create(stranger, random.bytes(32), random);
+    await inner.write(KEYRING, await stranger.read(KEYRING));
+    await assert.rejects(keyring.confirm(random), ForeignKeyring);
+  });
+}

@@ -209,6 +209,7 @@ function Archive({ cluster }: Props): VNode {
   const window = `from ${dateText(1000 * field('first_time'))} to ${dateText(1000 * field('last_time'))}`;
   const isRunning = infos.some((info) => numberOf(info, 'archive_connected') === 1);
   const gaps = `The archive has ${counted(field('gaps'), 'gap')}. See kvorum backup list.`;
+  const losses = `The target of the archive has lost ${counted(field('lost_files'), 'file')}. See kvorum backup list.`;
   return (
     <>
       <p>
@@ -218,6 +219,7 @@ function Archive({ cluster }: Props): VNode {
       </p>
       <Problem error={isRunning ? undefined : 'No archiver is running.'} />
       <Problem error={field('gaps') === 0 ? undefined : gaps} />
+      <Problem error={field('lost_files') === 0 ? undefined : losses} />
     </>
   );
 }

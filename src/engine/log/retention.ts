@@ -8,13 +8,16 @@
 
 import { type Disk, DiskError, type Log, removeTree } from '../../env/env.ts';
 import { sum } from '../../util/arrays.ts';
-import { EMPTY } from '../../util/bytes.ts';
+import { EMPTY, textOf, utf8 } from '../../util/bytes.ts';
 import { must } from '../../util/assert.ts';
 import { type Arena, FILE_HEADER_BYTES } from './arena.ts';
 import type { WalFile } from './wal.ts';
 
 /** The durable value that is not empty while the WAL is retained. */
 const RETAINS_WAL = 'retains-wal';
+
+/** The durable value with the `WalOrigin`, as JSON. */
+const WAL_ORIGIN = 'wal-origin';
 
 const CHECKSUM_BYTES = 4;
 
@@ -25,6 +28,12 @@ export interface WalPosition {
   readonly offset: number;
   readonly checksumAt: number;
   readonly checksum: number;
+}
+
+/** A WAL before which the store held nothing that a reader needs, and the sequence of its first record. */
+export interface WalOrigin {
+  readonly wal: number;
+  readonly sequence: number;
 }
 
 export interface WalChunk {
@@ -82,8 +91,24 @@ export class WalRetention {
 
   /** Where the WAL of the active memtable begins. */
   get newest(): { readonly position: WalPosition; readonly sequence: number } {
-    const { arena } = must(this.#options.live().at(-1), 'there is an active memtable');
+    const arena = this.#active;
     return { position: startOfWal(arena.number, arena.words), sequence: arena.firstSequence };
+  }
+
+  /** Where the WAL ends at present. */
+  get end(): Pick<WalPosition, 'wal' | 'offset'> {
+    return { wal: this.#active.number, offset: this.#active.end };
+  }
+
+  get origin(): WalOrigin {
+    const stored = this.#options.values.getValue(WAL_ORIGIN);
+    return stored === undefined ? { wal: 1, sequence: 1 } : (JSON.parse(textOf(stored)) as WalOrigin);
+  }
+
+  /** Makes the active WAL the origin. Requires: the caller has deleted all data, and has flushed since. */
+  moveOrigin(): Promise<void> {
+    const origin: WalOrigin = { wal: this.#active.number, sequence: this.#active.firstSequence };
+    return this.#options.values.setValue(WAL_ORIGIN, utf8(JSON.stringify(origin)));
   }
 
   /** Takes effect at once, and survives a restart when it has resolved. */
@@ -149,6 +174,10 @@ export class WalRetention {
     }
     const chunk = await this.#chunk(wal, offset + skip, length);
     return chunk?.bytes.length === 0 && chunk.hasMore ? this.#chunk(wal + 1, 0, length) : chunk;
+  }
+
+  get #active(): Arena {
+    return must(this.#options.live().at(-1), 'there is an active memtable').arena;
   }
 
   async #chunk(wal: number, from: number, length: number): Promise<WalChunk | undefined> {

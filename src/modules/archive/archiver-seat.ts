@@ -17,8 +17,18 @@ export interface ArchiveWindow {
 
 export const NO_WINDOW: ArchiveWindow = { fromMs: 0, toMs: 0, gaps: 0, lastGapMs: 0 };
 
+/** The archiver's last check of its target, and when one last found a new loss. */
+export interface ArchiveCheck {
+  readonly atMs: number;
+  readonly lostFiles: number;
+  readonly lastLossMs: number;
+}
+
+const NO_CHECK: ArchiveCheck = { atMs: 0, lostFiles: 0, lastLossMs: 0 };
+
 export class ArchiverSeat {
   window = NO_WINDOW;
+  check = NO_CHECK;
   private readonly server: Pick<Server, 'env' | 'clients'>;
   private holder: { readonly archiver: string; readonly client: number; heardMs: number } | undefined = undefined;
 
@@ -46,6 +56,7 @@ export class ArchiverSeat {
     this.refuseOthers(client);
     this.holder = undefined;
     this.window = NO_WINDOW;
+    this.check = NO_CHECK;
   }
 
   private refuseOthers(client: number): void {

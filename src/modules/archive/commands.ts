@@ -10,6 +10,7 @@ import { NOT_NUMBER, subcommand } from '../../server/backup.ts';
 import type { ServerCommand } from '../../server/server-command.ts';
 import { container, integerOf } from '../../server/server-row.ts';
 import type { ArchiverSeat } from './archiver-seat.ts';
+import type { NodeLag } from './node-lag.ts';
 import type { Recorder } from './recorder.ts';
 
 const CHUNK_BYTES = 1 << 20;
@@ -18,6 +19,7 @@ export interface ArchiveParts {
   readonly kernel: Kernel;
   readonly recorder: Recorder;
   readonly seat: ArchiverSeat;
+  readonly lag: NodeLag;
 }
 
 type Handler = (parts: ArchiveParts, args: Args, client: number) => Reply | Promise<Reply>;
@@ -40,6 +42,11 @@ async function start({ recorder, seat }: ArchiveParts, args: Args, client: numbe
   seat.take(args.text(3), client);
   if (!recorder.isOn) await recorder.register(archive);
   return Number(recorder.registration.wasEmpty);
+}
+
+function origin({ kernel }: ArchiveParts): Reply {
+  const { wal, sequence } = kernel.engine.retention.origin;
+  return [wal, sequence];
 }
 
 function base({ kernel, recorder, seat }: ArchiveParts, _args: Args, client: number): Reply {
@@ -73,7 +80,7 @@ async function read({ kernel, recorder, seat }: ArchiveParts, args: Args, client
   }
 }
 
-function done({ kernel, seat }: ArchiveParts, args: Args, client: number): Reply {
+function done({ kernel, seat, lag }: ArchiveParts, args: Args, client: number): Reply {
   const position = { wal: numberAt(args, 2), checksumAt: numberAt(args, 3) };
   const [fromMs, toMs] = [numberAt(args, 4), numberAt(args, 5)];
   const window = { fromMs, toMs, gaps: numberAt(args, 6), lastGapMs: numberAt(args, 7) };
@@ -82,6 +89,19 @@ function done({ kernel, seat }: ArchiveParts, args: Args, client: number): Reply
     kernel.env.log.warn('the archive has a gap: see kvorum backup list', { event: 'backup', gaps: window.gaps });
   seat.window = window;
   kernel.engine.retention.release(position);
+  lag.noteArchived(position);
+  return OK;
+}
+
+function checked({ kernel, seat }: ArchiveParts, args: Args, client: number): Reply {
+  const check = { atMs: numberAt(args, 2), lostFiles: numberAt(args, 3), lastLossMs: numberAt(args, 4) };
+  seat.use(client);
+  if (check.lostFiles > 0 && check.lastLossMs > seat.check.lastLossMs)
+    kernel.env.log.warn('the archive has lost files: see kvorum backup list', {
+      event: 'backup',
+      files: check.lostFiles,
+    });
+  seat.check = check;
   return OK;
 }
 
@@ -104,14 +124,16 @@ export function archiveCommands(parts: () => ArchiveParts): ServerCommand[] {
       subcommands: [
         row('identify', 'Returns the ids of the node and its cluster.', identify),
         row('start archive:i archiver', 'Makes the node retain its WAL for an archive.', start),
+        row('origin', 'Returns the WAL before which the node had no data.', origin),
         row('base', 'Pins the SSTables, and returns the position in the WAL that follows them.', base),
         row('read wal:i offset:i checksum-at:i checksum:i skip:i', 'Reads a part of the WAL.', read),
         row('done wal:i checksum-at:i from:i to:i gaps:i last-gap:i', 'Releases the WAL that is archived.', done),
+        row('checked time:i lost-files:i last-loss:i', "Reports the last check of the archive's files.", checked),
         row('stop', 'Makes the node stop retaining its WAL.', stop),
       ],
       help: [
-        'IDENTIFY | START <archive> <archiver> | BASE | READ <wal> <offset> <checksum-at> <checksum> <skip> |',
-        'DONE <wal> <checksum-at> <from> <to> <gaps> <last-gap> | STOP',
+        'IDENTIFY | START <archive> <archiver> | ORIGIN | BASE | READ <wal> <offset> <checksum-at> <checksum> <skip> |',
+        'DONE <wal> <checksum-at> <from> <to> <gaps> <last-gap> | CHECKED <time> <lost-files> <last-loss> | STOP',
         '    Used by kvorum backup --continuous.',
       ],
     }),

@@ -4,6 +4,7 @@ import { defineModule } from '../../kernel/module.ts';
 import { single } from '../../server/metrics/exposition.ts';
 import { ArchiverSeat } from './archiver-seat.ts';
 import { archiveCommands } from './commands.ts';
+import { NodeLag } from './node-lag.ts';
 import { CUT, Recorder } from './recorder.ts';
 
 export const archiveModule = defineModule({
@@ -22,10 +23,15 @@ export const archiveModule = defineModule({
     peers.hear(CUT, (heard) => recorder.hear(heard));
     const lagSeconds = (): number =>
       recorder.isOn ? Math.max(0, env.clock.wallMs() - (seat.window.toMs || recorder.registration.sinceMs)) / 1000 : 0;
+    const lag = new NodeLag(env.clock, retention);
+    const nodeLagMs = (): number =>
+      recorder.isOn ? (lag.ms ?? env.clock.wallMs() - recorder.registration.sinceMs) : 0;
     return {
       kernel,
       recorder,
       seat,
+      lag,
+      nodeLagMs,
       start: () => (recorder.isOn ? recorder.resume() : undefined),
       ready: () => recorder.ready(),
       info: () => [
@@ -37,6 +43,10 @@ export const archiveModule = defineModule({
         ['archive_gaps', seat.window.gaps],
         ['archive_last_gap_time', Math.ceil(seat.window.lastGapMs / 1000)],
         ['archive_retained_bytes', retention.savedBytes],
+        ['archive_node_lag_seconds', (Math.ceil(nodeLagMs() / 100) / 10).toFixed(1)],
+        ['archive_last_check_time', Math.floor(seat.check.atMs / 1000)],
+        ['archive_lost_files', seat.check.lostFiles],
+        ['archive_last_loss_time', Math.floor(seat.check.lastLossMs / 1000)],
       ],
       metrics() {
         const { fromMs, toMs, gaps } = seat.window;
@@ -49,6 +59,13 @@ export const archiveModule = defineModule({
             'The age of the last moment that it can restore.',
           ),
           single('kvorum_archive_gaps', 'gauge', gaps, 'The periods in its window that it cannot restore.'),
+          single('kvorum_archive_lost_files', 'gauge', seat.check.lostFiles, 'The files that its target has lost.'),
+          single(
+            'kvorum_archive_last_check_timestamp_seconds',
+            'gauge',
+            seat.check.atMs / 1000,
+            'When the archiver last checked its files.',
+          ),
           single('kvorum_archive_retained_bytes', 'gauge', retention.savedBytes, 'WAL files that await the archiver.'),
         ];
       },

@@ -13,6 +13,7 @@ import { EngineError } from '../../engine/engine-error.ts';
 import type { Kernel } from '../../kernel/kernel.ts';
 import { CUT_KEY, CUT_MARK, CUT_MS, MAX_SKEW_MS, NODE_SETTINGS } from '../../keyspace/rows/cut-mark.ts';
 import { readNow } from '../../keyspace/rows/read-now.ts';
+import { CEILING_STEP_MS, IDLE_MS, msOfStamp } from '../../keyspace/versions/hlc.ts';
 import { EMPTY, textOf, utf8 } from '../../util/bytes.ts';
 
 export const CUT = notice({
@@ -28,18 +29,25 @@ export const CUT = notice({
 /** The durable value with the `Registration`, as JSON. */
 const REGISTRATION = 'archive';
 
+/** A node that marks its WAL stops raising its clock ceiling about this far beyond its last mark. */
+const CEILING_LEAD_MS = IDLE_MS + 2 * CEILING_STEP_MS;
+
 interface Registration {
   readonly archive: number;
   /** 0 once it has been stopped. */
   readonly sinceMs: number;
-  /** Whether the node had no slot then, so that its first WAL can stand in for a base. */
+  /** Whether the node had no slot then, so that its WAL from the origin on can stand in for a base. */
   readonly wasEmpty: boolean;
+  /** As in `Identity`. Release 53a3ffc2 does not store it. */
+  readonly foreignCeiling?: number;
 }
 
 export class Recorder {
   registration: Registration = { archive: 0, sinceMs: 0, wasEmpty: false };
   private readonly kernel: Kernel;
   private cut = 0;
+  /** The archive whose cuts this node passes on, or 0. */
+  private heardArchive = 0;
   private markedCut = 0;
   private markedTopology: Topology | undefined = undefined;
   private hasNewSettings = true;
@@ -53,6 +61,8 @@ export class Recorder {
     this.mayHaveLostWrites = kernel.cluster?.boot.mayHaveLostWrites === true;
     const stored = kernel.engine.getValue(REGISTRATION);
     if (stored !== undefined) this.registration = JSON.parse(textOf(stored)) as Registration;
+    // A node that was a cluster of its own has heard of the archive while it still had slots.
+    kernel.cluster?.keeper.onTopology(() => this.registerIfNew());
   }
 
   get isOn(): boolean {
@@ -68,10 +78,21 @@ export class Recorder {
 
   /** Continues after a restart. The last cut may have come from a clock that is ahead. */
   async resume(): Promise<void> {
-    const { engine } = this.kernel;
+    const { registration } = this;
+    const { env, engine } = this.kernel;
     if (!engine.retention.isOn) await engine.retention.turn(true);
     const last = await readNow(engine, CUT_KEY);
-    if (last !== undefined) this.hear({ archive: this.registration.archive, cut: CUT_MARK.decode(last).cut });
+    const cut = last === undefined ? 0 : CUT_MARK.decode(last).cut;
+    this.hear({ archive: registration.archive, cut });
+    if (this.mayHaveUnmarkedWrites(cut)) {
+      env.log.warn(
+        'an earlier release or a repair has changed the data, so the archive needs a new base of this node',
+        {
+          event: 'backup',
+        },
+      );
+      await this.register(registration.archive);
+    } else if (registration.foreignCeiling === undefined) await this.store(registration);
     this.listen();
     this.tryToMark();
   }
@@ -100,15 +121,12 @@ export class Recorder {
     env.log.info('stopped retaining the WAL for an archive', { event: 'backup' });
   }
 
-  /** A node that the archiver has not reached yet passes cuts on too. A new one registers, so that its slots have no gap. */
+  /** A node that the archiver has not reached yet passes cuts on too. */
   hear({ archive, cut }: { readonly archive: number; readonly cut: number }): void {
     const isStopped = !this.isOn && archive === this.registration.archive;
     if (cut <= this.cut || isStopped || cut * CUT_MS > this.kernel.env.clock.wallMs() + MAX_SKEW_MS) return;
     this.moveTo(cut, this.isOn ? this.registration.archive : archive);
-    if (this.isOn || this.hasSlots) return;
-    this.register(archive, true).catch((error: unknown) =>
-      this.kernel.env.log.error('failed to store the registration of an archive', { cause: String(error) }),
-    );
+    this.registerIfNew();
   }
 
   /** Writes a mark with the settings, from which a reader can begin, and returns its cut. Throws `EngineError`. */
@@ -125,6 +143,23 @@ export class Recorder {
     } catch (error) {
       if (!(error instanceof EngineError)) throw error;
     }
+  }
+
+  /** A new node does not wait for the archiver, so that its slots have no gap. */
+  private registerIfNew(): void {
+    if (this.isOn || [0, this.registration.archive].includes(this.heardArchive) || this.hasSlots) return;
+    this.register(this.heardArchive, true).catch((error: unknown) =>
+      this.kernel.env.log.error('failed to store the registration of an archive', { cause: String(error) }),
+    );
+  }
+
+  /** A release without archives continues the WAL, and a restore would take all its writes for part of the last cut. */
+  private mayHaveUnmarkedWrites(lastCut: number): boolean {
+    const { foreignCeiling } = this.kernel.identity;
+    const known = this.registration.foreignCeiling;
+    // Release 53a3ffc2 marks its writes but leaves the same trace, and an upgrade from it must not cause a gap.
+    if (known === undefined) return msOfStamp(foreignCeiling) - lastCut * CUT_MS > CEILING_LEAD_MS;
+    return known !== foreignCeiling;
   }
 
   private get hasSlots(): boolean {
@@ -144,8 +179,8 @@ export class Recorder {
   }
 
   private store(registration: Registration): Promise<void> {
-    this.registration = registration;
-    return this.kernel.engine.setValue(REGISTRATION, utf8(JSON.stringify(registration)));
+    this.registration = { ...registration, foreignCeiling: this.kernel.identity.foreignCeiling };
+    return this.kernel.engine.setValue(REGISTRATION, utf8(JSON.stringify(this.registration)));
   }
 
   private listen(): void {
@@ -189,6 +224,7 @@ export class Recorder {
 
   private moveTo(cut: number, archive: number): void {
     this.cut = cut;
+    this.heardArchive = archive;
     const payload = CUT.request.encode({ archive, cut });
     this.kernel.cluster?.bus.setPreface({ method: CUT.number, needs: 'archive', payload });
   }

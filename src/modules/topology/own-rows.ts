@@ -67,5 +67,7 @@ export class OwnRows {
     state.flushMarks.fill(0);
     state.databases.set(state.databases.map((_, database) => database));
     await engine.flush();
+    // The flush has discarded the first WAL, at which the cluster's archive would otherwise begin.
+    await engine.retention.moveOrigin();
   }
 }

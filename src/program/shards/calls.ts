@@ -23,8 +23,12 @@ export interface ShardState {
   readonly whyNotReady: string | undefined;
   /** Whether it stores keys, or writes that it has yet to deliver. */
   readonly holdsData: boolean;
+  /** How far the archive is behind its WAL. It is 0 without an archive. */
+  readonly archiveLagMs: number;
   /** The number of machines in its cluster. */
   readonly machines: number;
+  /** Whether it is a replica of some slot. */
+  readonly isReplica: boolean;
   /** Whether it is a replica of some slot, and no slot is moving. */
   readonly hasItsSlots: boolean;
 }

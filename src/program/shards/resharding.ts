@@ -3,7 +3,7 @@
  *
  * ```
  * add       the first shard can admit it ─▶ start it on an empty directory ─▶ it joins ─▶ slots move to it
- * retire    weight 0 ─▶ its slots move away ─▶ forget it ─▶ stop it ─▶ delete its directory
+ * retire    weight 0 ─▶ its slots move away ─▶ its WAL is archived ─▶ forget it ─▶ stop it ─▶ delete its directory
  * keep      after an interrupted retirement: give it its weight back or, if it is forgotten, finish and add it again
  * move      retire all but the first ─▶ the first joins the other cluster ─▶ add the others again
  * ```
@@ -13,7 +13,7 @@
  * Invariant: a directory is deleted only after its shard has been forgotten, and has said that it holds no data.
  */
 
-import { type Env, messageOf, sleep } from '../../env/env.ts';
+import { type Env, messageOf, monotonicMs, sleep } from '../../env/env.ts';
 import { must } from '../../util/assert.ts';
 import type { ShardCalls } from './calls.ts';
 import type { Channel } from './channel.ts';
@@ -27,7 +27,7 @@ const LONGEST_RETRY_MS = 5_000;
 const LOGGED_RETRY_MS = 1_000;
 
 export interface ReshardingOptions {
-  readonly env: Pick<Env, 'timers' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   /** The number of shards that the machine should have. */
   readonly count: number;
   readonly shards: ReadonlyMap<number, ShardProcess>;
@@ -88,6 +88,20 @@ export class Resharding {
     });
   }
 
+  /** A shard stays a member until then, so that an archiver that starts later finds it. */
+  private async untilArchived(index: number): Promise<void> {
+    const { clock } = this.options.env;
+    let drainedMs: number | undefined;
+    await this.persist(`waiting to retire shard ${index}`, async () => {
+      const askedMs = monotonicMs(clock);
+      const { archiveLagMs, isReplica } = await this.channelOf(index).call('state');
+      if (archiveLagMs === 0) return;
+      if (isReplica) throw new Error('it still has slots');
+      if (archiveLagMs > askedMs - (drainedMs ??= monotonicMs(clock)))
+        throw new Error('its WAL is not archived yet: run kvorum backup --continuous, or kvorum backup --stop');
+    });
+  }
+
   /** Retires the shards from this index on. */
   private async retireFrom(first: number): Promise<void> {
     const { env, shards } = this.options;
@@ -102,6 +116,7 @@ export class Resharding {
     for (const { index } of retired) await tell('drain', index);
     for (const { index } of retired) {
       await this.untilEmpty(index);
+      await this.untilArchived(index);
       await tell('forget', index);
     }
     await Promise.all(retired.map((shard) => this.untilEmpty(shard.index).then(() => this.options.removeShard(shard))));

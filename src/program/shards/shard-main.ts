@@ -95,7 +95,9 @@ class Shard implements ShardCalls {
       nodeId: node.server.nodeId,
       whyNotReady: node.whyNotReady(),
       holdsData: node.holdsData(),
+      archiveLagMs: node.archiveLagMs(),
       machines: byMachine(members).size,
+      isReplica: slots.some(isReplica),
       hasItsSlots: slots.some(isReplica) && !slots.some(isMoving),
     };
   }

@@ -5,7 +5,7 @@
  * archive-catalog/catalog          JSON: catalog.ts
  * archive-log/<number>-<writer>    a segment: what one round has read from all nodes, as `SEGMENT` describes
  * archive-settings/<digest>        keyspace/rows/cut-mark.ts
- * archive-bases/<track>-<wal>      JSON: the SSTables of a base
+ * archive-bases/<track>-<wal>-…    JSON: the SSTables of a base; the name ends with the writer
  * archive-tables/…                 the SSTables, as in a snapshot
  *
  * each file but an SSTable         "KVARCH" | u16 BE version (1) | u32 BE CRC32C of its name and the rest | LZ4 block
@@ -18,13 +18,15 @@ import { wire } from '../../cluster/wire.ts';
 import { type Disk, messageOf } from '../../env/env.ts';
 import { textOf, utf8 } from '../../util/bytes.ts';
 import type { ListedTable } from '../backup/backup-list.ts';
-import { type BackupPlace, CATALOG } from '../backup/place.ts';
+import { type BackupPlace, CATALOG, DamagedFile, readIfListed } from '../backup/place.ts';
 import { archivePlace } from './archive-place.ts';
-import type { Catalog } from './catalog.ts';
+import { type Catalog, parseCatalog } from './catalog.ts';
 
 export const LOG = 'log';
 export const SETTINGS = 'settings';
 export const BASES = 'bases';
+
+const CATALOG_FILE = `${CATALOG}/${CATALOG}`;
 
 const MAGIC = 'KVARCH';
 const VERSION = 1;
@@ -44,6 +46,11 @@ export function segmentName({ writers }: Catalog, number: number): string {
   return `${LOG}/${String(number).padStart(12, '0')}-${writer?.name}`;
 }
 
+export interface TaggedCatalog {
+  readonly catalog: Catalog;
+  readonly tag: string;
+}
+
 export class ArchiveFiles {
   readonly place: BackupPlace;
 
@@ -51,14 +58,23 @@ export class ArchiveFiles {
     this.place = archivePlace(target, disk);
   }
 
-  /** Resolves to undefined if the target has no archive. */
-  async readCatalog(): Promise<Catalog | undefined> {
-    if (!(await this.place.list(CATALOG)).has(CATALOG)) return undefined;
-    return JSON.parse(textOf(await this.read(`${CATALOG}/${CATALOG}`))) as Catalog;
+  async exists(): Promise<boolean> {
+    return (await this.place.names(CATALOG)).has(CATALOG);
   }
 
-  writeCatalog(catalog: Catalog): Promise<void> {
-    return this.write(`${CATALOG}/${CATALOG}`, utf8(JSON.stringify(catalog)));
+  /** Resolves to undefined if the target has no archive. */
+  async readCatalog(): Promise<Catalog | undefined> {
+    return (await this.readTaggedCatalog())?.catalog;
+  }
+
+  async readTaggedCatalog(): Promise<TaggedCatalog | undefined> {
+    const found = await readIfListed(this.place, CATALOG_FILE).catch(explaining(CATALOG_FILE));
+    return found && { catalog: parseCatalog(textOf(unpack(CATALOG_FILE, found.bytes, found.tag))), tag: found.tag };
+  }
+
+  /** The tag and the result are those of `BackupPlace.writeIf`. */
+  writeCatalog(catalog: Catalog, tag: string | undefined): Promise<string | undefined> {
+    return this.place.writeIf(CATALOG_FILE, pack(CATALOG_FILE, utf8(JSON.stringify(catalog))), tag);
   }
 
   async readTables(list: string): Promise<ListedTable[]> {
@@ -83,24 +99,44 @@ export class ArchiveFiles {
   }
 
   write(name: string, content: Uint8Array): Promise<void> {
-    const packed = compressSync(bufferOf(content));
-    const header = Buffer.alloc(HEADER_BYTES, MAGIC);
-    header.writeUInt16BE(VERSION, 6);
-    header.writeUInt32BE(checksumOf(name, packed), 8);
-    return this.place.write(name, Buffer.concat([header, packed]));
+    return this.place.write(name, pack(name, content));
   }
 
   async read(name: string): Promise<Uint8Array> {
-    const what = `the file ${name} of the archive`;
-    const bytes = await this.place.read(name).then(bufferOf, (error: unknown) => {
-      throw new Error(`${what} cannot be read: ${messageOf(error)}`, { cause: error });
-    });
-    const packed = bytes.subarray(HEADER_BYTES);
-    const hasHeader = packed.length > 0 && bytes.toString('latin1', 0, 6) === MAGIC;
-    if (hasHeader && bytes.readUInt16BE(6) !== VERSION) throw new Error(`${what} was made by a newer release`);
-    if (!hasHeader || bytes.readUInt32BE(8) !== checksumOf(name, packed)) throw new Error(`${what} is damaged`);
-    return uncompressSync(packed);
+    return unpack(name, await this.place.read(name).catch(explaining(name)));
   }
+}
+
+/** Takes a damaged file for a missing one. Any other failure says nothing about the file. */
+export function ifDamaged(error: unknown): undefined {
+  if (error instanceof DamagedFile) return undefined;
+  throw error;
+}
+
+function explaining(name: string): (error: unknown) => never {
+  return (error) => {
+    const message = `the file ${name} of the archive cannot be read: ${messageOf(error)}`;
+    throw error instanceof DamagedFile ? new DamagedFile(message, error.tag) : new Error(message, { cause: error });
+  };
+}
+
+function pack(name: string, content: Uint8Array): Uint8Array {
+  const packed = compressSync(bufferOf(content));
+  const header = Buffer.alloc(HEADER_BYTES, MAGIC);
+  header.writeUInt16BE(VERSION, 6);
+  header.writeUInt32BE(checksumOf(name, packed), 8);
+  return Buffer.concat([header, packed]);
+}
+
+function unpack(name: string, stored: Uint8Array, tag?: string): Uint8Array {
+  const what = `the file ${name} of the archive`;
+  const bytes = bufferOf(stored);
+  const packed = bytes.subarray(HEADER_BYTES);
+  const hasHeader = packed.length > 0 && bytes.toString('latin1', 0, 6) === MAGIC;
+  if (hasHeader && bytes.readUInt16BE(6) !== VERSION) throw new Error(`${what} was made by a newer release`);
+  if (!hasHeader || bytes.readUInt32BE(8) !== checksumOf(name, packed))
+    throw new DamagedFile(`${what} is damaged`, tag);
+  return uncompressSync(packed);
 }
 
 function checksumOf(name: string, packed: Uint8Array): number {

@@ -11,8 +11,11 @@ export function archivePlace(target: BackupPlace, disk: Disk): BackupPlace {
   const place: BackupPlace = {
     name: target.name,
     list: (directory) => target.list(ARCHIVE_PREFIX + directory),
+    names: (directory) => target.names(ARCHIVE_PREFIX + directory),
     read: (name) => target.read(ARCHIVE_PREFIX + name),
     write: (name, bytes) => target.write(ARCHIVE_PREFIX + name, bytes),
+    readTagged: (name) => target.readTagged(ARCHIVE_PREFIX + name),
+    writeIf: (name, bytes, tag) => target.writeIf(ARCHIVE_PREFIX + name, bytes, tag),
     scratch(name) {
       const path = target.scratch(ARCHIVE_PREFIX + name);
       // The archiver outlives a copy that has failed.

@@ -5,18 +5,24 @@
 
 import { messageOf, monotonicMs, sleep } from '../../env/env.ts';
 import { CUT_MS } from '../../keyspace/rows/cut-mark.ts';
+import { maxOf } from '../../util/arrays.ts';
 import { addressIn } from '../address.ts';
 import { inTime, type Login } from '../ask-server.ts';
 import { NodeError } from '../backup/node-connection.ts';
 import { membersIn } from '../status/node-facts.ts';
-import type { ArchiverParts, ArchiveWriter } from './archive-writer.ts';
+import type { ArchiveWriter } from './archive-writer.ts';
+import type { ArchiverParts } from './archiver-parts.ts';
 import type { Catalog } from './catalog.ts';
-import { gapsOf } from './coverage.ts';
+import type { Checker } from './checker.ts';
+import { gapsOf, unreadReplicas } from './coverage.ts';
 import { Follower } from './follower.ts';
 import { cutText, gapText } from './show-archive.ts';
 
 const ROUND_MS = 1_000;
 const BASE_INTERVAL_MS = 86_400_000;
+
+/** After a signal, no round begins later than this. Kubernetes allows 30 seconds by default. */
+const STOP_MS = 20_000;
 
 /** A larger lag is reported. */
 const BEHIND_MS = 30_000;
@@ -27,6 +33,9 @@ const RECORD_INTERVAL_MS = 3_600_000;
 export interface ArchiverOptions {
   readonly parts: ArchiverParts;
   readonly writer: ArchiveWriter;
+  readonly checker: Checker;
+  /** The name under which the nodes know this process. */
+  readonly name: string;
   readonly login: Login;
   readonly keepMs: number | undefined;
   readonly rate: number;
@@ -43,25 +52,44 @@ export class Archiver {
   private hasMore = false;
   /** Pruning and copying exclude each other, so one commit without a copy lies between two renewed bases. */
   private couldPrune = false;
-  private isBehind = true;
+  private isBehind = false;
+  /** The last cut that an earlier archiver has stored. */
+  private readonly inheritedCut: number;
+  /** The first cut of the window that was announced last, until that window breaks off. */
+  private announcedCut: number | undefined = undefined;
+  /** The former members that have been tried, by identity. */
+  private readonly sought = new Set<string>();
+  /** The members and the number of placements at the last search for them. */
+  private soughtAmong = '';
+  private reports: Promise<unknown> = Promise.resolve();
   private recordedMs = 0;
   private rounds = 0;
 
   constructor(options: ArchiverOptions) {
     this.options = options;
+    this.inheritedCut = options.writer.catalog.newestCut;
   }
 
   /** Runs until the signal is aborted. Rejects if no node accepts this archiver, or another one has taken over. */
   async run(addresses: readonly string[]): Promise<void> {
-    const { parts, writer } = this.options;
+    const { parts, writer, checker } = this.options;
+    const { clock, timers } = parts.env;
     try {
+      await checker.check();
       this.follow(addresses);
       await this.begin();
-      while (!parts.signal.aborted) await this.round();
+      while (!parts.signal.aborted) {
+        const startMs = monotonicMs(clock);
+        await this.round(this.options.keepMs);
+        checker.beginIfDue();
+        void this.discover();
+        await sleep(timers, this.hasMore ? 0 : Math.max(0, startMs + ROUND_MS - monotonicMs(clock)));
+      }
+      await this.finish();
     } finally {
       for (const follower of this.followers.values()) follower.close();
       for (const { copying } of this.followers.values()) await copying;
-      await writer.removing;
+      await Promise.all([checker.checking, writer.sweeper.close()]);
     }
   }
 
@@ -80,21 +108,45 @@ export class Archiver {
     return [...this.followers.values()].some(({ copying }) => copying !== undefined);
   }
 
-  private async round(): Promise<void> {
-    const { parts, writer, keepMs } = this.options;
-    const { clock, timers } = parts.env;
-    const startMs = monotonicMs(clock);
+  private async round(keepMs: number | undefined): Promise<void> {
+    const { writer, checker } = this.options;
     this.rounds++;
     this.hasMore = false;
     await this.pullAll();
-    this.couldPrune = !this.isAnyCopying;
+    this.couldPrune = !this.isAnyCopying && checker.checking === undefined;
     this.report(await writer.commit(this.couldPrune ? keepMs : undefined));
-    void this.discover();
-    await sleep(timers, this.restMs(monotonicMs(clock) - startMs));
   }
 
-  private restMs(workedMs: number): number {
-    return this.hasMore ? 0 : Math.max(0, ROUND_MS - workedMs);
+  /** Archives what was written before the signal. That is in the cut after the newest mark, once all WAL is read. */
+  private async finish(): Promise<void> {
+    const { parts, writer } = this.options;
+    const { clock, timers } = parts.env;
+    const deadlineMs = monotonicMs(clock) + STOP_MS;
+    const hasTime = (): boolean => monotonicMs(clock) < deadlineMs;
+    const signalCut = Math.floor(clock.wallMs() / CUT_MS);
+    do await this.round(undefined);
+    while (this.hasMore && hasTime());
+    const wanted = 1 + maxOf(this.readCuts, signalCut);
+    const lastCut = (): number => writer.stored.catalog.windows.at(-1)?.to ?? 0;
+    const mayAdvance = (): boolean =>
+      [...this.pulls.keys()].some((each) => !this.problems.has(each)) || this.readCuts.some((cut) => cut < wanted);
+    while (lastCut() < wanted && mayAdvance() && hasTime()) {
+      await sleep(timers, CUT_MS);
+      await this.round(undefined);
+    }
+    await inTime(timers, ROUND_MS, () => this.reports).catch(() => undefined);
+    const reach =
+      lastCut() === 0 ? 'the archive cannot restore any moment' : `the archive ends at ${cutText(lastCut())}`;
+    parts.print(lastCut() < wanted ? `THE LAST WRITES ARE NOT ARCHIVED: ${reach}` : reach);
+  }
+
+  /** The last stored mark of each node that answers. */
+  private get readCuts(): number[] {
+    const nodes = new Set(this.answering.map(({ node }) => node));
+    const { tracks } = this.options.writer.stored.catalog;
+    return tracks.flatMap(({ node, position, mark }) =>
+      nodes.has(node) && position !== undefined ? (mark?.cut ?? 0) : [],
+    );
   }
 
   private async pullAll(): Promise<void> {
@@ -130,7 +182,20 @@ export class Archiver {
     const asked = answering[this.rounds % answering.length];
     if (asked === undefined || writer.catalog.cluster === '') return;
     const members = membersIn(await asked.connection.call('KV.MEMBERS').catch(() => ''), login.tls !== undefined);
-    if (members.length > 0 && !parts.signal.aborted) this.follow(members.map(({ address }) => address));
+    if (members.length === 0 || parts.signal.aborted) return;
+    this.follow([...members.map(({ address }) => address), ...this.formerMembers(members.map(({ id }) => id))]);
+  }
+
+  /** Returns the addresses of former members whose WAL the archive lacks, each only once. */
+  private formerMembers(members: readonly string[]): string[] {
+    const { catalog, settings } = this.options.writer;
+    const among = `${members.toSorted().join()} ${settings.placements.size}`;
+    if (among === this.soughtAmong) return [];
+    this.soughtAmong = among;
+    const unread = [...unreadReplicas(catalog, settings.placements)];
+    const former = unread.filter(([node]) => !members.includes(node) && !this.sought.has(node));
+    for (const [node] of former) this.sought.add(node);
+    return former.map(([, address]) => address);
   }
 
   /** A former member is followed for as long as it answers, since the archive may still lack a part of its WAL. */
@@ -151,20 +216,29 @@ export class Archiver {
 
   private report(stored: Catalog): void {
     const { env, print } = this.options.parts;
-    for (const follower of this.answering) follower.report(stored);
+    this.reports = Promise.all(this.answering.map((follower) => follower.report(stored)));
     const gaps = gapsOf(stored);
     for (const gap of gaps) if (!this.reportedGaps.has(gap.to)) print(gapText(gap));
     this.reportedGaps = new Set(gaps.map(({ to }) => to));
     const last = stored.windows.at(-1);
+    if (last?.to !== stored.newestCut) this.announcedCut = undefined;
     if (last === undefined) return;
     const lastMs = last.to * CUT_MS;
     const isBehind = env.clock.wallMs() - lastMs > BEHIND_MS;
     if (isBehind && !this.isBehind) print(`THE ARCHIVE IS BEHIND: nothing after ${cutText(last.to)} can be restored`);
-    if (!isBehind && this.isBehind) print(`archiving; every moment since ${cutText(last.from)} can be restored`);
     this.isBehind = isBehind;
+    if (isBehind) this.announcedCut = undefined;
+    else if (last.to === stored.newestCut && last.to > this.inheritedCut) this.announce(last.from, stored.horizon);
     if (lastMs - this.recordedMs < RECORD_INTERVAL_MS) return;
     this.recordedMs = lastMs;
     for (const { connection } of this.answering)
       connection.call('KV.BACKUP', 'DONE', String(lastMs)).catch(() => undefined);
+  }
+
+  /** A window that only pruning has shortened is not news. */
+  private announce(from: number, horizon: number): void {
+    if (this.announcedCut === undefined || from !== Math.max(this.announcedCut, horizon))
+      this.options.parts.print(`archiving; every moment since ${cutText(from)} can be restored`);
+    this.announcedCut = from;
   }
 }

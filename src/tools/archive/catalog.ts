@@ -27,6 +27,8 @@ export interface Base {
   readonly bytes: number;
   /** The track's `logBytes` when the base was taken. */
   readonly logBytes: number;
+  /** Set while the target lacks a file that the cuts after this one need (losses.ts). */
+  lastCut?: number | undefined;
 }
 
 /** An unbroken part of one node's WAL. */
@@ -62,10 +64,38 @@ export interface Catalog {
   tracks: Track[];
   /** The cuts that can be restored, in order. Between two of these ranges is a gap. */
   windows: CutRange[];
+  /** The end of the last window, unless the target has lost files. */
+  newestCut: number;
+  /** The settings whose file is lost. Their spans do not count. */
+  lostSettings: string[];
+  /** When the last check began, what it found, and when one last found a new loss. The times are in ms since 1970. */
+  check: { readonly atMs: number; readonly lostFiles: number; readonly lastLossMs: number };
 }
 
 export function newCatalog(id: number): Catalog {
-  return { id, cluster: '', nextTrack: 1, nextSegment: 1, writers: [], horizon: 0, tracks: [], windows: [] };
+  const unchecked = { newestCut: 0, lostSettings: [], check: { atMs: 0, lostFiles: 0, lastLossMs: 0 } };
+  return {
+    id,
+    cluster: '',
+    nextTrack: 1,
+    nextSegment: 1,
+    writers: [],
+    horizon: 0,
+    tracks: [],
+    windows: [],
+    ...unchecked,
+  };
+}
+
+/** Release 53a3ffc2 neither writes nor updates the fields of checks. */
+export function parseCatalog(json: string): Catalog {
+  const catalog = { ...newCatalog(0), ...(JSON.parse(json) as Partial<Catalog>) };
+  return { ...catalog, newestCut: Math.max(catalog.newestCut, catalog.windows.at(-1)?.to ?? 0) };
+}
+
+/** Returns the newest base from which this cut can be replayed. */
+export function baseAt({ bases }: Track, cut: number): Base | undefined {
+  return bases.findLast((base) => base.cut < cut && cut <= (base.lastCut ?? Infinity));
 }
 
 /** A mark completes the cuts since the previous one. The node may have lost writes in between, unless both are sound. */
@@ -82,11 +112,10 @@ export function addMark(track: Track, mark: NonNullable<Track['mark']>): void {
 export function prune(catalog: Catalog, horizon: number): boolean {
   const isOver = ({ mark, position }: Track): boolean =>
     mark === undefined ? position === undefined : mark.cut < horizon;
-  const oldBases = ({ bases }: Track): number =>
-    Math.max(
-      0,
-      bases.findLastIndex(({ cut }) => cut < horizon),
-    );
+  const oldBases = (track: Track): number => {
+    const kept = baseAt(track, horizon) ?? track.bases.findLast(({ cut }) => cut < horizon);
+    return kept === undefined ? 0 : track.bases.indexOf(kept);
+  };
   if (!catalog.tracks.some((track) => isOver(track) || oldBases(track) > 0)) return false;
   catalog.horizon = Math.max(catalog.horizon, horizon);
   for (const track of catalog.tracks.filter(isOver)) track.position = undefined;

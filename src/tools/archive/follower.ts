@@ -11,10 +11,12 @@ import { TableCopy } from '../backup/copy-tables.ts';
 import { NodeConnection, NodeError } from '../backup/node-connection.ts';
 import { tablesOf } from '../backup/taken-tables.ts';
 import { noProgress } from '../progress.ts';
-import type { ArchiverParts, ArchiveWriter } from './archive-writer.ts';
+import type { ArchiveWriter } from './archive-writer.ts';
+import type { ArchiverParts } from './archiver-parts.ts';
 import type { Base, Catalog, Track } from './catalog.ts';
+import type { Checker } from './checker.ts';
 import { gapsOf } from './coverage.ts';
-import { BrokenTrack, readPage, type WalCursor } from './wal-reader.ts';
+import { BrokenTrack, readPage } from './wal-reader.ts';
 
 /** This bounds the size of a segment. */
 const PAGES_PER_ROUND = 8;
@@ -25,11 +27,12 @@ const MAX_LOG_BYTES = 16 * 2 ** 30;
 
 const BASE_RETRY_MS = 10_000;
 
-const FIRST_RECORD: WalCursor = { position: { wal: 1, offset: 0, checksumAt: 0, checksum: 0 }, sequence: 1 };
-
 export interface FollowerOptions {
   readonly parts: ArchiverParts;
   readonly writer: ArchiveWriter;
+  readonly checker: Checker;
+  /** The name under which the nodes know this process. */
+  readonly name: string;
   readonly at: Address;
   readonly login: Login;
   /** Bytes a second for a base; 0: no limit. */
@@ -48,6 +51,8 @@ export class Follower {
   private readonly options: FollowerOptions;
   private readonly baseConnection: NodeConnection;
   private nextBaseMs = 0;
+  /** The time of the last check that the node has been told of. */
+  private reportedCheckMs = 0;
 
   constructor(options: FollowerOptions) {
     const { parts, at, login } = options;
@@ -65,12 +70,29 @@ export class Follower {
       return (await this.takeBaseIfDue(node)) || hasMore;
     } catch (error) {
       this.node = undefined;
+      this.reportedCheckMs = 0;
       throw error;
     }
   }
 
   /** Tells the node what has been stored. The next pull notices if it does not answer. */
-  report(stored: Catalog): void {
+  async report(stored: Catalog): Promise<void> {
+    await Promise.allSettled([this.reportCheck(stored), this.reportWindow(stored)]);
+  }
+
+  close(): void {
+    this.connection.close();
+    this.baseConnection.close();
+  }
+
+  /** A node of release 53a3ffc2 refuses this. */
+  private async reportCheck({ check: { atMs, lostFiles, lastLossMs } }: Catalog): Promise<void> {
+    if (atMs === this.reportedCheckMs) return;
+    this.reportedCheckMs = atMs;
+    await this.connection.readOnce(['KV.ARCHIVE', 'CHECKED', ...[atMs, lostFiles, lastLossMs].map(String)]);
+  }
+
+  private async reportWindow(stored: Catalog): Promise<void> {
     const track = openTrackOf(stored, this.node);
     // The position in a track that has ended since may lie beyond the beginning of the next.
     if (track?.position === undefined || track.id !== openTrackOf(this.options.writer.catalog, this.node)?.id) return;
@@ -78,12 +100,7 @@ export class Follower {
     const msOf = (cut = 0): number => cut * CUT_MS;
     const window = [msOf(stored.windows[0]?.from), msOf(stored.windows.at(-1)?.to), gaps.length, msOf(gaps.at(-1)?.to)];
     const numbers = [track.position.wal, track.position.checksumAt, ...window];
-    this.connection.readOnce(['KV.ARCHIVE', 'DONE', ...numbers.map(String)]).catch(() => undefined);
-  }
-
-  close(): void {
-    this.connection.close();
-    this.baseConnection.close();
+    await this.connection.readOnce(['KV.ARCHIVE', 'DONE', ...numbers.map(String)]);
   }
 
   private async greet(): Promise<string> {
@@ -94,19 +111,29 @@ export class Follower {
       if (!/unknown command/i.test(messageOf(error))) throw error;
       throw new NodeError(connection.address, 'it runs an older release without archives: upgrade it', true);
     })) as readonly [string, string];
-    const isKnown = catalog.tracks.some((track) => track.node === node);
+    const isKnown = (): boolean => catalog.tracks.some((track) => track.node === node);
     // A standalone server may become the first node of a cluster.
-    if (catalog.cluster === '' ? !isKnown && catalog.tracks.length > 0 : cluster !== catalog.cluster) {
+    if (catalog.cluster === '' ? !isKnown() && catalog.tracks.length > 0 : cluster !== catalog.cluster) {
       const why = `${writer.files.place.name} has the archive of another server or cluster: use a new target`;
       throw new NodeError(connection.address, why, true);
     }
-    const wasEmpty = (await connection.call('KV.ARCHIVE', 'START', String(catalog.id), writer.name)) === 1;
+    const wasEmpty = (await connection.call('KV.ARCHIVE', 'START', String(catalog.id), this.options.name)) === 1;
     catalog.cluster = cluster;
-    if (wasEmpty && !isKnown) {
-      const base = { cut: 0, wal: 1, sequence: 1, firstSegment: catalog.nextSegment, bytes: 0, logBytes: 0 };
-      writer.addTrack(node, connection.address, FIRST_RECORD).bases.push(base);
-    }
+    if (!wasEmpty) return node;
+    const [wal, sequence] = await this.origin();
+    if (isKnown()) return node;
+    const cursor = { position: { wal, offset: 0, checksumAt: 0, checksum: 0 }, sequence };
+    const base = { cut: 0, wal, sequence, firstSegment: catalog.nextSegment, bytes: 0, logBytes: 0 };
+    writer.addTrack(node, connection.address, cursor).bases.push(base);
     return node;
+  }
+
+  /** Returns the WAL before which the node had no data, and its first sequence. The first WAL is always such a one. */
+  private async origin(): Promise<readonly [number, number]> {
+    return (await this.connection.call('KV.ARCHIVE', 'ORIGIN').catch((error: unknown) => {
+      if (/unknown subcommand|NOPERM/i.test(messageOf(error))) return [1, 1];
+      throw error;
+    })) as readonly [number, number];
   }
 
   private async read(track: Track): Promise<boolean> {
@@ -131,10 +158,13 @@ export class Follower {
   }
 
   private isBaseDue(track: Track | undefined): boolean {
-    const { clock } = this.options.parts.env;
-    if (this.copying !== undefined || monotonicMs(clock) < this.nextBaseMs) return false;
+    const { parts, writer } = this.options;
+    const { clock } = parts.env;
+    if (parts.signal.aborted || this.copying !== undefined || monotonicMs(clock) < this.nextBaseMs) return false;
     const last = track?.bases.at(-1);
     if (track === undefined || last === undefined) return true;
+    // The mark of a base repeats the settings.
+    if (last.lastCut !== undefined || writer.catalog.lostSettings.includes(track.mark?.settings ?? '')) return true;
     const isOld =
       clock.wallMs() - (last.cut || (track.spans[0]?.from ?? Infinity)) * CUT_MS > this.options.baseIntervalMs;
     const isLong = track.logBytes - last.logBytes > Math.min(MAX_LOG_BYTES, Math.max(MIN_LOG_BYTES, last.bytes));
@@ -176,14 +206,14 @@ export class Follower {
     const taken = { connection: this.baseConnection, name };
     const keeping = keepAll([taken], env.timers);
     try {
-      await writer.tablesRemoved;
+      await writer.sweeper.tablesRemoved;
       const copy = new TableCopy({ ...env, print, progress: noProgress, rate }, writer.files.place);
       const [copied] = await copy.run([await tablesOf(taken)]);
       if (copied === undefined) throw new Error(`${track.address} has not sent all its SSTables`);
-      const list = `${track.id}-${base.wal}`;
+      const list = `${track.id}-${base.wal}-${writer.name}`;
       await writer.files.writeTables(list, copied.tables);
       const bytes = sum(copied.tables.map((table) => table.bytes));
-      track.bases.push({ ...base, list, bytes });
+      await this.options.checker.admit(track, { ...base, list, bytes });
       print(`base of ${track.address}: ${bytesText(bytes)}, ${bytesText(copy.sentBytes)} sent`);
     } finally {
       keeping.cancel();

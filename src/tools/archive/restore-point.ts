@@ -9,16 +9,17 @@ import type { RestoreParts } from '../backup/restore-parts.ts';
 import { counted } from '../tool.ts';
 import { type ArchiveFiles, SETTINGS } from './archive-files.ts';
 import type { Catalog } from './catalog.ts';
+import { checkedCatalog } from './checked-catalog.ts';
 import { gapsOf, placementOf, type Share, sharesAt } from './coverage.ts';
 import { Replay } from './replay.ts';
-import { cutText, gapText } from './show-archive.ts';
+import { cutText, gapText, lossText } from './show-archive.ts';
 
 /** The memtables of all nodes share this much memory, within the bounds for one. */
 const REPLAY_BYTES = 512 << 20;
 const MIN_MEMTABLE_BYTES = 8 << 20;
 const MAX_MEMTABLE_BYTES = 64 << 20;
 
-/** A time in ms since 1970, or the last one that can be restored. */
+/** A time in ms since 1970, or the last one that was archived. */
 export type RestoreTime = number | 'latest';
 
 /** The list refers to files in `directory`, which the caller removes. Rejects with an error for the operator. */
@@ -28,9 +29,8 @@ export async function restorePoint(
   directory: string,
   { env, print }: RestoreParts,
 ): Promise<{ name: string; list: BackupList }> {
-  const catalog = await files.readCatalog();
-  if (catalog === undefined)
-    throw new Error(`there is no archive in ${files.place.name}: --at needs kvorum backup --continuous`);
+  const { catalog, lost } = await checkedCatalog(files);
+  if (lost.size > 0) print(lossText(lost));
   const cut = cutAt(catalog, time);
   const shares = sharesAt(catalog, cut);
   print(`the archive at ${cutText(cut)}, ${counted(shares.length, 'node')}`);
@@ -72,7 +72,8 @@ export async function restorePoint(
 function cutAt(catalog: Catalog, time: RestoreTime): number {
   const [first, last] = [catalog.windows[0], catalog.windows.at(-1)];
   if (first === undefined || last === undefined) throw new Error('the archive cannot restore any moment yet');
-  const cut = time === 'latest' ? last.to : Math.ceil(time / CUT_MS);
+  // A loss must not silently turn `latest` into an earlier moment.
+  const cut = time === 'latest' ? catalog.newestCut : Math.ceil(time / CUT_MS);
   if (cut < first.from || cut > last.to)
     throw new Error(
       `${cutText(cut)} is not in the archive, which reaches from ${cutText(first.from)} to ${cutText(last.to)}`,
@@ -89,13 +90,23 @@ async function replayLog(
   nodes: readonly (Share & { readonly replay: Replay })[],
 ): Promise<void> {
   const open = new Map(nodes.map((node) => [node.track.id, node]));
-  const first = minOf(nodes.map(({ base }) => base.firstSegment));
-  for await (const pieces of files.segments(catalog, first, maxOf(nodes.map(({ track }) => track.endSegment)))) {
-    for (const piece of pieces) {
-      if (piece.cut >= cut) open.delete(piece.track);
-      const node = open.get(piece.track);
-      if (node !== undefined && piece.wal >= node.base.wal) node.replay.add(piece.records);
+  // The segments between the end of one node's log and the base of the next are not needed, and may be lost.
+  const needs = (number: number): boolean => [...open.values()].some(({ base }) => base.firstSegment <= number);
+  const closeBefore = (number: number): void => {
+    for (const { track, base } of open.values())
+      if (track.endSegment <= Math.max(number, base.firstSegment)) open.delete(track.id);
+  };
+  closeBefore(0);
+  while (open.size > 0) {
+    let number = minOf([...open.values()].map(({ base }) => base.firstSegment));
+    for await (const pieces of files.segments(catalog, number, maxOf(nodes.map(({ track }) => track.endSegment)))) {
+      for (const piece of pieces) {
+        if (piece.cut >= cut) open.delete(piece.track);
+        const node = open.get(piece.track);
+        if (node !== undefined && piece.wal >= node.base.wal) node.replay.add(piece.records);
+      }
+      closeBefore(++number);
+      if (!needs(number)) break;
     }
-    if (open.size === 0) return;
   }
 }

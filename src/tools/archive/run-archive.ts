@@ -4,11 +4,18 @@ import { messageOf } from '../../env/env.ts';
 import { addressIn } from '../address.ts';
 import { firstToAnswer } from '../backup/cluster-backup.ts';
 import { NodeConnection } from '../backup/node-connection.ts';
-import { type ClusterToolParts, type ClusterWords, inPlace } from '../backup/run-cluster-backup.ts';
+import { inPlace } from '../backup/open-place.ts';
+import type { ClusterToolParts, ClusterWords } from '../backup/run-cluster-backup.ts';
 import { counted } from '../tool.ts';
 import { ArchiveFiles } from './archive-files.ts';
-import { type ArchiverParts, ArchiveWriter } from './archive-writer.ts';
+import { ArchiveWriter } from './archive-writer.ts';
+import type { ArchiverParts } from './archiver-parts.ts';
 import { Archiver } from './archiver.ts';
+import { Checker } from './checker.ts';
+import { CatalogChanged, StoredCatalog } from './stored-catalog.ts';
+
+/** The last commit of the previous archiver may arrive after this one has read the catalog. */
+const MAX_OPENS = 3;
 
 export interface ArchiveWords extends ClusterWords {
   readonly target: string;
@@ -19,9 +26,19 @@ export interface ArchiveWords extends ClusterWords {
 
 export async function runArchiver(words: ArchiveWords, parts: ClusterToolParts & ArchiverParts): Promise<void> {
   const addresses = await addressesOf(words, parts);
-  await inPlace(words.target, parts, 'archive', async (place) => {
-    const writer = await ArchiveWriter.open(parts, new ArchiveFiles(place, parts.disk));
-    await new Archiver({ ...words, parts, writer }).run(addresses);
+  const name = Buffer.from(parts.env.random.bytes(4)).toString('hex');
+  await inPlace(words.target, parts, 'archive', async ({ place, readers, confirmKeyring }) => {
+    const files = new ArchiveFiles(place, parts.disk);
+    for (let opens = 1; ; opens++) {
+      try {
+        const writer = new ArchiveWriter(parts, files, await StoredCatalog.open(files, parts.env.random), readers);
+        const checker = new Checker(parts, writer, confirmKeyring);
+        await new Archiver({ ...words, parts, writer, checker, name }).run(addresses);
+        return;
+      } catch (error) {
+        if (!(error instanceof CatalogChanged && error.mayReopen) || opens === MAX_OPENS) throw error;
+      }
+    }
   });
   parts.print('the nodes retain their WAL until the archiver is back, or until kvorum backup --stop');
 }

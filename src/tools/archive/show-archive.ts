@@ -7,6 +7,7 @@ import { damagedTables } from '../backup/show-backups.ts';
 import { counted, type ToolParts } from '../tool.ts';
 import { type ArchiveFiles, segmentName, SETTINGS } from './archive-files.ts';
 import { type Catalog, type CutRange, firstSegmentOf, listNamesOf, settingsNamesOf } from './catalog.ts';
+import type { CheckedCatalog } from './checked-catalog.ts';
 import { gapsOf } from './coverage.ts';
 
 /** Such as `2030-01-31 03:00:00.4Z`, which `--at` reads back. */
@@ -18,13 +19,20 @@ export function gapText({ from, to }: CutRange): string {
   return `GAP IN THE ARCHIVE: no moment between ${cutText(from)} and ${cutText(to)} can be restored`;
 }
 
-export function archiveLines(catalog: Catalog, nowMs: number): string[] {
+export function lossText(lost: ReadonlySet<string>): string {
+  const [first] = lost;
+  return `THE ARCHIVE HAS LOST FILES: ${first}${lost.size > 1 ? ` and ${counted(lost.size - 1, 'other')}` : ''}`;
+}
+
+export function archiveLines({ catalog, lost }: CheckedCatalog, nowMs: number): string[] {
+  const losses = lost.size === 0 ? [] : [lossText(lost)];
   const [first, last] = [catalog.windows[0], catalog.windows.at(-1)];
-  if (first === undefined || last === undefined) return ['archive: no moment can be restored yet'];
+  if (first === undefined || last === undefined) return ['archive: no moment can be restored yet', ...losses];
   const lag = (Math.max(0, nowMs - last.to * CUT_MS) / 1000).toFixed(1);
   return [
     `archive: from ${cutText(first.from)} to ${cutText(last.to)}, ${lag} s behind`,
     ...gapsOf(catalog).map(gapText),
+    ...losses,
   ];
 }
 

@@ -1,10 +1,10 @@
 /** Backups of a cluster in a bucket. A table passes through a file on this machine, where it is checked. */
 
 import type { Disk } from '../../env/env.ts';
-import type { BackupPlace, FilePart } from './place.ts';
+import type { BackupPlace, FilePart, Tagged } from './place.ts';
 
 /** A folder of a store of objects that speaks S3. Each call tries again while the store is unreachable, for a while. */
-export interface Bucket {
+export interface Bucket extends Pick<BackupPlace, 'readTagged' | 'writeIf'> {
   /** The objects whose names begin with `prefix`, by the rest of their names, with their sizes. */
   list(prefix: string): Promise<ReadonlyMap<string, number>>;
   read(name: string): Promise<Uint8Array>;
@@ -36,12 +36,24 @@ export class BucketPlace implements BackupPlace {
     return this.bucket.list(`${directory}/`);
   }
 
+  async names(directory: string): Promise<ReadonlySet<string>> {
+    return new Set((await this.list(directory)).keys());
+  }
+
   read(name: string): Promise<Uint8Array> {
     return this.bucket.read(name);
   }
 
   write(name: string, bytes: Uint8Array): Promise<void> {
     return this.bucket.write(name, bytes);
+  }
+
+  readTagged(name: string): Promise<Tagged | undefined> {
+    return this.bucket.readTagged(name);
+  }
+
+  writeIf(name: string, bytes: Uint8Array, tag: string | undefined): Promise<string | undefined> {
+    return this.bucket.writeIf(name, bytes, tag);
   }
 
   scratch(name: string): string {

@@ -19,6 +19,7 @@ import { type BackupList, backupNamesIn, bytesOfList, listFile, newBackupName, w
 import { type CopiedNode, TableCopy } from './copy-tables.ts';
 import { letGo, type Taken, takeMoment } from './moment.ts';
 import { type ConnectionParts, NodeError, NodeConnection } from './node-connection.ts';
+import type { OpenPlace } from './open-place.ts';
 import { type BackupPlace, TABLES } from './place.ts';
 import { keepNewest } from './retention.ts';
 import { slotsText, unsureSlots } from './slot-cover.ts';
@@ -41,12 +42,11 @@ export interface ClusterBackupParts extends ToolParts {
   readonly clock: Clock;
 }
 
-export interface ClusterBackupOptions {
+export interface ClusterBackupOptions extends OpenPlace {
   readonly parts: ClusterBackupParts;
   /** Nodes of the cluster: the first one that answers names the others. */
   readonly at: readonly Address[];
   readonly login: Login;
-  readonly place: BackupPlace;
   /** Older backups than so many are removed, if any. */
   readonly keep: number | undefined;
   /** Whether a backup is made that may lack the newest writes of some slots, or damaged keys. */
@@ -104,11 +104,12 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<void
     }
     const list = listOf({ copied, topology: topologyBytes(nodes), moment, sentBytes: copy.sentBytes, unsure });
     const name = newBackupName(moment.atMs, await backupNamesIn(place));
+    await options.confirmKeyring();
     await writeList(place, name, list);
     await refuseWhatWasRemoved(place, name, list);
     parts.print(`backup ${name} in ${place.name}: ${bytesText(bytesOfList(list))}, ${bytesText(copy.sentBytes)} sent`);
     if (unsure.length === 0) await tellAll(connections, moment.atMs, parts.print);
-    if (options.keep !== undefined) await keepNewest(place, options.keep, parts.print);
+    if (options.keep !== undefined) await keepNewest(options, options.keep, parts.print);
   } finally {
     keeping?.cancel();
     for (const connection of connections) connection.close();

@@ -6,9 +6,9 @@
  * been authenticated.
  */
 
-import type { Disk, DiskFile, Random } from '../../env/env.ts';
+import { type Disk, type DiskFile, messageOf, type Random } from '../../env/env.ts';
 import { must } from '../../util/assert.ts';
-import type { BackupPlace, FilePart } from './place.ts';
+import { type BackupPlace, DamagedFile, type FilePart, type Tagged } from './place.ts';
 import { CHUNK_BYTES, contentBytesOf, HEADER_BYTES, seal, SealedFile, unseal } from './sealed-file.ts';
 
 export function encryptedDirectory(directory: string): string {
@@ -46,14 +46,25 @@ export class EncryptedPlace implements BackupPlace {
     return new Map([...stored].map(([name, bytes]) => [name, contentBytesOf(bytes)]));
   }
 
+  names(directory: string): Promise<ReadonlySet<string>> {
+    return this.options.inner.names(encryptedDirectory(directory));
+  }
+
   async read(name: string): Promise<Uint8Array> {
-    const { inner, dataKeys } = this.options;
-    return unseal(storedName(name), dataKeys, await inner.read(storedName(name)));
+    return this.unsealed(name, await this.options.inner.read(storedName(name)));
   }
 
   write(name: string, bytes: Uint8Array): Promise<void> {
-    const { inner, random } = this.options;
-    return inner.write(storedName(name), seal(storedName(name), this.newestKey, bytes, random));
+    return this.options.inner.write(storedName(name), this.sealed(name, bytes));
+  }
+
+  async readTagged(name: string): Promise<Tagged | undefined> {
+    const found = await this.options.inner.readTagged(storedName(name));
+    return found && { ...found, bytes: this.unsealed(name, found.bytes, found.tag) };
+  }
+
+  writeIf(name: string, bytes: Uint8Array, tag: string | undefined): Promise<string | undefined> {
+    return this.options.inner.writeIf(storedName(name), this.sealed(name, bytes), tag);
   }
 
   scratch(name: string): string {
@@ -114,6 +125,18 @@ export class EncryptedPlace implements BackupPlace {
     const { disk, directory } = this.options;
     for (const name of disk.list(directory)) disk.unlink(`${directory}/${name}`);
     disk.removeDirectory(directory);
+  }
+
+  private sealed(name: string, bytes: Uint8Array): Uint8Array {
+    return seal(storedName(name), this.newestKey, bytes, this.options.random);
+  }
+
+  private unsealed(name: string, bytes: Uint8Array, tag?: string): Uint8Array {
+    try {
+      return unseal(storedName(name), this.options.dataKeys, bytes);
+    } catch (error) {
+      throw new DamagedFile(messageOf(error), tag);
+    }
   }
 
   private async fetchFromWhole(stored: string, scratch: string, part: FilePart | undefined): Promise<void> {

@@ -16,14 +16,9 @@ import { addressIn } from '../address.ts';
 import { counted } from '../tool.ts';
 import { refuseMissingTables } from './backup-list.ts';
 import { firstToAnswer } from './cluster-backup.ts';
+import { temporaryDirectory } from './open-place.ts';
 import { ClusterRestore } from './restore-cluster.ts';
-import {
-  type BackupChoice,
-  type ClusterToolParts,
-  type ClusterWords,
-  inBackup,
-  temporaryDirectory,
-} from './run-cluster-backup.ts';
+import { type BackupChoice, type ClusterToolParts, type ClusterWords, inBackup } from './run-cluster-backup.ts';
 
 export interface KeyRestoreWords extends ClusterWords {
   readonly source: string;

@@ -4,7 +4,7 @@
  *
  * ```
  * PLAN ─▶ PAUSE, CLUSTER MEET for each new node ─▶ APPLY ─▶ RESUME ─▶ STATUS until idle
- *      ─▶ LEAVE until no write is pending, CLUSTER FORGET for each old node
+ *      ─▶ LEAVE until no write is pending, INFO until its WAL is archived, CLUSTER FORGET for each old node
  * ```
  */
 
@@ -92,6 +92,7 @@ export async function changeCluster(request: ClusterRequest, parts: StatusParts)
     for (const node of removed) {
       const contact = node.isSelf && node.shards === 1 ? request.via : node.contact;
       const takesMore = await untilDelivered(cluster, node, contact, parts);
+      await untilArchived(cluster, node, contact, parts);
       await forget(cluster, node);
       if (!takesMore) continue;
       await untilDelivered(cluster, node, contact, parts);
@@ -231,6 +232,26 @@ async function untilDelivered(
     if (keys === 0) return takesMore;
     if (!isWaiting) parts.print(`waiting for ${address} to deliver its pending writes to ${counted(keys, 'key')}`);
     await sleep(parts.timers, POLL_MS);
+  }
+}
+
+/** The operator will discard the node's directory, with the WAL that it retains for an archiver that is behind. */
+async function untilArchived(
+  cluster: ClusterClient,
+  { id, address }: ClusterMember,
+  contact: string,
+  { clock, timers, print }: StatusParts,
+): Promise<void> {
+  const startMs = monotonicMs(clock);
+  for (let isWaiting = false; ; isWaiting = true) {
+    const waitedMs = monotonicMs(clock) - startMs;
+    const lagMs = await cluster.archiveLagMs(id, contact);
+    if (lagMs === undefined && isWaiting)
+      throw new Error(`${address} has WAL that is not archived, and no longer answers: start it again`);
+    if ((lagMs ?? 0) <= waitedMs) return;
+    const advice = 'if no archiver is running, start it, or run kvorum backup --stop';
+    if (!isWaiting) print(`waiting until the WAL of ${address} is archived; ${advice}`);
+    await sleep(timers, POLL_MS);
   }
 }
 

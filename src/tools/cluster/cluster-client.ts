@@ -101,6 +101,19 @@ export class ClusterClient {
     }
   }
 
+  /**
+   * Returns how far the archive is behind the WAL of the member with this id: 0 if it has no archive, or this user may
+   * not ask. Returns undefined if the member does not answer at the address.
+   */
+  async archiveLagMs(id: string, address: string): Promise<number | undefined> {
+    try {
+      if (String(await this.callAt(address, ['CLUSTER', 'MYID'])) !== id) return undefined;
+      return 1000 * numberIn(fieldsIn(await this.callAt(address, ['INFO', 'archive'])), 'archive_node_lag_seconds');
+    } catch (error) {
+      return error instanceof RemoteError ? 0 : undefined;
+    }
+  }
+
   /** Requires: the command may be repeated. Rejects with a `RemoteError` if a member refuses it. */
   async call(words: readonly string[]): Promise<Answer> {
     const { clock, timers } = this.parts;

@@ -6,6 +6,9 @@ import { type NodeFacts, numberIn } from './node-facts.ts';
 
 const BEHIND_SECONDS = 60;
 
+/** Even the largest archive is checked once an hour. */
+const UNCHECKED_SECONDS = 7_200;
+
 /** A gap cannot be mended, so it counts as a problem only while it is new. */
 const NEW_GAP_MS = 86_400_000;
 
@@ -37,6 +40,13 @@ export function ofArchive(nodes: readonly Facts[], nowMs: number): Finding[] {
     const what = `the archive has ${counted(field('gaps'), 'gap')}; the last ended at ${time('last_gap_time')}`;
     found.push(report(what, 'kvorum backup list TARGET shows the moments that cannot be restored'));
   }
+  if (field('lost_files') > 0) {
+    const report = nowMs - 1000 * field('last_loss_time') < NEW_GAP_MS ? problem : notice;
+    const what = `the target of the archive has lost ${counted(field('lost_files'), 'file')}`;
+    found.push(report(what, 'find out what removes them; kvorum backup list TARGET shows what can still be restored'));
+  }
+  if (field('last_check_time') > 0 && field('last_time') - field('last_check_time') > UNCHECKED_SECONDS)
+    found.push(problem(`the archiver has failed to check its files since ${time('last_check_time')}`, look));
   if (field('last_time') > 0) {
     const what = `the archive reaches from ${time('first_time')} to ${time('last_time')}, ${lag}`;
     found.push(notice(what, 'kvorum restore TARGET --at TIME restores a moment'));

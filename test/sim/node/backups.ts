@@ -1,6 +1,8 @@
 /** Runs `kvorum backup --cluster` and `kvorum restore` on a simulated machine of the operator, and starts a node there. */
 
 import { FileManifest } from '../../../src/engine/manifest/file.ts';
+import type { Env } from '../../../src/env/env.ts';
+import type { Bucket } from '../../../src/tools/backup/bucket-place.ts';
 import {
   type ClusterToolParts,
   type ClusterWords,
@@ -17,7 +19,7 @@ import type { MemoryBucket } from './memory-bucket.ts';
 /** Above the indexes of a cluster's machines. */
 export const FIRST_INDEX = 100;
 
-function clusterOf(member: string): ClusterWords {
+export function clusterOf(member: string): ClusterWords {
   return { at: [{ host: member, port: CLIENT_PORT }], login: { user: '', password: '' } };
 }
 
@@ -59,26 +61,38 @@ export class Backups {
   }
 
   private async onNewMachine(run: (parts: ClusterToolParts, target: string) => Promise<void>): Promise<Machine> {
-    const index = FIRST_INDEX + this.count++;
-    const setting = { nodes: 1, replicas: 1, appendfsync: 'everysec', requestTimeoutMs: 0, copyThreshold: 0 };
-    const args = argumentsOf({ ...setting, index, seeds: [] });
-    const machine = new Machine(this.world, { name: machineName(index), args });
-    await machine.runTool(async (env) => {
-      const { disk } = env;
-      const parts: ClusterToolParts = {
-        env,
-        disk,
-        openManifest: (directory) => FileManifest.open(disk, directory),
-        print: (line) => this.world.note(`backup: ${line}`),
-        progress: noProgress,
-        lock: () => Promise.resolve({ release: () => {} }),
-        openBucket: () => must(this.bucket, 'there is a bucket').open(disk),
-        temporary: '/tmp',
-        isTerminal: false,
-        encryptionKey: this.encryptionKey,
-      };
-      await run(parts, this.bucket === undefined ? '/backups' : 's3://backups');
+    const { world, bucket, encryptionKey } = this;
+    const machine = operatorMachine(world, this.count++);
+    const print = (line: string): void => world.note(`backup: ${line}`);
+    await machine.runTool((env) => {
+      const open = (): Bucket => must(bucket, 'there is a bucket').open(env.disk);
+      return run(toolPartsOf(env, { print, encryptionKey, open }), bucket === undefined ? '/backups' : 's3://backups');
     });
     return machine;
   }
+}
+
+/** Returns a machine for a tool. Started afterwards, it is a standalone server on what the tool has restored. */
+export function operatorMachine(world: MachineWorld, number: number): Machine {
+  const index = FIRST_INDEX + number;
+  const setting = { nodes: 1, replicas: 1, appendfsync: 'everysec', requestTimeoutMs: 0, copyThreshold: 0 };
+  return new Machine(world, { name: machineName(index), args: argumentsOf({ ...setting, index, seeds: [] }) });
+}
+
+export function toolPartsOf(
+  env: Env,
+  { open, ...given }: Pick<ClusterToolParts, 'print' | 'encryptionKey'> & { readonly open: () => Bucket },
+): ClusterToolParts {
+  const { disk } = env;
+  return {
+    ...given,
+    env,
+    disk,
+    openManifest: (directory) => FileManifest.open(disk, directory),
+    progress: noProgress,
+    lock: () => Promise.resolve({ release: () => {} }),
+    openBucket: () => Promise.resolve(open()),
+    temporary: '/tmp',
+    isTerminal: false,
+  };
 }

@@ -262,9 +262,15 @@ export class Machine {
 
   /** Runs a tool on this machine. Requires: the process is down. */
   async runTool(tool: (env: Env) => Promise<void>): Promise<void> {
-    const life = this.world.loop.life();
+    const life = (this.life = this.world.loop.life());
     if (!this.host.hasPower) this.world.network.powerOn(this.host);
     await tool(this.env(life)).finally(() => life.kill());
+  }
+
+  /** The promise of `runTool` then never settles. */
+  killTool(): void {
+    this.life.kill();
+    this.world.network.processDied(this.host);
   }
 
   /** Nothing goes wrong with the disk any more. */

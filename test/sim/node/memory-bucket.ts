@@ -1,24 +1,40 @@
 /** A bucket in memory, which counts what is transferred. */
 
+import { createHash } from 'node:crypto';
 import type { Disk } from '../../../src/env/env.ts';
 import type { Bucket } from '../../../src/tools/backup/bucket-place.ts';
+import type { Tagged } from '../../../src/tools/backup/place.ts';
 import { must } from '../../../src/util/assert.ts';
 
 export class MemoryBucket {
   uploadedBytes = 0;
   /** The size of each download. */
   readonly downloads: number[] = [];
-  private readonly objects = new Map<string, Uint8Array>();
+  readonly objects: Map<string, Uint8Array>;
+
+  constructor(objects?: ReadonlyMap<string, Uint8Array>) {
+    this.objects = new Map(objects);
+  }
 
   /** The bucket as a tool with this disk sees it. */
   open(disk: Disk): Bucket {
     const { objects } = this;
+    const tagged = (name: string): Tagged | undefined => {
+      const bytes = objects.get(name);
+      return bytes && { bytes, tag: createHash('sha1').update(bytes).digest('hex') };
+    };
     return {
+      readTagged: (name) => Promise.resolve(tagged(name)),
+      writeIf(name, bytes, tag) {
+        if (tagged(name)?.tag !== tag) return Promise.resolve(undefined);
+        objects.set(name, bytes);
+        return Promise.resolve(tagged(name)?.tag);
+      },
       list(prefix) {
         const listed = [...objects].filter(([name]) => name.startsWith(prefix));
         return Promise.resolve(new Map(listed.map(([name, { length }]) => [name.slice(prefix.length), length])));
       },
-      read: (name) => Promise.resolve(must(objects.get(name), 'the object exists')),
+      read: (name) => Promise.resolve(objects.get(name)).then((bytes) => must(bytes, 'the object exists')),
       write: (name, bytes) => Promise.resolve(void objects.set(name, bytes)),
       remove: (name) => Promise.resolve(void objects.delete(name)),
       upload: async (name, path) => {

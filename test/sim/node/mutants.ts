@@ -221,7 +221,7 @@ export const mutants = {
   forgetsCeiling: {
     why: 'the ceiling of the clock is not made durable: the next life gives stamps that were given',
     file: 'kernel/identity.js',
-    find: "persist: (stamp) => values.setValue(CLOCK_CEILING, Buffer.from(String(stamp), 'latin1')),",
+    find: 'persist: (stamp) => values.setValue(CLOCK_CEILING, utf8(SIGN + stamp)),',
     replace: 'persist: () => Promise.resolve(),',
     nodes: 1,
     swarm: {},
