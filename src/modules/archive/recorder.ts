@@ -203,6 +203,8 @@ export class Recorder {
     if (!this.hasReadClock) this.readClock();
     const { engine, cluster } = this.kernel;
     const topology = cluster?.keeper.topology;
+    // A standalone server that is becoming a cluster serves nobody. A mark would be unsound, and cause a gap.
+    if (cluster !== undefined && topology === undefined && !this.registration.wasEmpty) return;
     const hasSettings = this.hasNewSettings || topology !== this.markedTopology;
     if (this.cut === this.markedCut && !hasSettings) return;
     const { cut, isSound, registration } = this;

@@ -19,9 +19,10 @@ export async function keepNewest(
   const names = await backupNamesIn(place);
   const pins = await readers.pins();
   const firstPinned = names.findIndex((name) => pins.some(({ subject }) => subject === name));
+  const hasPinAmong = (oldest: number): boolean => firstPinned >= 0 && firstPinned < oldest;
   const used = new Set<string>();
   let left = names.length;
-  for (let whole = 0; left > 0 && (whole < keep || (firstPinned >= 0 && left > firstPinned)); left--) {
+  for (let whole = 0; left > 0 && (whole < keep || hasPinAmong(left)); left--) {
     if (whole >= keep) print(`backup ${names[left - 1]} stays for now, because a restore or verification is running`);
     const { nodes, unsureSlots } = await readList(place, names[left - 1] as string);
     for (const { tables } of nodes) for (const { file } of tables) used.add(file);
