@@ -15,9 +15,9 @@ export class ArchiverProcess {
   private readonly port: number;
   private readonly ended: Promise<unknown>;
 
-  constructor({ address, port }: ServerProcess, words: readonly string[]) {
+  constructor({ address, port }: ServerProcess, words: readonly string[], main = KVORUM_MAIN) {
     this.port = port;
-    this.child = spawn(process.execPath, [KVORUM_MAIN, 'backup', '--continuous', '--server', address, ...words]);
+    this.child = spawn(process.execPath, [main, 'backup', '--continuous', '--server', address, ...words]);
     for (const stream of [this.child.stdout, this.child.stderr])
       stream?.on('data', (chunk: Buffer) => (this.output += chunk.toString()));
     this.ended = once(this.child, 'close');
