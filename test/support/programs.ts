@@ -38,6 +38,9 @@ const PROBES = {
   debhelper: { command: ['dpkg', '--status', 'debhelper'], debianPackage: 'debhelper', isForSuites: true },
   systemd: { command: ['systemd-analyze', '--version'], debianPackage: 'systemd', isForSuites: true },
   helm: { command: ['helm', 'version'], isForSuites: true },
+  /** Stores that speak S3, from conda-forge's packages rclone and seaweedfs. Debian's rclone cannot serve it. */
+  rclone: { command: ['rclone', 'serve', '--help'], output: /^ +s3 /m, isForSuites: true },
+  weed: { command: ['weed', 'version'], isForSuites: true },
   'docker-compose': { command: ['docker-compose', 'version'], debianPackage: 'docker-compose', isForSuites: true },
   /** They also need root. */
   'network namespaces': {
