@@ -97,6 +97,12 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     lane: 'simulated',
     runs: ['--seeds 5'],
   }),
+  'sim:archive': program({
+    about: 'the archive on a simulated store that delays, and loses replies and files',
+    path: 'test/sim/archive/main',
+    lane: 'simulated',
+    runs: ['--seed 5 --seeds 40'],
+  }),
   'sim:links': program({
     about: 'simulated linked centres',
     path: 'test/sim/link/main',
@@ -253,6 +259,10 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     steps: () => [programStep('alone', 'test/nemesis/restore'), programStep('real', 'test/nemesis/restore-pairings')],
   },
   shards: { about: 'machines with shards', steps: () => [programStep('alone', 'test/shards/suite')] },
+  stores: {
+    about: 'backups in rclone and SeaweedFS',
+    steps: () => [{ ...testStep('test/stores/stores'), needs: ['rclone', 'weed'] }],
+  },
   'search-clients': {
     about: 'libraries that need JSON and search, on three nodes; it installs them',
     steps: () => [
