@@ -14,6 +14,7 @@ import { ACL_DEFAULT, aclDefaultIn, inferAclDefault } from '../keyspace/rows/acl
 import { Features } from '../keyspace/rows/features.ts';
 import { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
 import { Keyspace } from '../keyspace/rows/keyspace.ts';
+import { removeRowsWithLostValues } from '../keyspace/rows/lost-values.ts';
 import { recountRows, RECOUNT } from '../keyspace/rows/recount.ts';
 import { rowFilterState } from '../keyspace/rows/row-filter-state.ts';
 import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
@@ -113,9 +114,10 @@ export async function loadKeyspace({ engine, state, keyspace }: NodeStorage, log
   await mending(engine, log, async () => {
     const loss = 'unless other replicas have them, keys are missing or may have older values';
     log.warn(`records were lost in a repair; counting the keys again; ${loss}`, { event: 'repair' });
+    const removed = await removeRowsWithLostValues(engine);
     const { rows, isDurable } = await recountRows(engine, state, keyspace);
     if (isDurable) await engine.setValue(RECOUNT, new Uint8Array(0));
-    log.info('finished counting the keys', { rows });
+    log.info('finished counting the keys', { rows, removed });
   });
 }
 

@@ -44,6 +44,7 @@ export function reportLosses(store: RunOptions, losses: Losses, print: (line: st
   disk.syncDirectory(`${directory}/${LOST_DIRECTORY}`);
   disk.syncDirectory(directory);
   print(`${path} lists ${counted(keys, 'affected key')}`);
+  if (keys > 0) print('unless other replicas have these keys, check them, and write them anew or delete them');
   if (losses.ranges.some(({ areKeysKnown }) => !areKeysKnown))
     print('warning: keys that were only in the lost blocks are gone, and cannot be named');
 }

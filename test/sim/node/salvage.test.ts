@@ -79,6 +79,9 @@ scenario('a repair names a damaged value or element, and does not put the previo
   assert.equal(await stage.ask(0, 'HGET', 'grants', 'k8'), `$${large('REVOKED k8')}`);
   assert.equal(await stage.ask(0, 'GET', 'other'), `$${large('REVOKED other')}`);
   assert.match(String(await stage.ask(0, 'KV.EVENTS', 'KIND', 'repair')), /may have older values/);
+  // A key without its value would keep every later backup from being restored.
+  await restored(stage, machine);
+  for (const at of [0, FIRST_INDEX]) assert.equal(await stage.ask(at, 'DBSIZE'), ':2');
 });
 
 for (const place of ['a folder', 'an encrypted bucket']) {
