@@ -29,6 +29,8 @@ function ranMs(): number {
 }
 
 let seen = { ticks: 0, longestMs: 0, long: 0 };
+/** It makes each line differ from the previous one. */
+let reports = 0;
 let before = ranMs();
 
 function tick(): void {
@@ -46,6 +48,6 @@ if (isMainThread) setInterval(tick, TICK_MS).unref();
 process.on('SIGUSR2', () => {
   // The signal may arrive in the very tick that is to be measured.
   tick();
-  console.log(`${TICKS_SEEN}${JSON.stringify(seen)}`);
+  console.log(`${TICKS_SEEN}${JSON.stringify({ ...seen, report: ++reports })}`);
   seen = { ticks: 0, longestMs: 0, long: 0 };
 });

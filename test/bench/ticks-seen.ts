@@ -12,13 +12,14 @@ export const PROBE_FLAGS = ['--import', fileURLToPath(new URL('tick-probe.js', i
 
 /** Since it was asked last. */
 export async function ticksOf(server: ServerProcess): Promise<TicksSeen> {
-  const count = (): number => server.output.split(TICKS_SEEN).length;
-  const before = count();
+  // Only the end of the output is kept, so the lines cannot be counted.
+  const lastReport = (): string | undefined =>
+    [...server.output.matchAll(new RegExp(`${TICKS_SEEN}(.*)\n`, 'g'))].at(-1)?.[1];
+  const before = lastReport();
   server.signal('SIGUSR2');
-  while (count() === before) {
+  while ((lastReport() ?? before) === before) {
     if (!server.running) throw new Error('the server has ended');
     await new Promise((resolve) => setTimeout(resolve, 2));
   }
-  const line = server.output.slice(server.output.lastIndexOf(TICKS_SEEN) + TICKS_SEEN.length);
-  return JSON.parse(line.slice(0, line.indexOf('\n'))) as TicksSeen;
+  return JSON.parse(lastReport() as string) as TicksSeen;
 }
