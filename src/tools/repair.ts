@@ -31,6 +31,7 @@ import { fromWire, toWire } from '../engine/compaction/table-wire.ts';
 import { LEVELS, placeAt } from '../engine/manifest/version.ts';
 import { messageOf, silentLog } from '../env/env.ts';
 import { RECOUNT } from '../keyspace/rows/recount.ts';
+import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
 import { BOOT, LOST_RECORDS } from '../repl/recovery/slot-recovery.ts';
 import { ReadOnlyDisk } from './read-only-disk.ts';
 import { copiedState, renewedValues } from './restore-manifest.ts';
@@ -151,6 +152,9 @@ class Repair {
   async #markLosses(manifest: ManifestStore): Promise<void> {
     await manifest.setValue(BOOT, Buffer.from(LOST_RECORDS, 'latin1'));
     await manifest.setValue(RECOUNT, Uint8Array.of(1));
+    // The losses are in no WAL. A ceiling that the node has not stored itself ends its track in an archive.
+    const ceiling = manifest.getValue(CLOCK_CEILING);
+    if (ceiling !== undefined) await this.#setValues(manifest, new Map([[CLOCK_CEILING, ceiling]]));
   }
 
   /** Creates a manifest from the tables and WALs alone. */

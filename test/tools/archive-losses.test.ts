@@ -51,6 +51,22 @@ void test('a lost segment is a gap until it is put back, and never shortens --at
   assert.equal(await askAt(moment, ['GET', 'k']), 'lost');
 });
 
+void test('after a repair has lost a key, the archive agrees with the server', async (t) => {
+  const { nodes, port, directory, archive, askAt } = await setUp(t);
+  await ask(port, ['SET', 'k', 'lost']);
+  const first = await archive();
+  const before = await momentNow();
+  await first.end();
+  await nodes.restart(0, {}, async () => {
+    for (const name of readdirSync(directory)) if (name.endsWith('.sst')) rmSync(join(directory, name));
+    await succeeds('repair', directory);
+  });
+  await (await archive()).end();
+  assert.equal(await ask(port, ['GET', 'k']), null);
+  assert.equal(await askAt('latest', ['GET', 'k']), null);
+  assert.equal(await askAt(before, ['GET', 'k']), 'lost');
+});
+
 void test('a shard that comes and goes while the archiver is down leaves no gap', long(), async (t) => {
   const [place, folder] = [{ port: await freePorts(2), directory: scratch() }, scratch()];
   let server = await startKvorum(place);
