@@ -11,6 +11,7 @@ const FIXED: readonly Step[] = [
   COMPAT_ON_THREE_NODES,
   testStep('test/access/walk.test'),
   testStep('test/sim/node/combined.test'),
+  testStep('test/sim/archive/archive.test'),
   testStep('test/nemesis/nemesis.test'),
   programStep('alone', `test/released/main --release ${LAST_RELEASE} --rounds 1 --untimed`, 'tar'),
 ];
