@@ -1,12 +1,13 @@
 /** A node whose disk takes no writes does not become a replica, and does not keep the others busy. */
 
 import assert from 'node:assert/strict';
+import { handoffModule } from '../../../src/modules/handoff/module.ts';
 import { must } from '../../../src/util/assert.ts';
 import { differingRows, rowsToCopy } from './equality.ts';
 import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
-import { infoCounter } from '../../support/counters.ts';
+import { counterOf, infoCounter } from '../../support/counters.ts';
 
 /** Enough for its first files, less than the reserve for flushes. */
 const SPACE_BYTES = 3_000_000;
@@ -29,6 +30,8 @@ scenario('rows that a full disk lacks are copied once it has space, and nobody t
   const stage = await Stage.open({ nodes: 3, seed });
   const number = async (at: number, field: string): Promise<number> =>
     infoCounter(await stage.ask(at, 'INFO', 'everything'), field);
+  const deliveredHints = (): number =>
+    counterOf(stage.machines[1]?.node?.modules.partsOf(handoffModule)?.hints.metrics(), 'delivered');
   const write = async (value: string): Promise<void> => {
     for (let i = 0; i < KEYS; i++) assert.equal(await stage.ask(i % 3, 'SET', `key:${i}`, value), '+OK');
   };
@@ -40,10 +43,10 @@ scenario('rows that a full disk lacks are copied once it has space, and nobody t
   await stage.loop.advance(3_000);
   await write('after');
   await stage.loop.advance(3_000);
-  const [changes, delivered] = [await number(0, 'changes'), await number(1, 'hints_delivered')];
+  const [changes, delivered] = [await number(0, 'changes'), deliveredHints()];
   await stage.loop.advance(10_000);
   assert.equal(await number(0, 'changes'), changes);
-  assert.equal(await number(1, 'hints_delivered'), delivered);
+  assert.equal(deliveredHints(), delivered);
   disk.capacityBytes = Number.POSITIVE_INFINITY;
   const nodes = stage.machines.map(({ node }) => must(node, 'it serves'));
   await stage.until(() => rowsToCopy(nodes) === undefined, 'nothing is left to copy', 100);
