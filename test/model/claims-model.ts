@@ -231,7 +231,11 @@ class Turn {
     if (answered.length < (this.setup.isPatient === true && style === 'hold' ? REPLICAS.length : needed)) return false;
     for (const [i, { writes }] of operations.entries()) {
       const copyAt = (at: number): Copy | null => (own.first[at] as (Copy | null)[])[i] ?? null;
-      const [best] = answered.flatMap((at) => copyAt(at) ?? []).sort((a, b) => b.version - a.version);
+      const copies = answered.flatMap((at) => copyAt(at) ?? []).sort((a, b) => b.version - a.version);
+      const isCommon = ({ version }: Copy): boolean =>
+        copies.filter((each) => each.version === version).length >= MAJORITY;
+      // A batch reads the version that a majority has, even if a newer one is on its way.
+      const best = (style !== 'alone' && writes === undefined ? copies.find(isCommon) : undefined) ?? copies[0];
       const isPrepare = style === 'alone' && writes !== undefined;
       const witnesses = answered.filter((at) => copyAt(at) && (isPrepare || copyAt(at)?.version === best?.version));
       if (best === undefined || witnesses.length < needed) break;

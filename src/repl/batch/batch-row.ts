@@ -2,7 +2,7 @@
 
 import type { MemberId } from '../../cluster/member.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
+import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { Tally } from '../register/quorum.ts';
 import type { Grant } from './batch-message.ts';
 
@@ -25,6 +25,9 @@ export interface ReplicaSet {
   readonly asked: readonly MemberId[];
 }
 
+/** A version of a row, with its state and the replicas that have reported it. */
+type Reported = Pick<BatchRow, 'version' | 'before' | 'hasState' | 'witnesses'>;
+
 export class BatchRow {
   readonly row: RowName;
   readonly replicas: ReplicaSet;
@@ -32,7 +35,7 @@ export class BatchRow {
   ballot: Version | undefined = undefined;
   /** Whether another node must send all elements of a large collection. */
   needsElements = false;
-  /** The highest version that a replica has reported, and its state. */
+  /** The version on which the commands run, and its state. */
   version: Version | undefined = undefined;
   before: Uint8Array | undefined = undefined;
   hasState = false;
@@ -46,6 +49,8 @@ export class BatchRow {
   fate: Fate = 'void';
   /** The replicas that have reported `version` before the batch's moment, as a mask of the tally's bits. */
   witnesses = 0;
+  /** The other versions that were reported. */
+  private rivals: Reported[] | undefined = undefined;
   /** Those that have reported any version. */
   private granted = 0;
   /** The replicas that have confirmed the row in the second round, and those that certainly have not. */
@@ -85,22 +90,42 @@ export class BatchRow {
   note(from: MemberId, grant: Grant, have: Version | undefined): void {
     const bit = this.replicas.tally.bitOf(from);
     if (grant !== 'busy' && grant !== 'refused') this.granted |= bit;
-    if (typeof grant === 'string') {
-      if (grant === 'busy') this.isBusy = true;
-      else if (grant === 'same' && have === this.version) this.witnesses |= bit;
-      return;
+    if (grant === 'busy') this.isBusy = true;
+    else if (grant === 'same' && have !== undefined) this.count(bit, have, undefined);
+    else if (typeof grant !== 'string') this.count(bit, grant.version, grant.hasState ? grant : undefined);
+  }
+
+  private count(bit: number, version: Version, sent: { readonly state: Uint8Array | undefined } | undefined): void {
+    this.version ??= version;
+    const reported = this.version === version || equalVersions(this.version, version) ? this : this.rivalOf(version);
+    reported.witnesses |= bit;
+    if (!reported.hasState && sent !== undefined) {
+      reported.hasState = true;
+      reported.before = sent.state;
     }
-    const order = this.version === undefined ? 1 : compareVersions(grant.version, this.version);
-    if (order < 0) return;
-    if (order > 0) {
-      this.version = grant.version;
-      this.witnesses = 0;
-      this.hasState = false;
+    if (reported !== this && this.prefers(reported, compareVersions(version, this.version) > 0)) {
+      const { version: former, before, hasState, witnesses } = this;
+      Object.assign(this, reported);
+      Object.assign(reported, { version: former, before, hasState, witnesses });
     }
-    this.witnesses |= bit;
-    if (this.hasState || !grant.hasState) return;
-    this.hasState = true;
-    this.state = this.before = grant.state;
+    this.state = this.before;
+  }
+
+  /**
+   * A write must build on the highest version. A read takes the one that a majority has, as if the other answers were
+   * still on their way, so that a write in flight does not make it fail.
+   */
+  private prefers({ witnesses }: Reported, isHigher: boolean): boolean {
+    const { tally } = this.replicas;
+    if (this.ballot !== undefined) return isHigher;
+    return tally.isQuorum(witnesses) || (isHigher && !tally.isQuorum(this.witnesses));
+  }
+
+  private rivalOf(version: Version): Reported {
+    const rivals = (this.rivals ??= []);
+    let rival = rivals.find((each) => equalVersions(each.version as Version, version));
+    if (rival === undefined) rivals.push((rival = { version, before: undefined, hasState: false, witnesses: 0 }));
+    return rival;
   }
 
   /** Sets `fate` from the answers to the second round. */

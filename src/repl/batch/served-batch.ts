@@ -59,6 +59,7 @@ export class ServedBatch implements DurableGroup {
   readonly set: ClaimSet;
   private readonly deps: ServedBatchDeps;
   private readonly request: ClaimRequest;
+  private readonly onlyReads: boolean;
   private readonly epoch: number;
   private readonly ended: () => void;
   private readonly grants: (Grant | undefined)[] = [];
@@ -74,6 +75,7 @@ export class ServedBatch implements DurableGroup {
   constructor(deps: ServedBatchDeps, request: ClaimRequest, epoch: number, ended: () => void) {
     this.deps = deps;
     this.request = request;
+    this.onlyReads = request.items.every(({ ballot }) => ballot === undefined);
     this.epoch = epoch;
     this.ended = ended;
     this.set = new ClaimSet(request.id, request.lifetimeMs);
@@ -107,11 +109,11 @@ export class ServedBatch implements DurableGroup {
 
   private begin(granted: (answer: ClaimAnswer) => void): void {
     const { replica, timers } = this.deps;
-    const { items, lifetimeMs } = this.request;
+    const { lifetimeMs } = this.request;
     this.granted = granted;
     // The engine's delay is served now, because the writes must not wait while their rows are claimed.
     const delayMs = replica.store.writeDelayMs;
-    if (delayMs <= 0 || items.every(({ ballot }) => ballot === undefined)) this.advance();
+    if (delayMs <= 0 || this.onlyReads) this.advance();
     else if (delayMs <= lifetimeMs * PATIENCE) timers.after(delayMs, this.advance);
     else this.conclude();
   }
@@ -186,12 +188,13 @@ export class ServedBatch implements DurableGroup {
     const { deps, set } = this;
     const { claims, journals, deferred } = deps.replica;
     const { row, ballot } = item;
-    if (!journals.isFree(slot) || deps.awaitsLease(slot) || claims.isWanted(row)) return 'busy';
+    if (!journals.isFree(slot) || deps.awaitsLease(slot)) return 'busy';
+    if (this.onlyReads ? claims.isSlotWanted(slot) : claims.isWanted(row)) return 'busy';
     if (deferred.isAnyMarkAwaited && deferred.marks.queueOf(slot) !== undefined) return 'busy';
     if (ballot !== undefined && deps.isWriting(row)) return 'busy';
     const claim = (set.claims[i] ??= claims.enqueue(set, row, ballot));
     if (claim?.state !== 'queued') return 'refused';
-    const ahead = claims.ahead(claim);
+    const ahead = claims.ahead(claim) ?? claims.beforeWrite(set, row);
     if (ahead !== undefined) {
       if (this.request.style === 'direct') return 'refused';
       if (ahead.set.id.actor !== set.id.actor && this.writesCostly(item)) return 'busy';

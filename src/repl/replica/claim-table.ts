@@ -13,7 +13,8 @@
  * - The held claims of two batches never exclude each other.
  * - A claim waits only for those of older batches, so batches cannot deadlock.
  * - When claims end, ordinary requests go before the waiting claims. A row for which an ordinary write has waited is
- *   *wanted*, and is not claimed again before an ACCEPT has passed. So batches starve nobody.
+ *   *wanted*, and no batch that writes claims it again before an ACCEPT has passed. A batch that only reads queues behind
+ *   that write, unless it is older than a holder. So batches starve nobody.
  */
 
 import { SLOT_COUNT } from '../../cluster/slot.ts';
@@ -82,6 +83,22 @@ export class ClaimTable {
 
   isWanted(row: RowName): boolean {
     return this.wanted.size > 0 && (this.wanted.has(row) || this.wanted.has(slotOfRow(row)));
+  }
+
+  /** Whether a flush marker, a lease or a fence waits for the claims in the slot. */
+  isSlotWanted(slot: number): boolean {
+    return this.wanted.size > 0 && this.wanted.has(slot);
+  }
+
+  /**
+   * Returns a claim whose end a reading batch must await, so that the write which waits for it goes first. If a younger
+   * batch holds the row, the reader joins that one instead, since it must not wait for it.
+   */
+  beforeWrite(set: ClaimSet, row: RowName): Claim | undefined {
+    if (this.wanted.size === 0 || !this.wanted.has(row)) return undefined;
+    for (let other = this.rows.get(row); other; other = other.behind)
+      if (other.row === row && isGranted(other) && compareVersions(other.set.id, set.id) >= 0) return undefined;
+    return this.anyOn(row);
   }
 
   /** Adds a queued claim. Returns undefined if it would have to wait for a younger batch. */

@@ -101,3 +101,15 @@ void test('a chain may raise its own claim, but overtakes nobody', () => {
   table.close(set);
   assert.equal(table.ahead(waiting), undefined);
 });
+
+void test('a reader queues behind a waiting write, but never waits for a younger batch', () => {
+  const [table, held] = holding('shared');
+  const awaitedBy = (stamp: number): Claim | undefined =>
+    table.beforeWrite(new ClaimSet({ stamp, actor: 1 }, LIFETIME_MS), row);
+  assert.equal(awaitedBy(6), undefined);
+  table.admit(REQUESTS.accept);
+  assert.equal(awaitedBy(6), held);
+  assert.equal(awaitedBy(4), undefined);
+  table.close(held.set);
+  assert.equal(awaitedBy(6), undefined);
+});

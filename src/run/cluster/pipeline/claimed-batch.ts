@@ -34,6 +34,9 @@ import { RemoteCommands } from './remote-commands.ts';
 /** A command runs alone after this many batches have failed for its keys. */
 const MAX_FAILURES = 3;
 
+/** A read of several keys gets more batches, because alone it may have to lock them, which makes other readers fail. */
+const MAX_READ_FAILURES = 12;
+
 /** A command that still needs the disk after the batch has waited this long for it runs alone. */
 const MAX_LOAD_MS = 80;
 
@@ -268,7 +271,8 @@ export class ClaimedBatch implements BatchTask {
 
   private fail(share: Share, { queued }: Step): void {
     share.hasFailed = true;
-    if (++queued.failures >= MAX_FAILURES) queued.mayClaim = false;
+    const limit = !queued.writes && queued.rows.length > 1 ? MAX_READ_FAILURES : MAX_FAILURES;
+    if (++queued.failures >= limit) queued.mayClaim = false;
   }
 
   // --- answering -----------------------------------------------------------------------------------------------------
