@@ -18,7 +18,7 @@ export const archiveMutants = {
     find: 'sizes.get(file) !== bytes',
     replace: 'false',
     failure: BROKEN_PROMISE,
-    seed: 1,
+    seed: 13,
   },
   promisesPastAHole: {
     why: 'a base is taken to serve one cut more than the segments before a lost one hold',
@@ -26,7 +26,7 @@ export const archiveMutants = {
     find: 'lastCuts.set(base, await',
     replace: 'lastCuts.set(base, 1 + await',
     failure: BROKEN_PROMISE,
-    seed: 1,
+    seed: 13,
   },
   keepsItsWindows: {
     why: 'the archiver reports a loss, but goes on claiming the moments that need the file',
@@ -34,7 +34,7 @@ export const archiveMutants = {
     find: 'applyLosses(catalog, losses);',
     replace: '',
     failure: /the archiver has promised/,
-    seed: 1,
+    seed: 13,
   },
   trustsItsKeyring: {
     why: 'a check does not read the keyring back',
@@ -42,7 +42,7 @@ export const archiveMutants = {
     find: 'this.confirmKeyring(),',
     replace: 'undefined,',
     failure: /has promised.*keyring is missing/,
-    seed: 1,
+    seed: 40,
   },
   leavesSettingsLost: {
     why: 'the archiver does not store lost settings again',
@@ -50,7 +50,7 @@ export const archiveMutants = {
     find: 'stored.filter((name) => !present.has(name))',
     replace: '[]',
     failure: BROKEN_PROMISE,
-    seed: 1,
+    seed: 13,
   },
   takesNoNewBase: {
     why: 'a damaged base is not replaced',
@@ -58,7 +58,7 @@ export const archiveMutants = {
     find: 'last.lastCut !== undefined ||',
     replace: '',
     failure: /the last SIGTERM has promised/,
-    seed: 1,
+    seed: 18,
   },
   prunesUnderReaders: {
     why: 'old files are removed while a restore reads them',
@@ -66,7 +66,7 @@ export const archiveMutants = {
     find: 'await this.outlastReaders();',
     replace: '',
     failure: /cannot be read|finds damage|is missing/,
-    seed: 1,
+    seed: 9,
   },
   stopsAtOnce: {
     why: 'SIGTERM leaves the last second unarchived',
@@ -74,7 +74,7 @@ export const archiveMutants = {
     find: 'await this.finish();',
     replace: '',
     failure: /the last SIGTERM has promised/,
-    seed: 1,
+    seed: 9,
   },
   joinsWithoutOrigin: {
     why: 'the archiver looks for the first WAL of a new node, which its join has flushed',
@@ -82,7 +82,7 @@ export const archiveMutants = {
     find: 'await engine.retention.moveOrigin();',
     replace: '',
     failure: GAP,
-    seed: 1,
+    seed: 10,
   },
   removesUnarchivedNodes: {
     why: 'kvorum cluster remove does not wait for the archiver',
@@ -90,7 +90,7 @@ export const archiveMutants = {
     find: 'await untilArchived(cluster, node, contact, parts);',
     replace: '',
     failure: GAP,
-    seed: 1,
+    seed: 10,
   },
   forgetsFormerMembers: {
     why: 'an archiver that starts late reads only the present members',
@@ -98,7 +98,7 @@ export const archiveMutants = {
     find: 'readEpoch <= epoch',
     replace: 'false',
     failure: GAP,
-    seed: 1,
+    seed: 10,
   },
   replaysTooFar: {
     why: 'a restore includes the records that follow the mark of its cut',
@@ -106,6 +106,6 @@ export const archiveMutants = {
     find: 'piece.cut >= cut',
     replace: 'piece.cut > cut + 3',
     failure: /later is present|has promised/,
-    seed: 1,
+    seed: 9,
   },
 } as const satisfies Readonly<Record<string, ArchiveMutant>>;

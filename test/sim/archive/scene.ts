@@ -93,6 +93,7 @@ export class ArchiveScene {
       'the store loses a file': () => this.loseFile(/^(?!readers)/),
       'the store loses a segment': () => this.loseFile(/^archive-log/),
       'the store loses a part of a base': () => this.loseFile(/^archive-(?:tables|bases)/),
+      'the store loses a file that the archiver remembers': () => this.loseUnderArchiver(),
       'lost files are put back': () => this.bucket.putBack(() => this.random.chance(0.5)),
     };
     return {
@@ -221,6 +222,12 @@ export class ArchiveScene {
     const name = random.pick(names.filter((each) => each.startsWith(`${directory}/`)));
     this.bank.note(`the store loses ${name}`);
     bucket.lose(name);
+  }
+
+  private async loseUnderArchiver(): Promise<void> {
+    await this.archiveFor(2_000);
+    this.loseFile(/^encryption|^archive-(?:settings|catalog)/);
+    await this.archiveFor(HEALING_MS / 2);
   }
 
   private read(kind: Reading['kind']): void {
