@@ -5,13 +5,19 @@ import { defineClusterModule } from '../../kernel/module.ts';
 import { NODE_RESTORE } from '../../run/node-services.ts';
 import { worksWhileLoading } from '../../run/refusals.ts';
 import { NodeRestore, RESTORING } from '../../run/restore/node-restore.ts';
+import { textOf, utf8 } from '../../util/bytes.ts';
+import { archiveModule } from '../archive/module.ts';
 import { memberModule } from '../member/module.ts';
 import { replicaModule } from '../replica/module.ts';
 import { runnerModule } from '../runner/module.ts';
+import { beginOutage, lastUnplannedGapMs, type Outage } from './planned-gap.ts';
+
+/** The durable value with the last `Outage`, as JSON. It is empty or absent if there is none. */
+const OUTAGE_VALUE = 'restore-outage';
 
 export const restoreModule = defineClusterModule({
   name: 'restore',
-  needs: { member: memberModule, replica: replicaModule, runner: runnerModule },
+  needs: { archive: archiveModule, member: memberModule, replica: replicaModule, runner: runnerModule },
   create({ env, engine, identity, server, hooks, keeper: view }, needs) {
     const { replica } = needs.replica;
     const { systemRows } = needs.runner.runner;
@@ -23,10 +29,28 @@ export const restoreModule = defineClusterModule({
       server.links?.forgetRecord();
       return true;
     };
-    const restore = new NodeRestore({ env, keyspace, hlc: identity.hlc, values: engine, view, replica, reload });
+    const { seat } = needs.archive;
+    const stored = engine.getValue(OUTAGE_VALUE);
+    let outage = stored === undefined || stored.length === 0 ? undefined : (JSON.parse(textOf(stored)) as Outage);
+    const noteLoading = (isLoading: boolean): Promise<void> => {
+      const nowMs = env.clock.wallMs();
+      outage = isLoading ? beginOutage(outage, seat.window, nowMs) : outage && { ...outage, toMs: nowMs };
+      return engine.setValue(OUTAGE_VALUE, utf8(outage === undefined ? '' : JSON.stringify(outage)));
+    };
+    const restore = new NodeRestore({
+      env,
+      keyspace,
+      hlc: identity.hlc,
+      values: engine,
+      view,
+      replica,
+      reload,
+      noteLoading,
+    });
     hooks.provide(NODE_RESTORE, restore);
     return {
       gate: (_client, command) => (restore.isOn && !worksWhileLoading(command) ? new ErrorReply(RESTORING) : undefined),
+      info: () => [['last_unplanned_gap_time', Math.ceil(lastUnplannedGapMs(outage, seat.window) / 1000)]],
       stop: () => restore.close(),
     };
   },

@@ -63,6 +63,8 @@ export interface NodeRestoreOptions {
   readonly replica: Pick<Replica, 'recall' | 'loader' | 'journals' | 'isThere' | 'isUndecided'>;
   /** Reads users, functions and the other system rows again. Resolves to false if it should be called again later. */
   reload(): Promise<boolean>;
+  /** Is awaited before the node records that loading has begun or ended. */
+  noteLoading(isLoading: boolean): Promise<void>;
 }
 
 /** The methods throw or reject with a `CommandError` or an `EngineError`. */
@@ -252,6 +254,7 @@ export class NodeRestore {
   }
 
   private async store(record: RestoreRecord | undefined): Promise<void> {
+    if (record?.state !== this.record?.state) await this.options.noteLoading(record?.state === 'loading');
     await this.options.values.setValue(RESTORE_VALUE, utf8(record === undefined ? '' : JSON.stringify(record)));
     this.record = record;
   }

@@ -36,8 +36,16 @@ export function ofArchive(nodes: readonly Facts[], nowMs: number): Finding[] {
   else if (unreached.length > 0)
     found.push(notice(`the archiver does not reach ${unreached.map(({ address }) => address).join(', ')}`, look));
   if (field('gaps') > 0) {
-    const report = nowMs - 1000 * field('last_gap_time') < NEW_GAP_MS ? problem : notice;
-    const what = `the archive has ${counted(field('gaps'), 'gap')}; the last ended at ${time('last_gap_time')}`;
+    // A node that has not taken part in a restore cannot tell that it caused the gap.
+    const unplanned = archived
+      .filter(({ info }) => numberIn(info, 'archive_last_gap_time') === field('last_gap_time'))
+      .reduce(
+        (least, { info }) => Math.min(least, Number(info.get('last_unplanned_gap_time') ?? least)),
+        field('last_gap_time'),
+      );
+    const cause = unplanned < field('last_gap_time') ? ', and is that of a restore' : '';
+    const report = nowMs - 1000 * unplanned < NEW_GAP_MS ? problem : notice;
+    const what = `the archive has ${counted(field('gaps'), 'gap')}; the last ended at ${time('last_gap_time')}${cause}`;
     found.push(report(what, 'kvorum backup list TARGET shows the moments that cannot be restored'));
   }
   if (field('lost_files') > 0) {
