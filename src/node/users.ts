@@ -1,6 +1,7 @@
 /** Loads the ACL users of `aclfile` and of `user` directives when the node starts (server/acl-file.ts). */
 
 import { type ConfiguredUsers, configuredUsers, differingUsers } from '../server/acl-file.ts';
+import { linesOf } from '../run/acl/acl-users.ts';
 import type { Server } from '../run/server-state.ts';
 
 /**
@@ -15,6 +16,7 @@ export async function takeOverUsers(server: Server, isOwn: boolean): Promise<voi
   const configured = configuredUsers(server);
   if (configured === undefined) return;
   const { source, users } = configured;
+  server.users.configured = linesOf(users);
   if (!isOwn) server.users.beginWith(users);
   else if (await server.users.store(users)) {
     const names = users.map(({ name }) => name);

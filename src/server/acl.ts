@@ -35,7 +35,9 @@ function usersOf(view: View, server: Server): Map<string, AclUser> {
   const { users } = server;
   // In a cluster the row was read for this command; the users that this node follows may be a second old.
   const row = view.row(USERS_KEY, SYSTEM_DATABASE);
-  const lines = row.live ? Buffer.from(view.string(row)).toString().split('\n') : [];
+  const lines = Buffer.from(row.live ? view.string(row) : users.configured)
+    .toString()
+    .split('\n');
   const hasAllChannels = givesAllChannels(server);
   const parsed = lines.filter((line) => line !== '').map((line) => parseUser(line, users.names, hasAllChannels));
   const found = new Map(parsed.map((user) => [user.name, user]));

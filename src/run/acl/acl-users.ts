@@ -48,6 +48,8 @@ export class AclUsers {
   /** Called once, when the stored users are in force for the first time. */
   readonly onFirstRead = new Emitter();
   private hasReadStored = false;
+  /** The lines of the configured users. They apply while none are stored, so removing those opens no server. */
+  configured: Uint8Array = new Uint8Array(0);
 
   constructor(server: UsersServer) {
     this.server = server;
@@ -165,7 +167,7 @@ export class AclUsers {
     this.stamp = stamp;
     const users = new Map<string, AclUser>();
     users.set(DEFAULT_USER, openUser(this.names));
-    for (const line of textOf(value)
+    for (const line of textOf(value.length > 0 ? value : this.configured)
       .split('\n')
       .filter((each) => each !== '')) {
       const user = parseUser(line, this.names);
