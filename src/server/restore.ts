@@ -39,6 +39,12 @@ function status(_view: View, _args: Args, context: ServerContext): Reply {
     ['keys', keys],
     ['slots', bounds(slots)],
     ['loaded', bounds(record?.loaded ?? [])],
+    [
+      'policies',
+      (context.server.cluster?.topology?.policies ?? []).map(({ prefix }) =>
+        Buffer.from(prefix, 'latin1').toString('hex'),
+      ),
+    ],
   ]);
 }
 
@@ -48,20 +54,22 @@ async function begin(_view: View, args: Args, context: ServerContext): Promise<R
   return OK;
 }
 
-/** KV.RESTORE SETUP backup policies [feature ...] */
+/** KV.RESTORE SETUP backup policies [EXACT] [feature ...] */
 async function setup(_view: View, args: Args, context: ServerContext): Promise<Reply> {
   const { keyspace, rows, cluster } = context.server;
   restoreOf(context).loading(args.text(2));
   const policies = policiesIn(args.at(3));
-  const features = Array.from({ length: args.count - 4 }, (_, i) => args.text(4 + i));
-  for (const feature of features) {
+  const words = Array.from({ length: args.count - 4 }, (_, i) => args.text(4 + i));
+  const isExact = words[0]?.toUpperCase() === 'EXACT';
+  for (const feature of words.slice(Number(isExact))) {
     if (!isFeature(feature)) throw new CommandError(`ERR the feature ${feature} needs a later release`);
     await enableFeature(keyspace.features, feature);
   }
   const inForce = new Set(cluster?.topology?.policies.map((policy) => JSON.stringify(policy)));
-  if (policies.every((policy) => inForce.has(JSON.stringify(policy)))) return OK;
+  const hasSurplus = isExact && inForce.size > policies.length;
+  if (!hasSurplus && policies.every((policy) => inForce.has(JSON.stringify(policy)))) return OK;
   return await must(rows, 'a cluster is configured').changePolicies((before) => [
-    ...before.filter(({ prefix }) => !policies.some((policy) => policy.prefix === prefix)),
+    ...before.filter(({ prefix }) => !isExact && !policies.some((policy) => policy.prefix === prefix)),
     ...policies,
   ]);
 }
@@ -111,14 +119,19 @@ export const restoreCommands: readonly ServerCommand[] = [
     subcommands: [
       subcommand('status', 2, 'Shows how far this node has restored a backup.', status),
       subcommand('begin backup clock-ceiling:i', 4, 'Refuses clients until the restore has ended.', begin),
-      subcommand('setup backup policies [feature]...', -4, "Applies the backup's policies and features.", setup),
+      subcommand(
+        'setup backup policies [EXACT] [feature]...',
+        -4,
+        "Applies the backup's policies and features.",
+        setup,
+      ),
       subcommand('load backup timestamp:i chunk', 5, 'Stores a chunk of rows.', load),
       subcommand('loaded backup from:i end:i', 5, 'Records that a range of slots is complete.', loaded),
       subcommand('finish backup', 3, 'Ends a complete restore, and serves clients again.', finish),
       subcommand('cancel', 2, 'Gives up a restore, and serves clients again.', cancel),
     ],
     help: [
-      'BEGIN <backup> <clock-ceiling> | SETUP <backup> <policies> [<feature> ...] | LOAD <backup> <timestamp> <chunk> |',
+      'BEGIN <backup> <clock-ceiling> | SETUP <backup> <policies> [EXACT] [<feature> ...] | LOAD <backup> <timestamp> <chunk> |',
       'LOADED <backup> <from> <end> | FINISH <backup> | CANCEL',
       '    Used by kvorum restore --server.',
       'STATUS',

@@ -62,7 +62,7 @@ kvorum backup --dir DIR [--link] TARGET
 kvorum restore SOURCE --dir DIR [--backup NAME | --at TIME]
     Restores the backup SOURCE into the new or empty directory DIR, for one server. If SOURCE holds several cluster
     backups, it uses the newest, or the one named.
-kvorum restore SOURCE --server HOST:PORT [--backup NAME | --at TIME] [--part I/N] [options]
+kvorum restore SOURCE --server HOST:PORT [--backup NAME | --at TIME] [--exact] [--part I/N] [options]
     Loads a cluster backup into a running, empty cluster of any size. Each node gets only its own share. The cluster
     refuses clients until all is loaded. After an interruption, repeat the command to continue.
 kvorum restore SOURCE --server HOST:PORT [--backup NAME | --at TIME] --prefix PREFIX [options]
@@ -75,6 +75,7 @@ kvorum restore --server HOST:PORT --cancel
          what is not needed to go back by AGE, such as 12h or 7d
 --rate   limits how fast the files are copied
 --force  makes a backup even if nodes are missing or files are damaged, and says what it may lack
+--exact  also removes the policies, users, functions and indexes that the backup does not have
 --part   loads only the I-th of N equal shares of the slots; run all N at once, on any machines, to restore faster
 --link   makes hard links on the same file system instead of copies: instant and free, but the tables are not verified
 
@@ -82,6 +83,7 @@ kvorum restore --server HOST:PORT --cancel
 --db N               takes them only from this database; default: from all, or with --into-db from 0
 --into-db N          writes them into this database
 --replace            overwrites existing keys, which are otherwise kept
+--indexes            also creates the backup's search indexes over these keys, unless the server has their names
 
 --encryption-key-file FILE        encrypts and decrypts cluster backups; the key is 32 random bytes in hex or base64
 --encryption-key-command COMMAND  takes the key from the output of a shell command; so does --new-encryption-key-command
@@ -138,15 +140,17 @@ const flags = {
   db: { type: 'string' },
   'into-db': { type: 'string' },
   replace: { type: 'boolean' },
+  indexes: { type: 'boolean' },
+  exact: { type: 'boolean' },
 } as const;
 
-const PREFIX_FLAGS = ['rename-prefix', 'db', 'into-db', 'replace'] as const;
+const PREFIX_FLAGS = ['rename-prefix', 'db', 'into-db', 'replace', 'indexes'] as const;
 
 /** Runs `kvorum <argv>` and returns the exit code. */
 export async function runBackup(argv: readonly string[], given: BackupParts): Promise<number> {
   try {
     const line = parse(argv);
-    if (line.name !== 'restore') refuse(line.values, ['part', 'cancel', 'at', 'prefix'], 'a backup');
+    if (line.name !== 'restore') refuse(line.values, ['part', 'exact', 'cancel', 'at', 'prefix'], 'a backup');
     else refuse(line.values, ['continuous', 'stop'], 'a restore');
     if (line.values.prefix === undefined) refuse(line.values, PREFIX_FLAGS, 'anything but kvorum restore --prefix');
     const isRotation = line.name !== 'restore' && line.words.length === 2 && line.words[0] === 'rotate-key';
@@ -315,7 +319,7 @@ async function restore({ values, words }: Line, parts: BackupParts): Promise<voi
     throw new LineMistake('--dir is missing: the directory to restore into; for a running cluster, use --server');
   refuse(
     values,
-    ['host', 'port', 'pass', 'link', 'user', 'keep', 'rate', 'force', 'part', 'cancel', ...TLS_FLAGS],
+    ['host', 'port', 'pass', 'link', 'user', 'keep', 'rate', 'force', 'part', 'exact', 'cancel', ...TLS_FLAGS],
     'restore --dir',
   );
   const from = resolve(source);
@@ -356,14 +360,20 @@ async function restoreOnline({ values, words, servers }: Line, parts: BackupPart
   if (number < 1 || number > count || count > SLOT_COUNT) throw new LineMistake('--part needs a share such as 2/4');
   if (!isBucket(source) && !parts.disk.exists(resolve(source)))
     throw new Error(`there is no directory ${resolve(source)}`);
-  await restoreIntoCluster({ ...cluster, source, choice: choiceOf(values, parts), part: { number, count } }, parts);
+  const extent = { part: { number, count }, isExact: values.exact === true };
+  await restoreIntoCluster({ ...cluster, ...extent, source, choice: choiceOf(values, parts) }, parts);
 }
 
 async function restorePrefix({ values, words, servers }: Line, prefix: string, parts: BackupParts): Promise<void> {
   const [source, ...more] = words;
   if (source === undefined || more.length > 0 || servers.length === 0)
     throw new LineMistake('usage: kvorum restore SOURCE --server HOST:PORT --prefix PREFIX');
-  refuse(values, ['host', 'port', 'dir', 'link', 'keep', 'rate', 'force', 'part', 'cancel'], 'restore --prefix');
+  refuse(
+    values,
+    ['host', 'port', 'dir', 'link', 'keep', 'rate', 'force', 'part', 'exact', 'cancel'],
+    'restore --prefix',
+  );
+  if (values.indexes === true) refuse(values, ['rename-prefix', 'into-db'], 'a restore with --indexes');
   const intoDatabase = databaseOf(values, 'into-db');
   const keys = {
     prefix: utf8(prefix),
@@ -372,6 +382,7 @@ async function restorePrefix({ values, words, servers }: Line, prefix: string, p
     database: databaseOf(values, 'db') ?? (intoDatabase === undefined ? undefined : 0),
     intoDatabase,
     replaces: values.replace === true,
+    createsIndexes: values.indexes === true,
   };
   const cluster = { at: servers, login: loginOf(values, parts) };
   await restoreKeys({ ...cluster, ...keys, source, choice: choiceOf(values, parts) }, parts);

@@ -4,6 +4,10 @@ import { valueOfRow } from '../commands/keys/rdb-row.ts';
 import { libraryCodes } from '../run/scripts/function-libraries.ts';
 import type { RdbValue } from '../rdb/value.ts';
 import type { TickHost } from '../keyspace/cells/long-change.ts';
+import { rowType } from '../keyspace/rows/head.ts';
+import type { Row } from '../keyspace/rows/row.ts';
+import { liveValues } from '../keyspace/versions/siblings.ts';
+import { copyOf } from '../util/bytes.ts';
 import { Miss } from '../keyspace/rows/miss.ts';
 import { scanStep } from '../keyspace/rows/row-scan.ts';
 import type { View } from '../keyspace/rows/view.ts';
@@ -15,6 +19,8 @@ export interface LocalRow {
   /** ms since 1970; 0: none. */
   readonly expiresAtMs: number;
   readonly value: RdbValue;
+  /** All values of a string that has several, the newest first. `value` is the newest. */
+  readonly siblings?: readonly Uint8Array[] | undefined;
 }
 
 /** The code of all libraries of functions. */
@@ -64,6 +70,12 @@ export async function eachLocalRow(
   }
 }
 
+function siblingsOf(view: View, row: Row): Uint8Array[] | undefined {
+  if (row.type !== rowType.STRING || row.isInPieces) return undefined;
+  const siblings = liveValues(view.siblings(row), view.nowMs);
+  return siblings.length > 1 ? siblings.map(({ value }) => copyOf(value)) : undefined;
+}
+
 async function readRow(view: View, database: number, key: Uint8Array, nowMs: number): Promise<LocalRow | undefined> {
   for (;;) {
     view.begin(database, nowMs);
@@ -73,7 +85,7 @@ async function readRow(view: View, database: number, key: Uint8Array, nowMs: num
       const value = valueOfRow(view, row);
       // All fields of a hash may have expired.
       if (value.kind === 'hash' && value.words.length === 0) return undefined;
-      return { database, key, expiresAtMs: row.expiresAtMs, value };
+      return { database, key, expiresAtMs: row.expiresAtMs, value, siblings: siblingsOf(view, row) };
     } catch (thrown) {
       if (!(thrown instanceof Miss)) throw thrown;
       await thrown.load();

@@ -86,6 +86,30 @@ export class RowCommands implements RowSink {
     });
   }
 
+  /** Writes a string with these siblings, the newest first. A target that refuses them gets the newest alone. */
+  async siblings(row: RdbRow, siblings: readonly Uint8Array[]): Promise<void> {
+    const { key, database, expiresAtMs } = row;
+    const run = async (words: readonly Word[]): Promise<string | undefined> =>
+      (await outcomeOf(this.stream, database, wordsOf(words))).error;
+    const [oldest = EMPTY, ...newer] = siblings.toReversed();
+    await this.drain();
+    const { written } = this.counts;
+    // At a weaker level, a write might not see the one before it.
+    await run(['KV.LEVEL', 'quorum']);
+    await this.row({ ...row, value: { kind: 'string', value: oldest } });
+    await this.drain();
+    if (this.counts.written > written) {
+      let error: string | undefined;
+      for (const value of newer) error ??= await run(['KV.SET', key, '', value]);
+      if (error !== undefined) await run(['SET', key, newer.at(-1) ?? oldest]);
+      const refusal = expiresAtMs > 0 ? await run(['PEXPIREAT', key, expiresAtMs]) : undefined;
+      if (error !== undefined)
+        this.refused(`${rowName(row)} lacks some of its ${siblings.length} siblings, since KV.SET`, error);
+      else if (refusal !== undefined) this.refused(`the expiry time of ${rowName(row)}`, refusal);
+    }
+    await run(['KV.LEVEL', 'DEFAULT']);
+  }
+
   /** Rejects if the target lacks the database. Rows pipelined behind a refused SELECT would go into the previous one. */
   private async checkDatabase(database: number): Promise<void> {
     await outcomeOf(this.stream, database, wordsOf(['PING']));

@@ -2,14 +2,24 @@
 
 import { ByteWriter } from '../../cluster/byte-cursor.ts';
 import { cellRange } from '../../keyspace/cells/element-cells.ts';
-import { ELEMENT_HEADER, Head, headFlag, headLength, isAbsentType, writeHead } from '../../keyspace/rows/head.ts';
+import {
+  ELEMENT_HEADER,
+  Head,
+  headFlag,
+  headLength,
+  isAbsentType,
+  MAX_INLINE_BYTES,
+  rowType,
+  writeHead,
+} from '../../keyspace/rows/head.ts';
 import { readNow } from '../../keyspace/rows/read-now.ts';
 import { databaseOfHead, elementKey, keyOfHead, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
-import type { Version } from '../../keyspace/versions/version.ts';
 import { entryKind } from '../../repl/moves/bulk-part.ts';
 import type { SlotRange } from '../../repl/replica/slot-list.ts';
-import { type Bytes, bytesText } from '../../util/bytes.ts';
+import { CATALOG_ROW, type Restamping } from '../../transfer/stored-definitions.ts';
+import { bytesText, EMPTY, latin1 } from '../../util/bytes.ts';
 import { printable } from '../tool.ts';
 import type { RowSink } from './merge-rows.ts';
 import type { NodeConnection } from './node-connection.ts';
@@ -26,8 +36,9 @@ const KEPT_FLAGS = headFlag.EXPIRES | headFlag.CELLS | headFlag.APART | headFlag
 
 export interface Replica {
   readonly connection: NodeConnection;
-  /** Whether the node is to store the slot, and has not loaded it yet. */
-  wants(slot: number): boolean;
+  /** These have a 1 for each slot that the node is to store, and for each that it has loaded. */
+  readonly slots: Uint8Array;
+  readonly loaded: Uint8Array;
 }
 
 /** The requests to one node, in their order. */
@@ -60,7 +71,8 @@ export class ReplicaFeeds implements RowSink {
   keys = 0;
   bytes = 0;
   private readonly backup: string;
-  private readonly version: Version;
+  private readonly stamps: Restamping;
+  private readonly actor: number;
   private readonly databases: () => Uint8Array | undefined;
   private readonly feeds: readonly Feed[];
   private readonly entry = new ByteWriter();
@@ -70,15 +82,17 @@ export class ReplicaFeeds implements RowSink {
   private slot = -1;
   private wanting: readonly Feed[] = [];
 
-  /** Every row gets `version`. `databases` returns the number that clients use for each physical database. */
+  /** `stamps` and `actor` make the new versions. `databases` returns the number that clients use for each physical database. */
   constructor(options: {
     backup: string;
-    version: Version;
+    stamps: Restamping;
+    actor: number;
     replicas: readonly Replica[];
     databases: () => Uint8Array | undefined;
   }) {
     this.backup = options.backup;
-    this.version = options.version;
+    this.stamps = options.stamps;
+    this.actor = options.actor;
     this.databases = options.databases;
     this.feeds = options.replicas.map((replica) => new Feed(replica));
   }
@@ -90,11 +104,24 @@ export class ReplicaFeeds implements RowSink {
     if (!isSystem && !isAbsentType(type)) this.keys++;
     if (slotOfHead(key) !== this.slot) {
       this.slot = slotOfHead(key);
-      this.wanting = this.feeds.filter(({ replica }) => replica.wants(this.slot));
+      this.wanting = this.feeds.filter(
+        ({ replica }) => replica.slots[this.slot] === 1 && replica.loaded[this.slot] === 0,
+      );
     }
-    this.putHead(source);
+    const catalog = isSystem && latin1(key) === CATALOG_ROW ? this.stamps.catalog() : undefined;
+    if (catalog !== undefined) return this.putString(key, catalog);
+    this.putHead(key, source.head);
     if ((flags & headFlag.CELLS) !== 0) return this.copyCells(source);
     return (flags & headFlag.APART) === 0 ? this.endEntry() : this.copyLongValue(source);
+  }
+
+  /** Deletes a row that the backup lacks, durably, and also if its slot has been loaded. */
+  async remove(row: RowName): Promise<void> {
+    this.slot = -1;
+    this.wanting = this.feeds.filter(({ replica }) => replica.slots[slotOfRow(row)] === 1);
+    this.putHead(Buffer.from(row, 'latin1'), new Head());
+    await this.endEntry();
+    await this.endRange({ from: 0, end: 0 });
   }
 
   /** Tells every node that it has been sent all its rows of these slots. */
@@ -111,21 +138,33 @@ export class ReplicaFeeds implements RowSink {
   }
 
   /** Begins an entry with the row's name, and with its head under the version of the restore. */
-  private putHead(source: RowSource): void {
+  private putHead(key: Uint8Array, former: Head): void {
     const { head, entry, fields } = this;
-    const key = source.key as Uint8Array;
-    head.copy(source.head);
+    head.copy(former);
     head.flags &= KEPT_FLAGS;
-    head.stamp = this.version.stamp;
-    head.actor = this.version.actor;
+    head.stamp = this.stamps.stampOf(former.modifiedStamp);
+    head.actor = this.actor;
     const { valueStart, valueEnd } = head;
     const fieldsEnd = writeHead(fields, 0, head);
     const database = this.databases()?.[databaseOfHead(key)] ?? databaseOfHead(key);
-    entry.clear().u8(entryKind.ROW).u32(key.length).u16(this.slot).u8(database).raw(key, 3);
+    entry.clear().u8(entryKind.ROW).u32(key.length).u16(slotOfHead(key)).u8(database).raw(key, 3);
     entry
       .u32(fieldsEnd + valueEnd - valueStart)
       .raw(fields, 0, fieldsEnd)
-      .raw(head.bytes as Bytes, valueStart, valueEnd);
+      .raw(head.bytes ?? EMPTY, valueStart, valueEnd);
+  }
+
+  private putString(key: Uint8Array, value: Uint8Array): Promise<void> | undefined {
+    const head = new Head();
+    const isApart = value.length > MAX_INLINE_BYTES;
+    head.type = rowType.STRING;
+    head.flags = isApart ? headFlag.APART : 0;
+    head.apartLength = value.length;
+    head.bytes = value;
+    head.valueEnd = isApart ? 0 : value.length;
+    this.putHead(key, head);
+    if (isApart) this.entry.block(value);
+    return this.endEntry();
   }
 
   private async copyLongValue(source: RowSource): Promise<void> {
@@ -176,6 +215,6 @@ export class ReplicaFeeds implements RowSink {
   private sendChunk(feed: Feed): Promise<void> {
     const chunk = feed.chunk.finish();
     feed.chunk.clear();
-    return feed.send('LOAD', this.backup, String(this.version.stamp), chunk);
+    return feed.send('LOAD', this.backup, String(this.stamps.last), chunk);
   }
 }

@@ -6,19 +6,25 @@
 import { removeTree } from '../../env/env.ts';
 import { databaseOfHead, escapedPrefix, hasPrefix, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { COMMON } from '../../rdb/format.ts';
+import type { SavedIndex } from '../../rdb/redisearch.ts';
+import { indexName } from '../../transfer/index-words.ts';
 import type { LocalRow } from '../../transfer/local-rows.ts';
-import { RemoteServer } from '../../transfer/remote-server.ts';
+import { remoteIndexNames } from '../../transfer/remote-indexes.ts';
+import { RemoteError, RemoteServer } from '../../transfer/remote-server.ts';
 import { RowCommands } from '../../transfer/row-commands.ts';
 import { rowsOf } from '../../transfer/row-parts.ts';
 import type { RowCounts } from '../../transfer/row-sink.ts';
-import { concatBytes, latin1 } from '../../util/bytes.ts';
+import { CATALOG_ROW, indexesOver } from '../../transfer/stored-definitions.ts';
+import { concatBytes, equalBytes, latin1 } from '../../util/bytes.ts';
 import { addressIn } from '../address.ts';
 import { counted } from '../tool.ts';
 import { refuseMissingTables } from './backup-list.ts';
+import { BackupRows } from './backup-rows.ts';
 import { firstToAnswer } from './cluster-backup.ts';
 import { temporaryDirectory } from './open-place.ts';
 import { ClusterRestore } from './restore-cluster.ts';
 import { type BackupChoice, type ClusterToolParts, type ClusterWords, inBackup } from './run-cluster-backup.ts';
+import { systemValues } from './system-values.ts';
 
 export interface KeyRestoreWords extends ClusterWords {
   readonly source: string;
@@ -31,6 +37,8 @@ export interface KeyRestoreWords extends ClusterWords {
   /** By default each key returns to its own database. */
   readonly intoDatabase: number | undefined;
   readonly replaces: boolean;
+  /** Whether the indexes over these keys are created if the server lacks them. Otherwise they are only listed. */
+  readonly createsIndexes: boolean;
 }
 
 export interface KeyRestoreParts extends ClusterToolParts {
@@ -46,23 +54,33 @@ export async function restoreKeys(words: KeyRestoreWords, parts: KeyRestoreParts
   const prefix = escapedPrefix(latin1(words.prefix));
   const isWanted = (key: Uint8Array): boolean =>
     databaseOfHead(key) !== SYSTEM_DATABASE && hasPrefix(key, key.length, prefix);
+  let indexes: SavedIndex[] = [];
   try {
     await inBackup(words.source, words.choice, parts, async ({ place, name, list }) => {
       await refuseMissingTables(place, name, list);
+      if (returnsToIndexes(words)) {
+        const stored = await systemValues(new BackupRows(parts, place, list, directory), [CATALOG_ROW]);
+        indexes = indexesOver(latin1(words.prefix), stored.get(CATALOG_ROW));
+      }
       parts.disk.makeDirectory(directory);
       await new ClusterRestore(parts, place, list, directory).run(isWanted);
     });
-    const { written, kept, leftOut } = await sendKeys(directory, first.address, words, parts);
+    const { written, kept, leftOut } = await sendKeys({ directory, indexes }, first.address, words, parts);
     parts.print(`${counted(written, 'key')} written to ${first.address}`);
-    if (leftOut > 0) throw new Error(`the server has refused ${counted(leftOut, 'key')}: see above`);
+    if (leftOut > 0) throw new Error(`${counted(leftOut, 'item')} could not be restored, or only in part: see above`);
     if (kept > 0) throw new Error(`${counted(kept, 'key')} already existed and did not change: see --replace`);
   } finally {
     removeTree(parts.disk, directory);
   }
 }
 
+/** Whether keys return to their old names in database 0, the only one with indexes. */
+function returnsToIndexes({ prefix, newPrefix, database = 0, intoDatabase = 0 }: KeyRestoreWords): boolean {
+  return database === 0 && intoDatabase === 0 && equalBytes(prefix, newPrefix);
+}
+
 async function sendKeys(
-  directory: string,
+  { directory, indexes }: { readonly directory: string; readonly indexes: readonly SavedIndex[] },
   address: string,
   words: KeyRestoreWords,
   parts: KeyRestoreParts,
@@ -77,9 +95,20 @@ async function sendKeys(
     await parts.eachRow(directory, async (row) => {
       if (database !== undefined && row.database !== database) return;
       const key = concatBytes(newPrefix, row.key.subarray(prefix.length));
-      for (const part of rowsOf({ ...row, key, database: intoDatabase ?? row.database })) await sink.row(part);
+      for (const part of rowsOf({ ...row, key, database: intoDatabase ?? row.database }))
+        await (row.siblings === undefined ? sink.row(part) : sink.siblings(part, row.siblings));
     });
     await sink.drain();
+    try {
+      const present = indexes.length === 0 ? [] : await remoteIndexNames((name = '') => server.call(name));
+      for (const index of indexes.filter(({ name }) => !present.includes(name))) {
+        if (words.createsIndexes) await sink.index(index);
+        else print(`the server lacks ${indexName(index.name)} of the backup: see --indexes`);
+      }
+    } catch (error) {
+      if (words.createsIndexes || !(error instanceof RemoteError)) throw error;
+      print(`the search indexes were not compared: ${error.message}`);
+    }
     return sink.counts;
   } finally {
     server.close();

@@ -14,15 +14,17 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { messageOf, monotonicMs, sleep } from '../../env/env.ts';
 import { maxVersion } from '../../keyspace/versions/version.ts';
 import { type SlotRange, slotCount, slotRanges } from '../../repl/replica/slot-list.ts';
+import { CATALOG_ROW, DEFINITION_ROWS, Restamping } from '../../transfer/stored-definitions.ts';
 import { bytesText } from '../../util/bytes.ts';
-import { counted } from '../tool.ts';
-import { type BackupList, bytesOfList, refuseMissingTables } from './backup-list.ts';
+import { counted, printable } from '../tool.ts';
+import { type BackupList, bytesOfList, policiesOf, refuseMissingTables } from './backup-list.ts';
 import { BackupRows } from './backup-rows.ts';
 import type { BackupPlace } from './place.ts';
 import { ReplicaFeeds } from './replica-feeds.ts';
 import type { RestoreParts } from './restore-parts.ts';
 import { isLoading, type NodeStatus, type RestoreTarget } from './restore-target.ts';
 import { slotsText } from './slot-cover.ts';
+import { systemValues } from './system-values.ts';
 
 /** About this much of the backup is loaded between two fsyncs at the nodes, and is loaded again after an interruption. */
 const RANGE_BYTES = 256 << 20;
@@ -46,6 +48,8 @@ export interface OnlineRestoreOptions {
   readonly list: BackupList;
   readonly target: RestoreTarget;
   readonly part: RestorePart;
+  /** Removes the policies, users, functions and indexes that the backup does not have. */
+  readonly isExact: boolean;
   /** A directory for temporary files, which is created and removed. */
   readonly directory: string;
 }
@@ -59,8 +63,9 @@ export class OnlineRestore {
 
   /** Rejects with an error for the operator. */
   async run(): Promise<void> {
-    const { target, place, name, list } = this.options;
+    const { target, place, name, list, isExact } = this.options;
     await refuseMissingTables(place, name, list);
+    if (isExact) await this.refuseOlderNodes();
     const nodes = await this.begin();
     try {
       if (nodes.some(({ loaded }) => loaded.includes(0))) {
@@ -68,6 +73,7 @@ export class OnlineRestore {
           nodes.map(({ connection }) => connection),
           name,
           list,
+          isExact,
         );
         await this.load(nodes);
       }
@@ -76,6 +82,11 @@ export class OnlineRestore {
       const advice = 'the cluster refuses clients until you repeat this command, or give up with --cancel';
       throw new Error(`${messageOf(error)}\n${advice}`, { cause: error });
     }
+  }
+
+  private async refuseOlderNodes(): Promise<void> {
+    const older = (await this.options.target.statuses()).find(({ policies }) => policies === undefined);
+    if (older !== undefined) throw new Error(`${older.connection.address} runs a release without --exact: upgrade it`);
   }
 
   /** Begins the restore, or finds it in progress. Returns the nodes that are loading. */
@@ -119,19 +130,20 @@ export class OnlineRestore {
   }
 
   private async load(nodes: readonly NodeStatus[]): Promise<void> {
-    const { parts, place, name, list, directory } = this.options;
+    const { parts, place, name, list, directory, isExact } = this.options;
     const { clock } = parts.env;
     const ranges = this.rangesToLoad(nodes);
     const total = slotCount(ranges);
     const slotBytes = bytesOfList(list) / SLOT_COUNT;
+    const wanted = isExact ? DEFINITION_ROWS : [CATALOG_ROW];
+    const definitions = await systemValues(new BackupRows(parts, place, list, directory), wanted);
+    const { stamp, actor } = nodes.map(({ ballot }) => ballot).reduce(maxVersion);
     const rows = new BackupRows(parts, place, list, directory);
     const feeds = new ReplicaFeeds({
       backup: name,
-      version: nodes.map(({ ballot }) => ballot).reduce(maxVersion),
-      replicas: nodes.map(({ connection, slots, loaded }) => ({
-        connection,
-        wants: (slot) => slots[slot] === 1 && loaded[slot] === 0,
-      })),
+      stamps: new Restamping(stamp, definitions.get(CATALOG_ROW)),
+      actor,
+      replicas: nodes,
       databases: () => rows.databases,
     });
     parts.print(`loading ${counted(total, 'slot')} into ${counted(nodes.length, 'node')}`);
@@ -139,6 +151,7 @@ export class OnlineRestore {
     let [done, printedMs] = [0, startMs];
     parts.progress.begin('restoring', total * slotBytes);
     try {
+      if (isExact) for (const row of wanted) if (!definitions.has(row)) await feeds.remove(row);
       for (const range of ranges) {
         let at = range.from;
         const reached = (slot: number): void => {
@@ -177,7 +190,7 @@ export class OnlineRestore {
   }
 
   private async finish(): Promise<void> {
-    const { parts, target, name } = this.options;
+    const { parts, target, name, list } = this.options;
     const nodes = (await target.statuses()).filter(({ backup }) => backup === name);
     if (nodes.length === 0) throw new Error('the restore has been cancelled');
     const left = slotsLeft(nodes);
@@ -191,6 +204,12 @@ export class OnlineRestore {
       nodes.map(({ connection }) => connection),
       name,
     );
+    for (const prefix of nodes[0]?.policies ?? []) {
+      if (policiesOf(list).some((policy) => policy.prefix === prefix)) continue;
+      parts.print(
+        `the policy of ${printable(Buffer.from(prefix, 'latin1'))} is not in the backup, and stays in force: see --exact`,
+      );
+    }
     parts.print(`backup ${name} is restored, and the cluster serves clients`);
   }
 }

@@ -29,6 +29,8 @@ export interface NodeStatus {
   readonly keys: number;
   readonly slots: Uint8Array;
   readonly loaded: Uint8Array;
+  /** The prefixes of the cluster's policies, in Latin-1. Undefined if the node's release cannot restore exactly. */
+  readonly policies: readonly string[] | undefined;
 }
 
 export function isLoading({ state }: NodeStatus): boolean {
@@ -84,6 +86,7 @@ export class RestoreTarget {
           keys: Number(fieldIn(reply, 'keys')),
           slots,
           loaded,
+          policies: prefixesIn(fieldIn(reply, 'policies')),
         };
       }),
     );
@@ -108,11 +111,18 @@ export class RestoreTarget {
   }
 
   /** One node after another, because the first changes the topology for all. */
-  async setUp(connections: readonly NodeConnection[], name: string, list: BackupList): Promise<void> {
+  async setUp(connections: readonly NodeConnection[], name: string, list: BackupList, isExact: boolean): Promise<void> {
     const policies = JSON.stringify(policiesOf(list));
     const features = new Set(list.nodes.flatMap((node) => node.features ?? []));
     for (const connection of connections)
-      await connection.callDiskList(['KV.RESTORE', 'SETUP', name, policies, ...features]);
+      await connection.callDiskList([
+        'KV.RESTORE',
+        'SETUP',
+        name,
+        policies,
+        ...(isExact ? ['EXACT'] : []),
+        ...features,
+      ]);
   }
 
   /** Asks all nodes at once, since none can finish without a majority. */
@@ -177,6 +187,10 @@ async function failuresOf(calls: readonly Promise<unknown>[]): Promise<unknown[]
 
 function numbersIn(reply: Answer): number[] {
   return Array.isArray(reply) ? reply.map(Number) : [];
+}
+
+function prefixesIn(reply: Answer): string[] | undefined {
+  return Array.isArray(reply) ? reply.map((hex) => Buffer.from(String(hex), 'hex').toString('latin1')) : undefined;
 }
 
 function slotsIn(reply: Answer): Uint8Array {

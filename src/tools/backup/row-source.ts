@@ -145,13 +145,16 @@ export async function stringCopies(sources: readonly RowSource[], row: RowName):
   return copies.sort((a, b) => compareVersions(b.version, a.version));
 }
 
+/** Returns the value of a row that holds a string in one piece. */
+export async function stringOf(source: RowSource, key: Uint8Array, head: Head): Promise<Uint8Array> {
+  if ((head.flags & headFlag.APART) === 0) return (head.bytes as Uint8Array).subarray(head.valueStart, head.valueEnd);
+  const element = await readNow(source.store, elementKey(key, key.length));
+  if (element === undefined) throw new Error(`the value of ${printable(key)} is missing from the backup`);
+  return element.subarray(ELEMENT_HEADER);
+}
+
 async function stateOf(source: RowSource, key: Uint8Array, head: Head): Promise<Uint8Array> {
-  let value = (head.bytes as Uint8Array).subarray(head.valueStart, head.valueEnd);
-  if ((head.flags & headFlag.APART) !== 0) {
-    const element = await readNow(source.store, elementKey(key, key.length));
-    if (element === undefined) throw new Error(`the value of ${printable(key)} is missing from the backup`);
-    value = element.subarray(ELEMENT_HEADER);
-  }
+  const value = await stringOf(source, key, head);
   const modified = { stamp: head.modifiedStamp, actor: head.modifiedActor };
   return encodeRowState({ type: head.type, expiresAtMs: 0, modified, value });
 }

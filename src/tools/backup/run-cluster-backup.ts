@@ -48,6 +48,7 @@ export interface OnlineRestoreWords extends ClusterWords {
   readonly source: string;
   readonly choice: BackupChoice;
   readonly part: RestorePart;
+  readonly isExact: boolean;
 }
 
 export interface ClusterBackupWords extends ClusterWords {
@@ -132,7 +133,7 @@ export async function restoreIntoCluster(words: OnlineRestoreWords, parts: Clust
   await inBackup(words.source, words.choice, parts, async (backup) => {
     const directory = temporaryDirectory(parts);
     await inTarget(words, parts, (target) =>
-      new OnlineRestore({ ...backup, parts, target, part: words.part, directory }).run(),
+      new OnlineRestore({ ...backup, parts, target, part: words.part, isExact: words.isExact, directory }).run(),
     );
     // A restore does not loosen the access rules of nodes that are running.
     if (aclDefaultOf(backup.list) === 'allkeys')

@@ -1,0 +1,22 @@
+/** Reads single rows of a backup's system database, which a restore needs before it comes to their slots. */
+
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { copyOf, latin1 } from '../../util/bytes.ts';
+import type { BackupRows } from './backup-rows.ts';
+import { type RowSource, stringOf } from './row-source.ts';
+
+/** Returns the values of those rows that the backup has, and closes it. */
+export async function systemValues(backup: BackupRows, rows: readonly RowName[]): Promise<Map<RowName, Uint8Array>> {
+  const values = new Map<RowName, Uint8Array>();
+  const copy = async (source: RowSource): Promise<void> => {
+    const key = source.key as Uint8Array;
+    if (rows.includes(latin1(key))) values.set(latin1(key), copyOf(await stringOf(source, key, source.head)));
+  };
+  try {
+    for (const slot of new Set(rows.map(slotOfRow).sort((a, b) => a - b)))
+      await backup.read({ from: slot, end: slot + 1 }, { copy }, () => {});
+    return values;
+  } finally {
+    backup.close();
+  }
+}
