@@ -7,6 +7,7 @@ import type { Engine } from '../engine/engine.ts';
 import type { Env } from '../env/env.ts';
 import { CLOCK_CEILING, Hlc } from '../keyspace/versions/hlc.ts';
 import { actorOf } from '../keyspace/versions/version.ts';
+import { NODE_ID_VALUE } from '../repl/topology/topology-keeper.ts';
 import { EMPTY, textOf, utf8 } from '../util/bytes.ts';
 
 export interface Identity {
@@ -40,9 +41,9 @@ export async function identify(
   values: DurableValues & Pick<Engine, 'setValueNow'>,
   sequenceBefore: number,
 ): Promise<Identity> {
-  const known = values.getValue('node-id');
+  const known = values.getValue(NODE_ID_VALUE);
   const id = known?.length === NODE_ID_BYTES ? known : env.random.bytes(NODE_ID_BYTES);
-  if (known === undefined) await values.setValue('node-id', id);
+  if (known === undefined) await values.setValue(NODE_ID_VALUE, id);
   const ceiling = textOf(values.getValue(CLOCK_CEILING) ?? EMPTY);
   const ceilingBefore = Number(ceiling);
   if (ceiling !== '' && !ceiling.startsWith(SIGN)) await values.setValue(FOREIGN_CEILING, utf8(ceiling));

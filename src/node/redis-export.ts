@@ -31,7 +31,12 @@ export async function exportFolder(
   const { disk, random, timers } = parts.env;
   const mark = Buffer.from(random.bytes(4)).toString('hex');
   const half = join(dirname(options.path), `temp-${mark}.rdb`);
-  const scratch = await linkedCopy(parts, directory, [dirname(options.path), directory], `export-${mark}`);
+  const { scratch, isPartial } = await linkedCopy(
+    parts,
+    directory,
+    [dirname(options.path), directory],
+    `export-${mark}`,
+  );
   try {
     const node = await openFolder(parts, scratch);
     let exported: Exported;
@@ -43,7 +48,8 @@ export async function exportFolder(
     }
     disk.rename(half, options.path);
     disk.syncDirectory(dirname(options.path));
-    return exported;
+    if (isPartial) options.tell(`${directory} has only a part of its cluster's keys: use kvorum export --server`);
+    return { ...exported, notWhole: exported.notWhole + Number(isPartial) };
   } finally {
     removeTree(disk, scratch);
     if (disk.exists(half)) disk.unlink(half);
@@ -73,15 +79,15 @@ async function linkedCopy(
   source: string,
   parents: readonly string[],
   name: string,
-): Promise<string> {
+): Promise<{ scratch: string; isPartial: boolean }> {
   const copying = { disk, openManifest, print: () => {}, progress: noProgress };
   let failure: unknown;
   for (const parent of parents) {
     const target = join(parent, name);
     try {
       disk.makeDirectory(target);
-      await copyStore({ parts: copying, source, target, link: true });
-      return target;
+      const { isPartial } = await copyStore({ parts: copying, source, target, link: true });
+      return { scratch: target, isPartial };
     } catch (error) {
       removeTree(disk, target);
       failure ??= error;

@@ -72,10 +72,12 @@ const exportHelp = `kvorum export FILE [--dir DIR | --server HOST:PORT] [options
 --from HOST:PORT    the same as --server
 --for SERVER        redis7, redis8 or valkey (9); default: redis7, unless fields of hashes expire, which needs redis8
 --functions         only the functions
+--newest-sibling    accepts that a key with siblings keeps only the value that GET shows
 --replace           overwrites FILE if it exists
 
 ${serverHelp}
 
+The file has the keys and the functions, but no search indexes, policies or users; a backup has those too.
 Exit codes: 0 everything was written, 1 something was not, 2 wrong command line.`;
 
 const exportFlags = {
@@ -85,6 +87,7 @@ const exportFlags = {
   from: { type: 'string' },
   for: { type: 'string' },
   functions: { type: 'boolean' },
+  'newest-sibling': { type: 'boolean' },
   replace: { type: 'boolean' },
 } as const;
 
@@ -215,6 +218,7 @@ async function runExport(args: readonly string[], env: Env): Promise<number> {
     path,
     format,
     what: values.functions === true ? 'functions' : 'everything',
+    dropsSiblings: values['newest-sibling'] === true,
     about: aboutFile(env.clock.wallMs(), readVersion(env.disk)),
     tell: tellLine,
     advance(seen, bytes) {
@@ -255,15 +259,18 @@ async function exportServer(env: Env, address: ServerAddress, options: Omit<Expo
   const half = `${options.path}.half`;
   if (env.disk.exists(half)) env.disk.unlink(half);
   try {
-    const libraries = await server.libraries();
+    const libraries = await server.libraries(server.hasLibraries).catch((error: unknown) => {
+      options.tell(`the functions are left out: ${messageOf(error)}`);
+      return undefined;
+    });
     const nowMs = (): number => env.clock.wallMs();
-    const exported = await exportRows(libraries, (take) => server.eachRow(nowMs, take), {
+    const exported = await exportRows(libraries ?? [], (take) => server.eachRow(nowMs, take), {
       ...options,
       disk: env.disk,
       path: half,
     });
     env.disk.rename(half, options.path);
-    return exported;
+    return { ...exported, notWhole: exported.notWhole + Number(libraries === undefined) };
   } finally {
     server.close();
     if (env.disk.exists(half)) env.disk.unlink(half);

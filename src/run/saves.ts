@@ -199,10 +199,10 @@ export class Saves {
     });
   }
 
-  /** For whom the file is. */
+  /** For whom the file is. The checkpoint has all siblings, so they do not make a save fail. */
   private get wishes(): readonly string[] {
     const format = this.config.get('dump-format');
-    return format === 'auto' ? [] : ['--for', format];
+    return ['--newest-sibling', ...(format === 'auto' ? [] : ['--for', format])];
   }
 
   /** The log needs no rewriting; this writes the memtable out, so that a restart has less to replay. */

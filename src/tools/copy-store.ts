@@ -21,6 +21,8 @@ import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
 import { ACL_DEFAULT, aclDefaultIn, inferAclDefault } from '../keyspace/rows/acl-default.ts';
 import { RECOUNT } from '../keyspace/rows/recount.ts';
 import { RESTORED_POLICIES } from '../repl/topology/topology-join.ts';
+import { NODE_ID_VALUE, TOPOLOGY_KNOWN } from '../repl/topology/topology-keeper.ts';
+import { decodeTopology } from '../cluster/topology-codec.ts';
 import { ReadOnlyDisk } from './read-only-disk.ts';
 import { storedShards } from './stored-shards.ts';
 import { dataFiles, type ToolParts } from './tool.ts';
@@ -45,6 +47,8 @@ export interface CopyOptions {
 export interface Copied {
   readonly tables: number;
   readonly bytes: number;
+  /** Whether the source is the directory of a member that stores only some slots. A checkpoint does not tell. */
+  readonly isPartial: boolean;
 }
 
 /** Whether `path` does not exist, or is a directory without anybody's data. */
@@ -68,6 +72,14 @@ export async function copyStore(options: CopyOptions): Promise<Copied> {
   }
 }
 
+function lacksSlots(manifest: ManifestStore): boolean {
+  const [known, identity] = [manifest.getValue(TOPOLOGY_KNOWN), manifest.getValue(NODE_ID_VALUE)];
+  if (known === undefined || identity === undefined) return false;
+  const { members, slots } = decodeTopology(known);
+  const self = members.find((member) => member.identity === Buffer.from(identity).toString('hex'))?.id ?? 0;
+  return slots.some(({ replicas }) => !replicas.current.includes(self));
+}
+
 class StoreCopy {
   readonly #options: CopyOptions;
   readonly #disk: Disk;
@@ -79,7 +91,7 @@ class StoreCopy {
 
   async run(): Promise<Copied> {
     const { source, target, link, parts } = this.#options;
-    const { state, values } = await this.#readManifest();
+    const { state, values, isPartial } = await this.#readManifest();
     const tables = state.version.placed().map(({ table }) => table);
     const bytes = tables.reduce((sum, table) => sum + table.bytes, 0);
     if (link) for (const { number } of tables) this.#disk.link(tablePath(source, number), tablePath(target, number));
@@ -99,7 +111,7 @@ class StoreCopy {
     this.#removeScratch();
     this.#disk.syncDirectory(target);
     this.#disk.syncDirectory(dirname(target));
-    return { tables: tables.length, bytes };
+    return { tables: tables.length, bytes, isPartial };
   }
 
   /** Deletes what was copied, as far as the disk allows. */
@@ -116,7 +128,7 @@ class StoreCopy {
   }
 
   /** Reads a copy of the manifest, since opening one may write to it. */
-  async #readManifest(): Promise<{ state: ManifestState; values: Map<string, Uint8Array> }> {
+  async #readManifest(): Promise<{ state: ManifestState; values: Map<string, Uint8Array>; isPartial: boolean }> {
     const { source, target, parts } = this.#options;
     const { manifests } = dataFiles(this.#disk, source);
     if (manifests.length === 0) throw new Error(`${source} is not a backup or a data directory: it has no manifest`);
@@ -145,9 +157,10 @@ class StoreCopy {
     }
     // The copy lacks the history, from which the default may have to be inferred.
     values.set(ACL_DEFAULT, utf8(aclDefaultIn(manifest) ?? inferAclDefault(manifest, this.#disk, source)));
+    const isPartial = lacksSlots(manifest);
     await manifest.close();
     if (state.oldestWal === 0) throw new Error(`${source} holds no data: its manifest is empty`);
-    return { state, values };
+    return { state, values, isPartial };
   }
 
   #removeScratch(): void {

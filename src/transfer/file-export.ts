@@ -21,6 +21,8 @@ export interface ExportOptions {
   /** If undefined, the format is that of Redis 7.0, or of Redis 8 if the data needs it. */
   readonly format: Format | undefined;
   readonly what: 'everything' | 'functions';
+  /** Whether the operator has accepted that a key with siblings keeps only the newest. */
+  readonly dropsSiblings: boolean;
   /** What the file says of itself. */
   readonly about: ReadonlyMap<string, string>;
   /** Called for each key that the format cannot hold wholly. */
@@ -32,7 +34,7 @@ export interface ExportOptions {
 export interface Exported {
   readonly keys: number;
   readonly bytes: number;
-  /** Keys that were not written wholly. */
+  /** The number of losses that `tell` has reported. */
   readonly notWhole: number;
 }
 
@@ -69,6 +71,12 @@ export async function exportRows(
           notWhole++;
           const lost = row.value.kind === 'stream' ? 'its idempotent producers' : 'the expiry times of its fields';
           tell(`${rowName(row)}: ${lost} are left out, since the target format does not support them`);
+        }
+        if (row.siblings !== undefined && !options.dropsSiblings) {
+          notWhole++;
+          tell(
+            `${rowName(row)}: only the newest of its ${row.siblings.length} siblings is written; see --newest-sibling`,
+          );
         }
         return writer.waiting < CHUNK_BYTES ? undefined : write(writer.take());
       });

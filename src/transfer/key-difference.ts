@@ -42,6 +42,7 @@ export function differenceOf(source: RemoteKey, target: RemoteKey, nowMs: number
     if (contentOf(a) !== contentOf(b)) return `differs in its content (${a.kind})`;
     if (a.kind === 'stream' && !isReplica) return 'differs in the statistics of its consumer groups';
   }
+  if (siblingsText(source) !== siblingsText(target)) return 'differs in its siblings';
   const apart = Math.abs(source.expiresAtMs - target.expiresAtMs);
   const isSame = (source.expiresAtMs === 0) === (target.expiresAtMs === 0) && apart <= DEADLINE_SLACK_MS;
   return isSame ? '' : `expires at ${source.expiresAtMs} in the source and at ${target.expiresAtMs} in the target`;
@@ -59,6 +60,21 @@ function liveValueOf({ payload, expiresAtMs }: RemoteKey, nowMs: number): RdbVal
   const words = value.words.filter((_, i) => !hasExpired(value.deadlines[i >> 1]));
   const deadlines = value.deadlines.filter((deadlineMs) => !hasExpired(deadlineMs));
   return words.length === 0 ? null : { ...value, words, deadlines };
+}
+
+/** Whether two values are the same, however their servers have encoded them. */
+export function areSameValues(a: RdbValue, b: RdbValue): boolean {
+  if (a.kind === 'encoded' && b.kind === 'encoded') return encodedContent(a, false) === encodedContent(b, false);
+  return valueText(a) === valueText(b) && producerLimits(a) === producerLimits(b);
+}
+
+function producerLimits(value: RdbValue): string {
+  const limits = value.kind === 'stream' ? value.stream.idempotency : undefined;
+  return `${limits?.durationS} ${limits?.maxSize}`;
+}
+
+function siblingsText({ siblings = [] }: RemoteKey): string {
+  return valueText({ kind: 'set', members: siblings });
 }
 
 function encodedContent(value: EncodedValue, isReplica: boolean): string {

@@ -5,7 +5,7 @@
 
 import { wordsOf } from './command-stream.ts';
 import { CommandError } from '../commands/errors.ts';
-import { OK, type Reply, SimpleString } from '../commands/reply.ts';
+import { type MapReply, OK, type Reply, SimpleString } from '../commands/reply.ts';
 import { sleep, type TlsIdentity, messageOf } from '../env/env.ts';
 import { type Format, formatFor } from '../rdb/format.ts';
 import { dumpValue, restoreValue } from '../rdb/payload.ts';
@@ -14,6 +14,7 @@ import type { Dispatcher } from '../run/dispatch.ts';
 import type { Server } from '../run/server-state.ts';
 import type { MigrateRequest } from '../run/transfer-control.ts';
 import { LocalStream } from './local-stream.ts';
+import { mayHaveSiblings } from './remote-keys.ts';
 import { RemoteError, RemoteServer } from './remote-server.ts';
 
 /** A key that is written all the time is sent so often. */
@@ -22,7 +23,7 @@ const MAX_TRIES = 20;
 export async function migrateKeys(
   server: Server,
   dispatcher: Pick<Dispatcher, 'execute'>,
-  request: MigrateRequest,
+  request: MigrateRequest & { readonly ownDatabase: number },
   tls: TlsIdentity | undefined,
 ): Promise<Reply> {
   const { host, port, user, password, timeoutMs } = request;
@@ -32,7 +33,9 @@ export async function migrateKeys(
     throw new CommandError(`IOERR error or timeout connecting to the client: ${messageOf(error)}`);
   });
   try {
-    const migration = new Migration(new LocalStream(server, dispatcher), target, request);
+    const stream = new LocalStream(server, dispatcher);
+    stream.client.database = request.ownDatabase;
+    const migration = new Migration(stream, target, request);
     const moving = migration.run();
     moving.catch(() => undefined);
     // As in Redis, the timeout limits the time without progress, and not the whole command.
@@ -95,6 +98,7 @@ class Migration {
       if (!copies) await this.ask('WATCH', key);
       const payload = await this.ask('DUMP', key);
       if (!(payload instanceof Uint8Array)) return false;
+      if (!copies && mayHaveSiblings(payload)) await this.refuseSiblings(key);
       const deadline = Math.max(Number(await this.ask('PEXPIRETIME', key)), 0);
       const options = replaces || attempt > 0 ? ['REPLACE'] : [];
       await this.target.call('RESTORE', key, String(deadline), translated(payload, format), 'ABSTTL', ...options);
@@ -104,6 +108,14 @@ class Migration {
       if (Array.isArray(await this.ask('EXEC'))) return true;
     }
     throw new CommandError('ERR a key keeps being modified: it was copied to the target, but was not deleted here');
+  }
+
+  /** The payload has only the newest sibling, so deleting the key would lose the others for good. */
+  private async refuseSiblings(key: Uint8Array): Promise<void> {
+    const values = new Map(((await this.ask('KV.GET', key)) as MapReply).entries).get('values');
+    if (!Array.isArray(values) || values.length <= 1) return;
+    await this.ask('UNWATCH');
+    throw new CommandError('ERR a key has siblings, of which only one would arrive: merge them first, or use COPY');
   }
 
   private ask(...all: readonly (string | Uint8Array)[]): Promise<Reply> {

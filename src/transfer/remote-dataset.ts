@@ -8,7 +8,15 @@ import { EVERYTHING, type RowFilter } from './file-import.ts';
 import { type ClusterShard, mastersAt } from './follow/source-shards.ts';
 import type { LocalRow } from './local-rows.ts';
 import { remoteIndexNames } from './remote-indexes.ts';
-import { databasesOf, forEachKey, keysOf, readKeys, type RemoteKey, remoteLibraries } from './remote-keys.ts';
+import {
+  databasesOf,
+  forEachKey,
+  keysOf,
+  readKeys,
+  type RemoteKey,
+  remoteLibraries,
+  withSiblings,
+} from './remote-keys.ts';
 import { RemoteError, type RemoteReply, RemoteServer, type ServerAddress } from './remote-server.ts';
 import { rowName } from './row-sink.ts';
 
@@ -30,6 +38,8 @@ export class RemoteDataset {
   readonly isReplica: boolean;
   /** Whether the keys are spread over several masters, or could be. */
   readonly isCluster: boolean;
+  /** Whether INFO counts function libraries, which the user may not be allowed to read. */
+  readonly hasLibraries: boolean;
   private readonly masters: Master[] = [];
   /** The masters that have the selected database. */
   private selected: readonly Master[] = [];
@@ -40,6 +50,7 @@ export class RemoteDataset {
     this.isKvorum = KVORUM.test(info);
     this.isReplica = /^(?:role:slave|following_node:)/m.test(info);
     this.isCluster = isCluster;
+    this.hasLibraries = /^number_of_libraries:[1-9]/m.test(info);
   }
 
   /** Rejects unless it is certain that every key can be reached: a part must never pass for the whole. */
@@ -108,7 +119,10 @@ export class RemoteDataset {
 
   read(keys: readonly Uint8Array[], nowMs: () => number): Promise<RemoteKey[]> {
     const absent = keys.map((key): RemoteKey => ({ key, payload: null, expiresAtMs: 0 }));
-    return this.atReplicas(keys, absent, (server, own) => readKeys(server, own, nowMs));
+    return this.atReplicas(keys, absent, async (server, own) => {
+      const read = await readKeys(server, own, nowMs);
+      return this.isKvorum ? withSiblings(server, read) : read;
+    });
   }
 
   exist(keys: readonly Uint8Array[]): Promise<boolean[]> {
@@ -126,11 +140,11 @@ export class RemoteDataset {
     for (const database of await this.databases()) {
       await this.select(database);
       for await (const keys of this.keys(EVERYTHING)) {
-        for (const { key, payload, expiresAtMs } of await this.read(keys, nowMs)) {
+        for (const { key, payload, expiresAtMs, siblings } of await this.read(keys, nowMs)) {
           if (payload === null) continue;
           const value = restoreValue(payload);
           if (value === undefined) throw new Error(`${rowName({ key, database })} has a payload that cannot be read`);
-          const busy = take({ database, key, expiresAtMs, value });
+          const busy = take({ database, key, expiresAtMs, value, siblings });
           if (busy !== undefined) await busy;
         }
       }
@@ -138,9 +152,9 @@ export class RemoteDataset {
     await this.checkSlotsUnchanged();
   }
 
-  /** The code of the libraries of functions at any master, each once. */
-  async libraries(): Promise<Uint8Array[]> {
-    const all = await Promise.all(this.masters.map(({ server }) => remoteLibraries(server)));
+  /** The code of the libraries of functions at any master, each once. With `mustRead` it rejects if that is refused. */
+  async libraries(mustRead = false): Promise<Uint8Array[]> {
+    const all = await Promise.all(this.masters.map(({ server }) => remoteLibraries(server, mustRead)));
     return [...new Map(all.flat().map((code) => [Buffer.from(code).toString('latin1'), code])).values()];
   }
 

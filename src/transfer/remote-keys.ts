@@ -2,11 +2,15 @@
 
 import { wordsOf } from './command-stream.ts';
 import { latin1 } from '../util/bytes.ts';
+import { MAX_STATE_BYTES } from '../keyspace/state/row-state.ts';
 import { restoreFunctions } from '../rdb/payload.ts';
 import type { RowFilter } from './file-import.ts';
 import { RemoteError, type RemoteReply, type RemoteServer } from './remote-server.ts';
 
 const KEYS_AT_ONCE = 500;
+
+/** The first byte of a string's payload. */
+const STRING_FORM = 0;
 
 /** The databases in which a server has keys, by INFO, ascending. */
 export async function databasesOf(server: RemoteServer): Promise<number[]> {
@@ -53,6 +57,8 @@ export interface RemoteKey {
   readonly payload: Buffer | null;
   /** ms since 1970; 0: none. */
   readonly expiresAtMs: number;
+  /** All values of a string that has several, the newest first. The payload has only the newest. */
+  readonly siblings?: readonly Buffer[];
 }
 
 /** Payloads and deadlines. `nowMs`: for servers before Redis 7, which tell only the time left. */
@@ -70,6 +76,24 @@ export async function readKeys(
   });
 }
 
+/** Whether a key of Kvorum with this payload can have values that the payload lacks. */
+export function mayHaveSiblings(payload: Uint8Array | null): boolean {
+  return payload?.[0] === STRING_FORM && payload.length <= MAX_STATE_BYTES;
+}
+
+/** Adds the siblings to keys that were read from Kvorum. A user without KV.GET sees none. */
+export async function withSiblings(server: RemoteServer, keys: readonly RemoteKey[]): Promise<RemoteKey[]> {
+  const strings = keys.filter(({ payload }) => mayHaveSiblings(payload)).map(({ key }) => key);
+  const replies = await forEachKey(server, strings, (key) => ['KV.GET', key]);
+  let at = 0;
+  return keys.map((each) => {
+    const reply = mayHaveSiblings(each.payload) ? replies[at++] : null;
+    if (reply instanceof RemoteError && !/^(?:WRONGTYPE|NOPERM|ERR unknown command)/.test(reply.message)) throw reply;
+    const siblings = Array.isArray(reply) ? (reply[3] as Buffer[]) : [];
+    return siblings.length > 1 ? { ...each, siblings } : each;
+  });
+}
+
 async function deadlinesOf(server: RemoteServer, keys: readonly Uint8Array[], nowMs: () => number): Promise<number[]> {
   const absolute = await forEachKey(server, keys, (key) => ['PEXPIRETIME', key]);
   if (!(absolute[0] instanceof RemoteError)) return absolute.map((reply) => Math.max(Number(reply), 0));
@@ -79,12 +103,12 @@ async function deadlinesOf(server: RemoteServer, keys: readonly Uint8Array[], no
 }
 
 /** The code of all libraries of functions; a server before Redis 7 has none. */
-export async function remoteLibraries(server: RemoteServer): Promise<Uint8Array[]> {
+export async function remoteLibraries(server: RemoteServer, mustRead: boolean): Promise<Uint8Array[]> {
   try {
     const payload = await server.call('FUNCTION', 'DUMP');
     return payload instanceof Buffer ? restoreFunctions(payload) : [];
   } catch (error) {
-    if (error instanceof RemoteError) return [];
+    if (error instanceof RemoteError && !mustRead) return [];
     throw error;
   }
 }

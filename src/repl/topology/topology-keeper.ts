@@ -39,6 +39,9 @@ import { wire } from '../../cluster/wire.ts';
 /** The name of the durable value that holds the topology document that this node uses, encoded by topology-codec.ts. */
 export const TOPOLOGY_KNOWN = 'topology-known';
 
+/** The durable value with the bytes of this node's identity. */
+export const NODE_ID_VALUE = 'node-id';
+
 /** The timeout for fetching a topology document, which is about 100 KB. */
 const FETCH_TIMEOUT_MS = 2_000;
 

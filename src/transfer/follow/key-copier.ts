@@ -3,9 +3,10 @@
 import { CommandError } from '../../commands/errors.ts';
 import { COMMON } from '../../rdb/format.ts';
 import { restoreValue } from '../../rdb/payload.ts';
-import { valueText } from '../../rdb/value-text.ts';
 import type { RdbValue } from '../../rdb/value.ts';
+import { equalBytes } from '../../util/bytes.ts';
 import { outcomeOf, type Word, wordsOf } from '../command-stream.ts';
+import { areSameValues } from '../key-difference.ts';
 import type { LocalStream } from '../local-stream.ts';
 import type { RemoteKey } from '../remote-keys.ts';
 import { RowCommands } from '../row-commands.ts';
@@ -20,6 +21,8 @@ const DEADLINE_SLACK_MS = 1_000;
 
 export class KeyCopier {
   readonly source: SourceKeys;
+  /** Kvorum's payloads have more than the content that two kinds of server share, such as the rules of a series. */
+  isSourceKvorum = false;
   private readonly deps: FollowDeps;
   private readonly stream: LocalStream;
 
@@ -84,11 +87,17 @@ export class KeyCopier {
     if (failure !== undefined) throw failureOf('UNLINK failed', failure);
   }
 
+  private areSame(ours: RdbValue, theirs: RdbValue): boolean {
+    if (this.isSourceKvorum && ours.kind === 'encoded' && theirs.kind === 'encoded')
+      return equalBytes(ours.body, theirs.body);
+    return areSameValues(ours, theirs);
+  }
+
   private async isSame(database: number, { key, expiresAtMs }: RemoteKey, theirs: RdbValue): Promise<boolean> {
     try {
       const payload = await this.stream.ask(database, wordsOf(['DUMP', key]));
       const ours = payload instanceof Uint8Array ? restoreValue(payload) : undefined;
-      if (ours === undefined || valueText(ours) !== valueText(theirs)) return false;
+      if (ours === undefined || !this.areSame(ours, theirs)) return false;
       const deadline = Math.max(Number(await this.stream.ask(database, wordsOf(['PEXPIRETIME', key]))), 0);
       return Math.abs(deadline - expiresAtMs) <= (this.source.hasExactDeadlines ? 0 : DEADLINE_SLACK_MS);
     } catch (error) {

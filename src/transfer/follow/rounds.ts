@@ -50,6 +50,8 @@ export class RoundsFollower {
     const masters = await connections.masters(this.sources);
     const sources = (this.sources = masters.length === 0 ? [connections.seed] : masters);
     copier.source.setMasters(masters);
+    const [about] = await connections.pipeline(sources[0] as Endpoint, 0, [['INFO', 'kvorum']]);
+    copier.isSourceKvorum = String(about).includes('kvorum_version');
     const databases: number[][] = [];
     for (const source of sources) databases.push(await this.databasesOf(source));
     if (!this.copy.isComplete && !this.isCleared) await this.copy.clear();
@@ -69,9 +71,24 @@ export class RoundsFollower {
   }
 
   private async databasesOf(source: Endpoint): Promise<number[]> {
+    if (this.copier.isSourceKvorum) return await this.probeDatabases(source);
     const text = String(await this.connections.call(source, 0, ['INFO', 'keyspace']));
     // Database 0 is always listed, since a proxy may leave this section empty.
     return [...new Set([0, ...[...text.matchAll(/^db(\d+):/gm)].map(([, number]) => Number(number))])];
+  }
+
+  /** INFO at a node of Kvorum omits a database whose keys are all on other nodes. */
+  private async probeDatabases(source: Endpoint): Promise<number[]> {
+    const found = [0];
+    for (let database = 1; ; database++) {
+      const [selected, size] = await this.connections.pipeline(source, 0, [
+        ['SELECT', database],
+        ['DBSIZE'],
+        ['SELECT', 0],
+      ]);
+      if (selected instanceof RemoteError) return found;
+      if (size !== 0) found.push(database);
+    }
   }
 
   private async copyFunctions(source: Endpoint): Promise<void> {

@@ -165,9 +165,9 @@ export class Transfer implements TransferControl {
     return command.name === 'replicaof' || command.name === 'slaveof' ? undefined : new ErrorReply(LOADING);
   }
 
-  migrate(_client: Client, request: MigrateRequest): Promise<Reply> {
+  migrate(client: Client, request: MigrateRequest): Promise<Reply> {
     const { server, dispatcher } = this.parts;
-    return migrateKeys(server, dispatcher, request, this.parts.tls());
+    return migrateKeys(server, dispatcher, { ...request, ownDatabase: client.database }, this.parts.tls());
   }
 
   /** Undefined while this node has its data alone. */
