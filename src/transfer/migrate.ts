@@ -5,7 +5,7 @@
 
 import { wordsOf } from './command-stream.ts';
 import { CommandError } from '../commands/errors.ts';
-import { type MapReply, OK, type Reply, SimpleString } from '../commands/reply.ts';
+import { MapReply, OK, type Reply, SimpleString } from '../commands/reply.ts';
 import { sleep, type TlsIdentity, messageOf } from '../env/env.ts';
 import { type Format, formatFor } from '../rdb/format.ts';
 import { dumpValue, restoreValue } from '../rdb/payload.ts';
@@ -112,7 +112,8 @@ class Migration {
 
   /** The payload has only the newest sibling, so deleting the key would lose the others for good. */
   private async refuseSiblings(key: Uint8Array): Promise<void> {
-    const values = new Map(((await this.ask('KV.GET', key)) as MapReply).entries).get('values');
+    const reply = await this.ask('KV.GET', key);
+    const values = reply instanceof MapReply ? reply.entries[1]?.[1] : undefined;
     if (!Array.isArray(values) || values.length <= 1) return;
     await this.ask('UNWATCH');
     throw new CommandError('ERR a key has siblings, of which only one would arrive: merge them first, or use COPY');

@@ -19,16 +19,17 @@ async function reports(what: RegExp, ...words: string[]): Promise<void> {
   assert.equal(code, 1);
 }
 
+const SIBLINGS = ['apples', 'pears'].map((fruit) => ['KV.SET', 'cart:1', '', fruit]);
+
 const newFile = (): string => join(scratch(), 'dump.rdb');
 
 test('a server with siblings, an index and a function', async (t) => {
   const server = await owned(t, startKvorum({}));
   const backups = scratch();
   const values = async (key: string): Promise<unknown> => itemsOf(await ask(server, 'KV.GET', key))[3];
-  const siblings = ['apples', 'pears'].map((fruit) => ['KV.SET', 'cart:1', '', fruit]);
   await runAll(server, [
     SIBLINGS_POLICY,
-    ...siblings,
+    ...SIBLINGS,
     'FT.CREATE carts PREFIX 1 cart: SCHEMA kind TAG',
     library('one'),
   ]);
@@ -84,6 +85,9 @@ test('a node with a part of the keys does not pass for its cluster', long(), asy
   const follower = await owned(t, startKvorum({}));
   await follow(follower, node);
   assert.match(await succeeds('compare', node.address, follower.address), /16 keys compared/);
+  await runAll(node, [SIBLINGS_POLICY, ...SIBLINGS]);
+  for (const each of cluster.nodes)
+    assert.match(String(await ask(each, 'MIGRATE', '127.0.0.1', node.port, 'cart:1', 1, 60_000)), /has siblings/);
   await node.kill();
   await reports(/only a part of its cluster's keys/, 'export', newFile(), '--dir', node.directory);
 });

@@ -110,7 +110,9 @@ export const WAYS: Readonly<Record<string, Readonly<Record<string, Way>>>> = {
     },
     async 'the directory of a stopped node'(scene) {
       const copy = scratch();
-      await scene.whileStopped(async () => void (await succeeds('backup', '--dir', scene.source.directory, copy)));
+      await scene.whileStopped(async () => {
+        await succeeds('backup', '--dir', scene.source.directory, copy);
+      });
       return intoDirectory(scene, ['restore', copy]);
     },
   },
