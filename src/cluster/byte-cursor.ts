@@ -77,6 +77,11 @@ export class ByteWriter {
     return this.u32(Math.floor(value / 0x1_0000_0000)).u32(value >>> 0);
   }
 
+  i64(value: bigint): this {
+    double.setBigInt64(0, value);
+    return this.raw(doubleBytes);
+  }
+
   f64(value: number): this {
     double.setFloat64(0, value);
     return this.raw(doubleBytes);
@@ -166,6 +171,10 @@ export class ByteReader {
     const value = this.u32() * 0x1_0000_0000 + this.u32();
     if (!Number.isSafeInteger(value)) throw new DamagedError('a number above 2^53');
     return value;
+  }
+
+  i64(): bigint {
+    return (BigInt(this.u32() | 0) << 32n) | BigInt(this.u32());
   }
 
   f64(): number {

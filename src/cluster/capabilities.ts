@@ -89,6 +89,8 @@ const FIRST_RELEASE = {
   sketches: '53a3ffc2',
   /** Tells the members of its `preserve-downgrade`, and respects theirs: repl/topology/downgrade-holds.ts. */
   'downgrade-holds': 'next',
+  /** Stores times from 2^53 on in time series: commands/time-series/stored-time.ts. */
+  'wide-timestamps': 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
@@ -114,6 +116,7 @@ export const FEATURES = [
   'arrays',
   'vector-sets',
   'sketches',
+  'wide-timestamps',
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];
 

@@ -23,6 +23,5 @@ export function dataTypeOfValue(value: RdbValue): DataType | undefined {
 /** Describes a value that Kvorum cannot store. Returns undefined for any other. */
 export function unsupportedValue(value: RdbValue): string | undefined {
   if (value.kind !== 'encoded') return value.kind === 'foreign' ? value.what : undefined;
-  const dataType = dataTypeOfValue(value);
-  return dataType === undefined ? value.what : dataType.unsupported?.(value);
+  return dataTypeOfValue(value) === undefined ? value.what : undefined;
 }

@@ -3,6 +3,7 @@
 import type { Feature } from '../cluster/capabilities.ts';
 import type { CellsAhead } from '../keyspace/cells/cells-ahead.ts';
 import type { Elements } from '../keyspace/cells/elements.ts';
+import type { Features } from '../keyspace/rows/features.ts';
 import type { RowType } from '../keyspace/rows/head.ts';
 import type { Row } from '../keyspace/rows/row.ts';
 import type { View } from '../keyspace/rows/view.ts';
@@ -34,17 +35,20 @@ export interface DataType {
   /** Throws `Miss`. */
   read(view: View, row: Row): RdbValue;
   /** Fills an empty collection with a value of this type. Returns false if the value is invalid. */
-  fill(elements: Elements, value: RdbValue): boolean;
+  fill(elements: Elements, value: RdbValue, features: Features): boolean;
   dumpSliced(view: View, row: Row, payload: SlicedPayload): Sliced<void>;
   /** Like `fill`, for an encoded value after its first byte. Throws `DamagedError`. */
-  restoreSliced(from: RdbReader, cells: CellsAhead): Sliced<boolean>;
+  restoreSliced(from: RdbReader, cells: CellsAhead, features: Features): Sliced<boolean>;
   /**
    * A text that is equal for equal content, however a server has encoded it. With `isReplica` it leaves out what can
    * differ between servers that ran the same writes. Throws `DamagedError`.
    */
   contentOf?(value: EncodedValue, isReplica: boolean): string;
-  /** Describes a value that is valid in Redis but beyond a limit of Kvorum. Returns undefined for any other. */
-  unsupported?(value: EncodedValue): string | undefined;
+  /**
+   * Switches on the further features that an encoded value needs, before it is restored. `body` follows the value's first
+   * byte, and may be damaged. Throws `Miss` and `CommandError`.
+   */
+  admit?(view: View, body: Uint8Array): void;
   /** Updates the references between other keys and the row that RENAME has made. Throws `Miss`. */
   renamed?(view: View, row: Row, from: Uint8Array, to: Uint8Array): void;
   /** Removes the references to other keys from the row that COPY has made. Throws `Miss`. */

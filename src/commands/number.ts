@@ -8,6 +8,7 @@ import {
   digitsOf,
   INT64_MAX,
   INT64_MIN,
+  narrow,
   parseInt64,
   parseSafeInteger,
   writeWhole,
@@ -62,9 +63,4 @@ function smallBytes(value: number): Uint8Array {
   const bytes = pooledBytes(digitsOf(value));
   writeWhole(value, bytes, 0);
   return bytes;
-}
-
-function narrow(value: bigint): number | bigint {
-  const number = Number(value);
-  return Number.isSafeInteger(number) ? number : value;
 }

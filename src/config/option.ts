@@ -3,6 +3,8 @@
  * the kinds of options in the table (`option-table.ts`). Errors have the texts of CONFIG SET in Redis 7.0.
  */
 
+import { INT64_MAX, narrow } from '../util/integer-text.ts';
+
 /** An option refuses a value; the message is what CONFIG SET shows after the dash. */
 export class OptionError extends Error {
   override readonly name = 'OptionError';
@@ -99,6 +101,18 @@ export function integer(common: Common & { initial: number; min: number; max?: n
   return single({
     ...common,
     parse: (word) => inRange(wholeNumber(word), common.min, max),
+    format: String,
+  });
+}
+
+/** An integer that is not negative, and keeps all 63 bits. It is a number if it is safe. */
+export function exactInteger(common: Common & { initial: number }): Option<number | bigint> {
+  return single<number | bigint>({
+    ...common,
+    parse(word) {
+      if (wholeNumber(word) < 0 || BigInt(word) > INT64_MAX) throw new OptionError(range(0, UNBOUNDED));
+      return narrow(BigInt(word));
+    },
     format: String,
   });
 }

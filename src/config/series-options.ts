@@ -1,6 +1,7 @@
 /** The defaults of time series: a part of the option table (`option-table.ts`), with the names of Redis 8. */
 
-import { choice, integer, memoryBytes, OptionError, single, tolerant } from './option.ts';
+import { INT64_MAX, narrow } from '../util/integer-text.ts';
+import { choice, exactInteger, memoryBytes, OptionError, single, tolerant } from './option.ts';
 
 export const MIN_CHUNK_BYTES = 48;
 export const MAX_CHUNK_BYTES = 1_048_576;
@@ -32,13 +33,13 @@ export type Aggregator = (typeof AGGREGATORS)[number];
 /** A rule of `ts-compaction-policy`. The retention is that of its destination. */
 export interface DefaultRule {
   readonly aggregator: Aggregator;
-  readonly durationMs: number;
-  readonly retentionMs: number;
-  readonly alignment: number;
+  readonly durationMs: number | bigint;
+  readonly retentionMs: number | bigint;
+  readonly alignment: number | bigint;
 }
 
 /** From the longest to the shortest. */
-const UNITS_MS: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, M: 60_000, s: 1_000, m: 1 };
+const UNITS_MS: Readonly<Record<string, bigint>> = { d: 86_400_000n, h: 3_600_000n, M: 60_000n, s: 1_000n, m: 1n };
 
 export function isChunkSize(bytes: number): boolean {
   return bytes >= MIN_CHUNK_BYTES && bytes <= MAX_CHUNK_BYTES && bytes % 8 === 0;
@@ -62,14 +63,16 @@ function differenceText(value: number): string {
 }
 
 /** Returns NaN unless the text is a time. Only 0 needs no unit. */
-function timeMs(text: string): number {
-  const [, digits, unit = ''] = /^(\d+)([a-zA-Z]?)$/.exec(text) ?? [];
-  return Number(digits) === 0 ? 0 : Number(digits) * (UNITS_MS[unit] ?? NaN);
+function timeMs(text: string): number | bigint {
+  const [, digits, unit = ''] = /^(\d{1,19})([a-zA-Z]?)$/.exec(text) ?? [];
+  if (Number(digits) === 0) return 0;
+  const unitMs = UNITS_MS[unit];
+  return digits === undefined || unitMs === undefined ? NaN : narrow(BigInt(digits) * unitMs);
 }
 
-function timeText(ms: number): string {
-  const [unit, unitMs] = Object.entries(UNITS_MS).find(([, each]) => ms % each === 0) as [string, number];
-  return `${ms / unitMs}${unit}`;
+function timeText(ms: number | bigint): string {
+  const [unit, unitMs] = Object.entries(UNITS_MS).find(([, each]) => BigInt(ms) % each === 0n) as [string, bigint];
+  return `${BigInt(ms) / unitMs}${unit}`;
 }
 
 function defaultRule(text: string): DefaultRule {
@@ -77,7 +80,7 @@ function defaultRule(text: string): DefaultRule {
   const aggregator = AGGREGATORS.find((each) => each === name.toLowerCase());
   const [durationMs = NaN, retentionMs = NaN, alignment = 0] = words.map(timeMs);
   const hasTimes =
-    words.length <= 3 && durationMs > 0 && [durationMs, retentionMs, alignment].every(Number.isSafeInteger);
+    words.length <= 3 && durationMs > 0 && [durationMs, retentionMs, alignment].every((ms) => ms <= INT64_MAX);
   if (aggregator !== undefined && hasTimes) return { aggregator, durationMs, retentionMs, alignment };
   throw new OptionError('each rule must be aggregator:duration:retention[:alignment], with times in m, s, M, h or d');
 }
@@ -94,7 +97,7 @@ function ruleText({ aggregator, durationMs, retentionMs, alignment }: DefaultRul
 
 export const seriesOptions = {
   'ts-retention-policy': tolerant(
-    integer({ initial: 0, min: 0, summary: 'default RETENTION in milliseconds; 0: samples are kept' }),
+    exactInteger({ initial: 0, summary: 'default RETENTION in milliseconds; 0: samples are kept' }),
   ),
   'ts-duplicate-policy': tolerant(
     choice({
@@ -111,9 +114,7 @@ export const seriesOptions = {
       summary: 'rules of a series that its first sample creates, such as max:1M:1d;avg:1h:0',
     }),
   ),
-  'ts-ignore-max-time-diff': tolerant(
-    integer({ initial: 0, min: 0, summary: 'default time of IGNORE in milliseconds' }),
-  ),
+  'ts-ignore-max-time-diff': tolerant(exactInteger({ initial: 0, summary: 'default time of IGNORE in milliseconds' })),
   'ts-ignore-max-val-diff': tolerant(
     single({ initial: 0, parse: difference, format: differenceText, summary: 'default change of value of IGNORE' }),
   ),

@@ -1,7 +1,7 @@
 /** Reads and writes the typed parts of a module's value (foreign.ts). The readers throw `DamagedError`. */
 
 import { createHash } from 'node:crypto';
-import { DamagedError } from '../cluster/byte-cursor.ts';
+import { ByteWriter, DamagedError } from '../cluster/byte-cursor.ts';
 import { MODULE, moduleName, modulePart, moduleVersion } from './foreign.ts';
 import { RdbReader } from './reader.ts';
 import type { RdbWriter } from './writer.ts';
@@ -32,8 +32,21 @@ export function unsignedPart(from: RdbReader): number {
   return from.length();
 }
 
-export function writeUnsignedParts(out: RdbWriter, values: readonly number[]): void {
-  for (const value of values) out.length(modulePart.UNSIGNED).length(value);
+/** The result is a number if it is safe. */
+export function exactUnsignedPart(from: RdbReader): number | bigint {
+  const { at } = from;
+  const value = unsignedPart(from);
+  if (Number.isSafeInteger(value)) return value;
+  from.at = at;
+  return BigInt.asUintN(64, integerPart(from));
+}
+
+export function writeUnsignedParts(out: RdbWriter, values: readonly (number | bigint)[]): void {
+  for (const value of values) {
+    out.length(modulePart.UNSIGNED);
+    if (typeof value === 'number') out.length(value);
+    else out.length64(new ByteWriter(8).i64(value).written());
+  }
 }
 
 export function writeDoubleParts(out: RdbWriter, values: Iterable<number>): void {

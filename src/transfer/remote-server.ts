@@ -12,6 +12,7 @@ interface ReplyParser {
 
 interface ReplyParserOptions {
   readonly returnBuffers: boolean;
+  readonly stringNumbers: boolean;
   returnReply(reply: unknown): void;
   returnError(error: Error): void;
   returnFatalError(error: Error): void;
@@ -20,7 +21,7 @@ interface ReplyParserOptions {
 const RedisParser = createRequire(import.meta.url)('redis-parser') as new (options: ReplyParserOptions) => ReplyParser;
 
 /** A reply of RESP2. */
-export type RemoteReply = Buffer | number | null | RemoteError | readonly RemoteReply[];
+export type RemoteReply = Buffer | number | string | null | RemoteError | readonly RemoteReply[];
 
 /** The server replied with an error; the message is its text. */
 export class RemoteError extends Error {
@@ -30,6 +31,8 @@ export class RemoteError extends Error {
 export interface ServerAddress {
   /** How long a machine that is off may keep us waiting; default: 10 s. */
   readonly connectMs?: number;
+  /** Integer replies arrive as strings, which are also exact from 2^53 on. */
+  readonly integersAsText?: boolean;
   readonly host: string;
   readonly port: number;
   /** Empty: none. */
@@ -67,6 +70,7 @@ export class RemoteServer implements CommandStream {
     const take = (reply: RemoteReply): void => this.take(reply);
     this.parser = new RedisParser({
       returnBuffers: true,
+      stringNumbers: address.integersAsText === true,
       returnReply: (reply) => take(reply as RemoteReply),
       returnError: (error) => take(new RemoteError(error.message)),
       returnFatalError: () => this.fail(new Error(`${formatHostPort(address)} does not speak the Redis protocol`)),

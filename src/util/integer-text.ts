@@ -76,3 +76,9 @@ export function clampToSafe(value: number | bigint): number {
   if (typeof value === 'number') return value;
   return value > 0n ? Number.MAX_SAFE_INTEGER : Number.MIN_SAFE_INTEGER;
 }
+
+/** Returns the integer as a number if it is safe. */
+export function narrow(value: bigint): number | bigint {
+  const number = Number(value);
+  return Number.isSafeInteger(number) ? number : value;
+}

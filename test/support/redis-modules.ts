@@ -3,7 +3,7 @@
 export type Piece = string | readonly number[] | Uint8Array;
 
 /** A number is an integer part, a string a name with its zero byte, and bytes are a string part as they are. */
-export type Part = number | string | Uint8Array | { readonly double: number };
+export type Part = number | bigint | string | Uint8Array | { readonly double: number };
 
 export function bytes(...pieces: readonly Piece[]): Buffer {
   return Buffer.concat(
@@ -11,8 +11,8 @@ export function bytes(...pieces: readonly Piece[]): Buffer {
   );
 }
 
-export function length(value: number): Buffer {
-  if (value >= 0 && value < 64) return Buffer.of(value);
+export function length(value: number | bigint): Buffer {
+  if (value >= 0 && value < 64) return Buffer.of(Number(value));
   const wide = Buffer.alloc(9, 0x81);
   wide.writeBigInt64BE(BigInt(value), 1);
   return wide;
@@ -37,7 +37,7 @@ export function moduleId(name: string, version: number): Buffer {
 export function moduleParts(parts: readonly Part[]): Buffer {
   return Buffer.concat(
     parts.map((part) => {
-      if (typeof part === 'number') return bytes([2], length(part));
+      if (typeof part === 'number' || typeof part === 'bigint') return bytes([2], length(part));
       if (typeof part === 'string') return bytes([5], string(`${part}\0`));
       if (part instanceof Uint8Array) return bytes([5], string(part));
       return bytes([4], new Uint8Array(Float64Array.of(part.double).buffer));

@@ -7,12 +7,15 @@ import { DoubleReply, ErrorReply, MapReply, type Reply, SimpleString } from '../
 import { decodeChunk, extendChunk } from '../../src/commands/time-series/chunk.ts';
 import { timeSeries } from '../../src/commands/time-series/family.ts';
 import { Samples } from '../../src/commands/time-series/samples.ts';
+import { digestOfParts } from '../../src/rdb/module-parts.ts';
 import { payloadOf } from '../../src/rdb/payload.ts';
 import { latin1 } from '../../src/util/bytes.ts';
+import { narrow } from '../../src/util/integer-text.ts';
 import { Prng } from '../sim/prng.ts';
 import { CommandRunner } from '../support/command-runner.ts';
 import { RUNS_LONG_TESTS } from '../support/long-tests.ts';
 import { bytes, moduleId, moduleParts, type Part } from '../support/redis-modules.ts';
+import { AXES, HIGHEST } from './axis.ts';
 import { answer, assertPoints, type Call, ModelSeries, PLAIN_AGGREGATORS } from './model.ts';
 
 function plain(reply: Reply): unknown {
@@ -34,24 +37,26 @@ function start(): { runner: CommandRunner; call: Call; move: (key: string) => Pr
 }
 
 for (let seed = 1; seed <= (RUNS_LONG_TESTS ? 20 : 2); seed++) {
-  void test(`random writes, queries and compactions, seed ${seed}`, async () => {
-    const { runner, call, move } = start();
-    const random = new Prng(seed);
-    const series = new ModelSeries('s', call, random);
-    await series.create();
-    for (let step = 0; step < 150; step++) {
-      if (random.chance(0.2)) runner.store.chill();
-      await series.write();
-      if (random.chance(0.2)) runner.store.chill();
-      if (random.chance(0.03)) await move(random.pick(['s', 's:by']));
-      await series.check();
-    }
-    assert.equal(((await call('TS.INFO', 's')) as Record<string, number>)['totalSamples'], series.points.length);
-  });
+  for (const axis of AXES) {
+    void test(`random writes, queries and compactions ${axis.name}, seed ${seed}`, async () => {
+      const { runner, call, move } = start();
+      const random = new Prng(seed);
+      const series = new ModelSeries('s', call, random, axis);
+      await series.create();
+      for (let step = 0; step < 150; step++) {
+        if (random.chance(0.2)) runner.store.chill();
+        await series.write();
+        if (random.chance(0.2)) runner.store.chill();
+        if (random.chance(0.03)) await move(random.pick(['s', 's:by']));
+        await series.check();
+      }
+      assert.equal(((await call('TS.INFO', 's')) as Record<string, number>)['totalSamples'], series.points.length);
+    });
+  }
 }
 
 void test('a chunk keeps any timestamps and values exactly', () => {
-  const gap = fc.nat(46).chain((bits) => fc.integer({ min: 1, max: 2 ** bits }));
+  const gap = fc.nat(57).chain((bits) => fc.bigInt({ min: 1n, max: 2n ** BigInt(bits) }));
   const value = fc.oneof(
     fc.double(),
     fc.integer().map((n) => n / 100),
@@ -62,7 +67,7 @@ void test('a chunk keeps any timestamps and values exactly', () => {
     const expected = new Samples();
     let chunk: Uint8Array | undefined;
     for (const run of all) {
-      for (const [ms, each] of run) expected.push((expected.times.at(-1) ?? -1) + ms, each);
+      for (const [ms, each] of run) expected.push(narrow(BigInt(expected.times.at(-1) ?? -1) + ms), each);
       chunk = extendChunk(chunk, new Samples(expected.times.slice(-run.length), expected.values.slice(-run.length)));
       assert.deepEqual(decodeChunk(chunk), expected);
     }
@@ -91,24 +96,26 @@ void test('a regular sample takes under two bytes, and the retention frees its c
   assertPoints(await call('TS.RANGE', 's', '-', '+', 'AGGREGATION', 'count', 1e9), [[0, 101]], 'retained');
 });
 
-void test('an open bucket outlives the retention of its samples, and DUMP and RESTORE', async () => {
-  const { call, move } = start();
-  const aggregators = [...PLAIN_AGGREGATORS, 'twa'];
-  await call('TS.CREATE', 's', 'RETENTION', 5, 'CHUNK_SIZE', 48, 'ENCODING', 'UNCOMPRESSED');
-  for (const each of aggregators) {
-    await call('TS.CREATE', each);
-    await call('TS.CREATERULE', 's', each, 'AGGREGATION', each, 200);
-  }
-  const points = Array.from({ length: 200 }, (_, i): [number, number] => [3 * i + 2, Math.sin(i)]);
-  for (const [time, value] of points) {
-    if (time % 10 === 2) await move('s');
-    await call('TS.ADD', 's', time, value);
-  }
-  for (const aggregator of aggregators) {
-    const expected = answer(points, { from: 0, to: Infinity, buckets: { aggregator, duration: 200, align: 0 } });
-    assertPoints(await call('TS.RANGE', aggregator, '-', '+', 'LATEST'), expected, aggregator);
-  }
-});
+for (const axis of AXES) {
+  void test(`an open bucket outlives the retention of its samples, and DUMP and RESTORE, ${axis.name}`, async () => {
+    const { call, move } = start();
+    const aggregators = [...PLAIN_AGGREGATORS, 'twa'];
+    await call('TS.CREATE', 's', 'RETENTION', axis.duration(5), 'CHUNK_SIZE', 48, 'ENCODING', 'UNCOMPRESSED');
+    for (const each of aggregators) {
+      await call('TS.CREATE', each);
+      await call('TS.CREATERULE', 's', each, 'AGGREGATION', each, axis.duration(200), axis.word(0));
+    }
+    const points = Array.from({ length: 200 }, (_, i): [number, number] => [3 * i + 2, Math.sin(i)]);
+    for (const [time, value] of points) {
+      if (time % 10 === 2) await move('s');
+      await call('TS.ADD', 's', axis.word(time), value);
+    }
+    for (const aggregator of aggregators) {
+      const expected = answer(points, { from: 0, to: Infinity, buckets: { aggregator, duration: 200, align: 0 } });
+      assertPoints(await call('TS.RANGE', aggregator, '-', '+', 'LATEST'), expected, aggregator, axis);
+    }
+  });
+}
 
 /** The samples 10 → 2, 20 → 3 and 30 → 3, encoded by hand, with a label and a rule for the average. */
 function handMade(version: number, ...flags: readonly Part[]): Buffer {
@@ -143,6 +150,33 @@ void test('the encoding of RedisTimeSeries is read, and a damaged one is refused
     if (reply !== 'OK') assert.match(reply, /^ERR/);
     else assert.ok((await runner.reply('DUMP', 's')) instanceof Uint8Array);
   }
+});
+
+void test('a compressed chunk of RedisTimeSeries may span all timestamps', async () => {
+  const { runner, call } = start();
+  // The intervals are 2^63 - 3 and 1. Each change takes six ones and 64 bits, and the unchanged value a zero.
+  const sample = (change: bigint): bigint => 63n | (BigInt.asUintN(64, change) << 6n);
+  const bits = sample(HIGHEST - 2n) | (sample(3n - HIGHEST) << 71n);
+  const data = Buffer.from(bits.toString(16).padStart(96, '0'), 'hex').reverse();
+  const parts: Part[] = [
+    [bytes('s'), 0, 48, 2, HIGHEST, { double: 2 }, 3, 1, 0, 0, { double: 0 }, 0, 0],
+    [1, 48, 3, 142, 2 ** 62, 1, HIGHEST, 1, 2 ** 62, 32, 32, data],
+  ].flat();
+  const body = bytes(moduleId('TSDB-TYPE', 8), moduleParts(parts), [0]);
+  await runner.reply('RESTORE', 's', 0, payloadOf(7, body, 9));
+  assert.equal(String(await call('TS.RANGE', 's', '-', '+')), `1,2,${HIGHEST - 1n},2,${HIGHEST},2`);
+  assert.equal(digestOfParts(((await runner.reply('DUMP', 's')) as Uint8Array).subarray(1)), digestOfParts(body));
+});
+
+void test('a bucket may start long before 0, and end after the highest timestamp', async () => {
+  const { call, move } = start();
+  for (const key of ['s', 'd']) await call('TS.CREATE', key);
+  await call('TS.CREATERULE', 's', 'd', 'AGGREGATION', 'sum', String(HIGHEST), 10);
+  for (const time of [1, 9, HIGHEST, 10, 5]) {
+    await call('TS.ADD', 's', String(time), 1);
+    await move('s');
+  }
+  assert.equal(String(await call('TS.RANGE', 'd', '-', '+', 'LATEST')), '0,3,10,2');
 });
 
 void test('LATEST of countnan is 0 in a bucket without NaN, also after DUMP and RESTORE', async () => {

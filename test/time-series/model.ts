@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import type { Prng } from '../sim/prng.ts';
+import { type Axis, FROM_ZERO } from './axis.ts';
 
 type Word = string | number;
 type Point = [time: number, value: number];
@@ -61,7 +62,11 @@ function timeWeighted(points: readonly Point[], from: number, to: number): numbe
   return width === 0 ? touched : area / width;
 }
 
-export function answer(all: readonly Point[], { from, to, keeps = () => true, buckets }: Query): Point[] {
+export function answer(
+  all: readonly Point[],
+  { from, to, keeps = () => true, buckets }: Query,
+  axis = FROM_ZERO,
+): Point[] {
   const points = all.filter((point) => point[0] >= from && point[0] <= to && keeps(point));
   if (buckets === undefined) return points;
   const { aggregator, duration, align, offset = 0, withEmpty = false } = buckets;
@@ -77,29 +82,34 @@ export function answer(all: readonly Point[], { from, to, keeps = () => true, bu
     if (aggregator === 'twa') value = timeWeighted(line, Math.max(start, from), Math.min(start + duration, to));
     else if (values.length > 0 || ['sum', 'count'].includes(aggregator)) value = OF_VALUES[aggregator]?.(values);
     else if (aggregator === 'last') value = line.findLast(([time]) => time < Math.max(start, from))?.[1];
-    results.push([Math.max(0, start) + offset, value ?? NaN]);
+    results.push([Math.max(axis.limits.lowest, start) + offset, value ?? NaN]);
   }
   return results;
 }
 
-export function assertPoints(reply: unknown, expected: readonly Point[], what: string): void {
+export function assertPoints(reply: unknown, expected: readonly Point[], what: string, axis = FROM_ZERO): void {
   assert.ok(Array.isArray(reply), `${what}: ${String(reply)}`);
   const actual = (reply as [number, unknown][]).map(([time, value], i) => {
     const wanted = expected[i]?.[1] ?? NaN;
     return [time, Math.abs(Number(value) - wanted) < 1e-4 ? wanted : Number(value)];
   });
-  assert.deepEqual({ what, points: actual }, { what, points: expected });
+  assert.deepEqual(
+    { what, points: actual },
+    { what, points: expected.map(([time, value]) => [axis.reply(time), value]) },
+  );
 }
 
 /** A series with a compaction rule. */
 export class ModelSeries {
   readonly key: string;
+  readonly axis: Axis;
   private readonly call: Call;
   private readonly random: Prng;
   private readonly samples = new Map<number, number>();
   private readonly rule: NonNullable<Query['buckets']>;
 
-  constructor(key: string, call: Call, random: Prng) {
+  constructor(key: string, call: Call, random: Prng, axis: Axis) {
+    this.axis = axis;
     this.key = key;
     this.call = call;
     this.random = random;
@@ -115,46 +125,55 @@ export class ModelSeries {
   }
 
   async create(...labels: readonly Word[]): Promise<void> {
-    const { key, call, rule } = this;
+    const { key, axis, call, rule } = this;
     await call('TS.CREATE', key, 'CHUNK_SIZE', this.random.pick([48, 128, 4096]), 'LABELS', ...labels);
     await call('TS.CREATE', `${key}:by`);
-    const words = ['AGGREGATION', rule.aggregator, rule.duration, rule.align];
+    const words = ['AGGREGATION', rule.aggregator, axis.duration(rule.duration), axis.word(rule.align)];
     assert.equal(await call('TS.CREATERULE', key, `${key}:by`, ...words), 'OK');
   }
 
   async write(): Promise<void> {
-    const { key, call, random, samples, newest } = this;
+    const { key, axis, call, random, samples, newest } = this;
     const draw = (): number => (random.below(200) - 100) / random.pick([1, 1, 10, 7]);
-    const time = Math.max(0, newest + 5 - random.below(random.pick([40, newest + 9])));
+    const time = axis.cap(Math.max(0, newest + 5 - random.below(random.pick([40, newest + 9]))));
     const dice = random.next();
-    if (dice < 0.3) {
-      const times = Array.from({ length: 1 + random.below(20) }, (_, i) => newest + 1 + 5 * i + random.below(3));
+    if (dice < 0.3 && newest < axis.limits.highest) {
+      const drawn = Array.from({ length: 1 + random.below(20) }, (_, i) => newest + 1 + 5 * i + random.below(3));
+      const times = [...new Set(drawn.map(axis.cap))];
       for (const each of times) samples.set(each, draw());
-      assert.deepEqual(await call('TS.MADD', ...times.flatMap((each) => [key, each, samples.get(each) ?? 0])), times);
+      assert.deepEqual(
+        await call('TS.MADD', ...times.flatMap((each) => [key, axis.word(each), samples.get(each) ?? 0])),
+        times.map(axis.reply),
+      );
     } else if (dice < 0.4) {
-      const later = newest + random.below(30);
+      const later = axis.cap(newest + random.below(30));
       samples.set(later, (samples.get(newest) ?? 0) + 2);
-      assert.equal(await call('TS.INCRBY', key, 2, 'TIMESTAMP', later), later);
+      assert.equal(await call('TS.INCRBY', key, 2, 'TIMESTAMP', axis.word(later)), axis.reply(later));
     } else if (dice < 0.9) {
       const [[policy, merge], value, old] = [random.pick(Object.entries(MERGES)), draw(), samples.get(time)];
       samples.set(time, old === undefined ? value : merge(old, value));
-      assert.equal(await call('TS.ADD', key, time, value, 'ON_DUPLICATE', policy), time);
+      assert.equal(await call('TS.ADD', key, axis.word(time), value, 'ON_DUPLICATE', policy), axis.reply(time));
     } else {
-      const to = time + random.below(random.pick([10, 300]));
+      const to = axis.cap(time + random.below(random.pick([10, 300])));
       const gone = answer(this.points, { from: time, to });
       for (const [each] of gone) samples.delete(each);
-      assert.equal(await call('TS.DEL', key, time, to), gone.length);
+      assert.equal(await call('TS.DEL', key, axis.word(time), axis.word(to)), gone.length);
     }
   }
 
   async check(): Promise<void> {
-    const { key, call, points, rule } = this;
-    const { name, words, query, cut } = drawQuery(this.random, this.newest);
-    assertPoints(await call(`TS.${name}`, key, ...words), cut(answer(points, query)), [name, ...words].join(' '));
-    const compacted = answer(points, { from: 0, to: Infinity, buckets: rule });
+    const { key, axis, call, points, rule } = this;
+    const { name, words, query, cut } = drawQuery(this.random, this.newest, axis);
+    assertPoints(
+      await call(`TS.${name}`, key, ...words),
+      cut(answer(points, query, axis)),
+      [name, ...words].join(' '),
+      axis,
+    );
+    const compacted = answer(points, { from: 0, to: Infinity, buckets: rule }, axis);
     const isLatest = this.random.chance(0.5);
     const reply = await call('TS.RANGE', `${key}:by`, '-', '+', ...(isLatest ? ['LATEST'] : []));
-    assertPoints(reply, isLatest ? compacted : compacted.slice(0, -1), JSON.stringify(rule));
+    assertPoints(reply, isLatest ? compacted : compacted.slice(0, -1), JSON.stringify(rule), axis);
   }
 }
 
@@ -166,24 +185,32 @@ interface DrawnQuery {
   readonly cut: (points: Point[]) => Point[];
 }
 
-function drawQuery(random: Prng, newest: number): DrawnQuery {
-  const from = random.pick([0, random.below(newest + 20)]);
-  let query: Query = { from, to: from + random.below(random.pick([30, newest + 50])) };
+function drawQuery(random: Prng, newest: number, axis: Axis): DrawnQuery {
+  const from = random.pick([0, axis.cap(random.below(newest + 20))]);
+  let query: Query = { from, to: axis.cap(from + random.below(random.pick([30, newest + 50]))) };
   const [isReversed, count] = [random.chance(0.5), random.pick([1, 4, 9_999, 9_999])];
-  const words: Word[] = [from, query.to, 'COUNT', count];
+  const words: Word[] = [axis.word(from), axis.word(query.to), 'COUNT', count];
   if (random.chance(0.2)) {
     words.push('FILTER_BY_VALUE', -5, 40);
     query = { ...query, keeps: ([, value]) => value >= -5 && value <= 40 };
   } else if (random.chance(0.1)) {
-    const times = Array.from({ length: 40 }, () => from + random.below(100));
-    words.push('FILTER_BY_TS', ...times);
+    const times = Array.from({ length: 40 }, () => axis.cap(from + random.below(100)));
+    words.push('FILTER_BY_TS', ...times.map(axis.word));
     query = { ...query, keeps: ([time]) => times.includes(time) };
   }
   if (random.chance(0.8)) {
     const aggregator = random.pick([...PLAIN_AGGREGATORS, 'twa', 'twa']);
     const [duration, align, half] = [random.pick([4, 26, 200]), random.below(500), random.below(3)];
     const withEmpty = random.chance(0.4);
-    words.push('ALIGN', align, 'AGGREGATION', aggregator, duration, 'BUCKETTIMESTAMP', '-~+'.charAt(half));
+    words.push(
+      'ALIGN',
+      axis.word(align),
+      'AGGREGATION',
+      aggregator,
+      axis.duration(duration),
+      'BUCKETTIMESTAMP',
+      '-~+'.charAt(half),
+    );
     if (withEmpty) words.push('EMPTY');
     query = { ...query, buckets: { aggregator, duration, align, offset: (half * duration) / 2, withEmpty } };
   }
@@ -191,7 +218,7 @@ function drawQuery(random: Prng, newest: number): DrawnQuery {
   return { name: isReversed ? 'REVRANGE' : 'RANGE', words, query, cut };
 }
 
-/** Requires: series i has the labels `set model`, `n i`, and `odd yes` if i is odd. */
+/** Requires: all have one axis, and series i has the labels `set model`, `n i`, and `odd yes` if i is odd. */
 export async function checkByLabels(call: Call, random: Prng, all: readonly ModelSeries[]): Promise<void> {
   const [condition, matches] = random.pick<[string, (i: number) => boolean]>([
     ['n=(0,1,3)', (i) => [0, 1, 3].includes(i)],
@@ -206,18 +233,20 @@ export async function checkByLabels(call: Call, random: Prng, all: readonly Mode
     await call('TS.QUERYINDEX', ...filter),
     found.map(({ key }) => key),
   );
-  const { name, words, query, cut } = drawQuery(random, found[0]?.newest ?? 0);
+  const { axis, newest } = found[0] as ModelSeries;
+  const { name, words, query, cut } = drawQuery(random, newest, axis);
   const what = [name, ...words, condition].join(' ');
   const ranges = (await call(`TS.M${name}`, ...words, 'FILTER', ...filter)) as unknown[][];
   const lasts = (await call('TS.MGET', 'FILTER', ...filter)) as unknown[][][];
   const byTime = new Map<number, number[]>();
   for (const [i, { points }] of found.entries()) {
-    const results = answer(points, query);
-    assertPoints(ranges[i]?.[2], cut(results), what);
+    const results = answer(points, query, axis);
+    assertPoints(ranges[i]?.[2], cut(results), what, axis);
     assertPoints(
       [lasts[i]?.[2]].filter((sample) => sample?.length !== 0),
       points.slice(-1),
       'MGET',
+      axis,
     );
     for (const [time, value] of results) byTime.set(time, [...(byTime.get(time) ?? []), value]);
   }
@@ -227,5 +256,5 @@ export async function checkByLabels(call: Call, random: Prng, all: readonly Mode
     return [time, known.length === 0 ? NaN : Number(OF_VALUES[reducer]?.(known))];
   });
   const groups = await call(`TS.M${name}`, ...words, 'FILTER', ...filter, 'GROUPBY', 'set', 'REDUCE', reducer);
-  assertPoints((groups as unknown[][])[0]?.[2], cut(reduced.sort(([a], [b]) => a - b)), `${what} ${reducer}`);
+  assertPoints((groups as unknown[][])[0]?.[2], cut(reduced.sort(([a], [b]) => a - b)), `${what} ${reducer}`, axis);
 }

@@ -15,6 +15,7 @@ import { runProgram } from '../support/redis-process.ts';
 import { RespError, RespSimple } from '../support/resp-decoder.ts';
 import { KVORUM_MAIN, startKvorum } from '../support/server-process.ts';
 import { eventually } from '../support/until.ts';
+import { ACROSS_SAFE, HIGHEST } from './axis.ts';
 import { type Call, checkByLabels, ModelSeries } from './model.ts';
 
 const FOLDER = fileURLToPath(new URL('../../../test/time-series/', import.meta.url));
@@ -120,9 +121,42 @@ for (const { name, nodes, flags } of SHAPES) {
       );
     });
 
+    void test('nanoseconds are exact in settings, joins, scripts and waits', async (t) => {
+      const [at, year] = [1_700_000_000_000_000_001n, 31_536_000_000_000_001n];
+      const say = async (line: string): Promise<string> => textOf(await call(...line.split(' ')));
+      await say(`TS.CREATE n1 RETENTION ${year} DUPLICATE_POLICY last IGNORE ${year} 0 LABELS u ns`);
+      await say('TS.ADD n2 5 1 LABELS u ns');
+      for (const [line, expected] of Object.entries({
+        [`TS.MADD n1 ${at} 1 n1 ${at + year} 1 n2 ${at + 1n} 2`]: `[${at} ${at} ${at + 1n}]`,
+        [`TS.ADD n1 ${at - year - 1n} 3`]: '-ERR TSDB: Timestamp is older than retention',
+        [`TS.ADD n1 ${at - year} 3`]: `${at - year}`,
+        'TS.NREVRANGE 2 n1 n2 - +': `[[${at + 1n} [NaN 2]] [${at} [1 NaN]] [${at - year} [3 NaN]] [5 [NaN 1]]]`,
+        [`EVAL redis.call('TS.ADD',KEYS[1],ARGV[1],4) 1 n1 ${at + 1n}`]: 'null',
+        'TS.MRANGE - + FILTER u=ns GROUPBY u REDUCE sum': `[[u=ns [] [[5 1] [${at} 1] [${at + 1n} 6]]]]`,
+      }))
+        assert.equal(await say(line), expected);
+      assert.match(
+        await say('TS.INFO n1'),
+        new RegExp(`${at} lastTimestamp ${at + 1n} retentionTime ${year} .*Diff ${year}`),
+      );
+      assert.equal(await say('TS.READ n2 $ BLOCK 50 1'), '[]');
+      const reader = await RawClient.connect({ port: cluster.node(0).port });
+      t.after(() => reader.close());
+      const waiting = reader.call('TS.READ', 'n2', String(at + 2n), 'BLOCK', 0, 1);
+      await say(`TS.ADD n2 ${HIGHEST} 7`);
+      assert.equal(textOf(plain(await waiting)), `[[${HIGHEST} 7]]`);
+      assert.equal(await say('TS.READ n2 $ BLOCK 50 1'), '[]');
+      if (nodes > 1) return;
+      t.after(() => call('CONFIG', 'SET', 'ts-retention-policy', 0, 'ts-compaction-policy', ''));
+      await say(`CONFIG SET ts-retention-policy ${year} ts-compaction-policy max:${year}m:0:${at}m`);
+      await say(`TS.ADD n3 ${at - 1n} 1`);
+      assert.match(await say('TS.INFO n3'), new RegExp(`retentionTime ${year} .* ${year} MAX ${at}`));
+      assert.equal(await say(`TS.GET n3_MAX_${year}_${at} LATEST`), `[${at - year} 1]`);
+    });
+
     void test('queries equal the model, also after kill -9', long(), async () => {
       const random = new Prng(nodes);
-      const all = Array.from({ length: 4 }, (_, i) => new ModelSeries(`m${i}`, call, random));
+      const all = Array.from({ length: 4 }, (_, i) => new ModelSeries(`m${i}`, call, random, ACROSS_SAFE));
       for (const [i, series] of all.entries())
         await series.create('set', 'model', 'n', i, ...(i % 2 === 1 ? ['odd', 'yes'] : []));
       for (let step = 0; step < 160; step++) {

@@ -82,29 +82,39 @@ void test('a follower that has lost its directives in a restart waits for them',
   await untilField(second, 'master_link_status', /up/);
 });
 
-void test('a source is followed if it hides its directives, and not if it has nanoseconds', async (t) => {
+void test('a source is followed if it hides its directives', async (t) => {
   const node = await owned(t, startKvorum());
   for (const reply of ['-NOPERM no permissions\r\n', '*0\r\n', null])
     await follow(node, await mockSource(t, fileOf(), { CONFIG: reply }));
-  const parts = [
-    bytes('s'),
-    0,
-    48,
-    1,
-    2 ** 60,
-    { double: 0 },
-    1,
-    0,
-    0,
-    0,
-    0,
-    1,
-    2 ** 60,
-    1,
-    48,
-    Buffer.alloc(48).fill(16, 7, 8),
-  ];
-  const { port } = await mockSource(t, fileOf(bytes([7, 1], 's', moduleId('TSDB-TYPE', 7), moduleParts(parts), [0])));
-  await say(node, `REPLICAOF 127.0.0.1 ${port}`);
-  await untilField(node, 'master_link_error', /"s".*nanoseconds/);
+});
+
+const T = 1_700_000_000_000_000_001n;
+
+void test('nanoseconds are followed exactly', async (t) => {
+  const node = await owned(t, startKvorum());
+  const chunk = Buffer.alloc(48);
+  chunk.writeBigUInt64LE(T);
+  const parts = [bytes('s'), 1, 48, 1, T, { double: 0 }, 1, 0, 0, 0, 0, 1, T, 1, 48, chunk];
+  const file = fileOf(bytes([7, 1], 's', moduleId('TSDB-TYPE', 7), moduleParts(parts), [0]));
+  const info = `*6 +firstTimestamp :${T} +lastTimestamp :${T + 5n} +retentionTime :0 `.replaceAll(' ', '\r\n');
+  let copies = 0;
+  const source = await mockSource(t, () => (copies++, file), { 'TS.INFO': info });
+  await follow(node, source);
+  source.send(commands('SELECT 0', `TS.ADD s ${T + 5n} 1`, 'TS.ALTER s RETENTION 0', 'SET done yes'));
+  await untilSays(node, 'GET done', /yes/);
+  const samples = (await ask(node, 'TS.RANGE', 's', '-', '+')) as unknown[][];
+  assert.deepEqual([copies, ...samples.map(([time]) => time)], [1, T, T + 5n]);
+  // This series begins one nanosecond later than the source says.
+  source.send(commands(`TS.ADD u ${T + 1n} 1 RETENTION 1`, `TS.ADD u ${T + 5n} 1`, 'TS.ALTER u RETENTION 0'));
+  await eventually(async () => assert.equal(copies, 2));
+});
+
+void test('a follower with preserve-downgrade does not skip nanoseconds', async (t) => {
+  const node = await owned(t, startKvorum());
+  await say(node, 'TS.CREATE s');
+  await say(node, 'CONFIG SET preserve-downgrade yes');
+  const source = await mockSource(t, fileOf());
+  await follow(node, source);
+  source.send(commands('SELECT 0', 'MULTI', 'TS.CREATE s', `TS.MADD s ${T} 1`, 'EXEC'));
+  await untilField(node, 'master_link_error', /wide-timestamps.*preserve-downgrade/);
 });

@@ -216,7 +216,8 @@ const TIME_SERIES: Collection = {
     const elements = listIn(reply)
       .flatMap(pairedIn)
       .map(({ id, value }) => ({ id, value: String(numberIn(value)) }));
-    return { elements, next: elements.length < count ? undefined : String(numberIn(elements.at(-1)?.id) + 1) };
+    const next = BigInt(bytesIn(elements.at(-1)?.id)) + 1n;
+    return { elements, next: elements.length < count || next === 2n ** 63n ? undefined : String(next) };
   },
   remove: (key, { id }) => ({ commands: [['TS.DEL', key, bytesIn(id), bytesIn(id)]] }),
 };

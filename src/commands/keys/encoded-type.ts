@@ -2,6 +2,7 @@
 
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
+import type { Features } from '../../keyspace/rows/features.ts';
 import { keyOfHead } from '../../keyspace/rows/row-key.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import { RdbReader } from '../../rdb/reader.ts';
@@ -28,7 +29,7 @@ export interface Encoding extends Pick<DataType, 'type' | 'feature' | 'contentOf
   /** Writes the whole value, with its first byte. It must yield instead of throwing `Miss`. */
   readonly dump: (elements: Elements, target: DumpTarget, key: Uint8Array) => Sliced<void>;
   /** Reads the whole value after its first byte. Throws `DamagedError`. */
-  readonly restore: (from: RdbReader, target: RestoreTarget) => Sliced<void>;
+  readonly restore: (from: RdbReader, target: RestoreTarget, features: Features) => Sliced<void>;
 }
 
 export function encodedType({ accepts, dump, restore, ...declared }: Encoding): DataType {
@@ -46,18 +47,18 @@ export function encodedType({ accepts, dump, restore, ...declared }: Encoding): 
     isValue: (value) => value.kind === 'encoded' && accepts(value.form, value.body),
     read: (view, row) => readAtOnce(view, row, (elements) => encode(elements, keyOf(row))),
     dumpSliced: (view, row, payload) => readSnapshot(view, row, (elements) => dump(elements, payload, keyOf(row))),
-    fill(elements, { body }: EncodedValue) {
+    fill(elements, { body }: EncodedValue, features) {
       const from = new RdbReader(body);
       try {
-        inOneGo(restore(from, elements));
+        inOneGo(restore(from, elements, features));
       } catch (error) {
         if (error instanceof DamagedError) return false;
         throw error;
       }
       return from.isAtEnd;
     },
-    *restoreSliced(from, cells) {
-      yield* restore(from, cells);
+    *restoreSliced(from, cells, features) {
+      yield* restore(from, cells, features);
       return true;
     },
   };

@@ -125,9 +125,10 @@ function restoreInTicks(view: View, row: Row, payload: Uint8Array, expiresAtMs: 
     inTicks(view, row, { type, expiresAtMs, isLong: true }, (cells) => restoredSliced(payload, write(cells)));
   const type = slicedTypeOf(payload);
   if (type !== undefined) {
-    const feature = dataTypeOf(type)?.feature;
-    if (feature !== undefined) requireFeature(view, feature);
-    return inTicksAs(type, (cells) => restoreSliced(payload, type, cells));
+    const dataType = dataTypeOf(type);
+    if (dataType !== undefined) requireFeature(view, dataType.feature);
+    dataType?.admit?.(view, payload.subarray(1));
+    return inTicksAs(type, (cells) => restoreSliced(payload, type, cells, view.keyspace.features));
   }
   const { pieceBytes, wholeBytes } = view.keyspace.pieceSizes;
   const string = dumpedString(payload);

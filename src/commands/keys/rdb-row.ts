@@ -57,6 +57,7 @@ export function fillRow(view: View, row: Row, value: RdbValue): boolean {
   }
   const dataType = dataTypeOfValue(value);
   if (dataType !== undefined) requireFeature(view, dataType.feature);
+  if (value.kind === 'encoded') dataType?.admit?.(view, value.body);
   view.remove(row);
   switch (value.kind) {
     case 'string':
@@ -80,7 +81,7 @@ export function fillRow(view: View, row: Row, value: RdbValue): boolean {
     case 'stream':
       return fillStream(new Stream(view.create(row, rowType.STREAM)), value.stream, view.nowMs);
     default:
-      return dataType?.fill(view.create(row, dataType.type), value) ?? false;
+      return dataType?.fill(view.create(row, dataType.type), value, view.keyspace.features) ?? false;
   }
 }
 

@@ -3,6 +3,7 @@
  * deadlines, and the types of families.ts. The payload is the same as that of rdb/payload.ts.
  */
 
+import type { Features } from '../../keyspace/rows/features.ts';
 import { EMPTY } from '../../util/bytes.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
@@ -116,13 +117,18 @@ export function* isIntactSliced(payload: Uint8Array): Sliced<boolean> {
  * Writes the cells of an intact payload of the type returned by `slicedTypeOf`. Returns false if it is damaged, or has
  * duplicate members or fields.
  */
-export function* restoreSliced(payload: Uint8Array, type: RowType, cells: CellsAhead): Sliced<boolean> {
+export function* restoreSliced(
+  payload: Uint8Array,
+  type: RowType,
+  cells: CellsAhead,
+  features: Features,
+): Sliced<boolean> {
   cells.begin();
   const from = new RdbReader(payload.subarray(0, payload.length - VERSION_BYTES - CRC_BYTES));
   const form = from.u8();
   try {
     const dataType = dataTypeOf(type);
-    if (dataType !== undefined) return (yield* dataType.restoreSliced(from, cells)) && from.isAtEnd;
+    if (dataType !== undefined) return (yield* dataType.restoreSliced(from, cells, features)) && from.isAtEnd;
     for (let left = from.count(), read = 0; left > 0; left--) {
       const before = cells.count;
       readInto(cells, form, type, from);

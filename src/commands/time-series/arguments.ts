@@ -6,7 +6,8 @@ import { CommandError, wrongArity } from '../errors.ts';
 import { clampToSafe, parseInt64 } from '../number.ts';
 import { optionName } from '../options.ts';
 import { scoreAt } from '../sorted-sets/sorted-set-words.ts';
-import { MAX_TIME, type Span } from './samples.ts';
+import type { Span } from './samples.ts';
+import type { Time } from './time.ts';
 
 const MAX_AGGREGATORS = 16;
 
@@ -32,16 +33,25 @@ export function findOption(args: Args, name: string, first: number, end = args.c
   return -1;
 }
 
-/** Clamps to the safe integers. Returns undefined if the argument is missing or no integer. */
+/** Returns undefined if the argument is missing or no integer. */
+export function timeIn(args: Args, i: number): Time | undefined {
+  return i < args.count ? parseInt64(args.bytes, args.starts[i] as number, args.ends[i] as number) : undefined;
+}
+
+export function timeAt(args: Args, i: number, error: string, least = -Infinity): Time {
+  const value = timeIn(args, i);
+  if (value === undefined || value < least) throw seriesError(error);
+  return value;
+}
+
+/** Like `timeIn`, but clamps to the safe integers. */
 export function integerIn(args: Args, i: number): number | undefined {
-  const value = i < args.count ? parseInt64(args.bytes, args.starts[i] as number, args.ends[i] as number) : undefined;
+  const value = timeIn(args, i);
   return value === undefined ? undefined : clampToSafe(value);
 }
 
-export function integerAt(args: Args, i: number, error: string, least = -Infinity): number {
-  const value = integerIn(args, i);
-  if (value === undefined || value < least) throw seriesError(error);
-  return value;
+export function integerAt(args: Args, i: number, error: string, least?: number): number {
+  return clampToSafe(timeAt(args, i, error, least));
 }
 
 export function doubleAt(args: Args, i: number, error: string): number {
@@ -56,19 +66,17 @@ export function sampleValueAt(args: Args, i: number): number {
   throw seriesError('invalid value');
 }
 
-export function sampleTimeAt(args: Args, i: number, nowMs: number): number {
+export function sampleTimeAt(args: Args, i: number, nowMs: number): Time {
   if (i < args.count && args.length(i) === 1 && args.text(i) === '*') return Math.floor(nowMs);
-  const time = integerAt(args, i, 'invalid timestamp');
+  const time = timeAt(args, i, 'invalid timestamp');
   if (time < 0) throw seriesError('invalid timestamp, must be a nonnegative integer');
-  if (time === MAX_TIME && args.text(i) !== String(MAX_TIME))
-    throw seriesError(`invalid timestamp, must be at most ${MAX_TIME}`);
   return time;
 }
 
 export function spanAt(args: Args, i: number): Span {
   return {
-    from: wordAt(args, i) === '-' ? 0 : integerAt(args, i, 'wrong fromTimestamp', 0),
-    to: wordAt(args, i + 1) === '+' ? MAX_TIME : integerAt(args, i + 1, 'wrong toTimestamp', 0),
+    from: wordAt(args, i) === '-' ? 0 : timeAt(args, i, 'wrong fromTimestamp', 0),
+    to: wordAt(args, i + 1) === '+' ? Infinity : timeAt(args, i + 1, 'wrong toTimestamp', 0),
   };
 }
 
@@ -77,8 +85,8 @@ export function aggregatorNamed(name: string): Aggregator | undefined {
 }
 
 /** Parses a list of aggregators and the duration after it. */
-export function aggregationAt(args: Args, i: number): { aggregators: Aggregator[]; durationMs: number } {
-  const durationMs = integerAt(args, i + 1, "Couldn't parse AGGREGATION");
+export function aggregationAt(args: Args, i: number): { aggregators: Aggregator[]; durationMs: Time } {
+  const durationMs = timeAt(args, i + 1, "Couldn't parse AGGREGATION");
   const aggregators = aggregatorsAt(args, i);
   if (durationMs <= 0) throw seriesError('bucketDuration must be greater than zero');
   return { aggregators, durationMs };

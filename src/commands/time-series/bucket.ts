@@ -2,28 +2,28 @@
 
 import type { Aggregator } from '../../config/series-options.ts';
 import type { Sample } from './samples.ts';
+import { elapsed, minus, modulo, type Time } from './time.ts';
 
 export interface Grid {
-  readonly durationMs: number;
+  readonly durationMs: Time;
   /** Some bucket starts at this time. */
-  readonly alignment: number;
+  readonly alignment: Time;
 }
 
 /** The first bucket may start before 0. */
-export function bucketStart({ durationMs, alignment }: Grid, time: number): number {
-  const offset = (time - alignment) % durationMs;
-  return time - (offset < 0 ? offset + durationMs : offset);
+export function bucketStart({ durationMs, alignment }: Grid, time: Time): Time {
+  return minus(time, modulo(minus(time, alignment), durationMs));
 }
 
-export function interpolate(a: Sample, b: Sample, time: number): number {
-  return a.value + ((time - a.time) * (b.value - a.value)) / (b.time - a.time);
+export function interpolate(a: Sample, b: Sample, time: Time): number {
+  return a.value + (elapsed(a.time, time) * (b.value - a.value)) / elapsed(a.time, b.time);
 }
 
 /** A power of two scales without rounding. */
 export const SHRINK = 2 ** -64;
 
 export class Bucket {
-  start: number;
+  start: Time;
   /** All other fields leave out the samples that are NaN. */
   nans = 0;
   count = 0;
@@ -33,15 +33,15 @@ export class Bucket {
   squares = 0;
   min = Infinity;
   max = -Infinity;
-  firstTime = 0;
+  firstTime: Time = 0;
   firstValue = 0;
-  lastTime = 0;
+  lastTime: Time = 0;
   lastValue = 0;
   /** The integral of the line through the samples, and the time that it covers. */
   area = 0;
   areaMs = 0;
 
-  constructor(start: number) {
+  constructor(start: Time) {
     this.start = start;
   }
 
@@ -54,7 +54,7 @@ export class Bucket {
   }
 
   /** Requires: the sample is not between earlier ones. */
-  add(time: number, value: number): void {
+  add(time: Time, value: number): void {
     if (Number.isNaN(value)) {
       this.nans++;
       return;
@@ -63,11 +63,11 @@ export class Bucket {
       this.firstTime = this.lastTime = time;
       this.firstValue = this.lastValue = value;
     } else if (time > this.lastTime) {
-      this.cover(time - this.lastTime, this.lastValue + value);
+      this.cover(elapsed(this.lastTime, time), this.lastValue + value);
       this.lastTime = time;
       this.lastValue = value;
     } else {
-      this.cover(this.firstTime - time, this.firstValue + value);
+      this.cover(elapsed(time, this.firstTime), this.firstValue + value);
       this.firstTime = time;
       this.firstValue = value;
     }
@@ -79,11 +79,11 @@ export class Bucket {
   }
 
   /** Extends the integral to an edge of the bucket, along the line to the nearest sample beyond that edge. */
-  extend(edge: number, beyond: Sample | undefined): void {
+  extend(edge: Time, beyond: Sample | undefined): void {
     if (beyond === undefined || this.count === 0 || Number.isNaN(beyond.value)) return;
     const { first, last } = this;
-    if (beyond.time < first.time) this.cover(first.time - edge, interpolate(beyond, first, edge) + first.value);
-    else this.cover(edge - last.time, interpolate(last, beyond, edge) + last.value);
+    if (beyond.time < first.time) this.cover(elapsed(edge, first.time), interpolate(beyond, first, edge) + first.value);
+    else this.cover(elapsed(last.time, edge), interpolate(last, beyond, edge) + last.value);
   }
 
   private cover(ms: number, sumOfEnds: number): void {

@@ -19,6 +19,7 @@ import { VALUE_COST } from './range.ts';
 import { type Keyed, keyedReply, labelsReply, type Protocol, sampleReply, valueIn } from './replies.ts';
 import { firstTimes } from './samples.ts';
 import { NO_SERIES, OTHER_TYPE } from './series.ts';
+import type { Time } from './time.ts';
 
 const NO_PERMISSION =
   "NOPERM TSDB: current user doesn't have read permission to one or more keys that match the specified filter";
@@ -186,9 +187,9 @@ export class LabelQuery {
   }
 
   private *reduce(ranges: readonly (readonly Reply[])[], reducer: Aggregator, query: RangeQuery): Sliced<Reply> {
-    const buckets = new Map<number, Bucket>();
+    const buckets = new Map<Time, Bucket>();
     for (const rows of ranges) {
-      for (const [time, value] of rows as readonly [number, Reply][]) {
+      for (const [time, value] of rows as readonly [Time, Reply][]) {
         let bucket = buckets.get(time);
         if (bucket === undefined) buckets.set(time, (bucket = new Bucket(time)));
         bucket.add(time, valueIn(value));

@@ -2,9 +2,11 @@
  * A stored run of compressed samples. Its header has the encoder's state, so that appending decodes nothing.
  *
  * ```
- * u16 samples | u16 scale | f64 first time | f64 first value | f64 last time | f64 last value | f64 last interval
+ * u16 samples | u16 scale | first time | f64 first value | last time | f64 last value | last interval
  * u32 bits | u8 leading zeros | u8 trailing zeros | the bits of gorilla.ts                     all big-endian
  * ```
+ *
+ * The times and the interval are as in stored-time.ts.
  *
  * Decimal fractions fill the whole mantissa, and would hardly compress. So unless the scale is 0, the values are
  * multiplied by it, which makes them integers without loss.
@@ -16,6 +18,8 @@ import { budget } from '../../util/budget.ts';
 import { pooledBytes } from '../../util/bytes.ts';
 import { Gorilla, MAX_SAMPLE_BYTES } from './gorilla.ts';
 import { ALL_TIME, Samples } from './samples.ts';
+import { readTime, writeTime } from './stored-time.ts';
+import { minTime, type Time } from './time.ts';
 
 const FIRST_END = 20;
 const HEADER_BYTES = 50;
@@ -34,12 +38,12 @@ export function sampleCount(chunk: Uint8Array): number {
   return readU16(chunk, 0);
 }
 
-export function firstTime(chunk: Uint8Array): number {
-  return new ByteReader(chunk, 4).f64();
+export function firstTime(chunk: Uint8Array): Time {
+  return readTime(new ByteReader(chunk, 4));
 }
 
-export function lastTime(chunk: Uint8Array): number {
-  return new ByteReader(chunk, FIRST_END).f64();
+export function lastTime(chunk: Uint8Array): Time {
+  return readTime(new ByteReader(chunk, FIRST_END));
 }
 
 /** Returns 1 or more if the chunk is full in a series with this CHUNK_SIZE. */
@@ -53,11 +57,13 @@ export function decodeChunk(chunk: Uint8Array, { from, to } = ALL_TIME): Samples
   const count = header.u16();
   const scale = header.u16() || 1;
   budget.spend(count * SAMPLE_COST);
-  const coder = new Gorilla(chunk.subarray(HEADER_BYTES), header.f64(), header.f64());
+  const coder = new Gorilla(chunk.subarray(HEADER_BYTES), readTime(header), header.f64());
   const samples = new Samples();
+  // Comparing each ordinary timestamp with a wide end would be slow.
+  const end = minTime(to, readTime(header));
   for (let i = 0; i < count; i++) {
     if (i > 0) coder.read();
-    if (coder.time > to) break;
+    if (coder.time > end) break;
     if (coder.time >= from) samples.push(coder.time, coder.value / scale);
   }
   return samples;
@@ -69,10 +75,11 @@ export function encodeChunk(samples: Samples): Uint8Array {
   const scale = SCALES.find((each) => isExact(values, each)) ?? 0;
   const coder = new Gorilla(
     pooledBytes(length * MAX_SAMPLE_BYTES),
-    times[0] as number,
+    times[0] as Time,
     scaled(values[0] as number, scale),
   );
-  writer.rewind().u16(length).u16(scale).f64(coder.time).f64(coder.value);
+  writer.rewind().u16(length).u16(scale);
+  writeTime(writer, coder.time).f64(coder.value);
   return finish(coder, samples, 1, scale);
 }
 
@@ -85,8 +92,12 @@ export function extendChunk(chunk: Uint8Array | undefined, samples: Samples): Ui
     return encodeChunk(new Samples(times.concat(samples.times), values.concat(samples.values)));
   }
   const state = new ByteReader(chunk, FIRST_END);
-  const coder = new Gorilla(pooledBytes(chunk.length + samples.length * MAX_SAMPLE_BYTES), state.f64(), state.f64());
-  coder.interval = state.f64();
+  const coder = new Gorilla(
+    pooledBytes(chunk.length + samples.length * MAX_SAMPLE_BYTES),
+    readTime(state),
+    state.f64(),
+  );
+  coder.interval = readTime(state);
   coder.bit = state.u32();
   coder.leading = state.u8();
   coder.trailing = state.u8();
@@ -98,8 +109,9 @@ export function extendChunk(chunk: Uint8Array | undefined, samples: Samples): Ui
 
 function finish(coder: Gorilla, { times, values }: Samples, start: number, scale: number): Uint8Array {
   budget.spend(times.length * SAMPLE_COST);
-  for (let i = start; i < times.length; i++) coder.write(times[i] as number, scaled(values[i] as number, scale));
-  writer.f64(coder.time).f64(coder.value).f64(coder.interval).u32(coder.bit).u8(coder.leading).u8(coder.trailing);
+  for (let i = start; i < times.length; i++) coder.write(times[i] as Time, scaled(values[i] as number, scale));
+  writeTime(writer, coder.time).f64(coder.value);
+  writeTime(writer, coder.interval).u32(coder.bit).u8(coder.leading).u8(coder.trailing);
   return writer.raw(coder.bytes, 0, Math.ceil(coder.bit / 8)).finish();
 }
 

@@ -10,6 +10,7 @@ import { Bucket, bucketStart } from './bucket.ts';
 import { claimDestination, type Rule, saveRules, storedRules, UNSTARTED } from './rules.ts';
 import type { Sample, Span } from './samples.ts';
 import type { Series } from './series.ts';
+import { maxTime, minTime, minus, plus, type Time } from './time.ts';
 
 export function compactNewest(view: View, key: Uint8Array, series: Series, sample: Sample): void {
   const kept = storedRules(series).filter((rule) => {
@@ -19,7 +20,7 @@ export function compactNewest(view: View, key: Uint8Array, series: Series, sampl
       if (open.has(rule.aggregator)) {
         const destination = claimDestination(view, key, rule);
         if (destination === undefined) return false;
-        open.extend(open.start + rule.durationMs, sample);
+        open.extend(plus(open.start, rule.durationMs), sample);
         writeResult(destination, rule, open);
       }
       rule.open = new Bucket(start);
@@ -41,8 +42,8 @@ export function compactAgain(view: View, key: Uint8Array, series: Series, { from
       const destination = claimDestination(view, key, rule);
       if (destination === undefined) return false;
       // Deleting the newest samples opens an earlier bucket again.
-      const oldest = last === undefined ? first : Math.min(first, open);
-      destination.remove({ from: Math.max(0, oldest), to: Math.max(0, final) });
+      const oldest = last === undefined ? first : minTime(first, open);
+      destination.remove({ from: maxTime(0, oldest), to: maxTime(0, final) });
       for (const start of new Set([first, final]))
         if (start < open) writeResult(destination, rule, summarize(series, rule, start));
     }
@@ -52,19 +53,19 @@ export function compactAgain(view: View, key: Uint8Array, series: Series, { from
   saveRules(series, kept);
 }
 
-function summarize(series: Series, { durationMs, aggregator }: Rule, start: number): Bucket {
+function summarize(series: Series, { durationMs, aggregator }: Rule, start: Time): Bucket {
   const bucket = new Bucket(start);
-  const span = { from: Math.max(0, start), to: start + durationMs - 1 };
+  const span = { from: maxTime(0, start), to: plus(start, minus(durationMs, 1)) };
   budget.within(work.REQUEST, span, () => series.each(span, (time, value) => bucket.add(time, value)));
   if (aggregator === 'twa') {
     bucket.extend(start, inOneGo(series.neighbour(start, 'before')));
-    bucket.extend(span.to + 1, inOneGo(series.neighbour(span.to, 'after')));
+    bucket.extend(plus(span.to, 1), inOneGo(series.neighbour(span.to, 'after')));
   }
   return bucket;
 }
 
 function writeResult(destination: Series, { aggregator }: Rule, bucket: Bucket): void {
-  const time = Math.max(0, bucket.start);
+  const time = maxTime(0, bucket.start);
   if (bucket.has(aggregator) && time >= destination.horizon)
     destination.put(time, bucket.result(aggregator), (_old, result) => result);
 }

@@ -12,7 +12,9 @@ import { encodeMeta, Header, SOURCE } from './layout.ts';
 import { type Rule, saveRules, UNSTARTED } from './rules.ts';
 import { Samples } from './samples.ts';
 import { Series } from './series.ts';
-import type { Settings } from './settings.ts';
+import { admitHeader, type Settings } from './settings.ts';
+import { admitTime } from './stored-time.ts';
+import { maxTime } from './time.ts';
 
 export function newSeries(view: View, row: Row, { header, labels = [] }: Settings, config: Config): Series {
   requireFeature(view, 'time-series');
@@ -24,17 +26,21 @@ export function newSeries(view: View, row: Row, { header, labels = [] }: Setting
     ignoredMs: config.get('ts-ignore-max-time-diff'),
     ignoredChange: config.get('ts-ignore-max-val-diff'),
   };
+  const admitted = admitHeader(view, Object.assign(new Header(), defaults, header));
   const elements = view.create(row, rowType.TIME_SERIES);
-  elements.meta = encodeMeta(Object.assign(new Header(), defaults, header), new Samples());
+  elements.meta = encodeMeta(admitted, new Samples());
   setLabels(elements, labels);
   return new Series(elements);
 }
 
 /** Also creates the rules of `ts-compaction-policy` and their destinations, which in Redis TS.CREATE does not. */
 export function newSeriesWithRules(view: View, key: Uint8Array, settings: Settings, config: Config): Series {
+  const policy = config.get('ts-compaction-policy');
+  // A refusal must come before the first key is created.
+  for (const rule of policy) admitTime(view, [rule.durationMs, rule.retentionMs, rule.alignment].reduce(maxTime));
   const series = newSeries(view, view.row(key), settings, config);
   const rules: Rule[] = [];
-  for (const { aggregator, durationMs, retentionMs, alignment } of config.get('ts-compaction-policy')) {
+  for (const { aggregator, durationMs, retentionMs, alignment } of policy) {
     const name = aggregator.toUpperCase();
     const destination = concatBytes(key, bytesOf(`_${name}_${durationMs}${alignment === 0 ? '' : `_${alignment}`}`));
     const row = view.row(destination);

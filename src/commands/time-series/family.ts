@@ -12,7 +12,7 @@ import { encodedType } from '../keys/encoded-type.ts';
 import { follow } from './follow.ts';
 import { info, isLongInfo } from './info.ts';
 import { pivot } from './pivot.ts';
-import { contentOfSeries, dumpSeries, isSeriesValue, restoreSeries, unsupportedInSeries } from './rdb.ts';
+import { admitSeries, contentOfSeries, dumpSeries, isSeriesValue, restoreSeries } from './rdb.ts';
 import { get, hasLatest, longRead, range } from './read.ts';
 import { removeReferences, renameReferences } from './rules.ts';
 import { add, addMany, alter, create, createRule, deleteRule, increment, remove } from './write.ts';
@@ -220,7 +220,7 @@ export const timeSeries: Family = {
         restore: restoreSeries,
         contentOf: contentOfSeries,
       }),
-      unsupported: unsupportedInSeries,
+      admit: admitSeries,
       renamed: renameReferences,
       copied: removeReferences,
     },

@@ -2,19 +2,20 @@
 
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
+import { clampToSafe } from '../../util/integer-text.ts';
 import { Args } from '../args.ts';
 import { readAtOnce, readSnapshot, type SlicedRead } from '../collections/collection-snapshot.ts';
 import type { Blocking, Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { rowAt } from '../key-row.ts';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../reply.ts';
-import { arityError, findOption, integerIn, wordAt } from './arguments.ts';
+import { arityError, findOption, timeIn, wordAt } from './arguments.ts';
 import { lookUp, rangeReply, SLICED_ABOVE } from './read.ts';
-import { MAX_TIME } from './samples.ts';
 import { OTHER_TYPE, seriesAt, seriesIn } from './series.ts';
+import { isTooLate, plus, type Time } from './time.ts';
 
 const UNFILTERED = {
-  to: MAX_TIME,
+  to: Infinity,
   reverse: false,
   wantsLatest: false,
   aggregation: undefined,
@@ -23,7 +24,11 @@ const UNFILTERED = {
 };
 
 function numberAt(args: Args, i: number, least: number, error: string): number {
-  const value = integerIn(args, i) ?? -1;
+  return clampToSafe(exactAt(args, i, least, error));
+}
+
+function exactAt(args: Args, i: number, least: number, error: string): Time {
+  const value = timeIn(args, i) ?? -1;
   if (value < least) throw new CommandError(`TSDB: ${error}`);
   return value;
 }
@@ -31,7 +36,8 @@ function numberAt(args: Args, i: number, least: number, error: string): number {
 function optionsOf(args: Args): { timeoutMs: number | undefined; least: number; most: number } {
   const [blockAt, mostAt] = [findOption(args, 'BLOCK', 3), findOption(args, 'MAX_COUNT', 3)];
   if (args.count !== 3 + (blockAt < 0 ? 0 : 3) + (mostAt < 0 ? 0 : 2)) throw arityError(args);
-  const most = mostAt < 0 ? MAX_TIME : numberAt(args, mostAt + 1, 1, 'MAX_COUNT must be a positive integer');
+  const most =
+    mostAt < 0 ? Number.MAX_SAFE_INTEGER : numberAt(args, mostAt + 1, 1, 'MAX_COUNT must be a positive integer');
   if (blockAt < 0) return { timeoutMs: undefined, least: 0, most };
   const timeoutMs = numberAt(args, blockAt + 1, 0, 'BLOCK milliseconds must be a non-negative integer') || Infinity;
   const least = numberAt(args, blockAt + 2, 1, 'BLOCK min_count must be a positive integer');
@@ -39,15 +45,17 @@ function optionsOf(args: Args): { timeoutMs: number | undefined; least: number; 
   return { timeoutMs, least, most };
 }
 
-function startOf(args: Args, newest: number | undefined): number {
+function startOf(args: Args, newest: Time | undefined): Time {
   const word = wordAt(args, 2);
-  if (word === '$') return (newest ?? -1) + 1;
+  if (word === '$') return plus(newest ?? -1, 1);
   if (word === '+') return newest ?? 0;
-  return word === '-' ? 0 : numberAt(args, 2, 0, 'invalid timestamp');
+  return word === '-' ? 0 : exactAt(args, 2, 0, 'invalid timestamp');
 }
 
-function withStart(args: Args, newest: number | undefined): Args {
-  return Args.ofList([args.at(0), args.at(1), String(startOf(args, newest)), ...args.from(3).words()]);
+function withStart(args: Args, newest: Time | undefined): Args {
+  const start = startOf(args, newest);
+  // No argument can name the time after the highest timestamp.
+  return Args.ofList([args.at(0), args.at(1), isTooLate(start) ? '$' : String(start), ...args.from(3).words()]);
 }
 
 function plan(view: View, args: Args, context: Context, mayStream: boolean): SlicedRead<Reply> {
@@ -65,7 +73,7 @@ const blocks: Blocking = {
   waitWords: (view, args) => withStart(args, seriesIn(view, rowAt(view, args, 1))?.last?.time),
   async waitWordsInCluster(args, ask) {
     const newest = await ask(Args.of('ts.read', args.at(1), '+'));
-    return withStart(args, (newest as readonly (readonly number[])[])[0]?.[0]);
+    return withStart(args, (newest as readonly (readonly Time[])[])[0]?.[0]);
   },
   atTimeout: (args) => Args.of('ts.read', args.at(1), args.at(2), 'MAX_COUNT', String(optionsOf(args).most)),
 };

@@ -11,7 +11,7 @@
  */
 
 import { DamagedError } from '../../cluster/byte-cursor.ts';
-import { MAX_TIME } from './samples.ts';
+import { isTooLate, isWide, minus, plus, type Time } from './time.ts';
 
 const WIDTHS = [0, 5, 8, 11, 15, 32, 64] as const;
 const BOUNDS = WIDTHS.map((width) => 2 ** (width - 1));
@@ -27,27 +27,28 @@ const scratch = new DataView(new ArrayBuffer(16));
 export class Gorilla {
   readonly bytes: Uint8Array;
   bit = 0;
-  time: number;
+  time: Time;
   value: number;
-  interval = 0;
+  interval: Time = 0;
   leading = 32;
   trailing = 32;
 
-  constructor(bytes: Uint8Array, time: number, value: number) {
+  constructor(bytes: Uint8Array, time: Time, value: number) {
     this.bytes = bytes;
     this.time = time;
     this.value = value;
   }
 
   /** Requires: MAX_SAMPLE_BYTES zero bytes are left. */
-  write(time: number, value: number): void {
-    const change = time - this.time - this.interval;
+  write(time: Time, value: number): void {
+    const interval = minus(time, this.time);
+    const change = minus(interval, this.interval);
     let ones = 0;
     while (change >= (BOUNDS[ones] as number) || change < -(BOUNDS[ones] as number)) ones++;
     this.put((1 << ones) - 1, Math.min(ones + 1, WIDEST));
-    this.put(change | 0, Math.min(WIDTHS[ones] as number, 32));
-    if (ones === WIDEST) this.put(Math.floor(change / WORD), 32);
-    this.interval = time - this.time;
+    this.put(isWide(change) ? Number(BigInt.asIntN(32, change)) : change | 0, Math.min(WIDTHS[ones] as number, 32));
+    if (ones === WIDEST) this.put(isWide(change) ? Number(change >> 32n) : Math.floor(change / WORD), 32);
+    this.interval = interval;
     this.time = time;
     this.writeValue(value);
   }
@@ -93,11 +94,11 @@ export class Gorilla {
     let ones = 0;
     while (ones < WIDEST && this.take(1) === 1) ones++;
     const width = WIDTHS[ones] as number;
-    if (ones === WIDEST) this.interval += (this.take(32) >>> 0) + this.take(32) * WORD;
-    else if (ones > 0) this.interval += (this.take(width) << (32 - width)) >> (32 - width);
-    this.time += this.interval;
+    if (ones === WIDEST) this.interval = plus(this.interval, plus(this.take(32) >>> 0, this.take(32) * WORD));
+    else if (ones > 0) this.interval = plus(this.interval, (this.take(width) << (32 - width)) >> (32 - width));
+    this.time = plus(this.time, this.interval);
     if (this.take(1) === 1) this.readValue();
-    if (this.interval <= 0 || this.time > MAX_TIME || this.trailing < 0 || this.bit > 8 * this.bytes.length)
+    if (this.interval <= 0 || isTooLate(this.time) || this.trailing < 0 || this.bit > 8 * this.bytes.length)
       throw new DamagedError('a chunk of a time series is invalid');
   }
 

@@ -20,6 +20,7 @@ import { type Keyed, keyedReply, labelsReply } from './replies.ts';
 import { rulesOf, sourceOf } from './rules.ts';
 import { ALL_TIME } from './samples.ts';
 import { Series, seriesAt, seriesIn } from './series.ts';
+import type { Time } from './time.ts';
 
 /** The size of a series is extrapolated from this many chunks. */
 const SAMPLED_CHUNKS = 16;
@@ -81,10 +82,11 @@ function fieldsReply(fields: Readonly<Record<string, Reply>>): Reply {
   return new MapReply(Object.entries(fields).map(([name, value]) => [new SimpleString(name), value]));
 }
 
-function* measure(series: Series): Sliced<Record<string, number>> {
+function* measure(series: Series): Sliced<Record<string, Reply>> {
   const { elements, horizon } = series;
   let totalSamples = series.storedSamples - tailOf(elements.meta).seek(horizon);
-  let [chunks, bytes, firstTimestamp] = [0, 0, 0];
+  let [chunks, bytes] = [0, 0];
+  let firstTimestamp: Time = 0;
   yield* eachStepSliced(elements.walk(ELEMENT), (key, chunk) => {
     const isPast = lastTime(chunk) < horizon;
     if (firstTime(chunk) < horizon) totalSamples -= isPast ? sampleCount(chunk) : decodeChunk(chunk).seek(horizon);
@@ -101,7 +103,7 @@ function* measure(series: Series): Sliced<Record<string, number>> {
 
 /** The tail is shown as a part of the last chunk. */
 function* chunksReply({ elements }: Series): Sliced<Reply> {
-  const chunks: { startTimestamp: number; endTimestamp: number; samples: number; size: number }[] = [];
+  const chunks: { startTimestamp: Time; endTimestamp: Time; samples: number; size: number }[] = [];
   yield* eachStepSliced(elements.walk(ELEMENT), (_key, chunk) => {
     chunks.push({
       startTimestamp: firstTime(chunk),

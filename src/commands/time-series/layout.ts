@@ -1,9 +1,9 @@
 /**
- * How a time series is stored as a collection. Numbers are big-endian.
+ * How a time series is stored as a collection. Numbers are big-endian, and `time` is as in stored-time.ts.
  *
  * ```
- * meta      u8 duplicate policy | u8 flags: 1 uncompressed, 2 has rules | u32 CHUNK_SIZE | f64 retention
- *           f64, f64 the limits of IGNORE | f64 samples in chunks | the tail: f64 time, f64 value, …
+ * meta      u8 duplicate policy | u8 flags: 1 uncompressed, 2 has rules | u32 CHUNK_SIZE | time retention
+ *           time, f64 the limits of IGNORE | f64 samples in chunks | the tail: time, f64 value, …
  * ELEMENT   u64 its last timestamp, or OPEN → a chunk (chunk.ts)
  * LABELS    a field for the label index (labels.ts)
  * SOURCE    empty → the key whose rule writes to this series
@@ -18,6 +18,8 @@ import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import { ELEMENT } from '../../keyspace/cells/elements.ts';
 import { pooledBytes, pooledCopy } from '../../util/bytes.ts';
 import { ALL_TIME, type Sample, Samples } from './samples.ts';
+import { readTime, setTime, writeTime } from './stored-time.ts';
+import { isWide, type Time } from './time.ts';
 
 export const LABELS = ELEMENT + 1;
 export const SOURCE = ELEMENT + 2;
@@ -40,16 +42,18 @@ export class Header {
   isUncompressed = false;
   hasRules = false;
   chunkBytes = 4096;
-  retentionMs = 0;
-  ignoredMs = 0;
+  retentionMs: Time = 0;
+  ignoredMs: Time = 0;
   ignoredChange = 0;
   chunkedSamples = 0;
 }
 
 const writer = new ByteWriter();
 
-export function chunkKey(time: number): Uint8Array {
-  return writer.rewind().u64(time).finish();
+export function chunkKey(time: Time): Uint8Array {
+  if (time === Infinity) return OPEN;
+  writer.rewind();
+  return (isWide(time) ? writer.i64(time) : writer.u64(time)).finish();
 }
 
 export function headerOf(meta: Uint8Array): Header {
@@ -60,8 +64,8 @@ export function headerOf(meta: Uint8Array): Header {
   header.isUncompressed = (flags & 1) !== 0;
   header.hasRules = (flags & 2) !== 0;
   header.chunkBytes = from.u32();
-  header.retentionMs = from.f64();
-  header.ignoredMs = from.f64();
+  header.retentionMs = readTime(from);
+  header.ignoredMs = readTime(from);
   header.ignoredChange = from.f64();
   header.chunkedSamples = from.f64();
   return header;
@@ -70,17 +74,18 @@ export function headerOf(meta: Uint8Array): Header {
 export function encodeMeta(header: Header, tail: Samples): Uint8Array {
   const flags = (header.isUncompressed ? 1 : 0) | (header.hasRules ? 2 : 0);
   writer.rewind().u8(POLICIES.indexOf(header.policy)).u8(flags).u32(header.chunkBytes);
-  writer.f64(header.retentionMs).f64(header.ignoredMs).f64(header.ignoredChange).f64(header.chunkedSamples);
-  tail.each(ALL_TIME, (time, value) => void writer.f64(time).f64(value));
+  writeTime(writer, header.retentionMs);
+  writeTime(writer, header.ignoredMs).f64(header.ignoredChange).f64(header.chunkedSamples);
+  tail.each(ALL_TIME, (time, value) => void writeTime(writer, time).f64(value));
   return pooledCopy(writer.written());
 }
 
 const sampleView = new DataView(new ArrayBuffer(SAMPLE_BYTES));
 const sampleBytes = new Uint8Array(sampleView.buffer);
 
-export function withSample(meta: Uint8Array, time: number, value: number): Uint8Array {
+export function withSample(meta: Uint8Array, time: Time, value: number): Uint8Array {
   const longer = pooledBytes(meta.length + SAMPLE_BYTES);
-  sampleView.setFloat64(0, time);
+  setTime(sampleView, time);
   sampleView.setFloat64(8, value);
   longer.set(meta);
   longer.set(sampleBytes, meta.length);
@@ -93,12 +98,12 @@ export function tailLength(meta: Uint8Array): number {
 
 export function tailOf(meta: Uint8Array): Samples {
   const tail = new Samples();
-  for (const from = new ByteReader(meta, TAIL_AT); from.left > 0;) tail.push(from.f64(), from.f64());
+  for (const from = new ByteReader(meta, TAIL_AT); from.left > 0;) tail.push(readTime(from), from.f64());
   return tail;
 }
 
 export function lastSampleOf(meta: Uint8Array): Sample | undefined {
   if (meta.length === TAIL_AT) return undefined;
   const from = new ByteReader(meta, meta.length - SAMPLE_BYTES);
-  return { time: from.f64(), value: from.f64() };
+  return { time: readTime(from), value: from.f64() };
 }

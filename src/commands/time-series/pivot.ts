@@ -25,6 +25,7 @@ import { valueReply } from './replies.ts';
 import { latestOf } from './rules.ts';
 import { firstTimes } from './samples.ts';
 import { Series, seriesAt } from './series.ts';
+import type { Time } from './time.ts';
 
 /** Each key holds a snapshot, and adds a value to every row. */
 const MAX_KEYS = 1024;
@@ -72,7 +73,7 @@ function queriesOf(args: Args, reverse: boolean): RangeQuery[] {
 
 function* joined(view: View, args: Args, { protocol }: Context, reverse: boolean): Sliced<Reply> {
   const queries = queriesOf(args, reverse);
-  const rows = new Map<number, Reply[]>();
+  const rows = new Map<Time, Reply[]>();
   const missing = valueReply(NaN, protocol);
   const pacer = new Pacer();
   let width = 0;
@@ -105,5 +106,5 @@ function* joined(view: View, args: Args, { protocol }: Context, reverse: boolean
   } finally {
     for (const read of reads) read.return();
   }
-  return Array.from(firstTimes(rows.keys(), queries[0] as RangeQuery), (time) => [time, rows.get(time) as Reply]);
+  return firstTimes(rows.keys(), queries[0] as RangeQuery).map((time) => [time, rows.get(time) as Reply]);
 }

@@ -8,13 +8,15 @@ import {
   doubleAt,
   findOption,
   integerAt,
-  integerIn,
   seriesError,
   spanAt,
+  timeAt,
+  timeIn,
   wordAt,
 } from './arguments.ts';
 import type { Grid } from './bucket.ts';
 import type { Span } from './samples.ts';
+import { half, type Time } from './time.ts';
 
 /** Redis ignores further timestamps of FILTER_BY_TS. */
 const MAX_LISTED_TIMES = 128;
@@ -25,7 +27,7 @@ const BUCKET_SHARES: Readonly<Record<string, number>> = { '-': 0, START: 0, '~':
 export interface Aggregation extends Grid {
   readonly aggregators: readonly Aggregator[];
   /** It is added to the start of each reported bucket. */
-  readonly offsetMs: number;
+  readonly offsetMs: Time;
   readonly reportsEmpty: boolean;
 }
 
@@ -35,7 +37,7 @@ export interface RangeQuery extends Span {
   readonly count: number;
   readonly aggregation: Aggregation | undefined;
   readonly values: { readonly min: number; readonly max: number } | undefined;
-  readonly times: ReadonlySet<number> | undefined;
+  readonly times: ReadonlySet<Time> | undefined;
 }
 
 /** The span begins at argument i. Throws `CommandError`. */
@@ -80,10 +82,11 @@ function aggregationOf(args: Args, first: number, span: Span): Aggregation | und
   const share = shareAt < 0 ? 0 : BUCKET_SHARES[wordAt(args, shareAt + 1)];
   if (share === undefined) throw seriesError('unknown BUCKETTIMESTAMP parameter');
   const alignment = alignmentOf(args, first, span);
-  return { aggregators, durationMs, alignment, offsetMs: Math.floor(share * durationMs), reportsEmpty: emptyAt >= 0 };
+  const offsetMs = share === 0 ? 0 : share === 1 ? durationMs : half(durationMs);
+  return { aggregators, durationMs, alignment, offsetMs, reportsEmpty: emptyAt >= 0 };
 }
 
-function alignmentOf(args: Args, first: number, { from, to }: Span): number {
+function alignmentOf(args: Args, first: number, { from, to }: Span): Time {
   const at = findOption(args, 'ALIGN', first) + 1;
   if (at === 0) return 0;
   if (at === args.count) throw arityError(args);
@@ -98,7 +101,7 @@ function alignmentOf(args: Args, first: number, { from, to }: Span): number {
       throw seriesError('end alignment can only be used with explicit end timestamp');
     return to;
   }
-  return integerAt(args, at, 'unknown ALIGN parameter', 0);
+  return timeAt(args, at, 'unknown ALIGN parameter', 0);
 }
 
 function valuesOf(args: Args, first: number): RangeQuery['values'] {
@@ -111,9 +114,9 @@ function valuesOf(args: Args, first: number): RangeQuery['values'] {
 function timesOf(args: Args, first: number): RangeQuery['times'] {
   const at = findOption(args, 'FILTER_BY_TS', first);
   if (at < 0) return undefined;
-  const times = new Set<number>();
+  const times = new Set<Time>();
   for (let i = 1; i <= MAX_LISTED_TIMES; i++) {
-    const time = integerIn(args, at + i) ?? -1;
+    const time = timeIn(args, at + i) ?? -1;
     if (time < 0) break;
     times.add(time);
   }

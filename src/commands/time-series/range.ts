@@ -5,8 +5,9 @@ import type { Sliced } from '../sliced.ts';
 import { seriesError } from './arguments.ts';
 import { Bucket, bucketStart, interpolate } from './bucket.ts';
 import type { Aggregation, RangeQuery } from './range-options.ts';
-import { MAX_TIME, type Sample, Samples, type Visit } from './samples.ts';
+import { type Sample, Samples, type Visit } from './samples.ts';
 import type { Series } from './series.ts';
+import { clampTime, elapsed, maxTime, minTime, plus, type Time } from './time.ts';
 
 /** The work of putting a value into a reply. */
 export const VALUE_COST = 400;
@@ -15,7 +16,7 @@ export const VALUE_COST = 400;
 const MAX_EMPTY_VALUES = 1_000_000;
 
 /** Takes a timestamp with its value, or with the result of each aggregator. */
-export type Report = (time: number, values: readonly number[]) => void;
+export type Report = (time: Time, values: readonly number[]) => void;
 
 export class RangeRead {
   private readonly series: Series;
@@ -40,14 +41,14 @@ export class RangeRead {
     else yield* this.reportBuckets(aggregation, yield* this.buckets(aggregation));
   }
 
-  private emit(time: number, values: readonly number[]): boolean {
+  private emit(time: Time, values: readonly number[]): boolean {
     budget.step(values.length);
     budget.spend(values.length * VALUE_COST);
     this.report(time, values);
     return --this.left > 0;
   }
 
-  private readonly accepts = (time: number, value: number): boolean => {
+  private readonly accepts = (time: Time, value: number): boolean => {
     const { times, values } = this.query;
     return times?.has(time) !== false && (values === undefined || (value >= values.min && value <= values.max));
   };
@@ -67,11 +68,13 @@ export class RangeRead {
     const { durationMs, aggregators } = aggregation;
     const buckets: Bucket[] = [];
     let bucket = new Bucket(-Infinity);
+    let end = bucket.start;
     let complete = 0;
     yield* this.scan((time, value) => {
-      if (time < bucket.start || time - bucket.start >= durationMs) {
+      if (time < bucket.start || time >= end) {
         if (aggregators.some((each) => bucket.has(each))) complete++;
         buckets.push((bucket = new Bucket(bucketStart(aggregation, time))));
+        end = plus(bucket.start, durationMs);
         budget.step();
         budget.spend(VALUE_COST);
       }
@@ -96,7 +99,7 @@ export class RangeRead {
       if (!reportsEmpty && !aggregators.some((each) => bucket.has(each))) continue;
       const earlier = (reverse ? valued[passed] : behind)?.last ?? before;
       const later = (reverse ? behind : valued[passed])?.first ?? after;
-      const time = Math.min(Math.max(0, bucket.start) + offsetMs, MAX_TIME);
+      const time = clampTime(plus(maxTime(0, bucket.start), offsetMs));
       if (!this.emit(time, this.results(aggregation, bucket, earlier, later))) return;
       if (pacer.isDue) yield* pacer.rest(undefined);
     }
@@ -116,10 +119,10 @@ export class RangeRead {
     const last = (reverse ? lowest : highest) ?? buckets.at(-1)?.start;
     if (first === undefined || last === undefined) return;
     const step = reverse ? -aggregation.durationMs : aggregation.durationMs;
-    const count = Math.min(Math.round((last - first) / step) + 1, this.left);
+    const count = Math.min(Math.round(elapsed(first, last) / Number(step)) + 1, this.left);
     if ((count - buckets.length) * aggregation.aggregators.length > MAX_EMPTY_VALUES)
       throw seriesError(`EMPTY may add at most ${MAX_EMPTY_VALUES} values; use COUNT or longer buckets`);
-    for (let i = 0, next = 0, start = first; i < count; i++, start += step)
+    for (let i = 0, next = 0, start = first; i < count; i++, start = plus(start, step))
       yield buckets[next]?.start === start ? (buckets[next++] as Bucket) : new Bucket(start);
   }
 
@@ -129,8 +132,8 @@ export class RangeRead {
     earlier?: Sample,
     later?: Sample,
   ): number[] {
-    const start = Math.max(bucket.start, this.query.from);
-    const end = Math.min(bucket.start + durationMs, this.query.to);
+    const start = maxTime(bucket.start, this.query.from);
+    const end = minTime(plus(bucket.start, durationMs), this.query.to);
     bucket.extend(start, earlier);
     bucket.extend(end, later);
     return aggregators.map((aggregator) => {

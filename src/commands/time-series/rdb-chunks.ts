@@ -10,14 +10,16 @@
 
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { modulePart } from '../../rdb/foreign.ts';
-import { expectPart, stringPart, unsignedPart, writeUnsignedParts } from '../../rdb/module-parts.ts';
+import { exactUnsignedPart, expectPart, stringPart, unsignedPart, writeUnsignedParts } from '../../rdb/module-parts.ts';
 import type { RdbReader } from '../../rdb/reader.ts';
 import type { RdbWriter } from '../../rdb/writer.ts';
 import { budget } from '../../util/budget.ts';
+import { narrow } from '../../util/integer-text.ts';
 import { SAMPLE_COST } from './chunk.ts';
 import { bitsOf, Gorilla, MAX_SAMPLE_BYTES } from './gorilla.ts';
 import type { Header } from './layout.ts';
 import type { Sample, Samples } from './samples.ts';
+import type { Time } from './time.ts';
 
 export const PLAIN_BYTES = 16;
 
@@ -50,7 +52,7 @@ function writeCompressed(out: RdbWriter, { times, values, length }: Samples, lea
   const [time = 0] = times;
   const [value = 0] = values;
   const coder = new Gorilla(new Uint8Array(leastBytes + length * MAX_SAMPLE_BYTES), time, value);
-  for (let i = 1; i < length; i++) coder.write(times[i] as number, values[i] as number);
+  for (let i = 1; i < length; i++) coder.write(times[i] as Time, values[i] as number);
   const size = Math.max(leastBytes, 8 * Math.ceil(coder.bit / 64));
   writeUnsignedParts(out, [size, length, coder.bit]);
   out.length(modulePart.UNSIGNED).length64(bitsOf(value));
@@ -71,14 +73,14 @@ function* readPlain(from: RdbReader, count: number): Generator<Sample> {
   const bytes = Buffer.from(stringPart(from));
   check(count * PLAIN_BYTES <= bytes.length);
   for (let at = 0; at < count * PLAIN_BYTES; at += PLAIN_BYTES)
-    yield { time: Number(bytes.readBigUInt64LE(at)), value: bytes.readDoubleLE(at + 8) };
+    yield { time: narrow(bytes.readBigUInt64LE(at)), value: bytes.readDoubleLE(at + 8) };
 }
 
 function* readCompressed(from: RdbReader, count: number): Generator<Sample> {
   unsignedPart(from);
   expectPart(from, modulePart.UNSIGNED);
   const value = Buffer.from(from.length64()).readDoubleBE();
-  const [time = 0] = Array.from({ length: 6 }, () => unsignedPart(from));
+  const [time = 0] = Array.from({ length: 6 }, () => exactUnsignedPart(from));
   const coder = new Gorilla(stringPart(from), time, value);
   for (let i = 0; i < count; i++) {
     if (i > 0) coder.read();

@@ -14,9 +14,12 @@ import { createHash } from 'node:crypto';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { MAX_CHUNK_BYTES, MAX_RULES, MIN_CHUNK_BYTES } from '../../config/series-options.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
+import type { Features } from '../../keyspace/rows/features.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import { MODULE, moduleId, modulePart, moduleVersion } from '../../rdb/foreign.ts';
 import {
   doublePart,
+  exactUnsignedPart,
   expectPart,
   ofModuleType,
   stringPart,
@@ -29,6 +32,7 @@ import type { EncodedValue } from '../../rdb/value.ts';
 import type { RdbWriter } from '../../rdb/writer.ts';
 import { budget, Pacer } from '../../util/budget.ts';
 import { bytesOf, EMPTY, latin1 } from '../../util/bytes.ts';
+import { clampToSafe } from '../../util/integer-text.ts';
 import { whenLoaded } from '../collections/collection-snapshot.ts';
 import { eachStepSliced } from '../collections/collection-steps.ts';
 import type { DumpTarget, RestoreTarget } from '../keys/encoded-type.ts';
@@ -37,11 +41,14 @@ import { decodeChunk, extendChunk, fullness, lastTime, SAMPLE_COST } from './chu
 import { encodeLabels, type Label, LABELS_KEY, labelsOf, MAX_STORED_LABEL_BYTES } from './labels.ts';
 import { chunkKey, encodeMeta, Header, LABELS, OPEN, POLICIES, RULES, SOURCE, TAIL_SAMPLES, tailOf } from './layout.ts';
 import { check, integersOfChunk, PLAIN_BYTES, readChunk, writeChunk } from './rdb-chunks.ts';
-import { readRule, writeRule } from './rdb-rules.ts';
+import { type Fit, readRule, writeRule } from './rdb-rules.ts';
 import { SINCE } from './rdb-versions.ts';
 import { encodeRules, type Rule, storedRules, UNKNOWN_SOURCE } from './rules.ts';
-import { MAX_TIME, type Sample, Samples } from './samples.ts';
+import { type Sample, Samples } from './samples.ts';
 import { Series } from './series.ts';
+import { admitHeader } from './settings.ts';
+import { admitSetting, admitTime, WIDE_TIMESTAMPS } from './stored-time.ts';
+import { clampTime, horizonOf, maxTime, type Time } from './time.ts';
 
 const TYPE_NAME = 'TSDB-TYPE';
 
@@ -54,7 +61,7 @@ export const isSeriesValue = ofModuleType(TYPE_NAME, 0, SINCE.NAN);
 interface Preamble {
   readonly header: Header;
   readonly version: number;
-  readonly newest: number | undefined;
+  readonly newest: Time | undefined;
   readonly source: Uint8Array | undefined;
   readonly labels: readonly Label[];
   readonly rules: readonly Rule[];
@@ -94,19 +101,19 @@ function writePreamble(out: RdbWriter, series: Series, key: Uint8Array): void {
 }
 
 /** Reads the parts up to the newest timestamp. */
-function readStart(from: RdbReader): Pick<Preamble, 'version' | 'header' | 'newest'> {
+function readStart(from: RdbReader, fit: Fit): Pick<Preamble, 'version' | 'header' | 'newest'> {
   const version = moduleVersion(from.length64());
   const header = new Header();
   stringPart(from);
-  header.retentionMs = Math.min(unsignedPart(from), MAX_TIME);
+  header.retentionMs = fit(exactUnsignedPart(from));
   const chunkBytes = unsignedPart(from) * (version < SINCE.CHUNKS ? PLAIN_BYTES : 1);
   header.chunkBytes = Math.min(Math.max(8 * Math.ceil(chunkBytes / 8), MIN_CHUNK_BYTES), MAX_CHUNK_BYTES);
   header.isUncompressed = version < SINCE.ENCODING || unsignedPart(from) % 2 === 1;
-  return { version, header, newest: version < SINCE.CHUNKS ? undefined : unsignedPart(from) };
+  return { version, header, newest: version < SINCE.CHUNKS ? undefined : exactUnsignedPart(from) };
 }
 
-function readPreamble(from: RdbReader): Preamble {
-  const { version, header, newest } = readStart(from);
+function readPreamble(from: RdbReader, fit: Fit = clampTime): Preamble {
+  const { version, header, newest } = readStart(from, fit);
   if (version >= SINCE.CHUNKS) {
     doublePart(from);
     unsignedPart(from);
@@ -116,14 +123,14 @@ function readPreamble(from: RdbReader): Preamble {
   header.policy = policy;
   const source = version < SINCE.CHUNKS ? UNKNOWN_SOURCE : unsignedPart(from) === 0 ? undefined : stringPart(from);
   if (version >= SINCE.IGNORE) {
-    header.ignoredMs = Math.min(unsignedPart(from), MAX_TIME);
+    header.ignoredMs = fit(exactUnsignedPart(from));
     header.ignoredChange = doublePart(from);
   }
   const labels = readLabels(from);
   const length = unsignedPart(from);
   check(length <= MAX_RULES);
   const rules = Array.from({ length }, (_, i) =>
-    readRule(from, version, i + 1 < length ? 0 : 1 + integersOfChunk(header)),
+    readRule(from, version, i + 1 < length ? 0 : 1 + integersOfChunk(header), fit),
   );
   header.hasRules = length > 0;
   return { version, header, newest, source, labels, rules };
@@ -142,14 +149,16 @@ function readLabels(from: RdbReader): Label[] {
 
 function* readSamples(from: RdbReader, { version, header }: Preamble): Generator<Sample> {
   for (let left = unsignedPart(from); left > 0; left--) {
-    if (version < SINCE.CHUNKS) yield { time: unsignedPart(from), value: doublePart(from) };
+    if (version < SINCE.CHUNKS) yield { time: exactUnsignedPart(from), value: doublePart(from) };
     else yield* readChunk(from, header);
   }
   expectPart(from, modulePart.END);
 }
 
-export function* restoreSeries(from: RdbReader, target: RestoreTarget): Sliced<void> {
-  const preamble = readPreamble(from);
+/** Requires: `admitSeries` has accepted the value. */
+export function* restoreSeries(from: RdbReader, target: RestoreTarget, features: Features): Sliced<void> {
+  const fit = features.isOn(WIDE_TIMESTAMPS) ? clampTime : clampToSafe;
+  const preamble = readPreamble(from, fit);
   const { header, source, labels, rules } = preamble;
   if (source !== undefined) target.add(SOURCE, EMPTY, source);
   if (labels.length > 0) target.add(LABELS, LABELS_KEY, encodeLabels(labels));
@@ -158,7 +167,7 @@ export function* restoreSeries(from: RdbReader, target: RestoreTarget): Sliced<v
   const tail = new Samples();
   let open: Uint8Array | undefined;
   for (const { time, value } of readSamples(from, preamble)) {
-    check(time > (tail.times.at(-1) ?? -1) && time <= MAX_TIME);
+    check(time > (tail.times.at(-1) ?? -1) && time === fit(time));
     tail.push(time, value);
     budget.spend(3 * SAMPLE_COST);
     if (tail.length <= TAIL_SAMPLES) continue;
@@ -180,26 +189,33 @@ export function contentOfSeries({ body }: EncodedValue): string {
   const { header, labels, newest = newestIn(body) } = preamble;
   header.hasRules = false;
   header.policy ||= 'block';
-  const hash = createHash('sha256').update(JSON.stringify([header, labels]));
-  for (const { time, value } of readSamples(from, preamble))
-    if (header.retentionMs === 0 || time >= newest - header.retentionMs) hash.update(`${time} ${value},`);
+  const hash = createHash('sha256').update(JSON.stringify([Object.values(header).join(), labels]));
+  const horizon = horizonOf(newest, header.retentionMs);
+  for (const { time, value } of readSamples(from, preamble)) if (time >= horizon) hash.update(`${time} ${value},`);
   return hash.digest('hex');
 }
 
-function newestIn(body: Uint8Array): number {
+function newestIn(body: Uint8Array): Time {
   const from = new RdbReader(body);
-  let newest = 0;
+  let newest: Time = 0;
   for (const { time } of readSamples(from, readPreamble(from))) newest = time;
   return newest;
 }
 
-export function unsupportedInSeries({ body }: EncodedValue): string | undefined {
+/** Switches the feature on if the value has a wide time. Throws `Miss` and `CommandError`. */
+export function admitSeries(view: View, body: Uint8Array): void {
+  if (view.keyspace.features.isOn(WIDE_TIMESTAMPS)) return;
   try {
-    const { newest = 0 } = readStart(new RdbReader(body));
-    return newest > MAX_TIME ? `a time series with timestamps above ${MAX_TIME}, such as nanoseconds` : undefined;
+    const { header, rules, newest = newestIn(body) } = readPreamble(new RdbReader(body));
+    admitTime(view, newest);
+    admitHeader(view, header);
+    for (const { durationMs, alignment, open } of rules) {
+      admitSetting(view, durationMs);
+      admitTime(view, [alignment, open.start, open.lastTime].reduce(maxTime));
+    }
   } catch (error) {
     // The attempt to restore the value reports the damage.
-    if (error instanceof DamagedError) return undefined;
+    if (error instanceof DamagedError) return;
     throw error;
   }
 }

@@ -4,8 +4,12 @@
  * that has ended, since that could agree again. The functions throw `Miss`.
  *
  * ```
- * each rule   u32 length, the destination | u8 aggregator | f64 duration | f64 alignment | f64 for each of BUCKET_FIELDS
+ * each rule   u32 length, the destination | u8 aggregator | duration | alignment | f64 start of the open bucket
+ *             f64 for each of TOTALS | first time | f64 first value | last time | f64 last value | f64 area | f64 its width
  * ```
+ *
+ * Times are as in stored-time.ts, except for the start, which may be negative. If it is wide, it is an i64, and the
+ * aggregator has the bit WIDE_START.
  */
 
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
@@ -17,26 +21,15 @@ import { Bucket, type Grid } from './bucket.ts';
 import { RULES, SOURCE } from './layout.ts';
 import type { Sample } from './samples.ts';
 import { Series, seriesIn } from './series.ts';
+import { readTime, writeTime } from './stored-time.ts';
+import { isWide, maxTime } from './time.ts';
 
 /** The source of a series from an encoding that names none. It agrees with any rule, until one has written a bucket. */
 export const UNKNOWN_SOURCE = bytesOf('\0unknown source');
 
-const BUCKET_FIELDS = [
-  'start',
-  'nans',
-  'count',
-  'sum',
-  'shrunkSum',
-  'squares',
-  'min',
-  'max',
-  'firstTime',
-  'firstValue',
-  'lastTime',
-  'lastValue',
-  'area',
-  'areaMs',
-] as const;
+const TOTALS = ['nans', 'count', 'sum', 'shrunkSum', 'squares', 'min', 'max'] as const;
+
+const WIDE_START = 0x80;
 
 /** The start of a rule's bucket before its first sample. */
 export const UNSTARTED = -Infinity;
@@ -53,8 +46,14 @@ const writer = new ByteWriter();
 export function encodeRules(rules: readonly Rule[]): Uint8Array {
   writer.clear();
   for (const { destination, aggregator, durationMs, alignment, open } of rules) {
-    writer.block(destination).u8(AGGREGATORS.indexOf(aggregator)).f64(durationMs).f64(alignment);
-    for (const field of BUCKET_FIELDS) writer.f64(open[field]);
+    writer.block(destination).u8(AGGREGATORS.indexOf(aggregator) | (isWide(open.start) ? WIDE_START : 0));
+    writeTime(writer, durationMs);
+    writeTime(writer, alignment);
+    if (isWide(open.start)) writer.i64(open.start);
+    else writer.f64(open.start);
+    for (const field of TOTALS) writer.f64(open[field]);
+    writeTime(writer, open.firstTime).f64(open.firstValue);
+    writeTime(writer, open.lastTime).f64(open.lastValue).f64(open.area).f64(open.areaMs);
   }
   return writer.finish();
 }
@@ -65,10 +64,17 @@ export function storedRules({ header, elements }: Series): Rule[] {
   if (!header.hasRules) return rules;
   for (const from = new ByteReader(elements.get(RULES, EMPTY) ?? EMPTY); from.left > 0;) {
     const destination = copyOf(from.block());
-    const aggregator = AGGREGATORS[from.u8()] as Aggregator;
-    const open = new Bucket(UNSTARTED);
-    rules.push({ destination, aggregator, durationMs: from.f64(), alignment: from.f64(), open });
-    for (const field of BUCKET_FIELDS) open[field] = from.f64();
+    const code = from.u8();
+    const [durationMs, alignment] = [readTime(from), readTime(from)];
+    const open = new Bucket((code & WIDE_START) === 0 ? from.f64() : from.i64());
+    for (const field of TOTALS) open[field] = from.f64();
+    open.firstTime = readTime(from);
+    open.firstValue = from.f64();
+    open.lastTime = readTime(from);
+    open.lastValue = from.f64();
+    open.area = from.f64();
+    open.areaMs = from.f64();
+    rules.push({ destination, aggregator: AGGREGATORS[code & ~WIDE_START] as Aggregator, durationMs, alignment, open });
   }
   return rules;
 }
@@ -127,7 +133,7 @@ export function hasLatestResult({ open, aggregator }: Rule): boolean {
 export function latestOf(view: View, key: Uint8Array, series: Series): Sample | undefined {
   const rule = sourceOf(view, key, series)?.rule;
   if (rule === undefined || !hasLatestResult(rule)) return undefined;
-  const time = Math.max(0, rule.open.start);
+  const time = maxTime(0, rule.open.start);
   return time > (series.last?.time ?? -1) ? { time, value: rule.open.result(rule.aggregator) } : undefined;
 }
 

@@ -25,7 +25,8 @@ import {
   tailOf,
   withSample,
 } from './layout.ts';
-import { MAX_TIME, type Sample, Samples, type Span, type Visit } from './samples.ts';
+import { type Sample, Samples, type Span, type Visit } from './samples.ts';
+import { horizonOf, maxTime, minus, plus, type Time } from './time.ts';
 
 export const NO_SERIES = 'ERR TSDB: the key does not exist';
 export const OTHER_TYPE = 'ERR WRONGTYPE Operation against a key holding the wrong kind of value';
@@ -75,14 +76,13 @@ export class Series {
   }
 
   /** Earlier samples are past the retention. */
-  get horizon(): number {
-    const { retentionMs } = this.header;
-    return retentionMs === 0 ? 0 : Math.max(0, (this.last?.time ?? 0) - retentionMs);
+  get horizon(): Time {
+    return horizonOf(this.last?.time ?? 0, this.header.retentionMs);
   }
 
   /** Returns the part of the span that is within the retention. */
   retained(span: Span): Span {
-    return { from: Math.max(span.from, this.horizon), to: span.to, reverse: span.reverse === true };
+    return { from: maxTime(span.from, this.horizon), to: span.to, reverse: span.reverse === true };
   }
 
   save(tail = tailOf(this.elements.meta)): void {
@@ -107,11 +107,12 @@ export class Series {
 
   /** Returns the nearest sample on one side of this time that is not NaN, and that `accepts` accepts. */
   *neighbour(
-    time: number,
+    time: Time,
     side: 'before' | 'after',
-    accepts?: (time: number, value: number) => boolean,
+    accepts?: (time: Time, value: number) => boolean,
   ): Sliced<Sample | undefined> {
-    const span = side === 'before' ? { from: 0, to: time - 1, reverse: true } : { from: time + 1, to: MAX_TIME };
+    const span =
+      side === 'before' ? { from: 0, to: minus(time, 1), reverse: true } : { from: plus(time, 1), to: Infinity };
     let found: Sample | undefined;
     yield* this.scan(this.retained(span), (at, value) => {
       if (!Number.isNaN(value) && accepts?.(at, value) !== false) found = { time: at, value };
@@ -132,7 +133,7 @@ export class Series {
   }
 
   /** Requires: the sample is later than all others. */
-  append(time: number, value: number): void {
+  append(time: Time, value: number): void {
     const { elements } = this;
     if (tailLength(elements.meta) < TAIL_SAMPLES) elements.meta = withSample(elements.meta, time, value);
     else {
@@ -142,7 +143,7 @@ export class Series {
   }
 
   /** Writes a sample of any age. If `merge` throws, nothing is changed. */
-  put(time: number, value: number, merge: (old: number, added: number) => number): void {
+  put(time: Time, value: number, merge: (old: number, added: number) => number): void {
     const tail = tailOf(this.elements.meta);
     const chunk = time >= (tail.times[0] ?? 0) ? undefined : this.firstChunk({ lower: chunkKey(time) });
     (chunk?.samples ?? tail).put(time, value, merge);

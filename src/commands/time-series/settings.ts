@@ -1,11 +1,13 @@
 /** Parses the options with which a series is created or altered. The functions throw `CommandError`. */
 
 import { CHUNK_SIZES, isChunkSize } from '../../config/series-options.ts';
+import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { CommandError } from '../errors.ts';
-import { arityError, doubleAt, findOption, integerAt, seriesError, wordAt } from './arguments.ts';
+import { arityError, doubleAt, findOption, integerAt, seriesError, timeAt, wordAt } from './arguments.ts';
 import { type Label, labelsAt } from './labels.ts';
 import { type Header, POLICIES, type Policy } from './layout.ts';
+import { admitSetting } from './stored-time.ts';
 
 /** It has only what the arguments name. */
 export interface Settings {
@@ -19,7 +21,7 @@ export function settingsAt(args: Args, first: number): Settings {
   const labels = after('LABELS') > 0 ? labelsAt(args, after('LABELS')) : undefined;
   const header: Partial<Header> = {};
   if (after('RETENTION') > 0) {
-    header.retentionMs = integerAt(args, after('RETENTION'), "Couldn't parse RETENTION");
+    header.retentionMs = timeAt(args, after('RETENTION'), "Couldn't parse RETENTION");
     if (header.retentionMs < 0) throw new CommandError("TSDB: Couldn't parse RETENTION");
   }
   if (after('CHUNK_SIZE') > 0) header.chunkBytes = chunkBytesAt(args, after('CHUNK_SIZE'));
@@ -31,11 +33,18 @@ export function settingsAt(args: Args, first: number): Settings {
   const policy = policyAfter(args, 'DUPLICATE_POLICY', first);
   if (policy !== undefined) header.policy = policy;
   if (after('IGNORE') > 0) {
-    header.ignoredMs = integerAt(args, after('IGNORE'), "Couldn't parse IGNORE");
+    header.ignoredMs = timeAt(args, after('IGNORE'), "Couldn't parse IGNORE");
     header.ignoredChange = doubleAt(args, after('IGNORE') + 1, "Couldn't parse IGNORE");
     if (header.ignoredMs < 0 || header.ignoredChange < 0) throw seriesError('IGNORE arguments cannot be negative');
   }
   return { header, labels };
+}
+
+/** Prepares the times of a header for being stored, and returns it. It also throws `Miss`. */
+export function admitHeader(view: View, header: Header): Header {
+  header.retentionMs = admitSetting(view, header.retentionMs);
+  header.ignoredMs = admitSetting(view, header.ignoredMs);
+  return header;
 }
 
 function chunkBytesAt(args: Args, i: number): number {

@@ -15,11 +15,12 @@ import {
   arityError,
   doubleAt,
   findOption,
-  integerAt,
   sampleTimeAt,
   sampleValueAt,
   seriesError,
   spanAt,
+  timeAt,
+  timeIn,
   wordAt,
 } from './arguments.ts';
 import { Bucket, bucketStart } from './bucket.ts';
@@ -30,7 +31,9 @@ import { type Header, type Policy, SOURCE } from './layout.ts';
 import { rulesOf, saveRules, sourceOf, UNSTARTED } from './rules.ts';
 import type { Sample } from './samples.ts';
 import { type Series, seriesAt, seriesIn } from './series.ts';
-import { policyAfter, settingsAt } from './settings.ts';
+import { admitHeader, policyAfter, settingsAt } from './settings.ts';
+import { admitSetting, admitTime } from './stored-time.ts';
+import { maxTime, minTime, minus, type Time } from './time.ts';
 
 /** The last increment may have run at a node whose clock is ahead, which must not make the next one fail. */
 const MAX_CLOCK_SKEW_MS = 500;
@@ -52,8 +55,9 @@ export function create(view: View, args: Args, { config }: Context): Reply {
 export function alter(view: View, args: Args): Reply {
   const { header, labels } = settingsAt(args, 2);
   const series = seriesAt(view, args, 1);
-  if (labels !== undefined) setLabels(series.elements, labels);
   Object.assign(series.header, header, { isUncompressed: series.header.isUncompressed });
+  admitHeader(view, series.header);
+  if (labels !== undefined) setLabels(series.elements, labels);
   series.save();
   return OK;
 }
@@ -64,6 +68,7 @@ export function add(view: View, args: Args, { config }: Context): Reply {
   const series = row.live ? seriesIn(view, row) : undefined;
   if (row.live && series === undefined) throw seriesError(NOT_A_SERIES);
   const policy = series && policyAfter(args, 'ON_DUPLICATE', 4);
+  admitTime(view, sample.time);
   const target = series ?? newSeriesWithRules(view, args.at(1), settingsAt(args, 4), config);
   return addSample(view, args.at(1), target, sample, policy ?? policyOf(target, config));
 }
@@ -72,9 +77,11 @@ function policyOf({ header }: Series, config: Config): Policy {
   return header.policy || config.get('ts-duplicate-policy');
 }
 
-export function addMany(view: View, args: Args, { config }: Context): Reply {
+export function addMany(view: View, args: Args, { config, isReplayed }: Context): Reply {
   if (args.count % 3 !== 1) throw arityError(args);
   view.expect(args, 1, 3);
+  // A follower would overlook the error of a single sample within a transaction.
+  if (isReplayed) for (let i = 2; i < args.count; i += 3) admitTime(view, timeIn(args, i) ?? 0);
   const replies: Reply[] = [];
   budget.within(work.REQUEST, undefined, () => {
     for (let i = 1; i < args.count; i += 3) replies.push(addOneOfMany(view, args, i, config));
@@ -88,6 +95,7 @@ function addOneOfMany(view: View, args: Args, i: number, config: Config): Reply 
     const sample = sampleAt(view, args, i + 1);
     const series = seriesIn(view, rowAt(view, args, i));
     if (series === undefined) throw seriesError(NOT_A_SERIES);
+    admitTime(view, sample.time);
     return addSample(view, args.at(i), series, sample, policyOf(series, config));
   } catch (error) {
     if (error instanceof CommandError) return error.reply;
@@ -99,17 +107,18 @@ export function increment(view: View, args: Args, { config, isReplayed }: Contex
   const row = rowAt(view, args, 1);
   const existing = row.live ? seriesAt(view, args, 1) : undefined;
   const change = sign * doubleAt(args, 2, 'invalid increase/decrease value');
-  const timeAt = findOption(args, 'TIMESTAMP', 3) + 1;
-  const time = timeAt === 0 ? Math.floor(view.nowMs) : sampleTimeAt(args, timeAt, view.nowMs);
+  const givenAt = findOption(args, 'TIMESTAMP', 3) + 1;
+  const time = givenAt === 0 ? Math.floor(view.nowMs) : sampleTimeAt(args, givenAt, view.nowMs);
   const last = existing?.last ?? { time: 0, value: 0 };
-  const isNow = timeAt === 0 || wordAt(args, timeAt) === '*';
-  if (time < last.time - (isNow ? MAX_CLOCK_SKEW_MS : 0))
+  const isNow = givenAt === 0 || wordAt(args, givenAt) === '*';
+  if (time < minus(last.time, isNow ? MAX_CLOCK_SKEW_MS : 0))
     throw new CommandError('TSDB: timestamp must be equal to or higher than the maximum existing timestamp');
   if (Number.isNaN(last.value)) throw seriesError('cannot increment/decrement NaN value');
+  admitTime(view, time);
   // Some releases of Redis replicate the time of their clock by appending it, where it would count as a label.
-  const given = isReplayed && timeAt === args.count - 1 ? Args.ofList(args.words().slice(0, -2)) : args;
+  const given = isReplayed && givenAt === args.count - 1 ? Args.ofList(args.words().slice(0, -2)) : args;
   const series = existing ?? newSeriesWithRules(view, args.at(1), settingsAt(given, 3), config);
-  return addSample(view, args.at(1), series, { value: last.value + change, time: Math.max(time, last.time) }, 'last');
+  return addSample(view, args.at(1), series, { value: last.value + change, time: maxTime(time, last.time) }, 'last');
 }
 
 function sampleAt(view: View, args: Args, i: number): Sample {
@@ -117,7 +126,7 @@ function sampleAt(view: View, args: Args, i: number): Sample {
 }
 
 /** Returns the timestamp for the reply. If it throws `CommandError`, it has changed nothing. */
-function addSample(view: View, key: Uint8Array, series: Series, sample: Sample, policy: Policy): number {
+function addSample(view: View, key: Uint8Array, series: Series, sample: Sample, policy: Policy): Time {
   const { header, last } = series;
   const { time, value } = sample;
   if (policy === 'last' && last !== undefined && isIgnored(header, last, sample)) return last.time;
@@ -133,7 +142,7 @@ function addSample(view: View, key: Uint8Array, series: Series, sample: Sample, 
 }
 
 function isIgnored({ ignoredMs, ignoredChange }: Header, last: Sample, { time, value }: Sample): boolean {
-  return time >= last.time && time - last.time <= ignoredMs && Math.abs(value - last.value) <= ignoredChange;
+  return time >= last.time && minus(time, last.time) <= ignoredMs && Math.abs(value - last.value) <= ignoredChange;
 }
 
 function merged(policy: Policy, old: number, added: number): number {
@@ -149,7 +158,7 @@ export function remove(view: View, args: Args): Reply {
   const { horizon, last, header } = series;
   if (horizon > 0 && rulesOf(view, args.at(1), series).some((rule) => bucketStart(rule, from) < horizon))
     throw seriesError(PAST_RETENTION);
-  const span = { from, to: Math.min(to, last?.time ?? 0) };
+  const span = { from, to: minTime(to, last?.time ?? 0) };
   const removed = series.remove(span);
   if (removed > 0 && header.hasRules) compactAgain(view, args.at(1), series, span);
   return removed;
@@ -158,7 +167,7 @@ export function remove(view: View, args: Args): Reply {
 export function createRule(view: View, args: Args): Reply {
   if (args.count > 7 || wordAt(args, 3) !== 'AGGREGATION') throw arityError(args);
   const { aggregators, durationMs } = aggregationAt(args, 4);
-  const alignment = args.count === 7 ? integerAt(args, 6, "Couldn't parse alignTimestamp", 0) : 0;
+  const alignment = args.count === 7 ? timeAt(args, 6, "Couldn't parse alignTimestamp", 0) : 0;
   const [aggregator] = aggregators;
   if (aggregator === undefined || aggregators.length > 1)
     throw seriesError('CREATERULE requires exactly one aggregation type');
@@ -172,7 +181,8 @@ export function createRule(view: View, args: Args): Reply {
     throw seriesError('the destination key already has a src rule');
   const rules = rulesOf(view, key, source);
   if (rules.length >= MAX_RULES) throw seriesError(`a series may have at most ${MAX_RULES} rules`);
-  saveRules(source, [...rules, { destination, aggregator, durationMs, alignment, open: new Bucket(UNSTARTED) }]);
+  const grid = { durationMs: admitSetting(view, durationMs), alignment: admitSetting(view, alignment) };
+  saveRules(source, [...rules, { destination, aggregator, ...grid, open: new Bucket(UNSTARTED) }]);
   target.elements.set(SOURCE, EMPTY, key);
   return OK;
 }

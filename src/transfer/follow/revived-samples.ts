@@ -7,8 +7,10 @@ import { CommandError } from '../../commands/errors.ts';
 import type { Reply } from '../../commands/reply.ts';
 import { fieldIn } from '../../commands/time-series/info.ts';
 import { NO_SERIES, OTHER_TYPE } from '../../commands/time-series/series.ts';
+import { horizonOf, minTime, type Time } from '../../commands/time-series/time.ts';
 import { messageOf } from '../../env/env.ts';
 import { latin1 } from '../../util/bytes.ts';
+import { narrow } from '../../util/integer-text.ts';
 import { type Word, wordsOf } from '../command-stream.ts';
 import type { RemoteReply, ServerAddress } from '../remote-server.ts';
 import { rowName } from '../row-sink.ts';
@@ -36,7 +38,7 @@ export async function applyAndCompare(
   const altered = commands
     .filter(altersRetention)
     .map(({ database, words }) => ({ database, key: words[1] as Uint8Array }));
-  const horizons = async (): Promise<number[]> => {
+  const horizons = async (): Promise<Time[]> => {
     await applier.drain();
     return await Promise.all(altered.map((series) => horizonHere(deps, series)));
   };
@@ -44,8 +46,8 @@ export async function applyAndCompare(
   await applier.apply(commands);
   const after = await horizons();
   for (const [i, series] of altered.entries()) {
-    const former = before[i] as number;
-    if ((after[i] as number) < former && !(await agrees(deps, source, series, former)))
+    const former = before[i] as Time;
+    if ((after[i] as Time) < former && !(await agrees(deps, source, series, former)))
       throw new Error(
         `a raised retention has brought back other samples of ${rowName(series)} at the source than here`,
       );
@@ -53,30 +55,35 @@ export async function applyAndCompare(
 }
 
 /** Returns the time before which samples are past the retention, from the fields of TS.INFO. */
-function horizonOf(field: (name: string) => unknown): number {
-  const retentionMs = Number(field('retentionTime'));
-  return retentionMs > 0 ? Math.max(0, Number(field('lastTimestamp')) - retentionMs) : 0;
+function horizonIn(field: (name: string) => unknown): Time {
+  return horizonOf(timeOf(field('lastTimestamp')), timeOf(field('retentionTime')));
 }
 
-async function horizonHere(deps: FollowDeps, series: SeriesName): Promise<number> {
+function timeOf(field: unknown): Time {
+  return narrow(BigInt(String(field)));
+}
+
+async function horizonHere(deps: FollowDeps, series: SeriesName): Promise<Time> {
   const info = await askHere(deps, series, 'TS.INFO');
-  return info === undefined ? 0 : horizonOf((name) => fieldIn(info, name));
+  return info === undefined ? 0 : horizonIn((name) => fieldIn(info, name));
 }
 
 /** Chunks are freed from the oldest on, so two series have the same samples before `former` if they have the same first. */
-async function agrees(deps: FollowDeps, source: ServerAddress, series: SeriesName, former: number): Promise<boolean> {
+async function agrees(deps: FollowDeps, source: ServerAddress, series: SeriesName, former: Time): Promise<boolean> {
   const info = await infoAtSource(deps, source, series);
   if (!Array.isArray(info)) return true;
   const field = (name: string): unknown => info[info.findIndex((each) => String(each) === name) + 1];
   // The source is ahead, and what is past its retention by now will be so here too.
-  const ours = (await askHere(deps, series, 'TS.RANGE', horizonOf(field), '+', 'COUNT', 1)) as number[][] | undefined;
+  const ours = (await askHere(deps, series, 'TS.RANGE', String(horizonIn(field)), '+', 'COUNT', 1)) as
+    | Time[][]
+    | undefined;
   return (
-    ours === undefined || Math.min(ours[0]?.[0] ?? former, former) === Math.min(Number(field('firstTimestamp')), former)
+    ours === undefined || minTime(ours[0]?.[0] ?? former, former) === minTime(timeOf(field('firstTimestamp')), former)
   );
 }
 
 async function infoAtSource(deps: FollowDeps, source: ServerAddress, series: SeriesName): Promise<RemoteReply> {
-  const connections = new SourceConnections(impatient(deps), source);
+  const connections = new SourceConnections(impatient(deps), { ...source, integersAsText: true });
   try {
     return await connections.call(source, series.database, ['TS.INFO', series.key]);
   } catch (error) {

@@ -45,6 +45,7 @@ void test('the feed has the writes of every caller, and of every type', async (t
     'BF.ADD k #',
     'CF.ADD k #',
     'TS.ADD k # 1',
+    'TS.ADD k 170000000000000000# 1',
     'ARSET k # x',
     'VADD k VALUES 2 1 # #',
   ];
