@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sketches } from '../../src/commands/sketches/family.ts';
+import { budget, work } from '../../src/util/budget.ts';
 import { utf8 } from '../../src/util/bytes.ts';
 import { Prng } from '../sim/prng.ts';
 import { CommandRunner, type Word } from '../support/command-runner.ts';
@@ -123,4 +124,13 @@ void test('a t-digest is accurate, most of all in the tails, also after a merge'
     assert.ok(Math.abs(actual - fraction) <= tolerance, `the quantile ${fraction} is at ${actual}`);
     assert.ok(Math.abs(Number(await cold(runner, 'TDIGEST.CDF k', [estimate])) - actual) <= tolerance);
   }
+});
+
+void test('an item that is repeated in a cuckoo filter does not search its full tables again', async () => {
+  const runner = await created('CF.RESERVE k 16');
+  const before = budget.spent;
+  await runner.run('CF.INSERT', 'k', 'ITEMS', ...Array<string>(8_000).fill('a'));
+  assert.equal(await runner.line('CF.COMPACT k'), 'OK');
+  assert.ok(budget.spent - before < work.STEP, `it has spent ${budget.spent - before}`);
+  assert.equal(await runner.run('CF.COUNT', 'k', 'a'), 8_000);
 });

@@ -87,8 +87,13 @@ export class CounterSums {
 
   writeTo(empty: Elements): void {
     const array = new SparseBytes(empty);
-    for (const [index, sums] of this.pieces)
-      for (const [i, value] of sums.entries()) array.setWord(index * PIECE_BYTES + i * COUNTER_BYTES, value);
+    const piece = new Uint8Array(PIECE_BYTES);
+    const counters = new DataView(piece.buffer);
+    for (const [index, sums] of this.pieces) {
+      piece.fill(0);
+      for (let i = 0; i < sums.length; i++) counters.setUint32(i * COUNTER_BYTES, sums[i] as number, true);
+      array.write(index * PIECE_BYTES, piece);
+    }
     array.save();
   }
 }

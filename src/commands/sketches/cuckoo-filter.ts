@@ -21,6 +21,9 @@ const MAX_TABLES = 65_535;
 /** Buckets are chosen by the low 32 bits of a hash. */
 const MAX_TABLE_BYTES = 2 ** 32;
 
+/** With more tables than this, a command remembers where its items have found no room. */
+const FEW_TABLES = 32;
+
 const FREE = 0;
 const NOWHERE = -1;
 
@@ -105,6 +108,11 @@ export class CuckooFilter {
   /** The newest comes first. */
   private tables: Table[];
   private isChanged = false;
+  /**
+   * For an entry, the number of oldest tables in which both its buckets are full. Adding frees no slot, so a repeated
+   * item, which needs a new table for every few copies, does not have to search them again.
+   */
+  private fullTables: Map<number, number> | undefined = undefined;
 
   constructor(elements: Elements) {
     this.array = new SparseBytes(elements);
@@ -132,10 +140,8 @@ export class CuckooFilter {
   add(item: Uint8Array): boolean {
     const entry = entryOf(item);
     const { shape } = this;
-    if (!this.place(this.tables, entry) && !this.displace(entry)) {
-      if (!isValidCuckoo({ ...shape, tables: shape.tables + 1 })) return false;
-      shape.tables++;
-      this.tables = this.layOut();
+    if (!this.placeAnywhere(entry) && !this.displace(entry)) {
+      if (!this.grow()) return false;
       this.place(this.tables, entry);
     }
     shape.items++;
@@ -152,6 +158,7 @@ export class CuckooFilter {
     const at = this.find(this.tables, entry, entry.print);
     if (at === NOWHERE) return false;
     this.array.setByte(at, FREE);
+    this.fullTables = undefined;
     this.shape.items = Math.max(0, this.shape.items - 1);
     this.shape.deletions++;
     this.isChanged = true;
@@ -162,12 +169,14 @@ export class CuckooFilter {
   compact(isThorough: boolean): void {
     const { shape } = this;
     const older = this.tables.toReversed();
+    const homeless = older.length > FEW_TABLES ? new Set<number>() : undefined;
     while (older.length > 1) {
-      const isEmptied = this.drain(older.pop() as Table, older);
+      const isEmptied = this.drain(older.pop() as Table, older, homeless);
       if (isEmptied && shape.tables === older.length + 1) shape.tables--;
       else if (!isThorough) break;
     }
     this.tables = this.layOut();
+    this.fullTables = undefined;
     shape.deletions = 0;
     this.isChanged = true;
   }
@@ -175,6 +184,37 @@ export class CuckooFilter {
   /** Throws `Miss`. */
   save(): void {
     this.array.save(this.isChanged ? metaOf(cuckooNumbers(this.shape)) : undefined);
+  }
+
+  /** Returns false if the filter cannot have another table. */
+  private grow(): boolean {
+    const { shape } = this;
+    const newest = this.tables[0] as Table;
+    const table = {
+      start: newest.start + newest.buckets * shape.bucketSize,
+      buckets: newest.buckets * shape.expansion,
+    };
+    const length = table.buckets * shape.bucketSize;
+    const room = Math.min(MAX_TABLE_BYTES, MAX_SKETCH_BYTES - table.start);
+    if (shape.tables === MAX_TABLES || !isWithin(length, 1, room)) return false;
+    shape.tables = this.tables.unshift(table);
+    return true;
+  }
+
+  private placeAnywhere(entry: Entry): boolean {
+    const { tables } = this;
+    if (tables.length <= FEW_TABLES) return this.place(tables, entry);
+    this.fullTables ??= new Map();
+    const name = this.nameOf(entry);
+    if (this.place(tables, entry, tables.length - (this.fullTables.get(name) ?? 0))) return true;
+    this.fullTables.set(name, tables.length);
+    return false;
+  }
+
+  /** Entries with the same name have the same buckets in every table. Tables of one size use the same bits of a hash. */
+  private nameOf({ print, hash }: Entry): number {
+    const { expansion, buckets } = this.shape;
+    return (expansion === 1 ? hash & (buckets - 1) : hash) * 256 + print;
   }
 
   private layOut(): Table[] {
@@ -199,9 +239,10 @@ export class CuckooFilter {
     return NOWHERE;
   }
 
-  /** Returns the first slot with this value among the entry's buckets. */
-  private find(tables: readonly Table[], entry: Entry, value: number): number {
-    for (const table of tables) {
+  /** Returns the first slot with this value among the entry's buckets in the first `count` tables. */
+  private find(tables: readonly Table[], entry: Entry, value: number, count = tables.length): number {
+    for (let i = 0; i < count; i++) {
+      const table = tables[i] as Table;
       let at = this.findInBucket(table, entry.hash, value);
       if (at === NOWHERE) at = this.findInBucket(table, otherHash(entry), value);
       if (at !== NOWHERE) return at;
@@ -209,8 +250,8 @@ export class CuckooFilter {
     return NOWHERE;
   }
 
-  private place(tables: readonly Table[], entry: Entry): boolean {
-    const at = this.find(tables, entry, FREE);
+  private place(tables: readonly Table[], entry: Entry, count = tables.length): boolean {
+    const at = this.find(tables, entry, FREE, count);
     if (at !== NOWHERE) this.array.setByte(at, entry.print);
     return at !== NOWHERE;
   }
@@ -234,16 +275,21 @@ export class CuckooFilter {
     return false;
   }
 
-  /** Returns whether the table has become empty. */
-  private drain({ start, buckets }: Table, older: readonly Table[]): boolean {
+  /** Returns whether the table has become empty. `homeless` collects the entries that no older table has room for. */
+  private drain({ start, buckets }: Table, older: readonly Table[], homeless: Set<number> | undefined): boolean {
     const { bucketSize } = this.shape;
     budget.spend(PROBE_COST * buckets * bucketSize);
     let isEmptied = true;
     for (let slot = 0; slot < buckets * bucketSize; slot++) {
       const print = this.array.byte(start + slot);
       if (print === FREE) continue;
-      if (this.place(older, { print, hash: Math.floor(slot / bucketSize) })) this.array.setByte(start + slot, FREE);
-      else isEmptied = false;
+      const entry = { print, hash: Math.floor(slot / bucketSize) };
+      if (homeless?.has(this.nameOf(entry)) !== true && this.place(older, entry))
+        this.array.setByte(start + slot, FREE);
+      else {
+        homeless?.add(this.nameOf(entry));
+        isEmptied = false;
+      }
     }
     return isEmptied;
   }

@@ -92,6 +92,9 @@ export class SparseBytes {
   private readonly pieces = new Map<number, Piece>();
   private readonly changed: Piece[] = [];
   private readonly misses: Miss[] = [];
+  /** Most accesses are to the piece of the one before. */
+  private lastIndex = -1;
+  private lastPiece: Piece | undefined = undefined;
 
   constructor(elements: Elements) {
     this.elements = elements;
@@ -163,7 +166,11 @@ export class SparseBytes {
 
   private pieceAt(at: number): Piece {
     const index = Math.floor(at / PIECE_BYTES);
-    return this.pieces.get(index) ?? this.lookUp(index);
+    if (index !== this.lastIndex) {
+      this.lastPiece = this.pieces.get(index) ?? this.lookUp(index);
+      this.lastIndex = index;
+    }
+    return this.lastPiece as Piece;
   }
 
   private lookUp(index: number): Piece {
