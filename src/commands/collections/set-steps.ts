@@ -3,13 +3,20 @@
  * stepped again: an element that was read but not shown is kept.
  */
 
-import { EMPTY } from '../../util/bytes.ts';
+import { compareBytes, EMPTY } from '../../util/bytes.ts';
 import { type Elements, ELEMENT } from '../../keyspace/cells/elements.ts';
 import type { ElementSteps } from '../../keyspace/cells/element-steps.ts';
 import { Rest } from './collection-steps.ts';
 
 /** Elements skipped in one step of a sliced walk before it asks for a rest: less than a millisecond. */
 export const MAX_PASSED = 500;
+
+/** Up to this length a loop compares two keys sooner than a call of native code does. */
+const LOOPED_KEY_BYTES = 128;
+
+function compareKeys(a: Uint8Array, b: Uint8Array): number {
+  return a.length <= LOOPED_KEY_BYTES ? compareBytes(a, b) : Buffer.compare(a, b);
+}
 
 /** Tests whether elements are in a set. They must be asked for in ascending order. */
 interface Membership {
@@ -56,7 +63,7 @@ export class SideBySide implements Membership {
     const { steps } = this;
     while (!this.ended) {
       if (this.stands) {
-        const order = Buffer.compare(steps.key, key);
+        const order = compareKeys(steps.key, key);
         if (order >= 0) return order === 0;
       }
       if (++this.passed > this.mostPassed) {
@@ -101,13 +108,15 @@ export class MembershipSteps implements ElementSteps {
       if (!this.ahead) {
         if (!from.next()) return false;
         this.key = from.key;
-        this.value = from.value;
         this.ahead = true;
         this.tested = 0;
       }
       while (memberships[this.tested]?.has(this.key) === wanted) this.tested++;
       this.ahead = false;
-      if (this.tested === memberships.length) return true;
+      if (this.tested === memberships.length) {
+        this.value = from.value;
+        return true;
+      }
       if (++this.passed > this.mostPassed) {
         this.passed = 0;
         throw new Rest();
@@ -148,7 +157,7 @@ export class UnionSteps implements ElementSteps {
       this.bEnded = !this.bAhead;
     }
     if (!this.aAhead && !this.bAhead) return false;
-    const order = !this.aAhead ? 1 : !this.bAhead ? -1 : Buffer.compare(a.key, b.key);
+    const order = !this.aAhead ? 1 : !this.bAhead ? -1 : compareKeys(a.key, b.key);
     const shown = order <= 0 ? a : b;
     this.key = shown.key;
     this.value = shown.value;
