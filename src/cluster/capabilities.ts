@@ -91,6 +91,8 @@ const FIRST_RELEASE = {
   'downgrade-holds': 'next',
   /** Stores times from 2^53 on in time series: commands/time-series/stored-time.ts. */
   'wide-timestamps': 'next',
+  /** Answers COUNT_SUMS: repl/replica/client-lists.ts. */
+  'count-sums': 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;

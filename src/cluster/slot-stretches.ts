@@ -41,6 +41,23 @@ export function stretchesOf(slots: readonly SlotEntry[]): readonly SlotStretch[]
   return stretches;
 }
 
+/** Returns the parts of the stretches that lie in the ranges. Requires: the ranges ascend and do not overlap. */
+export function stretchesIn(slots: readonly SlotEntry[], ranges: readonly Omit<SlotStretch, 'entry'>[]): SlotStretch[] {
+  const stretches = stretchesOf(slots);
+  const parts: SlotStretch[] = [];
+  let at = 0;
+  for (const range of ranges) {
+    for (let { from } = range; from < range.end;) {
+      while ((stretches[at] as SlotStretch).end <= from) at++;
+      const stretch = stretches[at] as SlotStretch;
+      const end = Math.min(stretch.end, range.end);
+      parts.push({ from, end, entry: stretch.entry });
+      from = end;
+    }
+  }
+  return parts;
+}
+
 /** Returns the stretches in which two documents of a cluster differ. Each has a single entry in both documents. */
 export function changedStretches(next: readonly SlotEntry[], previous: readonly SlotEntry[]): ChangedStretch[] {
   const changed: ChangedStretch[] = [];

@@ -22,7 +22,8 @@ import type { ClusterView } from '../../src/cluster/cluster-view.ts';
 import type { MemberId } from '../../src/cluster/member.ts';
 import type { Replicas } from '../../src/cluster/replicas.ts';
 import type { Policy } from '../../src/cluster/policy.ts';
-import type { Topology } from '../../src/cluster/topology.ts';
+import { SLOT_COUNT } from '../../src/cluster/slot.ts';
+import type { SlotEntry, Topology } from '../../src/cluster/topology.ts';
 import type { Env } from '../../src/env/env.ts';
 import { Acceptor } from '../../src/repl/register/acceptor.ts';
 import { Coordinator } from '../../src/repl/coordinator/coordinator.ts';
@@ -337,7 +338,7 @@ export class FakeView implements ClusterView {
   }
 
   replicas(slot: number): Replicas {
-    return this.cluster.replicas[Math.floor(slot / 7) % this.cluster.replicas.length] as Replicas;
+    return (this.cluster.slots[slot] as SlotEntry).replicas;
   }
 
   nameOf(id: MemberId): string {
@@ -350,7 +351,7 @@ export class FakeView implements ClusterView {
 
   /** The fake replicas answer only the plain LIST and COUNT. */
   supports(_id: MemberId, capability: Parameters<ClusterView['supports']>[1]): boolean {
-    return capability !== 'client-lists';
+    return capability !== 'client-lists' && capability !== 'count-sums';
   }
 
   remoteRttMs(): number {
@@ -385,6 +386,7 @@ export class FakeCluster {
   readonly nodes: FakeNode[] = [];
   /** Owner sets; they take turns by slot. */
   readonly replicas: readonly Replicas[];
+  readonly slots: readonly SlotEntry[];
   readonly unhealthy = new Set<MemberId>();
   /** Nodes that take requests and answer nothing. */
   readonly silent = new Set<MemberId>();
@@ -410,12 +412,14 @@ export class FakeCluster {
       current: ids.map((_id, j) => ids[(i + j) % nodes] as number).slice(0, replicas),
       incoming: [],
     }));
+    const entries = this.replicas.map((each) => ({ replicas: each, since: 1 }));
+    this.slots = Array.from({ length: SLOT_COUNT }, (_, slot) => entries[Math.floor(slot / 7) % nodes] as SlotEntry);
     for (const id of ids) this.nodes.push(new FakeNode(this, id, new Prng(seed * 100 + id)));
   }
 
   get topology(): Topology {
     const members = this.nodes.map(({ id }) => ({ id, identity: (id * 65_536 + 1).toString(16).padStart(8, '0') }));
-    return { epoch: 1, members, policies: this.policies, features: [] } as unknown as Topology;
+    return { epoch: 1, members, slots: this.slots, policies: this.policies, features: [] } as unknown as Topology;
   }
 
   node(id: MemberId): FakeNode {

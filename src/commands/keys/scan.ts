@@ -203,9 +203,8 @@ function* scanRows(
       return [String(next), found];
     } else {
       if (++seen === filter.count) last = rows.physicalKey;
-      if (!isWanted(rows, filter)) continue;
-      const { key } = rows;
-      if (context.mayList(filter.command, key)) found.push(key);
+      const { key, type } = rows;
+      if (isWanted({ key, type }, filter) && context.mayList(filter.command, key)) found.push(key);
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
  * The rows of this node that carry the lock of a transaction. Lists and counts need them, because a committed transaction
- * may not have written these rows yet (repl/reads/row-lists.ts).
+ * may not have written these rows yet (repl/reads/slot-quorums.ts).
  *
  * Like the row counts, the set is written when a memtable is frozen and follows the log during replay. After a restart it may
  * name rows that are no longer locked; such an entry costs one no-op write, which removes it.

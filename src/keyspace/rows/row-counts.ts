@@ -9,6 +9,7 @@
 
 import { assert } from '../../util/assert.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { BLOCK_COUNT, BLOCK_SLOTS, blockOf, BlockRevisions } from '../../cluster/slot-blocks.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import { ExpiringCounts } from './expiring-counts.ts';
 import { headFlag } from './head.ts';
@@ -31,27 +32,6 @@ export interface CountedRows {
   slotOfRow(database: number, row: number): RowPlace;
 }
 
-/** The rows of one database, counted by slot. */
-export class SlotCounts implements CountedRows {
-  private readonly slots: Uint32Array;
-
-  constructor(slots: Uint32Array) {
-    this.slots = slots;
-  }
-
-  total(): number {
-    return this.slots.reduce((sum, count) => sum + count, 0);
-  }
-
-  inSlot(_database: number, slot: number): number {
-    return this.slots[slot] ?? 0;
-  }
-
-  slotOfRow(_database: number, row: number): RowPlace {
-    return rowPlaceIn(this.slots, row);
-  }
-}
-
 function rowPlaceIn(slots: ArrayLike<number>, row: number): RowPlace {
   let left = row;
   for (let slot = 0; slot < slots.length; slot++) {
@@ -66,6 +46,8 @@ export class RowCounts implements CountedRows {
   private readonly totals = new Float64Array(256);
   /** It ends with the last database in use, so that a sum over the databases is short. */
   private readonly bySlot: (Int32Array | undefined)[] = [];
+  /** For each database in `bySlot`, the number of slots with rows in each block. */
+  private readonly occupied: Uint8Array[] = [];
   /** During replay: whether stored counts have been seen, and which databases were flushed before that. */
   private baseKnown = false;
   private readonly flushedInReplay = new Set<number>();
@@ -74,18 +56,32 @@ export class RowCounts implements CountedRows {
    */
   private readonly setInReplay = new Set<number>();
   private readonly clearedInReplay = new Set<number>();
+  readonly revisions = new BlockRevisions();
   /** The counts of rows that have a deadline. */
   readonly expiring = new ExpiringCounts();
   /** The bytes of the rows. It is set only with `eviction yes`. */
   sizes: RowSizes | undefined = undefined;
 
   add(database: number, slot: number, change: number): void {
-    const slots = (this.bySlot[database] ??= new Int32Array(SLOT_COUNT));
-    slots[slot] = (slots[slot] as number) + change;
+    const slots = this.bySlot[database] ?? this.open(database);
+    const before = slots[slot] as number;
+    slots[slot] = before + change;
+    const filled = Number(before + change !== 0) - Number(before !== 0);
+    if (filled !== 0) {
+      const blocks = this.occupied[database] as Uint8Array;
+      blocks[blockOf(slot)] = (blocks[blockOf(slot)] as number) + filled;
+    }
     this.totals[database] = (this.totals[database] as number) + change;
+    this.revisions.raise(slot);
+  }
+
+  private open(database: number): Int32Array {
+    this.occupied[database] = new Uint8Array(BLOCK_COUNT);
+    return (this.bySlot[database] = new Int32Array(SLOT_COUNT));
   }
 
   clear(database: number): void {
+    this.revisions.raiseAll();
     this.totals[database] = 0;
     if (database < this.bySlot.length) this.bySlot[database] = undefined;
     this.expiring.keepPart(database, 0);
@@ -142,7 +138,12 @@ export class RowCounts implements CountedRows {
   nextSlot(database: number, from: number, end: number): number {
     const slots = this.bySlot[database];
     if (slots === undefined) return end;
-    for (let slot = from; slot < end; slot++) if (slots[slot] !== 0) return slot;
+    const blocks = this.occupied[database] as Uint8Array;
+    for (let slot = from; slot < end;) {
+      if (slots[slot] !== 0) return slot;
+      const block = blockOf(slot);
+      slot = blocks[block] === 0 ? (block + 1) * BLOCK_SLOTS : slot + 1;
+    }
     return end;
   }
 
@@ -158,6 +159,7 @@ export class RowCounts implements CountedRows {
 
   /** Replaces the counts with a record from the WAL, which covers everything before it. */
   replayCounts(bytes: Uint8Array): void {
+    this.revisions.raiseAll();
     this.totals.fill(0);
     this.bySlot.fill(undefined);
     this.flushedInReplay.clear();
@@ -169,6 +171,7 @@ export class RowCounts implements CountedRows {
 
   /** Sets all counts to zero, before a recount. */
   reset(): void {
+    this.revisions.raiseAll();
     this.totals.fill(0);
     this.bySlot.fill(undefined);
     this.baseKnown = true;

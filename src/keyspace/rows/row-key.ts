@@ -15,7 +15,7 @@
  * expiry index sorts after all slots. It is derived from the heads, and never sent to another node.
  */
 
-import { type Bytes, bytesOf, copyOf, latin1 } from '../../util/bytes.ts';
+import { type Bytes, bytesOf, copyInto, latin1 } from '../../util/bytes.ts';
 import { crc16, OPEN_BRACE, SLOT_MASK, slotOf } from '../../cluster/slot.ts';
 
 export const SYSTEM_DATABASE = 255;
@@ -122,8 +122,11 @@ export function keyOfHead(physical: Uint8Array, start = 0): Uint8Array {
   const end = headEnd(physical, start) - 1;
   const from = start + 3;
   const zero = physical.indexOf(0, from);
-  if (zero < 0 || zero >= end) return copyOf(physical.subarray(from, end));
-  const key = new Uint8Array(end - from);
+  const key = new Uint8Array(Math.max(0, end - from));
+  if (zero < 0 || zero >= end) {
+    copyInto(key, 0, physical, from, end);
+    return key;
+  }
   let length = 0;
   for (let i = from; i < end; i++) {
     const byte = physical[i] as number;

@@ -2,7 +2,8 @@
 
 import { defineClusterModule } from '../../kernel/module.ts';
 import { REPLICA } from '../../repl/register/replica-codec.ts';
-import { CLIENT_LIST, CLIENT_COUNT, serveClientLists } from '../../repl/replica/client-lists.ts';
+import { CountSums } from '../../repl/replica/count-sums.ts';
+import { CLIENT_LIST, CLIENT_COUNT, COUNT_SUMS, serveClientLists } from '../../repl/replica/client-lists.ts';
 import { COPY } from '../../repl/replica/copy-source.ts';
 import { MOVE } from '../../repl/replica/move-message.ts';
 import { RECALL, RECALL_HELD } from '../../repl/replica/recall-message.ts';
@@ -14,7 +15,7 @@ import { replicaModule } from '../replica/module.ts';
 export const replicaEndpointModule = defineClusterModule({
   name: 'replica-endpoint',
   needs: { replica: replicaModule, eventual: eventualModule },
-  methods: [REPLICA, MOVE, LIST, COUNT, CLIENT_LIST, CLIENT_COUNT, RECALL, RECALL_HELD, COPY],
+  methods: [REPLICA, MOVE, LIST, COUNT, CLIENT_LIST, CLIENT_COUNT, COUNT_SUMS, RECALL, RECALL_HELD, COPY],
   create({ env, engine, state, peers, bus, keeper }, needs) {
     const { replica, trees } = needs.replica;
     const endpoint = new ReplicaEndpoint({
@@ -27,7 +28,8 @@ export const replicaEndpointModule = defineClusterModule({
       heard: (from, epoch) => keeper.heard(from, epoch),
     });
     endpoint.serve(peers, bus);
-    serveClientLists(peers, { replica, trees, locked: state.locked, queries: endpoint.queries });
+    const sums = new CountSums(state.counts, trees);
+    serveClientLists(peers, { replica, trees, sums, locked: state.locked, queries: endpoint.queries });
     return { endpoint };
   },
 });

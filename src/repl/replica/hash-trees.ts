@@ -29,6 +29,7 @@ import type { Bytes } from '../../util/bytes.ts';
 import { readU32, readU64, writeU32, writeU64 } from '../../cluster/big-endian.ts';
 import type { DurableValues } from '../../cluster/durable-values.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { BlockRevisions } from '../../cluster/slot-blocks.ts';
 import type { Store } from '../../engine/store.ts';
 import { type Head, rowType } from '../../keyspace/rows/head.ts';
 import type { KeyspaceState, RowListener } from '../../keyspace/rows/keyspace-state.ts';
@@ -145,6 +146,9 @@ function nameHash(key: Bytes, start: number, end: number): number {
 
 export class HashTrees implements RowListener {
   isListening = false;
+  /** Shows where `shortDigest` may have changed. */
+  readonly revisions = new BlockRevisions();
+  private readonly digested = new Uint32Array(2);
   private readonly hasher = new RowHasher(new Uint32Array(SLOT_COUNT * SLOT_WORDS));
   private readonly states = new Uint8Array(SLOT_COUNT);
   private readonly deleted = new Int32Array(SLOT_COUNT);
@@ -169,6 +173,7 @@ export class HashTrees implements RowListener {
       if (this.touched !== undefined) this.touched[slot] = 1;
       return;
     }
+    this.revisions.raise(slot);
     const base = slot * SLOT_WORDS;
     const wasDeleted = before?.type === rowType.DELETED && before.stamp !== 0;
     if ((after.type === rowType.DELETED) !== wasDeleted) {
@@ -198,7 +203,7 @@ export class HashTrees implements RowListener {
 
   /** Invalidates the slot's leaves, because its rows have changed in bulk. */
   upset(slot: number): void {
-    this.states[slot] = slotState.UNKNOWN;
+    this.enter(slot, slotState.UNKNOWN);
     if (this.touched !== undefined) this.touched[slot] = 1;
   }
 
@@ -207,6 +212,12 @@ export class HashTrees implements RowListener {
     if (follows === this.isListening) return;
     this.isListening = follows;
     this.states.fill(slotState.UNKNOWN);
+    this.revisions.raiseAll();
+  }
+
+  private enter(slot: number, state: (typeof slotState)[keyof typeof slotState]): void {
+    this.states[slot] = state;
+    this.revisions.raise(slot);
   }
 
   isKnown(slot: number): boolean {
@@ -218,7 +229,7 @@ export class HashTrees implements RowListener {
    * snapshot in the same tick, scan it, and pass the result to `built`.
    */
   begin(slot: number): void {
-    this.states[slot] = slotState.BUILDING;
+    this.enter(slot, slotState.BUILDING);
     this.words.fill(0, slot * SLOT_WORDS, (slot + 1) * SLOT_WORDS);
     this.deleted[slot] = 0;
   }
@@ -233,14 +244,14 @@ export class HashTrees implements RowListener {
     const base = slot * SLOT_WORDS;
     const { words } = this;
     for (let i = 0; i < SLOT_WORDS; i++) words[base + i] = (words[base + i] as number) ^ (found[i] as number);
-    this.states[slot] = slotState.KNOWN;
+    this.enter(slot, slotState.KNOWN);
     return true;
   }
 
   /** Makes the leaves of a slot valid in which the caller has found no row, in this tick. */
   foundEmpty(slot: number): void {
     this.begin(slot);
-    this.states[slot] = slotState.KNOWN;
+    this.enter(slot, slotState.KNOWN);
   }
 
   /** Returns a copy of the slot's leaves, two words each. */
@@ -260,6 +271,13 @@ export class HashTrees implements RowListener {
     }
     target[at] = one;
     target[at + 1] = other;
+  }
+
+  /** Returns 32 bits of the slot's digest. They are 0 if and only if its leaves are not known. */
+  shortDigest(slot: number): number {
+    if (!this.isKnown(slot)) return 0;
+    this.digest(slot, this.digested, 0);
+    return Math.max(1, this.digested[0] as number);
   }
 
   // --- saving and loading ------------------------------------------------------------------------------------------
@@ -290,7 +308,7 @@ export class HashTrees implements RowListener {
       const at = 8 + KNOWN_BYTES + i * SLOT_WORDS * 4;
       for (let word = 0; word < SLOT_WORDS; word++) this.words[base + word] = readU32(chunk, at + 4 * word);
       this.deleted[from + i] = readU32(chunk, DELETED_AT + 4 * i);
-      this.states[from + i] = slotState.KNOWN;
+      this.enter(from + i, slotState.KNOWN);
     }
   }
 

@@ -103,7 +103,8 @@ export class ReplicaJournals implements RowListener {
   private readonly deps: ReplicaJournalsDeps;
   private readonly entries: EntryRows;
   readonly spans: WideSpans;
-  private readonly states = new Uint8Array(SLOT_COUNT);
+  /** It is a Buffer for the sake of `indexOf`, which searches many bytes at a time. */
+  private readonly states = Buffer.alloc(SLOT_COUNT);
   /** The open journals, by their home slot. */
   private readonly open = new Map<number, Open>();
   /**
@@ -248,6 +249,7 @@ export class ReplicaJournals implements RowListener {
    * out. Rejects with an `EngineError`.
    */
   async stillness(slots: readonly SlotRange[], upTo = Number.POSITIVE_INFINITY): Promise<boolean> {
+    if (this.isStill(slots, upTo)) return true;
     let learned = 0;
     for (const { from, end } of slots) {
       for (let slot = from; slot < end;) {
@@ -262,6 +264,15 @@ export class ReplicaJournals implements RowListener {
       }
     }
     return true;
+  }
+
+  /** Whether the journals of these slots have been read, and no journal at all has a pending entry up to `upTo`. */
+  private isStill(slots: readonly SlotRange[], upTo: number): boolean {
+    for (const open of this.open.values()) if (isPendingUpTo(open, upTo)) return false;
+    return slots.every(({ from, end }) => {
+      const unknown = this.states.indexOf(slotState.UNKNOWN, from);
+      return unknown < 0 || unknown >= end;
+    });
   }
 
   /**

@@ -61,7 +61,7 @@ export class ReplicaSlots {
   private readonly drop: SlotDrop;
   private wasShared = false;
   /** Has a 1 for each slot of which this node is a replica, according to the last topology that it applied. */
-  private readonly owned = new Uint8Array(SLOT_COUNT);
+  private readonly owned = Buffer.alloc(SLOT_COUNT);
   /** Newly assigned slots that are not served yet, because their stale local rows are still being deleted. */
   private readonly blocked = new Set<number>();
   /**
@@ -117,6 +117,12 @@ export class ReplicaSlots {
 
   isOwned(slot: number): boolean {
     return this.owned[slot] === 1;
+  }
+
+  /** Whether all the slots [from, end) are owned. A Buffer searches many bytes at a time. */
+  areOwned(from: number, end: number): boolean {
+    const other = this.owned.indexOf(0, from);
+    return other < 0 || other >= end;
   }
 
   /** Whether the slot is newly assigned to this node, and its stale local rows are still being deleted. */

@@ -317,6 +317,17 @@ export class Replica {
     return this.isThere(slot) && this.recall.votes(slot);
   }
 
+  /** A quick test that `owns` holds for whole ranges. It is false while any slot is being emptied or recovered. */
+  ownsSteadily(slots: readonly SlotRange[]): boolean {
+    // `owns` applies the latest topology, and fails if this replica votes on no slot at all.
+    if (!this.owns(slots[0]?.from ?? 0) || !this.isSteady) return false;
+    return slots.every(({ from, end }) => this.slots.areOwned(from, end));
+  }
+
+  private get isSteady(): boolean {
+    return !this.slots.hasBlocked && this.recall.recoveringSlots + this.recall.unconfirmedSlots === 0;
+  }
+
   /**
    * Whether this node is a replica of all these slots and may vote on them. While no slot is being emptied or
    * recovered, the answer depends only on the topology. A positive answer is therefore cached, with the `slots` array
@@ -324,10 +335,8 @@ export class Replica {
    */
   ownsAll(slots: readonly SlotRange[]): boolean {
     const { topology } = this.view;
-    const { recall } = this;
-    const isSteady = !this.slots.hasBlocked && recall.recoveringSlots + recall.unconfirmedSlots === 0;
     if (topology === undefined) return false;
-    if (isSteady && this.ownedIn.get(slots) === topology) return true;
+    if (this.isSteady && this.ownedIn.get(slots) === topology) return true;
     for (const { from, end } of slots) for (let slot = from; slot < end; slot++) if (!this.owns(slot)) return false;
     this.ownedIn.set(slots, topology);
     return true;

@@ -83,6 +83,29 @@ export function slotRanges(slots: Iterable<number>): SlotRange[] {
   return ranges;
 }
 
+/** Joins the ranges that touch. Requires: they ascend and do not overlap. */
+export function joinedRanges(ranges: readonly SlotRange[]): SlotRange[] {
+  const joined: { from: number; end: number }[] = [];
+  for (const { from, end } of ranges) {
+    const last = joined.at(-1);
+    if (last?.end === from) last.end = end;
+    else joined.push({ from, end });
+  }
+  return joined;
+}
+
+/** Requires: the ranges ascend and do not overlap. */
+export function hasSlot(ranges: readonly SlotRange[], slot: number): boolean {
+  for (let low = 0, high = ranges.length; low < high;) {
+    const middle = (low + high) >>> 1;
+    const { from, end } = ranges[middle] as SlotRange;
+    if (slot < from) high = middle;
+    else if (slot >= end) low = middle + 1;
+    else return true;
+  }
+  return false;
+}
+
 export function encodeListRequest(request: ListRequest): Uint8Array {
   const { limit, after } = request;
   const writer = new ByteWriter();

@@ -58,6 +58,7 @@ export class SlotQueries {
     const { topology } = this.view;
     if (topology === undefined || topology.epoch < epoch)
       return new Failed('this node has not received the topology of that epoch yet');
+    if (topology.epoch === epoch && this.replica.ownsSteadily(slots)) return undefined;
     for (const { from, end } of slots) {
       for (let slot = from; slot < end; slot++) {
         const isServed = isRecall ? this.replica.isThere(slot) : this.replica.owns(slot);
@@ -70,10 +71,14 @@ export class SlotQueries {
   }
 
   /** Answers COUNT. */
-  async count(request: CountRequest, epoch: number): Promise<readonly number[] | Failed> {
+  count(request: CountRequest, epoch: number): Promise<readonly number[] | Failed> {
+    return this.whenCountable(request.slots, epoch, () => this.countRows(request));
+  }
+
+  /** Calls `count` as soon as the key counts may be read, unless this node cannot answer for these slots. */
+  async whenCountable<T>(slots: readonly SlotRange[], epoch: number, count: () => T): Promise<T | Failed> {
     await this.replica.claims.whenReadable();
-    const refusal = this.refusalOf(request.slots, epoch);
-    return refusal ?? this.countRows(request);
+    return this.refusalOf(slots, epoch) ?? count();
   }
 
   /**

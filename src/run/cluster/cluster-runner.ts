@@ -31,7 +31,7 @@ import type { LevelRunner } from '../../repl/eventual/level-runner.ts';
 import { RowReader } from '../../repl/reads/row-reader.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { hasHealthyMajority } from '../../repl/register/quorum.ts';
-import { RowLists } from '../../repl/reads/row-lists.ts';
+import { SlotQuorums } from '../../repl/reads/slot-quorums.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { loneRowNameOf, rowNameOf } from '../../keyspace/rows/row-namer.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
@@ -189,7 +189,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       routeView,
     });
     this.transactions = transactions;
-    const lists = new RowLists({ timers: server.env.timers, view, coordinator, peers, locks: transactions });
+    const quorums = new SlotQuorums({ timers: server.env.timers, view, coordinator, peers, locks: transactions });
     const reader = new RowReader({
       view,
       coordinator,
@@ -199,7 +199,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     });
     this.reader = reader;
     const replicas = { env: server.env, view, peers, requestTimeoutMs };
-    this.keyspace = new ClusterKeyspace({ server, coordinator, reader, lists, replicas });
+    this.keyspace = new ClusterKeyspace({ server, coordinator, reader, quorums, replicas });
     this.systemRows = new SystemRows(server, view, coordinator);
     const { clock, timers } = server.env;
     this.systemChanges = new SystemChanges({

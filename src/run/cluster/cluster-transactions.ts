@@ -10,7 +10,7 @@ import { sleep, type Env } from '../../env/env.ts';
 import { type Coordinator, type ReadOutcome, ROW_LOCKS } from '../../repl/coordinator/coordinator.ts';
 import type { Forwarder } from '../../repl/forwarding/forward.ts';
 import type { ElementsSent } from '../../repl/coordinator/row-tasks.ts';
-import type { ListedLocks } from '../../repl/reads/row-lists.ts';
+import type { ListedLocks } from '../../repl/reads/slot-quorums.ts';
 import type { Resolution } from '../../repl/transactions/row-locking.ts';
 import type { LookElsewhere } from '../../repl/coordinator/row-reads.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';

@@ -9,7 +9,7 @@ import { basename } from 'node:path';
 import { useSlots } from './mutant-run.ts';
 
 /** These files name ranges of slots, count work per slot, or also run random simulations on chosen seeds. */
-const NEED_ALL_SLOTS = new Set(['drift', 'newcomer', 'node', 'pipelines']);
+const NEED_ALL_SLOTS = new Set(['drift', 'keyspace-cost', 'newcomer', 'node', 'pipelines']);
 
 const file = process.argv[1] ?? '';
 const isScenarioFile = file.endsWith('.test.js') && readFileSync(file, 'utf8').includes('/scenario.js');

@@ -24,6 +24,7 @@
  *   had its master for `MOVED_DELAY_MS`, the command is run without a redirect.
  */
 
+import type { SlotRange as CoveredRange } from '../../../repl/replica/slot-list.ts';
 import { SLOT_COUNT } from '../../../cluster/slot.ts';
 import type { Topology } from '../../../cluster/topology.ts';
 import type { Client } from '../../client.ts';
@@ -125,12 +126,23 @@ export function asksEveryNode({ cluster, commandsRun, connection }: Client): boo
   return connection.portKind.isShard || (cluster.toolUntil > 0 && commandsRun <= cluster.toolUntil);
 }
 
-/** Returns the slots that a command on whole databases covers for this client, or undefined for all slots. */
-export function coverageOf(client: Client, cluster: ClusterFacade | undefined): CoversSlot | undefined {
+/** Returns the layout if this client treats the node as one of its shards. */
+function shardLayoutOf(client: Client, cluster: ClusterFacade | undefined): Layout | undefined {
   const topology = cluster?.topology;
   if (!asksEveryNode(client) || cluster === undefined || topology === undefined || !cluster.isShared) return undefined;
-  const { masters } = layoutOf(cluster, topology);
-  return (slot) => masters[slot] === cluster.self;
+  return layoutOf(cluster, topology);
+}
+
+/** Returns the slots that a command on whole databases covers for this client, or undefined for all slots. */
+export function coverageOf(client: Client, cluster: ClusterFacade | undefined): CoversSlot | undefined {
+  const masters = shardLayoutOf(client, cluster)?.masters;
+  return masters && ((slot) => masters[slot] === cluster?.self);
+}
+
+/** Like `coverageOf`, as ascending ranges. */
+export function coveredRangesOf(client: Client, cluster: ClusterFacade | undefined): CoveredRange[] | undefined {
+  const own = shardLayoutOf(client, cluster)?.ranges.filter(({ master }) => master === cluster?.self);
+  return own?.map(({ from, to }) => ({ from, end: to + 1 }));
 }
 
 /** Returns the slots that FLUSHALL or FLUSHDB covers for this client, or undefined for all slots. */

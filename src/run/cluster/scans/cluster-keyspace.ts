@@ -12,11 +12,12 @@
 
 import { sleep } from '../../../env/env.ts';
 import { DamagedError } from '../../../cluster/byte-cursor.ts';
-import { SLOT_COUNT } from '../../../cluster/slot.ts';
 import type { Coordinator } from '../../../repl/coordinator/coordinator.ts';
 import { raiseMarks } from '../../../repl/replica/flush-core.ts';
 import { markRowOf, type RowName } from '../../../keyspace/rows/row-name.ts';
-import type { RowLists } from '../../../repl/reads/row-lists.ts';
+import { KeyCounts } from '../../../repl/reads/key-counts.ts';
+import type { SlotQuorums } from '../../../repl/reads/slot-quorums.ts';
+import { RowLists } from '../../../repl/reads/row-lists.ts';
 import type { RowReader } from '../../../repl/reads/row-reader.ts';
 import { rowNameOf } from '../../../keyspace/rows/row-namer.ts';
 import { EVERY_DATABASE } from '../../../keyspace/state/slot-marks.ts';
@@ -36,8 +37,9 @@ import { View } from '../../../keyspace/rows/view.ts';
 import { must } from '../../../util/assert.ts';
 import { INDEXED_DATABASE } from '../../../keyspace/indexes/local-indexes.ts';
 import { overTicks } from '../../../commands/sliced.ts';
+import { ALL_SLOTS, WholeCounts } from './whole-counts.ts';
 import { WholeRows } from './whole-rows.ts';
-import { coverageOf, flushCoverageOf, type CoversSlot } from '../layout/shard.ts';
+import { coverageOf, coveredRangesOf, flushCoverageOf, type CoversSlot } from '../layout/shard.ts';
 import type { ChoiceDeps } from '../search/choice-rounds.ts';
 
 /** How many queries on whole databases, such as KEYS, one script may make. The script restarts after each query. */
@@ -45,8 +47,6 @@ const MAX_DATABASE_QUERIES = 1_000;
 
 /** The shortest pause before a failed write of a flush marker is retried. */
 const MARK_RETRY_MS = 10;
-
-const ALL_SLOTS = { from: 0, end: SLOT_COUNT } as const;
 
 /** How many flush markers are written concurrently. */
 const FLUSH_WIDTH = 256;
@@ -56,19 +56,21 @@ export class ClusterKeyspace {
   private readonly coordinator: Coordinator;
   private readonly reader: RowReader;
   private readonly lists: RowLists;
+  private readonly counts: KeyCounts;
   private readonly replicas: ChoiceDeps;
 
   constructor(options: {
     server: Server;
     coordinator: Coordinator;
     reader: RowReader;
-    lists: RowLists;
+    quorums: SlotQuorums;
     replicas: ChoiceDeps;
   }) {
     this.server = options.server;
     this.coordinator = options.coordinator;
     this.reader = options.reader;
-    this.lists = options.lists;
+    this.lists = new RowLists(options.quorums, options.coordinator);
+    this.counts = new KeyCounts(options.quorums, this.lists);
     this.replicas = options.replicas;
   }
 
@@ -89,13 +91,16 @@ export class ClusterKeyspace {
   private async reply(client: Client, command: AnyCommand, args: Args, logical: number): Promise<Reply> {
     if (command.needsUnsharedRows === true) return new ErrorReply(NO_SWAP);
     const { keyspace, env, cluster, search } = this.server;
-    const { lists, reader, replicas } = this;
+    const { lists, counts: blocks, reader, replicas } = this;
     const covers = (): CoversSlot | undefined => (isOfShard(command) ? coverageOf(client, cluster) : undefined);
     const wallMs = (): number => this.server.following.expiryMs(client, command, env.clock.wallMs());
     const deadlineMs = (): number => this.deadlineMs();
     const database = keyspace.physicalDatabase(logical);
-    const count = (): Promise<Uint32Array> => covered(this.counts(command, args, database), covers);
-    const rows = new WholeRows({ lists, reader, replicas, database, covers, count, wallMs, deadlineMs });
+    const counts = new WholeCounts(
+      this.counts,
+      () => (isOfShard(command) ? coveredRangesOf(client, cluster) : undefined) ?? ALL_SLOTS,
+    );
+    const rows = new WholeRows({ lists, blocks, reader, replicas, database, covers, counts, wallMs, deadlineMs });
     const view = new View(keyspace, keyspace.store, rows);
     view.waitsForHeld = false;
     const reply = await this.runHandler(view, command, args, client.context, logical);
@@ -104,20 +109,6 @@ export class ClusterKeyspace {
     const outcome = await this.flush(flushed, () => flushCoverageOf(client, cluster));
     if (outcome === OK && view.flushes.has(keyspace.physicalDatabase(INDEXED_DATABASE))) await search.dropAllShared();
     return outcome;
-  }
-
-  /**
-   * Counts the keys in each slot. If the command names one slot, counts only that slot; its handler has already
-   * validated the slot number. Resolves to undefined if the keys could not be counted.
-   */
-  private async counts({ slotAt }: AnyCommand, args: Args, database: number): Promise<Uint32Array | undefined> {
-    if (slotAt === undefined) return await this.lists.counts(ALL_SLOTS, database);
-    const slot = Number(args.text(slotAt));
-    const counted = await this.lists.counts({ from: slot, end: slot + 1 }, database);
-    if (counted === undefined) return undefined;
-    const counts = new Uint32Array(SLOT_COUNT);
-    counts.set(counted, slot);
-    return counts;
   }
 
   /**
@@ -191,9 +182,10 @@ export class ClusterKeyspace {
 
   /** Flushes one database, or all of them, by setting the flush marker in every slot that has keys to delete. */
   private async flush(database: number, coverage: () => CoversSlot | undefined): Promise<Reply> {
-    const counts = await covered(this.lists.highestCounts(ALL_SLOTS, database), coverage);
-    const slots: number[] = [];
-    for (let slot = 0; slot < SLOT_COUNT; slot++) if ((counts[slot] as number) > 0) slots.push(slot);
+    const occupied = await this.counts.occupied(ALL_SLOTS, database);
+    if (occupied === undefined) return new ErrorReply(UNLISTED);
+    const covers = coverage();
+    const slots = covers === undefined ? occupied : occupied.filter(covers);
     for (let at = 0; at < slots.length; at += FLUSH_WIDTH) {
       const marked = await Promise.all(slots.slice(at, at + FLUSH_WIDTH).map((slot) => this.mark(slot, database)));
       if (marked.includes(false)) return new ErrorReply(FLUSHED_IN_PART);
@@ -224,20 +216,6 @@ export class ClusterKeyspace {
       this.coordinator.change(markRowOf(slot), change, deadlineMs, (outcome) => resolve(outcome.kind === 'done')),
     );
   }
-}
-
-/**
- * Returns the number of keys in each slot, with 0 for the slots that the command does not cover. `coverage` is called
- * only after the counts have arrived.
- */
-async function covered(
-  counting: Promise<Uint32Array | undefined>,
-  coverage: () => CoversSlot | undefined,
-): Promise<Uint32Array> {
-  const counts = await counting;
-  if (counts === undefined) throw new CommandError(UNLISTED);
-  const covers = coverage();
-  return covers === undefined ? counts : counts.map((count, slot) => (covers(slot) ? count : 0));
 }
 
 /**

@@ -5,12 +5,13 @@
 
 import { GivenRows } from '../../../keyspace/state/given-rows.ts';
 import { QUORUM } from '../../../repl/coordinator/level.ts';
+import type { KeyCounts } from '../../../repl/reads/key-counts.ts';
 import type { RowLists } from '../../../repl/reads/row-lists.ts';
-import { type ListedRow, MAX_LISTED } from '../../../repl/replica/slot-list.ts';
+import { type ListedRow, MAX_LISTED, type SlotRange } from '../../../repl/replica/slot-list.ts';
 import type { RowName } from '../../../keyspace/rows/row-name.ts';
 import { type Head, type RowType, rowType } from '../../../keyspace/rows/head.ts';
 import { Miss } from '../../../keyspace/rows/miss.ts';
-import { type CountedRows, SlotCounts } from '../../../keyspace/rows/row-counts.ts';
+import type { CountedRows } from '../../../keyspace/rows/row-counts.ts';
 import { databaseStart, keyOfHead } from '../../../keyspace/rows/row-key.ts';
 import {
   isInBounds,
@@ -22,6 +23,7 @@ import {
 import type { RowSource } from '../../../keyspace/rows/row-source.ts';
 import { latin1 } from '../../../util/bytes.ts';
 import { SLOT_COUNT } from '../../../cluster/slot.ts';
+import { BLOCK_SLOTS } from '../../../cluster/slot-blocks.ts';
 import { CommandError } from '../../../commands/errors.ts';
 import { readFailureText, UNLISTED } from '../../../commands/errors-cluster.ts';
 import type { CoversSlot } from '../layout/shard.ts';
@@ -30,7 +32,7 @@ import { QuorumPages, type QuorumPagesDeps } from './quorum-pages.ts';
 
 /**
  * How many slots a scan's first request covers. Each time the scan has listed all keys of the requested slots, its next
- * request covers twice as many slots.
+ * request covers enough slots to fill a page at the same density of keys, and at least twice as many.
  */
 const FIRST_WINDOW_SLOTS = 1_024;
 
@@ -40,27 +42,25 @@ const FIRST_WINDOW_SLOTS = 1_024;
  */
 const FIRST_ROWS = 32;
 
+/** The first page is this much longer than the caller wants, so that a few tombstones do not cost another round. */
+const SPARE_FACTOR = 1.25;
+
 interface WholeRowsOptions extends QuorumPagesDeps {
   readonly lists: RowLists;
-  /** Counts the keys in each covered slot. */
-  count(): Promise<Uint32Array>;
+  readonly blocks: Pick<KeyCounts, 'withoutEmptyBlocks'>;
+  readonly counts: CountedRows;
 }
 
 export class WholeRows implements RowSource {
   private readonly options: WholeRowsOptions;
   private readonly given = new GivenRows();
-  private counted: SlotCounts | undefined = undefined;
 
   constructor(options: WholeRowsOptions) {
     this.options = options;
   }
 
-  /** The key counts. Throws `Miss` until they have been fetched. */
   get counts(): CountedRows {
-    if (this.counted !== undefined) return this.counted;
-    throw new Miss(async () => {
-      this.counted = new SlotCounts(await this.options.count());
-    });
+    return this.options.counts;
   }
 
   scan(options: ScanOptions): RowScan {
@@ -110,6 +110,10 @@ class ListedRows implements RowScan {
   private from: number;
   private window = FIRST_WINDOW_SLOTS;
   private limit: number;
+  /** Whether a request has found fewer keys than blocks of slots. */
+  private isSparse = false;
+  /** The remaining slots that may have keys. They are fetched once the database has turned out to be sparse. */
+  private occupied: readonly SlotRange[] | undefined = undefined;
   /** The number of rows, including tombstones, that were listed since `next` last returned `PAUSE`. */
   private listed = 0;
 
@@ -123,7 +127,8 @@ class ListedRows implements RowScan {
     // A scan position of up to three bytes holds only a slot and a database number. It marks the start of that database
     // within the slot, so there is no key to continue after.
     this.after = after === undefined || after.length <= 3 ? undefined : latin1(after);
-    this.limit = wanted === undefined ? MAX_LISTED : Math.min(MAX_LISTED, Math.max(FIRST_ROWS, wanted * 2));
+    this.limit =
+      wanted === undefined ? MAX_LISTED : Math.min(MAX_LISTED, Math.max(FIRST_ROWS, Math.ceil(wanted * SPARE_FACTOR)));
   }
 
   get physicalKey(): Uint8Array {
@@ -179,20 +184,32 @@ class ListedRows implements RowScan {
     const { lists, database } = this.source;
     const { from, after, limit } = this;
     const end = Math.min(this.endSlot, from + this.window);
-    const merged = await lists.list({ slots: { from, end }, database, limit, after });
+    const slots = this.isSparse ? await this.occupiedIn(from, end) : [{ from, end }];
+    const merged = await lists.list({ slots, database, limit, after });
     if (merged === undefined) throw new CommandError(UNLISTED);
     this.page = merged.rows;
     this.at = 0;
     this.after = merged.after;
     if (merged.after === undefined) {
       this.listed += merged.rows.length;
+      this.isSparse ||= after === undefined && merged.rows.length * BLOCK_SLOTS < end - from;
       this.from = end;
-      this.window *= 2;
+      this.window *= Math.max(2, Math.ceil(limit / (merged.rows.length + 1)));
     } else {
       this.listed += limit;
       this.from = slotOf(merged.after);
       this.limit = Math.min(MAX_LISTED, limit * 2);
     }
+  }
+
+  /** Spares the replicas a seek in each slot that has only tombstones, a flush marker or the keys of other databases. */
+  private async occupiedIn(from: number, end: number): Promise<SlotRange[]> {
+    const { blocks, database } = this.source;
+    this.occupied ??= await blocks.withoutEmptyBlocks([{ from, end: this.endSlot }], database);
+    if (this.occupied === undefined) throw new CommandError(UNLISTED);
+    return this.occupied
+      .map((range) => ({ from: Math.max(from, range.from), end: Math.min(end, range.end) }))
+      .filter((range) => range.from < range.end);
   }
 
   close(): void {

@@ -1,0 +1,171 @@
+/**
+ * Counts the keys of the whole cluster, from the answers of a quorum of each slot's replicas. Each step looks only at
+ * the slots on which the replicas have disagreed in the step before.
+ *
+ * 1. The replicas send a sum for each block of slots (replica/count-sums.ts).
+ * 2. They send a count and a Merkle digest for each slot.
+ * 3. They list the rows, if these are few (row-lists.ts). Otherwise the highest count of each slot is used.
+ *
+ * The result is not a snapshot: each slot and replica is read at a different moment.
+ */
+
+import { eachBlockPart } from '../../cluster/slot-blocks.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import type { CountSum } from '../replica/count-sums.ts';
+import { joinedRanges, MAX_LISTED, type SlotRange, slotRanges } from '../replica/slot-list.ts';
+import type { RowLists } from './row-lists.ts';
+import type { SlotQuorums, SlotsAnswer } from './slot-quorums.ts';
+
+/**
+ * If replicas disagree on the number of keys in some slots, this node lists those slots to get the exact number. This
+ * is the most pages that it reads. Pages include tombstones, so even a few live rows may need several.
+ */
+const MAX_COUNTED_PAGES = 8;
+
+export interface SlotCount {
+  readonly slot: number;
+  readonly count: number;
+}
+
+/** The highest count that the replicas of a slot have reported. */
+interface ReportedCount extends SlotCount {
+  readonly countsDiffer: boolean;
+  readonly digestsDiffer: boolean;
+}
+
+interface SummedRange extends SlotRange {
+  /** Undefined unless all replicas have reported the same sum. */
+  readonly count: number | undefined;
+}
+
+/** Every method resolves to undefined if some slot had no quorum. */
+export class KeyCounts {
+  private readonly quorums: SlotQuorums;
+  private readonly lists: RowLists;
+
+  constructor(quorums: SlotQuorums, lists: RowLists) {
+    this.quorums = quorums;
+    this.lists = lists;
+  }
+
+  /** Returns the number of live rows in the slots. */
+  async total(slots: readonly SlotRange[], database: number): Promise<number | undefined> {
+    const summed = await this.summed(slots, database);
+    if (summed === undefined) return undefined;
+    const rest = await this.bySlot(joinedRanges(summed.filter(({ count }) => count === undefined)), database);
+    return rest && totalOf(summed) + totalOf(rest);
+  }
+
+  /** Returns the number of live rows in each slot. Empty slots may be left out. */
+  async bySlot(slots: readonly SlotRange[], database: number): Promise<readonly SlotCount[] | undefined> {
+    const reported = await this.reported(slots, database);
+    if (reported === undefined) return undefined;
+    const differing = reported.filter(({ countsDiffer, digestsDiffer }) => countsDiffer || digestsDiffer);
+    const disputed = [differing, differing.filter(({ countsDiffer }) => countsDiffer)].find(
+      (some) => totalOf(some) <= MAX_LISTED,
+    );
+    if (disputed === undefined || disputed.length === 0) return reported;
+    // The replicas disagree, usually because one has not yet received an acknowledged deletion. So list the rows of
+    // those slots and count them exactly.
+    const exact = new Map(disputed.map(({ slot }) => [slot, 0]));
+    let after: RowName | undefined;
+    for (let page = 0; page < MAX_COUNTED_PAGES; page++) {
+      const listed = await this.lists.list({ slots: slotRanges(exact.keys()), database, limit: MAX_LISTED, after });
+      if (listed === undefined) break;
+      for (const { name } of listed.rows) exact.set(slotOfRow(name), (exact.get(slotOfRow(name)) as number) + 1);
+      ({ after } = listed);
+      if (after === undefined) return reported.map(({ slot, count }) => ({ slot, count: exact.get(slot) ?? count }));
+    }
+    return reported;
+  }
+
+  /**
+   * Returns the slots in which any replica of a quorum has live rows. They include every slot with an acknowledged row.
+   * `bySlot` cannot promise that, because it honours a deletion that only one replica holds and that may never be chosen.
+   */
+  async occupied(slots: readonly SlotRange[], database: number): Promise<number[] | undefined> {
+    const ranges = await this.withoutEmptyBlocks(slots, database);
+    const reported = ranges && (await this.reported(ranges, database));
+    return reported?.map(({ slot }) => slot);
+  }
+
+  /** Returns ranges that contain all `occupied` slots. */
+  async withoutEmptyBlocks(slots: readonly SlotRange[], database: number): Promise<SlotRange[] | undefined> {
+    const summed = await this.summed(slots, database);
+    return summed && joinedRanges(summed.filter(({ count }) => count !== 0));
+  }
+
+  private async summed(slots: readonly SlotRange[], database: number): Promise<SummedRange[] | undefined> {
+    const answers = await this.quorums.sums(slots, database);
+    return answers && compareSums(answers);
+  }
+
+  private async reported(slots: readonly SlotRange[], database: number): Promise<ReportedCount[] | undefined> {
+    if (slots.length === 0) return [];
+    const answers = await this.quorums.counts(slots, database);
+    return answers && compareCounts(answers);
+  }
+}
+
+function totalOf(counted: readonly { readonly count: number | undefined }[]): number {
+  return counted.reduce((sum, { count = 0 }) => sum + count, 0);
+}
+
+/** An answer, and the index of its next unread entry. */
+interface Reading<T> {
+  readonly answer: SlotsAnswer<T>;
+  at: number;
+}
+
+interface AnsweredRange<T> extends SlotRange {
+  readonly quorum: Reading<T>[];
+}
+
+/** Returns the ranges in ascending order, which is also the order of the entries in each answer. */
+function byRange<T>(answers: readonly SlotsAnswer<T>[]): AnsweredRange<T>[] {
+  const ranges = new Map<number, AnsweredRange<T>>();
+  for (const answer of answers) {
+    const reading = { answer, at: 0 };
+    for (const { from, end } of answer.ranges) {
+      if (ranges.get(from)?.quorum.push(reading) === undefined) ranges.set(from, { from, end, quorum: [reading] });
+    }
+  }
+  return [...ranges.values()].sort((a, b) => a.from - b.from);
+}
+
+function compareSums(answers: readonly SlotsAnswer<readonly CountSum[]>[]): SummedRange[] {
+  const summed: SummedRange[] = [];
+  for (const range of byRange(answers)) {
+    eachBlockPart(range.from, range.end, (from, end) => {
+      const sums = range.quorum.map((reading) => reading.answer.plain[reading.at++]);
+      const first = sums[0];
+      const isAgreed =
+        first !== undefined && sums.every((sum) => sum?.count === first.count && sum.hash === first.hash);
+      summed.push({ from, end, count: isAgreed ? first.count : undefined });
+    });
+  }
+  return summed;
+}
+
+/** Leaves out the slots that are empty at all replicas. */
+function compareCounts(answers: readonly SlotsAnswer<readonly number[]>[]): ReportedCount[] {
+  const reported: ReportedCount[] = [];
+  for (const { from, end, quorum } of byRange(answers)) {
+    for (let slot = from; slot < end; slot++) {
+      let highest = 0;
+      let lowest = Number.POSITIVE_INFINITY;
+      let firstDigest = 0;
+      let digestsDiffer = false;
+      for (const reading of quorum) {
+        const digest = reading.answer.digests[reading.at] ?? 0;
+        const count = reading.answer.plain[reading.at++] ?? 0;
+        if (firstDigest === 0) firstDigest = digest;
+        else if (digest !== 0 && digest !== firstDigest) digestsDiffer = true;
+        highest = Math.max(highest, count);
+        lowest = Math.min(lowest, count);
+      }
+      if (highest > 0) reported.push({ slot, count: highest, countsDiffer: lowest !== highest, digestsDiffer });
+    }
+  }
+  return reported;
+}

@@ -1,0 +1,281 @@
+/**
+ * Puts a question about whole slots to a quorum of each slot's replicas.
+ *
+ * Replicas also name their locked rows (replica/client-lists.ts). If the transaction of a lock is decided, this node
+ * resolves its locks, which applies the committed writes, and asks the replicas once more.
+ *
+ * Invariants: a call asks each member at most once per round, and its rounds are bounded.
+ */
+
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import type { CallOptions, Peers } from '../../cluster/peers.ts';
+import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
+import type { Method } from '../../cluster/rpc.ts';
+import { type SlotStretch, stretchesIn } from '../../cluster/slot-stretches.ts';
+import { sleep, type Timers } from '../../env/env.ts';
+import type { Locks } from '../../keyspace/rows/locked-rows.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { RowLock } from '../../keyspace/state/row-lock.ts';
+import { versionText } from '../../keyspace/versions/version.ts';
+import type { Coordinator } from '../coordinator/coordinator.ts';
+import { tallyOf } from '../register/quorum.ts';
+import { CLIENT_COUNT, CLIENT_LIST, COUNT_SUMS, type WithLocks } from '../replica/client-lists.ts';
+import type { CountSum } from '../replica/count-sums.ts';
+import { COUNT, joinedRanges, LIST, type ListRequest, type RowList, type SlotRange } from '../replica/slot-list.ts';
+import type { Resolution } from '../transactions/row-locking.ts';
+
+/**
+ * How many rounds of requests to the replicas are tried before listing or counting keys fails. A replica that did not
+ * answer is replaced by another in the next round. If there is no other, the same replica is asked again: while slots
+ * move, it may simply not have known the request's topology epoch yet.
+ */
+const MAX_ROUNDS = 8;
+
+/** The delay before the replicas are asked a second time. It doubles with each further round. */
+const RETRY_MS = 20;
+
+/** How long one member may take to answer. It may have to read from disk. */
+export const ROUND_TIMEOUT_MS = 5_000;
+
+/** How many of a transaction's row locks are resolved concurrently before keys are listed or counted. */
+const LOCKS_AT_ONCE = 256;
+
+const NO_LOCKS: Locks = new Map();
+
+/** What one member has answered for some slots. */
+export interface SlotsAnswer<T = unknown> extends WithLocks<T> {
+  /** Each range was put to one whole quorum, so the ranges of two answers are equal or disjoint. */
+  readonly ranges: readonly SlotRange[];
+}
+
+/** Asks one member. Resolves to undefined if it does not answer. */
+type SlotsQuestion<A> = (
+  to: MemberId,
+  ranges: readonly SlotRange[],
+  options: CallOptions,
+) => Promise<WithLocks<A> | undefined>;
+
+/**
+ * Resolves transaction locks for SCAN, KEYS and DBSIZE, whose results must include the writes of committed transactions
+ * even if the rows are still locked.
+ */
+export interface ListedLocks {
+  /**
+   * Removes the lock from the row, and applies the transaction's write if it committed. Leaves the lock in place if the
+   * transaction is still undecided.
+   */
+  resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution>;
+}
+
+export class SlotQuorums {
+  private readonly view: ClusterView;
+  private readonly peers: Pick<Peers, 'ask'>;
+  private readonly coordinator: Pick<Coordinator, 'nowMs'>;
+  private readonly timers: Pick<Timers, 'after'>;
+  private readonly locks: ListedLocks;
+
+  constructor(options: {
+    locks: ListedLocks;
+    view: ClusterView;
+    peers: Pick<Peers, 'ask'>;
+    coordinator: SlotQuorums['coordinator'];
+    timers: Pick<Timers, 'after'>;
+  }) {
+    this.view = options.view;
+    this.timers = options.timers;
+    this.locks = options.locks;
+    this.peers = options.peers;
+    this.coordinator = options.coordinator;
+  }
+
+  /** Returns the replicas' lists, with tombstones, or undefined if some slot had no quorum. */
+  lists(request: Omit<ListRequest, 'deleted'>): Promise<SlotsAnswer<RowList>[] | undefined> {
+    const requestOf = (slots: readonly SlotRange[]): ListRequest => ({ ...request, slots, deleted: true });
+    return this.ofQuorums(request.slots, this.questionOf(LIST, CLIENT_LIST, requestOf));
+  }
+
+  /** Returns the replicas' counts and digests of each slot, or undefined if some slot had no quorum. */
+  counts(ranges: readonly SlotRange[], database: number): Promise<SlotsAnswer<readonly number[]>[] | undefined> {
+    return this.ofQuorums(
+      ranges,
+      this.questionOf(COUNT, CLIENT_COUNT, (slots) => ({ slots, database, bySlot: true })),
+    );
+  }
+
+  /**
+   * Returns the replicas' sums, or undefined if some slot had no quorum. A member that may not know the request is not
+   * asked, and its answer has no sums.
+   */
+  sums(ranges: readonly SlotRange[], database: number): Promise<SlotsAnswer<readonly CountSum[]>[] | undefined> {
+    return this.ofQuorums(ranges, (to, slots, options) =>
+      this.view.supports(to, 'count-sums')
+        ? this.peers.ask(to, COUNT_SUMS, { database, slots }, options)
+        : Promise.resolve({ plain: [], locks: NO_LOCKS, digests: [] }),
+    );
+  }
+
+  /**
+   * Returns the answers of a quorum of each slot's replicas, or undefined if that fails. The answers include the writes
+   * of every transaction that committed before the call.
+   */
+  private async ofQuorums<A>(
+    slots: readonly SlotRange[],
+    question: SlotsQuestion<A>,
+  ): Promise<SlotsAnswer<A>[] | undefined> {
+    const answers = await this.askQuorums(slots, question);
+    if (answers === undefined) return undefined;
+    const resolution = await this.endLocks(answers);
+    if (resolution === 'failed') return undefined;
+    // If any lock was removed, its transaction's write may have just been applied, so ask the replicas again. Locks in
+    // the new answers can be ignored, because their transactions were undecided when the call began.
+    return resolution === 'standing' ? answers : await this.askQuorums(slots, question);
+  }
+
+  /**
+   * Resolves all locks that the answers report. Returns `failed` if some lock could not be resolved, and otherwise
+   * `gone` if at least one lock was removed. Returns `standing` if there are no locks or all their transactions are
+   * undecided.
+   */
+  private async endLocks(answers: readonly SlotsAnswer[]): Promise<Resolution> {
+    const byTransaction = new Map<string, Map<RowName, RowLock>>();
+    for (const { locks } of answers) {
+      for (const [row, lock] of locks) {
+        const id = versionText(lock.id);
+        byTransaction.set(id, (byTransaction.get(id) ?? new Map<RowName, RowLock>()).set(row, lock));
+      }
+    }
+    return combined(await Promise.all([...byTransaction.values()].map((locks) => this.endLocksOfOne([...locks]))));
+  }
+
+  /**
+   * Resolves the locks of one transaction. The first lock is tried alone, to see whether the transaction is decided.
+   */
+  private async endLocksOfOne(locks: readonly (readonly [RowName, RowLock])[]): Promise<Resolution> {
+    let resolution: Resolution = 'gone';
+    for (let at = 0, count = 1; at < locks.length && resolution === 'gone'; at += count, count = LOCKS_AT_ONCE) {
+      const deadlineMs = this.coordinator.nowMs() + ROUND_TIMEOUT_MS;
+      const ending = locks.slice(at, at + count).map(([row, lock]) => this.resolve(row, lock, deadlineMs));
+      resolution = combined(await Promise.all(ending));
+    }
+    return resolution;
+  }
+
+  /**
+   * Resolves one lock, and retries until the deadline. Retrying is safe because the operation is idempotent, and useful
+   * because it fails for a short time after a node has died.
+   */
+  private async resolve(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
+    for (;;) {
+      const resolution = await this.locks.resolveLock(row, lock, deadlineMs);
+      if (resolution !== 'failed' || this.coordinator.nowMs() >= deadlineMs) return resolution;
+      await this.backOff(RETRY_MS);
+    }
+  }
+
+  /** Asks a quorum of the replicas of each slot. Members that do not answer are replaced if possible. */
+  private async askQuorums<A>(
+    slots: readonly SlotRange[],
+    question: SlotsQuestion<A>,
+  ): Promise<SlotsAnswer<A>[] | undefined> {
+    const failed = new Set<MemberId>();
+    for (let round = 0; round < MAX_ROUNDS; round++) {
+      if (round > 0) await this.backOff(RETRY_MS * 2 ** (round - 1));
+      const { topology } = this.view;
+      if (topology === undefined) continue;
+      const stretches = stretchesIn(topology.slots, slots);
+      let byMember = this.quorums(stretches, failed);
+      if (byMember === undefined) {
+        failed.clear();
+        byMember = this.quorums(stretches, failed) as Map<MemberId, SlotRange[]>;
+      }
+      const options = { epoch: topology.epoch, timeoutMs: ROUND_TIMEOUT_MS };
+      const answers = await Promise.all(
+        [...byMember].map(async ([member, ranges]) => {
+          const answer = await question(member, ranges, options);
+          if (answer === undefined) failed.add(member);
+          return answer && { ...answer, ranges };
+        }),
+      );
+      const given = answers.filter((answer) => answer !== undefined);
+      if (given.length === answers.length) return given;
+    }
+    return undefined;
+  }
+
+  private backOff(ms: number): Promise<void> {
+    return sleep(this.timers, ms);
+  }
+
+  private questionOf<Q, A>(
+    bare: Method<Q, A>,
+    withLocks: Method<Q, WithLocks<A>>,
+    requestOf: (ranges: readonly SlotRange[]) => Q,
+  ): SlotsQuestion<A> {
+    return async (to, ranges, options) => {
+      const request = requestOf(joinedRanges(ranges));
+      // CLIENT_LIST wraps the request, and makes the replica also report its locked rows. Earlier releases do not know
+      // it, so they get the bare request. The release of a member that seems unreachable is unknown, so it gets
+      // CLIENT_LIST: that at worst fails, whereas an answer without locks could miss a committed transaction.
+      const isEarlierRelease = this.view.isHealthy(to) && !this.view.supports(to, 'client-lists');
+      if (!isEarlierRelease) return await this.peers.ask(to, withLocks, request, options);
+      const plain = await this.peers.ask(to, bare, request, options);
+      return plain === undefined ? undefined : { plain, locks: NO_LOCKS, digests: [] };
+    };
+  }
+
+  /**
+   * Chooses a quorum of replicas for each slot, avoiding the members in `failed`. Returns the slots to request from
+   * each member, or undefined if some slot has too few replicas left.
+   */
+  private quorums(
+    stretches: readonly SlotStretch[],
+    failed: ReadonlySet<MemberId>,
+  ): Map<MemberId, SlotRange[]> | undefined {
+    const chosen = new Map<Replicas, readonly MemberId[]>();
+    const byMember = new Map<MemberId, SlotRange[]>();
+    let last: { from: number; end: number; members: readonly MemberId[] } | undefined;
+    for (const { from, end, entry } of stretches) {
+      let members = chosen.get(entry.replicas);
+      if (members === undefined) {
+        members = this.quorumOf(entry.replicas, failed);
+        if (members === undefined) return undefined;
+        chosen.set(entry.replicas, members);
+      }
+      if (last?.end === from && isSameQuorum(last.members, members)) last.end = end;
+      else {
+        last = { from, end, members };
+        for (const member of members) if (byMember.get(member)?.push(last) === undefined) byMember.set(member, [last]);
+      }
+    }
+    return byMember;
+  }
+
+  /**
+   * Prefers the same members for all slots, so that few members are asked, and for long ranges. Each node prefers those
+   * whose numbers follow its own, which spreads the load.
+   */
+  private quorumOf(replicas: Replicas, failed: ReadonlySet<MemberId>): readonly MemberId[] | undefined {
+    const { self } = this.view;
+    const tally = tallyOf(replicas);
+    const cost = (id: MemberId): number => (id === self ? -1 : Number(!this.view.isHealthy(id)));
+    const ranked = distinctReplicas(replicas)
+      .filter((id) => !failed.has(id))
+      .sort((a, b) => cost(a) - cost(b) || Number(a < self) - Number(b < self) || a - b);
+    let mask = 0;
+    for (const [i, id] of ranked.entries()) {
+      mask |= tally.bitOf(id);
+      if (tally.isQuorum(mask)) return ranked.slice(0, i + 1);
+    }
+    return undefined;
+  }
+}
+
+function combined(resolutions: readonly Resolution[]): Resolution {
+  if (resolutions.includes('failed')) return 'failed';
+  return resolutions.includes('gone') ? 'gone' : 'standing';
+}
+
+function isSameQuorum(a: readonly MemberId[], b: readonly MemberId[]): boolean {
+  return a.length === b.length && a.every((member, i) => member === b[i]);
+}
