@@ -9,6 +9,7 @@ import { hasClusterBackups, isBucket } from './backup/open-place.ts';
 import {
   type BackupChoice,
   cancelRestore,
+  failIfKeysLeftOut,
   restoreCluster,
   restoreIntoCluster,
   rotateBackupKey,
@@ -407,7 +408,7 @@ async function restoreAll(source: string, choice: BackupChoice, target: string, 
   await intoEmpty(target, parts, async () => {
     const lock = await parts.lock(target);
     try {
-      await restoreCluster(source, choice, target, parts);
+      failIfKeysLeftOut(await restoreCluster(source, choice, target, parts));
     } finally {
       lock?.release();
     }

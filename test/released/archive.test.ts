@@ -52,3 +52,13 @@ void test(
     assert.match((await runProgram(process.execPath, words)).stdout, /^1 key, /m);
   },
 );
+
+void test("a moment of data from 9acbb08 keeps Redis's access rule", needs('tar'), async (t) => {
+  const [nodes, folder] = [await startNodes({ nodes: 1, main: releasedMain('9acbb08', 'archive') }), scratch()];
+  t.after(() => nodes.destroy());
+  await ask(nodes.node(0).port, ['SET', 'k', 1]);
+  const archiver = new ArchiverProcess(await nodes.restart(0, { main: KVORUM_MAIN }), [folder]);
+  await archiver.catchUp().finally(() => archiver.end());
+  const directive = 'acl-keyspace-commands';
+  assert.deepEqual(await askArchive([folder], 'latest', ['CONFIG', 'GET', directive]), [directive, 'allkeys']);
+});

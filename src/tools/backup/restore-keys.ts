@@ -23,7 +23,13 @@ import { BackupRows } from './backup-rows.ts';
 import { firstToAnswer } from './cluster-backup.ts';
 import { temporaryDirectory } from './open-place.ts';
 import { ClusterRestore } from './restore-cluster.ts';
-import { type BackupChoice, type ClusterToolParts, type ClusterWords, inBackup } from './run-cluster-backup.ts';
+import {
+  type BackupChoice,
+  type ClusterToolParts,
+  type ClusterWords,
+  failIfKeysLeftOut,
+  inBackup,
+} from './run-cluster-backup.ts';
 import { systemValues } from './system-values.ts';
 
 export interface KeyRestoreWords extends ClusterWords {
@@ -56,7 +62,7 @@ export async function restoreKeys(words: KeyRestoreWords, parts: KeyRestoreParts
     databaseOfHead(key) !== SYSTEM_DATABASE && hasPrefix(key, key.length, prefix);
   let indexes: SavedIndex[] = [];
   try {
-    await inBackup(words.source, words.choice, parts, async ({ place, name, list }) => {
+    const restored = await inBackup(words.source, words.choice, parts, async ({ place, name, list }) => {
       await refuseMissingTables(place, name, list);
       if (returnsToIndexes(words)) {
         const stored = await systemValues(new BackupRows(parts, place, list, directory), [CATALOG_ROW]);
@@ -69,6 +75,7 @@ export async function restoreKeys(words: KeyRestoreWords, parts: KeyRestoreParts
     parts.print(`${counted(written, 'key')} written to ${first.address}`);
     if (leftOut > 0) throw new Error(`${counted(leftOut, 'item')} could not be restored, or only in part: see above`);
     if (kept > 0) throw new Error(`${counted(kept, 'key')} already existed and did not change: see --replace`);
+    failIfKeysLeftOut(restored);
   } finally {
     removeTree(parts.disk, directory);
   }

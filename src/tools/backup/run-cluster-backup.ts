@@ -108,14 +108,14 @@ export function showBackups(
 }
 
 /** Restores a backup, the newest by default, into an existing directory without data. */
-export async function restoreCluster(
+export function restoreCluster(
   source: string,
   choice: BackupChoice,
   target: string,
   parts: ClusterToolParts,
-): Promise<void> {
+): Promise<BackupList> {
   const { print } = parts;
-  await inBackup(source, choice, parts, async ({ place, name, list }) => {
+  return inBackup(source, choice, parts, async ({ place, name, list }) => {
     await refuseMissingTables(place, name, list);
     const { rows, bytes } = await new ClusterRestore(parts, place, list, target).run();
     print(`${counted(rows, 'key')}, ${bytesText(bytes)}, in ${target}`);
@@ -130,7 +130,7 @@ export async function restoreCluster(
 
 /** Restores a backup, the newest by default, into a running cluster. */
 export async function restoreIntoCluster(words: OnlineRestoreWords, parts: ClusterToolParts): Promise<void> {
-  await inBackup(words.source, words.choice, parts, async (backup) => {
+  const restored = await inBackup(words.source, words.choice, parts, async (backup) => {
     const directory = temporaryDirectory(parts);
     await inTarget(words, parts, (target) =>
       new OnlineRestore({ ...backup, parts, target, part: words.part, isExact: words.isExact, directory }).run(),
@@ -141,6 +141,13 @@ export async function restoreIntoCluster(words: OnlineRestoreWords, parts: Clust
         "the backup's source had the default acl-keyspace-commands allkeys; set that here if users rely on it",
       );
   });
+  failIfKeysLeftOut(restored);
+}
+
+/** Ends a finished restore with an error if keys are known to be missing, so that a script does not take it for whole. */
+export function failIfKeysLeftOut({ unsureSlots, nodes }: BackupList): void {
+  if (unsureSlots > 0 && nodes.some(({ omitted = [] }) => omitted.length > 0))
+    throw new Error('all that the backup has is restored, but it lacks the damaged keys that are named above');
 }
 
 export async function cancelRestore(words: ClusterWords, parts: ClusterToolParts): Promise<void> {
@@ -148,12 +155,14 @@ export async function cancelRestore(words: ClusterWords, parts: ClusterToolParts
   parts.print('no restore is in progress any more; keys that were loaded remain until you run FLUSHALL');
 }
 
+/** Resolves to the list of the backup that `work` has read. */
 export function inBackup(
   source: string,
   choice: BackupChoice,
   parts: ClusterToolParts,
   work: (backup: { place: BackupPlace; name: string; list: BackupList }) => Promise<void>,
-): Promise<void> {
+): Promise<BackupList> {
+  const read = (backup: Parameters<typeof work>[0]): Promise<BackupList> => work(backup).then(() => backup.list);
   return inPlace(source, parts, 'nothing', async ({ place, readers }) => {
     const files = new ArchiveFiles(place, parts.disk);
     if (typeof choice !== 'object') {
@@ -161,13 +170,12 @@ export function inBackup(
       if (names.length === 0 && (await files.exists()))
         throw new Error(`${place.name} has an archive, but no snapshot: give --at TIME or --at latest`);
       const name = chosen(place, names, choice);
-      await readers.pinning(name, async () => work({ place, ...(await openBackup(place, name, parts)) }));
-      return;
+      return readers.pinning(name, async () => read({ place, ...(await openBackup(place, name, parts)) }));
     }
     const directory = temporaryDirectory(parts);
     try {
-      await readers.pinning(ARCHIVE_SUBJECT, async () =>
-        work({ place: files.place, ...(await restorePoint(files, choice.time, directory, parts)) }),
+      return await readers.pinning(ARCHIVE_SUBJECT, async () =>
+        read({ place: files.place, ...(await restorePoint(files, choice.time, directory, parts)) }),
       );
     } finally {
       removeTree(parts.disk, directory);

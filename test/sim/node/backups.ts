@@ -54,9 +54,9 @@ export class Backups {
 
   /** Like `copy`, for a moment of that archive. */
   copyAt(time: number): Promise<Machine> {
-    return this.onNewMachine((parts, target) => {
+    return this.onNewMachine(async (parts, target) => {
       parts.disk.makeDirectory('/data');
-      return restoreCluster(target, { time }, '/data', parts);
+      await restoreCluster(target, { time }, '/data', parts);
     });
   }
 
