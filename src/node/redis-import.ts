@@ -92,7 +92,7 @@ export async function importIntoServer(
 
 async function defaultsOf(server: RemoteServer, { say }: ImportRequest): Promise<KeyDefaults> {
   try {
-    return await defaultsAt((words) => server.call(...words));
+    return await defaultsAt((words) => server.callList(words));
   } catch (error) {
     if (!(error instanceof RemoteError)) throw error;
     say('the server refuses CONFIG GET, so its directives for new series and filters are not used');
