@@ -19,6 +19,7 @@
  *     queue              BullMQ at one node and at three
  *     cluster            three nodes beside one redis-server and beside three
  *     app                one connection of ioredis and of node-redis, on every shape, with and without delay
+ *     patterns           everyday patterns on every shape, beside Redis with and without replicas: cliffs and CPU
  *     order              what the order of pipelined commands costs at three and five nodes
  *     changes            what the change feed adds to a write, and the lag of a consumer and of an archive
  *     ranges             ranges in an ordered prefix on one node and on three, and what the order adds to a new key
@@ -58,6 +59,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   queue: () => import('./queue.ts'),
   cluster: () => import('./cluster.ts'),
   app: () => import('./app.ts'),
+  patterns: () => import('./patterns.ts'),
   order: () => import('./order.ts'),
   changes: () => import('./changes.ts'),
   ranges: () => import('./ranges.ts'),
@@ -97,6 +99,7 @@ const HELP = `npm run bench -- [MODE] [options]
   queue              BullMQ at one node and at three
   cluster            three nodes beside one redis-server and beside three
   app                one connection of ioredis and of node-redis, on every shape, with and without delay
+  patterns           everyday patterns on every shape, beside Redis with and without replicas: cliffs and CPU
   order              what the order of pipelined commands costs at three and five nodes
   changes            what the change feed adds to a write, and the lag of a consumer and of an archive
   ranges             ranges in an ordered prefix on one node and on three, and what the order adds to a new key
