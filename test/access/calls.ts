@@ -6,6 +6,7 @@
 import { slotOf } from '../../src/cluster/slot.ts';
 import { bytesOf } from '../../src/util/bytes.ts';
 import { categoriesOf } from '../../src/commands/categories.ts';
+import type { CommandFlag } from '../../src/commands/command.ts';
 import { type Argument, argumentsOf } from '../../src/commands/syntax.ts';
 import { Dispatcher } from '../../src/run/dispatch.ts';
 import { allCommands } from '../../src/server/all-commands.ts';
@@ -23,6 +24,7 @@ export interface TableEntry {
   readonly name: string;
   readonly isAdmin: boolean;
   readonly hasKeys: boolean;
+  readonly flags: readonly CommandFlag[];
   readonly syntax: string | undefined;
 }
 
@@ -35,6 +37,7 @@ export function commandTable(): TableEntry[] {
       name,
       isAdmin: categoriesOf(command).includes('admin'),
       hasKeys: command.keys !== undefined,
+      flags: command.flags,
       syntax: command.syntax,
     }));
 }

@@ -115,6 +115,18 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     lane: 'simulated',
     runs: [''],
   }),
+  cost: program({
+    about: 'the round trips, bytes and records of every command, on simulated nodes',
+    path: 'test/sim/cost/main',
+    lane: 'simulated',
+    runs: [''],
+  }),
+  'cost:patterns': program({
+    about: 'the same counts for everyday patterns, compared with a table',
+    path: 'test/sim/cost/patterns-main',
+    lane: 'simulated',
+    runs: [''],
+  }),
   compat: program({
     about: 'the table of replies that are compared with redis-server',
     path: 'redis-compat-tests/table',

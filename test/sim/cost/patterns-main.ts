@@ -1,0 +1,69 @@
+/** Compares the counts of the patterns with patterns.txt, or rewrites that table. Exits with 1 if they differ. */
+
+import { readFileSync, writeFileSync } from 'node:fs';
+import { chosenPatterns } from '../../bench/patterns/all-patterns.ts';
+import { ROOT } from '../../check/steps.ts';
+import { commandLine, refuse } from '../../support/command-line.ts';
+import { useSlots } from '../node/mutant-run.ts';
+import type { Cost } from './rig.ts';
+
+const TABLE = 'test/sim/cost/patterns.txt';
+
+const HELP = `npm run suite -- cost:patterns [--only NAME,NAME] [--shapes 1,3,5,3-1,s2] [--write]
+
+Prints the lines that differ from ${TABLE}. --write rewrites the whole table.`;
+
+const COLUMNS: readonly (readonly [title: string, count: keyof Cost, decimals: number])[] = [
+  ['round trips', 'roundTrips', 1],
+  ['messages', 'messages', 1],
+  ['bytes sent', 'bytesSent', 0],
+  ['records read', 'recordsRead', 1],
+  ['records written', 'recordsWritten', 1],
+  ['bytes written', 'bytesWritten', 0],
+];
+
+function lineOf(pattern: string, shape: string, cells: readonly string[]): string {
+  return pattern.padEnd(18) + shape.padEnd(5) + cells.map((cell) => cell.padStart(17)).join('');
+}
+
+const { values } = commandLine(HELP, {
+  options: { only: { type: 'string' }, shapes: { type: 'string' }, write: { type: 'boolean', default: false } },
+});
+const isWhole = values.only === undefined && values.shapes === undefined;
+if (values.write && !isWhole) refuse('--write needs all patterns and shapes');
+useSlots(256);
+// The product is loaded only after it has been patched.
+const { costOfStep, SHAPES } = await import('./pattern-counts.ts');
+
+const recorded = readFileSync(ROOT + TABLE, 'utf8')
+  .trimEnd()
+  .split('\n');
+const lines = [
+  lineOf(
+    'one step of',
+    'on',
+    COLUMNS.map(([title]) => title),
+  ),
+];
+console.log(`  ${lines[0]}`);
+for (const [name, pattern] of chosenPatterns(values.only)) {
+  for (const shape of values.shapes?.split(',') ?? Object.keys(SHAPES)) {
+    const cost = await costOfStep(pattern, SHAPES[shape] ?? refuse(`there is no shape ${shape}`));
+    const line = lineOf(
+      name,
+      shape,
+      COLUMNS.map(([, count, decimals]) => cost[count].toFixed(decimals)),
+    );
+    const before = recorded.find((each) => each.startsWith(lineOf(name, shape, [])));
+    if (line !== before) console.log(`${before === undefined ? '' : `- ${before}\n`}+ ${line}`);
+    lines.push(line);
+  }
+}
+
+if (values.write) writeFileSync(ROOT + TABLE, `${lines.join('\n')}\n`);
+else if (lines.every((line) => recorded.includes(line)) && (!isWhole || lines.length === recorded.length)) {
+  console.log(`All ${lines.length - 1} lines are as recorded.`);
+} else {
+  console.log(`The counts differ from ${TABLE}. If that is intended, run: npm run suite -- cost:patterns --write`);
+  process.exitCode = 1;
+}
