@@ -19,7 +19,7 @@
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { isInSystem, isRowName, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
-import { pooledCopy } from '../../util/bytes.ts';
+import { pooledCopy, Viewer } from '../../util/bytes.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import { method } from '../../cluster/rpc.ts';
@@ -95,6 +95,7 @@ const WANTS = { version: 0, state: itemFlag.STATE, whole: itemFlag.WHOLE } as co
 const grantCode = { VERSION: 3, ABSENT: 4, STATE: 5 } as const;
 
 const scratch = new ByteWriter();
+const viewer = new Viewer();
 
 export function encodeClaim({ style, id, lifetimeMs, lingers, items }: ClaimRequest): Uint8Array {
   const out = scratch.clear().u8(STYLES.indexOf(style));
@@ -117,6 +118,7 @@ export function decodeClaim(payload: Uint8Array): ClaimRequest {
   const lifetimeMs = from.u32();
   const lingers = from.u8() === 1;
   const items: ClaimItem[] = [];
+  const copy = style === 'direct' ? pooledCopy(payload) : undefined;
   for (let left = from.u32(); left > 0; left--) {
     const row = from.name();
     const flags = from.u8();
@@ -124,7 +126,13 @@ export function decodeClaim(payload: Uint8Array): ClaimRequest {
     const ballot = flags & itemFlag.EXCLUSIVE ? { stamp: from.u64(), actor: id.actor } : undefined;
     const have = flags & itemFlag.HAVE ? takeVersion(from) : undefined;
     const wants = flags & itemFlag.WHOLE ? 'whole' : flags & itemFlag.STATE ? 'state' : 'version';
-    items.push({ row, ballot, have, wants, value: flags & itemFlag.VALUE ? takeState(from, payload) : undefined });
+    items.push({
+      row,
+      ballot,
+      have,
+      wants,
+      value: flags & itemFlag.VALUE ? takeState(from, payload, copy) : undefined,
+    });
   }
   from.finish();
   return { style, id, lifetimeMs, lingers, items };
@@ -180,10 +188,11 @@ export function decodeCommit(payload: Uint8Array): CommitRequest {
   return { id, lingers: (flags & 1) !== 0, isInDoubt: (flags & 2) !== 0, writes };
 }
 
-function takeState(from: ByteReader, payload: Uint8Array): Uint8Array {
+/** A payload that consists mostly of states is copied once, as `copy`. */
+function takeState(from: ByteReader, payload: Uint8Array, copy?: Uint8Array): Uint8Array {
   const length = from.u32();
   const start = from.take(length);
-  return pooledCopy(payload, start, start + length);
+  return copy === undefined ? pooledCopy(payload, start, start + length) : viewer.view(copy, start, start + length);
 }
 
 export const CLAIM = method({

@@ -111,6 +111,7 @@ export class ServedBatch implements DurableGroup {
     const { replica, timers } = this.deps;
     const { lifetimeMs } = this.request;
     this.granted = granted;
+    replica.rows.expect(this.request.items);
     // The engine's delay is served now, because the writes must not wait while their rows are claimed.
     const delayMs = replica.store.writeDelayMs;
     if (delayMs <= 0 || this.onlyReads) this.advance();

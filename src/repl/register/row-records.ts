@@ -131,6 +131,9 @@ function mayBe(entry: number, hashed: number): boolean {
   return ((entry ^ hashed) & ~PLACE_MASK) === 0;
 }
 
+/** What `touch` has read, which the compiler would otherwise not read at all. */
+const touched = new Int32Array(512);
+
 export class RowRecords {
   /** All records. The array is replaced when it grows. */
   numbers: Float64Array;
@@ -178,6 +181,21 @@ export class RowRecords {
   findBytes(bytes: Uint8Array, start: number, end: number): number {
     hashBytes(bytes, start, end);
     return this.findHashed();
+  }
+
+  /**
+   * Brings the records of these rows into the processor's cache. The cache misses of one loop overlap, whereas those of
+   * separate lookups follow one another.
+   */
+  touch(rows: readonly { readonly row: RowName }[]): void {
+    const { index, numbers, width } = this;
+    const count = Math.min(rows.length, touched.length);
+    for (let i = 0; i < count; i++) touched[i] = hashOfRow((rows[i] as { row: RowName }).row) & (index.length - 1);
+    for (let i = 0; i < count; i++) touched[i] = index[touched[i] as number] as number;
+    for (let i = 0; i < count; i++) {
+      const at = Math.max(0, placeOf(touched[i] as number)) * width;
+      touched[i] = Number(numbers[at] === numbers[at + width - 1]);
+    }
   }
 
   private findHashed(): number {

@@ -13,7 +13,7 @@
  * Requires: the node may vote on the row's slot.
  */
 
-import { Copier, copyInto, latin1 } from '../../util/bytes.ts';
+import { Copier, copyInto, latin1, writeLatin1 } from '../../util/bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { type Batch, Found, lookup, type Store } from '../../engine/store.ts';
 import { type BallotClock, takesDirect } from '../register/acceptor.ts';
@@ -38,8 +38,15 @@ import {
 } from '../register/replica-codec.ts';
 import type { OwnProposals } from './own-proposals.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
-import { compareVersions, equalVersions, readVersionInto, type VersionCell } from '../../keyspace/versions/version.ts';
+import {
+  compareVersions,
+  equalVersions,
+  readVersionInto,
+  type Version,
+  type VersionCell,
+} from '../../keyspace/versions/version.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { isIndexable } from '../../keyspace/rows/row-writer.ts';
 import { isPlainString, MODIFIED_AT, STATE_HEADER_BYTES } from '../../keyspace/state/row-state.ts';
 
@@ -145,19 +152,37 @@ export class PlainRequests {
    * the write; the row is then unchanged, but its promise has been raised.
    */
   accept(bytes: Uint8Array, start: number, end: number): boolean {
+    const { places } = this;
+    if (!findAccept(bytes, start, end, places) || !isShortString(bytes, places.state, end)) return false;
+    readVersionInto(this.ballot, bytes, places.ballot);
+    readVersionInto(this.next, bytes, places.next);
+    if (places.builtOn >= 0) readVersionInto(this.builtOn, bytes, places.builtOn);
+    return this.take(bytes, bytes, end);
+  }
+
+  /** Like `accept`, for the write of a batch that has claimed the row. */
+  acceptClaimed(row: RowName, { stamp, actor }: Version, value: Uint8Array): boolean {
+    const { places, name, ballot, next } = this;
+    if (row.length > MAX_NAME_BYTES || !isShortString(value, 0, value.length)) return false;
+    places.nameStart = places.state = 0;
+    places.nameEnd = writeLatin1(name, 0, row);
+    places.builtOn = -1;
+    ballot.stamp = next.stamp = stamp;
+    ballot.actor = next.actor = actor;
+    return this.take(name, value, value.length);
+  }
+
+  /** Decides the current ACCEPT. `places` locates its name in `bytes`, and its state in value[…end). */
+  private take(bytes: Uint8Array, value: Uint8Array, end: number): boolean {
     const { places, state, promises, remembered, head, ballot, next, modified } = this;
-    if (!findAccept(bytes, start, end, places) || !isPlainString(bytes, places.state, end)) return false;
     const { nameStart, nameEnd } = places;
     const valueStart = places.state + STATE_HEADER_BYTES;
-    if (end - valueStart > MAX_INLINE_BYTES) return false;
     let at = remembered.records.findBytes(bytes, nameStart, nameEnd);
     const before = remembered.recall(at) ? remembered.head : this.storedHead(bytes, nameStart, nameEnd);
     if (before === undefined || !this.isUnmarked(bytes, nameStart, before)) return false;
     if (state.indexes !== undefined && isIndexable(before.type)) return false;
     const slot = ((bytes[nameStart] as number) << 8) | (bytes[nameStart + 1] as number);
-    readVersionInto(ballot, bytes, places.ballot);
-    readVersionInto(next, bytes, places.next);
-    readVersionInto(modified, bytes, places.state + MODIFIED_AT);
+    readVersionInto(modified, value, places.state + MODIFIED_AT);
     if (
       compareVersions(ballot, before) <= 0 ||
       !Number.isSafeInteger(ballot.stamp) ||
@@ -166,7 +191,6 @@ export class PlainRequests {
     )
       return false;
     if (places.builtOn >= 0) {
-      readVersionInto(this.builtOn, bytes, places.builtOn);
       if (!takesDirect(ballot, this.builtOn, before, promises.reservedAt(at, slot, before))) return false;
     } else if (this.proposals.mayHoldBack(slot, ballot)) return false;
     if (promises.isAboveAt(at, slot, ballot) || !this.clock.observe(next.stamp)) return false;
@@ -179,7 +203,7 @@ export class PlainRequests {
     head.flags = before.type === rowType.DELETED ? headFlag.BORN : 0;
     if (!equalVersions(modified, ballot)) head.flags |= headFlag.MODIFIED;
     head.valueEnd = end - valueStart;
-    this.putHead(bytes, nameStart, nameEnd, valueStart, end);
+    this.putHead(bytes, value, valueStart, end);
     if (before.type === rowType.DELETED) state.order?.putKey(this.batch, bytes, nameStart, nameEnd, true);
     remembered.noteOtherWrites();
     try {
@@ -195,13 +219,23 @@ export class PlainRequests {
     return true;
   }
 
-  private putHead(bytes: Uint8Array, nameStart: number, nameEnd: number, valueStart: number, valueEnd: number): void {
+  private putHead(bytes: Uint8Array, value: Uint8Array, valueStart: number, valueEnd: number): void {
+    const { nameStart, nameEnd } = this.places;
     const { batch, head, copier } = this;
     batch.clear();
     const keyLength = nameEnd - nameStart;
     const offset = batch.reservePut(keyLength, headLength(head.flags, valueEnd - valueStart));
     const target = batch.bytes;
-    const at = writeHead(target, copier.copy(target, offset, bytes, nameStart, nameEnd), head);
-    copier.copy(target, at, bytes, valueStart, valueEnd);
+    const headAt = copier.copy(target, offset, bytes, nameStart, nameEnd);
+    const valueAt = headAt + headLength(head.flags, 0);
+    // A state of its own is copied whole, which needs no view. The head is at least as long as the state's header,
+    // and overwrites it.
+    if (value === bytes) copier.copy(target, valueAt, value, valueStart, valueEnd);
+    else target.set(value, valueAt - STATE_HEADER_BYTES);
+    writeHead(target, headAt, head);
   }
+}
+
+function isShortString(bytes: Uint8Array, start: number, end: number): boolean {
+  return isPlainString(bytes, start, end) && end - start - STATE_HEADER_BYTES <= MAX_INLINE_BYTES;
 }

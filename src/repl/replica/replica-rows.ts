@@ -191,6 +191,18 @@ export class ReplicaRows {
     return this.lookUpStore(row);
   }
 
+  /** Announces that these rows will be looked up or written, so that their cache misses overlap. It ends the last lookup. */
+  expect(rows: readonly { readonly row: RowName }[]): void {
+    const { store } = this;
+    this.lookedUp = '';
+    for (const { row } of rows) {
+      this.writeKey(row);
+      store.expect(this.key, this.keyLength);
+    }
+    store.touchExpected();
+    this.remembered.records.touch(rows);
+  }
+
   /** Like `lookUp`, but bypasses the cache, for callers that will read the state too. */
   lookUpWhole(row: RowName): Lookup {
     this.writeKey(row);

@@ -435,6 +435,11 @@ export class Replica {
    * read from disk, returns a promise instead, which says whether to try again. `group` is as in `answerNow`.
    */
   acceptClaimed(row: RowName, ballot: Version, value: Uint8Array, group: DurableGroup): boolean | Promise<boolean> {
+    if (this.store.refusal === undefined && this.plain.acceptClaimed(row, ballot, value)) {
+      this.counts.accepts++;
+      group.sequence = Math.max(group.sequence, this.plain.sequence);
+      return true;
+    }
     const failed = (error: unknown): false => {
       this.unableFor(error);
       return false;

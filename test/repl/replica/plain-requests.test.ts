@@ -121,6 +121,27 @@ for (const seed of [1, 2, 3, 4, 5]) {
   });
 }
 
+void test('the write of a claimed row leaves the same records as an ACCEPT', () => {
+  const random = new Prng(1);
+  const [one, other] = [new Side(), new Side()];
+  for (let step = 0; step < STEPS; step++) {
+    const request = randomRequest(random, step);
+    if (request.kind !== 'accept' || request.value === undefined) {
+      assert.equal(one.tell(request, false), other.tell(request, false));
+      continue;
+    }
+    const { row, ballot: own, value } = request;
+    const group = { sequence: 0 };
+    const { writeCount } = other.store;
+    other.tell({ kind: 'accept', row, ballot: own, value, next: own }, false);
+    const isWritten = other.store.writeCount > writeCount;
+    assert.equal(one.replica.acceptClaimed(row, own, value, group), isWritten, `step ${step}`);
+    assert.equal(group.sequence, isWritten ? one.store.lastSequence : 0);
+  }
+  assert.deepEqual(one.records(), other.records());
+  assert.equal(one.state.counts.total(0), other.state.counts.total(0));
+});
+
 void test('the first string of a row is plain', () => {
   const side = new Side();
   const value = encodeRowState({ type: rowType.STRING, expiresAtMs: 0, modified: ballot(1), value: Buffer.from('v') });
