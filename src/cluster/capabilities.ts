@@ -93,6 +93,10 @@ const FIRST_RELEASE = {
   'wide-timestamps': 'next',
   /** Answers COUNT_SUMS: repl/replica/client-lists.ts. */
   'count-sums': 'next',
+  /** Answers QUORUM_READ: repl/coordinator/read-message.ts. */
+  'replica-reads': 'next',
+  /** Answers CELLS: repl/transactions/cell-message.ts. */
+  'fetched-cells': 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;

@@ -14,12 +14,13 @@
 import { copyOf, latin1 } from '../../util/bytes.ts';
 import type { Random } from '../../env/env.ts';
 import { CellElements } from '../../keyspace/cells/element-cells.ts';
-import { ELEMENT, type Elements, eachStep } from '../../keyspace/cells/elements.ts';
+import { ELEMENT, type Elements, eachStep, keyAfter } from '../../keyspace/cells/elements.ts';
 import type { ElementSteps } from '../../keyspace/cells/element-steps.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { eachStepSliced, type Walkable } from './collection-steps.ts';
 import { scatterKey, SCATTER_RANGE } from './member-key.ts';
 import type { Sliced } from '../sliced.ts';
+import { FetchedCells } from '../../keyspace/cells/fetched-cells.ts';
 
 /** One element, copied. */
 export interface Picked {
@@ -76,7 +77,7 @@ class Draws {
 
 /** The elements of a set or a sorted set by its members, to be walked over. */
 export function walkable(elements: Elements): Walkable {
-  return { count: elements.count, walk: (range) => elements.walk(ELEMENT, range) };
+  return { elements, count: elements.count, walk: (range) => elements.walk(ELEMENT, range) };
 }
 
 /** The key of a random element; the caller must not change its bytes. Throws `Miss`. */
@@ -113,7 +114,7 @@ export function pickOne(from: Walkable, random: Random): Picked | undefined {
   const draws = new Draws(random);
   try {
     for (let i = 0; i < MAX_VOID_DRAWS && from.count > 0; i++) {
-      const picked = draw(from, draws);
+      const picked = drawAnywhere(from, random, draws);
       if (picked !== undefined) return picked;
     }
     const [picked] = sampleOf(1, random, (visit) => eachStep(from.walk({}), visit));
@@ -167,6 +168,12 @@ function* pickSliced(from: Walkable, random: Random): Sliced<Picked | undefined>
       yield thrown.load();
     }
   }
+}
+
+/** Like `draw`. If another node has the elements, it draws a key instead, since each void draw would cost a round trip. */
+function drawAnywhere(from: Walkable, random: Random, draws: Draws): Picked | undefined {
+  const key = from.elements?.base instanceof FetchedCells ? drawFromBag(from.elements, random) : undefined;
+  return key === undefined ? draw(from, draws) : elementAt(from.walk({ lower: key, upper: keyAfter(key) }), 0);
 }
 
 /** One draw. Returns undefined if it was void. Throws `Miss`. */

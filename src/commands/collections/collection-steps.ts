@@ -7,9 +7,12 @@ import type { ElementSteps, TagRange } from '../../keyspace/cells/element-steps.
 import { Miss } from '../../keyspace/rows/miss.ts';
 import type { Sliced } from '../sliced.ts';
 import { Pacer } from '../../util/budget.ts';
+import type { Elements } from '../../keyspace/cells/elements.ts';
 
 /** Elements of one tag that can be counted and walked over. */
 export interface Walkable {
+  /** The collection that is walked, if the keys of the walk are its own. */
+  readonly elements?: Elements;
   /** At least as many as a walk shows. */
   readonly count: number;
   /** Must be closed. */

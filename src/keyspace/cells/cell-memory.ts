@@ -15,6 +15,7 @@ import type { LoadedPieces } from './loaded-pieces.ts';
 import { RangeSizes } from './range-sizes.ts';
 import { readStamp } from '../rows/row-key.ts';
 import { type Timers, tickEnd } from '../../env/env.ts';
+import { CellTrail } from './cell-trail.ts';
 
 /** The maximum number of collections that have caches. */
 const MAX_NOTES = 4096;
@@ -87,6 +88,8 @@ export class CellMemory {
   maxBytes = DEFAULT_MAX_BYTES;
   /** By generation. Rows that moved into cells in the same commit share a generation. */
   private readonly notes = new Map<number, CellNote[]>();
+  /** By generation, for the collections that have open snapshots. */
+  private readonly trails = new Map<number, CellTrail[]>();
   private count = 0;
   private uses = 0;
   /** Bytes added since the total was last computed. */
@@ -125,8 +128,34 @@ export class CellMemory {
     return note;
   }
 
+  /** Records the collection's changes until `closeTrail`. `head` must not change. */
+  openTrail(head: Uint8Array, generation: number): CellTrail {
+    let trail = this.trailOf(head, head.length, generation);
+    if (trail === undefined) {
+      trail = new CellTrail(head);
+      this.trails.set(generation, [...(this.trails.get(generation) ?? []), trail]);
+    }
+    trail.readers++;
+    return trail;
+  }
+
+  closeTrail(trail: CellTrail, generation: number): void {
+    if (--trail.readers > 0) return;
+    const left = this.trails.get(generation)?.filter((each) => each !== trail) ?? [];
+    if (left.length === 0) this.trails.delete(generation);
+    else this.trails.set(generation, left);
+  }
+
+  private trailOf(head: Uint8Array, headLength: number, generation: number): CellTrail | undefined {
+    if (this.trails.size === 0) return undefined;
+    return this.trails.get(generation)?.find((trail) => isHead(trail.head, head, headLength));
+  }
+
   /** Updates the caches after a commit has written these changes. */
   committed(head: Uint8Array, headLength: number, generation: number, { staged, dropped }: Changes): void {
+    const trail = this.trailOf(head, headLength, generation);
+    if (dropped.length > 0) trail?.lose();
+    else trail?.add(staged);
     if (this.count === 0) return;
     const note = this.find(head, headLength, generation);
     if (note === undefined) return;
@@ -136,6 +165,7 @@ export class CellMemory {
 
   /** Drops the caches of a generation that has been deleted or replaced. */
   forget(head: Uint8Array, headLength: number, generation: number): void {
+    this.trailOf(head, headLength, generation)?.lose();
     const notes = this.notes.get(generation);
     if (notes === undefined) return;
     const left = notes.filter((note) => !isHead(note.head, head, headLength));

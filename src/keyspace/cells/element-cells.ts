@@ -14,10 +14,18 @@
 
 import { type Bytes, compareBytes, copyInto, copyOf, EMPTY, Viewer } from '../../util/bytes.ts';
 import { writeU32 } from '../../cluster/big-endian.ts';
-import { type Batch, type Cursor, Found, lookup, type Snapshot, type Store } from '../../engine/store.ts';
+import {
+  type Batch,
+  type Cursor,
+  type CursorOptions,
+  Found,
+  lookup,
+  type Snapshot,
+  type Store,
+} from '../../engine/store.ts';
 import type { CellMemory, CellNote } from './cell-memory.ts';
 import { ElementBag, MAX_BAGGED } from './element-bag.ts';
-import type { ElementRanks } from './element-ranks.ts';
+import type { Ranks } from './shifted-ranks.ts';
 import { ELEMENT_HEADER } from '../rows/head.ts';
 import { budget } from '../../util/budget.ts';
 import { CELL_ELEMENT, writeStamp } from '../rows/row-key.ts';
@@ -153,6 +161,9 @@ let scratch = new Uint8Array(512);
 const found = new Found();
 const viewer = new Viewer();
 
+/** The keys of a collection, for random draws. */
+export type KeyBag = Pick<ElementBag, 'count' | 'at'>;
+
 export class CellElements implements ElementBase {
   private readonly store: Store;
   private readonly head: Uint8Array;
@@ -164,7 +175,7 @@ export class CellElements implements ElementBase {
 
   /**
    * `saw` is called with the sequence number of each read. head[0, headLength) must not change while the elements are
-   * in use. Without a `memory`, nothing is cached. `at` is the snapshot that `find` and `steps` read.
+   * in use. Without a `memory`, nothing is cached. `at` is the snapshot to read.
    */
   constructor(
     store: Store,
@@ -207,11 +218,14 @@ export class CellElements implements ElementBase {
     // A scan may pass any record of the store, so its result depends on everything up to the last sequence number.
     this.saw(this.store.lastSequence);
     if (compareBytes(lower, upper) >= 0) return NO_STEPS;
-    const options = { lower, upper, reverse: range.reverse === true };
     return new CellSteps(
-      this.store.cursor(this.at === undefined ? options : { ...options, snapshot: this.at }),
+      this.cursor({ lower, upper, reverse: range.reverse === true }),
       headLength + CELL_PREFIX_BYTES,
     );
+  }
+
+  private cursor(options: CursorOptions): Cursor {
+    return this.store.cursor(this.at === undefined ? options : { ...options, snapshot: this.at });
   }
 
   /** The caller must release it. */
@@ -220,7 +234,7 @@ export class CellElements implements ElementBase {
   }
 
   /** Returns these elements for a reader that outlasts the view, as they are in the snapshot if there is one. */
-  detached(at?: Snapshot): ElementBase {
+  detached(at = this.at): ElementBase {
     const { store, head, headLength, generation } = this;
     this.sawAll();
     return new CellElements(
@@ -255,7 +269,7 @@ export class CellElements implements ElementBase {
    * Returns the ranks of the elements of a tag, or undefined if they are not cached. `total` is the number of those
    * elements in the store. Throws `Miss` while the ranks are being computed.
    */
-  ranks(tag: number, total: number): ElementRanks | undefined {
+  ranks(tag: number, total: number): Ranks | undefined {
     const { memory } = this;
     const ranks = this.note()?.ranks(tag);
     if (memory === undefined || ranks === undefined) return undefined;
@@ -265,7 +279,8 @@ export class CellElements implements ElementBase {
     ranks.build(walk, memory.rest);
     ranks.splitOne(walk);
     memory.grew(ranks.bytes - bytes);
-    return ranks.total === total ? ranks : undefined;
+    if (ranks.total !== total) return undefined;
+    return { rankOf: (key) => ranks.rankOf(key, walk), startAt: (place, reverse) => ranks.startAt(place, reverse) };
   }
 
   /**
@@ -273,7 +288,7 @@ export class CellElements implements ElementBase {
    * `total` is their number in the store. The bag is built only after so many draws that the scan adds little to their
    * cost.
    */
-  bag(total: number): ElementBag | undefined {
+  bag(total: number): KeyBag | undefined {
     const { memory } = this;
     const note = total > MAX_BAGGED ? undefined : this.note();
     if (memory === undefined || note === undefined) return undefined;
@@ -319,7 +334,7 @@ export class CellElements implements ElementBase {
     const { head, headLength, generation } = this;
     const [lower, upper] = cellRange(head, headLength, generation);
     this.saw(this.store.lastSequence);
-    const cursor = this.store.cursor({ lower, upper });
+    const cursor = this.cursor({ lower, upper });
     let missed = false;
     try {
       for (let made = 0; ; made++) {
@@ -342,7 +357,7 @@ export class CellElements implements ElementBase {
     const { head, headLength, generation } = this;
     const [lower, upper] = cellRange(head, headLength, generation);
     this.saw(this.store.lastSequence);
-    return new CellSteps(this.store.cursor({ lower, upper }), headLength + CELL_PREFIX_BYTES);
+    return new CellSteps(this.cursor({ lower, upper }), headLength + CELL_PREFIX_BYTES);
   }
 
   private writeCell(tag: number, key: Uint8Array): number {

@@ -5,9 +5,10 @@
 
 import { compareBytes } from '../../util/bytes.ts';
 import { CellElements } from './element-cells.ts';
-import { countSteps, type ElementRanks, type Start } from './element-ranks.ts';
+import { countSteps, type Start } from './element-ranks.ts';
 import type { Elements } from './elements.ts';
 import type { TagRange } from './element-steps.ts';
+import { type Ranks, shiftedRanks, shiftOf } from './shifted-ranks.ts';
 
 /** Up to this many elements, a scan is as fast as cached ranks. */
 const WALKED_ELEMENTS = 256;
@@ -18,8 +19,8 @@ export function countIn(elements: Elements, tag: number, range: TagRange, total:
   if (ranks === undefined) return countSteps(elements.walk(tag, range));
   const { lower, upper } = range;
   if (lower !== undefined && upper !== undefined && compareBytes(lower, upper) >= 0) return 0;
-  const before = lower === undefined ? 0 : countBefore(elements, ranks, tag, lower);
-  const end = upper === undefined ? total : countBefore(elements, ranks, tag, upper);
+  const before = lower === undefined ? 0 : ranks.rankOf(lower);
+  const end = upper === undefined ? total : ranks.rankOf(upper);
   return end - before;
 }
 
@@ -33,25 +34,14 @@ export function startAt(
   { place, total, reverse }: { place: number; total: number; reverse: boolean },
 ): Start {
   const skip = reverse ? total - 1 - place : place;
-  const ranks = skip > WALKED_ELEMENTS && elements.staged.length === 0 ? ranksOf(elements, tag, total) : undefined;
+  const ranks = skip > WALKED_ELEMENTS ? ranksOf(elements, tag, total) : undefined;
   return ranks === undefined ? { range: { reverse }, skip } : ranks.startAt(place, reverse);
 }
 
 /** Returns undefined if a scan is just as good. Throws `Miss` while the ranks are being computed. */
-function ranksOf(elements: Elements, tag: number, total: number): ElementRanks | undefined {
+function ranksOf(elements: Elements, tag: number, total: number): Ranks | undefined {
   const { base, staged } = elements;
   if (!(base instanceof CellElements) || total <= WALKED_ELEMENTS) return undefined;
-  let added = 0;
-  for (const each of staged) if (each.tag === tag) added += Number(each.value !== undefined) - Number(each.stored);
-  return base.ranks(tag, total - added);
-}
-
-function countBefore(elements: Elements, ranks: ElementRanks, tag: number, key: Uint8Array): number {
-  const { base, staged } = elements;
-  let count = ranks.rankOf(key, (range) => base.steps(tag, range));
-  for (const each of staged) {
-    if (each.tag !== tag || compareBytes(each.key, key) >= 0) continue;
-    count += Number(each.value !== undefined) - Number(each.stored);
-  }
-  return count;
+  const shifts = staged.filter((each) => each.tag === tag).map((each) => ({ key: each.key, by: shiftOf(each) }));
+  return shiftedRanks(shifts, total, (stored) => base.ranks(tag, stored));
 }

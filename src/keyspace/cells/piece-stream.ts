@@ -19,6 +19,8 @@ const ZEROS = new Uint8Array(64 * 1024);
 
 export interface PieceStreamOptions {
   readonly store: Store;
+  /** The stream releases it. */
+  readonly snapshot: Snapshot;
   /** The string's cells. Its `head` must not change. */
   readonly cells: CellOwner;
   readonly string: Pick<StringPieces, 'length' | 'count' | 'pieceBytes'>;
@@ -47,7 +49,7 @@ export class PieceStream {
     this.pieceBytes = pieceBytes;
     this.gapsLeft = Math.ceil(length / pieceBytes) - count;
     this.at = options.start;
-    this.snapshot = options.store.snapshot();
+    this.snapshot = options.snapshot;
     this.cursor = this.open();
   }
 

@@ -6,8 +6,17 @@ import type { Head } from './head.ts';
 import type { CountedRows } from './row-counts.ts';
 import type { RowScan, ScanOptions } from './row-scan.ts';
 import type { KeyPages, OrderedQuery } from '../order/key-range.ts';
+import type { CellElements } from '../cells/element-cells.ts';
+
+/** Elements of large collections, by the name of their row, that a view reads instead of the store's present ones. */
+export interface GivenCells {
+  get(row: string): CellElements | undefined;
+  /** Whether the handlers have read elements that are not fetched yet, which voids their run (fetched-cells.ts). */
+  readonly isIncomplete?: boolean;
+}
 
 export interface RowSource {
+  readonly cells?: GivenCells | undefined;
   /** Whether what the view stages is proposed to replicas, instead of being committed locally. */
   readonly isReplicated?: boolean;
   /** The row counts, if the source covers the whole database. May throw `Miss`. */

@@ -8,7 +8,7 @@
  * This file reads and stages the values of rows. database-view.ts finds the rows.
  */
 
-import { type Bytes, copyOf, EMPTY, Viewer } from '../../util/bytes.ts';
+import { type Bytes, copyOf, EMPTY, latin1, Viewer } from '../../util/bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { lookup } from '../../engine/store.ts';
 import type { CellsAhead } from '../cells/cells-ahead.ts';
@@ -29,6 +29,7 @@ import { EMPTY_ROW, type SiblingRow, soleSibling, withoutValues } from '../versi
 import { linkHeaderOf, siblingsOfHeader, RECORD } from '../linked/link-header.ts';
 import { EditedElements, RowEdits } from '../linked/row-edits.ts';
 import { DatabaseView } from './database-view.ts';
+import { FetchedCells } from '../cells/fetched-cells.ts';
 
 /** The error for a long value whose record is missing or does not match its head, because `kvorum repair` lost it. */
 const LOST_VALUE = 'the value of this key was lost with a damaged SSTable; set or delete the key';
@@ -79,13 +80,21 @@ export class View extends DatabaseView {
   stream(row: Row, start: number, end: number): PieceStream | undefined {
     if (!this.mayStream || !row.isInPieces) return undefined;
     const { base, staged } = this.elements(row);
-    if (!(base instanceof CellElements) || staged.length > 0) return undefined;
+    if (!(base instanceof CellElements) || base instanceof FetchedCells || staged.length > 0) return undefined;
     const { keyspace, store } = this;
     const head = row.head.slice(0, row.headLength);
     const { stamp, actor } = row.before;
     const isFlushed = (): boolean => keyspace.isFlushed(databaseOfHead(head), slotOfHead(head), stamp, actor);
     const cells = { head, headLength: head.length, generation: base.generation };
-    const stream = new PieceStream({ store, cells, string: this.pieces(row), start, end, isFlushed });
+    const stream = new PieceStream({
+      store,
+      snapshot: base.snapshot(),
+      cells,
+      string: this.pieces(row),
+      start,
+      end,
+      isFlushed,
+    });
     (this.streams ??= []).push(stream);
     return stream;
   }
@@ -173,7 +182,8 @@ export class View extends DatabaseView {
     const base =
       (flags & headFlag.CELLS) === 0
         ? new PackedElements(value, end)
-        : new CellElements(this.store, row.head, row.headLength, generation, this.saw, this.keyspace.cells);
+        : (this.source?.cells?.get(latin1(row.head, 0, row.headLength)) ??
+          new CellElements(this.store, row.head, row.headLength, generation, this.saw, this.keyspace.cells));
     // A state from a `RowSource` may be a delta, with changes of earlier commands that are not in the cells yet.
     const isDelta = this.source !== undefined && base instanceof CellElements;
     return new Elements(row, base, count, meta, isDelta ? resumeDelta(value, end) : undefined);

@@ -25,7 +25,7 @@ import { EMPTY_ROW, NO_CONTEXT, type SiblingRow, withoutValues, writeSibling } f
 import { type Version, ZERO_VERSION } from '../versions/version.ts';
 import { isNameOf } from '../rows/row-namer.ts';
 import { Miss } from '../rows/miss.ts';
-import type { RowSource } from '../rows/row-source.ts';
+import type { GivenCells, RowSource } from '../rows/row-source.ts';
 import type { View } from '../rows/view.ts';
 import type { Row, RowMark } from '../rows/row.ts';
 import { type RowPolicies, NO_ROW_POLICIES } from './row-policies.ts';
@@ -46,6 +46,7 @@ export class GivenRows implements RowSource {
   guess: ((row: RowName) => { readonly value: Uint8Array | undefined } | undefined) | undefined = undefined;
   /** Whether any guess was used since `clear`. */
   hasGuessed = false;
+  cells: GivenCells | undefined = undefined;
   private readonly policies: RowPolicies;
 
   constructor(policies = NO_ROW_POLICIES) {
@@ -62,6 +63,7 @@ export class GivenRows implements RowSource {
     this.places = undefined;
     this.missed = undefined;
     this.guess = undefined;
+    this.cells = undefined;
     this.hasGuessed = false;
   }
 

@@ -39,8 +39,10 @@ export class GivenView extends View {
   /** Also throws `CellsElsewhere`. */
   protected override openElements(row: Row): Elements {
     const { before } = row;
-    if ((before.flags & headFlag.CELLS) !== 0 && before.generation === NO_GENERATION)
-      throw new CellsElsewhere(latin1(row.head, 0, row.headLength));
+    if ((before.flags & headFlag.CELLS) !== 0 && before.generation === NO_GENERATION) {
+      const name = latin1(row.head, 0, row.headLength);
+      if (this.source?.cells?.get(name) === undefined) throw new CellsElsewhere(name);
+    }
     return super.openElements(row);
   }
 

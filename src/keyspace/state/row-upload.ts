@@ -5,7 +5,7 @@
  * for it.
  */
 
-import { type Bytes, EMPTY, latin1, pooledCopy } from '../../util/bytes.ts';
+import { type Bytes, EMPTY, pooledCopy } from '../../util/bytes.ts';
 import { CutValue } from '../cells/cut-value.ts';
 import { CellElements } from '../cells/element-cells.ts';
 import { packCollection, PackedElements } from '../cells/element-pack.ts';
@@ -14,6 +14,7 @@ import { ELEMENT, type Elements } from '../cells/elements.ts';
 import { equalVersions, type Version, ZERO_VERSION } from '../versions/version.ts';
 import type { RowLock } from './row-lock.ts';
 import { baseOf, type CellsBase, decodeRowState, encodeRowState, isDelta, type RowState } from './row-state.ts';
+import { elementName } from '../cells/cell-questions.ts';
 
 /** The generation in a state that refers to no cells of this node. Real generations are timestamps. */
 export const NO_GENERATION = 0;
@@ -89,19 +90,14 @@ interface StoredCells {
 }
 
 function unchangedOf({ staged, dropped }: Elements, scan: ElementScan): StoredCells {
-  const changed = new Set(staged.filter(({ stored }) => stored).map(({ tag, key }) => nameOf(tag, key)));
-  const ranges = dropped.map(({ tag, lower, upper }) => [nameOf(tag, lower), nameOf(tag, upper)] as const);
+  const changed = new Set(staged.filter(({ stored }) => stored).map(({ tag, key }) => elementName(tag, key)));
+  const ranges = dropped.map(({ tag, lower, upper }) => [elementName(tag, lower), elementName(tag, upper)] as const);
   const isChanged = (tag: number, key: Uint8Array): boolean => {
     if (changed.size === 0 && ranges.length === 0) return false;
-    const name = nameOf(tag, key);
+    const name = elementName(tag, key);
     return changed.has(name) || ranges.some(([lower, upper]) => name >= lower && name < upper);
   };
   return { scan, isChanged };
-}
-
-/** Names sort like the elements. */
-function nameOf(tag: number, key: Uint8Array): string {
-  return String.fromCharCode(tag) + latin1(key);
 }
 
 /** Returns the elements of the base that were not changed, and then the listed elements. */

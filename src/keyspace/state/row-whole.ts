@@ -11,12 +11,21 @@ import type { RowName } from '../rows/row-name.ts';
 import { readDelta } from './row-delta.ts';
 import { decodeRowState, encodeRowState, type RowState } from './row-state.ts';
 import { Row } from '../rows/row.ts';
+import type { Version } from '../versions/version.ts';
 
 /** Returns a delta without its changes. A hint stores this as a placeholder for the row. */
 export function markerOf(state: Uint8Array): Uint8Array {
   const decoded = decodeRowState(state);
   const { end } = readCollectionHead(decoded.value);
   return encodeRowState({ ...decoded, value: decoded.value.subarray(0, end) });
+}
+
+/** Returns a reference to the cells under `generation`, which hold `version` of a row: the result of the delta `bytes`. */
+export function referenceTo(bytes: Uint8Array, version: Version, generation: number): Uint8Array {
+  const state = decodeRowState(bytes);
+  const size = state.cells?.size ?? 0;
+  const value = state.value.subarray(0, readCollectionHead(state.value).end);
+  return encodeRowState({ ...state, cells: { base: version, generation, sizeBefore: size, size }, value });
 }
 
 /** The elements of a delta whose base this store holds. */

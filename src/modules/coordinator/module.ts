@@ -10,6 +10,11 @@ import { OUTCOME, ANNOUNCE, EDGES, Outcomes } from '../../repl/forwarding/outcom
 import { hook } from '../../util/hooks.ts';
 import { feedsModule } from '../feeds/module.ts';
 import { replicaModule, COORDINATOR } from '../replica/module.ts';
+import { Failed } from '../../cluster/rpc.ts';
+import { slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { EMPTY } from '../../util/bytes.ts';
+import type { ReadOutcome } from '../../repl/coordinator/row-tasks.ts';
+import { QUORUM_READ } from '../../repl/coordinator/read-message.ts';
 
 /** Takes over the writes that a replica has missed, as a hint or else for anti-entropy. */
 export const MISSED_WRITES = hook<{ readonly keepHint: KeepHint; giveUp(target: MemberId, slot: number): void }>(
@@ -20,7 +25,7 @@ export const MISSED_WRITES = hook<{ readonly keepHint: KeepHint; giveUp(target: 
 export const coordinatorModule = defineClusterModule({
   name: 'coordinator',
   needs: { replica: replicaModule, feeds: feedsModule },
-  methods: [OUTCOME, ANNOUNCE, EDGES, TAKES_DIRECT],
+  methods: [OUTCOME, ANNOUNCE, EDGES, TAKES_DIRECT, QUORUM_READ],
   create({ env, config, state, identity, hooks, peers, bus, keeper }, needs) {
     const { replica, copies } = needs.replica;
     const { hlc, actor } = identity;
@@ -35,6 +40,7 @@ export const coordinatorModule = defineClusterModule({
       hlc,
       actor,
       copies,
+      peers,
       edges: outcomes.edges,
       takesDirect: (member) =>
         config.get('cluster-direct-changes') && keeper.isHealthy(member) && keeper.supports(member, 'fast-path'),
@@ -48,6 +54,13 @@ export const coordinatorModule = defineClusterModule({
     bus.onHealth((_name, isHealthy) => {
       // The peer may have coordinated rows of this node in the meantime.
       if (isHealthy) coordinator.forgetBallots();
+    });
+    peers.serve(QUORUM_READ, async ({ row, isWhole }, { timeLeftMs }) => {
+      if (!replica.owns(slotOfRow(row))) return new Failed('this node is not a replica of the key');
+      const read = await new Promise<ReadOutcome>((resolve) =>
+        coordinator.read(row, isWhole ? 'whole' : 'none', coordinator.nowMs() + timeLeftMs, resolve),
+      );
+      return read.kind === 'done' ? { version: read.version, state: read.state ?? EMPTY } : new Failed(read.kind);
     });
     // Release f7e18b6 asks this before it sends fast-path writes.
     peers.serve(TAKES_DIRECT, () => null);

@@ -1,12 +1,13 @@
 /** Sends large values to other nodes in parts, and fetches them (docs/design/large-values.md). */
 
-import { sleep } from '../../env/env.ts';
+import { sleep, tickEnd } from '../../env/env.ts';
 import { defineClusterModule } from '../../kernel/module.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { STREAM, RemoteStreams } from '../../run/cluster/remote-streams.ts';
 import type { TransferDeps } from '../../run/cluster/value-transfers.ts';
 import { coordinatorModule } from '../coordinator/module.ts';
 import { replicaModule } from '../replica/module.ts';
+import { answerCells, CELLS } from '../../repl/transactions/cell-message.ts';
 
 /** How long a transaction waits before it looks again for a copy that is not ready. */
 const COPY_WAIT_MS = 5;
@@ -14,7 +15,7 @@ const COPY_WAIT_MS = 5;
 export const largeValuesModule = defineClusterModule({
   name: 'large-values',
   needs: { replica: replicaModule, coordinator: coordinatorModule },
-  methods: [STREAM],
+  methods: [STREAM, CELLS],
   create({ env, peers, keeper }, needs) {
     const { replica, copies } = needs.replica;
     const { coordinator } = needs.coordinator;
@@ -42,6 +43,7 @@ export const largeValuesModule = defineClusterModule({
       firstNumber: coordinator.newestStamp,
     });
     peers.serve(STREAM, (request) => streams.answer(request));
+    peers.serve(CELLS, (request) => answerCells(replica, request, () => tickEnd(env.timers)));
     return { transfers, streams, stop: () => streams.close() };
   },
 });

@@ -134,7 +134,7 @@ export class ChangeRunner {
 
   /**
    * Resends an ACCEPT to a replica that could not apply its delta, this time with the complete state from the local
-   * copy. A collection larger than `cluster-copy-threshold` is not sent: the replica copies it in parts
+   * copy. A collection larger than `RowCopies.resendLimit` is not sent: the replica copies it in parts
    * (replica/row-copies.ts).
    */
   sendWhole(attempt: number, to: MemberId, request: Request): void {
@@ -172,7 +172,7 @@ export class ChangeRunner {
       else {
         // If possible, replace the delta by a reference to this node's copy of the collection, that is, its head and
         // version without elements. A reference makes the replica copy the collection in parts, even if the collection
-        // is below that replica's own `cluster-copy-threshold`.
+        // is below that replica's own `RowCopies.resendLimit`.
         const held = replica.held(request.row);
         const isHere = held !== undefined && equalVersions(held.version, request.ballot);
         const again = isHere ? { ...request, value: held.value } : request;

@@ -18,6 +18,8 @@ import type { Held, RegisterLimits } from '../register/register-deps.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { ClaimTable } from '../replica/claim-table.ts';
 import type { Hooks } from '../../util/hooks.ts';
+import type { RowHistory } from '../replica/row-history.ts';
+import type { Peers } from '../../cluster/peers.ts';
 
 /** The part of `ClusterView` that the coordinator uses. */
 export interface CoordinatorView {
@@ -82,6 +84,7 @@ export interface CoordinatorReplica {
   /** Reads the row from disk if `baseFor` has just failed for lack of it, and otherwise returns undefined. */
   fetchBase(row: RowName): Promise<void> | undefined;
   readonly proposals: Pick<OwnProposals, 'promise' | 'conclude'>;
+  readonly history?: Pick<RowHistory, 'follow' | 'keep'> | undefined;
   readonly claims: Pick<ClaimTable, 'hiding'>;
   /** Whether the local replica refuses the ballot for all rows of the slot. The other replicas then probably do too. */
   refusesAll(slot: number, ballot: Version): boolean;
@@ -123,6 +126,7 @@ export interface CoordinatorOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'random' | 'log'>;
   readonly view: CoordinatorView;
   readonly bus: CoordinatorBus;
+  readonly peers?: Pick<Peers, 'call'>;
   readonly replica: CoordinatorReplica;
   readonly hlc: Hlc;
   /** Identifies this node in all versions that it issues. */

@@ -6,7 +6,7 @@
  * changeDirectly ─▶ fast-path ─────▶ the bus, then the local replica
  * change, submit ─▶ fast-path, if the write is small and its ballot is cached
  *                └▶ register-core ─▶ replica-asks ─▶ the local replica and the bus
- * read ─▶ row-reads ─▶ read-groups, or read-core ─▶ a no-op write if the replicas disagree
+ * read ─▶ row-reads ─▶ read-groups, or read-core ─▶ a no-op write if the replicas keep disagreeing
  * ```
  *
  * Invariants:
@@ -252,11 +252,14 @@ export class Coordinator {
     this.pulse = env.jobs.every({ name: 'stall-watch', intervalMs: PULSE_MS }, () => this.noteStall());
     this.reads = new RowReads({
       ...options,
+      history: replica.history,
       asks: this.asks,
       counts: this.counts,
       nowMs: () => this.nowMs(),
       repair: (to, request) => {
-        if (isDelta(request.value)) this.missed.repair(to, request);
+        const { row, ballot, value } = request;
+        // The replica is probably about to receive the delta, and a hint would bring it the whole collection.
+        if (isDelta(value)) this.missed.refused({ target: to, row, ballot, sinceMs: this.nowMs() });
         else this.deliver(to, request, priority.REPAIR, ignored);
       },
       // A no-op write that a read needs must bypass `submit`. `submit` delays a row's writes while a hint for the row
@@ -269,6 +272,10 @@ export class Coordinator {
 
   get leases(): RowLeases | undefined {
     return this.leasesHook.provider;
+  }
+
+  get history(): CoordinatorReplica['history'] {
+    return this.replica.history;
   }
 
   /** Returns the node's monotonic time, to which all deadlines here refer. */

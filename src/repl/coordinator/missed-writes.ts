@@ -128,7 +128,7 @@ export class MissedWrites {
     return this.refusals.length + this.asking;
   }
 
-  /** Records that the target refused a fast-path write that another replica accepted. */
+  /** Records that the target refused a fast-path write that another replica accepted, or that a read found it behind. */
   refused(refusal: Refused): void {
     if (this.pending < MAX_WAITING) this.refusals.push(refusal);
     else this.options.giveUp(refusal.target, slotOfRow(refusal.row));

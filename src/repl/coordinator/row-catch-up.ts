@@ -1,6 +1,6 @@
 /**
  * Delivers the hint for a large collection. Such a hint does not hold the elements (missed-writes.ts), so the currently
- * chosen version is read and sent. For a collection above `cluster-copy-threshold` only the version is sent, which
+ * chosen version is read and sent. For a collection above `RowCopies.resendLimit` only the version is sent, which
  * makes the replica copy the collection in parts (replica/row-copies.ts). While a complete collection is being
  * delivered, writes to the row wait. Otherwise each delta would again find the replica one version behind.
  *
@@ -32,7 +32,7 @@ export interface CatchUpDeps {
   nowMs(): number;
   /** Whether the row has writes in progress. */
   isAtWork(row: RowName): boolean;
-  /** Whether the state is a collection above `cluster-copy-threshold`, which replicas copy in parts. */
+  /** Whether the state is a collection above `RowCopies.resendLimit`, which replicas copy in parts. */
   isCopied(state: Uint8Array | undefined): boolean;
   read(row: RowName, elements: ElementsSent, done: ReadDone): void;
   deliver(to: MemberId, request: AcceptRequest<Uint8Array>, answered: Answered): void;

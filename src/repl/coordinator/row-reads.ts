@@ -2,21 +2,37 @@
  * Runs quorum reads: the I/O shell of register/read-core.ts. Most reads finish in their first round, which
  * read-groups.ts batches for a whole tick.
  *
- * If no majority agrees on a version, the row's coordinator repeats the read as a no-op write.
+ * If no majority agrees on a version, a node that is not a replica passes the read to one (read-message.ts). As the last
+ * resort, the row's coordinator repeats the read as a no-op write.
  */
 
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Env } from '../../env/env.ts';
-import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest, ReplicaAnswer, ReplicaRequest } from '../register/replica-message.ts';
 import { ReadCore, type ReadEffect } from '../register/read-core.ts';
 import type { ReplicaAsks } from './replica-asks.ts';
 import { ReplicaRanking } from './replica-ranking.ts';
 import { type Asked, type Read, ReadGroups, type ReadGroupsOptions } from './read-groups.ts';
 import { type ElementsSent, type ReadDone, readOutcome, type RowTask, NoOpWrite } from './row-tasks.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { isDelta } from '../../keyspace/state/row-state.ts';
+import { tallyOf } from '../register/quorum.ts';
+import type { Held } from '../register/register-deps.ts';
+import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
+import type { CoordinatorReplica } from './coordinator-deps.ts';
+import { QUORUM_READ } from './read-message.ts';
 
 type Reader = Pick<Read, 'elements' | 'done'>;
+
+/** A read in `ReadCore`. */
+interface CoreRead extends Reader {
+  /** The id of its current round. */
+  attempt: number;
+  /** Stops the reports of this node's versions. Undefined if this node is not a replica. */
+  unfollow: (() => void) | undefined;
+}
 
 /**
  * Asks the row's coordinator for a no-op write. Returns false, without sending anything, if this node is the
@@ -26,6 +42,8 @@ export type LookElsewhere = (row: RowName, elements: ElementsSent, deadlineMs: n
 
 export interface RowReadsOptions extends Pick<ReadGroupsOptions, 'view' | 'bus' | 'replica'> {
   readonly lookElsewhere: LookElsewhere;
+  readonly history: CoordinatorReplica['history'];
+  readonly peers?: Pick<Peers, 'call'>;
   readonly env: Pick<Env, 'clock' | 'random'>;
   readonly asks: Pick<ReplicaAsks, 'ask' | 'answerOf'>;
   /** Counters for INFO. */
@@ -45,7 +63,7 @@ export class RowReads {
   private readonly groups: ReadGroups;
   private readonly core: ReadCore<Uint8Array>;
   /** The pending reads by id, and the ids that are free for reuse. */
-  private readonly readers: (Reader | undefined)[] = [];
+  private readonly readers: (CoreRead | undefined)[] = [];
   private readonly freeReaders: number[] = [];
 
   constructor(options: RowReadsOptions) {
@@ -66,6 +84,7 @@ export class RowReads {
         replicas: (slot) => view.replicas(slot),
         rank: (members) => this.ranking.rank(members),
         hedgeAfterMs: (members) => this.ranking.hedgeAfterMs(members),
+        isReference: isDelta,
       },
     });
   }
@@ -93,20 +112,34 @@ export class RowReads {
    * already sent. The read then keeps that request and its start time.
    */
   private startInCore(read: Read, asked?: Asked): void {
-    const { row, deadlineMs } = read;
+    const { row, elements, deadlineMs, done } = read;
+    const reader: CoreRead = { elements, done, attempt: 0, unfollow: undefined };
+    reader.unfollow = this.options.history?.follow(row, (held) => this.accepted(reader, held));
+    const own = reader.unfollow && this.options.view.self;
     let id = this.freeReaders.pop();
-    if (id === undefined) id = this.readers.push(read) - 1;
-    else this.readers[id] = read;
+    if (id === undefined) id = this.readers.push(reader) - 1;
+    else this.readers[id] = reader;
     const nowMs = this.options.nowMs();
     // A request that the read has already sent can be reused only if the topology epoch has not changed since, because
     // `ReadCore` counts a quorum of the current epoch's replicas.
     const begun = asked?.epoch === this.options.view.topology?.epoch ? asked : undefined;
-    const start = { kind: 'start', id, row, deadlineMs, byReference: read.elements === 'none' } as const;
+    const start = { kind: 'start', id, row, deadlineMs, byReference: elements === 'none', own } as const;
     this.carryOut(this.core.step(start, begun?.sentMs ?? nowMs), nowMs, begun);
+  }
+
+  private accepted({ elements, attempt }: CoreRead, held: Held<Uint8Array>): void {
+    if (elements === 'whole' && isDelta(held.value)) return;
+    const nowMs = this.options.nowMs();
+    this.carryOut(this.core.step({ kind: 'accepted', attempt, held }, nowMs), nowMs);
   }
 
   private carryOut(effects: ReadEffect<Uint8Array>[], nowMs: number, asked?: Asked): void {
     const { counts, view } = this.options;
+    // This comes first, because an answer may arrive at once, end its read, and free the id for another.
+    for (const effect of effects) {
+      const reader = effect.kind === 'ask' ? this.readers[effect.id] : undefined;
+      if (effect.kind === 'ask' && reader !== undefined) reader.attempt = effect.attempt;
+    }
     for (let i = 0; i < effects.length; i++) {
       const effect = effects[i] as ReadEffect<Uint8Array>;
       switch (effect.kind) {
@@ -125,8 +158,7 @@ export class RowReads {
           this.readerOf(effect.id).done({ kind: effect.reason });
           break;
         case 'settle':
-          counts.settles++;
-          this.settle(effect.row, this.readerOf(effect.id), effect.deadlineMs);
+          this.disagreed(effect.row, this.readerOf(effect.id), effect.deadlineMs);
           break;
         case 'repair':
           counts.repairs++;
@@ -160,6 +192,27 @@ export class RowReads {
     this.carryOut(this.core.step({ kind: 'answer', attempt, from, answer }, nowMs), nowMs);
   }
 
+  private disagreed(row: RowName, reader: CoreRead, deadlineMs: number): void {
+    const { view, peers, counts } = this.options;
+    const { elements, done } = reader;
+    const settle = (): void => {
+      counts.settles++;
+      this.settle(row, reader, deadlineMs);
+    };
+    const { members } = tallyOf(view.replicas(slotOfRow(row)));
+    const replica = members.includes(view.self) ? undefined : members.find((member) => view.isHealthy(member));
+    if (replica === undefined || peers === undefined) {
+      settle();
+      return;
+    }
+    // Half of the time is left for the no-op write, in case the replica does not answer.
+    const timeoutMs = Math.min(PHASE_TIMEOUT_MS, (deadlineMs - this.options.nowMs()) / 2);
+    peers.call(replica, QUORUM_READ, { row, isWhole: elements === 'whole' }, { timeoutMs }, (answer) => {
+      if (answer === undefined) settle();
+      else done(readOutcome(answer.version, answer.state.length === 0 ? undefined : answer.state, elements));
+    });
+  }
+
   /**
    * Completes a read whose replicas disagree, by making a no-op write. The row's coordinator makes that write, because
    * any other proposer would outbid the coordinator's writes in progress and make their outcome unknown. If the no-op
@@ -179,8 +232,9 @@ export class RowReads {
     if (!isElsewhere) this.options.change(row, new NoOpWrite(done, again, passOn), deadlineMs);
   }
 
-  private readerOf(id: number): Reader {
-    const reader = this.readers[id] as Reader;
+  private readerOf(id: number): CoreRead {
+    const reader = this.readers[id] as CoreRead;
+    reader.unfollow?.();
     this.readers[id] = undefined;
     this.freeReaders.push(id);
     return reader;

@@ -7,7 +7,8 @@
  *    any copy skip this step, and show this node's pending writes instead.
  * 3. If the version is older than what the session has seen, ask a majority, and finally all replicas: the session's
  *    own write may have reached only one.
- * 4. The state of a large collection is only a reference to its elements. Use this node's copy if it has that version.
+ * 4. The state of a large collection is only a reference to its elements. Use this node's snapshot of that version
+ *    (replica/row-history.ts).
  *
  * The replication protocols treat such a reference like any other value. Only this file (for reads) and
  * change-runner.ts (for writes) replace it by the local copy of the collection.
@@ -24,6 +25,8 @@ import { type Level, levelOfCounts, QUORUM } from '../coordinator/level.ts';
 import type { LevelRunner } from '../eventual/level-runner.ts';
 import type { ElementsNeeded, ElementsSent, ReadDone, ReadOutcome } from '../coordinator/row-tasks.ts';
 import type { Reach, SessionToken } from '../eventual/session-token.ts';
+import type { SnapshotCells } from '../../keyspace/cells/snapshot-cells.ts';
+import type { KeptVersions } from '../replica/row-history.ts';
 
 export interface ReadOptions<E extends ElementsNeeded = ElementsNeeded> {
   readonly level: Level;
@@ -52,18 +55,30 @@ export interface Elsewhere {
   readonly isLarge: boolean;
 }
 
-export type RowRead<E extends ElementsNeeded = ElementsNeeded> = ReadOutcome | (E extends 'here' ? Elsewhere : never);
+/** A read of a large collection, with its elements. `cells.snapshot` keeps them readable after the read's callback. */
+export type FoundHere = Extract<ReadOutcome, { kind: 'done' }> & { readonly cells?: SnapshotCells | undefined };
+
+export type RowRead<E extends ElementsNeeded = ElementsNeeded> =
+  | FoundHere
+  | Exclude<ReadOutcome, { kind: 'done' }>
+  | (E extends 'here' ? Elsewhere : never);
 
 export interface RowReaderOptions {
   readonly view: Pick<CoordinatorView, 'replicas'>;
-  readonly coordinator: Pick<Coordinator, 'read' | 'held' | 'isCopied'>;
+  readonly coordinator: Pick<Coordinator, 'read' | 'held' | 'isCopied' | 'history' | 'nowMs'>;
   readonly levelRunner: Pick<LevelRunner, 'read'>;
   readonly transactions: Pick<Transactions, 'readLocked'>;
   readonly pending?: PendingReads | undefined;
 }
 
+/** For how long, and for how many rows, this node remembers that it has lacked their elements. */
+const LACKED_MS = 1_000;
+const MAX_LACKED = 10_000;
+
 export class RowReader {
   private readonly options: RowReaderOptions;
+  /** When a read of each row last ended with `elsewhere`. */
+  private readonly lacked = new Map<RowName, number>();
 
   constructor(options: RowReaderOptions) {
     this.options = options;
@@ -71,10 +86,24 @@ export class RowReader {
 
   /**
    * Reads a row and calls `done` once, possibly synchronously. With `elements: 'here'`, the caller reads the elements
-   * of a large collection from this node's own copy. That copy is guaranteed to match the returned state only during
-   * the callback; later, the caller must check with `isHere`.
+   * of a large collection from the result's `cells`. To read them from the store instead, it must check with `isHere`.
    */
   read(row: RowName, options: ReadOptions, done: (read: RowRead) => void): void {
+    if (options.elements !== 'here') {
+      this.readState(row, options, done);
+      return;
+    }
+    const kept = this.options.coordinator.history?.keep(row);
+    this.readState(row, options, (outcome) => {
+      try {
+        done(outcome.kind === 'done' ? this.withOwnCopy(row, outcome, kept) : outcome);
+      } finally {
+        kept?.close();
+      }
+    });
+  }
+
+  private readState(row: RowName, options: ReadOptions, done: ReadDone): void {
     const { coordinator, levelRunner, transactions, pending } = this.options;
     const { level, elements, deadlineMs, session } = options;
     const sent = elements === 'whole' ? 'whole' : 'none';
@@ -83,12 +112,12 @@ export class RowReader {
       else if (isLockedState(outcome.state) && level.takesAnyCopy !== true) {
         const again = (): Promise<ReadOutcome> =>
           new Promise((resolve) => coordinator.read(row, sent, deadlineMs, resolve));
-        void transactions.readLocked(row, outcome.version, outcome.state, deadlineMs, again).then(found);
+        void transactions.readLocked(row, outcome.state, deadlineMs, again).then(found);
       } else if (session?.isCovered(row, modifiedOf(outcome.state), reachOf(level)) === false) {
         const more = this.levelAbove(level, row);
         if (more === undefined) done({ kind: 'no-quorum' });
-        else this.read(row, { level: more, elements, deadlineMs, session }, done);
-      } else done(elements === 'here' ? this.withOwnCopy(row, outcome) : outcome);
+        else this.readState(row, { level: more, elements, deadlineMs, session }, done);
+      } else done(outcome);
     };
     if (level === QUORUM) coordinator.read(row, sent, deadlineMs, found);
     else if (
@@ -113,6 +142,19 @@ export class RowReader {
     return !isDelta(state) || this.ownCopy(row, baseOf(state)) !== undefined;
   }
 
+  /** Whether a read of the row has recently ended with `elsewhere`. */
+  wasElsewhere(row: RowName): boolean {
+    const atMs = this.lacked.size === 0 ? undefined : this.lacked.get(row);
+    return atMs !== undefined && this.options.coordinator.nowMs() - atMs < LACKED_MS;
+  }
+
+  private elsewhere(row: RowName, state: Uint8Array): Elsewhere {
+    const { coordinator } = this.options;
+    if (this.lacked.size >= MAX_LACKED) this.lacked.clear();
+    this.lacked.set(row, coordinator.nowMs());
+    return { kind: 'elsewhere', isLarge: coordinator.isCopied(state) };
+  }
+
   private levelAbove(level: Level, row: RowName): Level | undefined {
     if (level.name === 'session') return QUORUM;
     return level === QUORUM
@@ -120,14 +162,21 @@ export class RowReader {
       : undefined;
   }
 
-  private withOwnCopy(row: RowName, outcome: Extract<ReadOutcome, { kind: 'done' }>): RowRead {
+  private withOwnCopy(row: RowName, outcome: FoundHere, kept: KeptVersions | undefined): RowRead {
     if (!isDelta(outcome.state)) return outcome;
     const { version, state } = outcome;
-    const own = this.ownCopy(row, version);
-    if (own === undefined) return { kind: 'elsewhere', isLarge: this.options.coordinator.isCopied(state) };
+    const found = kept?.at(version);
+    const cells = found?.cells.isGone === false ? found.cells : undefined;
+    const own = cells === undefined ? this.ownCopy(row, version) : found?.value;
+    if (own === undefined) return this.elsewhere(row, state);
     // This node's copy may still carry a transaction's lock that the read has already resolved and removed from its
     // result. In that case, return the copy without the lock too.
-    return { kind: 'done', version, state: isLockedState(own) && !isLockedState(state) ? unlockedState(own) : own };
+    return {
+      kind: 'done',
+      version,
+      state: isLockedState(own) && !isLockedState(state) ? unlockedState(own) : own,
+      cells,
+    };
   }
 
   private ownCopy(row: RowName, version: Version): Uint8Array | undefined {

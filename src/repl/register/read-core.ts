@@ -1,9 +1,14 @@
 /**
  * The state machine of quorum reads (docs/design/register.md).
  *
- * If a majority of the replicas reports the same highest version, that version is chosen and the read returns its
- * state. Otherwise a no-op write decides the row's value (effect `settle`). Returning the highest version without a
- * majority would not be linearizable: that version may never be chosen, and the next read may not see it.
+ * A version that a majority of the replicas has had during the read is chosen, and no later one was chosen before the
+ * read began. The read returns such a version, but none below the highest among its first quorum of answers, so that it
+ * completes a write which has stopped at a minority. Returning a version without a majority would not be linearizable:
+ * it may never be chosen, and the next read may not see it.
+ *
+ * Replicas that disagree usually have a write in flight. If the reading node is a replica, it reports every version that
+ * it accepts during the read. It therefore comes to agree with a replica that is ahead, however fast the writes follow
+ * one another. A replica that is behind is asked again. Only if that does not help does the read end with `settle`.
  *
  * The first round asks only as many replicas as a quorum needs: it asks the best-ranked one for the row's state, and
  * the others for a digest (only the version). The remaining replicas are asked as soon as one replica fails, two
@@ -15,15 +20,21 @@
  * the state that was read for that version.
  */
 
-import { AssertionError, must } from '../../util/assert.ts';
+import { must } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { InFlight } from './in-flight.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest, ReplicaAnswer, ReadRequest } from './replica-message.ts';
-import { bitCount, tallyOf, type Tally } from './quorum.ts';
+import { tallyOf, type Tally } from './quorum.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import type { Held } from './register-deps.ts';
-import { compareVersions, equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
+import {
+  compareVersions,
+  equalVersions,
+  maxVersion,
+  ZERO_VERSION,
+  type Version,
+} from '../../keyspace/versions/version.ts';
 
 /** The maximum number of concurrent reads at this coordinator. Further reads fail before anything is sent. */
 export const MAX_READS = 100_000;
@@ -37,12 +48,23 @@ const READ_PHASE_TIMEOUT_MS = 1_000;
 /** How often timeouts are checked while reads are in progress. One periodic check is cheaper than a timer per read. */
 const READ_TICK_MS = 2;
 
-export interface ReadDeps {
+/** How often a read asks replicas that are behind again without a pause. */
+const MAX_ASKED_AGAIN = 4;
+
+/** How many hedging delays a read at a replica waits for a write in flight. */
+const MAX_WAITS = 3;
+
+/** The most versions that a read remembers. It forgets the oldest first. */
+export const MAX_READ_VERSIONS = 256;
+
+export interface ReadDeps<V> {
   replicas(slot: number): Replicas;
   /** Orders a slot's replicas by preference: this node first, then the healthy ones, fastest first. */
   rank(members: readonly MemberId[]): readonly MemberId[];
   /** How long to wait for these replicas before asking others too: about the 99th percentile of their latency. */
   hedgeAfterMs(members: readonly MemberId[]): number;
+  /** Whether the state only refers to stored elements. A read then prefers a version that this node has had. */
+  isReference?(value: V | undefined): boolean;
 }
 
 export type ReadEvent<V> =
@@ -53,12 +75,22 @@ export type ReadEvent<V> =
       readonly deadlineMs: number;
       /** If the row is a large collection, the read returns only its head and version, without the elements. */
       readonly byReference?: boolean;
+      /** This node, if it is a replica and will send the event `accepted`. */
+      readonly own?: MemberId | undefined;
     }
+  /** This node has durably accepted another version of the row since it answered. */
+  | { readonly kind: 'accepted'; readonly attempt: number; readonly held: Held<V> }
   | { readonly kind: 'answer'; readonly attempt: number; readonly from: MemberId; readonly answer: ReplicaAnswer<V> }
   | { readonly kind: 'wake' };
 
 export type ReadEffect<V> =
-  | { readonly kind: 'ask'; readonly attempt: number; readonly to: MemberId; readonly request: ReadRequest }
+  | {
+      readonly kind: 'ask';
+      readonly id: number;
+      readonly attempt: number;
+      readonly to: MemberId;
+      readonly request: ReadRequest;
+    }
   /** The read has succeeded: `value` is the row's state at `version`. */
   | {
       readonly kind: 'done';
@@ -68,8 +100,8 @@ export type ReadEffect<V> =
       readonly value: V | undefined;
     }
   /**
-   * The replicas disagree. The caller must make a no-op write of the row, and answer the read with the state that this
-   * write finds.
+   * The replicas disagree. The caller must pass the read to a replica, or else make a no-op write of the row and answer
+   * the read with the state that this write finds.
    */
   | { readonly kind: 'settle'; readonly id: number; readonly row: RowName; readonly deadlineMs: number }
   /** No quorum answered before the deadline, or too many reads are in progress. */
@@ -78,15 +110,25 @@ export type ReadEffect<V> =
   | { readonly kind: 'repair'; readonly to: MemberId; readonly request: AcceptRequest<V> }
   | { readonly kind: 'learn'; readonly from: MemberId; readonly epoch: number };
 
+/** A version that replicas have reported to a read. */
+interface Reported<V> {
+  readonly version: Version;
+  /** A bit mask of those replicas. */
+  mask: number;
+  /** A report that includes the state, if there was one. */
+  held: Held<V> | undefined;
+}
+
 /** The state of one read. */
 export class ReadWork<V> {
   readonly id: number;
   readonly row: RowName;
   readonly deadlineMs: number;
   readonly byReference: boolean;
+  readonly own: MemberId | undefined;
   /**
    * `quorum`: just enough replicas were asked. `all`: all replicas were asked. `others`: a quorum has answered but
-   * disagrees, and the read waits briefly for the rest. `backoff`: the read waits before a retry.
+   * disagrees, and the read waits briefly for more. `backoff`: the read waits before a retry.
    */
   phase: 'quorum' | 'all' | 'others' | 'backoff' = 'quorum';
   /** The id of the read's current round of requests to the replicas. Answers to earlier rounds are ignored. */
@@ -100,16 +142,26 @@ export class ReadWork<V> {
   /** A bit mask of the replicas that were asked for the version only. `tally` assigns the bits. */
   digests = 0;
   /**
-   * `seen` holds the replicas' answers since the read was last started or retried, in the order of `tally.members`.
+   * `seen` holds each replica's latest report since the read was started or retried, in the order of `tally.members`.
    * `seenMask` is a bit mask of the replicas that have answered.
    */
   readonly seen: (Held<V> | undefined)[] = [undefined, undefined, undefined];
   seenMask = 0;
   /** A bit mask of the replicas that could not answer in this round. */
   failed = 0;
+  /** A bit mask of the replicas whose answer is outstanding. */
+  awaited = 0;
+  reported: Reported<V>[] = [];
+  /** The highest version among the first quorum of answers. */
+  least = ZERO_VERSION;
+  askedAgain = 0;
+  waits = 0;
 
-  constructor(options: { id: number; row: RowName; deadlineMs: number; byReference: boolean; tally: Tally }) {
-    const { id, row, deadlineMs, byReference, tally } = options;
+  constructor(
+    { id, row, deadlineMs, byReference = false, own }: Extract<ReadEvent<V>, { kind: 'start' }>,
+    tally: Tally,
+  ) {
+    this.own = own;
     this.id = id;
     this.row = row;
     this.deadlineMs = deadlineMs;
@@ -119,7 +171,7 @@ export class ReadWork<V> {
 }
 
 export class ReadCore<V> {
-  private readonly deps: ReadDeps;
+  private readonly deps: ReadDeps<V>;
   private readonly maxReads: number;
   /** All reads in progress, by the id of their current round. */
   private readonly attempts = new InFlight<number, ReadWork<V>>();
@@ -134,7 +186,7 @@ export class ReadCore<V> {
    */
   private readonly firstRounds = new WeakMap<readonly MemberId[], FirstRound>();
 
-  constructor(options: { deps: ReadDeps; maxReads?: number; tickMs?: number }) {
+  constructor(options: { deps: ReadDeps<V>; maxReads?: number; tickMs?: number }) {
     this.deps = options.deps;
     this.maxReads = options.maxReads ?? MAX_READS;
     this.tickMs = options.tickMs ?? READ_TICK_MS;
@@ -164,6 +216,11 @@ export class ReadCore<V> {
         if (work !== undefined) this.take(work, event.from, event.answer, nowMs);
         break;
       }
+      case 'accepted': {
+        const work = this.attempts.get(event.attempt);
+        if (work?.own !== undefined) this.takeOwn(work, work.tally.placeOf(work.own), event.held, nowMs);
+        break;
+      }
       case 'wake':
         this.wake(nowMs);
         break;
@@ -184,51 +241,61 @@ export class ReadCore<V> {
 
   // --- decisions that the mutants of test/sim/cluster/mutants.ts override --------------------------------------------
 
-  /**
-   * Returns the highest reported version if a quorum has reported it, which proves that it is chosen. Otherwise returns
-   * undefined.
-   */
-  protected chosen(work: ReadWork<V>): Version | undefined {
-    let highest = ZERO_VERSION;
-    let mask = 0;
-    const { seen } = work;
-    for (let place = 0; place < seen.length; place++) {
-      const held = seen[place];
-      if (held === undefined) continue;
-      const order = compareVersions(held.version, highest);
-      if (order > 0) {
-        highest = held.version;
-        mask = 0;
-      }
-      if (order >= 0) mask |= 1 << place;
+  /** Returns a version that the read may return, if there is one. With `wanted`, those replicas must have had it. */
+  protected chosen({ reported, tally, least }: ReadWork<V>, wanted = 0): Version | undefined {
+    for (let i = reported.length - 1; i >= 0; i--) {
+      const { version, mask } = reported[i] as Reported<V>;
+      if (tally.isQuorum(mask) && (mask & wanted) === wanted && compareVersions(version, least) >= 0) return version;
     }
-    return work.tally.isQuorum(mask) ? highest : undefined;
+    return undefined;
   }
 
   // --- events ------------------------------------------------------------------------------------------------------
 
   private start(event: Extract<ReadEvent<V>, { kind: 'start' }>, nowMs: number): void {
-    const { id, row, deadlineMs, byReference = false } = event;
+    const { id, row } = event;
     if (this.attempts.size >= this.maxReads) {
       this.emit({ kind: 'fail', id, reason: 'overloaded' });
       return;
     }
     if (this.nextTickMs === Number.POSITIVE_INFINITY) this.nextTickMs = nowMs + this.tickMs;
     const tally = tallyOf(this.deps.replicas(slotOfRow(row)));
-    this.begin(new ReadWork({ id, row, deadlineMs, byReference, tally }), nowMs);
+    this.begin(new ReadWork<V>(event, tally), nowMs);
   }
 
   private take(work: ReadWork<V>, from: MemberId, answer: ReplicaAnswer<V>, nowMs: number): void {
     const place = work.tally.placeOf(from);
     if (place < 0) return;
     const bit = 1 << place;
-    if (((work.failed | work.seenMask) & bit) !== 0) return;
-    if (answer.kind === 'held') {
-      work.seen[place] = answer;
-      work.seenMask |= bit;
-    } else work.failed |= bit;
+    if ((work.awaited & bit) === 0) return;
+    work.awaited &= ~bit;
+    if (answer.kind === 'held') this.record(work, place, answer, (work.digests & bit) === 0);
+    else work.failed |= bit;
     if (answer.kind === 'stale') this.emit({ kind: 'learn', from, epoch: answer.epoch });
     this.judge(work, nowMs);
+  }
+
+  private takeOwn(work: ReadWork<V>, place: number, held: Held<V>, nowMs: number): void {
+    // Only an answer has waited for the claims and journal entries that may hide a newer version.
+    const answered = work.seen[place];
+    if (answered === undefined || compareVersions(held.version, answered.version) <= 0) return;
+    this.record(work, place, held, true);
+    this.judge(work, nowMs);
+  }
+
+  private record(work: ReadWork<V>, place: number, held: Held<V>, hasState: boolean): void {
+    const { version } = held;
+    const isFirst = work.seen[place] === undefined && !work.tally.isQuorum(work.seenMask);
+    if (isFirst) work.least = maxVersion(work.least, version);
+    work.seen[place] = held;
+    work.seenMask |= 1 << place;
+    let reported = reportOf(work, version);
+    if (reported === undefined) {
+      if (work.reported.length >= MAX_READ_VERSIONS) work.reported.shift();
+      work.reported.push((reported = { version, mask: 0, held: undefined }));
+    }
+    reported.mask |= 1 << place;
+    if (hasState) reported.held ??= held;
   }
 
   private wake(nowMs: number): void {
@@ -237,7 +304,11 @@ export class ReadCore<V> {
       if (work.dueMs > nowMs) continue;
       if (work.phase === 'quorum') this.askAll(work, nowMs);
       else if (work.phase === 'backoff') this.begin(work, nowMs);
-      else this.conclude(work, nowMs);
+      else if (work.phase === 'others' && this.mayWait(work, nowMs) && this.chosen(work) === undefined) {
+        work.askedAgain = 0;
+        this.awaitOthers(work, nowMs);
+        this.askBehind(work);
+      } else this.conclude(work, nowMs);
     }
     this.nextTickMs = this.attempts.size > 0 ? nowMs + this.tickMs : Number.POSITIVE_INFINITY;
   }
@@ -261,6 +332,9 @@ export class ReadCore<V> {
     work.seen.length = tally.members.length;
     work.seenMask = 0;
     work.failed = 0;
+    work.awaited = 0;
+    work.reported = [];
+    work.least = ZERO_VERSION;
     const { members, digests } = this.firstRoundOf(tally, work.ranked);
     work.asked = 0;
     work.digests = digests;
@@ -275,22 +349,47 @@ export class ReadCore<V> {
   }
 
   private judge(work: ReadWork<V>, nowMs: number): void {
-    const version = this.chosen(work);
-    if (version !== undefined) {
-      this.deliver(work, version);
-      return;
+    const version = this.preferred(work, nowMs);
+    if (version !== undefined) this.deliver(work, version);
+    else if (work.phase === 'quorum') {
+      if (work.failed !== 0 || work.awaited === 0) this.askAll(work, nowMs);
+    } else if (work.phase !== 'backoff') {
+      const hasQuorum = work.tally.isQuorum(work.seenMask);
+      if (hasQuorum && work.phase === 'all') this.awaitOthers(work, nowMs);
+      if (hasQuorum && this.mayWait(work, nowMs)) this.askBehind(work);
+      else if (work.awaited === 0) this.conclude(work, nowMs);
     }
-    const answered = bitCount(work.seenMask | work.failed);
-    if (work.phase === 'quorum' && (work.failed !== 0 || answered === work.asked)) this.askAll(work, nowMs);
-    else if (work.phase !== 'backoff' && answered === work.ranked.length) this.conclude(work, nowMs);
-    else if (work.phase === 'all' && work.tally.isQuorum(work.seenMask)) this.awaitOthers(work, nowMs);
   }
 
-  /**
-   * Called when a quorum has answered with different versions. Waits briefly for the remaining replicas, whose answers
-   * may still give the highest version a majority.
-   */
+  /** Like `chosen`, but waits for a version of a large collection whose elements this node has. */
+  private preferred(work: ReadWork<V>, nowMs: number): Version | undefined {
+    const version = this.chosen(work);
+    if (version === undefined || !this.mayWait(work, nowMs)) return version;
+    const needsOwn = this.deps.isReference?.(this.stateOf(work, version)) === true;
+    return needsOwn ? this.chosen(work, work.tally.bitOf(work.own as MemberId)) : version;
+  }
+
+  /** Whether the read may still wait for a write in flight. After a change of replicas, their votes would not count. */
+  private mayWait({ own, tally, failed, waits, deadlineMs, row }: ReadWork<V>, nowMs: number): boolean {
+    if (own === undefined || (tally.bitOf(own) & ~failed) === 0 || waits > MAX_WAITS) return false;
+    return nowMs < deadlineMs && tally === tallyOf(this.deps.replicas(slotOfRow(row)));
+  }
+
+  /** Asks the replicas again whose version is older than another's. */
+  private askBehind(work: ReadWork<V>): void {
+    const highest = work.reported.reduce((most, { version }) => maxVersion(most, version), ZERO_VERSION);
+    for (const [place, held] of work.seen.entries()) {
+      const member = work.tally.members[place] as MemberId;
+      const isIdle = ((work.awaited | work.failed) & (1 << place)) === 0;
+      if (held === undefined || !isIdle || compareVersions(held.version, highest) >= 0) continue;
+      // This node reports nearly all its versions by itself, so it is asked only after a wait.
+      if ((member !== work.own || work.waits > 1) && work.askedAgain++ < MAX_ASKED_AGAIN) this.ask(work, member);
+    }
+  }
+
+  /** Called when a quorum has answered with different versions. Waits briefly for further reports. */
   private awaitOthers(work: ReadWork<V>, nowMs: number): void {
+    work.waits++;
     work.phase = 'others';
     work.dueMs = Math.min(work.deadlineMs, nowMs + this.deps.hedgeAfterMs(work.ranked));
   }
@@ -314,14 +413,7 @@ export class ReadCore<V> {
    * form a quorum, so at least one member of any quorum has sent the state.
    */
   private stateOf(work: ReadWork<V>, version: Version): V | undefined {
-    const { seen } = work;
-    for (let place = 0; place < seen.length; place++) {
-      const held = seen[place];
-      if (held !== undefined && equalVersions(held.version, version) && (work.digests & (1 << place)) === 0) {
-        return held.value;
-      }
-    }
-    throw new AssertionError('a quorum reported the version, but no replica sent its state');
+    return must(reportOf(work, version)?.held, 'a quorum reported the version, but no replica sent its state').value;
   }
 
   /** Asks the remaining replicas for the complete row. */
@@ -333,10 +425,15 @@ export class ReadCore<V> {
   }
 
   /**
-   * Ends a round in which no version got a majority. If a quorum has answered, the read continues as a no-op write.
-   * Otherwise the round is retried after a delay.
+   * Ends a round that waits no longer. If a quorum has answered without agreeing, the read ends with `settle`. If none
+   * has answered, the round is retried after a delay.
    */
   private conclude(work: ReadWork<V>, nowMs: number): void {
+    const version = this.chosen(work);
+    if (version !== undefined) {
+      this.deliver(work, version);
+      return;
+    }
     if (work.deadlineMs > nowMs && work.tally.isQuorum(work.seenMask)) {
       this.finish(work, { kind: 'settle', id: work.id, row: work.row, deadlineMs: work.deadlineMs });
       return;
@@ -348,20 +445,28 @@ export class ReadCore<V> {
   // --- helpers -------------------------------------------------------------------------------------------------------
 
   private askNext(work: ReadWork<V>): void {
-    const to = work.ranked[work.asked++] as MemberId;
+    this.ask(work, work.ranked[work.asked++] as MemberId);
+  }
+
+  private ask(work: ReadWork<V>, to: MemberId): void {
+    work.awaited |= work.tally.bitOf(to);
     const digest = (work.digests & work.tally.bitOf(to)) !== 0;
     const { row, byReference } = work;
     const request =
       byReference && !digest
         ? ({ kind: 'read', row, digest, byReference } as const)
         : ({ kind: 'read', row, digest } as const);
-    this.emit({ kind: 'ask', attempt: work.attempt, to, request });
+    this.emit({ kind: 'ask', id: work.id, attempt: work.attempt, to, request });
   }
 
   private finish(work: ReadWork<V>, effect: ReadEffect<V>): void {
     this.attempts.delete(work.attempt);
     this.emit(effect);
   }
+}
+
+function reportOf<V>({ reported }: ReadWork<V>, version: Version): Reported<V> | undefined {
+  return reported.findLast((each) => equalVersions(each.version, version));
 }
 
 /**

@@ -95,6 +95,7 @@ export class ReplicaRows {
   private readonly remembered: HeldRows;
   private readonly newGeneration: () => number;
   private readonly memory: CellMemory | undefined;
+  private readonly applied: ((row: RowName) => void) | undefined;
   private readonly writer: RowWriter;
   private readonly found = new Found();
   private readonly elementFound = new Found();
@@ -153,7 +154,10 @@ export class ReplicaRows {
     remembered: HeldRows;
     newGeneration: () => number;
     memory?: CellMemory | undefined;
+    /** Called at the end of each `apply`. */
+    applied?: (row: RowName) => void;
   }) {
+    this.applied = options.applied;
     this.newGeneration = () => options.newGeneration();
     this.memory = options.memory;
     this.store = options.store;
@@ -473,20 +477,21 @@ export class ReplicaRows {
     if (from?.generation !== undefined) memory?.forget(key, keyLength, from.generation);
     if ((before.flags & headFlag.CELLS) !== 0) {
       if (changes === undefined) memory?.forget(key, keyLength, before.generation);
-      else memory?.committed(key, keyLength, before.generation, changes);
+      else for (const each of changes) memory?.committed(key, keyLength, before.generation, each);
     }
     const at = this.remembered.records.find(this.lookedUp);
     this.remembered.remember(at, after, sequence);
     if (!isCounted) this.state.countsAll = false;
     this.state.wrote(key, 0, keyLength, this.exists ? before : undefined, after);
+    this.applied?.(this.lookedUp);
     return sequence;
   }
 
   /**
-   * Adds the value of a live row to the batch. If the write just applies one delta to the row's existing cells, returns
-   * the delta's changes, so that the caller can update the collection's caches. Otherwise returns undefined.
+   * Adds the value of a live row to the batch. If the write just applies deltas to the row's existing cells, returns
+   * their changes, so that the caller can update the collection's caches. Otherwise returns undefined.
    */
-  private putValue(state: RowState, from: BaseSource | undefined): Changes | undefined {
+  private putValue(state: RowState, from: BaseSource | undefined): Changes[] | undefined {
     const { writer, before } = this;
     const { type, value, cells } = state;
     if (!hasElements(type)) {
@@ -504,13 +509,14 @@ export class ReplicaRows {
     }
     const delta = readDelta(value, end);
     const isInCells = (before.flags & headFlag.CELLS) !== 0;
+    let applied: Changes[] | undefined;
     if (from?.generation !== undefined) {
       writer.putCells(from.generation, delta);
       writer.adoptCells();
     } else if (isInCells) {
       // First apply the missed deltas between the local version and this delta's base.
-      for (const earlier of from?.changes ?? []) writer.putCells(before.generation, changesOf(earlier.state));
-      writer.putCells(before.generation, delta);
+      applied = [...(from?.changes ?? []).map((earlier) => changesOf(earlier.state)), delta];
+      for (const changes of applied) writer.putCells(before.generation, changes);
     } else {
       // The collection was packed in its head, and now moves into cells.
       const packed = (before.bytes as Bytes).subarray(before.valueStart, before.valueEnd);
@@ -519,7 +525,7 @@ export class ReplicaRows {
       writer.putCells(this.newGeneration(), { staged });
     }
     writer.putInHead(headOfCells(value.subarray(0, end), cells.size));
-    return isInCells && from === undefined ? delta : undefined;
+    return applied;
   }
 
   private get slot(): number {

@@ -44,7 +44,7 @@ import type { Hlc } from '../../keyspace/versions/hlc.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { isMarkRow, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ReplicaAnswer, ReplicaRequest } from '../register/replica-message.ts';
-import { ACCEPTED_BYTES, slotOfRequest } from '../register/replica-codec.ts';
+import { ACCEPTED_BYTES, nameEndOf, nameStartOf, slotOfRequest } from '../register/replica-codec.ts';
 import { ReplicaJournals } from './replica-journals.ts';
 import { MarkApply } from './mark-apply.ts';
 import { OwnProposals, type Wanted } from './own-proposals.ts';
@@ -71,6 +71,8 @@ import {
 import type { RoomLimits } from './waiting-room.ts';
 import { ClaimTable } from './claim-table.ts';
 import { Hooks } from '../../util/hooks.ts';
+import { latin1 } from '../../util/bytes.ts';
+import { RowHistory } from './row-history.ts';
 
 type Answer = ReplicaAnswer<Uint8Array>;
 export type Answered = (answer: Answer) => void;
@@ -120,6 +122,7 @@ export class Replica {
   /** A cache for `ownsAll`: for each array of slots, the last topology in which this node owned all of them. */
   private readonly ownedIn = new WeakMap<readonly SlotRange[], object>();
   readonly rows: ReplicaRows;
+  readonly history: RowHistory;
   private readonly plain: PlainRequests;
   readonly promises: PromiseTable;
   private readonly acceptor: Acceptor;
@@ -159,7 +162,15 @@ export class Replica {
     const remembered = (this.remembered = new HeldRows(store, this.promises.rows));
     const { cells: memory } = options;
     if (options.feed !== undefined) state.listen(options.feed);
-    this.rows = new ReplicaRows({ store, state, remembered, newGeneration, memory });
+    const stored = { store, state, remembered, newGeneration, memory };
+    this.rows = new ReplicaRows({ ...stored, applied: (row) => this.history.wrote(row) });
+    this.history = new RowHistory({
+      ...stored,
+      rows: new ReplicaRows(stored),
+      owns: (slot) => this.owns(slot),
+      whenDurable: (sequence, run) => this.whenDurable(sequence, run),
+      noteError: (error) => void this.unableFor(error),
+    });
     const proposals = (this.proposals = new OwnProposals(this.rows, this.promises));
     const isCopying = (): boolean => options.copies?.hasAny === true;
     this.plain = new PlainRequests({
@@ -427,6 +438,8 @@ export class Replica {
     else if (this.takesWritesWithin(0) && plain.accept(bytes, start, end)) this.counts.accepts++;
     else return undefined;
     if (plain.sequence > group.sequence) group.sequence = plain.sequence;
+    if (digest === undefined && !this.history.isEmpty)
+      this.history.wrote(latin1(bytes, nameStartOf(start), nameEndOf(bytes, start, end)));
     return digest ?? ACCEPTED_BYTES;
   }
 

@@ -42,8 +42,15 @@ import type { BaseSource } from './replica-rows.ts';
 import type { Uploads } from './uploads.ts';
 import type { Held } from '../register/register-deps.ts';
 import { readDelta, wholeLength } from '../../keyspace/state/row-delta.ts';
-import { decodeRowState, encodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
+import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 import type { Peers } from '../../cluster/peers.ts';
+import { referenceTo } from '../../keyspace/state/row-whole.ts';
+
+/**
+ * A replica that is behind is sent no larger collection whole, whatever `cluster-copy-threshold`. Packing and storing one
+ * blocks both nodes, and the writes that arrive meanwhile leave the replica behind again.
+ */
+const MAX_RESENT_BYTES = 32 * 1024;
 
 /** The most collections that are fetched at the same time. Further collections wait for their turn. */
 const MAX_FILLING = 4;
@@ -155,6 +162,11 @@ export class RowCopies {
     return this.options.limit();
   }
 
+  /** Like `limit`, for a replica that has probably missed only a few writes. */
+  get resendLimit(): number {
+    return Math.min(this.limit, MAX_RESENT_BYTES);
+  }
+
   /** The number of large collections that this node knows it lacks. */
   get lacking(): number {
     let count = 0;
@@ -164,7 +176,7 @@ export class RowCopies {
 
   /** Whether a collection with this state is copied in parts instead of being sent whole. */
   isCopied(state: Uint8Array | undefined): boolean {
-    return isDelta(state) && wholeLength(state) > this.limit;
+    return isDelta(state) && wholeLength(state) > this.resendLimit;
   }
 
   /** Whether this node is fetching a large collection of this slot, or has fetched one that it has not accepted yet. */
@@ -205,7 +217,7 @@ export class RowCopies {
    * row. Returns undefined if the delta need not be stored.
    */
   recordOf(row: RowName, version: Version, state: Uint8Array): { key: Uint8Array; value: Uint8Array } | undefined {
-    return this.isCopied(state) ? this.deltas.record(row, version, state) : undefined;
+    return wholeLength(state) > this.limit ? this.deltas.record(row, version, state) : undefined;
   }
 
   /**
@@ -350,7 +362,7 @@ export class RowCopies {
     putCellChanges(batch, cells, changes);
     if (batch.count > 0) store.write(batch);
     memory.committed(cells.head, cells.headLength, cells.generation, changes);
-    copy.copied = { version, generation: copied.generation, state: copiedState(bytes, version, cells.generation) };
+    copy.copied = { version, generation: copied.generation, state: referenceTo(bytes, version, cells.generation) };
   }
 
   private begin(copy: RowCopy): void {
@@ -444,7 +456,7 @@ export class RowCopies {
     const { count } = readCollectionHead(decodeRowState(opened.state).value);
     if (cells.count !== count)
       throw new DamagedError('the source replica has lost elements of the collection to a damaged SSTable');
-    copy.copied = { version, generation, state: copiedState(opened.state, version, generation) };
+    copy.copied = { version, generation, state: referenceTo(opened.state, version, generation) };
     return true;
   }
 
@@ -501,15 +513,4 @@ export class RowCopies {
       else this.options.env.timers.after(COPY_RETRY_MS, done);
     }
   }
-}
-
-/**
- * Encodes the state of a fetched collection without its elements, as a delta with no changes whose base is `version`.
- * The result refers to the local cells that are stored under `generation`.
- */
-function copiedState(bytes: Uint8Array, version: Version, generation: number): Uint8Array {
-  const state = decodeRowState(bytes);
-  const size = state.cells?.size ?? 0;
-  const value = state.value.subarray(0, readCollectionHead(state.value).end);
-  return encodeRowState({ ...state, cells: { base: version, generation, sizeBefore: size, size }, value });
 }

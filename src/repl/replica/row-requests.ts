@@ -74,7 +74,7 @@ export class RowRequests {
     const { store, rows, acceptor, journals, copies, deferred, counts, give } = this.options;
     const same = equalVersions(rows.held, request.have);
     // This node's proposer reads the elements of a large collection from the store, so they need not be packed.
-    if (!same && !rows.readToSend(this.options.isOwn(request.ballot) ? 0 : (copies?.limit ?? Infinity))) {
+    if (!same && !rows.readToSend(this.options.isOwn(request.ballot) ? 0 : (copies?.resendLimit ?? Infinity))) {
       if (group === undefined) deferred.fetch(request, epoch, answer);
       return;
     }

@@ -6,8 +6,8 @@
  *   letting them wait for one another's locks. A node that finds a row locked by another node records the lower of the
  *   two member ids. A transaction goes to the lowest id recorded for any of its rows, so transactions that overlap only
  *   indirectly converge too.
- * - A transaction on large collections should run at a replica of them, because any other node must fetch and send
- *   back all their elements. This outranks contention.
+ * - A transaction on large collections should run at a replica of them, because any other node must fetch the
+ *   elements that it reads. This outranks contention.
  *
  * Only the node that locks a row learns these facts. If it runs a forwarded transaction that it would send elsewhere
  * itself, it passes them to the sender. That notice is `u32 rows`, followed for each row by `u32 length, name |

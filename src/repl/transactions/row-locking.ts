@@ -23,6 +23,7 @@ import { isDelta, isLockedState, lockOfState, unlockedState } from '../../keyspa
 import { withoutCells } from '../../keyspace/state/row-upload.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
+import { RemoteCollections, type RemoteDeps } from './remote-collections.ts';
 
 /** The bounds of the random backoff before a locked row is tried again. */
 const MIN_WAIT_MS = 1;
@@ -82,6 +83,10 @@ export interface LockingDeps {
    * refers to the stored elements and does not contain them (row-delta.ts).
    */
   copyOf(row: RowName): Held<Uint8Array> | undefined;
+  /** Without this, a transaction needs all of a large collection that this node lacks. */
+  readonly remote?: RemoteDeps | undefined;
+  /** Whether the state is a collection above `RowCopies.resendLimit`. By default every large collection is. */
+  isCopied?(state: Uint8Array | undefined): boolean;
   /** Called when a row is found locked by another transaction. */
   met?(row: RowName, lock: RowLock): void;
   nowMs(): number;
@@ -99,7 +104,7 @@ export interface Wanted {
   /** Called with the version under which each row was locked. */
   locked(row: RowName, version: Version): void;
   /**
-   * If this callback is set, the transaction does not fetch a large collection of which this node has no usable copy.
+   * If this callback is set, the transaction does not fetch all of a collection above `RowCopies.resendLimit`.
    * It calls the callback with the collection's row instead, and locking fails with `too-large`.
    */
   readonly lacked?: ((row: RowName) => void) | undefined;
@@ -123,6 +128,8 @@ export type States = ReadonlyMap<RowName, Uint8Array | undefined>;
 export class LockedRows {
   /** The states that the lock operations returned. */
   readonly states = new Map<RowName, Uint8Array | undefined>();
+  /** The collections whose elements are fetched as the commands read them, if there are any. */
+  remote: RemoteCollections | undefined = undefined;
   private readonly versions = new Map<RowName, Version>();
   /** Counts, by row, how often this transaction has found that its lock had not yet reached this node's copy. */
   private readonly waited = new Map<RowName, number>();
@@ -156,7 +163,7 @@ export class LockedRows {
   /**
    * Returns the states of the locked rows for the command handlers, which must run in this tick. If a lock request
    * returned a large collection without its elements, this node's copy is used in its place. If that copy is unusable,
-   * the result is the row's name instead of the states.
+   * the elements come from `remote`. If that has failed too, the result is the row's name instead of the states.
    *
    * A copy is usable if it carries `lock` and is at least as new as the version under which the row was locked. An
    * older copy may carry an earlier, released lock of the same transaction.
@@ -167,14 +174,21 @@ export class LockedRows {
   given(deps: LockingDeps, lock: RowLock, fetched?: LockingDeps['copyOf']): States | RowName {
     const { states } = this;
     let given: Map<RowName, Uint8Array | undefined> | undefined;
+    this.remote?.beginRun();
     for (const [row, state] of states) {
       if (!isDelta(state)) continue;
       const usable = this.usable(row, deps.copyOf(row), lock) ?? this.usable(row, fetched?.(row), lock);
-      if (usable === undefined && fetched === undefined) return row;
+      const shown = usable ?? (fetched === undefined ? this.remotely(deps, row, state, lock) : withoutCells(state));
+      if (shown === undefined) return row;
       given ??= new Map(states);
-      given.set(row, usable ?? withoutCells(state));
+      given.set(row, shown);
     }
     return given ?? states;
+  }
+
+  private remotely({ remote }: LockingDeps, row: RowName, state: Uint8Array, { id }: RowLock): Uint8Array | undefined {
+    this.remote ??= remote && new RemoteCollections(remote);
+    return this.remote?.give({ row, id, lockedAt: this.versions.get(row) as Version }, state);
   }
 
   /**
@@ -255,7 +269,7 @@ export class RowLocking {
   async refetch(row: RowName, wanted: Wanted, locked: LockedRows): Promise<LockFailure | undefined> {
     const { lock, deadlineMs, lacked } = wanted;
     const mayComeYet = this.deps.hasCopy(row) && locked.mayComeYet(row);
-    if (!mayComeYet && lacked !== undefined) {
+    if (!mayComeYet && lacked !== undefined && this.deps.isCopied?.(locked.states.get(row)) !== false) {
       lacked(row);
       return 'too-large';
     }

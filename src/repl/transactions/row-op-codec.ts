@@ -13,7 +13,7 @@
  * ```
  *
  * A result omits a large collection's elements, and only refers to the coordinator's copy, in two cases: the request
- * asked for that, or the collection exceeds `cluster-copy-threshold` and was not requested whole. Decoding a message
+ * asked for that, or the collection exceeds a few kilobytes and was not requested whole. Decoding a message
  * that does not match this format throws a `DamagedError`.
  */
 

@@ -54,8 +54,8 @@ export type RowOp =
    * if another transaction holds the row.
    *
    * The other two flags choose how a large collection is returned. With `byReference`, the result only refers to the
-   * coordinator's copy and has no elements. With `whole`, it has the elements even if they exceed
-   * `cluster-copy-threshold`.
+   * coordinator's copy and has no elements. With `whole`, it has the elements if they fit into a message.
+   * With neither, it has them if they are few.
    */
   | {
       readonly kind: 'lock';

@@ -27,6 +27,7 @@ import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import type { States } from './row-locking.ts';
 import type { Writes } from './row-op.ts';
 import type { TransactionOutcome, TransactionRun } from './transaction-run.ts';
+import type { GivenCells } from '../../keyspace/rows/row-source.ts';
 
 /** A batch starts no further transaction after running for this long, because the batch blocks the event loop. */
 const MAX_MS = 10;
@@ -71,7 +72,7 @@ export class TransactionBatch {
     this.run = {
       rows,
       deadlineMs: (this.members[0] as TransactionRun).deadlineMs,
-      body: (states, guess) => this.runAll(states, guess),
+      body: (states, guess, cells) => this.runAll(states, guess, cells),
       // The batch may run speculatively before it locks its rows (`scouts`), but only if none of its transactions uses
       // WATCH. A speculative read counts as correct if the row was absent both then and under the lock. So it would
       // miss that a watched key was created and deleted in between.
@@ -102,7 +103,7 @@ export class TransactionBatch {
     for (const row of writes.keys()) member.locked?.(row, this.versions.get(row) ?? ZERO_VERSION);
   }
 
-  private runAll(states: States, guess: Guess): Writes {
+  private runAll(states: States, guess: Guess, cells?: GivenCells): Writes {
     const { members, deps } = this;
     const written = new Map<RowName, Uint8Array | undefined>();
     const now: Guess = (row) => {
@@ -116,7 +117,7 @@ export class TransactionBatch {
     this.parts = members.map((member, i) => {
       if (i > 0 && deps.nowMs() >= untilMs) return 'next';
       if (hasMarks(member) && !this.areMarksHeld(member, states, written)) return 'stale';
-      const part = partOf(member, states, now);
+      const part = partOf(member, states, now, cells);
       if (typeof part === 'string') return part;
       let more = 0;
       for (const state of part.values()) more += state?.length ?? 0;
@@ -190,7 +191,7 @@ export function hasMarks({ rows }: TransactionRun): boolean {
  * itself. The commands are given only the rows that this transaction declared. They read any other row through `now`,
  * which takes the place of speculative reads.
  */
-function partOf(member: TransactionRun, states: States, now: Guess): Part {
+function partOf(member: TransactionRun, states: States, now: Guess, cells?: GivenCells): Part {
   const own = new Map<RowName, Uint8Array | undefined>();
   for (const row of member.rows.keys()) {
     if (!states.has(row)) continue;
@@ -200,7 +201,7 @@ function partOf(member: TransactionRun, states: States, now: Guess): Part {
     own.set(row, now(row)?.value);
   }
   try {
-    const ran = member.body(own, now);
+    const ran = member.body(own, now, cells);
     return 'missed' in ran || 'load' in ran ? 'alone' : ran;
   } catch {
     // The transaction will throw again when it runs alone, and its client then gets the error.

@@ -10,6 +10,7 @@ import type { Guess } from './row-guesses.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import type { States } from './row-locking.ts';
 import type { Writes } from './row-op.ts';
+import type { GivenCells } from '../../keyspace/rows/row-source.ts';
 
 export interface TransactionRun {
   /** The rows that the transaction names in advance, each with the versions that WATCH recorded for it. */
@@ -20,9 +21,9 @@ export interface TransactionRun {
    * Runs the transaction's commands. They read rows from `states`, and call `guess` for any row that is not there.
    * Returns the new states of the written rows, or what the commands lacked to finish. This may be called several
    * times, and the client gets the reply of the last call. A large collection may be given as a delta against this
-   * node's copy.
+   * node's copy, or against its entry in `cells`.
    */
-  body(states: States, guess: Guess): Writes | Lacking;
+  body(states: States, guess: Guess, cells?: GivenCells): Writes | Lacking;
   /**
    * Whether `body` probably needs rows that are not declared in `rows`. If so, `body` first runs speculatively, without
    * locks, to discover those rows.
@@ -33,7 +34,7 @@ export interface TransactionRun {
   /** Called with the version under which a row was locked. The transaction's write to it gets a higher version. */
   locked?(row: RowName, version: Version): void;
   /**
-   * If this callback is set, the transaction does not fetch a large collection of which this node has no usable copy.
+   * If this callback is set, the transaction does not fetch all of a collection above `RowCopies.resendLimit`.
    * It calls the callback with the collection's row instead, and ends with the outcome `too-large`.
    */
   readonly lacked?: ((row: RowName) => void) | undefined;

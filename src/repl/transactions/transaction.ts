@@ -39,8 +39,8 @@
  *   a later quorum read finds them. A flush or an eventual write replaces a row together with its lock, and a transaction
  *   that began after such a write must not run on the state before it.
  * - A locked row keeps its content until the commit, although no-op writes and slot moves may change its version.
- * - A read returns the value under a lock only if the record did not say COMMITTED, and the row still had the same lock
- *   and version afterwards.
+ * - A read returns the value under a lock only if the record did not say COMMITTED and the row still had the lock
+ *   afterwards, or if the lock was set during the read.
  */
 
 import { EngineError } from '../../engine/engine-error.ts';
@@ -64,10 +64,11 @@ import type { Ticket } from './row-queue.ts';
 import { ABORTED, decisionAt, type Decision, type RowOpResult, type Writes } from './row-op.ts';
 import { isDeletedState, isLockedState, lockOfState, unlockedState } from '../../keyspace/state/row-state.ts';
 import { isUploaded } from '../../keyspace/state/row-upload.ts';
-import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
 import { TransactionBatcher } from './transaction-batcher.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
 import type { Lacking, TransactionOutcome, TransactionRun } from './transaction-run.ts';
+import type { GivenCells } from '../../keyspace/rows/row-source.ts';
 
 /**
  * How long other nodes wait before they abort an undecided transaction. The time doubles each time that the transaction
@@ -116,6 +117,9 @@ const APPLY_WAIT_MS = 100;
  * only if key names depend on rows without a local copy.
  */
 const MAX_ROUNDS = 256;
+
+/** How often a reader looks whether a committed transaction has written its row, before it writes the row itself. */
+const READS_BEFORE_APPLY = 4;
 
 /** The maximum number of rows in a transaction. More would block the event loop and the bus for too long. */
 export const MAX_ROWS = 100_000;
@@ -321,9 +325,9 @@ export class Transactions {
    * Runs the transaction's commands on the locked rows in `states`, and on speculative reads of all other rows. `round`
    * is the number of earlier runs.
    */
-  private runOn(states: States, { body }: Pick<KnownRows, 'body'>, round: number): Ran {
+  private runOn(states: States, { body }: Pick<KnownRows, 'body'>, round: number, cells?: GivenCells): Ran {
     const guesses = new RowGuesses(this.deps, this.recent, round);
-    const result = body(states, guesses.at);
+    const result = body(states, guesses.at, cells);
     const needed = new Set(guesses.rows);
     if ('missed' in result) for (const row of result.missed) needed.add(row);
     return { result, guesses, needed };
@@ -393,16 +397,17 @@ export class Transactions {
       // state that was guessed. Otherwise the commands run on the locked states.
       if (ran?.guesses.hold(held.states) !== true) {
         try {
-          ran = this.runOn(given, known, rounds);
+          ran = this.runOn(given, known, rounds, held.remote);
         } catch (thrown) {
           giveUp(undefined);
           throw thrown;
         }
       }
       const { result, needed } = ran;
-      if ('load' in result) {
+      if ('load' in result || held.remote?.isIncomplete === true) {
         ran = undefined;
-        await result.load();
+        if ('load' in result) await result.load();
+        if (held.remote !== undefined) await held.remote.fetch();
         deadlineMs = known.deadlineMs + (inParts?.spentMs ?? 0);
         wanted = { ...wanted, deadlineMs };
         if (deps.nowMs() >= deadlineMs) return giveUp('no-quorum');
@@ -618,31 +623,30 @@ export class Transactions {
   /**
    * Completes a quorum read that found a lock, without waiting for the transaction. Returns the row's committed state
    * without the lock. `read` must make another quorum read of the row.
+   *
+   * If that read finds another transaction's lock, the lock was set after the first read. Its transaction was undecided
+   * then, so the value under the lock was current at a moment between the two reads.
    */
   async readLocked(
     row: RowName,
-    version: Version,
     state: Uint8Array,
     deadlineMs: number,
     read: () => Promise<ReadOutcome>,
   ): Promise<ReadOutcome> {
-    let found: { readonly version: Version; readonly state: Uint8Array } = { version, state };
-    for (;;) {
-      const lock = lockOfState(found.state);
-      const decision = await this.decisionOf(lock, deadlineMs);
-      if (decision === undefined) return { kind: 'no-quorum' };
-      if (decision !== 'undecided' && decision.kind === 'committed') {
+    const lock = lockOfState(state);
+    const decision = await this.decisionOf(lock, deadlineMs);
+    if (decision === undefined) return { kind: 'no-quorum' };
+    for (let reads = 1; ; reads++) {
+      const again = await read();
+      if (again.kind !== 'done' || !isLockedState(again.state)) return again;
+      if (decision === 'undecided' || decision.kind === 'aborted' || !isSameLock(lockOfState(again.state), lock))
+        return { ...again, state: unlockedState(again.state) };
+      if (this.deps.nowMs() >= deadlineMs) return { kind: 'no-quorum' };
+      if (reads < READS_BEFORE_APPLY && this.deps.isGone?.(lock) !== true) await this.deps.sleep(reads);
+      else {
         this.counts.locksEnded++;
         if (!(await this.apply(row, lock, decision, deadlineMs))) return { kind: 'no-quorum' };
       }
-      const again = await read();
-      if (again.kind !== 'done' || !isLockedState(again.state)) return again;
-      const stands = isSameLock(lockOfState(again.state), lock) && compareVersions(again.version, found.version) === 0;
-      if (stands && (decision === 'undecided' || decision.kind === 'aborted')) {
-        return { ...again, state: unlockedState(again.state) };
-      }
-      if (this.deps.nowMs() >= deadlineMs) return { kind: 'no-quorum' };
-      found = { version: again.version, state: again.state };
     }
   }
 

@@ -15,7 +15,7 @@
 import { EngineError, isCorruption } from '../../engine/engine-error.ts';
 import { DiskError } from '../../env/env.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
-import type { RowRead, RowReader } from '../../repl/reads/row-reader.ts';
+import type { FoundHere, RowRead, RowReader } from '../../repl/reads/row-reader.ts';
 import type { DirectTask } from '../../repl/coordinator/row-tasks.ts';
 import type { Forwarder, ForwardTask } from '../../repl/forwarding/forward.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
@@ -27,7 +27,7 @@ import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
 import { deletedRowState, isDelta, isLockedState } from '../../keyspace/state/row-state.ts';
 import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
-import { Miss } from '../../keyspace/rows/miss.ts';
+import { isLoaded, Miss } from '../../keyspace/rows/miss.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
@@ -61,7 +61,7 @@ import { type CommandWrite, type Route, route, type RouteView } from './route.ts
 import type { MemberId } from '../../cluster/member.ts';
 import type { WriteTask } from '../../repl/eventual/write-run.ts';
 
-/** How many times a read of a frequently changing large collection is retried before it goes to the coordinator. */
+/** How many times a replica that is behind retries a read of a large collection before it goes to the coordinator. */
 const MAX_TRIES = 3;
 
 /** What a command needs from the node. `ClusterRunner` implements it. */
@@ -189,8 +189,11 @@ export class ClientCommand
     const { levels } = deps;
     const error = levels.levelErrorFor(level, row);
     if (error !== undefined) this.finish(new ErrorReply(error));
-    else if (this.isRead) this.read();
-    else this.followRoute(nowMs);
+    else if (!this.isRead) this.followRoute(nowMs);
+    // A quorum read here would only find out again that the key is a large collection of other nodes.
+    else if (level === QUORUM && deps.reader.wasElsewhere(row) && !deps.transactions.hasCopy(row))
+      void this.readAtCoordinator();
+    else this.read();
   }
 
   get kind(): 'command' {
@@ -371,15 +374,24 @@ export class ClientCommand
 
   private found(read: RowRead): void {
     try {
-      if (read.kind === 'done') this.show(read.state);
+      if (read.kind === 'done') this.show(read);
       else if (read.kind === 'elsewhere') this.elsewhere();
       else this.failed(read.kind);
     } catch (thrown) {
       if (!(thrown instanceof Miss)) throw thrown;
-      const again = (): void => this.read();
       if (thrown instanceof DamagedCopy) this.readWhole();
-      else thrown.load().then(again, again);
+      else void this.showWhenLoaded(read, thrown);
     }
+  }
+
+  /** Runs the handler again on the same snapshot. Without one, the key may have changed, and is read again. */
+  private async showWhenLoaded(read: RowRead, miss: Miss): Promise<void> {
+    const cells = read.kind === 'done' ? read.cells : undefined;
+    const snapshot = cells?.snapshot();
+    const isReady = (await isLoaded(miss)) && cells?.isGone === false;
+    if (isReady && this.deps.coordinator.nowMs() < this.deadlineMs) this.found(read);
+    else this.read();
+    snapshot?.release();
   }
 
   private readWhole(): void {
@@ -387,11 +399,14 @@ export class ClientCommand
     this.deps.reader.read(row, { level, elements: 'whole', deadlineMs, session }, (read) => this.found(read));
   }
 
-  private show(state: Uint8Array | undefined): void {
-    const { deps } = this;
+  private show(read: FoundHere): void {
+    const { deps, command, args, database, mayStream } = this;
     const { handler } = deps;
-    const isLong = this.mayBeLong && this.isLong(state);
-    const reply = isLong ? null : this.timed(state);
+    const { state, cells } = read;
+    const call =
+      cells === undefined ? this : { command, args, database, mayStream, cells: new Map([[this.row, cells]]) };
+    const isLong = this.mayBeLong && this.isLong(call, state);
+    const reply = isLong ? null : this.timed(call, state);
     if (handler.metExpired && endsExpired(this.level)) {
       this.change();
       return;
@@ -399,29 +414,30 @@ export class ClientCommand
     if (this.startUs !== undefined && !isLong) deps.countHits();
     handler.publish(handler.notes);
     this.client.cluster.noteRead(this.row, modifiedOf(state), this.level !== QUORUM);
-    if (isLong) void this.showInSlices(state);
+    if (isLong) void this.showInSlices(call, read);
     else this.finish(this.own(reply));
   }
 
   /** Whether the read is large enough to run over several ticks. Throws `Miss`. */
-  private isLong(state: Uint8Array | undefined): boolean {
+  private isLong(call: RowCommand, state: Uint8Array | undefined): boolean {
     if (this.command.isLong === undefined || state === undefined) return false;
-    return this.deps.handler.isLong(this, new Map([[this.row, state]]));
+    return this.deps.handler.isLong(call, new Map([[this.row, state]]));
   }
 
-  private async showInSlices(state: Uint8Array | undefined): Promise<void> {
+  private async showInSlices(call: RowCommand, { state, cells }: FoundHere): Promise<void> {
     const { coordinator } = this.deps;
     const startMs = coordinator.nowMs();
     let reply: Reply | undefined;
     let isDamaged = false;
+    const snapshot = cells?.snapshot();
     try {
       const read = await readInSlices(
         this.deps.handler.server,
-        this,
+        call,
         this.client.context,
         new Map([[this.row, state]]),
       );
-      if (read.isOfOneMoment || this.deps.reader.isHere(this.row, state)) {
+      if (cells?.isGone !== true && (read.isOfOneMoment || this.deps.reader.isHere(this.row, state))) {
         ({ reply } = read);
         if (this.startUs !== undefined) this.deps.countHits(read.view);
       } else discardStreams(read.reply);
@@ -431,6 +447,8 @@ export class ClientCommand
       if (thrown instanceof Miss) await thrown.load().catch(() => undefined);
       // After a local disk error the read is retried, since another replica may have the data.
       else if (reply === undefined && !(thrown instanceof EngineError || thrown instanceof DiskError)) throw thrown;
+    } finally {
+      snapshot?.release();
     }
     // The measured time includes work for other clients between the slices, as it does on a standalone node.
     this.workUs += (coordinator.nowMs() - startMs) * 1000;
@@ -453,15 +471,16 @@ export class ClientCommand
 
   private async readAtCoordinator(): Promise<void> {
     const reply = await this.deps.readAtCoordinator(this);
-    if (reply === undefined) this.change();
-    else this.finish(reply);
+    if (reply !== undefined) this.finish(reply);
+    else if (this.tries === 0) this.read();
+    else this.change();
   }
 
   /** Runs the handler and adds its duration to `workUs`. */
-  private timed(state: Uint8Array | undefined, ballot?: Version): Reply {
+  private timed(call: RowCommand, state: Uint8Array | undefined, ballot?: Version): Reply {
     const { coordinator, handler } = this.deps;
     const startMs = coordinator.nowMs();
-    const reply = handler.runOnRow(this, this.client.context, this.row, state, ballot);
+    const reply = handler.runOnRow(call, this.client.context, this.row, state, ballot);
     this.workUs += (coordinator.nowMs() - startMs) * 1000;
     // The reply may point to elements of a large collection in the engine's memory, which are valid only until the tick
     // ends. So such a reply is copied.
@@ -488,7 +507,7 @@ export class ClientCommand
       this.notes = NO_NOTES;
       return plainState(this.args, ballot);
     }
-    this.result = this.timed(state, ballot);
+    this.result = this.timed(this, state, ballot);
     this.modified = modifiedOf(handler.state);
     this.notes = handler.notes;
     return handler.state;

@@ -181,6 +181,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     const transactions = new ClusterTransactions({
       env: server.env,
       hooks: server.hooks,
+      store: server.keyspace.store,
       peers,
       coordinator,
       forwarder,

@@ -31,6 +31,8 @@ import type { RouteView } from './route.ts';
 import { TransactionSteps } from './transaction-steps.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import type { Hooks } from '../../util/hooks.ts';
+import type { Store } from '../../engine/store.ts';
+import type { RemoteDeps } from '../../repl/transactions/remote-collections.ts';
 
 /** The timeout for removing a lock in the background. */
 const END_LOCK_MS = 2_000;
@@ -46,13 +48,15 @@ export interface ClusterTransactionsOptions {
   readonly forwarder: Forwarder;
   readonly view: ClusterView;
   readonly hooks: Hooks;
-  readonly peers: Pick<Peers, 'tell'>;
+  readonly peers: Pick<Peers, 'tell' | 'ask'>;
+  readonly store: Store;
   readonly affinity: RowAffinity;
   readonly routeView: RouteView;
 }
 
 export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, ListedLocks {
   readonly protocol: Transactions;
+  readonly remote: RemoteDeps;
   readonly holders: LockHolders;
   readonly steps: TransactionSteps;
   private readonly peers: Pick<Peers, 'tell'>;
@@ -75,6 +79,8 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     this.waiters = new LockWaiters(options.env.timers, options.view);
     this.steps = new TransactionSteps({ ...options, waiters: this.waiters });
     this.holders = new LockHolders(options.view, options.coordinator);
+    const { store, peers } = options;
+    this.remote = { store, peers, random: () => this.random(), sourcesOf: (row) => this.sourcesOf(row) };
     this.protocol = new Transactions(this);
     options.hooks.provide(OUTCOME_REGISTERS, this);
     options.hooks.provide(ROW_LOCKS, {
@@ -106,6 +112,17 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   copyOf(row: RowName): ReturnType<Coordinator['held']> {
     return this.coordinator.held(row);
+  }
+
+  isCopied(state: Uint8Array | undefined): boolean {
+    return this.coordinator.isCopied(state);
+  }
+
+  private sourcesOf(row: RowName): MemberId[] {
+    const { view } = this;
+    const slot = slotOfRow(row);
+    const replicas = new Set([this.forwarder.coordinatorOf(slot), ...view.replicas(slot).current]);
+    return [...replicas].filter((id) => id !== view.self && view.isHealthy(id) && view.supports(id, 'fetched-cells'));
   }
 
   sent(): Promise<void> {

@@ -27,6 +27,7 @@ import type { RowCommand } from './row-handler.ts';
 import type { ServedTransaction } from './served-transaction.ts';
 import { ValueTransfers } from './value-transfers.ts';
 import { keyIndexes } from '../../commands/table.ts';
+import type { GivenCells } from '../../keyspace/rows/row-source.ts';
 
 /** The result of running the transaction's commands once. */
 interface Produced {
@@ -136,7 +137,7 @@ export class LocalTransaction {
       takesLocks: () => this.setUsesLocks(true),
       mayCommit: told?.isTracked === true ? (lock) => this.mayCommit(told, lock) : undefined,
       scouts: calls.some((call) => isScript(call.command) && roaming.has(call)),
-      body: (states, guess) => this.body(states, guess),
+      body: (states, guess, cells) => this.body(states, guess, cells),
     });
   }
 
@@ -146,7 +147,7 @@ export class LocalTransaction {
     if (told !== undefined) told.usesLocks = usesLocks;
   }
 
-  private body(states: States, guess: Guess): Writes | Lacking {
+  private body(states: States, guess: Guess, cells?: GivenCells): Writes | Lacking {
     const { deps, roaming, client, calls, told, isOptional } = this.options;
     const { handler } = deps;
     discardStreams(this.last.replies);
@@ -154,7 +155,9 @@ export class LocalTransaction {
     if (told?.mayRun() === false) return NOTHING.changed;
     const { transfers } = this;
     const fetch = transfers && ((row: RowName) => transfers.fetch(row));
-    const ran = handler.runRows(calls, client, states, ZERO_VERSION, { guess, fetch, isOptional });
+    const ran = handler.runRows(calls, client, states, ZERO_VERSION, { guess, cells, fetch, isOptional });
+    // The writes of such a run only show the next transactions of its batch which elements they will need.
+    if (cells?.isIncomplete === true) return 'writes' in ran ? ran.writes : ran;
     const isOfOthers = handler.given.hasGuessed || handler.view.rowCount < states.size;
     if (isOfOthers && states.size > 0) for (const call of calls) if (isScript(call.command)) roaming.note(call);
     if (!('writes' in ran)) return ran;

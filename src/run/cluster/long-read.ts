@@ -2,11 +2,10 @@
  * Reads a large collection in slices, with other work in between, as dispatch.ts does on a standalone node. Otherwise a
  * long HGETALL would block the event loop until other nodes consider this one down.
  *
- * A reply must show one version of each key. A state that another node has sent whole never changes. But the elements
- * of a large collection are read from this node's store, which is known to have the right version only during the tick
- * in which the version was checked. Cursors that the first slice opens in that tick keep showing that version. Cursors
- * that are opened later, for example for random sampling, may see a newer version. `isOfOneMoment` is then false, and
- * the caller must check whether the key has changed.
+ * A reply must show one version of each key. Neither a whole state nor a snapshot (`RowCommand.cells`) ever changes.
+ * Without a snapshot, the elements of a large collection are read from this node's store, which is known to have the
+ * right version only in the first tick. Cursors that are opened later, for example for random sampling, may see a newer
+ * version. `isOfOneMoment` is then false, and the caller must check whether the key has changed.
  */
 
 import { GivenRows } from '../../keyspace/state/given-rows.ts';
@@ -40,6 +39,7 @@ export async function readInSlices(
   states: States,
 ): Promise<LongRead> {
   const given = new GivenRows();
+  given.cells = call.cells;
   for (const [row, state] of states) given.give(row, state);
   // The read needs its own view, because the view of `RowHandler` serves other commands between the slices.
   const view = new View(keyspace, keyspace.store, given);

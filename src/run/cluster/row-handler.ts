@@ -23,7 +23,7 @@ import { MAX_INLINE_BYTES, rowType } from '../../keyspace/rows/head.ts';
 import type { Guess } from '../../repl/transactions/row-guesses.ts';
 import type { Lacking } from '../../repl/transactions/transaction-run.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
-import { WholeDatabase } from '../../keyspace/rows/row-source.ts';
+import { type GivenCells, WholeDatabase } from '../../keyspace/rows/row-source.ts';
 import { CellsElsewhere, GivenView } from '../../keyspace/state/given-view.ts';
 import { scanToUpload, stateToUpload, type Upload } from '../../keyspace/state/row-upload.ts';
 import type { Elements } from '../../keyspace/cells/elements.ts';
@@ -53,6 +53,8 @@ export interface RowCommand {
   readonly database: number;
   /** Whether the reply of a read may be streamed (commands/streamed-bulk.ts). */
   readonly mayStream?: boolean;
+  /** The snapshots of large collections on which a read runs. */
+  readonly cells?: GivenCells | undefined;
 }
 
 /** States of rows by their names. */
@@ -70,6 +72,8 @@ export interface RanRows {
 export interface RowsOptions {
   /** Returns a speculative state for a key that the transaction has not locked (repl/transactions/row-guesses.ts). */
   readonly guess?: Guess | undefined;
+  /** The elements of the large collections that this node lacks. The caller must discard an incomplete run. */
+  readonly cells?: GivenCells | undefined;
   /**
    * Fetches the elements of a large value whose state was passed in without them. It is set only for a transaction that
    * can move values which are too large for one message (large-values.ts).
@@ -216,6 +220,7 @@ export class RowHandler {
     if (command.run === undefined) return true;
     if (command.isLong === undefined || !hasLarge(states)) return false;
     this.begin(database);
+    this.given.cells = call.cells;
     for (const [row, state] of states) this.given.give(row, state);
     return this.isLongInView(call);
   }
@@ -241,6 +246,7 @@ export class RowHandler {
     } catch (thrown) {
       this.threw = true;
       this.view.closeStreams();
+      if (this.isVoid(thrown)) return null;
       if (thrown instanceof WholeDatabase) return new ErrorReply(NOT_WHOLE);
       if (thrown instanceof WholeWanted) {
         this.wanted = thrown;
@@ -254,6 +260,11 @@ export class RowHandler {
     } finally {
       budget.isOn = false;
     }
+  }
+
+  /** Whether the exception means nothing, because the run has read elements that are not fetched yet. */
+  private isVoid(thrown: unknown): boolean {
+    return this.given.cells?.isIncomplete === true && !(thrown instanceof Miss);
   }
 
   private runHandler(command: AnyCommand, args: Args, context: ClientContext): Reply {
@@ -300,6 +311,7 @@ export class RowHandler {
           call.command.access !== 'read' &&
           this.large.isLongString(state, isEventual);
     this.begin(call.database, mayStream);
+    this.given.cells = call.cells;
     this.given.give(row, state);
     const reply = this.reply(call.command, call.args, context);
     this.state = state;
@@ -405,6 +417,7 @@ export class RowHandler {
       return this.ranRows(calls, client, states, ballot, options);
     } catch (thrown) {
       this.view.closeStreams();
+      if (this.isVoid(thrown)) return { load: () => Promise.resolve() };
       const { fetch } = options;
       if (thrown instanceof CellsElsewhere && fetch !== undefined) return { load: () => fetch(thrown.row) };
       const missed = this.missIfDamaged(thrown);
@@ -420,13 +433,14 @@ export class RowHandler {
     client: Client,
     states: States,
     ballot: Version,
-    { guess, fetch, isOptional = false }: RowsOptions,
+    { guess, cells, fetch, isOptional = false }: RowsOptions,
   ): RanRows | { readonly missed: ReadonlySet<RowName> } {
     const only = fetch !== undefined && calls.length === 1 ? calls[0] : undefined;
     this.begin(calls[0]?.database ?? 0, only?.mayStream === true && only.command.runs === undefined);
     const { view, given } = this;
     for (const [row, state] of states) given.give(row, state);
     given.guess = guess;
+    given.cells = cells;
     const replies: Reply[] = [];
     const refused = (error?: ErrorReply): RanRows =>
       this.refused(calls, isOptional || error === undefined ? new ErrorReply(IN_PARTS) : error);

@@ -37,6 +37,9 @@ export interface OpTaskDeps {
   fallBack(task: OpTask): void;
 }
 
+/** A collection of up to this size comes with its lock, which costs less than a round trip for some of its elements. */
+const MAX_LOCKED_BYTES = 4_096;
+
 const NO_RECEIPTS: readonly RunReceipt[] = [];
 
 /** One step of two-phase commit that is in flight, such as locking a key. `ended` is called once. */
@@ -105,7 +108,7 @@ export class OpTask implements DirectTask, ForwardTask, StepWrite {
     const isWhole =
       isTold &&
       !lacksCells(result.state) &&
-      wholeLength(result.state) <= MAX_STATE_BYTES &&
+      wholeLength(result.state) <= (mayBeLarge ? MAX_STATE_BYTES : MAX_LOCKED_BYTES) &&
       (mayBeLarge || !this.deps.coordinator.isCopied(result.state));
     this.result = isWhole ? { kind: 'locked', state: whole(result.state) } : result;
     return after.state;

@@ -449,9 +449,7 @@ void test('a reader whose lane goes on between its two looks shows what was writ
     world.apply(ROW, { kind: 'apply', lock: theirs, write: { state: stateOf('new') } });
     world.apply(transactionRecordRow(next), { kind: 'decide', lock: next, decision: { kind: 'aborted' } });
   };
-  const outcome = await new Transactions(world).readLocked(ROW, { stamp: 50, actor: 3 }, locked, 2000, () =>
-    world.read(ROW),
-  );
+  const outcome = await new Transactions(world).readLocked(ROW, locked, 2000, () => world.read(ROW));
   assert.ok(outcome.kind === 'done' && outcome.state !== undefined);
   assert.equal(Buffer.from(outcome.state.subarray(-3)).toString(), 'new');
 });
