@@ -276,7 +276,7 @@ export class CellElements implements ElementBase {
     if (ranks.built && ranks.total !== total) ranks.forget();
     const { bytes } = ranks;
     const walk = (range: TagRange): ElementSteps => this.steps(tag, range);
-    ranks.build(walk, memory.rest);
+    ranks.build(walk, memory.rest, total);
     ranks.splitOne(walk);
     memory.grew(ranks.bytes - bytes);
     if (ranks.total !== total) return undefined;

@@ -19,11 +19,13 @@ import { eachStep, loadAhead } from './elements.ts';
 import type { ElementSteps, TagRange } from './element-steps.ts';
 import { Miss } from '../rows/miss.ts';
 
-/** Elements of a new bucket. */
-const BUCKET_ELEMENTS = 128;
-
-/** A bucket with more elements is split when ranks are next needed. */
-const LARGE_BUCKET = 2 * BUCKET_ELEMENTS;
+/**
+ * The bounds on the elements of a new bucket. Smaller buckets shorten the scan for a rank, but take more memory and make
+ * each split dearer. So they grow with the collection once there are about FEW_BUCKETS.
+ */
+const MIN_BUCKET_ELEMENTS = 16;
+const MAX_BUCKET_ELEMENTS = 128;
+const FEW_BUCKETS = 1024;
 
 /** When a bucket exceeds this many elements, everything is rebuilt in slices, since splitting it would take too long. */
 const MAX_BUCKET = 8192;
@@ -46,7 +48,7 @@ export type Walk = (range: TagRange) => ElementSteps;
 
 export class ElementRanks {
   private buckets: Bucket[] = [];
-  /** The buckets that have grown beyond LARGE_BUCKET. */
+  /** The buckets that have grown to over twice the size of a new one. They are split when ranks are next needed. */
   private readonly large = new Set<Bucket>();
   private sums: Float64Array | undefined = undefined;
   total = 0;
@@ -63,14 +65,14 @@ export class ElementRanks {
 
   /**
    * Builds the buckets if they do not exist. If that takes more than a tick it throws a `Miss`, whose `load` builds the
-   * rest in slices. `walk` scans the committed elements.
+   * rest in slices. `walk` scans the committed elements, of which there are about `expected`.
    */
-  build(walk: Walk, rest: () => Promise<void>): void {
+  build(walk: Walk, rest: () => Promise<void>, expected = Infinity): void {
     if (this.isBuilt) return;
     const { building } = this;
     if (building !== undefined) throw new Miss(() => building.done);
     this.greatest = lastKey(walk);
-    const begun = new Building(walk({}), rest);
+    const begun = new Building(walk({}), rest, bucketElements(expected));
     if (begun.gathering.advance(SLICE_ELEMENTS)) {
       this.finish(begun);
       return;
@@ -95,7 +97,7 @@ export class ElementRanks {
     const next = this.buckets[at + 1];
     const parts: Bucket[] = [];
     eachStep(walk({ lower: bucket.least, ...(next === undefined ? {} : { upper: next.least }) }), (key) =>
-      fill(parts, key),
+      fill(parts, key, bucketElements(this.total)),
     );
     this.large.delete(bucket);
     this.buckets = this.buckets.slice(0, at).concat(parts, this.buckets.slice(at + 1));
@@ -173,7 +175,7 @@ export class ElementRanks {
       return;
     }
     bucket.count += by;
-    if (bucket.count > LARGE_BUCKET) this.large.add(bucket);
+    if (bucket.count > 2 * bucketElements(this.total)) this.large.add(bucket);
     else if (this.large.size > 0) this.large.delete(bucket);
     if (bucket.count > MAX_BUCKET) this.forget();
     else if (bucket.count === 0) {
@@ -190,7 +192,7 @@ export class ElementRanks {
   private begins(key: Uint8Array, at: number): boolean {
     const { buckets } = this;
     const [first] = buckets;
-    if (at < 0 && first !== undefined && first.count < BUCKET_ELEMENTS) {
+    if (at < 0 && first !== undefined && first.count < MAX_BUCKET_ELEMENTS) {
       first.least = copyOf(key);
       first.count++;
       this.add(0, 1);
@@ -198,7 +200,7 @@ export class ElementRanks {
     }
     const isGreatest = buckets.length === 0 || compareBytes(key, this.greatest) > 0;
     if (isGreatest) this.greatest = copyOf(key);
-    const isFull = isGreatest && (buckets.at(-1)?.count ?? 0) >= BUCKET_ELEMENTS;
+    const isFull = isGreatest && (buckets.at(-1)?.count ?? 0) >= MAX_BUCKET_ELEMENTS;
     if (at >= 0 && !isFull) return false;
     const bucket = { least: copyOf(key), count: 1 };
     buckets.splice(at + 1, 0, bucket);
@@ -272,15 +274,19 @@ class Building {
   readonly gathering: ElementGathering;
   done: Promise<void> = Promise.resolve();
 
-  constructor(steps: ElementSteps, rest: () => Promise<void>) {
-    this.gathering = new ElementGathering(steps, (key) => fill(this.buckets, key), rest);
+  constructor(steps: ElementSteps, rest: () => Promise<void>, size: number) {
+    this.gathering = new ElementGathering(steps, (key) => fill(this.buckets, key, size), rest);
   }
 }
 
+function bucketElements(total: number): number {
+  return Math.min(MAX_BUCKET_ELEMENTS, Math.max(MIN_BUCKET_ELEMENTS, Math.floor(total / FEW_BUCKETS)));
+}
+
 /** Counts the next key of an ascending scan, in a new bucket if the last one is full. */
-function fill(buckets: Bucket[], key: Uint8Array): void {
+function fill(buckets: Bucket[], key: Uint8Array, size: number): void {
   let last = buckets.at(-1);
-  if (last === undefined || last.count === BUCKET_ELEMENTS) {
+  if (last === undefined || last.count === size) {
     last = { least: copyOf(key), count: 0 };
     buckets.push(last);
   }

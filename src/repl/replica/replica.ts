@@ -451,6 +451,7 @@ export class Replica {
     if (this.store.refusal === undefined && this.plain.acceptClaimed(row, ballot, value)) {
       this.counts.accepts++;
       group.sequence = Math.max(group.sequence, this.plain.sequence);
+      this.history.wrote(row);
       return true;
     }
     const failed = (error: unknown): false => {

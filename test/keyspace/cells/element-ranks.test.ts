@@ -8,6 +8,7 @@ import { ElementRanks } from '../../../src/keyspace/cells/element-ranks.ts';
 import type { ElementSteps, TagRange } from '../../../src/keyspace/cells/element-steps.ts';
 import { Miss } from '../../../src/keyspace/rows/miss.ts';
 import { SeededRandom } from '../../crash/seeded-random.ts';
+import { type Shift, shiftedRanks } from '../../../src/keyspace/cells/shifted-ranks.ts';
 
 /** Keys in order, walked over as they were when the walk began. */
 class SortedKeys {
@@ -222,4 +223,30 @@ describe('places of elements', () => {
     ranks.changed(keyOf(1), -1);
     assert.equal(ranks.built, false);
   });
+});
+
+void test('shifted ranks are those of the changed collection', () => {
+  const random = new SeededRandom(1);
+  const anyKey = (): Uint8Array => Buffer.from(String(1_000 + random.below(9_000)));
+  const [stored, changed, ranks] = [new SortedKeys(), new SortedKeys(), new ElementRanks()];
+  while (stored.keys.length < 150) stored.add(anyKey());
+  ranks.build(stored.walk, () => Promise.resolve(), 150);
+  const base = { rankOf: (key: Uint8Array) => ranks.rankOf(key, stored.walk), startAt: ranks.startAt.bind(ranks) };
+  changed.keys = stored.keys;
+  for (const shifts: Shift[] = []; shifts.length < 60;) {
+    const added = anyKey();
+    if (random.below(2) === 0 && changed.add(added)) shifts.push({ key: added, by: 1 });
+    else shifts.push({ key: changed.removeAt(random.below(changed.keys.length)), by: -1 });
+    const shifted = shiftedRanks(shifts, changed.keys.length, (total) => (total === 150 ? base : undefined));
+    assert.ok(shifted !== undefined);
+    for (const [place, key] of changed.keys.entries()) {
+      assert.equal(shifted.rankOf(key), place);
+      for (const reverse of [false, true]) {
+        const { range, skip } = shifted.startAt(place, reverse);
+        const steps = changed.walk(range);
+        for (let i = 0; i <= skip; i++) steps.next();
+        assert.equal(steps.key, key);
+      }
+    }
+  }
 });

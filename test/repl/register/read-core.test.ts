@@ -16,18 +16,28 @@ class Script {
 
   constructor(replicas: Replicas, maxReads?: number) {
     this.core = new ReadCore<string>({
-      deps: { replicas: () => replicas, rank: (members) => members, hedgeAfterMs: () => HEDGE_MS },
+      deps: {
+        replicas: () => replicas,
+        rank: (members) => members,
+        hedgeAfterMs: () => HEDGE_MS,
+        isReference: (value) => value === 'reference',
+      },
       tickMs: 1,
       ...(maxReads === undefined ? {} : { maxReads }),
     });
   }
 
-  start(id = 1, deadlineMs = 100): string[] {
-    return this.show(this.core.step({ kind: 'start', id, row: ROW, deadlineMs }, this.nowMs));
+  start(id = 1, deadlineMs = 100, own?: number): string[] {
+    return this.show(this.core.step({ kind: 'start', id, row: ROW, deadlineMs, own }, this.nowMs));
   }
 
   held(from: number, stamp: number, value?: string): string[] {
     return this.answer(from, { kind: 'held', version: { stamp, actor: 1 }, value });
+  }
+
+  accepted(stamp: number, value: string): string[] {
+    const held = { version: { stamp, actor: 1 }, value };
+    return this.show(this.core.step({ kind: 'accepted', attempt: this.attempt, held }, this.nowMs));
   }
 
   answer(from: number, answer: ReplicaAnswer<string>): string[] {
@@ -157,4 +167,54 @@ void test('more reads than the limit fail before anything is sent', () => {
   const script = new Script(THREE, 1);
   script.start(1);
   assert.deepEqual(script.start(2), ['overloaded']);
+});
+
+function atReplica(): Script {
+  const script = new Script(THREE);
+  script.start(1, 100, 0);
+  return script;
+}
+
+void test('a replica that is behind returns the version of another once it has accepted it', () => {
+  const script = atReplica();
+  script.held(0, 5, 'a');
+  assert.deepEqual(script.held(1, 7), ['whole>2']);
+  assert.deepEqual(script.accepted(6, 'b'), []);
+  assert.deepEqual(script.accepted(7, 'c'), ['done 7 c']);
+});
+
+void test('a replica that stays ahead agrees with another on a version that it has had', () => {
+  const script = atReplica();
+  script.held(0, 6, 'b');
+  assert.deepEqual(script.held(1, 5), ['whole>2', 'digest>1']);
+  assert.deepEqual([...script.accepted(7, 'c'), ...script.accepted(8, 'd')], []);
+  assert.deepEqual(script.held(1, 7), ['done 7 c']);
+});
+
+void test('a version that the replica accepts before it has answered is no vote', () => {
+  const script = atReplica();
+  script.held(1, 5);
+  assert.deepEqual(script.accepted(5, 'hidden by a claim'), []);
+});
+
+void test('a read of a large collection waits for the own copy, but only briefly', () => {
+  for (const arrives of [true, false]) {
+    const script = atReplica();
+    script.held(0, 5, 'reference');
+    script.held(1, 6);
+    assert.deepEqual(script.held(2, 6, 'reference'), []);
+    if (arrives) assert.deepEqual(script.accepted(6, 'reference'), ['done 6 reference']);
+    else assert.deepEqual(script.wake(), ['repair>0 6 reference', 'done 6 reference']);
+  }
+});
+
+void test('a write that has stopped at one replica is settled after a bounded number of requests', () => {
+  const script = atReplica();
+  script.held(0, 6, 'new');
+  script.held(1, 5);
+  script.answer(2, { kind: 'unsent' });
+  let effects = ['digest>1'];
+  for (let steps = 0; steps < 20 && effects[0] !== 'settle'; steps++)
+    effects = effects.length === 0 ? script.wake() : script.held(1, 5);
+  assert.deepEqual(effects, ['settle']);
 });
