@@ -97,6 +97,8 @@ const FIRST_RELEASE = {
   'replica-reads': 'next',
   /** Answers CELLS: repl/transactions/cell-message.ts. */
   'fetched-cells': 'next',
+  /** Serves batches that only read in the style `share`, and takes a MULTI in a batch: repl/batch/served-read.ts. */
+  'shared-reads': 'next',
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;

@@ -190,6 +190,11 @@ export interface CommandRow {
    * A subscriber may send it in RESP2, where replies look like messages: its reply can be distinguished from messages.
    */
   readonly isForSubscribers?: boolean;
+  /**
+   * For a command without keys in a cluster, if the commands behind it need not wait for it. It runs `at-once`, or `in-turn`,
+   * when those before it are answered. The latter must reply within the tick, and must not change the connection.
+   */
+  readonly inPipeline?: 'at-once' | 'in-turn';
   /** The commands after it in EXEC run in the database of argument 1 (SELECT). */
   readonly selectsDatabase?: boolean;
   /** It leaves a mark at the client's connection, so it always runs at the client's node (WATCH). */

@@ -22,6 +22,7 @@ const EVERY_FIELD: Readonly<Record<keyof Command, undefined>> = {
   systemRow: undefined,
   runs: undefined,
   isNeverQueued: undefined,
+  inPipeline: undefined,
   isForSubscribers: undefined,
   selectsDatabase: undefined,
   marksClient: undefined,

@@ -309,7 +309,9 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
    * leave with its reply, or with the next sweep, which saves both sides a system call.
    */
   private holdsQueued(): boolean {
-    return this.halted === halt.AWAITING && this.sender.hasOnlyQueued;
+    return (
+      this.sender.hasOnlyQueued && (this.halted === halt.AWAITING || (this.halted === 0 && this.underWay.length > 0))
+    );
   }
 
   /** Closes the session if it was idle for too long, or its client reads too slowly. */

@@ -139,7 +139,12 @@ export class Dispatcher {
       server,
       table,
       admit: (client, args, run) => this.admitInner(client, args, run),
-      runLocally: (queued, context) => this.runQueued(this.view, queued, context),
+      runLocally: (queued, context) => {
+        const reply = this.runQueued(this.view, queued, context);
+        // The caller reports the command to the observer.
+        this.queuedRuns.length = 0;
+        return reply;
+      },
       orError: (promised) => this.orError(promised),
     };
   }
@@ -292,6 +297,14 @@ export class Dispatcher {
       if (client.tracking !== undefined) this.server.tracking.noteShared(client, command, args);
       const reply = this.startShared(cluster, client, command, args);
       if (reply !== undefined) return reply;
+    } else if (client.cluster.count > 0 && command.inPipeline === 'in-turn' && cluster !== undefined) {
+      this.endedUs = 0;
+      return cluster.entries.addLocal({
+        client,
+        command,
+        args: args.copy(),
+        startUs: this.server.env.clock.monotonicUs(),
+      });
     } else {
       const mistake = cluster?.standaloneLevelError(client, command, args);
       if (mistake !== undefined) return this.failed(client, command, new CommandError(mistake));

@@ -62,6 +62,7 @@ export function transactionCommands(server: Server, runQueued: RunQueued): reado
   return [
     {
       name: 'multi',
+      inPipeline: 'at-once',
       arity: 1,
       isNeverQueued: true,
       flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'],

@@ -137,6 +137,7 @@ function setReadonly(readonly: boolean): ServerCommand['run'] {
 const rows: readonly PlainRow[] = [
   {
     name: 'ping',
+    inPipeline: 'in-turn',
     arity: -1,
     isForSubscribers: true,
     syntax: '[message]',
@@ -148,6 +149,7 @@ const rows: readonly PlainRow[] = [
   },
   {
     name: 'echo',
+    inPipeline: 'in-turn',
     arity: 2,
     syntax: 'message',
     flags: FAST,

@@ -149,6 +149,7 @@ const rows: readonly PlainRow[] = [
   }),
   {
     name: 'publish',
+    inPipeline: 'in-turn',
     arity: 3,
     syntax: 'channel message',
     flags: PUBLISHES,
@@ -159,6 +160,7 @@ const rows: readonly PlainRow[] = [
   },
   {
     name: 'spublish',
+    inPipeline: 'in-turn',
     arity: 3,
     syntax: 'shardchannel message',
     keyFlags: 'not_key',

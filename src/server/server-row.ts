@@ -14,6 +14,7 @@ export interface PlainRow extends Pick<
   | 'events'
   | 'tips'
   | 'isNeverQueued'
+  | 'inPipeline'
   | 'isForSubscribers'
   | 'selectsDatabase'
   | 'tellsMisses'

@@ -4,6 +4,8 @@ import { defineClusterModule } from '../../kernel/module.ts';
 import { CLAIM, COMMIT, decodeCommit } from '../../repl/batch/batch-message.ts';
 import { BatchProposer } from '../../repl/batch/batch-proposer.ts';
 import { BatchReplica } from '../../repl/batch/batch-replica.ts';
+import { WriteMarks } from '../../repl/batch/write-marks.ts';
+import { readU32 } from '../../cluster/big-endian.ts';
 import { coordinatorModule } from '../coordinator/module.ts';
 import { feedsModule } from '../feeds/module.ts';
 import { repairModule } from '../repair/module.ts';
@@ -13,16 +15,19 @@ export const batchesModule = defineClusterModule({
   name: 'batches',
   needs: { replica: replicaModule, coordinator: coordinatorModule, repair: repairModule, feeds: feedsModule },
   methods: [CLAIM, COMMIT],
-  create({ env, identity, peers, bus, keeper: view }, needs) {
+  create({ env, identity, state, peers, bus, keeper: view }, needs) {
     const { replica } = needs.replica;
     const { coordinator, outcomes } = needs.coordinator;
     const { interest } = needs.feeds;
+    const marks = new WriteMarks(readU32(env.random.bytes(4), 0));
+    state.listen(marks);
     const batchReplica = new BatchReplica({
       timers: env.timers,
       replica,
       hlc: identity.hlc,
+      marks,
       isWriting: (row) => coordinator.isWriting(row),
-      awaitsLease: (slot) => coordinator.leases?.keeps(slot) === true,
+      gateOf: (slot) => coordinator.leases?.gateOf(slot),
       changed: (row, state) => interest.noteChange(row, state),
     });
     const batches = new BatchProposer({

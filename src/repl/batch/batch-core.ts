@@ -1,11 +1,10 @@
 /**
- * The proposer of one batch, as a pure state machine (docs/design/batches.md). All commands of a batch take effect at
+ * The proposer of a batch that may write, as a pure state machine (docs/design/batches.md). All commands of a batch take effect at
  * one moment, at which a majority of each row's replicas, its *witnesses*, has the version that they run on.
  *
  * ```
  * hold     claim here ─ claim at the others ─ run ─ COMMIT everywhere
  * direct   claim here ─ run ─ offer to the others ─ one takes it all ─ COMMIT here
- * look     read here ─ read at the others ─ check that the versions are unchanged ─ run
  * ```
  *
  * Invariants:
@@ -18,14 +17,14 @@
 import type { MemberId } from '../../cluster/member.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { assert } from '../../util/assert.ts';
-import type { BatchStyle, ClaimAnswer, ClaimItem, ClaimRequest, CommitRequest, Grant } from './batch-message.ts';
+import type { ClaimAnswer, ClaimItem, ClaimRequest, CommitRequest, Grant } from './batch-message.ts';
 import type { BatchRow } from './batch-row.ts';
 
 export interface BatchTerms {
   readonly self: MemberId;
   readonly id: Version;
   /** `direct` requires that all rows have the same replicas, and that this node and any other one are a majority. */
-  readonly style: BatchStyle;
+  readonly style: 'direct' | 'hold';
   readonly rows: readonly BatchRow[];
   readonly lifetimeMs: number;
   /** Whether every replica is asked for the states, and not only the fastest. */
@@ -67,10 +66,10 @@ interface Part {
 }
 
 export class BatchCore {
-  style: BatchStyle;
+  style: BatchTerms['style'];
   /** When the caller must pass the event `wake`. */
   wakeAtMs = Number.POSITIVE_INFINITY;
-  private phase: 'local' | 'remote' | 'checking' | 'running' | 'offering' | 'committing' | 'ended' = 'local';
+  private phase: 'local' | 'remote' | 'running' | 'offering' | 'committing' | 'ended' = 'local';
   private readonly terms: BatchTerms;
   private readonly parts: Part[] = [];
   private readonly own: Part | undefined;
@@ -116,7 +115,7 @@ export class BatchCore {
         this.confirmed(this.partOf(event.from), event.answer);
         break;
       case 'wake':
-        if (this.phase === 'remote' || this.phase === 'checking') this.endRound();
+        if (this.phase === 'remote') this.endRound();
     }
     return this.effects;
   }
@@ -141,33 +140,20 @@ export class BatchCore {
 
   private ask(part: Part, wantsOf: (row: BatchRow) => ClaimItem['wants']): void {
     const { id, lifetimeMs } = this.terms;
-    const style = this.style === 'look' ? 'look' : 'hold';
     const items = part.rows.map((each): ClaimItem => {
       const { row, ballot, version, hasState } = each;
       return { row, ballot, have: hasState ? version : undefined, wants: wantsOf(each), value: undefined };
     });
-    const request = (part.awaited = { style, id, lifetimeMs, lingers: false, items });
-    part.mayHold = style === 'hold';
+    const request = (part.awaited = { style: 'hold', id, lifetimeMs, lingers: false, items } as const);
+    part.mayHold = true;
     this.effects.push({ kind: 'claim', to: [part.member], request });
   }
 
   private askOthers(): void {
-    const { isThorough, self } = this.terms;
     this.phase = 'remote';
-    for (const part of this.others) {
-      this.ask(part, ({ replicas: { asked }, needsElements }) => {
-        if (!isThorough && asked[0] !== self && asked[0] !== part.member) return 'version';
-        return needsElements ? 'whole' : 'state';
-      });
-    }
-    this.awaitRound();
-  }
-
-  private awaitRound(): void {
-    const awaited = this.awaitedMembers();
-    const isHedged = this.style === 'look' && !this.terms.isThorough;
-    if (awaited.length === 0) this.endRound();
-    else this.wakeAtMs = isHedged ? this.nowMs + this.terms.graceMs(awaited, Number.POSITIVE_INFINITY) : this.dueMs;
+    for (const part of this.others) this.ask(part, (row) => row.wantsFrom(part.member, this.terms));
+    if (this.others.length === 0) this.endRound();
+    else this.wakeAtMs = this.dueMs;
   }
 
   private granted(part: Part, { items }: ClaimRequest, answer: ClaimAnswer | 'unsent' | 'unknown'): void {
@@ -178,12 +164,8 @@ export class BatchCore {
       part.isAtOnce = answer.isAtOnce;
       for (const item of answer.reserved) (rows[item] as BatchRow).isReserved = true;
       if (answer.reserved.length > 0 && this.style === 'direct') this.style = 'hold';
-      for (let i = 0; i < rows.length; i++) {
-        const row = rows[i] as BatchRow;
-        const grant = answer.grants[i] as Grant;
-        if (this.phase !== 'checking') row.note(member, grant, (items[i] as ClaimItem).have);
-        else if (grant === 'same') row.confirmed |= row.replicas.tally.bitOf(member);
-      }
+      for (let i = 0; i < rows.length; i++)
+        (rows[i] as BatchRow).note(member, answer.grants[i] as Grant, (items[i] as ClaimItem).have);
     }
     if (this.phase !== 'local') this.judgeRound();
     else if (this.style === 'direct' || this.terms.rows.every(({ isBusy }) => isBusy))
@@ -195,35 +177,16 @@ export class BatchCore {
   private judgeRound(): void {
     const { terms, nowMs } = this;
     const awaited = this.awaitedMembers();
-    const isSettled = (row: BatchRow): boolean =>
-      this.phase === 'checking' ? row.isConfirmed || !row.hasQuorum : row.isClaimed || row.isBusy;
+    const isSettled = (row: BatchRow): boolean => row.isClaimed || row.isBusy;
     if (awaited.length > 0 && !terms.rows.every(isSettled)) return;
-    const graceMs = awaited.length === 0 || this.style === 'look' ? 0 : terms.graceMs(awaited, nowMs - this.startMs);
+    const graceMs = awaited.length === 0 ? 0 : terms.graceMs(awaited, nowMs - this.startMs);
     if (graceMs === 0) this.endRound();
     else this.wakeAtMs = Math.min(this.wakeAtMs, nowMs + Math.min(graceMs, (this.dueMs - nowMs) / 2));
   }
 
   private endRound(): void {
     for (const part of this.parts) part.awaited = undefined;
-    if (this.phase === 'checking') this.run((row) => row.hasState && row.isConfirmed);
-    else if (this.style === 'look') this.check();
-    else this.run((row) => row.isClaimed);
-  }
-
-  /**
-   * If only one other node was asked, and has read all its rows at once, then that was the batch's moment. This node has
-   * read its own before, so it only has to read them again.
-   */
-  private check(): void {
-    const last = this.others.length > 1 ? undefined : (this.others[0] ?? this.own);
-    this.phase = 'checking';
-    for (const part of this.parts) {
-      const bitIn = ({ replicas }: BatchRow): number => replicas.tally.bitOf(part.member);
-      part.rows = part.rows.filter((row) => row.hasQuorum && (row.witnesses & bitIn(row)) !== 0);
-      if (part === last && part.isAtOnce) for (const row of part.rows) row.confirmed |= bitIn(row);
-      else if (part.rows.length > 0) this.ask(part, () => 'version');
-    }
-    this.awaitRound();
+    this.run((row) => row.isClaimed);
   }
 
   private run(isValid: (row: BatchRow) => boolean): void {
@@ -238,7 +201,7 @@ export class BatchCore {
   private ran(lingers: boolean): void {
     const { style, terms } = this;
     assert(this.phase === 'running', 'the commands of a batch run once');
-    if (style !== 'look' && this.nowMs > this.dueMs) for (const row of terms.rows) row.isUsed = false;
+    if (this.nowMs > this.dueMs) for (const row of terms.rows) row.isUsed = false;
     this.used = terms.rows.filter(({ isUsed }) => isUsed);
     this.lingers = lingers;
     for (const { isValid, written, ballot } of this.used)
@@ -250,7 +213,7 @@ export class BatchCore {
     this.phase = 'committing';
     for (const part of this.parts) {
       if (part.mayHold) this.commit(part);
-      else if (style !== 'look') this.count(part, 'unsent');
+      else this.count(part, 'unsent');
     }
     this.judgeCommit();
   }

@@ -3,15 +3,19 @@
  * u32 actor, and a name or a state follows its length as u32.
  *
  * ```
- * CLAIM    u8 style: 0 look, 1 direct, 2 hold | version id | u32 lifetime in ms | u8 lingers | u32 items, each:
+ * CLAIM    u8 style: 0 look, 1 direct, 2 hold, 3 share, 4 catch up | version id | u32 lifetime in ms | u8 lingers
+ *          u32 items, each:
  *            name | u8 flags: 1 exclusive, 2 has a version, 4 has a state, 8 wants the state, 16 wants it whole
  *            [u64 stamp of the ballot] [version] [state]
+ *          [version rank | u8 takes large values | mark]
  * answer   u8 at once | u64 the replica's newest stamp | u32 reserved items, each: u32 index | for each item:
  *            u8: 0 same, 1 refused, 2 busy, 3 version, 4 version of an absent row, 5 version and state | [version] [state]
+ *          [u8 still | mark]
  * COMMIT   version id | u8 flags: 1 lingers, 2 in doubt | u32 writes, each: u32 index of the item | state
  * answer   for each item, u8 1 if its claim was held and its write is accepted, else 0
  * ```
  *
+ * A mark is u32 process, u64 writes. The styles from 3 on, and the fields with a mark, need the capability `shared-reads`.
  * A direct CLAIM is answered like a COMMIT. An empty answer says that the replica has written nothing. Decoding throws
  * `DamagedError`, and copies the states.
  */
@@ -24,13 +28,15 @@ import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.t
 import { busMethod } from '../../cluster/bus-method.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
+import type { WriteMark } from './write-marks.ts';
 
 /**
  * `look` reads rows without claiming them. `hold` reads and claims them until the COMMIT. `direct` is `hold` and COMMIT in
- * one request, which a replica takes only if it has the versions that the proposer has.
+ * one request, which a replica takes only if it has the versions that the proposer has. `share` is `look` with claims
+ * that keep the rows still, and `catch-up` is a further request of such a batch.
  */
-const STYLES = ['look', 'direct', 'hold'] as const;
-export type BatchStyle = (typeof STYLES)[number];
+const STYLES = ['look', 'direct', 'hold', 'share', 'catch-up'] as const;
+export type BatchStyle = Exclude<ClaimRequest['style'], 'catch-up'>;
 
 /** The longest state that a batch reads or writes, and the most bytes of states in one of its messages. */
 export const MAX_VALUE_BYTES = 256 * 1024;
@@ -40,7 +46,7 @@ export interface ClaimItem {
   readonly row: RowName;
   /** Set for an exclusive claim: the ballot under which the row may be written. */
   readonly ballot: Version | undefined;
-  /** The version whose state the proposer has. */
+  /** The version whose state the proposer has, or with which the replica must catch up. */
   readonly have: Version | undefined;
   /** What a replica with another version sends. Unless it is `whole`, a large collection is only a reference. */
   readonly wants: 'version' | 'state' | 'whole';
@@ -49,7 +55,7 @@ export interface ClaimItem {
 }
 
 export interface ClaimRequest {
-  readonly style: BatchStyle;
+  readonly style: (typeof STYLES)[number];
   /** Names the batch, and orders it among those that want the same rows. */
   readonly id: Version;
   /** How long the claims may keep other requests waiting. */
@@ -57,6 +63,17 @@ export interface ClaimRequest {
   /** For a direct request, as in `CommitRequest`. */
   readonly lingers: boolean;
   readonly items: readonly ClaimItem[];
+  readonly reading?: Reading | undefined;
+}
+
+/** The terms of a batch that only reads. */
+export interface Reading {
+  /** Orders the batch among others, in place of its id. */
+  readonly rank: Version;
+  /** Whether one value may take all of `MAX_BATCH_BYTES`. */
+  readonly takesLarge: boolean;
+  /** The replica's mark that the proposer had when the batch started. */
+  readonly since: WriteMark;
 }
 
 export interface OtherVersion {
@@ -75,10 +92,15 @@ export type Grant = (typeof PLAIN_GRANTS)[number] | OtherVersion;
 export interface ClaimAnswer {
   /** Whether the replica has read all rows at one moment. */
   readonly isAtOnce: boolean;
-  /** The exclusive items for whose rows another node holds an unused promise, or which must not pass their coordinator by. */
+  /**
+   * The exclusive items for whose rows another node holds an unused promise, or which must not pass their coordinator by.
+   * In the style `share`, the items that are leased.
+   */
   readonly reserved: readonly number[];
   readonly newestStamp: number;
   readonly grants: readonly Grant[];
+  /** Whether no row has been written since the request's mark, and the present mark. */
+  readonly stillness?: { readonly isStill: boolean; readonly mark: WriteMark } | undefined;
 }
 
 export interface CommitRequest {
@@ -97,7 +119,7 @@ const grantCode = { VERSION: 3, ABSENT: 4, STATE: 5 } as const;
 const scratch = new ByteWriter();
 const viewer = new Viewer();
 
-export function encodeClaim({ style, id, lifetimeMs, lingers, items }: ClaimRequest): Uint8Array {
+export function encodeClaim({ style, id, lifetimeMs, lingers, items, reading }: ClaimRequest): Uint8Array {
   const out = scratch.clear().u8(STYLES.indexOf(style));
   putVersion(out, id).u32(lifetimeMs).u8(Number(lingers)).u32(items.length);
   for (const { row, ballot, have, wants, value } of items) {
@@ -107,6 +129,7 @@ export function encodeClaim({ style, id, lifetimeMs, lingers, items }: ClaimRequ
     if (have !== undefined) putVersion(out, have);
     if (value !== undefined) out.block(value);
   }
+  if (reading !== undefined) putMark(putVersion(out, reading.rank).u8(Number(reading.takesLarge)), reading.since);
   return pooledCopy(out.written());
 }
 
@@ -134,11 +157,13 @@ export function decodeClaim(payload: Uint8Array): ClaimRequest {
       value: flags & itemFlag.VALUE ? takeState(from, payload, copy) : undefined,
     });
   }
+  if (from.left === 0) return { style, id, lifetimeMs, lingers, items };
+  const reading = { rank: takeVersion(from), takesLarge: from.u8() === 1, since: takeMark(from) };
   from.finish();
-  return { style, id, lifetimeMs, lingers, items };
+  return { style, id, lifetimeMs, lingers, items, reading };
 }
 
-export function encodeGrants({ isAtOnce, reserved, newestStamp, grants }: ClaimAnswer): Uint8Array {
+export function encodeGrants({ isAtOnce, reserved, newestStamp, grants, stillness }: ClaimAnswer): Uint8Array {
   const out = scratch.clear().u8(Number(isAtOnce)).u64(newestStamp).u32(reserved.length);
   for (const item of reserved) out.u32(item);
   for (const grant of grants) {
@@ -146,6 +171,7 @@ export function encodeGrants({ isAtOnce, reserved, newestStamp, grants }: ClaimA
     else if (grant.state !== undefined) putVersion(out.u8(grantCode.STATE), grant.version).block(grant.state);
     else putVersion(out.u8(grant.hasState ? grantCode.ABSENT : grantCode.VERSION), grant.version);
   }
+  if (stillness !== undefined) putMark(out.u8(Number(stillness.isStill)), stillness.mark);
   return pooledCopy(out.written());
 }
 
@@ -167,8 +193,18 @@ export function decodeGrants(payload: Uint8Array, count: number): ClaimAnswer {
       grants.push({ version, hasState: code !== grantCode.VERSION, state });
     }
   }
+  if (from.left === 0) return { isAtOnce, reserved, newestStamp, grants };
+  const stillness = { isStill: from.u8() === 1, mark: takeMark(from) };
   from.finish();
-  return { isAtOnce, reserved, newestStamp, grants };
+  return { isAtOnce, reserved, newestStamp, grants, stillness };
+}
+
+function putMark(out: ByteWriter, { process, writes }: WriteMark): void {
+  out.u32(process).u64(writes);
+}
+
+function takeMark(from: ByteReader): WriteMark {
+  return { process: from.u32(), writes: from.u64() };
 }
 
 export function encodeCommit({ id, lingers, isInDoubt, writes }: CommitRequest): Uint8Array {

@@ -1,4 +1,4 @@
-/** The I/O shell of batch-core.ts. It chooses the replicas of a batch, and carries the core's requests to them. */
+/** The I/O shell of batch-core.ts and reading-core.ts. It chooses the replicas of a batch, and carries requests to them. */
 
 import type { BusOutcome } from '../../cluster/bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
@@ -10,13 +10,14 @@ import type { Replicas } from '../../cluster/replicas.ts';
 import type { Env, Timer } from '../../env/env.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
+import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { CoordinatorBus } from '../coordinator/coordinator-deps.ts';
 import type { EdgeRecorder } from '../lineage/edge-recorder.ts';
 import { tallyOf } from '../register/quorum.ts';
 import { PHASE_TIMEOUT_MS, transferMs } from '../register/register-limits.ts';
-import { BatchCore, type BatchEffect, type BatchEvent } from './batch-core.ts';
+import { BatchCore, type BatchEffect, type BatchEvent, type BatchTerms } from './batch-core.ts';
 import {
   type BatchStyle,
   type ClaimAnswer,
@@ -25,13 +26,17 @@ import {
   decodeGrants,
   encodeClaim,
   encodeCommit,
+  type Reading,
 } from './batch-message.ts';
 import type { BatchReplica } from './batch-replica.ts';
 import type { BatchRow, ReplicaSet } from './batch-row.ts';
+import { ReadingCore } from './reading-core.ts';
+import { NO_MARK, type WriteMark } from './write-marks.ts';
 
 /** A claim keeps other requests waiting for this long, and this many round trips to the farthest replica. */
 const LIFETIME_MS = 600;
 const LIFETIME_ROUND_TRIPS = 6;
+const SHARE_ROUND_TRIPS = 12;
 const MAX_ROUND_TRIP_MS = 500;
 
 /** How long a batch waits for a replica that it can do without, beyond two round trips. */
@@ -39,6 +44,9 @@ const GRACE_MS = 40;
 
 /** A replica whose round trip is this much longer than the majority's is not waited for. */
 const FAR_MS = 10;
+
+/** An urgent read ranks as if it started this much later. It then waits for the claims that refused it. */
+const URGENT_LEAD_MS = 150;
 
 export interface BatchProposerDeps {
   readonly env: Pick<Env, 'timers' | 'log'>;
@@ -56,6 +64,8 @@ export interface BatchTask {
   readonly id: Version;
   readonly style: BatchStyle;
   readonly isThorough: boolean;
+  /** For the style `share`: it goes before other batches, at their cost. Several can keep the same place by one `origin`. */
+  readonly urgency?: { readonly origin: Version; readonly takesLarge: boolean } | undefined;
   readonly rows: readonly BatchRow[];
   /** Runs the commands on the valid rows, and then calls `ran`. With `lingers`, the task must later call `release`. */
   run(ran: (lingers: boolean) => void): void;
@@ -69,6 +79,8 @@ export class BatchProposer {
   /** The number of batches that have not ended. */
   pending = 0;
   isClosed = false;
+  /** The latest mark that each other replica has sent. */
+  readonly marks = new Map<MemberId, WriteMark>();
   private known: { readonly members: readonly Member[]; readonly ids: readonly MemberId[] } = { members: [], ids: [] };
 
   constructor(deps: BatchProposerDeps) {
@@ -85,6 +97,12 @@ export class BatchProposer {
     const asked = coordinator.rank(this.known.ids).filter((id) => tally.bitOf(id) !== 0 && view.isHealthy(id));
     if (replicas.incoming.length > 0 || !tally.isQuorum(tally.maskOf(asked))) return undefined;
     return asked.every((member) => view.supports(member, 'claims')) ? { tally, asked } : undefined;
+  }
+
+  /** Whether all members that are up serve the style `share`. */
+  get mayShare(): boolean {
+    const { view } = this.deps;
+    return view.topology?.members.every(({ id }) => !view.isHealthy(id) || view.supports(id, 'shared-reads')) === true;
   }
 
   /** Requires: the replicas of the rows were chosen in this tick. */
@@ -118,7 +136,7 @@ class Proposal {
   private readonly proposer: BatchProposer;
   private readonly deps: BatchProposerDeps;
   private readonly task: BatchTask;
-  private readonly core: BatchCore;
+  private readonly core: BatchCore | ReadingCore;
   private readonly epoch: number;
   /** The local replica may answer within a step, so events are queued. */
   private readonly events: BatchEvent[] = [];
@@ -131,22 +149,36 @@ class Proposal {
     this.task = task;
     this.epoch = proposer.epoch;
     const { self } = this.deps.view;
-    const { id, isThorough, rows } = task;
+    const { id, style, isThorough, rows } = task;
     const sets: ReplicaSet[] = [];
     for (const { replicas } of rows) if (!sets.includes(replicas)) sets.push(replicas);
     const farthestMs = sets.reduce((most, { asked }) => Math.max(most, this.roundTripMs(asked)), 0);
-    this.core = new BatchCore({
-      self,
-      id,
-      style: task.style === 'direct' && !mayBeDirect(sets, self) ? 'hold' : task.style,
-      rows,
-      lifetimeMs: Math.ceil(LIFETIME_MS + LIFETIME_ROUND_TRIPS * farthestMs),
-      isThorough,
-      graceMs: (members, elapsedMs) => {
-        const roundTripMs = this.roundTripMs(members);
-        return roundTripMs > elapsedMs + FAR_MS ? 0 : GRACE_MS + 2 * roundTripMs;
-      },
-    });
+    const lifetimeMs = Math.ceil(
+      LIFETIME_MS + (style === 'share' ? SHARE_ROUND_TRIPS : LIFETIME_ROUND_TRIPS) * farthestMs,
+    );
+    const graceMs: BatchTerms['graceMs'] = (members, elapsedMs) => {
+      const roundTripMs = this.roundTripMs(members);
+      return roundTripMs > elapsedMs + FAR_MS ? 0 : GRACE_MS + 2 * roundTripMs;
+    };
+    if (style === 'look' || style === 'share') {
+      const isUrgent = task.urgency !== undefined;
+      const readingAt = (member: MemberId): Reading | undefined => this.readingAt(member);
+      this.core = new ReadingCore({ self, id, style, rows, lifetimeMs, isThorough, graceMs, isUrgent, readingAt });
+    } else {
+      const possible = style === 'direct' && mayBeDirect(sets, self) ? style : 'hold';
+      this.core = new BatchCore({ self, id, style: possible, rows, lifetimeMs, isThorough, graceMs });
+    }
+  }
+
+  private readingAt(member: MemberId): Reading | undefined {
+    const { id, urgency } = this.task;
+    if (!this.deps.view.supports(member, 'shared-reads')) return undefined;
+    return {
+      rank:
+        urgency === undefined ? id : { stamp: urgency.origin.stamp + URGENT_LEAD_MS * STAMPS_PER_MS, actor: id.actor },
+      takesLarge: urgency?.takesLarge === true,
+      since: this.proposer.marks.get(member) ?? NO_MARK,
+    };
   }
 
   private roundTripMs(members: readonly MemberId[]): number {
@@ -221,7 +253,8 @@ class Proposal {
     try {
       const answer = decodeGrants(payload, items.length);
       // If this node's ballots were too low, those of its next batch will not be.
-      if (style === 'hold') this.deps.coordinator.observe(answer.newestStamp);
+      if (style !== 'look') this.deps.coordinator.observe(answer.newestStamp);
+      if (answer.stillness !== undefined) this.proposer.marks.set(from, answer.stillness.mark);
       return answer;
     } catch (thrown) {
       if (!(thrown instanceof DamagedError)) throw thrown;

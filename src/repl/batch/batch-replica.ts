@@ -2,12 +2,14 @@
 
 import type { Answer } from '../../cluster/bus.ts';
 import type { Timer } from '../../env/env.ts';
-import { equalVersions, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { EMPTY } from '../../util/bytes.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import { ClaimSet } from '../replica/claim-table.ts';
 import { type ClaimAnswer, type ClaimRequest, type CommitRequest, decodeClaim, encodeGrants } from './batch-message.ts';
-import { ServedBatch, type ServedBatchDeps } from './served-batch.ts';
+import { ServedBatch } from './served-batch.ts';
+import { ServedRead } from './served-read.ts';
+import type { ServedBatchDeps, ServedRows } from './served-rows.ts';
 
 /** Claims age by counting these intervals, so a pause of this process does not end them. */
 const SWEEP_MS = 50;
@@ -18,7 +20,7 @@ const MAX_LIFETIMES = 4;
 export class BatchReplica {
   private readonly deps: ServedBatchDeps;
   /** Oldest first. There are few, since each proposer's admission control limits its commands in flight. */
-  private served: readonly ServedBatch[] = [];
+  private served: readonly ServedRows[] = [];
   private timer: Timer | undefined = undefined;
   private isClosed = false;
 
@@ -29,16 +31,28 @@ export class BatchReplica {
   /** Answers CLAIM. Throws `DamagedError`. */
   serve(payload: Uint8Array, epoch: number, answer: Answer): void {
     const request = decodeClaim(payload);
-    if (request.style === 'direct') this.open(request, epoch)?.offer(answer);
+    if (request.style === 'direct') this.open(ServedBatch, request, epoch)?.offer(answer);
     else this.claim(request, epoch, (granted) => answer(encodeGrants(granted)));
   }
 
   claim(request: ClaimRequest, epoch: number, answer: (answer: ClaimAnswer) => void): void {
-    this.open(request, epoch)?.claim(answer);
+    if (request.style === 'catch-up') this.catchUp(request, answer);
+    else if (request.style === 'hold') this.open(ServedBatch, request, epoch)?.claim(answer);
+    else this.open(ServedRead, request, epoch)?.claim(answer);
+  }
+
+  private catchUp({ id, items }: ClaimRequest, answer: (answer: ClaimAnswer) => void): void {
+    const batch = this.find(id);
+    if (batch instanceof ServedRead && batch.catchUp(items, answer)) return;
+    answer({ isAtOnce: true, reserved: [], newestStamp: this.deps.hlc.newest, grants: items.map(() => 'refused') });
+  }
+
+  private find(id: Version): ServedRows | undefined {
+    return this.served.find((each) => equalVersions(each.id, id));
   }
 
   commit(request: CommitRequest, answer: (confirmed: Uint8Array) => void): void {
-    const batch = this.served.find(({ set }) => equalVersions(set.id, request.id));
+    const batch = this.find(request.id);
     if (batch === undefined) answer(EMPTY);
     else batch.commit(request, answer);
   }
@@ -58,9 +72,13 @@ export class BatchReplica {
     for (const batch of this.served.toReversed()) batch.abandon();
   }
 
-  private open(request: ClaimRequest, epoch: number): ServedBatch | undefined {
+  private open<B extends ServedRows>(
+    Served: new (...args: ConstructorParameters<typeof ServedRows>) => B,
+    request: ClaimRequest,
+    epoch: number,
+  ): B | undefined {
     if (this.isClosed) return undefined;
-    const batch: ServedBatch = new ServedBatch(this.deps, request, epoch, () => {
+    const batch: B = new Served(this.deps, request, epoch, () => {
       this.served = this.served.filter((each) => each !== batch);
     });
     this.served = [...this.served, batch];

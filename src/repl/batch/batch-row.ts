@@ -2,9 +2,10 @@
 
 import type { MemberId } from '../../cluster/member.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { isDelta } from '../../keyspace/state/row-state.ts';
 import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { Tally } from '../register/quorum.ts';
-import type { Grant } from './batch-message.ts';
+import type { ClaimItem, Grant } from './batch-message.ts';
 
 /**
  * How a batch has ended for one row.
@@ -40,7 +41,9 @@ export class BatchRow {
   before: Uint8Array | undefined = undefined;
   hasState = false;
   isBusy = false;
-  /** Whether the row's coordinator holds a promise, and so may write the row without asking first. */
+  /** Whether `before` was derived from a locked state, so that no replica can run commands on its own copy. */
+  wasLocked = false;
+  /** Whether the row's coordinator holds a promise or a lease, and so may write the row without asking first. */
   isReserved = false;
   /** Whether commands may run on the row. They change `state`, and set `isUsed`. */
   isValid = false;
@@ -86,13 +89,50 @@ export class BatchRow {
     return this.replicas.tally.isQuorum(this.witnesses & this.confirmed);
   }
 
+  /** Whether a majority has reported some version. */
+  get isGranted(): boolean {
+    return this.replicas.tally.isQuorum(this.granted);
+  }
+
+  /** The replicas that have reported another version. */
+  get dissenters(): number {
+    return this.granted & ~this.witnesses;
+  }
+
+  get hasHigher(): boolean {
+    return this.rivals?.some((rival) => this.isBelow(rival)) === true;
+  }
+
+  /** Turns to the highest version that was reported, and forgets the others. */
+  takeHighest(): void {
+    for (const rival of this.rivals ?? []) if (this.isBelow(rival)) Object.assign(this, rival);
+    this.state = this.before;
+    this.rivals = undefined;
+  }
+
+  private isBelow({ version }: Reported): boolean {
+    return compareVersions(this.version as Version, version as Version) < 0;
+  }
+
+  /** Returns what another replica is asked for. A large collection is never fetched to replace this node's own copy. */
+  wantsFrom(member: MemberId, { self, isThorough }: { self: MemberId; isThorough: boolean }): ClaimItem['wants'] {
+    const [first] = this.replicas.asked;
+    if (!isThorough && first !== self && first !== member) return 'version';
+    return this.needsElements && !isDelta(this.before) ? 'whole' : 'state';
+  }
+
   /** Takes a replica's answer to the first round, in which it was told that the proposer has the version `have`. */
-  note(from: MemberId, grant: Grant, have: Version | undefined): void {
+  note(from: MemberId, grant: Grant, have: Version | undefined, isOwn = false): void {
     const bit = this.replicas.tally.bitOf(from);
     if (grant !== 'busy' && grant !== 'refused') this.granted |= bit;
     if (grant === 'busy') this.isBusy = true;
     else if (grant === 'same' && have !== undefined) this.count(bit, have, undefined);
     else if (typeof grant !== 'string') this.count(bit, grant.version, grant.hasState ? grant : undefined);
+    // A reference to a large collection is valid only at the node that has made it.
+    if (isOwn && typeof grant !== 'string' && (this.witnesses & bit) !== 0) {
+      this.hasState = grant.hasState;
+      this.state = this.before = grant.state;
+    }
   }
 
   private count(bit: number, version: Version, sent: { readonly state: Uint8Array | undefined } | undefined): void {

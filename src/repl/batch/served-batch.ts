@@ -1,5 +1,5 @@
 /**
- * One batch at one replica: reads and claims its rows, and later accepts its writes.
+ * A batch that may write, at one replica: reads and claims its rows, and later accepts its writes.
  *
  * An exclusive claim is a PREPARE whose promise is not recorded, since the claim keeps every other ballot out anyway. So
  * a batch that writes nothing after all outbids nobody.
@@ -10,29 +10,14 @@
  * - An answer is given once, and only when the versions that it reveals are durable.
  */
 
-import { lookup } from '../../engine/store.ts';
-import type { Timer, Timers } from '../../env/env.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
-import type { Hlc } from '../../keyspace/versions/hlc.ts';
-import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
+import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import { EMPTY, pooledBytes } from '../../util/bytes.ts';
-import {
-  type ClaimAnswer,
-  type ClaimItem,
-  type ClaimRequest,
-  type CommitRequest,
-  type Grant,
-  MAX_BATCH_BYTES,
-  MAX_VALUE_BYTES,
-} from './batch-message.ts';
-import { type Claim, ClaimSet } from '../replica/claim-table.ts';
-import type { DurableGroup } from '../replica/durable-answers.ts';
-import type { Replica } from '../replica/replica.ts';
-
-/** A replica waits for the disk and for other batches for this part of a lifetime, and then refuses the rest. */
-const PATIENCE = 1 / 6;
+import type { Claim } from '../replica/claim-table.ts';
+import type { ClaimAnswer, ClaimItem, CommitRequest, Grant } from './batch-message.ts';
+import { PATIENCE, ServedRows } from './served-rows.ts';
 
 /**
  * A replica that misses a write of a collection may have to fetch all of it. So a larger one always counts as reserved,
@@ -40,47 +25,8 @@ const PATIENCE = 1 / 6;
  */
 const COSTLY_BYTES = 32 * 1024;
 
-export interface ServedBatchDeps {
-  readonly timers: Pick<Timers, 'after'>;
-  readonly replica: Replica;
-  readonly hlc: Pick<Hlc, 'observe' | 'newest'>;
-  /** Whether this node has a proposal for the row in progress, whose outcome a claim could make uncertain. */
-  isWriting(row: RowName): boolean;
-  /** Whether a lease on the slot is being acquired. */
-  awaitsLease(slot: number): boolean;
-  /** Wakes the clients that are blocked on the row. */
-  changed(row: RowName, state: Uint8Array): void;
-}
-
-export class ServedBatch implements DurableGroup {
-  sequence = 0;
-  phase: 'claiming' | 'holding' | 'writing' | 'lingering' | 'ended' = 'claiming';
-  ageMs = 0;
-  readonly set: ClaimSet;
-  private readonly deps: ServedBatchDeps;
-  private readonly request: ClaimRequest;
-  private readonly onlyReads: boolean;
-  private readonly epoch: number;
-  private readonly ended: () => void;
-  private readonly grants: (Grant | undefined)[] = [];
-  private granted: ((answer: ClaimAnswer) => void) | undefined = undefined;
-  /** The items for which the disk is being read. */
-  private loading: Set<number> | undefined = undefined;
-  /** Set once an item has had to wait. */
-  private timer: Timer | undefined = undefined;
-  private readonly reserved: number[] = [];
+export class ServedBatch extends ServedRows {
   private lingers = false;
-  private bytes = 0;
-
-  constructor(deps: ServedBatchDeps, request: ClaimRequest, epoch: number, ended: () => void) {
-    this.deps = deps;
-    this.request = request;
-    this.onlyReads = request.items.every(({ ballot }) => ballot === undefined);
-    this.epoch = epoch;
-    this.ended = ended;
-    this.set = new ClaimSet(request.id, request.lifetimeMs);
-    if (request.style !== 'look') deps.replica.claims.open(this.set);
-  }
 
   // --- the first round -----------------------------------------------------------------------------------------------
 
@@ -109,61 +55,17 @@ export class ServedBatch implements DurableGroup {
 
   private begin(granted: (answer: ClaimAnswer) => void): void {
     const { replica, timers } = this.deps;
-    const { lifetimeMs } = this.request;
+    const { items, lifetimeMs } = this.request;
     this.granted = granted;
     replica.rows.expect(this.request.items);
     // The engine's delay is served now, because the writes must not wait while their rows are claimed.
     const delayMs = replica.store.writeDelayMs;
-    if (delayMs <= 0 || this.onlyReads) this.advance();
+    if (delayMs <= 0 || items.every(({ ballot }) => ballot === undefined)) this.advance();
     else if (delayMs <= lifetimeMs * PATIENCE) timers.after(delayMs, this.advance);
     else this.conclude();
   }
 
-  private readonly advance = (): void => {
-    if (this.phase !== 'claiming') return;
-    const { items, lifetimeMs } = this.request;
-    let isComplete = true;
-    for (let i = 0; i < items.length; i++) if (!this.decide(i)) isComplete = false;
-    if (isComplete) this.conclude();
-    else this.timer ??= this.deps.timers.after(lifetimeMs * PATIENCE, () => this.conclude());
-  };
-
-  /** Returns false if the item has to wait. */
-  private decide(i: number): boolean {
-    const { grants } = this;
-    if (grants[i] !== undefined) return true;
-    if (this.loading?.has(i) === true) return false;
-    try {
-      grants[i] = this.grantOf(this.request.items[i] as ClaimItem, i);
-    } catch (error) {
-      this.deps.replica.unableFor(error);
-      grants[i] = 'refused';
-    }
-    return grants[i] !== undefined;
-  }
-
-  private conclude(): void {
-    const { replica, hlc } = this.deps;
-    const { grants, set, reserved } = this;
-    this.phase = 'holding';
-    this.timer?.cancel();
-    for (let i = 0; i < this.request.items.length; i++) {
-      grants[i] ??= 'refused';
-      const claim = set.claims[i];
-      if (claim?.state === 'queued') replica.claims.end(claim);
-    }
-    replica.claims.resume(set);
-    const isAtOnce = this.timer === undefined;
-    this.granted?.({ isAtOnce, reserved, newestStamp: hlc.newest, grants: grants as Grant[] });
-    if (this.request.style === 'look') this.close();
-  }
-
-  private grantOf(item: ClaimItem, i: number): Grant | undefined {
-    const { replica } = this.deps;
-    const slot = slotOfRow(item.row);
-    if (!replica.isThere(slot) || !replica.votesOn(slot, this.epoch)) return 'refused';
-    if (!replica.journals.learn(slot)) return this.load(i, replica.journals.load(slot));
-    if (this.request.style === 'look') return this.look(item, i);
+  protected grantOf(item: ClaimItem, i: number, slot: number): Grant | undefined {
     const grant = this.hold(item, i, slot);
     return grant === 'refused' && this.writesCostly(item) ? 'busy' : grant;
   }
@@ -172,30 +74,16 @@ export class ServedBatch implements DurableGroup {
     return ballot !== undefined && isCostly(this.deps.replica.held(row)?.value);
   }
 
-  private look(item: ClaimItem, i: number): Grant | undefined {
-    const { claims, journals } = this.deps.replica;
-    const { row } = item;
-    const hiding = claims.hiding(row);
-    if (hiding !== undefined) claims.wait(hiding, this.advance);
-    else if (journals.isFree(slotOfRow(row)) || !journals.isPending(slotOfRow(row), row)) return this.read(item, i);
-    else {
-      (this.loading ??= new Set()).add(i);
-      journals.waitForRow(row, { again: () => this.loaded(i), giveUp: () => this.loaded(i, 'refused') });
-    }
-    return undefined;
-  }
-
   private hold(item: ClaimItem, i: number, slot: number): Grant | undefined {
     const { deps, set } = this;
     const { claims, journals, deferred } = deps.replica;
     const { row, ballot } = item;
-    if (!journals.isFree(slot) || deps.awaitsLease(slot)) return 'busy';
-    if (this.onlyReads ? claims.isSlotWanted(slot) : claims.isWanted(row)) return 'busy';
+    if (!journals.isFree(slot) || deps.gateOf(slot) !== undefined || claims.isWanted(row)) return 'busy';
     if (deferred.isAnyMarkAwaited && deferred.marks.queueOf(slot) !== undefined) return 'busy';
     if (ballot !== undefined && deps.isWriting(row)) return 'busy';
     const claim = (set.claims[i] ??= claims.enqueue(set, row, ballot));
     if (claim?.state !== 'queued') return 'refused';
-    const ahead = claims.ahead(claim) ?? claims.beforeWrite(set, row);
+    const ahead = claims.ahead(claim);
     if (ahead !== undefined) {
       if (this.request.style === 'direct') return 'refused';
       if (ahead.set.id.actor !== set.id.actor && this.writesCostly(item)) return 'busy';
@@ -222,40 +110,6 @@ export class ServedBatch implements DurableGroup {
     const reservedFor = promises.reservedAt(at, slot, rows.held);
     if (reservedFor !== 0 && reservedFor !== ballot.actor) this.reserved.push(i);
     return true;
-  }
-
-  private read({ row, have, wants }: ClaimItem, i: number): Grant | undefined {
-    const { rows } = this.deps.replica;
-    const found = have === undefined && wants !== 'version' ? rows.lookUpWhole(row) : rows.lookUp(row);
-    if (found === lookup.MISS) return this.load(i, rows.fetch(row));
-    if (rows.isLocked) return 'refused';
-    const isSame = have !== undefined && equalVersions(have, rows.held);
-    const hasState = !isSame && wants !== 'version' && this.bytes < MAX_BATCH_BYTES;
-    if (hasState && !(wants === 'whole' ? rows.readToSend(MAX_VALUE_BYTES) : rows.readHere()))
-      return this.load(i, rows.fetch(row));
-    if (rows.sequence > this.sequence) this.sequence = rows.sequence;
-    if (isSame) return 'same';
-    const state = hasState ? rows.stateRead : undefined;
-    this.bytes += state?.length ?? 0;
-    return state !== undefined && state.length > MAX_VALUE_BYTES ? 'busy' : { version: rows.held, hasState, state };
-  }
-
-  private load(i: number, loaded: Promise<void>): undefined {
-    (this.loading ??= new Set()).add(i);
-    loaded.then(
-      () => this.loaded(i),
-      (error: unknown) => {
-        this.deps.replica.unableFor(error);
-        this.loaded(i, 'refused');
-      },
-    );
-  }
-
-  private loaded(i: number, grant?: Grant): void {
-    if (this.phase !== 'claiming') return;
-    this.loading?.delete(i);
-    this.grants[i] = grant;
-    if (this.decide(i) && this.loading?.size === 0) this.advance();
   }
 
   // --- the second round ----------------------------------------------------------------------------------------------
@@ -324,13 +178,11 @@ export class ServedBatch implements DurableGroup {
 
   // --- the end -------------------------------------------------------------------------------------------------------
 
-  /** Ends the claims for which requests wait. */
   expire(): void {
     for (const claim of this.set.claims) if (claim?.isAwaited === true) this.lose(claim);
     this.deps.replica.claims.resume(this.set);
   }
 
-  /** Ends all claims without word from the proposer. */
   abandon(): void {
     for (const claim of this.set.claims) if (claim !== undefined) this.lose(claim);
     this.close();
@@ -340,14 +192,6 @@ export class ServedBatch implements DurableGroup {
     const { promises, claims } = this.deps.replica;
     if (claim.state === 'held' && claim.ballot !== undefined) promises.raise(claim.row, claim.ballot);
     claims.end(claim);
-  }
-
-  private close(): void {
-    if (this.phase === 'ended') return;
-    this.phase = 'ended';
-    this.timer?.cancel();
-    this.ended();
-    this.deps.replica.claims.close(this.set);
   }
 }
 

@@ -1,5 +1,6 @@
 /** The interfaces through which the coordinator (coordinator.ts) uses the rest of the node. */
 
+import type { RoundGate } from '../replica/round-gate.ts';
 import type { Asker, Bundle } from '../../cluster/bus-batch.ts';
 import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -99,6 +100,8 @@ export interface RowLeases {
   take(row: RowName, task: RowTask, deadlineMs: number): boolean;
   /** Whether writes to the slot go into this node's journal, or are held back while a lease is being acquired. */
   keeps(slot: number): boolean;
+  /** If so, returns the gate at which readers can pause those writes. */
+  gateOf(slot: number): RoundGate | undefined;
   /** Returns the slot's leaseholder, which coordinates all its rows, or undefined if the slot has no lease. */
   leaseholderOf(slot: number): MemberId | undefined;
   /**

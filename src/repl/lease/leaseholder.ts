@@ -41,6 +41,7 @@ import {
 import { decodeJournal, encodeEntry, encodeJournal, MAX_PAST, versionOfEntry } from '../replica/journal-state.ts';
 import type { LeaseCore, LeaseEvent } from './lease-core.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
+import { RoundGate } from '../replica/round-gate.ts';
 
 /** The most transactions, and the most single-key writes, in one round. */
 const MAX_TRANSACTIONS = 128;
@@ -91,6 +92,7 @@ const NO_TASKS: readonly RowTask[] = [];
 export class Leaseholder {
   readonly deps: LeaseholderDeps;
   readonly notices: ChosenNotices;
+  readonly gate: RoundGate;
   private readonly journalRow: RowName;
   private transactions: JournaledTransaction[] = [];
   /** Transactions that wait for a lock to be released. */
@@ -111,6 +113,11 @@ export class Leaseholder {
   constructor(deps: LeaseholderDeps) {
     this.deps = deps;
     this.notices = new ChosenNotices(deps);
+    this.gate = new RoundGate({
+      isInRound: () => this.round !== undefined,
+      resume: () => void this.startRound(),
+      atTickEnd: (run) => deps.atTickEnd(run),
+    });
     this.journalRow = journalRowOf(deps.home);
   }
 
@@ -158,6 +165,7 @@ export class Leaseholder {
     this.locked = [];
     this.transactions = [];
     this.changes = [];
+    this.gate.admitWaiting();
     for (const { end } of transactions) end('elsewhere');
     for (const { row, task, deadlineMs } of changes) deps.submit(row, task, deadlineMs);
   }
@@ -180,7 +188,8 @@ export class Leaseholder {
    */
   private startRound(): boolean {
     const { deps } = this;
-    if (!deps.core.mayStartRound) return false;
+    if (!deps.core.mayStartRound || this.transactions.length + this.changes.length === 0) return false;
+    if (!this.gate.admitsRound()) return false;
     const nowMs = deps.nowMs();
     const transactions = this.takeTransactions(nowMs);
     const changes = this.takeChanges(nowMs);
@@ -508,6 +517,7 @@ export class Leaseholder {
    */
   private continueAfter(answers: readonly (() => void)[], round?: JournalRound): void {
     const { deps } = this;
+    this.gate.admitWaiting();
     if (!this.startRound() && round !== undefined && round.version.stamp !== 0)
       this.notices.chosen(round.version, round.writes.size);
     if (round !== undefined) for (const [row, state] of round.writes) deps.changed(row, state);

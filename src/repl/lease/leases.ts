@@ -22,6 +22,7 @@ import { LeaseDemand } from './lease-demand.ts';
 import { type LeaseDeps, writeJournal } from './lease-deps.ts';
 import { LEASE_LIMITS, ROUND_TRIPS } from './lease-limits.ts';
 import { kind, LEASE_NEWS, type LeaseMessage } from './lease-message.ts';
+import type { RoundGate } from '../replica/round-gate.ts';
 import { LeaseRevoker } from './lease-revoker.ts';
 import { Lease, type LeaseTable, type LeaseTerms } from './lease.ts';
 import { answerComparison, computeHashes, hasHashes } from './same-rows.ts';
@@ -199,6 +200,10 @@ export class Leases implements RowLeases {
   /** Whether writes to the slot queue at this node, either for its own lease or while another node acquires one. */
   keeps(slot: number): boolean {
     return this.leases.size > 0 && this.leaseAt(slot) !== undefined;
+  }
+
+  gateOf(slot: number): RoundGate | undefined {
+    return this.leases.size === 0 ? undefined : this.leaseAt(slot)?.holder.gate;
   }
 
   /** Reports that `member` has declined a forwarded write. If `member` is the leaseholder, its journal gets closed. */

@@ -4,7 +4,7 @@
  *
  * ```
  * claim        keeps waiting
- * shared       ACCEPTs, exclusive claims
+ * shared       ACCEPTs, exclusive claims; those of batches that only read let a replica catch up (`letPass`)
  * exclusive    those, and READs, PREPAREs and shared claims
  * lingering    ACCEPTs, exclusive claims of other nodes
  * ```
@@ -24,6 +24,13 @@ import { assert } from '../../util/assert.ts';
 import type { ReplicaRequest } from '../register/replica-message.ts';
 import { type Chained, RowTable } from '../register/row-table.ts';
 
+export interface Passage {
+  /** The highest ballot that may pass. */
+  readonly ceiling: Version;
+  /** Is called just before a write passes. */
+  passing(): void;
+}
+
 export class Claim implements Chained<Claim> {
   readonly set: ClaimSet;
   readonly row: RowName;
@@ -32,6 +39,10 @@ export class Claim implements Chained<Claim> {
   state: 'queued' | 'held' | 'lingering' | 'ended' = 'queued';
   /** Whether a request waits for it. Only such claims end when the set's lifetime is over. */
   isAwaited = false;
+  /** Set if its batch wants the row to catch up. */
+  passage: Passage | undefined = undefined;
+  /** Whether a write has been allowed to pass it. */
+  isPassed = false;
   chain = 0;
   behind: Claim | undefined = undefined;
 
@@ -50,8 +61,10 @@ export class ClaimSet {
   readonly claims: (Claim | undefined)[] = [];
   requests: (() => void)[] = [];
   batches: (() => void)[] = [];
+  readonly onlyReads: boolean;
 
-  constructor(id: Version, lifetimeMs: number) {
+  constructor(id: Version, lifetimeMs: number, onlyReads = false) {
+    this.onlyReads = onlyReads;
     this.id = id;
     this.lifetimeMs = lifetimeMs;
   }
@@ -123,6 +136,12 @@ export class ClaimTable {
     claim.state = 'held';
   }
 
+  /** Lets the writes of the row up to a ballot pass the claims of all batches that only read. */
+  letPass(claim: Claim, passage: Passage): void {
+    claim.passage = passage;
+    for (const { set } of this.grantedOn(claim.row)) this.resume(set);
+  }
+
   /** Whether `set` could have a claim on the row at once, without overtaking anybody. */
   isFree(row: RowName, isExclusive: boolean, set: ClaimSet | undefined): boolean {
     if (this.isQuiet(slotOfRow(row))) return true;
@@ -174,10 +193,12 @@ export class ClaimTable {
   }
 
   /** Returns the claim for which the request must wait, or undefined if it may pass. */
-  admit({ kind, row, isAlone }: ReplicaRequest<Uint8Array>): Claim | undefined {
+  admit(request: ReplicaRequest<Uint8Array>): Claim | undefined {
+    const { kind, row, isAlone } = request;
     const slot = slotOfRow(row);
     if (this.isQuiet(slot)) return undefined;
     if (kind === 'read') return isAlone === true ? undefined : this.hiding(row);
+    if (kind === 'accept' && this.passes(row, request.ballot)) return undefined;
     const key = speaksForSlot(row) ? slot : row;
     const claim = key === slot ? this.anyIn(slot) : kind === 'prepare' ? this.hiding(row) : this.anyOn(row);
     if (claim !== undefined) this.want(key, claim.set.lifetimeMs);
@@ -221,6 +242,27 @@ export class ClaimTable {
       if (leftMs > elapsedMs) this.wanted.set(key, leftMs - elapsedMs);
       else if (this.wanted.delete(key)) this.countIn(slotOfKey(key), -1);
     }
+  }
+
+  private passes(row: RowName, ballot: Version): boolean {
+    const claims = this.grantedOn(row);
+    const isAwaited = claims.some(
+      ({ passage }) => passage !== undefined && compareVersions(ballot, passage.ceiling) <= 0,
+    );
+    if (!isAwaited || !claims.every(({ set }) => set.onlyReads)) return false;
+    if (this.wanted.delete(row)) this.countIn(slotOfRow(row), -1);
+    for (const claim of claims) {
+      claim.isPassed = true;
+      claim.passage?.passing();
+    }
+    return true;
+  }
+
+  private grantedOn(row: RowName): Claim[] {
+    const claims: Claim[] = [];
+    for (let claim = this.rows.get(row); claim; claim = claim.behind)
+      if (claim.row === row && isGranted(claim)) claims.push(claim);
+    return claims;
   }
 
   private anyOn(row: RowName): Claim | undefined {

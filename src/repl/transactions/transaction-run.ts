@@ -29,6 +29,11 @@ export interface TransactionRun {
    * locks, to discover those rows.
    */
   readonly scouts?: boolean;
+  /**
+   * Set if `body` is expected to write nothing, so that it is tried without locks. Returns false if its last run has had
+   * another effect, which needs `mayCommit`.
+   */
+  readonly mayEndAsRead?: (() => boolean) | undefined;
   /** Set if it only bundles this many single-key writes, which neither start a lease nor keep one open. */
   readonly plainWrites?: number | undefined;
   /** Called with the version under which a row was locked. The transaction's write to it gets a higher version. */

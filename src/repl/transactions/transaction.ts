@@ -28,7 +28,7 @@
  * Invariants:
  * - The committed writes were computed from states that all rows had while all were locked. Absent rows are locked too,
  *   or the transaction could miss a row that was created, and acknowledged, before its commit.
- * - COMMITTED is proposed once per transaction, when all its rows are locked. A read-only transaction commits too,
+ * - COMMITTED is proposed once per transaction, when all its rows are locked. One that has written nothing commits too,
  *   since only that proves that it held all locks at the same time. If the proposal's outcome is uncertain, the node
  *   reads the record. If that takes too long, the client gets UNCERTAIN and the record stays in use until the node has
  *   read it.
@@ -69,6 +69,7 @@ import { TransactionBatcher } from './transaction-batcher.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
 import type { Lacking, TransactionOutcome, TransactionRun } from './transaction-run.ts';
 import type { GivenCells } from '../../keyspace/rows/row-source.ts';
+import { runReading, type StillRows } from './reading-transaction.ts';
 
 /**
  * How long other nodes wait before they abort an undecided transaction. The time doubles each time that the transaction
@@ -144,6 +145,8 @@ export interface TransactionDeps extends LockingDeps, Omit<RecordPoolDeps, 'read
    * transaction had no effect and must use two-phase commit instead.
    */
   underLease?(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
+  /** Without it, a transaction that only reads takes locks too. */
+  newStillRows?(deadlineMs: number): StillRows | undefined;
   /**
    * Whether the node that runs the lock's transaction is unreachable, or has been at some time since the transaction
    * began. If so, the transaction may be aborted before its lock expires.
@@ -241,10 +244,19 @@ export class Transactions {
       return await this.runOne(transaction);
     }
     const leased = this.deps.underLease?.(transaction);
-    const outcome = leased === undefined ? 'elsewhere' : await leased;
+    let outcome = leased === undefined ? 'elsewhere' : await leased;
+    if (outcome === 'elsewhere' && transaction.mayEndAsRead !== undefined) outcome = await this.read(transaction);
     if (outcome !== 'elsewhere') return outcome;
     transaction.takesLocks?.();
     return await this.batcher.run(transaction);
+  }
+
+  private read(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> {
+    const { deps, recent } = this;
+    const newStillRows = (): StillRows | undefined =>
+      deps.nowMs() < transaction.deadlineMs ? deps.newStillRows?.(transaction.deadlineMs) : undefined;
+    const newGuesses = (round: number): RowGuesses => new RowGuesses(deps, recent, round);
+    return runReading({ newStillRows, newGuesses, wallMs: () => deps.wallMs() }, transaction);
   }
 
   /**
@@ -655,7 +667,7 @@ export class Transactions {
    * later transaction has reused the record, the result is ABORTED, because the lock is then a leftover with nothing to
    * apply.
    */
-  private async decisionOf(lock: RowLock, deadlineMs: number): Promise<Decision | 'undecided' | undefined> {
+  async decisionOf(lock: RowLock, deadlineMs: number): Promise<Decision | 'undecided' | undefined> {
     const outcome = await this.deps.read(transactionRecordRow(lock), deadlineMs);
     if (outcome.kind !== 'done') return undefined;
     const standing = decisionAt(outcome.state, lock);

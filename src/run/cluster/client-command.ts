@@ -60,6 +60,7 @@ import { DamagedCopy, errorOf, plainState, type RowCommand, type RowHandler } fr
 import { type CommandWrite, type Route, route, type RouteView } from './route.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { WriteTask } from '../../repl/eventual/write-run.ts';
+import type { ScriptTraits } from '../scripts/script-traits.ts';
 
 /** How many times a replica that is behind retries a read of a large collection before it goes to the coordinator. */
 const MAX_TRIES = 3;
@@ -75,6 +76,7 @@ export interface RunDeps {
   readonly transactions: ClusterTransactions;
   readonly levels: ClusterLevels;
   readonly lines: Lines;
+  readonly traits: ScriptTraits;
   readonly routeView: RouteView;
   readonly transfers: TransferDeps;
   readonly server: { readonly observer: Pick<CommandObserver, 'after'> };
@@ -87,6 +89,8 @@ export interface RunDeps {
   hasMajority(row: RowName): boolean;
   /** Whether the command is known not to write, for example a script with the flag `no-writes`. */
   onlyReads(call: RowCommand): boolean;
+  /** The same, or whether it is a script whose source names no write. */
+  seemsToRead(call: RowCommand): boolean;
   /** Adds the keys that a handler has looked up to the hit and miss statistics. */
   countHits(view?: View): void;
   /** Records an acknowledged write. `isWeak` means that a majority of replicas may lack it. */
@@ -200,7 +204,7 @@ export class ClientCommand
     return 'command';
   }
 
-  private get isRead(): boolean {
+  get isRead(): boolean {
     return this.command.access === 'read';
   }
 

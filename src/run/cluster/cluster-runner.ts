@@ -12,8 +12,8 @@
  * ```
  *
  * Invariants:
- * - A connection's commands on keys keep their order, and may run as a batch instead of as above (pipeline/). Any other
- *   command starts when all earlier ones are answered (`mustWait`).
+ * - A connection's commands on keys keep their order, and may run as a batch instead of as above (pipeline/). So do EXEC,
+ *   PUBLISH and PING. Any other command starts when all earlier ones are answered (`mustWait`).
  * - The statistics of commands, hits and misses are kept at the client's node, wherever the handler runs.
  */
 
@@ -53,7 +53,7 @@ import {
   POLICIES_NOT_SPREAD,
   WRITTEN_IN_PART,
 } from '../../commands/errors-cluster.ts';
-import { AFTERWARDS, planExec } from './exec-plan.ts';
+import { AFTERWARDS, type ExecPart, planExec } from './exec-plan.ts';
 import { showsUses } from '../eviction/use-tracker.ts';
 import { countHits } from '../hits.ts';
 import { standInFor } from '../no-connection.ts';
@@ -65,7 +65,9 @@ import type { PendingRunner } from './pending-run.ts';
 import type { BatchProposer } from '../../repl/batch/batch-proposer.ts';
 import { LineScheduler } from './pipeline/line-scheduler.ts';
 import { evaluate } from './pipeline/remote-commands.ts';
-import { joinsLine } from './pipeline/several-keys-command.ts';
+import { joinsLine, LineEntries } from './pipeline/line-entries.ts';
+import { isScript } from './local-transaction.ts';
+import { ScriptTraits } from '../scripts/script-traits.ts';
 import { type RowCommand, RowHandler } from './row-handler.ts';
 import { ClientCommand } from './client-command.ts';
 import { ForwardServer } from './forward-server.ts';
@@ -118,6 +120,8 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
   private readonly keyspace: ClusterKeyspace;
   private readonly several: SeveralRows;
   readonly lines: LineScheduler;
+  readonly entries: LineEntries;
+  readonly traits: ScriptTraits;
   readonly levels: ClusterLevels;
   /**
    * `underWay` counts the writes of this node's clients that are in flight. `transactions` counts their writing
@@ -188,6 +192,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       view,
       affinity,
       routeView,
+      batches: options.batches,
     });
     this.transactions = transactions;
     const quorums = new SlotQuorums({ timers: server.env.timers, view, coordinator, peers, locks: transactions });
@@ -220,6 +225,11 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     server.hooks.provide(SHARED_ROWS, this);
     server.hooks.provide(CLUSTER_RUNNER, this);
     this.several = new SeveralRows({ runs: this, host: this.host, keyspace: this.keyspace });
+    this.entries = new LineEntries(this, this.host, this.several);
+    this.traits = new ScriptTraits({
+      commandOf: (name) => this.host.table.get(name),
+      sourceOf: (kind, name) => (kind === 'digest' ? server.scripts.find(name)?.body : server.functions.codeOf(name)),
+    });
     const { local, batches: proposer } = options;
     const sole = (this.sole = local && new SoleReplica({ ...local, server, view, levels: this.levels, coordinator }));
     this.chain =
@@ -268,6 +278,9 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
   mustWait(client: Client, command: AnyCommand, args: Args): boolean {
     if (client.cluster.count === 0) return false;
     const pipeline = this.lines.pipelineOf(client);
+    const mayJoin = pipeline.order === 'all' && !this.isAlone;
+    if (command.inPipeline !== undefined) return !mayJoin || !this.entries.mayStartEarly(client);
+    if (command.runs === 'queue') return !mayJoin || !this.entries.takesExec(client);
     if (command.access === 'none' || command.blocks !== undefined) return true;
     const { planned } = this;
     planOf(command, args, planned);
@@ -278,7 +291,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
         return true;
       return isTracked && pipeline.has(this.loneRowOf(client, args));
     }
-    return isTracked || pipeline.order !== 'all' || !this.joinsLine(client, command, args);
+    return isTracked || !mayJoin || !this.joinsLine(client, command, args);
   }
 
   /** Requires: `this.planned` holds the result of `planOf` for the command. */
@@ -306,7 +319,8 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       (planned.kind === plan.ROW ? undefined : this.levelError(client, command, args));
     if (error !== undefined) return this.refuse(client, command, args, startUs, error);
     if (planned.kind !== plan.ROW && isWrite(command)) client.cluster.noteUnlistedWrite();
-    if (this.joinsLine(client, command, args)) return this.several.startInOrder(client, command, args.copy(), startUs);
+    if (this.joinsLine(client, command, args))
+      return this.entries.addCommand({ client, command, args: args.copy(), startUs });
     switch (planned.kind) {
       case plan.ROW: {
         const row = this.loneRowOf(client, args);
@@ -354,6 +368,10 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
 
   onlyReads({ command, args }: RowCommand): boolean {
     return !isWrite(command) || this.server.scripts.isReadOnlyCall(command, args);
+  }
+
+  seemsToRead(call: RowCommand): boolean {
+    return this.onlyReads(call) || (isScript(call.command) && this.traits.seemsToRead(call));
   }
 
   countHits(view: View = this.handler.view): void {
@@ -688,7 +706,12 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
 
   // --- EXEC --------------------------------------------------------------------------------------------------------
 
-  private exec(client: Client, command: AnyCommand, args: Args, startUs: number): Reply | Promise<Reply> | undefined {
+  private exec(
+    client: Client,
+    command: AnyCommand,
+    args: Args,
+    startUs: number,
+  ): Reply | PendingReply | Promise<Reply> | undefined {
     const { queue } = client;
     if (queue === undefined || client.queueFailed || client.watchFailed) return undefined;
     const { keyspace, settings } = this.server;
@@ -699,13 +722,27 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       forgetTransaction(client);
       return this.refuse(client, command, args, startUs, planned.message);
     }
-    if (planned.every(({ rows, places }) => rows.size === 0 && !places.includes(AFTERWARDS))) return undefined;
+    // With commands before it, `mustWait` has found that it may join their line.
+    const isBehind = client.cluster.count > 0;
+    if (
+      !isBehind &&
+      planned.every(({ rows, calls, places }) => rows.size + calls.length === 0 && !places.includes(AFTERWARDS))
+    )
+      return undefined;
+    const joins = isBehind || this.entries.takesExec(client);
     let error: string | undefined;
     for (const queued of queue) error ??= this.errorIfBeyond(client, queued.command);
     for (const { rows } of planned) error ??= this.levelErrorFor(client, rows.keys(), false);
     const beyond = this.levels.beyondOf(client);
     forgetTransaction(client);
     if (error !== undefined) return this.refuse(client, command, args, startUs, error);
+    if (joins)
+      return this.entries.addExec(
+        { client, command, args: args.copy(), startUs },
+        queue,
+        planned[0] as ExecPart,
+        beyond,
+      );
     return this.counted(client, command, args, startUs, () =>
       this.several.exec(client, queue, planned, { startUs, beyond }),
     );

@@ -33,6 +33,9 @@ import type { Peers } from '../../cluster/peers.ts';
 import type { Hooks } from '../../util/hooks.ts';
 import type { Store } from '../../engine/store.ts';
 import type { RemoteDeps } from '../../repl/transactions/remote-collections.ts';
+import type { BatchProposer } from '../../repl/batch/batch-proposer.ts';
+import { HeldKeys } from '../../repl/reads/held-keys.ts';
+import { LockedRows } from '../../repl/reads/locked-rows.ts';
 
 /** The timeout for removing a lock in the background. */
 const END_LOCK_MS = 2_000;
@@ -52,6 +55,7 @@ export interface ClusterTransactionsOptions {
   readonly store: Store;
   readonly affinity: RowAffinity;
   readonly routeView: RouteView;
+  readonly batches: BatchProposer | undefined;
 }
 
 export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, ListedLocks {
@@ -67,12 +71,14 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   private readonly coordinator: Coordinator;
   private readonly forwarder: Forwarder;
   private readonly view: ClusterView;
+  private readonly batches: BatchProposer | undefined;
 
   constructor(options: ClusterTransactionsOptions) {
     this.env = options.env;
     this.coordinator = options.coordinator;
     this.forwarder = options.forwarder;
     this.view = options.view;
+    this.batches = options.batches;
     this.peers = options.peers;
     this.affinity = options.affinity;
     this.routeView = options.routeView;
@@ -104,6 +110,14 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   underLease(transaction: TransactionRun): ReturnType<NonNullable<TransactionDeps['underLease']>> {
     return this.forwarder.leases?.run(transaction);
+  }
+
+  newStillRows(deadlineMs: number): HeldKeys | undefined {
+    return this.batches && new HeldKeys(this.batches, this.newLockedRows(deadlineMs));
+  }
+
+  newLockedRows(deadlineMs: number): LockedRows {
+    return new LockedRows((lock) => this.protocol.decisionOf(lock, deadlineMs));
   }
 
   hasCopy(row: RowName): boolean {

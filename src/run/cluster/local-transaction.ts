@@ -54,6 +54,7 @@ export interface LocalTransactionOptions {
   readonly isInParts: boolean;
   /** See `Request` in transaction-runner.ts. */
   readonly isOptional: boolean;
+  readonly hasExec: boolean;
 }
 
 export class LocalTransaction {
@@ -66,11 +67,13 @@ export class LocalTransaction {
    */
   private journaled: OwnRun<Produced> | undefined = undefined;
   private readonly transfers: ValueTransfers | undefined;
+  private readonly seemsToRead: boolean;
   private usesLocks = false;
   private hasWritten = false;
 
   constructor(options: LocalTransactionOptions) {
     this.options = options;
+    this.seemsToRead = options.calls.every((call) => options.deps.seemsToRead(call));
     this.transfers = options.isInParts ? new ValueTransfers(options.deps.transfers, this.versions) : undefined;
   }
 
@@ -118,7 +121,8 @@ export class LocalTransaction {
   }
 
   private attempt(rows: MarkedRows): Promise<TransactionOutcome> {
-    const { deps, roaming, calls, deadlineMs, told, lacked } = this.options;
+    const { deps, roaming, calls, deadlineMs, told, lacked, isOptional, hasExec } = this.options;
+    const { seemsToRead } = this;
     this.journaled = undefined;
     this.setUsesLocks(false);
     return deps.transactions.protocol.run({
@@ -127,7 +131,8 @@ export class LocalTransaction {
       deadlineMs,
       lacked,
       inParts: this.transfers,
-      plainWrites: this.options.isOptional ? plainWritesOf(calls) : undefined,
+      plainWrites: seemsToRead ? 0 : isOptional && !hasExec ? plainWritesOf(calls) : undefined,
+      mayEndAsRead: seemsToRead ? () => told?.isTracked !== true || areTraces(this.last.notes) : undefined,
       learner: told?.learner,
       tellLearner: (version, home, written) => {
         if (told?.hasRun === true && areTraces(this.last.notes))
@@ -160,6 +165,8 @@ export class LocalTransaction {
     if (cells?.isIncomplete === true) return 'writes' in ran ? ran.writes : ran;
     const isOfOthers = handler.given.hasGuessed || handler.view.rowCount < states.size;
     if (isOfOthers && states.size > 0) for (const call of calls) if (isScript(call.command)) roaming.note(call);
+    if (this.seemsToRead && handler.hasStaged)
+      for (const call of calls) if (isScript(call.command)) deps.traits.noteWriter(call);
     if (!('writes' in ran)) return ran;
     if (transfers !== undefined) transfers.uploads = ran.uploads;
     if (told !== undefined) told.isTooLong = !fitsInAnswer(ran.replies, ran.writes.keys());

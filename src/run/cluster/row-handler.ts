@@ -181,6 +181,13 @@ export class RowHandler {
     return false;
   }
 
+  /** Whether the commands since `begin` have changed a key. */
+  get hasStaged(): boolean {
+    const { rows, rowCount } = this.view;
+    for (let i = 0; i < rowCount; i++) if ((rows[i] as Row).dirty) return true;
+    return false;
+  }
+
   /**
    * Resets the view for a new run of one or more commands. The caller then puts the keys' states into `given`, and
    * calls `reply` for each command.
@@ -388,16 +395,23 @@ export class RowHandler {
       const now = markOfState(state, view.nowMs);
       if (marks.some((then) => isRowChanged(then, now))) return NULL_ARRAY;
     }
-    const replies: Reply[] = [];
-    for (const call of calls) {
-      replies.push(this.observed(call, client));
-      if (this.fault !== undefined) return this.fault;
-    }
+    const replies = this.replies(calls, client);
+    if (this.fault !== undefined) return replies;
     if (this.wanted !== undefined || this.given.missed !== undefined) {
       this.notes = NO_NOTES;
       return new ErrorReply(OTHER_ROWS);
     }
     return this.become(row, state, ballot, replies);
+  }
+
+  /** Like `reply`, for the commands of an EXEC. */
+  replies(calls: readonly RowCommand[], client: Client): Reply {
+    const replies: Reply[] = [];
+    for (const call of calls) {
+      replies.push(this.observed(call, client));
+      if (this.fault !== undefined) return this.fault;
+    }
+    return replies;
   }
 
   /**

@@ -6,7 +6,7 @@
  * The elements of a large collection are read from this node's copy. In the tick in which the handler starts, that copy
  * must still have the version that the replicas reported. Otherwise the key is read again. After a few tries another
  * node runs the command (forwarded-reads.ts), or the whole collection is fetched. If the collection is too large to
- * fetch, several-rows.ts locks the keys and reads them in a transaction.
+ * fetch, several-rows.ts reads the keys in a transaction.
  */
 
 import { EngineError } from '../../engine/engine-error.ts';
@@ -31,9 +31,6 @@ import { equalVersions } from '../../keyspace/versions/version.ts';
 
 /** How many times a frequently changing collection is read from this node's copy before it is fetched whole. */
 const MAX_TRIES = 3;
-
-/** After the keys have changed between two reads this many times, they are locked. */
-const MAX_TEARS = 2;
 
 const ATOMIC_LEVELS: ReadonlySet<string> = new Set(['quorum', 'each-quorum', 'all']);
 
@@ -87,7 +84,7 @@ export class SeveralReads {
     const { reader } = this.runs;
     const { states, deadlineMs, mayForward } = fetch;
     let next = fetch.wanted;
-    for (let tries = 0, tears = 0; ;) {
+    for (let tries = 0; ;) {
       let lacked: RowName | undefined;
       const failure = await this.bring(client, { ...fetch, wanted: next }, async (row, options) => {
         if (tries < MAX_TRIES) {
@@ -102,11 +99,7 @@ export class SeveralReads {
       });
       if (failure !== undefined) return { reply: failure };
       if (lacked !== undefined) return { lacked };
-      next = await this.modifiedSince(fetch);
-      if (next.length > 0) {
-        if (++tears >= MAX_TEARS) return 'changing';
-        continue;
-      }
+      if ((await this.modifiedSince(fetch)).length > 0) return 'changing';
       next = this.changed(states);
       if (next.length > 0) {
         tries++;

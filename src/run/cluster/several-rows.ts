@@ -55,8 +55,7 @@ import {
   transactionWrite,
   unmarked,
 } from './transaction-runner.ts';
-import type { OrderedCommand } from './pipeline/pipeline-order.ts';
-import { SeveralKeysCommand } from './pipeline/several-keys-command.ts';
+import { callsOf, type OrderedCommand, regroup } from './pipeline/pipeline-order.ts';
 
 const AT_QUORUM = (): Level => QUORUM;
 
@@ -84,7 +83,7 @@ export class SeveralRows {
   private readonly server: Server;
   private readonly keyspace: ClusterKeyspace;
   private readonly reader: SeveralReads;
-  private readonly roaming: RoamingScripts;
+  readonly roaming: RoamingScripts;
   private readonly sent: SentScripts;
   /** Forwards reads of large collections that this node lacks, and serves such reads for other nodes. */
   readonly forwardedReads: ForwardedReads;
@@ -110,35 +109,6 @@ export class SeveralRows {
       // client's level requires.
       this.read(client, command, args, AT_QUORUM, mayStream),
     );
-  }
-
-  /** Puts a client's command into its connection's line. `args` must be a copy. */
-  startInOrder(client: Client, command: Command, args: Args, startUs: number): SeveralKeysCommand {
-    const { runs, host } = this;
-    const call = { command, args, database: client.database };
-    const rows = [...this.rowsOf(call).keys()];
-    const isRead = command.access === 'read';
-    // KV.WITH holds only while the command is dispatched, so the levels are taken now.
-    const asked = runs.levels.ofReads(client);
-    const beyond = runs.levels.beyondOf(client);
-    const isAtQuorum = rows.every((row) => (isRead ? asked(row) === QUORUM : beyond(row) === undefined));
-    const batching = rows.length > 0 && isAtQuorum ? this.batchingOf(call, rows.length) : 'none';
-    const runAlone = (): Promise<Reply> =>
-      host.orError(isRead ? this.read(client, command, args, asked) : this.change(client, command, args, beyond));
-    const ordered = new SeveralKeysCommand(runs, { client, command, args, rows, batching, startUs, runAlone });
-    ordered.startInOrder();
-    return ordered;
-  }
-
-  private batchingOf(call: RowCommand, keys: number): OrderedCommand['batching'] {
-    const { command, args } = call;
-    if (command.access === 'read') return 'claims';
-    // Claims end with their proposer, so they cannot make a write of several keys atomic.
-    if (keys > 1 || (isScript(command) && this.roaming.has(call))) return 'transaction';
-    const { monitors, scripts } = this.server;
-    const isUnknown = command.runs === 'digest' && scripts.find(args.text(1).toLowerCase()) === undefined;
-    // `prepare` has work to do for such a script.
-    return isUnknown || (isScript(command) && monitors.active) ? 'none' : 'claims';
   }
 
   /**
@@ -189,7 +159,7 @@ export class SeveralRows {
     for (let round = 0; round < MAX_ROUNDS; round++) {
       const ran = await this.reader.read(client, call, { wanted, states, deadlineMs, levelOf, mayForward });
       if (ran === 'changing' || ('reply' in ran && isTooLargeToRead(ran.reply))) {
-        // The keys keep changing, or a changing collection is too large to fetch. A transaction locks them for the read.
+        // The keys keep changing, or a changing collection is too large to fetch. A transaction holds them for the read.
         return this.transactOne(client, command, args, new Set([...states.keys(), ...wanted]));
       }
       if ('reply' in ran) return ran.reply;
@@ -244,7 +214,7 @@ export class SeveralRows {
       return whenSettled(run);
     }
     await this.prepare(client, [call]);
-    if (this.isOneKeyWrite(client, call, rows)) {
+    if (this.isOneKeyWrite(client, call, rows) && !this.isRead([call], row, beyond)) {
       const reply = await this.changeOneRow(client, command, args, beyond);
       if (!(reply instanceof ErrorReply && reply.message === OTHER_ROWS)) return reply;
       if (isScript(command)) this.roaming.note(call);
@@ -265,7 +235,7 @@ export class SeveralRows {
     return { kind: 'command', ...this.sent.whole(call), row, level: beyond(row) ?? QUORUM, isFastPathDeclined: false };
   }
 
-  private rowsOf({ command, args, database }: RowCommand): MarkedRows {
+  rowsOf({ command, args, database }: RowCommand): MarkedRows {
     const rows = new Map<RowName, readonly RowMark[]>();
     for (const i of keyIndexes(command, args)) rows.set(this.runs.rowAt(database, args, i), NO_MARKS);
     return rows;
@@ -275,6 +245,11 @@ export class SeveralRows {
   private isOneKeyWrite(client: Client, call: RowCommand, rows: MarkedRows): boolean {
     if (rows.size !== 1 || call.command.meetsOtherRows === 'always' || mustRunHere(client, [call])) return false;
     return !(isScript(call.command) && this.roaming.has(call));
+  }
+
+  /** Whether commands that are no plain reads are expected to store nothing. Above `quorum` they run as writes. */
+  private isRead(calls: readonly RowCommand[], row: RowName | undefined, beyond: Beyond): boolean {
+    return row !== undefined && beyond(row) === undefined && calls.every((call) => this.runs.seemsToRead(call));
   }
 
   private async transactOne(
@@ -306,33 +281,43 @@ export class SeveralRows {
    * Runs pipelined commands of one client as one transaction. Returns their replies, or one error for all of them.
    * Returns null if nothing was changed and they must run separately.
    */
-  async changeTogether(client: Client, calls: readonly OrderedCommand[]): Promise<Reply> {
+  async changeTogether(client: Client, ordered: readonly OrderedCommand[]): Promise<Reply> {
+    const calls = ordered.flatMap(callsOf);
     const rows = new Map<RowName, readonly RowMark[]>();
-    for (const call of calls) for (const row of call.rows) rows.set(row, NO_MARKS);
+    for (const each of ordered) for (const row of each.rows) rows.set(row, NO_MARKS);
     await this.prepare(client, calls);
     const isOptional = !calls.every(({ command }) => isScript(command));
     const deadlineMs = this.runs.deadlineMs();
-    const { reply, written } = await this.runner.run({ client, rows, calls, deadlineMs, isOptional });
-    client.cluster.noteUnlistedWrite();
+    const hasExec = ordered.some(({ group, batching }) => group !== undefined && batching === 'transaction');
+    const { reply, written } = await this.runner.run({ client, rows, calls, deadlineMs, isOptional, hasExec });
+    if (!this.runner.onlyReads(calls)) client.cluster.noteUnlistedWrite();
     if (reply instanceof ErrorReply && reply.message === UNCERTAIN) {
-      return calls.map((call) => (this.runs.onlyReads(call) ? new ErrorReply(UNREAD) : reply));
+      return ordered.map((each) => (this.runner.onlyReads(callsOf(each)) ? new ErrorReply(UNREAD) : reply));
     }
     if (!Array.isArray(reply))
       return !isOptional && reply instanceof ErrorReply && OF_NODES.has(reply.message) ? reply : null;
     const isRefused = written.size === 0 && reply.some((each) => each instanceof ErrorReply && isOfOne(each));
-    return isRefused ? null : reply;
+    return isRefused ? null : regroup(ordered, reply);
   }
 
   /** Like `changeTogether`, for writes of one key. As in MULTI, they become one write of that key, and need no lock. */
-  async writeTogether(client: Client, calls: readonly OrderedCommand[]): Promise<Reply> {
+  async writeTogether(client: Client, ordered: readonly OrderedCommand[]): Promise<Reply> {
+    const calls = ordered.flatMap(callsOf);
     const { runs: deps } = this;
     if (deps.handler.large.isLargeRequest(calls)) return null;
-    const row = calls[0]?.row as RowName;
+    const row = ordered[0]?.row as RowName;
     const plan = { rows: new Map([unmarked(row)]), calls, places: [] };
     const reply = await new Promise<Reply>((ended) => {
       new ExecRun({ deps, client, plan, row, onlyReads: false, deadlineMs: deps.deadlineMs(), ended }).start();
     });
+    if (Array.isArray(reply)) return regroup(ordered, reply);
     return reply instanceof ErrorReply && reply.message !== UNCERTAIN ? null : reply;
+  }
+
+  /** Like `execRows`, for the only part of a queue. */
+  execPart(client: Client, part: ExecPart, beyond: Beyond): Promise<Reply> {
+    const run = (): Promise<Reply> => this.execRows(client, part, beyond);
+    return this.prepare(client, part.calls)?.then(run) ?? run();
   }
 
   /**
@@ -341,14 +326,19 @@ export class SeveralRows {
    */
   private execRows(client: Client, planned: ExecPart, beyond: Beyond): Promise<Reply> {
     const { rows, calls } = planned;
-    if (rows.size === 0) return Promise.resolve([]);
+    if (rows.size + calls.length === 0) return Promise.resolve([]);
     // A script that must run at this node is run as a transaction even on one key, because a write of one key could be
     // forwarded to another node.
     const hasScripts = calls.some(({ command }) => isScript(command));
-    if (rows.size > 1 || (hasScripts && mustRunHere(client, calls)) || this.runs.handler.large.isLargeRequest(calls)) {
+    if (
+      rows.size !== 1 ||
+      (hasScripts && mustRunHere(client, calls)) ||
+      this.runs.handler.large.isLargeRequest(calls)
+    ) {
       return this.runner.transact(client, rows, calls, beyond);
     }
     const [row] = rows.keys();
+    if (this.isRead(calls, row, beyond)) return this.runner.transact(client, rows, calls, beyond);
     const isWritten = calls.some(({ command }) => command.access !== 'read');
     const plan = hasScripts ? { ...planned, calls: calls.map((call) => this.sent.whole(call)) } : planned;
     return new Promise((ended) => {

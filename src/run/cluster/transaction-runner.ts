@@ -71,6 +71,8 @@ interface Request {
    * value, make a long read, or let one command's failure affect another.
    */
   readonly isOptional?: boolean;
+  /** Set if some of those commands were a MULTI on several keys, which counts as demand for a lease. */
+  readonly hasExec?: boolean;
 }
 
 export interface TransactionRunnerDeps {
@@ -168,9 +170,10 @@ export class TransactionRunner {
    * two-phase commit otherwise (`Transactions.run`).
    */
   private followRoute(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<TransactionReply> {
-    const { client, rows, calls, deadlineMs, isOptional = false } = request;
+    const { client, rows, calls, deadlineMs, isOptional = false, hasExec = false } = request;
     const { forwardTo } = route(write, this.runs.routeView);
-    if (forwardTo === undefined) return this.transactHere(client, rows, calls, deadlineMs, { lacked, isOptional });
+    if (forwardTo === undefined)
+      return this.transactHere(client, rows, calls, deadlineMs, { lacked, isOptional, hasExec });
     return this.forward(forwardTo, write.missingRow ?? firstRowOf(rows), request);
   }
 
@@ -207,12 +210,20 @@ export class TransactionRunner {
    * `row`.
    */
   private forward(target: MemberId, row: RowName, request: Request): Promise<TransactionReply> {
-    const { client, rows, calls, deadlineMs, isOptional = false } = request;
+    const { client, rows, calls, deadlineMs, isOptional = false, hasExec = false } = request;
     const { forwarder, coordinator } = this.runs;
     const commands = this.sent.callsFor(target, calls);
     const leftMs = deadlineMs - coordinator.nowMs();
     const learner = coordinator.leases?.knows(target) === true ? forwarder.learnerFor(slotOfRow(row)) : 0;
-    const payload = encodeTransaction({ isResp3: client.protocol === 3, leftMs, learner, rows, commands, isOptional });
+    const payload = encodeTransaction({
+      isResp3: client.protocol === 3,
+      leftMs,
+      learner,
+      rows,
+      commands,
+      isOptional,
+      hasExec,
+    });
     const recovery = this.onlyReads(calls) ? 'read' : 'transaction';
     return new Promise((resolve, reject) => {
       const failed = (reason: Failure): void =>
@@ -245,7 +256,7 @@ export class TransactionRunner {
         }
       };
       const runHere = (): void => {
-        this.transactHere(client, rows, calls, deadlineMs, { isOptional }).then(resolve, reject);
+        this.transactHere(client, rows, calls, deadlineMs, { isOptional, hasExec }).then(resolve, reject);
       };
       const task = { recovery, firstRow: firstRowOf(rows), answered, runHere, failed } as const;
       forwarder.forward(target, row, payload, task, deadlineMs);
@@ -254,7 +265,7 @@ export class TransactionRunner {
 
   /** Runs a transaction that another node has forwarded. Throws `DamagedError`. */
   serve(payload: Uint8Array, resolve: Resolve, answer: Answer, tracked?: TrackedRequest): void {
-    const { isResp3, leftMs, learner, rows, commands, isOptional } = decodeTransaction(payload);
+    const { isResp3, leftMs, learner, rows, commands, isOptional, hasExec } = decodeTransaction(payload);
     const calls = resolve(commands);
     if (calls === undefined) throw new DamagedError(UNKNOWN_COMMAND);
     const standIn = standInFor(this.server, { isResp3, database: calls[0]?.database ?? 0 });
@@ -276,7 +287,7 @@ export class TransactionRunner {
     const run = async (): Promise<void> => {
       // The client's node may have sent only a script's SHA1. That node has the source, so this node can fetch it.
       await this.server.scripts.exchange.bring(calls);
-      const done = await this.transactHere(standIn, rows, calls, deadlineMs, { told, isOptional });
+      const done = await this.transactHere(standIn, rows, calls, deadlineMs, { told, isOptional, hasExec });
       // The notice goes first, so that the sender has it before its client sends the next transaction.
       if (told.usesLocks && tracked !== undefined) this.runs.transactions.redirect(tracked.origin, [...rows.keys()]);
       told.end(done);
@@ -293,7 +304,7 @@ export class TransactionRunner {
     rows: MarkedRows,
     calls: readonly RowCommand[],
     deadlineMs: number,
-    { told, lacked, isInParts = false, isOptional = false }: Partial<LocalTransactionOptions>,
+    { told, lacked, isInParts = false, isOptional = false, hasExec = false }: Partial<LocalTransactionOptions>,
   ): Promise<TransactionReply> {
     if (rows.size > MAX_ROWS) return { reply: new ErrorReply(TOO_MANY_KEYS), written: NOTHING };
     if (calls.some(({ command }) => callsFunctions(command))) await this.runs.systemRows.followFunctions();
@@ -308,6 +319,7 @@ export class TransactionRunner {
       lacked: isOptional ? () => undefined : lacked,
       isInParts,
       isOptional,
+      hasExec,
     });
     const outcome = await this.keyspace.telling<TransactionOutcome>(client, 'rows', async (likely) => {
       const ended = await local.run(rows);

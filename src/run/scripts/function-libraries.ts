@@ -121,6 +121,13 @@ export class FunctionLibraries {
     return this.functions.get(name.toLowerCase());
   }
 
+  /** Returns the code of the function's library. */
+  codeOf(name: string): Uint8Array | undefined {
+    const wanted = this.find(name);
+    for (const { functions, code } of this.libraries.values()) if (wanted && functions.includes(wanted)) return code;
+    return undefined;
+  }
+
   /** If rows belong to this node alone: follows the row as the view sees it. Throws `Miss`. */
   followView(view: View): void {
     const row = view.row(FUNCTIONS_KEY, SYSTEM_DATABASE);

@@ -115,9 +115,8 @@ export class SharedValue<T> {
    * Reads the value unless that was tried within `maxAgeMs`. If the read fails, it keeps the copy and returns false.
    */
   async refresh(maxAgeMs = 0): Promise<boolean> {
-    const nowMs = monotonicMs(this.deps.env.clock);
-    if (nowMs - this.refreshedMs < maxAgeMs) return true;
-    this.refreshedMs = nowMs;
+    if (this.isFresh(maxAgeMs)) return true;
+    this.refreshedMs = monotonicMs(this.deps.env.clock);
     try {
       await this.read();
       return true;
@@ -125,6 +124,10 @@ export class SharedValue<T> {
       if (thrown instanceof CommandError || thrown instanceof EngineError || thrown instanceof DiskError) return false;
       throw thrown;
     }
+  }
+
+  isFresh(maxAgeMs: number): boolean {
+    return monotonicMs(this.deps.env.clock) - this.refreshedMs < maxAgeMs;
   }
 
   /**

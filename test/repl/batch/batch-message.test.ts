@@ -65,6 +65,17 @@ void test('the answer to CLAIM is decoded as it was encoded', () => {
   checkCodec<ClaimAnswer>(answers, encodeGrants, (bytes, sent) => decodeGrants(bytes, sent.grants.length));
 });
 
+void test('the terms of a read, and the mark in its answer, are decoded as they were encoded', () => {
+  const mark = { process: 0xffff_fffe, writes: 2 ** 40 };
+  const reading = { rank: { stamp: 7, actor: ACTOR }, takesLarge: true, since: mark };
+  for (const style of ['look', 'share', 'catch-up'] as const) {
+    const request = { style, id: { stamp: 1, actor: ACTOR }, lifetimeMs: 1, lingers: false, items: [], reading };
+    assert.deepEqual(decodeClaim(encodeClaim(request)), request);
+  }
+  const answer = { isAtOnce: true, reserved: [], newestStamp: 1, grants: [], stillness: { isStill: true, mark } };
+  assert.deepEqual(decodeGrants(encodeGrants(answer), 0), answer);
+});
+
 void test('COMMIT is decoded as it was encoded', () => {
   const writes = few(fc.record({ item: fc.nat(), value: state }));
   checkCodec(
@@ -86,7 +97,7 @@ void test('invalid keys, styles and items are refused', () => {
     const item = { row, ballot: undefined, have: undefined, wants: 'state', value: undefined } as const;
     assert.throws(() => decodeClaim(encodeClaim({ ...request, items: [item] })), /invalid key/);
   }
-  assert.throws(() => decodeClaim(encodeClaim(request).with(0, 3)), /unknown style/);
+  assert.throws(() => decodeClaim(encodeClaim(request).with(0, 5)), /unknown style/);
   const answer = { isAtOnce: true, reserved: [], newestStamp: 1, grants: ['same'] } as const;
   assert.throws(() => decodeGrants(encodeGrants({ ...answer, reserved: [1] }), 1), /unknown item/);
   assert.throws(() => decodeGrants(encodeGrants(answer).fill(6, -1), 1), /unknown kind/);

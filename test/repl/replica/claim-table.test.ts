@@ -113,3 +113,19 @@ void test('a reader queues behind a waiting write, but never waits for a younger
   table.close(held.set);
   assert.equal(awaitedBy(6), undefined);
 });
+
+void test('a write passes the claims of readers up to the version that one of them awaits, and no others', () => {
+  const table = new ClaimTable();
+  const [first, second] = [1, 2].map((stamp) => {
+    const made = must(table.enqueue(new ClaimSet({ stamp, actor: 1 }, LIFETIME_MS, true), row, undefined), 'a claim');
+    table.grant(made);
+    return made;
+  }) as [Claim, Claim];
+  table.letPass(first, { ceiling: ballot, passing: () => {} });
+  assert.notEqual(table.admit({ ...REQUESTS.accept, ballot: { ...ballot, stamp: ballot.stamp + 1 } }), undefined);
+  assert.equal(second.isPassed, false);
+  assert.equal(table.admit(REQUESTS.accept), undefined);
+  assert.equal(second.isPassed, true);
+  claim(table, 'shared', 3);
+  assert.notEqual(table.admit(REQUESTS.accept), undefined);
+});

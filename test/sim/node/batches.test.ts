@@ -7,21 +7,13 @@ import { ColdCache } from './cold-cache.ts';
 import type { ReplyText } from './operation.ts';
 import { threeShards } from './pipeline-chains.ts';
 import { sendPipeline } from './pipeline-schedules.ts';
-import { distantNodes, msOf, repliesTo, ROUND_TRIP_MS } from './round-trips.ts';
+import { distantNodes, msOf, repliesTo, ROUND_TRIP_MS, tenfold } from './round-trips.ts';
 import { longScenario, scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 import { infoCounter } from '../../support/counters.ts';
 
 const LONG = 'v'.repeat(2_000);
 const INCREMENT = "return redis.call('INCR', KEYS[1])";
-
-/** Ten copies of the commands, in which `#` stands for the copy's number. */
-function tenfold(...commands: (string | string[])[]): string[][] {
-  const words = commands.map((each) => (typeof each === 'string' ? each.split(' ') : each));
-  return Array.from({ length: 10 }, (_, i) =>
-    words.map((each) => each.map((word) => word.replace('#', `${i}`))),
-  ).flat();
-}
 
 const MIXED = tenfold(`SET s# ${LONG}`, 'GET s#', 'INCR hot', 'HSET h# f v', 'MGET s# hot', 'SUNION a# b#', [
   'EVAL',
@@ -86,6 +78,9 @@ for (const nodes of [3, 5]) {
     await takes(rounds, 'new keys', MIXED);
     await takes(rounds, 'used keys', MIXED);
     await takes(rounds, 'MGET', [['MGET', 's1', 's2', 's3', 's4']]);
+    // This read hears from every replica, so it does not matter which of them the next one asks.
+    await takes(2, 'undeclared keys', [['EVAL_RO', "return redis.call('mget', 's2', 's3', 's4')", '0']]);
+    await takes(1, 'MGET of keys that have not changed', [['MGET', 's2', 's3', 's4']]);
     for (const { node } of stage.machines) must(node, 'a running node').server.sweepsExpired = false;
     await msOf(stage, tenfold(`ZADD z# 0 ${LONG}`, `RPUSH l# ${LONG}`, 'SET e# v PX 200'));
     await takes(2 * rounds - 1, 'large collections', tenfold('ZINCRBY z# 1 m', 'RPUSH l# x', 'ZRANK z# m', 'RPOP l#'));

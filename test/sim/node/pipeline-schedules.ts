@@ -202,6 +202,8 @@ async function tornRead(seed: number, isAlone: boolean): Promise<string | undefi
     stage.network.lag(machineName(reader), machineName(to), 100_000);
   await stage.loop.advance(HEALED_MS);
   await stage.ask(reader, 'CONFIG', 'SET', 'request-timeout', '5000');
+  // An earlier read at all replicas leaves the marks with which one round can be enough.
+  await stage.ask(reader, 'EVAL_RO', "return redis.call('mget', unpack(ARGV))", '0', flag, data);
   const read = stage.begin(reader, 'KV.WITH', isAlone ? 'all' : 'quorum', 'MGET', flag, data);
   await stage.loop.advance(SLOW_MS);
   for (const key of [flag, data]) await stage.ask(origin, 'SET', key, 'new');

@@ -78,13 +78,15 @@ export class PipelinesCompany extends Company {
       if (each.isAttached === true) groups.at(-1)?.push(each);
       else groups.push([each]);
     }
+    const sent = groups.map((each) => this.commandsOf(each));
     // The talker judges a pipeline by its last reply; with PING there, it passes on all the others.
-    const told = await talker.ask([['KV.ORDER', order], ...groups.map((each) => this.wordsOf(each)), ['PING']]);
+    const told = await talker.ask([['KV.ORDER', order], ...sent.flat(), ['PING']]);
     if (told.kind === 'nothing' && told.why === 'not connected') for (const each of commands) each.outcome = 'nothing';
     if (told.kind !== 'done') return;
     pipeline.answeredUs = this.world.loop.nowUs;
+    let last = 0;
     for (const [i, group] of groups.entries()) {
-      const reply = told.replies[1 + i] ?? null;
+      const reply = told.replies[(last += sent[i]?.length ?? 0)] ?? null;
       for (const [k, command] of group.entries())
         this.note(command, Array.isArray(reply) ? (reply[k] as RawReply) : reply);
     }
@@ -95,6 +97,18 @@ export class PipelinesCompany extends Company {
     const pipeline = { client: name, commands, sentUs: this.world.loop.nowUs, answeredUs: Number.POSITIVE_INFINITY };
     this.pipelines.push(pipeline);
     return pipeline;
+  }
+
+  /** Returns one of the ways to send the group atomically. The last command has its replies. */
+  private commandsOf(group: readonly PipelinedCommand[]): string[][] {
+    const dice = this.random.next();
+    if (dice < 0.2) return [['MULTI'], ...group.map((each) => this.wordsOf([each])), ['EXEC']];
+    const words = this.wordsOf(group);
+    const keys = words.slice(1);
+    if (dice < 0.25) return [['PUBLISH', 'pipelines', 'next'], words];
+    if (dice > 0.55 || words[0] !== 'MGET') return [words];
+    if (dice < 0.4) return [['EVAL', "return redis.call('MGET', unpack(KEYS))", `${keys.length}`, ...keys]];
+    return [['EVAL_RO', "return redis.call('MGET', unpack(ARGV))", '0', ...keys]];
   }
 
   private wordsOf(group: readonly PipelinedCommand[]): string[] {

@@ -1,67 +1,112 @@
 /** Reads of several keys that others keep writing: they take no lock, and neither side starves. */
 
 import assert from 'node:assert/strict';
-import { sum } from '../../../src/util/arrays.ts';
-import { infoCounter } from '../../support/counters.ts';
 import type { ReplyText } from './operation.ts';
 import { distantNodes, ROUND_TRIP_MS } from './round-trips.ts';
 import { scenario } from './scenario.ts';
 import type { Stage } from './stage.ts';
 
-const KEYS = Array.from({ length: 8 }, (_, i) => `price:${i}`);
-const READERS = 8;
-const ROUND_TRIPS = 100;
+const READERS = 6;
+const ROUND_TRIPS = 80;
 
-/** A failed look and a batch with claims that queues behind a write take about six. With locks it is 50 or more. */
-const MAX_ROUND_TRIPS = 12;
+/** A failed look takes three. A batch with claims takes up to five, and waits for such batches here and at the others. */
+const MAX_READ_ROUND_TRIPS = 3 + 3 * 5;
 
-/** Sends one command after another. Resolves to each reply, with the round trips that it took. */
-function repeat(stage: Stage, index: number, commandOf: (i: number) => string[]) {
+/** A transaction waits for readers when it locks and when it applies. */
+const MAX_WRITE_ROUND_TRIPS = 24;
+
+/** Sends one pipeline after another. Resolves to the last reply of each, with the round trips that it took. */
+function repeat(stage: Stage, index: number, commandsOf: (i: number) => string[][]) {
   const endMs = stage.nowMs + ROUND_TRIPS * ROUND_TRIP_MS;
   const answers: { reply: ReplyText; roundTrips: number }[] = [];
   return new Promise<typeof answers>((resolve, reject) => {
     let sentMs = 0;
+    let left = 0;
     const send = (): void => {
+      const commands = commandsOf(answers.length);
       sentMs = stage.nowMs;
-      if (sentMs < endMs) client.send([commandOf(answers.length)]);
+      left = commands.length;
+      if (sentMs < endMs) client.send(commands);
       else resolve(answers);
     };
     const onReply = (reply: ReplyText): void => {
+      if (--left > 0) return;
       answers.push({ reply, roundTrips: (stage.nowMs - sentMs) / ROUND_TRIP_MS });
-      send();
+      // A command whose keys are all at its node takes no time.
+      stage.loop.post(stage.nowMs - sentMs < 1 ? ROUND_TRIP_MS * 500 : 0, send);
     };
     const client = stage.connect(index, { onOpen: send, onReply, onBroken: () => reject(new Error('disconnected')) });
   });
 }
 
-async function transactionsOf(stage: Stage): Promise<number> {
-  const counts = [];
-  for (const i of stage.machines.keys())
-    counts.push(infoCounter(await stage.ask(i, 'INFO', 'everything'), 'transactions'));
-  return sum(counts);
+/** Every read includes this key, and nobody writes it. A lock would give it a new version. */
+const UNWRITTEN = 'unwritten';
+
+const READS: readonly ((keys: string[]) => string[][])[] = [
+  (keys) => [['MGET', ...keys]],
+  (keys) => [['MULTI'], ...keys.map((key) => ['GET', key]), ['EXEC']],
+  (keys) => [['EVAL', "return redis.call('mget', unpack(KEYS))", `${keys.length}`, ...keys]],
+  (keys) => [['EVAL_RO', "return redis.call('mget', unpack(ARGV))", '0', ...keys]],
+];
+
+interface Writers {
+  readonly keys: string[];
+  readonly count: number;
+  /** At every moment, no key is above the one before it, and none is more than `spread` below the first. */
+  readonly spread: number;
+  commandsOf(keys: string[], i: number): string[][];
 }
 
-for (const nodes of [3, 5]) {
-  scenario(`MGET beside a writer is atomic, and takes no lock, on ${nodes} nodes`, async (seed) => {
-    const stage = await distantNodes(nodes, seed);
-    await stage.ask(0, 'MSET', ...KEYS.flatMap((key, i) => [key, `${i}`]));
-    const before = await transactionsOf(stage);
-    assert.ok(before > 0, 'the counter sees transactions');
-    const writer = repeat(stage, 0, (i) => ['SET', KEYS[i % KEYS.length] as string, `${KEYS.length + i}`]);
-    const readers = Array.from({ length: READERS }, (_, i) => repeat(stage, i % nodes, () => ['MGET', ...KEYS]));
-    const [writes, ...reads] = await stage.loop.settle(Promise.all([writer, ...readers]));
-    for (const { reply } of writes) assert.equal(reply, '+OK');
-    for (const { reply } of reads.flat()) {
-      // At any moment, the keys hold the writer's last numbers.
-      const numbers = (reply.match(/\d+/g) ?? []).map(Number).sort((a, b) => a - b);
-      assert.deepEqual(
-        numbers,
-        KEYS.map((_, i) => (numbers[0] ?? 0) + i),
-        reply,
+const APART = ['a', 'b', 'c', 'd'];
+const increments = (keys: string[]): string[][] => keys.map((key) => ['INCR', key]);
+const inTurn = (keys: string[], i: number): string[][] => [['INCR', keys[i % keys.length] as string]];
+const together = (keys: string[]): string[][] => [['MULTI'], ...increments(keys), ['EXEC']];
+
+const WRITERS: Readonly<Record<string, Writers>> = {
+  'single writes': { keys: APART, count: 1, spread: 1, commandsOf: inTurn },
+  'a hot key': { keys: ['a'], count: 4, spread: 0, commandsOf: inTurn },
+  pipelines: { keys: ['a', 'b'], count: 1, spread: 1, commandsOf: increments },
+  transactions: { keys: APART, count: 1, spread: 0, commandsOf: together },
+  'a lease': { keys: ['{a}1', '{a}2'], count: 4, spread: 0, commandsOf: together },
+};
+
+for (const [nodes, up, replicas] of [
+  [3, 3, 3],
+  [5, 5, 3],
+  [3, 2, 3],
+  [2, 2, 1],
+] as const) {
+  for (const [name, writers] of Object.entries(WRITERS)) {
+    scenario(`reads beside ${name} are atomic and take no lock, on ${up} of ${nodes} nodes`, async (seed) => {
+      const { keys, count, spread } = writers;
+      const stage = await distantNodes(nodes, seed, replicas);
+      const holder = stage.replicasOf(UNWRITTEN).find((index) => index < up) as number;
+      for (const key of keys) await stage.ask(0, 'SET', key, '0');
+      stage.machines[up]?.stop();
+      await stage.loop.advance(up < nodes ? 2_000 : 0);
+      const before = await stage.versionAt(holder, UNWRITTEN);
+      const writing = Array.from({ length: count }, (_, i) =>
+        repeat(stage, i % up, (n) => writers.commandsOf(keys, n)),
       );
-    }
-    assert.equal(await transactionsOf(stage), before);
-    for (const { roundTrips } of [writes, ...reads].flat())
-      assert.ok(roundTrips < MAX_ROUND_TRIPS, `${roundTrips} round trips`);
-  });
+      const reading = Array.from({ length: READERS }, (_, i) =>
+        repeat(stage, i % up, () => READS[i % READS.length]?.([...keys, UNWRITTEN]) ?? []),
+      );
+      const writes = (await stage.loop.settle(Promise.all(writing))).flat();
+      const reads = (await stage.loop.settle(Promise.all(reading))).flat();
+      for (const { reply, roundTrips } of reads) {
+        const numbers = (reply.match(/\d+/g) ?? []).map(Number);
+        assert.equal(numbers.length, keys.length, reply);
+        assert.ok(
+          numbers.every((n, i) => n <= (numbers[i - 1] ?? n) && n >= (numbers[0] ?? 0) - spread),
+          reply,
+        );
+        assert.ok(roundTrips < MAX_READ_ROUND_TRIPS, `a read took ${roundTrips} round trips`);
+      }
+      for (const { reply, roundTrips } of writes) {
+        assert.doesNotMatch(reply, /-[A-Z]/);
+        assert.ok(roundTrips < MAX_WRITE_ROUND_TRIPS, `a write took ${roundTrips} round trips`);
+      }
+      assert.equal(await stage.versionAt(holder, UNWRITTEN), before);
+    });
+  }
 }

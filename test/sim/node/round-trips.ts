@@ -27,3 +27,11 @@ export async function msOf(stage: Stage, commands: readonly string[][]): Promise
   for (const reply of await repliesTo(stage, 0, commands)) assert.doesNotMatch(reply, /^-/);
   return (stage.loop.nowUs - startUs) / 1_000;
 }
+
+/** Ten copies of the commands, in which `#` stands for the copy's number. */
+export function tenfold(...commands: (string | string[])[]): string[][] {
+  const words = commands.map((each) => (typeof each === 'string' ? each.split(' ') : each));
+  return Array.from({ length: 10 }, (_, i) =>
+    words.map((each) => each.map((word) => word.replace('#', `${i}`))),
+  ).flat();
+}

@@ -45,6 +45,7 @@ import { overwrittenAfterNewEpoch, raisedReplicationFactor } from './rebalance-s
 import { recoverySchedules } from './recovery-schedules.ts';
 import { Stage } from './stage.ts';
 import { crashBeforeInstall } from './upload-schedules.ts';
+import { heldReadSchedules } from './held-read-schedules.ts';
 
 /** What is wrong; undefined: nothing. */
 export type Schedule = (seed: number) => Promise<string | undefined>;
@@ -603,6 +604,7 @@ export const schedules = {
   ...bulkSchedules,
   ...recoverySchedules,
   ...pipelineSchedules,
+  ...heldReadSchedules,
   ...chainSchedules,
 } as const satisfies Readonly<Record<string, Schedule>>;
 

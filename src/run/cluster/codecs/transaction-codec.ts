@@ -2,7 +2,7 @@
  * The wire format of a forwarded transaction (bus method FORWARD). Numbers are big-endian.
  *
  * ```
- * request   u8 format (3) | u8 flags: 1 RESP3, 2 learner, 4 optional | u32 ms left until the client's deadline
+ * request   u8 format (3) | u8 flags: 1 RESP3, 2 learner, 4 optional, 8 has an EXEC | u32 ms left until the client's deadline
  *           [u32 the origin's member number]     only with the learner flag (repl/coordinator/learner-reply.ts)
  *           u16 keys, each: u32 length, row name | watched versions, as in forward-codec.ts
  *           u16 commands, as in forward-codec.ts
@@ -40,8 +40,8 @@ import { replyBytes } from './reply-codec.ts';
 /** The first byte of a forwarded transaction. */
 export const SEVERAL_FORMAT = 3;
 
-const flag = { RESP3: 1, LEARNER: 2, OPTIONAL: 4 } as const;
-const ALL_FLAGS = flag.RESP3 | flag.LEARNER | flag.OPTIONAL;
+const flag = { RESP3: 1, LEARNER: 2, OPTIONAL: 4, EXEC: 8 } as const;
+const ALL_FLAGS = flag.RESP3 | flag.LEARNER | flag.OPTIONAL | flag.EXEC;
 
 export type MarkedRows = ReadonlyMap<RowName, readonly RowMark[]>;
 
@@ -57,6 +57,8 @@ export interface ForwardedTransaction {
   readonly commands: readonly ForwardedCommand[];
   /** See `Request` in transaction-runner.ts. The receiver must have the capability `claims`. */
   readonly isOptional?: boolean;
+  /** Likewise, with the capability `shared-reads`. */
+  readonly hasExec?: boolean;
 }
 
 /** The outcome of a transaction: its reply, and the rows written, with the versions under which they were locked. */
@@ -70,11 +72,16 @@ export function isForwardable(rows: MarkedRows, commands: number): boolean {
 }
 
 export function encodeTransaction(transaction: ForwardedTransaction): Uint8Array {
-  const { isResp3, leftMs, learner, rows, commands, isOptional = false } = transaction;
+  const { isResp3, leftMs, learner, rows, commands, isOptional = false, hasExec = false } = transaction;
   const out = new ByteWriter();
   out
     .u8(SEVERAL_FORMAT)
-    .u8((isResp3 ? flag.RESP3 : 0) | (learner === 0 ? 0 : flag.LEARNER) | (isOptional ? flag.OPTIONAL : 0));
+    .u8(
+      (isResp3 ? flag.RESP3 : 0) |
+        (learner === 0 ? 0 : flag.LEARNER) |
+        (isOptional ? flag.OPTIONAL : 0) |
+        (hasExec ? flag.EXEC : 0),
+    );
   out.u32(Math.max(0, Math.min(0xffff_ffff, Math.ceil(leftMs))));
   if (learner !== 0) out.u32(learner);
   out.u16(rows.size);
@@ -106,7 +113,15 @@ export function decodeTransaction(payload: Uint8Array): Required<ForwardedTransa
   from.finish();
   if (!isForwardable(rows, commands.length)) throw new DamagedError('forwarded transaction has no keys');
   const isOptional = (flags & flag.OPTIONAL) !== 0;
-  return { isResp3: (flags & flag.RESP3) !== 0, leftMs, learner, rows, commands, isOptional };
+  return {
+    isResp3: (flags & flag.RESP3) !== 0,
+    leftMs,
+    learner,
+    rows,
+    commands,
+    isOptional,
+    hasExec: (flags & flag.EXEC) !== 0,
+  };
 }
 
 /** An upper bound on the encoded size of a written key, without its name. */

@@ -2,7 +2,8 @@
 
 import type { MemberId } from '../../../cluster/member.ts';
 import type { RowName } from '../../../keyspace/rows/row-name.ts';
-import type { Line, Queued } from './pipeline-order.ts';
+import { isScript } from '../local-transaction.ts';
+import { callsOf, type Line, type Queued } from './pipeline-order.ts';
 
 /** The most keys, and the most bytes of arguments, that a line puts into a batch. */
 const MAX_KEYS = 1_024;
@@ -23,7 +24,7 @@ export interface PlanView {
 
 export interface BatchPlan {
   /**
-   * `reads` and `leased-reads` write nothing. Claims cannot be had under a lease, so the latter must do without.
+   * `reads` and `leased-reads` write nothing. The latter has keys under a lease.
    * `one-write` has writes of one busy key, which travel to its coordinator together.
    */
   readonly kind: 'alone' | 'reads' | 'leased-reads' | 'writes' | 'transaction' | 'one-write';
@@ -35,7 +36,7 @@ const ALONE: BatchPlan = { kind: 'alone', count: 1 };
 
 export function planBatch({ waiting, maxLength }: Pick<Line, 'waiting' | 'maxLength'>, view: PlanView): BatchPlan {
   const count = transactionLength(waiting, view);
-  if (count > 1) return { kind: 'transaction', count };
+  if (count > 1 || (count === 1 && hasFailedRead(waiting[0] as Queued))) return { kind: 'transaction', count };
   const writes = oneWriteLength(waiting, view);
   return writes > 1 ? { kind: 'one-write', count: writes } : planClaims(waiting, maxLength, view);
 }
@@ -45,13 +46,19 @@ function oneWriteLength(waiting: readonly Queued[], view: PlanView): number {
   if (row === undefined || !view.isBusy(row)) return 0;
   const size = new Size();
   const fits = (each: Queued): boolean =>
-    each.call.row === row && isShortWrite(each) && each.mayTransact && size.takes(each) && view.mayTransact(each);
+    (each.call.row === row || each.isLocal) &&
+    isShortWrite(each) &&
+    each.mayTransact &&
+    size.takes(each) &&
+    view.mayTransact(each);
   const length = waiting.findIndex((each) => !fits(each));
   return length < 0 ? waiting.length : length;
 }
 
 /** Whether it is a write such as INCR, HSET or LPUSH. Many of these together neither take long nor have a long reply. */
-function isShortWrite({ call: { command, args } }: Queued): boolean {
+function isShortWrite({ call: { command, args, group }, writes, isLocal }: Queued): boolean {
+  if (group !== undefined)
+    return (writes || isLocal) && group.calls.every((call) => call.command.flags.includes('fast'));
   if (command.isPlainWithTwo === true) return args.count === 3;
   return command.flags.includes('fast') && command.flags.includes('denyoom');
 }
@@ -67,15 +74,21 @@ function planClaims(waiting: readonly Queued[], maxLength: number, view: PlanVie
   const size = new Size();
   let kind: BatchPlan['kind'] = 'reads';
   let count = 0;
+  let mayWrite = true;
   for (const each of waiting) {
     const { rows, writes } = each;
     let fits = count < maxLength && each.mayClaim && size.takes(each);
-    let isLeased: boolean = kind === 'leased-reads';
+    let isLeased = false;
+    let isBusy = false;
     for (let i = 0; fits && i < rows.length; i++) {
-      fits = view.mayClaim(rows[i] as RowName, writes);
-      isLeased ||= view.leaseholderOf(rows[i] as RowName) !== undefined;
+      const row = rows[i] as RowName;
+      fits = view.mayClaim(row, writes);
+      isLeased ||= view.leaseholderOf(row) !== undefined;
+      isBusy ||= view.isBusy(row);
     }
-    if (!fits || (isLeased && (writes || kind === 'writes'))) break;
+    // Only a batch that writes nothing can read keys that are leased, busy or locked.
+    mayWrite &&= !isLeased && !isBusy && (writes || each.failures < 2);
+    if (!fits || (!mayWrite && (writes || kind === 'writes'))) break;
     if (writes || isLeased) kind = writes ? 'writes' : 'leased-reads';
     count++;
   }
@@ -88,7 +101,7 @@ function planClaims(waiting: readonly Queued[], maxLength: number, view: PlanVie
  */
 function transactionLength(waiting: readonly Queued[], view: PlanView): number {
   const first = waiting[0] as Queued;
-  if (waiting.length === 1 || !first.mayTransact) return 0;
+  if ((waiting.length === 1 && !hasFailedRead(first)) || !first.mayTransact) return 0;
   const leaseholder = view.leaseholderOf(first.rows[0] as RowName);
   const isLeased = ({ rows }: Queued): boolean =>
     leaseholder !== undefined && rows.every((row) => view.leaseholderOf(row) === leaseholder);
@@ -99,22 +112,35 @@ function transactionLength(waiting: readonly Queued[], view: PlanView): number {
   let scripts = 0;
   let length = 0;
   for (const [i, each] of waiting.entries()) {
-    if (each.call.command.runs !== undefined) scripts++;
+    for (const { command } of callsOf(each.call)) if (isScript(command)) scripts++;
     if (!each.mayTransact || scripts > MAX_SCRIPTS || !size.takes(each) || !view.mayTransact(each)) break;
+    if (each.isLocal) continue;
     // Scripts on unrelated keys stay apart, so that each can run where its keys are, and can get a lease there.
     if (hasLease ? !isLeased(each) : scripts > 0 && !each.rows.some((row) => keys.has(row))) break;
     for (const row of each.rows) keys.add(row);
-    if (hasLease ? each.writes || length > 0 : each.needsTransaction) length = i + 1;
+    if (hasLease ? each.writes || length > 0 || hasFailedRead(first) : each.needsTransaction) length = i + 1;
   }
   return length;
+}
+
+/** Under one lease, such a read joins a round. That needs no lock and, unlike a pause, holds up no writer. */
+function hasFailedRead({ writes, rows, failures }: Queued): boolean {
+  return !writes && rows.length > 1 && failures > 0;
 }
 
 class Size {
   private keys = 0;
   private bytes = 0;
+  private publishes = false;
 
-  /** Adds a command, and returns false if the batch has become too large. */
+  /** Adds a command, and returns false if the batch must end before it. */
   takes({ rows, call }: Queued): boolean {
+    // The messages of scripts are published first, and would overtake that of an earlier PUBLISH.
+    if (this.publishes && call.hasTrait?.('PUBLISHES') === true) return false;
+    if (call.group !== undefined) {
+      this.publishes ||= call.group.publishes;
+      for (const { args } of call.group.calls) this.bytes += args.byteLength;
+    }
     this.keys += rows.length;
     this.bytes += call.args.byteLength;
     return this.keys <= MAX_KEYS && this.bytes <= MAX_ARGUMENT_BYTES;

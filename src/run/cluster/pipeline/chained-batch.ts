@@ -84,7 +84,11 @@ export class ChainedBatch {
     return true;
   }
 
-  private add({ call, rows }: Queued): boolean {
+  private add({ call, rows, isLocal }: Queued): boolean {
+    if (isLocal) {
+      this.items.push([]);
+      return true;
+    }
     const { command, args, database } = call;
     const position = this.items.length;
     if (!isPlainCommand(command) || args.byteLength > MAX_SOLE_BYTES) return false;
@@ -137,6 +141,7 @@ export class ChainedBatch {
   }
 
   private record(call: OrderedCommand, items: readonly ChainItem[]): Reply {
+    if (items.length === 0) return null;
     const { server, runs } = this.deps;
     const { cluster } = this.client;
     const { keyAt, row, writes, modified, isHit, reply } = items[0] as ChainItem;
@@ -193,7 +198,11 @@ export class ChainedBatch {
       })),
     );
     const { counts } = runs.coordinator;
-    this.answer(verdicts.map((verdict, i) => failureReply((this.commands[i] as Queued).call.command, verdict, counts)));
+    this.answer(
+      verdicts.map((verdict, i) =>
+        verdict === 'reply' ? null : failureReply((this.commands[i] as Queued).call.command, verdict, counts),
+      ),
+    );
   }
 
   private answer(replies: readonly Reply[]): void {

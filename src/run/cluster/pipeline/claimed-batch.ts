@@ -23,19 +23,17 @@ import { NO_NOTES, type Note } from '../../pubsub/notify-events.ts';
 import type { Server } from '../../server-state.ts';
 import type { RunDeps } from '../client-command.ts';
 import { replyBytes } from '../codecs/reply-codec.ts';
+import { isScript } from '../local-transaction.ts';
 import { findOwnOutcome } from '../own-outcome.ts';
 import { isChangeEvent, publishEvents } from './batch-events.ts';
 import { failureReply, fixedCount, type Verdict, verdictsOf } from './batch-outcome.ts';
 import { MAX_WORK_US } from './batch-plan.ts';
 import { CommandRun, type CommandRunner, type Obstacle } from './command-runner.ts';
-import type { Line, Queued } from './pipeline-order.ts';
+import { callsOf, type Line, type Queued } from './pipeline-order.ts';
 import { RemoteCommands } from './remote-commands.ts';
 
 /** A command runs alone after this many batches have failed for its keys. */
 const MAX_FAILURES = 3;
-
-/** A read of several keys gets more batches, because alone it may have to lock them, which makes other readers fail. */
-const MAX_READ_FAILURES = 12;
 
 /** A command that still needs the disk after the batch has waited this long for it runs alone. */
 const MAX_LOAD_MS = 80;
@@ -46,7 +44,7 @@ export interface ClaimedBatchDeps {
   readonly proposer: BatchProposer;
   readonly runner: CommandRunner;
   /** Keeps the row out of batches for a while. */
-  avoid(row: RowName, batchMs: number): void;
+  avoid(row: RowName, batchMs: number, isForReads: boolean): void;
   /** Takes the first commands out of the line, just before they are answered. */
   advance(line: Line, count: number): void;
   /** Called when the batch holds no claims any more. */
@@ -84,6 +82,7 @@ export class ClaimedBatch implements BatchTask {
   /** The lines that wait for this batch, because they need its rows. */
   readonly followers: Line[] = [];
   commands = 0;
+  urgency: BatchTask['urgency'] = undefined;
   private readonly deps: ClaimedBatchDeps;
   private readonly shares: Share[] = [];
   private readonly startMs: number;
@@ -105,6 +104,10 @@ export class ClaimedBatch implements BatchTask {
     this.startMs = coordinator.nowMs();
   }
 
+  private get onlyReads(): boolean {
+    return this.style === 'look' || this.style === 'share';
+  }
+
   /** Adds the first commands of a line. Throws `EngineError`, and has then added no command. */
   add(line: Line, count: number, replicasOf: (row: RowName) => ReplicaSet): void {
     const steps = line.waiting.slice(0, count).map((queued) => {
@@ -118,6 +121,7 @@ export class ClaimedBatch implements BatchTask {
         row.needsElements ||= !mayRunElsewhere(queued);
         return row;
       });
+      if (this.style === 'share' && queued.failures > 1) this.urgency = { origin: this.id, takesLarge: false };
       return new Step(queued, rows);
     });
     this.shares.push({ line, steps, ran: [], isCut: false, hasFailed: false });
@@ -127,11 +131,16 @@ export class ClaimedBatch implements BatchTask {
   // --- running -------------------------------------------------------------------------------------------------------
 
   run(ran: (lingers: boolean) => void): void {
-    this.judgeRows();
     void this.runAll(ran);
   }
 
   private async runAll(ran: (lingers: boolean) => void): Promise<void> {
+    const { runs, proposer } = this.deps;
+    const resolving =
+      this.style === 'share' ? runs.transactions.newLockedRows(runs.deadlineMs()).resolve(this.rows) : undefined;
+    if (resolving !== undefined) await resolving;
+    if (proposer.isClosed) return;
+    this.judgeRows();
     for (let loading = this.runShares(); loading !== undefined; loading = this.runShares())
       if (!(await loading)) return;
     const evaluations = Array.from(this.remote, ([holder, commands]) => this.evaluate(holder, commands));
@@ -172,7 +181,7 @@ export class ClaimedBatch implements BatchTask {
         coordinator.observe(modifiedOf(row.before).stamp);
         row.isValid = false;
       }
-      if (row.isBusy) deps.avoid(row.row, coordinator.nowMs() - this.startMs);
+      if (row.isBusy) deps.avoid(row.row, coordinator.nowMs() - this.startMs, this.onlyReads);
       areValid &&= row.isValid;
     }
     if (areValid) return;
@@ -220,7 +229,8 @@ export class ClaimedBatch implements BatchTask {
   }
 
   private leaveTo(holder: MemberId, step: Step): Obstacle | undefined {
-    if (!mayRunElsewhere(step.queued)) return 'alone';
+    if (!mayRunElsewhere(step.queued) || step.rows[0]?.wasLocked === true) return 'alone';
+    if (step.call.group !== undefined && !this.deps.proposer.mayShare) return 'alone';
     const commands = this.remote.get(holder) ?? new RemoteCommands();
     this.remote.set(holder, commands);
     commands.add(step);
@@ -271,8 +281,7 @@ export class ClaimedBatch implements BatchTask {
 
   private fail(share: Share, { queued }: Step): void {
     share.hasFailed = true;
-    const limit = !queued.writes && queued.rows.length > 1 ? MAX_READ_FAILURES : MAX_FAILURES;
-    if (++queued.failures >= limit) queued.mayClaim = false;
+    if (++queued.failures >= MAX_FAILURES) queued.mayClaim = false;
   }
 
   // --- answering -----------------------------------------------------------------------------------------------------
@@ -346,8 +355,7 @@ export class ClaimedBatch implements BatchTask {
 
   private record(step: Step, verdict: Verdict): void {
     const { runs, server } = this.deps;
-    const { client, command } = step.queued.call;
-    const isRead = command.access === 'read';
+    const { client, command, isRead } = step.queued.call;
     if (verdict !== 'reply') {
       step.reply = failureReply(command, verdict, runs.coordinator.counts);
       return;
@@ -363,7 +371,9 @@ export class ClaimedBatch implements BatchTask {
 
 /** A command on several keys needs them all at one node, and a script needs this node's scripts and users. */
 function mayRunElsewhere({ rows, call }: Queued): boolean {
-  return rows.length === 1 && call.command.runs === undefined;
+  return (
+    rows.length === 1 && (call.command.runs === undefined || !callsOf(call).some(({ command }) => isScript(command)))
+  );
 }
 
 function isValid(row: BatchRow): boolean {

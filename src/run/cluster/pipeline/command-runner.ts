@@ -19,7 +19,8 @@ import { countHits } from '../../hits.ts';
 import { NO_NOTES, type Note } from '../../pubsub/notify-events.ts';
 import { expiredNote } from '../../pubsub/notify-feed.ts';
 import type { RunDeps } from '../client-command.ts';
-import { DamagedCopy, MIN_LARGE_BYTES, plainState, type RowCommand } from '../row-handler.ts';
+import { DamagedCopy, MIN_LARGE_BYTES, plainState } from '../row-handler.ts';
+import type { BatchedCommand } from './pipeline-order.ts';
 
 /** A row whose state the commands of a batch replace one after another. */
 export interface RunRow {
@@ -30,7 +31,7 @@ export interface RunRow {
 
 /** One run of a command, and what it has produced. */
 export class CommandRun<R extends RunRow = RunRow> {
-  readonly call: RowCommand;
+  readonly call: BatchedCommand;
   readonly rows: readonly R[];
   reply: Reply = null;
   hasChanged = false;
@@ -41,7 +42,7 @@ export class CommandRun<R extends RunRow = RunRow> {
   keyspaceMisses = 0;
   workUs = 0;
 
-  constructor(call: RowCommand, rows: readonly R[]) {
+  constructor(call: BatchedCommand, rows: readonly R[]) {
     this.call = call;
     this.rows = rows;
   }
@@ -66,12 +67,13 @@ export class CommandRunner {
     const { handler, reader } = this.deps;
     const { notify, env } = handler.server;
     const { rows, call } = run;
+    if (rows.length === 0) return undefined;
     for (const { row, state } of rows) if (!reader.isHere(row, state)) return 'moved';
     // The subscribers are at the keys' coordinators.
     notify.isForOthers =
       notify.isOn && (notify.isOnForCommands || rows.some(({ state }) => isPast(state, env.clock.wallMs() + 1)));
     try {
-      return call.command.access === 'read' ? this.read(run, context) : this.write(run, context);
+      return call.isRead ? this.read(run, context) : this.write(run, context);
     } catch (thrown) {
       if (thrown instanceof DamagedCopy || thrown instanceof EngineError || thrown instanceof DiskError) return 'alone';
       if (!(thrown instanceof Miss)) throw thrown;
@@ -92,7 +94,10 @@ export class CommandRunner {
       run.reply = OK;
       run.modified = ballot;
     } else {
-      const reply = handler.runOnRow(call, context, row.row, row.state, ballot);
+      const reply =
+        call.group !== undefined
+          ? handler.runAll(call.group.calls, [], context.client, row.row, row.state, ballot)
+          : handler.runOnRow(call, context, row.row, row.state, ballot);
       after = handler.state;
       const isRefused = reply instanceof ErrorReply && (reply.message === IN_PARTS || reply.message === OTHER_ROWS);
       if (isRefused || handler.given.missed !== undefined || (after?.length ?? 0) > MAX_VALUE_BYTES) return 'alone';
@@ -108,6 +113,7 @@ export class CommandRunner {
   private read(run: CommandRun, context: ClientContext): Obstacle | undefined {
     const { handler } = this.deps;
     const { call, rows } = run;
+    const isComposed = call.command.runs !== undefined;
     let largest = 0;
     let hasCells = false;
     for (const { state } of rows) {
@@ -116,9 +122,11 @@ export class CommandRunner {
     }
     const mayBeLong = call.command.isLong !== undefined && largest >= MIN_LARGE_BYTES;
     if (mayBeLong && handler.isLong(call, new Map(rows.map(({ row, state }) => [row, state])))) return 'alone';
-    handler.begin(call.database, largest > MAX_VALUE_BYTES);
+    handler.begin(call.database, !isComposed && largest > MAX_VALUE_BYTES);
     for (const { row, state } of rows) handler.given.give(row, state);
-    const reply = handler.reply(call.command, call.args, context);
+    const { command, args, group } = call;
+    const reply = group ? handler.replies(group.calls, context.client) : handler.reply(command, args, context);
+    if (isComposed && (handler.wanted !== undefined || handler.hasStaged)) return 'alone';
     if (handler.given.missed !== undefined || (largest > MAX_VALUE_BYTES && hasStreams(reply))) {
       discardStreams(reply);
       return 'alone';
@@ -129,8 +137,8 @@ export class CommandRunner {
       this.deleteExpired(run);
     }
     // A single string points into a state, which is never reused. Cells are valid only in this tick.
-    run.reply = !hasCells && reply instanceof Uint8Array ? reply : ownBytes(reply);
-    countHits(run, handler.view);
+    run.reply = !hasCells && !isComposed && reply instanceof Uint8Array ? reply : ownBytes(reply);
+    if (command.access === 'read') countHits(run, handler.view);
     return undefined;
   }
 

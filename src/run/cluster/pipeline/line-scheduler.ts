@@ -24,7 +24,7 @@ import { ChainedBatch, type ChainedBatchDeps } from './chained-batch.ts';
 import { ClaimedBatch, type ClaimedBatchDeps } from './claimed-batch.ts';
 import { CommandRunner } from './command-runner.ts';
 import { type Line, type Lines, type OrderedCommand, PipelineOrder, Queued } from './pipeline-order.ts';
-import { WholeScripts } from './whole-scripts.ts';
+import { isScript } from '../local-transaction.ts';
 import { InFlight } from '../../../repl/register/in-flight.ts';
 import { BusyRows } from './busy-rows.ts';
 import type { Order } from '../client-cluster.ts';
@@ -53,7 +53,6 @@ export class LineScheduler implements Lines, PlanView {
   private readonly deps: LineSchedulerDeps;
   private readonly batchDeps: ClaimedBatchDeps | undefined;
   private readonly chainDeps: ChainedBatchDeps | undefined;
-  private readonly scripts: WholeScripts;
   private readonly pipelines = new WeakMap<Client, PipelineOrder>();
   private readonly ready: Line[] = [];
   /** The batches that still take lines in this tick. */
@@ -61,6 +60,8 @@ export class LineScheduler implements Lines, PlanView {
   /** The rows that this node's batches have claimed exclusively. */
   private readonly writing = new InFlight<RowName, ClaimedBatch>();
   private readonly busy = new BusyRows();
+  /** The rows that are too large even for a batch that only reads. */
+  private readonly unreadable = new BusyRows();
   /** For this tick: the healthy replicas of each set, and a majority of them. */
   private readonly replicas = new Map<Replicas, readonly [ReplicaSet, ReplicaSet] | null>();
   /** The commands that may still start in this tick. A batch with claims and a transaction count as full. */
@@ -73,7 +74,6 @@ export class LineScheduler implements Lines, PlanView {
     const { runs, server, view, proposer, chain } = deps;
     this.deps = deps;
     this.runner = new CommandRunner(runs);
-    this.scripts = new WholeScripts((sha) => server.scripts.find(sha)?.body);
     const advance = (line: Line, count: number): void => this.advance(line, count);
     this.chainDeps = chain && { runs, server, view, node: chain, advance };
     this.batchDeps = proposer && {
@@ -81,7 +81,8 @@ export class LineScheduler implements Lines, PlanView {
       server,
       proposer,
       runner: this.runner,
-      avoid: (row, batchMs) => this.busy.note(row, batchMs, runs.coordinator.nowMs()),
+      avoid: (row, batchMs, isForReads) =>
+        (isForReads ? this.unreadable : this.busy).note(row, batchMs, runs.coordinator.nowMs()),
       advance,
       released: (batch) => this.released(batch),
     };
@@ -128,7 +129,7 @@ export class LineScheduler implements Lines, PlanView {
   /** A batch is the cheapest atomic read of several keys. And a command that ran alone would disturb the batches on its key. */
   private prefersBatch(call: OrderedCommand): boolean {
     const { row } = call;
-    return (row === undefined || this.writing.has(row)) && call.batching === 'claims';
+    return (row === undefined || call.prefersBatch === true || this.writing.has(row)) && call.batching === 'claims';
   }
 
   private advance(line: Line, count: number): void {
@@ -166,7 +167,11 @@ export class LineScheduler implements Lines, PlanView {
   };
 
   private start(line: Line): void {
-    const { call } = line.waiting[0] as Queued;
+    const { call, isLocal } = line.waiting[0] as Queued;
+    if (isLocal) {
+      this.runLocal(line);
+      return;
+    }
     const mayBeSingle = line.hasYielded || this.prefersBatch(call);
     const mayBeBatch = line.waiting.length > 1 || mayBeSingle;
     if (mayBeBatch && this.startChain(line)) return;
@@ -182,6 +187,13 @@ export class LineScheduler implements Lines, PlanView {
       line.alone = call;
       call.begin(true);
     }
+  }
+
+  private runLocal(line: Line): void {
+    const count = line.waiting.findIndex(({ isLocal }) => !isLocal);
+    const front = line.waiting.splice(0, count < 0 ? line.waiting.length : count);
+    this.resume(line);
+    for (const { call } of front) call.end(null, 0);
   }
 
   /** Returns false if the front of the line must run in another way. */
@@ -213,8 +225,7 @@ export class LineScheduler implements Lines, PlanView {
     }
     // A direct batch could pass a busy coordinator by, which would then have to fetch the whole value.
     const isThorough = line.isCautious || (kind === 'writes' && this.busy.suspects(line.waiting, this.nowMs));
-    const mayHold = isThorough && kind !== 'leased-reads' && this.mayWrite;
-    const style: BatchStyle = mayHold ? 'hold' : kind === 'writes' ? 'direct' : 'look';
+    const style = kind === 'writes' ? (isThorough ? 'hold' : 'direct') : this.styleOfReads(line, kind);
     const choice = style === 'look' && !isThorough ? 1 : 0;
     const open = this.filling.find((each) => each.style === style && each.isThorough === isThorough);
     let batch: ClaimedBatch;
@@ -228,6 +239,14 @@ export class LineScheduler implements Lines, PlanView {
     if (open === undefined) this.filling.push(batch);
     if (Math.max(batch.commands, batch.rows.length) >= FULL_BATCH) this.propose(batch);
     return true;
+  }
+
+  /** A pause of a lease holds up the writes of other keys too, so it is only for a read that has failed without one. */
+  private styleOfReads({ isCautious, waiting }: Line, kind: BatchPlan['kind']): BatchStyle {
+    const needsClaims = isCautious && (kind === 'reads' || (waiting[0] as Queued).failures > 0);
+    if (!needsClaims || !this.mayWrite) return 'look';
+    if (this.deps.proposer?.mayShare === true) return 'share';
+    return kind === 'reads' ? 'hold' : 'look';
   }
 
   private writerOf({ waiting }: Line, count: number): ClaimedBatch | undefined {
@@ -289,17 +308,19 @@ export class LineScheduler implements Lines, PlanView {
   }
 
   mayClaim(row: RowName, writes: boolean): boolean {
-    return (!writes || this.mayWrite) && !this.isBusy(row) && this.replicasOf(row) !== null;
+    return (!writes || this.mayWrite) && !this.unreadable.has(row, this.nowMs) && this.replicasOf(row) !== null;
   }
 
   isBusy(row: RowName): boolean {
     return this.busy.has(row, this.nowMs);
   }
 
-  mayTransact({ call, rows }: Queued): boolean {
-    const { runs, server, view } = this.deps;
+  mayTransact({ call, rows, isLocal, needsTransaction }: Queued): boolean {
+    const { runs, server, view, proposer } = this.deps;
     const { client, command } = call;
-    if (command.runs !== undefined) return !this.scripts.mayAskWhole(call);
+    if (call.hasTrait?.('ASKS_WHOLE') === true) return false;
+    if (isScript(command) || isLocal) return true;
+    if (call.group !== undefined && needsTransaction && proposer?.mayShare !== true) return false;
     // A transaction applies policies and seals linked keys only at its end, and does not record its reads in a session.
     if (!runs.levels.storesAsWritten || server.keyspace.linkedKeys.isOn || client.cluster.hasToken) return false;
     // It may be forwarded to any member that is up.

@@ -11,13 +11,43 @@ import { assert } from '../../../util/assert.ts';
 import type { Client } from '../../client.ts';
 import type { RowCommand } from '../row-handler.ts';
 import type { Order } from '../client-cluster.ts';
+import type { trait } from '../../scripts/script-traits.ts';
 
 /** Returns the order that the client has chosen. The default is `slot` at a shard port, and `ofServer` elsewhere. */
 export function orderOf({ cluster, connection }: Pick<Client, 'cluster' | 'connection'>, ofServer: Order): Order {
   return cluster.order ?? (connection.portKind.isShard ? 'slot' : ofServer);
 }
 
-export interface OrderedCommand extends RowCommand {
+/** An EXEC, or a command without keys such as PUBLISH. Commands without keys run when it is answered. */
+export interface Group {
+  /** Its commands with keys, which run atomically. Their replies are its result. */
+  readonly calls: readonly RowCommand[];
+  readonly publishes: boolean;
+}
+
+/** What a batch runs as one step. */
+export interface BatchedCommand extends RowCommand {
+  readonly group?: Pick<Group, 'calls'> | undefined;
+  /** Whether it is expected to write nothing. If it writes after all, it leaves its batch. */
+  readonly isRead: boolean;
+}
+
+export function callsOf(call: BatchedCommand): readonly RowCommand[] {
+  return call.group?.calls ?? [call];
+}
+
+/** Divides the replies of all their `callsOf` among these commands. */
+export function regroup(calls: readonly BatchedCommand[], replies: readonly Reply[]): Reply[] {
+  let at = 0;
+  return calls.map(({ group }) => (group ? replies.slice(at, (at += group.calls.length)) : (replies[at++] as Reply)));
+}
+
+export interface OrderedCommand extends BatchedCommand {
+  readonly group?: Group | undefined;
+  /** Whether a batch is cheaper even if no other command joins it. */
+  readonly prefersBatch?: boolean;
+  /** Whether one of its scripts has the trait. */
+  readonly hasTrait?: (name: keyof typeof trait) => boolean;
   readonly client: Client;
   /** Its key, if it has only one. */
   readonly row: RowName | undefined;
@@ -56,7 +86,12 @@ export class Queued {
     this.needsTransaction = batching === 'transaction';
     this.mayClaim = batching === 'claims';
     this.mayTransact = batching !== 'none';
-    this.writes = call.command.access !== 'read';
+    this.writes = !call.isRead;
+  }
+
+  /** Whether it only waits for its turn, and has no part in a batch. */
+  get isLocal(): boolean {
+    return this.rows.length === 0 && this.call.group?.calls.length === 0;
   }
 }
 

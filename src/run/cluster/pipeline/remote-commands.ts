@@ -5,6 +5,7 @@
  * ```
  * EVALUATE   u32 rows, each: name | u8 has a ballot | [version] | version to run on
  *            u32 commands, each: u32 index of its row | u8 RESP3 | command, as in forward-codec.ts
+ *              after EXEC, which needs the capability `shared-reads`: u32 commands, each: command
  * answer     for each command: u8 0 | u8 has changed | u8 hits | u8 misses | u32 µs | events | reply
  *                          or: u8 1 alone, 2 expired, 3 moved, 4 full
  *            for each row: u32 length | new state, or nothing if it is unchanged
@@ -30,6 +31,7 @@ import { putVersion, takeVersion } from '../../../keyspace/versions/version-code
 import { busMethod } from '../../../cluster/bus-method.ts';
 import { method } from '../../../cluster/rpc.ts';
 import { wire } from '../../../cluster/wire.ts';
+import type { BatchedCommand } from './pipeline-order.ts';
 
 const OBSTACLES = [undefined, 'alone', 'expired', 'moved', 'full'] as const;
 
@@ -57,8 +59,12 @@ export class RemoteCommands<R extends RemoteRun> {
       putVersion(out, version as Version);
     }
     out.u32(this.runs.length);
-    for (const { rows, call, context } of this.runs)
+    for (const { rows, call, context } of this.runs) {
       writeCommandTo(out.u32(this.rows.get(rows[0] as BatchRow) as number).u8(Number(context.protocol === 3)), call);
+      if (call.group === undefined) continue;
+      out.u32(call.group.calls.length);
+      for (const each of call.group.calls) writeCommandTo(out, each);
+    }
     return out.written();
   }
 
@@ -119,14 +125,29 @@ export function evaluate(deps: EvaluateDeps, request: Uint8Array): Promise<Uint8
   for (let left = from.u32(); left > 0; left--) {
     const row = rows[from.u32()];
     const protocol = from.u8() === 1 ? 3 : 2;
-    const { args, database } = readCommand(from, payload);
-    const command = deps.table.resolve(args);
-    if (row === undefined || command?.keys === undefined || (command.access !== 'read' && row.ballot === undefined))
+    const call = readStep(deps.table, from, payload);
+    if (row === undefined || (!call.isRead && row.ballot === undefined))
       throw new DamagedError('EVALUATE request has an invalid command');
-    runs.set(new CommandRun({ command, args, database }, [row]), protocol);
+    runs.set(new CommandRun(call, [row]), protocol);
   }
   from.finish();
   return runAll(deps, runs, rows);
+}
+
+/** Throws `DamagedError`. */
+function readStep(
+  table: EvaluateDeps['table'],
+  from: ByteReader,
+  payload: Uint8Array,
+  mayBeExec = true,
+): BatchedCommand {
+  const { args, database } = readCommand(from, payload);
+  const command = table.resolve(args);
+  if (command?.keys !== undefined) return { command, args, database, isRead: command.access === 'read' };
+  if (command?.runs !== 'queue' || !mayBeExec) throw new DamagedError('EVALUATE request has an invalid command');
+  const calls: BatchedCommand[] = [];
+  for (let left = from.u32(); left > 0; left--) calls.push(readStep(table, from, payload, false));
+  return { command, args, database, group: { calls }, isRead: calls.every(({ isRead }) => isRead) };
 }
 
 async function runAll(

@@ -1,4 +1,4 @@
-/** A client's command on several keys, or a script, that takes its place in the connection's line. */
+/** A command in a connection's line that is no plain command on one key (line-entries.ts). */
 
 import type { Args } from '../../../commands/args.ts';
 import type { Reply } from '../../../commands/reply.ts';
@@ -7,23 +7,18 @@ import type { AnyCommand, Client } from '../../client.ts';
 import { TOLD } from '../../observe/observer.ts';
 import { PendingReply } from '../../pending-reply.ts';
 import type { RunDeps } from '../client-command.ts';
-import type { OrderedCommand } from './pipeline-order.ts';
+import { callsOf, type Group, type OrderedCommand } from './pipeline-order.ts';
 
-export interface SeveralKeysRequest extends Pick<OrderedCommand, 'client' | 'command' | 'rows' | 'batching'> {
+type Described = 'client' | 'command' | 'rows' | 'batching' | 'isRead' | 'prefersBatch' | 'hasTrait';
+
+export interface SeveralKeysRequest extends Required<Pick<OrderedCommand, Described>> {
   /** A copy of the arguments. */
   readonly args: Args;
   readonly startUs: number;
+  /** `finish` gets the replies of the group's calls or an error, runs the commands without keys, and returns the reply. */
+  readonly group: (Group & { finish(replies: Reply): Reply }) | undefined;
   /** Never rejects. */
   runAlone(): Promise<Reply>;
-}
-
-/**
- * Whether the command may join a line although it is not a plain command on one key. Others wait until the connection's
- * earlier commands are answered.
- */
-export function joinsLine({ runs, access, meetsOtherRows, marksClient, run }: AnyCommand): boolean {
-  if (runs === 'script' || runs === 'digest') return access !== 'read';
-  return runs === undefined && meetsOtherRows === undefined && marksClient !== true && run !== undefined;
 }
 
 export class SeveralKeysCommand extends PendingReply implements OrderedCommand {
@@ -34,6 +29,10 @@ export class SeveralKeysCommand extends PendingReply implements OrderedCommand {
   readonly row: RowName | undefined;
   readonly rows: readonly RowName[];
   readonly batching: OrderedCommand['batching'];
+  readonly isRead: boolean;
+  readonly prefersBatch: boolean;
+  readonly group: SeveralKeysRequest['group'];
+  readonly hasTrait: SeveralKeysRequest['hasTrait'];
   private readonly deps: RunDeps;
   private readonly request: SeveralKeysRequest;
   private readonly writes: number;
@@ -50,7 +49,11 @@ export class SeveralKeysCommand extends PendingReply implements OrderedCommand {
     this.row = rows.length === 1 ? rows[0] : undefined;
     this.rows = rows;
     this.batching = request.batching;
-    this.writes = deps.onlyReads(this) ? 0 : 1;
+    this.isRead = request.isRead;
+    this.prefersBatch = request.prefersBatch;
+    this.group = request.group;
+    this.hasTrait = request.hasTrait;
+    this.writes = callsOf(this).every((call) => deps.onlyReads(call)) ? 0 : 1;
   }
 
   startInOrder(): void {
@@ -63,8 +66,10 @@ export class SeveralKeysCommand extends PendingReply implements OrderedCommand {
     void this.request.runAlone().then((reply) => this.end(reply, this.command.access === 'read' ? undefined : TOLD));
   }
 
-  end(reply: Reply, workUs: number | undefined): void {
-    const { deps, client, command, args } = this;
+  end(result: Reply, workUs: number | undefined): void {
+    const { deps, client, command, args, group, rows } = this;
+    // The failure of a batch does not concern a command that had no part in it.
+    const reply = group === undefined ? result : group.finish(rows.length + group.calls.length === 0 ? [] : result);
     deps.lines.remove(this);
     deps.writes.underWay -= this.writes;
     deps.server.observer.after(client, command, args, this.request.startUs, reply, workUs, workUs ?? 0);

@@ -52,7 +52,7 @@ export class SystemRows {
   }
 
   /** Reloads the libraries if this node's copy is over a second old. Keeps the copy if the read fails. */
-  followFunctions(): Promise<unknown> {
-    return this.functions.refresh(MAX_COPY_AGE_MS);
+  followFunctions(): Promise<unknown> | undefined {
+    return this.functions.isFresh(MAX_COPY_AGE_MS) ? undefined : this.functions.refresh();
   }
 }

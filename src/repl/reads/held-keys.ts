@@ -1,0 +1,97 @@
+/**
+ * Keeps writers away from the keys of a transaction that only reads (docs/design/reads.md). Each call of `take` is a batch in the
+ * style `share`, and all of them end together, so a script can discover its keys one after another.
+ */
+
+import { EngineError } from '../../engine/engine-error.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { isDelta } from '../../keyspace/state/row-state.ts';
+import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
+import { pushAll } from '../../util/arrays.ts';
+import type { StillRows } from '../transactions/reading-transaction.ts';
+import type { States } from '../transactions/row-locking.ts';
+import type { BatchProposer } from '../batch/batch-proposer.ts';
+import { BatchRow, type ReplicaSet } from '../batch/batch-row.ts';
+import type { LockedRows } from './locked-rows.ts';
+
+export class HeldKeys implements StillRows {
+  private readonly proposer: BatchProposer;
+  private readonly locked: LockedRows;
+  private readonly rows: BatchRow[] = [];
+  /** For each batch, a function that commits it. */
+  private readonly commits: (() => Promise<void>)[] = [];
+  private origin: Version | undefined = undefined;
+
+  constructor(proposer: BatchProposer, locked: LockedRows) {
+    this.proposer = proposer;
+    this.locked = locked;
+  }
+
+  async take(names: readonly RowName[]): Promise<States | undefined> {
+    if (names.length > 0 && !(await this.claim(names))) return undefined;
+    if (!this.rows.every((row) => this.isUsable(row))) return undefined;
+    return new Map(this.rows.map(({ row, state }) => [row, state]));
+  }
+
+  private async claim(names: readonly RowName[]): Promise<boolean> {
+    const rows = this.rowsOf(names);
+    const id = this.newId();
+    if (rows === undefined || id === undefined) return false;
+    const urgency = { origin: (this.origin ??= id), takesLarge: true };
+    await new Promise<void>((held) => {
+      let ended: (() => void) | undefined;
+      const run = (ran: (lingers: boolean) => void): void => {
+        this.commits.push(
+          () =>
+            new Promise((resolve) => {
+              ended = resolve;
+              ran(false);
+            }),
+        );
+        held();
+      };
+      this.proposer.propose({ id, style: 'share', isThorough: true, urgency, rows, run, end: () => ended?.() });
+    });
+    pushAll(this.rows, rows);
+    await this.locked.resolve(rows);
+    return !this.proposer.isClosed;
+  }
+
+  async release(): Promise<boolean> {
+    for (const row of this.rows) row.isUsed = row.isValid;
+    await Promise.all(this.commits.map((commit) => commit()));
+    return this.rows.every(({ fate }) => fate === 'ordered');
+  }
+
+  private rowsOf(names: Iterable<RowName>): BatchRow[] | undefined {
+    const { proposer } = this;
+    const sets = new Map<object, ReplicaSet>();
+    const rows: BatchRow[] = [];
+    for (const name of names) {
+      const replicas = proposer.deps.view.replicas(slotOfRow(name));
+      const set = sets.get(replicas) ?? proposer.replicasOf(replicas);
+      if (set === undefined) return undefined;
+      const row = new BatchRow(name, set);
+      row.needsElements = true;
+      sets.set(replicas, set);
+      rows.push(row);
+    }
+    return proposer.mayShare ? rows : undefined;
+  }
+
+  private newId(): Version | undefined {
+    try {
+      return this.proposer.deps.coordinator.newVersion();
+    } catch (thrown) {
+      if (thrown instanceof EngineError) return undefined;
+      throw thrown;
+    }
+  }
+
+  private isUsable({ row, state, version, isValid, witnesses, replicas }: BatchRow): boolean {
+    const { view, coordinator } = this.proposer.deps;
+    if (!isValid || !isDelta(state)) return isValid;
+    const own = (witnesses & replicas.tally.bitOf(view.self)) === 0 ? undefined : coordinator.held(row);
+    return own !== undefined && equalVersions(own.version, version as Version);
+  }
+}
