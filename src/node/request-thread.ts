@@ -2,6 +2,7 @@
 
 import { JSON_TASK, runJsonJob } from '../commands/json/json-job.ts';
 import type { Reply } from '../commands/reply.ts';
+import { runSketchJob, SKETCH_TASK } from '../commands/sketches/sketch-job.ts';
 import { runDocumentJob } from '../keyspace/indexes/document-job.ts';
 import { DOCUMENT_TASKS } from '../keyspace/indexes/document-tasks.ts';
 import { encodeAnswer, inputsOf, type Outcome, type PackedJob } from '../keyspace/rows/offload.ts';
@@ -18,6 +19,7 @@ const TASKS = { ...DOCUMENT_TASKS, ...CONTENT_TASKS };
 
 function valueOf(job: PackedJob): unknown {
   const inputs = inputsOf(job);
+  if (job.task === SKETCH_TASK) return runSketchJob({ ...job, inputs });
   if (job.task !== JSON_TASK) return runDocumentJob(TASKS, { ...job, inputs });
   const encode = (reply: Reply, protocol: 2 | 3): Uint8Array => Buffer.concat(encodeReplies([reply], protocol));
   return runJsonJob(jsonCommands, { ...job, inputs }, encode);

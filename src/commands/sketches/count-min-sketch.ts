@@ -8,17 +8,16 @@
  * ```
  */
 
-import { readU32 } from '../../cluster/big-endian.ts';
-import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
+import type { Elements } from '../../keyspace/cells/elements.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { unsignedPart, writeUnsignedParts } from '../../rdb/module-parts.ts';
 import { budget } from '../../util/budget.ts';
 import { hash32 } from '../murmur.ts';
 import { dumpRange, expectValid, sketchType } from './sketch-encoding.ts';
 import { isWithin, MAX_COUNTER, PROBE_COST } from './sketch-row.ts';
-import { MAX_SKETCH_BYTES, metaNumber, metaOf, PIECE_BYTES, PIECE_COST, SparseBytes, wordIn } from './sparse-bytes.ts';
+import { MAX_SKETCH_BYTES, metaNumber, metaOf, SparseBytes } from './sparse-bytes.ts';
 
-const COUNTER_BYTES = 4;
+export const COUNTER_BYTES = 4;
 
 export function isValidCountMin(width: number, depth: number): boolean {
   return isWithin(width * depth * COUNTER_BYTES, 1, MAX_SKETCH_BYTES);
@@ -55,46 +54,6 @@ export class CountMinSketch {
   /** Throws `Miss`. */
   save(): void {
     this.array.save(metaOf([this.width, this.depth, this.total]));
-  }
-}
-
-/** The weighted sum of sketches with equal dimensions. Its cost depends only on their stored pieces. */
-export class CounterSums {
-  total = 0;
-  private readonly pieces = new Map<number, number[]>();
-
-  /** Throws `Miss`. */
-  add({ array: { elements }, total }: CountMinSketch, weight: number): void {
-    budget.spend(elements.count * PIECE_COST);
-    this.total += total * weight;
-    elements.each(ELEMENT, {}, (key, piece) => {
-      budget.step();
-      const sums = this.pieces.get(readU32(key, 0)) ?? [];
-      this.pieces.set(readU32(key, 0), sums);
-      for (let i = 0; i * COUNTER_BYTES < piece.length; i++) {
-        const value = (sums[i] ?? 0) + wordIn(piece, i * COUNTER_BYTES) * weight;
-        sums[i] = Number.isSafeInteger(value) ? value : Number.NaN;
-      }
-    });
-  }
-
-  get fits(): boolean {
-    return (
-      isWithin(this.total, 0) &&
-      [...this.pieces.values()].every((sums) => sums.every((value) => isWithin(value, 0, MAX_COUNTER)))
-    );
-  }
-
-  writeTo(empty: Elements): void {
-    const array = new SparseBytes(empty);
-    const piece = new Uint8Array(PIECE_BYTES);
-    const counters = new DataView(piece.buffer);
-    for (const [index, sums] of this.pieces) {
-      piece.fill(0);
-      for (let i = 0; i < sums.length; i++) counters.setUint32(i * COUNTER_BYTES, sums[i] as number, true);
-      array.write(index * PIECE_BYTES, piece);
-    }
-    array.save();
   }
 }
 

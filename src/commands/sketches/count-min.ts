@@ -1,13 +1,20 @@
 /** The CMS.* commands. */
 
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { LONG_ELEMENTS } from '../../keyspace/cells/long-change.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
+import { sum } from '../../util/arrays.ts';
+import { budget } from '../../util/budget.ts';
 import type { Args } from '../args.ts';
 import { elementsAt } from '../collections/collection-row.ts';
+import { inTicks } from '../collections/long-store.ts';
 import type { Context } from '../command.ts';
 import { rowAt } from '../key-row.ts';
-import { OK, type Reply } from '../reply.ts';
-import { CounterSums, CountMinSketch, isValidCountMin } from './count-min-sketch.ts';
+import { ErrorReply, OK, type Reply } from '../reply.ts';
+import { inOneGo, type Sliced } from '../sliced.ts';
+import { CounterSums, type Summand } from './count-min-merge.ts';
+import { CountMinSketch, isValidCountMin } from './count-min-sketch.ts';
 import {
   checked,
   createSketch,
@@ -16,6 +23,7 @@ import {
   fractionAt,
   type Handler,
   integerAt,
+  isWithin,
   itemError,
   mapArguments,
   MAX_COUNTER,
@@ -26,7 +34,9 @@ import {
   sketchCommands,
   WRITES,
 } from './sketch-row.ts';
-import { metaOf } from './sparse-bytes.ts';
+import { metaOf, PIECE_COST } from './sparse-bytes.ts';
+
+const MERGE_OVERFLOW = 'CMS: MERGE overflow';
 
 export const countMinCommands = sketchCommands({ category: 'cms', group: 'cms', since: '2.0.0', complexity: 'O(1)' }, [
   {
@@ -70,6 +80,7 @@ export const countMinCommands = sketchCommands({ category: 'cms', group: 'cms', 
     ...MERGES,
     summary: 'Sets a count-min sketch to the sum of others.',
     complexity: 'O(N) for N counters in all sources',
+    spansTicks: true,
     run: merge,
   },
   { name: 'cms.info', arity: 2, syntax: 'key', flags: READS, summary: 'Describes a count-min sketch.', run: info },
@@ -140,16 +151,41 @@ function merge(view: View, args: Args): Reply {
   if (weightsAt === undefined) {
     if (args.count !== 3 + count) refuse('CMS: wrong number of keys');
   } else if (weightsAt !== 3 + count || args.count !== 4 + 2 * count) refuse('CMS: wrong number of keys/weights');
-  const sums = new CounterSums();
+  const summands: Summand[] = [];
+  let total = 0;
   for (let i = 0; i < count; i++) {
     const weight =
       weightsAt === undefined ? 1 : (integerAt(args, weightsAt + 1 + i) ?? refuse('CMS: invalid weight value'));
     const source = sketchAt(view, args, 3 + i);
     if (source.width !== width || source.depth !== depth) refuse('CMS: width/depth is not equal');
-    sums.add(source, weight);
+    summands.push({ elements: source.array.elements, weight });
+    total += source.total * weight;
   }
-  if (!sums.fits) refuse('CMS: MERGE overflow');
-  sums.writeTo(createSketch(view, rowAt(view, args, 1), rowType.COUNT_MIN, metaOf([width, depth, sums.total])));
+  if (!isWithin(total, 0)) refuse(MERGE_OVERFLOW);
+  return storeSum(view, args, summands, metaOf([width, depth, total]));
+}
+
+function storeSum(view: View, args: Args, summands: readonly Summand[], meta: Uint8Array): Reply {
+  const row = rowAt(view, args, 1);
+  const pieces = sum(summands.map(({ elements }) => elements.count));
+  budget.spend(pieces * PIECE_COST);
+  const becoming = { type: rowType.COUNT_MIN, expiresAtMs: row.expiresAtMs, isLong: pieces > LONG_ELEMENTS };
+  const reply = inTicks(view, row, becoming, (cells) => sumSliced(cells, summands, meta));
+  if (reply !== undefined) return reply;
+  const sums = new CounterSums();
+  for (const summand of summands) sums.add(summand);
+  if (!sums.fits) refuse(MERGE_OVERFLOW);
+  inOneGo(sums.writeTo(createSketch(view, row, rowType.COUNT_MIN, meta)));
+  return OK;
+}
+
+function* sumSliced(cells: CellsAhead, summands: readonly Summand[], meta: Uint8Array): Sliced<Reply> {
+  const sums = new CounterSums();
+  yield* sums.addSliced(summands);
+  if (!sums.fits) return new ErrorReply(MERGE_OVERFLOW);
+  cells.begin();
+  cells.meta = meta;
+  yield* sums.writeTo(cells);
   return OK;
 }
 

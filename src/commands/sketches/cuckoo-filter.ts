@@ -278,17 +278,18 @@ export class CuckooFilter {
   /** Returns whether the table has become empty. `homeless` collects the entries that no older table has room for. */
   private drain({ start, buckets }: Table, older: readonly Table[], homeless: Set<number> | undefined): boolean {
     const { bucketSize } = this.shape;
-    budget.spend(PROBE_COST * buckets * bucketSize);
     let isEmptied = true;
-    for (let slot = 0; slot < buckets * bucketSize; slot++) {
-      const print = this.array.byte(start + slot);
-      if (print === FREE) continue;
-      const entry = { print, hash: Math.floor(slot / bucketSize) };
-      if (homeless?.has(this.nameOf(entry)) !== true && this.place(older, entry))
-        this.array.setByte(start + slot, FREE);
-      else {
-        homeless?.add(this.nameOf(entry));
-        isEmptied = false;
+    for (const [from, to] of this.array.filledParts(start, start + buckets * bucketSize)) {
+      budget.spend(PROBE_COST * (to - from));
+      for (let at = from; at < to; at++) {
+        const print = this.array.byte(at);
+        if (print === FREE) continue;
+        const entry = { print, hash: Math.floor((at - start) / bucketSize) };
+        if (homeless?.has(this.nameOf(entry)) !== true && this.place(older, entry)) this.array.setByte(at, FREE);
+        else {
+          homeless?.add(this.nameOf(entry));
+          isEmptied = false;
+        }
       }
     }
     return isEmptied;

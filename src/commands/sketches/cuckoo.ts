@@ -22,6 +22,7 @@ import {
   tableLengths,
 } from './cuckoo-filter.ts';
 import { chunkAfter, roomAt } from './filter-chunks.ts';
+import { operate } from './sketch-job.ts';
 import {
   booleanReply,
   checked,
@@ -32,7 +33,7 @@ import {
   type Handler,
   integerAt,
   ITEM_EXISTS,
-  mapArguments,
+  itemsFrom,
   NOT_FOUND,
   READS_FAST,
   refuse,
@@ -108,7 +109,7 @@ export const cuckooCommands = sketchCommands(
       syntax: 'key item',
       flags: READS_FAST,
       summary: 'Tests whether a cuckoo filter may have an item.',
-      run: (view, args) => exist(view, args)[0] as Reply,
+      run: (view, args, context) => exist(view, args, context)[0] as Reply,
     },
     {
       name: 'cf.mexists',
@@ -244,22 +245,17 @@ function filterToFill(view: View, args: Args, context: Context, capacity?: numbe
   return filter ?? new CuckooFilter(create(view, row, capacity ?? config.get('cf-initial-size'), defaults(context)));
 }
 
-/** Returns 1 for each item that was added, 0 for one that was there, and -1 for one without room. */
-function addItems(filter: CuckooFilter, args: Args, first: number, onlyNew: boolean): number[] {
-  const outcomes = mapArguments(args, first, (i) => {
-    if (onlyNew && filter.has(args.at(i))) return 0;
-    return filter.add(args.at(i)) ? 1 : -1;
-  });
-  filter.save();
-  return outcomes;
-}
-
 function adding({ onlyNew }: { onlyNew: boolean }): Handler {
   return (view, args, context) => {
     const filter = filterToFill(view, args, context);
-    const [outcome] = addItems(filter, args, 2, onlyNew);
-    if (outcome === -1) refuse(filter.shape.expansion === 0 ? 'Filter is full' : 'ERR Insufficient memory');
-    return booleanReply(outcome === 1);
+    if (onlyNew && filter.has(args.at(2))) {
+      filter.array.confirm();
+      return booleanReply(false);
+    }
+    const isAdded = filter.add(args.at(2));
+    filter.save();
+    if (!isAdded) refuse(filter.shape.expansion === 0 ? 'Filter is full' : 'ERR Insufficient memory');
+    return booleanReply(true);
   };
 }
 
@@ -280,16 +276,18 @@ function inserting({ onlyNew }: { onlyNew: boolean }): Handler {
     }
     const first = next();
     if (!creates && !rowAt(view, args, 1).live) refuse(NOT_FOUND);
-    const outcomes = addItems(filterToFill(view, args, context, capacity), args, first, onlyNew);
+    const { elements } = filterToFill(view, args, context, capacity).array;
+    const name = onlyNew ? 'addNewToFilter' : 'addToFilter';
+    const outcomes = operate(elements, { name, items: itemsFrom(args, first) }, args, context);
     return onlyNew || context.protocol === 2 ? outcomes : outcomes.map((outcome) => booleanReply(outcome === 1));
   };
 }
 
-function exist(view: View, args: Args): Reply[] {
-  const filter = filterIfAny(view, args);
-  const replies = mapArguments(args, 2, (i) => booleanReply(filter?.has(args.at(i)) === true));
-  filter?.array.confirm();
-  return replies;
+function exist(view: View, args: Args, context: Context): Reply[] {
+  const elements = elementsIfOfType(view, args, rowType.CUCKOO);
+  const items = itemsFrom(args, 2);
+  const found = elements && operate(elements, { name: 'findInFilter', items }, args, context);
+  return items.map((_, i) => booleanReply(found?.[i] === true));
 }
 
 function count(view: View, args: Args): Reply {
@@ -310,10 +308,9 @@ function remove(view: View, args: Args, { isReplayed }: Context): Reply {
   return booleanReply(isRemoved);
 }
 
-function compact(view: View, args: Args): Reply {
-  const filter = filterIfAny(view, args) ?? refuse('Cuckoo filter was not found');
-  filter.compact(true);
-  filter.save();
+function compact(view: View, args: Args, context: Context): Reply {
+  const elements = elementsIfOfType(view, args, rowType.CUCKOO) ?? refuse('Cuckoo filter was not found');
+  operate(elements, { name: 'compactFilter', items: [] }, args, context);
   return OK;
 }
 

@@ -15,7 +15,7 @@
 import { readU32 } from '../../cluster/big-endian.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import { budget } from '../../util/budget.ts';
-import { copyOf } from '../../util/bytes.ts';
+import { copyOf, latin1 } from '../../util/bytes.ts';
 import { hash32 } from '../murmur.ts';
 import { isWithin, MAX_COUNTER, PROBE_COST } from './sketch-row.ts';
 import { MAX_SKETCH_BYTES, metaNumber, metaOf, numberKey, SparseBytes } from './sparse-bytes.ts';
@@ -62,6 +62,9 @@ export class HeavyKeeper implements TopKShape {
   readonly decay: number;
   private ids: number;
   private draws: number;
+  /** The ids that have got another item, which `save` stages; and the same by the item's text. */
+  private readonly newItems = new Map<number, Uint8Array>();
+  private readonly newIds = new Map<string, number>();
 
   constructor(elements: Elements) {
     const { meta } = elements;
@@ -89,24 +92,21 @@ export class HeavyKeeper implements TopKShape {
 
   /** Returns the item that has left the list for this one, if any. */
   add(item: Uint8Array, increment: number): Uint8Array | undefined {
-    const { elements } = this.array;
     const print = fingerprintOf(item);
     let count = 0;
     for (const at of this.bucketsOf(item)) count = Math.max(count, this.contest(at, print, increment));
     if (count < this.countAt(0)) return undefined;
-    const known = elements.get(ID_OF_ITEM, item);
+    const known = this.idOf(item);
     if (known !== undefined) {
-      const id = readU32(known, 0);
-      this.sink(this.array.word(this.offsetOfId(id)), count, id);
+      this.sink(this.array.word(this.offsetOfId(known)), count, known);
       return undefined;
     }
     const id = this.idAt(0) || ++this.ids;
-    const key = numberKey(id);
-    const stored = elements.get(ITEM_OF_ID, key);
-    const expelled = stored && copyOf(stored);
-    if (expelled !== undefined) elements.delete(ID_OF_ITEM, expelled);
-    elements.set(ITEM_OF_ID, key, item);
-    elements.add(ID_OF_ITEM, item, key);
+    const listed = this.newItems.get(id) ?? this.array.elements.get(ITEM_OF_ID, numberKey(id));
+    const expelled = listed && copyOf(listed);
+    if (expelled !== undefined) this.newIds.delete(latin1(expelled));
+    this.newItems.set(id, item);
+    this.newIds.set(latin1(item), id);
     this.sink(0, count, id);
     return expelled;
   }
@@ -126,7 +126,22 @@ export class HeavyKeeper implements TopKShape {
   }
 
   save(): void {
+    const { elements } = this.array;
     this.array.save(topKMeta(this, this.ids, this.draws));
+    for (const id of this.newItems.keys()) {
+      const stored = elements.get(ITEM_OF_ID, numberKey(id));
+      if (stored !== undefined) elements.delete(ID_OF_ITEM, copyOf(stored));
+    }
+    for (const [id, item] of this.newItems) {
+      elements.set(ITEM_OF_ID, numberKey(id), item);
+      elements.add(ID_OF_ITEM, item, numberKey(id));
+    }
+  }
+
+  private idOf(item: Uint8Array): number | undefined {
+    const stored = this.array.elements.get(ID_OF_ITEM, item);
+    const id = stored && readU32(stored, 0);
+    return id === undefined || this.newItems.has(id) ? this.newIds.get(latin1(item)) : id;
   }
 
   private *bucketsOf(item: Uint8Array): Generator<number> {

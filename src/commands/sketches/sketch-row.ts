@@ -2,6 +2,7 @@
 
 import type { Elements } from '../../keyspace/cells/elements.ts';
 import type { RowType } from '../../keyspace/rows/head.ts';
+import { offload } from '../../keyspace/rows/offload.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { budget, work } from '../../util/budget.ts';
@@ -40,7 +41,7 @@ export const MERGES = {
 
 export type Handler = (view: View, args: Args, context: Context) => Reply;
 
-interface Entry extends Pick<Command, 'name' | 'arity' | 'syntax' | 'flags' | 'keys' | 'keyFlags'> {
+interface Entry extends Pick<Command, 'name' | 'arity' | 'syntax' | 'flags' | 'keys' | 'keyFlags' | 'spansTicks'> {
   readonly access?: Command['access'];
   readonly summary: string;
   readonly complexity?: string;
@@ -60,8 +61,11 @@ export function sketchCommands(
       : { access: 'read' }),
     ...entry,
     doc: { ...doc, summary, complexity },
-    // The parameters of a sketch can make a short command arbitrarily expensive.
-    run: (view, args, context) => budget.within(work.REQUEST, undefined, () => run(view, args, context)),
+    run(view, args, context) {
+      if (offload.isBusy && entry.flags.includes('write')) offload.awaitJobOf(args.text(1));
+      // The parameters of a sketch can make a short command arbitrarily expensive.
+      return budget.within(work.REQUEST, undefined, () => run(view, args, context));
+    },
   }));
 }
 
@@ -123,6 +127,10 @@ export function mapArguments<T>(args: Args, first: number, map: (i: number) => T
   const results: T[] = [];
   for (let i = first; i < args.count; i += step) results.push(map(i));
   return results;
+}
+
+export function itemsFrom(args: Args, first: number): Uint8Array[] {
+  return mapArguments(args, first, (i) => args.at(i));
 }
 
 const YES = new BooleanReply(true);

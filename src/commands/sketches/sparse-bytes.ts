@@ -46,9 +46,13 @@ function byteIn(piece: Uint8Array, at: number): number {
 
 /** The u32 LE at an offset of a piece. */
 export function wordIn(piece: Uint8Array, at: number): number {
-  let word = 0;
-  for (let i = 3; i >= 0; i--) word = (word << 8) | byteIn(piece, at + i);
-  return word >>> 0;
+  return (
+    (byteIn(piece, at) |
+      (byteIn(piece, at + 1) << 8) |
+      (byteIn(piece, at + 2) << 16) |
+      (byteIn(piece, at + 3) << 24)) >>>
+    0
+  );
 }
 
 export function metaNumber(meta: Uint8Array, index: number): number {
@@ -132,6 +136,19 @@ export class SparseBytes {
       this.writable(start + done).set(part, offset);
       done += part.length;
     }
+  }
+
+  /** Returns ascending parts of [start, end), outside of which all its bytes are zero. Throws `Miss`. */
+  filledParts(start: number, end: number): (readonly [start: number, end: number])[] {
+    // Searching for the pieces pays only if most of them must be absent.
+    if (end - start <= 2 * PIECE_BYTES * (this.elements.count + this.changed.length)) return [[start, end]];
+    const indexes = new Set(this.changed.map(({ key }) => readU32(key, 0)));
+    this.elements.each(ELEMENT, pieceRange(start, end), (key) => void indexes.add(readU32(key, 0)));
+    budget.spend(indexes.size * PIECE_COST);
+    return [...indexes]
+      .sort((a, b) => a - b)
+      .map((index) => [Math.max(start, index * PIECE_BYTES), Math.min(end, (index + 1) * PIECE_BYTES)] as const)
+      .filter(([from, to]) => from < to);
   }
 
   /** Throws `Miss` unless everything that was read was right. */

@@ -1,5 +1,6 @@
 /** The TOPK.* commands. */
 
+import type { Elements } from '../../keyspace/cells/elements.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
@@ -9,6 +10,7 @@ import { rowAt } from '../key-row.ts';
 import { OK, type Reply } from '../reply.ts';
 import { scoreAt } from '../sorted-sets/sorted-set-words.ts';
 import { HeavyKeeper, isValidTopK, topKMeta } from './heavy-keeper.ts';
+import { operate } from './sketch-job.ts';
 import {
   booleanReply,
   checked,
@@ -19,6 +21,7 @@ import {
   integerAt,
   isWithin,
   itemError,
+  itemsFrom,
   mapArguments,
   MAX_COUNTER,
   READS,
@@ -102,8 +105,12 @@ export const topKCommands = sketchCommands(
   ],
 );
 
+function elementsOf(view: View, args: Args): Elements {
+  return elementsAt(view, args, 1, rowType.TOP_K) ?? refuse('TopK: key does not exist');
+}
+
 function keeperOf(view: View, args: Args): HeavyKeeper {
-  return new HeavyKeeper(elementsAt(view, args, 1, rowType.TOP_K) ?? refuse('TopK: key does not exist'));
+  return new HeavyKeeper(elementsOf(view, args));
 }
 
 function reserve(view: View, args: Args): Reply {
@@ -123,28 +130,19 @@ function reserve(view: View, args: Args): Reply {
   return OK;
 }
 
-function add(view: View, args: Args): Reply {
-  const keeper = keeperOf(view, args);
-  const expelled = mapArguments(args, 2, (i) => keeper.add(args.at(i), 1) ?? null);
-  keeper.save();
-  return expelled;
+function add(view: View, args: Args, context: Context): Reply {
+  return operate(elementsOf(view, args), { name: 'addToTopK', items: itemsFrom(args, 2) }, args, context);
 }
 
 /** As in Redis, the items before a bad increment are counted. */
 function increase(view: View, args: Args, context: Context): Reply {
   if (args.count % 2 === 1) refuseArity(args);
-  const keeper = keeperOf(view, args);
-  const replies: Reply[] = [];
-  for (let i = 2; i < args.count; i += 2) {
-    const increment = integerAt(args, i + 1) ?? -1;
-    if (!isWithin(increment, 0, MAX_INCREMENT)) {
-      replies.push(itemError(context, BAD_INCREMENT));
-      break;
-    }
-    replies.push(keeper.add(args.at(i), increment) ?? null);
-  }
-  keeper.save();
-  return replies;
+  const increments = mapArguments(args, 3, (i) => integerAt(args, i) ?? -1, 2);
+  const bad = increments.findIndex((increment) => !isWithin(increment, 0, MAX_INCREMENT));
+  if (bad >= 0) increments.length = bad;
+  const items = increments.map((_, i) => args.at(2 + 2 * i));
+  const expelled = operate(elementsOf(view, args), { name: 'addToTopK', items, increments }, args, context);
+  return bad < 0 ? expelled : [...expelled, itemError(context, BAD_INCREMENT)];
 }
 
 function asking(ask: (keeper: HeavyKeeper, item: Uint8Array) => Reply): Handler {

@@ -121,6 +121,15 @@ class Offload {
     return this.host !== undefined;
   }
 
+  get isBusy(): boolean {
+    return this.unfinished > 0;
+  }
+
+  /** Throws `Miss` while the key has a job, whose result a write would make useless. */
+  awaitJobOf(key: string): void {
+    if (this.byKey.get(key)?.some(({ answer }) => answer === undefined) === true) throw this.waiting();
+  }
+
   /** Throws `Miss`, `OverBudget`, `OutOfMemory`, and whatever the computation throws. */
   compute<T>(computation: Computation<T>): T {
     if (this.host === undefined) return budget.within(work.REQUEST, computation, runHere);
