@@ -91,7 +91,7 @@ const FIRST_RELEASE = {
   'downgrade-holds': 'next',
   /** Stores times from 2^53 on in time series: commands/time-series/stored-time.ts. */
   'wide-timestamps': 'next',
-  /** Answers COUNT_SUMS: repl/replica/client-lists.ts. */
+  /** Answers COUNT_SUMS (repl/replica/client-lists.ts), and bounds the work of a LIST without tombstones. */
   'count-sums': 'next',
   /** Answers QUORUM_READ: repl/coordinator/read-message.ts. */
   'replica-reads': 'next',

@@ -95,7 +95,10 @@ export class StoreCursor implements Cursor {
 
   keyFrom(start: number): Bytes {
     if (!this.#isOnKey) return EMPTY;
-    if (this.#leg === leg.SPARSE) return (this.#listedKey as Bytes).subarray(start);
+    if (this.#leg === leg.SPARSE) {
+      const key = this.#listedKey as Bytes;
+      return start === 0 ? key : key.subarray(start);
+    }
     const { keyBytes, keyStart, keyEnd } = (this.#merged as MergedKeys).current;
     return keys.view(keyBytes, Math.min(keyStart + start, keyEnd), keyEnd);
   }

@@ -332,5 +332,5 @@ export function writeHead(target: Uint8Array, at: number, head: Head): number {
 /** Whether the record with key[keyStart, keyEnd), whose value begins at value[valueStart], is the head of a deleted row. */
 export function isDeletedHead(key: Bytes, keyStart: number, keyEnd: number, value: Bytes, valueStart: number): boolean {
   if (key[keyEnd - 1] !== 0 || (key[keyStart] as number) >= EXPIRY_PREFIX >> 8) return false;
-  return value[valueStart + 1] === rowType.DELETED && headEnd(key.subarray(keyStart, keyEnd)) === keyEnd - keyStart;
+  return value[valueStart + 1] === rowType.DELETED && headEnd(key, keyStart, keyEnd) === keyEnd;
 }

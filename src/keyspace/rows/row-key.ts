@@ -104,26 +104,32 @@ export function databaseOfHead(physical: Uint8Array): number {
 }
 
 /** Where the head part of a physical key ends: after its terminator. */
-export function headEnd(physical: Uint8Array, start = 0): number {
-  let at = start + 3;
-  for (;;) {
-    const zero = physical.indexOf(0, at);
-    if (zero < 0) return physical.length;
-    if (zero + 1 < physical.length && physical[zero + 1] === 0xff) {
-      at = zero + 2;
-      continue;
-    }
-    return zero + 1;
+export function headEnd(physical: Uint8Array, start = 0, end = physical.length): number {
+  for (let at = start + KEY_AT; ;) {
+    const zero = nextZero(physical, at, end);
+    if (zero + 1 >= end) return end;
+    if (physical[zero + 1] !== 0xff) return zero + 1;
+    at = zero + 2;
   }
+}
+
+/** For so many bytes a loop is faster than a call of `indexOf`. */
+const LOOPED_BYTES = 48;
+
+/** Returns the index of the first zero in bytes[from, end), or `end` if there is none. */
+function nextZero(bytes: Uint8Array, from: number, end: number): number {
+  const looped = Math.min(end, from + LOOPED_BYTES);
+  for (let at = from; at < looped; at++) if (bytes[at] === 0) return at;
+  const zero = looped === end ? -1 : bytes.indexOf(0, looped);
+  return zero < 0 || zero > end ? end : zero;
 }
 
 /** The user's key in a head key that begins at `start`, in a new array. */
 export function keyOfHead(physical: Uint8Array, start = 0): Uint8Array {
   const end = headEnd(physical, start) - 1;
-  const from = start + 3;
-  const zero = physical.indexOf(0, from);
+  const from = start + KEY_AT;
   const key = new Uint8Array(Math.max(0, end - from));
-  if (zero < 0 || zero >= end) {
+  if (nextZero(physical, from, end) === end) {
     copyInto(key, 0, physical, from, end);
     return key;
   }

@@ -8,7 +8,7 @@
  * after any physical key misses no row that existed throughout.
  */
 
-import { compareBytes, compareRanges, copyOf } from '../../util/bytes.ts';
+import { compareBytes, compareRanges, copyOf, EMPTY } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { type Cursor, lookup, type Store } from '../../engine/store.ts';
 import { Head, isAbsentType, readHead, rowType, type RowType, shownType } from './head.ts';
@@ -106,6 +106,12 @@ const ELEMENTS_STEPPED = 2;
 /** The scan seeks past a string of this length at once. It has a block of its own, which then need not be read. */
 const LONG_VALUE_BYTES = 16 * 1024;
 
+/**
+ * In slots without live rows, a scan steps over this many dead rows in succession before it seeks. The engine remembers
+ * the tombstones that a cursor has stepped over, so later scans do not meet them, whereas each would repeat a seek.
+ */
+export const DEAD_ROWS_STEPPED = 32;
+
 const NO_ROWS: readonly Row[] = [];
 
 export class StoredRows implements RowScan {
@@ -120,6 +126,8 @@ export class StoredRows implements RowScan {
   private cursor: Cursor;
   private spent = 0;
   private elements = 0;
+  /** The dead rows since the last live one. */
+  private dead = 0;
   /** The current slot, or `endSlot` when the scan is done. */
   private current: number;
   /** Where to seek before the next step. */
@@ -130,7 +138,7 @@ export class StoredRows implements RowScan {
   private ahead = false;
   private stagedRows: readonly Row[];
   private stagedAt = 0;
-  private row: Uint8Array = new Uint8Array(0);
+  private row: Uint8Array = EMPTY;
   type: RowType = rowType.DELETED;
 
   constructor(view: ScannedView, store: Store, options: ScanOptions) {
@@ -248,9 +256,7 @@ export class StoredRows implements RowScan {
     const database = databaseOfHead(key);
     if (slot !== this.current || database !== this.physical) {
       const arrived = !this.reverse && slot > this.current && database === this.physical && slot < this.endSlot;
-      // A slot without live rows may still be full of tombstones.
-      const hasRows = arrived && this.view.keyspace.nextSlotWithRows(this.physical, slot, slot + 1) === slot;
-      if (!hasRows || this.options.lower !== undefined) {
+      if (!arrived || this.options.lower !== undefined) {
         this.enterSlot(this.current + 1);
         return false;
       }
@@ -259,15 +265,20 @@ export class StoredRows implements RowScan {
     const end = headEnd(key);
     if (end !== key.length) return this.passElement(key, end);
     this.elements = 0;
-    if (this.isBeyond(key)) {
+    if (this.isBeyond(key) || this.isWorthLeaving(slot)) {
       this.enterSlot(this.current + 1);
       return false;
     }
     const isLive = this.isLive();
+    this.dead = isLive ? 0 : this.dead + 1;
     if (!this.reverse && this.head.apartLength >= LONG_VALUE_BYTES) this.target = rowEnd(key);
     const { excluded } = this;
     this.excluded = undefined;
     return isLive && (excluded === undefined || compareBytes(excluded, key) !== 0);
+  }
+
+  private isWorthLeaving(slot: number): boolean {
+    return this.dead >= DEAD_ROWS_STEPPED && this.view.keyspace.nextSlotWithRows(this.physical, slot, slot + 1) > slot;
   }
 
   private passElement(key: Uint8Array, end: number): false {

@@ -70,7 +70,13 @@ export class KeyCounts {
     const exact = new Map(disputed.map(({ slot }) => [slot, 0]));
     let after: RowName | undefined;
     for (let page = 0; page < MAX_COUNTED_PAGES; page++) {
-      const listed = await this.lists.list({ slots: slotRanges(exact.keys()), database, limit: MAX_LISTED, after });
+      const listed = await this.lists.list({
+        slots: slotRanges(exact.keys()),
+        database,
+        limit: MAX_LISTED,
+        after,
+        isDisputed: true,
+      });
       if (listed === undefined) break;
       for (const { name } of listed.rows) exact.set(slotOfRow(name), (exact.get(slotOfRow(name)) as number) + 1);
       ({ after } = listed);

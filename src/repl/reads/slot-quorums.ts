@@ -89,9 +89,16 @@ export class SlotQuorums {
     this.coordinator = options.coordinator;
   }
 
-  /** Returns the replicas' lists, with tombstones, or undefined if some slot had no quorum. */
-  lists(request: Omit<ListRequest, 'deleted'>): Promise<SlotsAnswer<RowList>[] | undefined> {
-    const requestOf = (slots: readonly SlotRange[]): ListRequest => ({ ...request, slots, deleted: true });
+  /**
+   * Returns the replicas' lists, or undefined if some slot had no quorum. An earlier release is always asked for its
+   * tombstones, because it would otherwise pass any number of them in one request.
+   */
+  lists(request: ListRequest): Promise<SlotsAnswer<RowList>[] | undefined> {
+    const requestOf = (slots: readonly SlotRange[], to: MemberId): ListRequest => ({
+      ...request,
+      slots,
+      deleted: request.deleted || !this.view.supports(to, 'count-sums'),
+    });
     return this.ofQuorums(request.slots, this.questionOf(LIST, CLIENT_LIST, requestOf));
   }
 
@@ -210,10 +217,10 @@ export class SlotQuorums {
   private questionOf<Q, A>(
     bare: Method<Q, A>,
     withLocks: Method<Q, WithLocks<A>>,
-    requestOf: (ranges: readonly SlotRange[]) => Q,
+    requestOf: (ranges: readonly SlotRange[], to: MemberId) => Q,
   ): SlotsQuestion<A> {
     return async (to, ranges, options) => {
-      const request = requestOf(joinedRanges(ranges));
+      const request = requestOf(joinedRanges(ranges), to);
       // CLIENT_LIST wraps the request, and makes the replica also report its locked rows. Earlier releases do not know
       // it, so they get the bare request. The release of a member that seems unreachable is unknown, so it gets
       // CLIENT_LIST: that at worst fails, whereas an answer without locks could miss a committed transaction.

@@ -14,7 +14,7 @@
  *
  * A message whose lengths do not fit exactly causes a `DamagedError`. Rows are sorted by name. Rows under a flush
  * marker are left out, but the marker itself is listed, since it is a row of the system database. An incomplete list
- * has at least one row.
+ * has at least one row. That may be a tombstone although none was asked for, if the replica has passed very many.
  */
 
 import { latin1 } from '../../util/bytes.ts';
@@ -144,10 +144,12 @@ export function decodeList(payload: Uint8Array): RowList {
   const complete = flag(reader.u8());
   const rows: ListedRow[] = [];
   while (reader.left > 0) {
-    const name = latin1(reader.block());
+    const length = reader.u32();
+    const nameAt = reader.take(length);
+    const name = latin1(payload, nameAt, nameAt + length);
     const type = reader.u8();
     if (!isRowType(type)) throw new DamagedError('LIST answer contains a row of an unknown type');
-    const version = readVersion(reader.raw(VERSION_BYTES), 0);
+    const version = readVersion(payload, reader.take(VERSION_BYTES));
     if (!Number.isSafeInteger(version.stamp)) throw new DamagedError('version timestamp exceeds 2^53');
     rows.push({ name, type, version, expiresAtMs: reader.u64() });
   }

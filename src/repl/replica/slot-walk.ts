@@ -6,6 +6,7 @@
  */
 
 import { latin1 } from '../../util/bytes.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { lookup, type Cursor, type Store } from '../../engine/store.ts';
 import { tickEnd, type Timers } from '../../env/env.ts';
 import { Head, isAbsentType, readHead, shownType } from '../../keyspace/rows/head.ts';
@@ -19,6 +20,7 @@ import {
   SYSTEM_DATABASE,
 } from '../../keyspace/rows/row-key.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { DEAD_ROWS_STEPPED } from '../../keyspace/rows/row-scan.ts';
 import { ANY_DATABASE, type ListedRow, type ListRequest, type RowList } from './slot-list.ts';
 
 /** The number of records that are examined in one tick, which takes about a millisecond. */
@@ -26,6 +28,9 @@ const CELLS_PER_TICK = 1_000;
 
 /** After stepping over this many cells of one large collection, the scan skips the rest by seeking to the next row. */
 const CELLS_STEPPED = 2;
+
+/** A list of live keys that has passed this many tombstones ends with the next one, so that its work is bounded. */
+const MAX_PASSED = 4_096;
 
 export interface WalkDeps {
   readonly store: Store;
@@ -77,20 +82,29 @@ class Walk {
   private target: Uint8Array | undefined;
   private stepped = 0;
   private isStopped = false;
+  private limit: number;
+  /** Whether only the live keys of one database are wanted. The key counts then tell which slots have any. */
+  private readonly listsLiveKeys: boolean;
+  /** The tombstones that were left out, and the rows that were left out since the last listed one. */
+  private passed = 0;
+  private dead = 0;
 
   constructor(deps: WalkDeps, request: ListRequest, visit?: RowVisitor) {
     this.deps = deps;
     this.request = request;
     this.visit = visit;
+    this.limit = request.limit;
+    this.listsLiveKeys = !request.deleted && request.database !== ANY_DATABASE;
     const { slots, after } = request;
     const first = slots[0];
     const last = slots.at(-1);
-    const begin = first === undefined ? databaseStart(0, 0) : this.startOf(first.from);
-    this.target = after === undefined ? begin : rowEnd(Buffer.from(after, 'latin1'));
+    const begin = databaseStart(first?.from ?? 0, 0);
+    this.target = after === undefined ? this.startOf(first?.from ?? 0) : rowEnd(Buffer.from(after, 'latin1'));
     this.cursor = deps.store.cursor({
       lower: begin,
       upper: last === undefined ? begin : databaseStart(last.end, 0),
       headersOnly: true,
+      skipsTombstones: this.listsLiveKeys,
     });
   }
 
@@ -99,8 +113,7 @@ class Walk {
   }
 
   async run(): Promise<RowList> {
-    const { limit } = this.request;
-    for (let cells = 1; this.rows.length < limit; cells++) {
+    for (let cells = 1; this.rows.length < this.limit; cells++) {
       const step = this.target === undefined ? this.cursor.next() : this.cursor.seek(this.target);
       if (step === lookup.MISS) {
         await this.cursor.load();
@@ -133,7 +146,7 @@ class Walk {
       this.target = this.startOf(databaseOfHead(key) < database ? slot : slot + 1);
       return true;
     }
-    if (this.isEmpty(slot)) {
+    if (this.listsLiveKeys && this.dead >= DEAD_ROWS_STEPPED && this.deps.state.counts.inSlot(database, slot) === 0) {
       this.target = this.startOf(slot + 1);
       return true;
     }
@@ -146,21 +159,15 @@ class Walk {
     return true;
   }
 
-  /**
-   * Whether the slot can be skipped, because only live rows are wanted and the slot has none in the requested database.
-   */
-  private isEmpty(slot: number): boolean {
-    const { database, deleted } = this.request;
-    return !deleted && database !== ANY_DATABASE && this.deps.state.counts.inSlot(database, slot) === 0;
-  }
-
   private take(key: Uint8Array, slot: number): void {
     const { head } = this;
     const { flushMarks, slotMarks } = this.deps.state;
     const value = this.cursor.value;
     this.stepped = 0;
     readHead(head, value, 0, this.cursor.valueLength);
-    if (isAbsentType(head.type) && !this.request.deleted) return;
+    this.dead++;
+    const isUnwanted = isAbsentType(head.type) && !this.request.deleted;
+    if (isUnwanted && (!this.listsLiveKeys || ++this.passed <= MAX_PASSED)) return;
     if (this.visit === undefined && this.deps.state.isGone(slot, head)) return;
     const database = databaseOfHead(key);
     const isFlushed =
@@ -176,10 +183,14 @@ class Walk {
       version: { stamp: head.stamp, actor: head.actor },
       expiresAtMs: head.expiresAtMs,
     });
+    this.dead = 0;
+    if (isUnwanted) this.limit = this.rows.length;
   }
 
-  private startOf(slot: number): Uint8Array {
+  /** Returns where the first slot from `from` on begins that may have wanted rows. */
+  private startOf(from: number): Uint8Array {
     const { database } = this.request;
+    const slot = this.listsLiveKeys ? this.deps.state.counts.nextSlot(database, from, SLOT_COUNT) : from;
     return databaseStart(slot, database === ANY_DATABASE ? 0 : database);
   }
 }

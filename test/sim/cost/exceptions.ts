@@ -28,6 +28,12 @@ export const EXCEPTIONS: readonly Exception[] = [
     why: 'It estimates the size of a series from 16 chunks, and the medium series has fewer.',
   },
   {
+    commands: [/^FLUSHDB/],
+    where: /^(?!1 )/,
+    rules: ['recordsRead', 'bytesRead', 'recordsWritten', 'bytesWritten'],
+    why: "After a flush, a replica rebuilds the hash tree and the index entries of each flushed slot, from that slot's keys in other databases.",
+  },
+  {
     commands: [/^VLINKS /],
     rules: ['recordsRead', 'bytesRead'],
     why: 'A vector set has no graph, so VLINKS searches for the neighbours. The effort of a search is bounded, but covers a set of this size.',

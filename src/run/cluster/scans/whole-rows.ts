@@ -21,7 +21,7 @@ import {
   scanStep,
 } from '../../../keyspace/rows/row-scan.ts';
 import type { RowSource } from '../../../keyspace/rows/row-source.ts';
-import { latin1 } from '../../../util/bytes.ts';
+import { bytesOf, latin1 } from '../../../util/bytes.ts';
 import { SLOT_COUNT } from '../../../cluster/slot.ts';
 import { BLOCK_SLOTS } from '../../../cluster/slot-blocks.ts';
 import { CommandError } from '../../../commands/errors.ts';
@@ -42,8 +42,8 @@ const FIRST_WINDOW_SLOTS = 1_024;
  */
 const FIRST_ROWS = 32;
 
-/** The first page is this much longer than the caller wants, so that a few tombstones do not cost another round. */
-const SPARE_FACTOR = 1.25;
+/** The first page is this much longer than the caller wants, so that a few expired keys do not cost another round. */
+const SPARE_FACTOR = 1.1;
 
 interface WholeRowsOptions extends QuorumPagesDeps {
   readonly lists: RowLists;
@@ -132,7 +132,7 @@ class ListedRows implements RowScan {
   }
 
   get physicalKey(): Uint8Array {
-    return Buffer.from(this.row, 'latin1');
+    return bytesOf(this.row);
   }
 
   get key(): Uint8Array {
