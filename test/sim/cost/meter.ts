@@ -4,9 +4,10 @@ import { FrameWriter, MESSAGE_HEADER_BYTES, priority } from '../../../src/cluste
 import { StoreCursor } from '../../../src/engine/cursor/cursor.ts';
 import { Engine } from '../../../src/engine/engine.ts';
 import { KEY_LENGTH_MASK, kind, KIND_SHIFT, RECORD_HEADER_BYTES, recordBytes } from '../../../src/engine/log/record.ts';
-import type { WriteBatch } from '../../../src/engine/log/write-batch.ts';
+import { WriteBatch } from '../../../src/engine/log/write-batch.ts';
 import { type Lookup, lookup } from '../../../src/engine/store.ts';
 import { EXPIRY_PREFIX, headEnd, slotOfHead } from '../../../src/keyspace/rows/row-key.ts';
+import { assert } from '../../../src/util/assert.ts';
 
 const totals = {
   /** Heartbeats, gossip and other control messages are left out. */
@@ -91,7 +92,8 @@ StoreCursor.prototype.seek = function (key) {
 
 const write = Reflect.get(Engine.prototype, 'write');
 Engine.prototype.write = function (batch, frees) {
-  totals.rowsWritten += headsIn(batch as WriteBatch);
+  assert(batch instanceof WriteBatch, 'the batch comes from the engine');
+  totals.rowsWritten += headsIn(batch);
   totals.recordsWritten += batch.count;
   totals.bytesWritten += batch.byteLength;
   return write.call(this, batch, frees);

@@ -21,8 +21,8 @@ export const costMutants: Readonly<Record<string, CostMutant>> = {
   },
   'reads-by-writing': {
     file: 'repl/register/read-core.js',
-    find: 'const version = this.chosen(work);',
-    replace: 'const version = undefined;',
+    find: '    deliver(work, version) {',
+    replace: "    deliver(work, version) { return this.finish(work, { ...work, kind: 'settle' });",
     command: 'HGET',
     shape: '5',
     rule: 'stores',

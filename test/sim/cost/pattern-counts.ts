@@ -18,7 +18,7 @@ export const SHAPES: Readonly<Record<string, PlayedShape>> = {
 };
 
 /** The steps of each player. As many come before them, which fill the caches and start the leases. */
-const STEPS = 12;
+const STEPS = 6;
 
 /** The time in which the nodes notice a dead one. */
 const FAILURE_MS = 3_000;

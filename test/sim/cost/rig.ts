@@ -150,6 +150,6 @@ export class RigClient {
 
 function errorIn(reply: RespValue): RespError | undefined {
   if (reply instanceof RespError) return reply;
-  const failed = Array.isArray(reply) ? (reply as RespValue[]).find(errorIn) : undefined;
+  const failed = Array.isArray(reply) ? reply.find(errorIn) : undefined;
   return failed === undefined ? undefined : errorIn(failed);
 }

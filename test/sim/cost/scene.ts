@@ -77,7 +77,8 @@ export class Scene {
     const rig = await Rig.open({ ...shape, flags: [...PIECES, '--cluster-journals', isLeased ? 'all' : 'no'] });
     const replicasOf = (tag: string): number[] => (nodes === 1 ? [0] : rig.stage.replicasOf(tag));
     const near = replicasOf('a');
-    const far = [...rig.stage.machines.keys()].find((node) => !near.includes(node)) ?? (near.at(-1) as number);
+    const far =
+      [...rig.stage.machines.keys()].find((node) => !near.includes(node)) ?? must(near.at(-1), 'a key has replicas');
     const second = Array.from({ length: 90 }, (_, i) => `${10 + i}`).find((tag) => replicasOf(tag)[0] === far);
     return rig.run(async () => {
       const [client, writer] = [await rig.connect(far, 'buffer'), await rig.connect(near[0] as number, 'buffer')];
