@@ -2,7 +2,7 @@
  * Operations on several sets: SINTER, SINTERCARD, SUNION, SDIFF and their STORE forms.
  *
  * All sets have their members in the same order, so sets of similar size are walked side by side. If one set is much
- * smaller, its members are looked up in the larger ones instead.
+ * smaller, its members are looked up in the larger ones instead. Sets that are combined often are cached (set-bags.ts).
  */
 
 import { minOf } from '../../util/arrays.ts';
@@ -25,6 +25,7 @@ import { clampToSafe, parseInt64 } from '../number.ts';
 import { numberedKeys } from '../numkeys.ts';
 import { optionName, syntaxError } from '../options.ts';
 import { type Reply, SetReply } from '../reply.ts';
+import { selectInBags } from './set-bags.ts';
 import { membersAt, setCommand, setDoc } from './set-row.ts';
 import { LookedUp, MembershipSteps, MAX_PASSED, SideBySide, UnionSteps } from './set-steps.ts';
 import { inOneGo, type Sliced } from '../sliced.ts';
@@ -235,6 +236,8 @@ function withMembership(
   others: readonly Elements[],
   { wanted, mayLookUp }: { wanted: boolean; mayLookUp: boolean },
 ): ElementSteps {
+  const cached = mayLookUp ? selectInBags(set, others, wanted) : undefined;
+  if (cached !== undefined) return cached;
   const steps = set.walk(ELEMENT);
   const mostPassed = mayLookUp ? Infinity : MAX_PASSED;
   const memberships = others.map((other) =>

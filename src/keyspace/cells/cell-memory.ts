@@ -40,8 +40,8 @@ export class CellNote {
   queue: KeyQueue | undefined = undefined;
   /** Copies of a string's pieces. `PieceLoader` limits their size and lifetime. */
   pieces: LoadedPieces | undefined = undefined;
-  /** The number of random elements drawn so far. */
-  draws = 0;
+  /** How often a bag would have been used so far. */
+  bagUses = 0;
   /** Sizes of ranges that a command is about to drop. */
   sizes: RangeSizes | undefined = undefined;
   usedAt = 0;

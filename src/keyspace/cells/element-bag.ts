@@ -1,5 +1,6 @@
 /**
- * Caches the keys of a collection in arbitrary order, so that drawing a random one needs no scan. It may be dropped at any time.
+ * Caches the keys of a collection in arbitrary order, so that random draws and set operations need no scan.
+ * It may be dropped at any time.
  *
  * ```
  * keys     u32 length | key, one after another, including deleted ones
@@ -79,6 +80,23 @@ export class ElementBag {
     return this.keys.subarray(start, start + readU32(this.keys, start - LENGTH_BYTES));
   }
 
+  /** Returns the keys that are in all of the other bags or, if `wanted` is false, in none. They are in no particular order. */
+  select(others: readonly ElementBag[], wanted: boolean): Uint8Array[] {
+    const { keys, places, hashes, count } = this;
+    const selected: Uint8Array[] = [];
+    for (let number = 0; number < count; number++) {
+      const start = (places[number] as number) + LENGTH_BYTES;
+      const end = start + readU32(keys, start - LENGTH_BYTES);
+      let passed = 0;
+      for (; passed < others.length; passed++) {
+        const isThere = (others[passed] as ElementBag).find(keys, hashes[number] as number, start, end) >= 0;
+        if (isThere !== wanted) break;
+      }
+      if (passed === others.length) selected.push(keys.subarray(start, end));
+    }
+    return selected;
+  }
+
   private add(key: Uint8Array): void {
     const hash = hashOf(key);
     if (this.find(key, hash) >= 0) return;
@@ -111,15 +129,15 @@ export class ElementBag {
     this.places[number] = this.places[this.count] as number;
   }
 
-  /** Returns the key's position in the index, or -1. */
-  private find(key: Uint8Array, hash: number): number {
+  /** Returns the position of key[from, to) in the index, or -1. */
+  private find(key: Uint8Array, hash: number, from = 0, to = key.length): number {
     const { index, keys, places, hashes } = this;
     const mask = index.length - 1;
     for (let at = hash & mask; index[at] !== 0; at = (at + 1) & mask) {
       if (hashes[(index[at] as number) - 1] !== hash) continue;
       const start = (places[(index[at] as number) - 1] as number) + LENGTH_BYTES;
       const end = start + readU32(keys, start - LENGTH_BYTES);
-      if (end - start === key.length && compareRanges(keys, start, end, key, 0, key.length) === 0) return at;
+      if (end - start === to - from && compareRanges(keys, start, end, key, from, to) === 0) return at;
     }
     return -1;
   }

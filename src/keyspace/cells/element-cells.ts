@@ -284,11 +284,10 @@ export class CellElements implements ElementBase {
   }
 
   /**
-   * Returns the keys of all elements with tag ELEMENT for random draws, or undefined if they are not cached yet.
-   * `total` is their number in the store. The bag is built only after so many draws that the scan adds little to their
-   * cost.
+   * Returns the keys of all elements with tag ELEMENT, or undefined if they are not cached yet. `total` is their number
+   * in the store. The bag is built only after `uses` calls, when the scan adds little to what those have cost.
    */
-  bag(total: number): KeyBag | undefined {
+  bag(total: number, uses = total / DRAWS_SHARE): KeyBag | undefined {
     const { memory } = this;
     const note = total > MAX_BAGGED ? undefined : this.note();
     if (memory === undefined || note === undefined) return undefined;
@@ -298,8 +297,8 @@ export class CellElements implements ElementBase {
       if (bag.count === total) return bag;
       note.bag = undefined;
     }
-    if (note.bag !== undefined || ++note.draws * DRAWS_SHARE < total) return undefined;
-    note.draws = 0;
+    if (note.bag !== undefined || ++note.bagUses < uses) return undefined;
+    note.bagUses = 0;
     const begun = new ElementBag();
     note.bag = begun;
     begun.gather(this.steps(ELEMENT, {}), memory.rest, (isDone) => {
