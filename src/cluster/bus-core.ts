@@ -52,8 +52,11 @@ export const MAX_UNANSWERED = 16_384;
 /** The maximum number of unfinished requests to a peer; further ones are `unsent`. Must be a power of two. */
 export const MAX_IN_FLIGHT = 65_536;
 
-/** How often deadlines are checked while anything waits. A timer for each request would be too expensive. */
+/** Deadlines are checked when the earliest is due, but not more often than this, since a check looks at all requests. */
 const BUS_TICK_MS = 10;
+
+/** A deadline may be further away than a timer can wait. */
+const MAX_TICK_MS = 60_000;
 
 /** The delay before the first reconnection. It doubles with each failure, up to MAX_RECONNECT_MS. */
 const RECONNECT_MS = 50;
@@ -165,7 +168,7 @@ export class BusCore<T> {
   private unanswered: number[] = [];
   private unansweredMs: number[] = [];
   private unansweredCount = 0;
-  /** Infinity when nothing waits. */
+  /** When deadlines are checked next, or Infinity if there are none. */
   private nextTickMs = Number.POSITIVE_INFINITY;
   private reconnectAtMs = Number.POSITIVE_INFINITY;
   private failures = 0;
@@ -251,7 +254,7 @@ export class BusCore<T> {
     if (isRequest) this.openCount++;
     (this.queues[level] as BusQueue<Outbound<T>>).push(out);
     this.queuedBytes[level] = queued;
-    this.tickFrom(nowMs);
+    this.tickAt(out.deadlineMs, nowMs);
     if (this.state === 'down') this.connect();
   }
 
@@ -308,8 +311,9 @@ export class BusCore<T> {
     this.unansweredCount = 0;
   }
 
-  private tickFrom(nowMs: number): void {
-    if (this.nextTickMs === Number.POSITIVE_INFINITY) this.nextTickMs = nowMs + BUS_TICK_MS;
+  private tickAt(deadlineMs: number, nowMs: number): void {
+    if (deadlineMs >= this.nextTickMs) return;
+    this.nextTickMs = Math.min(this.nextTickMs, nowMs + MAX_TICK_MS, Math.max(deadlineMs, nowMs + BUS_TICK_MS));
   }
 
   /** Ends overdue requests, and reconnects when it is time. */
@@ -322,23 +326,24 @@ export class BusCore<T> {
 
   private tick(nowMs: number): void {
     const unsent: Outbound<T>[] = [];
-    let waiting = 0;
+    this.nextTickMs = Number.POSITIVE_INFINITY;
+    const isOverdue = (deadlineMs: number): boolean => {
+      if (deadlineMs > nowMs) this.tickAt(deadlineMs, nowMs);
+      return deadlineMs <= nowMs;
+    };
     for (const queue of this.queues) {
-      for (const each of queue.take((out) => out.deadlineMs <= nowMs)) {
+      for (const each of queue.take((out) => isOverdue(out.deadlineMs))) {
         this.leaves(each);
         if (each.token !== undefined) this.openCount--;
         unsent.push(each);
       }
-      waiting += queue.length;
     }
-    const unknown = this.sent.filter((each) => each !== undefined && each.deadlineMs <= nowMs) as Outbound<T>[];
+    const unknown = this.sent.filter((each) => each !== undefined && isOverdue(each.deadlineMs)) as Outbound<T>[];
     for (const each of unknown) this.takeSent(each.requestId);
     for (let slot = 0; slot < this.unanswered.length; slot++) {
       const requestId = this.unanswered[slot] as number;
-      if (requestId !== 0 && (this.unansweredMs[slot] as number) <= nowMs) this.takeUnanswered(requestId);
+      if (requestId !== 0 && isOverdue(this.unansweredMs[slot] as number)) this.takeUnanswered(requestId);
     }
-    const waits = waiting + this.sentCount + this.unansweredCount > 0;
-    this.nextTickMs = waits ? nowMs + BUS_TICK_MS : Number.POSITIVE_INFINITY;
     for (const each of unsent) this.endOutbound(each, UNSENT);
     for (const each of unknown) this.endOutbound(each, UNKNOWN);
   }
@@ -448,7 +453,7 @@ export class BusCore<T> {
       this.enqueue(outbound<T>(messageType.ANSWER, undefined, requestId, busy), nowMs);
       return;
     }
-    this.tickFrom(nowMs);
+    this.tickAt(deadlineMs, nowMs);
     this.port.deliver(inbound, message);
   }
 

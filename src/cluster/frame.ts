@@ -23,7 +23,7 @@
 
 import { crc32c } from '@node-rs/crc32';
 import { assert } from '../util/assert.ts';
-import { compareRanges, EMPTY, equalBytes } from '../util/bytes.ts';
+import { compareRanges, EMPTY, equalBytes, Viewer } from '../util/bytes.ts';
 import { readU32, readU64, writeU32, writeU64 } from './big-endian.ts';
 import { DamagedError } from './byte-cursor.ts';
 
@@ -80,6 +80,10 @@ export interface WrittenMessage extends Omit<Message, 'timeLeftMs' | 'payload'> 
 /** The size of the buffer that a writer keeps between frames, which is larger than a usual frame. */
 const WRITER_BYTES = 512 * 1024;
 
+/** Nearly all frames are written to one buffer, and read from another. */
+const written = new Viewer();
+const received = new Viewer();
+
 /** Writes frames into one reused buffer. */
 export class FrameWriter {
   private memory = EMPTY;
@@ -123,8 +127,8 @@ export class FrameWriter {
     memory[3] = quiet;
     writeU32(memory, 4, length);
     writeU32(memory, 8, (~length ^ quiet) >>> 0);
-    writeU32(memory, 12, crc32c(memory.subarray(FRAME_HEADER_BYTES, end)));
-    const frame = memory.subarray(0, end);
+    writeU32(memory, 12, crc32c(written.view(memory, FRAME_HEADER_BYTES, end)));
+    const frame = written.view(memory, 0, end);
     if (memory.length > WRITER_BYTES) this.memory = EMPTY;
     return frame;
   }
@@ -178,8 +182,7 @@ class ReceivedMessage implements Message {
 
   /** Never a Buffer, because `Buffer.slice` does not copy, and callers use `slice` to keep a payload. */
   get payload(): Uint8Array {
-    const bytes = this.#bytes;
-    this.#payload ??= new Uint8Array(bytes.buffer, bytes.byteOffset + this.#start, this.#end - this.#start);
+    this.#payload ??= received.view(this.#bytes, this.#start, this.#end);
     return this.#payload;
   }
 
@@ -354,8 +357,8 @@ export class FrameReader {
 
 function readFrame(bytes: Uint8Array, start: number, end: number, take: (message: Message) => void): void {
   const first = start + FRAME_HEADER_BYTES;
-  const messages = new Uint8Array(bytes.buffer, bytes.byteOffset + first, end - first);
-  if (crc32c(messages) !== readU32(bytes, start + 12)) throw new DamagedError('wrong frame checksum');
+  if (crc32c(received.view(bytes, first, end)) !== readU32(bytes, start + 12))
+    throw new DamagedError('wrong frame checksum');
   if (first === end) throw new DamagedError('a frame without messages');
   for (let at = first; at < end;) {
     if (end - at < MESSAGE_HEADER_BYTES) throw new DamagedError('truncated message header');

@@ -395,3 +395,19 @@ void test('the wait before reconnecting grows and is bounded', () => {
   assert.ok(reconnectMs(3, 0) > reconnectMs(0, 0.999));
   assert.ok(reconnectMs(60, 0.999) <= 2_000);
 });
+
+void test('the core asks to be woken only when a deadline is due', () => {
+  const end = connected();
+  end.core.notice(outgoing({ deadlineMs: Infinity }), 0);
+  assert.equal(end.core.wakeAtMs, Infinity);
+  end.request('late', { deadlineMs: 900 });
+  end.request('early', { deadlineMs: 300 });
+  end.is('flush');
+  end.request('queued', { deadlineMs: 600 });
+  const wakes: string[] = [];
+  while (end.core.wakeAtMs < Infinity) {
+    end.at(end.core.wakeAtMs);
+    wakes.push(`${end.nowMs} ${end.ends.pop()}`);
+  }
+  assert.deepEqual(wakes, ['300 early unknown', '600 queued unsent', '900 late unknown']);
+});
