@@ -5,6 +5,7 @@
  * spans chunks; only the payload of a long bulk string is in a chunk of its own.
  */
 
+import { copyShared } from '../util/bytes.ts';
 import { assert } from '../util/assert.ts';
 import { BulksReply } from '../commands/collections/bulks-reply.ts';
 import {
@@ -183,7 +184,7 @@ function writeBulk(out: Output, value: Uint8Array): void {
   let at = out.length;
   if (length <= LOOP_COPY_MAX_BYTES) {
     for (let i = 0; i < length; i++) bytes[at + i] = value[i] as number;
-  } else bytes.set(value, at);
+  } else copyShared(bytes, at, value);
   at += length;
   bytes[at] = CR;
   bytes[at + 1] = LF;
@@ -194,7 +195,7 @@ function writeBulk(out: Output, value: Uint8Array): void {
 function writeLongBulk(out: Output, value: Uint8Array): void {
   writeHeader(out, type.BULK, value.length);
   const chunk = Buffer.allocUnsafeSlow(value.length + 2);
-  chunk.set(value);
+  copyShared(chunk, 0, value);
   chunk[value.length] = CR;
   chunk[value.length + 1] = LF;
   out.addChunk(chunk);

@@ -173,12 +173,13 @@ const NATIVE_COPY_BYTES = 512;
 const buffers = Buffer.prototype as { fill(this: Uint8Array, source: Bytes, start: number, end: number): void };
 
 /**
- * Copies `source` to target[at…], where either may be shared memory. V8's `set` copies that byte by byte unless both are
- * aligned alike, whereas Node's `fill` calls memcpy.
+ * Like `copyInto`, where either array may be shared memory, as a memtable is. V8's `set` copies that byte by byte unless
+ * both are aligned alike, whereas Node's `fill` calls memcpy. Requires: the ranges do not overlap.
  */
-export function copyShared(target: Uint8Array, at: number, source: Bytes): void {
-  if (source.length < NATIVE_COPY_BYTES) target.set(source, at);
-  else buffers.fill.call(target, source, at, at + source.length);
+export function copyShared(target: Uint8Array, at: number, source: Bytes, start = 0, end = source.length): void {
+  const length = end - start;
+  if (length < NATIVE_COPY_BYTES) copyInto(target, at, source, start, end);
+  else buffers.fill.call(target, length === source.length ? source : copied.view(source, start, end), at, at + length);
 }
 
 /** From this length on `set` copies faster than a loop over words. */

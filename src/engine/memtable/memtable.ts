@@ -19,7 +19,7 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { compareRanges, copyInto } from '../../util/bytes.ts';
+import { compareRanges, copyShared } from '../../util/bytes.ts';
 import { Arena, FILE_HEADER_BYTES, GROUP_HEADER_BYTES } from '../log/arena.ts';
 import { stripeOf } from '../compaction/record-sieve.ts';
 import type { ExpectedHashes } from './expected-hashes.ts';
@@ -210,7 +210,7 @@ export class Memtable {
 
   #copy({ bytes, words }: WriteBatch, start: number, end: number, at: number): void {
     if (end - start > WORD_COPY_BYTES) {
-      copyInto(this.arena.bytes, at, bytes, start, end);
+      copyShared(this.arena.bytes, at, bytes, start, end);
       return;
     }
     const to = this.arena.words;
