@@ -14,9 +14,14 @@ import { parseLongDouble } from './strings/string-long-double.ts';
 /** Milliseconds are 64 bits in Redis; beyond that they count as negative. */
 const TIMEOUT_CEILING_MS = 2 ** 63;
 
+/** The usual timeout, which needs no arithmetic on long doubles. */
+const WHOLE_SECONDS = /^\d{1,9}$/;
+
 /** Argument i, seconds with a fraction, in ms; 0 seconds: Infinity. Throws `CommandError`. */
 export function timeoutAt(args: Args, i: number): number {
-  const parsed = parseLongDouble(args.text(i));
+  const text = args.text(i);
+  if (WHOLE_SECONDS.test(text)) return Number(text) * 1000 || Number.POSITIVE_INFINITY;
+  const parsed = parseLongDouble(text);
   if (parsed === undefined) throw new CommandError('ERR timeout is not a float or out of range');
   const seconds = parsed.infinity === 0 ? Number(parsed.mantissa) * 2 ** parsed.exponent : Number.POSITIVE_INFINITY;
   const ms = Math.ceil(seconds * 1000);

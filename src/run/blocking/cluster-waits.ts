@@ -162,12 +162,21 @@ export class ClusterWaits implements SharedWaits {
 
   serve(row: RowName): void {
     const { table } = this.blocked;
+    if (!this.polled.has(row) && this.leaveToTries(row)) return;
     table.hold(row);
     const serving = this.polled.delete(row) ? this.servePolled(row) : this.serveInOrder(row, table.waitersOf(row));
     void serving.finally(() => {
       table.release(row);
       this.blocked.serve();
     });
+  }
+
+  /** If all waiters of the row are in a try, as on a busy queue, each looks at the row again after that. */
+  private leaveToTries(row: RowName): boolean {
+    const { table } = this.blocked;
+    for (const waiter of table.waitersOf(row)) if (!waiter.isTrying) return false;
+    for (const waiter of table.waitersOf(row)) waiter.missed.push(row);
+    return true;
   }
 
   joined(): void {
