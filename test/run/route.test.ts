@@ -48,7 +48,7 @@ function multi(slots: readonly number[], changes: Partial<TransactionWrite> = {}
 const leaseAt = (member: number): Partial<RouteView> => ({ leaseholderOf: () => member });
 const contendedAt = (member: number): Partial<RouteView> => ({ affinityOf: () => member });
 const SET_NX = { access: 'overwrite', looksAtOldValue: () => true } as const;
-const LONG = Args.of('SET', 'k', 'v'.repeat(2_000));
+const LONG = Args.of('SET', 'k', 'v'.repeat(20_000));
 const PINNED = { isForwardable: false };
 
 type Case = readonly [

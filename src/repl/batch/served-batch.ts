@@ -57,7 +57,7 @@ export class ServedBatch extends ServedRows {
     const { replica, timers } = this.deps;
     const { items, lifetimeMs } = this.request;
     this.granted = granted;
-    replica.rows.expect(this.request.items);
+    replica.expect(this.request.items);
     // The engine's delay is served now, because the writes must not wait while their rows are claimed.
     const delayMs = replica.store.writeDelayMs;
     if (delayMs <= 0 || items.every(({ ballot }) => ballot === undefined)) this.advance();
@@ -124,6 +124,7 @@ export class ServedBatch extends ServedRows {
       return;
     }
     this.phase = 'writing';
+    if (this.request.style === 'hold' && writes.length > 1) replica.expect(this.request.items);
     const { claims } = this.set;
     const confirmed = pooledBytes(this.request.items.length);
     for (let i = 0; i < confirmed.length; i++) confirmed[i] = Number(this.holds(claims[i]));

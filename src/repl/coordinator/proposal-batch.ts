@@ -9,6 +9,7 @@ import { busMethod } from '../../cluster/bus-method.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import type { DurableGroup } from '../replica/durable-answers.ts';
+import { MAX_DIRECT_BYTES } from '../replica/own-proposals.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import { acceptLength, writeAccept } from '../register/replica-codec.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -22,7 +23,7 @@ import type { AskedChange } from './replica-asks.ts';
 import type { DirectTask, RowTask } from './row-tasks.ts';
 
 /** The longest ACCEPT in a batch. A batch counts as full when one more ACCEPT of this size would not fit. */
-const MAX_REQUEST_BYTES = 2_048;
+const MAX_REQUEST_BYTES = MAX_DIRECT_BYTES + 1_024;
 
 /**
  * The value of `Proposal.attempt` while the write is still on the fast path. The general proposer, `RegisterCore`,

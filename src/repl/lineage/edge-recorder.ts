@@ -85,7 +85,9 @@ export class EdgeRecorder implements RowListener {
    * The encoded edges (records of this node's proposals) that are not sent yet, grouped by the replica set that must
    * receive them.
    */
-  private readonly unsent = new Map<Replicas, ByteWriter>();
+  private readonly unsent = new Map<string, { readonly replicas: Replicas; readonly writer: ByteWriter }>();
+  /** Sets that differ only in the order of their members have the same name, so that they share a message. */
+  private readonly names = new WeakMap<Replicas, string>();
   private readonly spare: ByteWriter[] = [];
   /**
    * The highest id of any forwarded request that has arrived at this node. An id is a timestamp of the sender's hybrid
@@ -160,16 +162,24 @@ export class EdgeRecorder implements RowListener {
 
   private bufferFor(row: RowName): ByteWriter {
     const replicas = this.deps.view.replicas(slotOfRow(row));
-    let writer = this.unsent.get(replicas);
-    if (writer === undefined) this.unsent.set(replicas, (writer = this.spare.pop() ?? new ByteWriter()));
-    return writer;
+    let name = this.names.get(replicas);
+    if (name === undefined) {
+      name = distinctReplicas(replicas)
+        .toSorted((a, b) => a - b)
+        .join();
+      this.names.set(replicas, name);
+    }
+    let group = this.unsent.get(name);
+    if (group === undefined)
+      this.unsent.set(name, (group = { replicas, writer: this.spare.pop() ?? new ByteWriter() }));
+    return group.writer;
   }
 
   /** Sends the recorded edges. Must be called just before the bus writes its frames. */
   flush(): void {
     if (this.unsent.size === 0) return;
     const { view, send, nowMs } = this.deps;
-    for (const [replicas, writer] of this.unsent) {
+    for (const { replicas, writer } of this.unsent.values()) {
       const edges = pooledCopy(writer.written());
       this.spare.push(writer.clear());
       this.log.append(edges, nowMs());

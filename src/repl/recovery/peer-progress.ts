@@ -7,7 +7,7 @@
  * `PAUSE_MS`, because such a write may cost an fsync.
  */
 
-import { copyOf, EMPTY } from '../../util/bytes.ts';
+import { copyOf, EMPTY, equalBytes } from '../../util/bytes.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Batch, Store } from '../../engine/store.ts';
@@ -86,7 +86,7 @@ export class PeerProgress {
     const peer = this.peerOf(name);
     peer.state = 'running';
     // An unchanged report need not be stored again. Members repeat their reports in case this node has restarted.
-    if (Buffer.compare(report, peer.report) === 0) return;
+    if (equalBytes(report, peer.report)) return;
     peer.report = copyOf(report);
     this.unstored.add(peer);
     if (this.writesBefore !== undefined) return;

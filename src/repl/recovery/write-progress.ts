@@ -23,7 +23,7 @@
  * Invariant: a sequence number is reported only once it would survive a restart of the process.
  */
 
-import type { Bytes } from '../../util/bytes.ts';
+import { type Bytes, pooledCopy } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -56,10 +56,13 @@ export interface Progress {
   readonly absent: ReadonlyMap<MemberId, number>;
 }
 
+const NOBODY: Progress['absent'] = new Map();
+const scratch = new ByteWriter();
+
 export function encodeProgress({ incarnation, sequence, absent }: Progress): Uint8Array {
-  const writer = new ByteWriter().u64(incarnation).u64(sequence);
+  const writer = scratch.clear().u64(incarnation).u64(sequence);
   for (const [member, last] of absent) writer.u32(member).u64(last);
-  return writer.finish();
+  return pooledCopy(writer.written());
 }
 
 /** Throws `DamagedError`. */
@@ -198,11 +201,11 @@ export class WriteProgress implements RowListener {
     const { written, actors, slots } = this;
     if (actors.length === 0) return;
     this.actors = [];
-    this.slots = [];
     for (const actor of actors) {
       if (actor === own) {
         if (!this.isSmall) continue;
-        for (const member of this.others()) if (!this.absent.includes(member)) this.shared.set(member, written);
+        for (const { id } of view.topology?.members ?? [])
+          if (id !== view.self && !this.absent.includes(id)) this.shared.set(id, written);
         continue;
       }
       const proposer = memberWithActor(view.topology, actor);
@@ -210,6 +213,8 @@ export class WriteProgress implements RowListener {
       this.shared.set(proposer, written);
       addDebt(this.owed, proposer, written);
     }
+    if (slots.length === 0) return;
+    this.slots = [];
     for (const replicas of new Set(slots.map((slot) => view.replicas(slot)))) {
       for (const member of distinctReplicas(replicas)) addDebt(this.owed, member, written);
     }
@@ -260,8 +265,9 @@ export class WriteProgress implements RowListener {
       return false;
     assert(sequence <= this.options.store.durableSequence, 'only durable writes are reported');
     this.reported.set(member, sequence);
-    const absent = new Map((this.isSmall ? this.absent : []).map((each) => [each, this.shared.get(each) ?? 0]));
-    if (absent.size > 0) this.relying.add(member);
+    const namesAbsent = this.isSmall && this.absent.length > 0;
+    const absent = namesAbsent ? new Map(this.absent.map((each) => [each, this.shared.get(each) ?? 0])) : NOBODY;
+    if (namesAbsent) this.relying.add(member);
     else this.relying.delete(member);
     this.options.tell(member, encodeProgress({ incarnation, sequence, absent }));
     return true;

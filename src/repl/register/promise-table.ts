@@ -41,6 +41,9 @@ const FIELDS = 6;
 const slotField = { FLOOR: 0, HIGHEST: 2 } as const;
 const SLOT_FIELDS = 4;
 
+/** Keeps the compiler from removing the reads of `touch`. */
+const touched = new Float64Array(1);
+
 export class PromiseTable {
   /**
    * The promises of single rows. Eviction spares recently used records, because an evicted promise becomes a promise
@@ -138,6 +141,15 @@ export class PromiseTable {
   /** Keeps `highestOfRows` above a version that is stored or claimed without a promise for its row. */
   noteVersion(slot: number, version: Version): void {
     raiseTo(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST, version);
+  }
+
+  /** Brings the promises of these rows and of their slots into the processor's cache (`RowRecords.touch`). */
+  touch(rows: readonly { readonly row: RowName }[]): void {
+    const { slots } = this;
+    let sum = 0;
+    for (const { row } of rows) sum += slots[slotOfRow(row) * SLOT_FIELDS + slotField.HIGHEST] as number;
+    touched[0] = sum;
+    this.rows.touch(rows);
   }
 
   private ownOf(at: number): Version | undefined {

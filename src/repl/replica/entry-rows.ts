@@ -137,7 +137,7 @@ export class EntryRows {
     const { rows, copies } = this.deps;
     let blocker: Blocker | undefined;
     for (const [row, value] of writes) {
-      const base = value === undefined ? undefined : decodeRowState(value).cells?.base;
+      const base = isDelta(value) ? decodeRowState(value).cells?.base : undefined;
       if (base === undefined) continue;
       if (rows.lookUp(row) === lookup.MISS) return rows.fetch(row);
       // Skip a row that already has this entry's write. An applied entry can arrive again, because anti-entropy repair

@@ -27,6 +27,9 @@ import type { ReplicaRows } from './replica-rows.ts';
  */
 const BUSY_ROW_MS = 50;
 
+/** The longest string that the fast path reads or writes. Its ACCEPT takes a quarter of a batch on the bus. */
+export const MAX_DIRECT_BYTES = 16 * 1024;
+
 export interface Wanted {
   /**
    * If true, the fast path is taken only if the row is reserved for this node, which means that the replicas have
@@ -70,12 +73,14 @@ export class OwnProposals {
       this.missedRow = row;
       return undefined;
     }
-    if (rows.hasSeparateRecords || (rows.isLocked && !unlocks)) return undefined;
+    if (rows.isInCells || rows.apartLength > MAX_DIRECT_BYTES || (rows.isLocked && !unlocks)) return undefined;
     if (promises.isAbove(row, ballot) || compareVersions(ballot, rows.floor) <= 0) return undefined;
     const reservedFor = promises.reserved(row, rows.held);
     if (reservedFor === 0 ? isReserved : reservedFor !== ballot.actor || this.isBusy(row, ballot)) return undefined;
     if (isBlind) return { version: rows.held, value: undefined };
-    return rows.readState() ? { version: rows.held, value: rows.stateRead } : undefined;
+    if (rows.readState()) return { version: rows.held, value: rows.stateRead };
+    this.missedRow = row;
+    return undefined;
   }
 
   private isBusy(row: RowName, { stamp }: Version): boolean {

@@ -14,6 +14,7 @@
  */
 
 import { Copier, copyInto, latin1, writeLatin1 } from '../../util/bytes.ts';
+import { readU16 } from '../../cluster/big-endian.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { type Batch, Found, lookup, type Store } from '../../engine/store.ts';
 import { type BallotClock, takesDirect } from '../register/acceptor.ts';
@@ -157,6 +158,7 @@ export class PlainRequests {
     readVersionInto(this.ballot, bytes, places.ballot);
     readVersionInto(this.next, bytes, places.next);
     if (places.builtOn >= 0) readVersionInto(this.builtOn, bytes, places.builtOn);
+    else if (this.proposals.mayHoldBack(readU16(bytes, places.nameStart), this.ballot)) return false;
     return this.take(bytes, bytes, end);
   }
 
@@ -192,7 +194,7 @@ export class PlainRequests {
       return false;
     if (places.builtOn >= 0) {
       if (!takesDirect(ballot, this.builtOn, before, promises.reservedAt(at, slot, before))) return false;
-    } else if (this.proposals.mayHoldBack(slot, ballot)) return false;
+    }
     if (promises.isAboveAt(at, slot, ballot) || !this.clock.observe(next.stamp)) return false;
     if (at < 0) at = promises.add(latin1(bytes, nameStart, nameEnd));
     promises.raiseAt(at, slot, next);

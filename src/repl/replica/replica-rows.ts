@@ -21,7 +21,7 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { type Bytes, copyInto, writeLatin1 } from '../../util/bytes.ts';
+import { type Bytes, copyShared, writeLatin1 } from '../../util/bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Lookup, type Store } from '../../engine/store.ts';
 import type { CellMemory, Changes } from '../../keyspace/cells/cell-memory.ts';
@@ -204,7 +204,6 @@ export class ReplicaRows {
       store.expect(this.key, this.keyLength);
     }
     store.touchExpected();
-    this.remembered.records.touch(rows);
   }
 
   /** Like `lookUp`, but bypasses the cache, for callers that will read the state too. */
@@ -380,6 +379,11 @@ export class ReplicaRows {
     return this.exists && (this.before.flags & (headFlag.CELLS | headFlag.APART)) !== 0;
   }
 
+  /** The length of the row that was looked up last if it is a long string, and otherwise 0. */
+  get apartLength(): number {
+    return this.exists && (this.before.flags & headFlag.APART) !== 0 ? this.before.apartLength : 0;
+  }
+
   /** Whether a transaction has locked the row that was looked up last. */
   get isLocked(): boolean {
     return this.exists && this.before.lock !== undefined;
@@ -431,7 +435,7 @@ export class ReplicaRows {
       end = elementFound.end;
     }
     const state = newRowState({ type, expiresAtMs, modified, siblings, lock: before.lock }, end - start);
-    copyInto(state, state.length - (end - start), bytes, start, end);
+    copyShared(state, state.length - (end - start), bytes, start, end);
     this.stateRead = state;
     return true;
   }

@@ -443,6 +443,13 @@ export class Replica {
     return digest ?? ACCEPTED_BYTES;
   }
 
+  /** Announces requests for these rows. It affects nothing but speed. */
+  expect(rows: readonly { readonly row: RowName }[]): void {
+    if (rows.length < 2) return;
+    this.rows.expect(rows);
+    this.promises.touch(rows);
+  }
+
   /**
    * Serves the ACCEPT of a batch that has claimed the row, and returns whether it is accepted. If the row must first be
    * read from disk, returns a promise instead, which says whether to try again. `group` is as in `answerNow`.

@@ -22,9 +22,10 @@ import { CommandError } from '../../commands/errors.ts';
 import { MAX_INLINE_BYTES } from '../../keyspace/rows/head.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { type Level, QUORUM } from '../../repl/coordinator/level.ts';
+import { MAX_DIRECT_BYTES } from '../../repl/replica/own-proposals.ts';
 
-/** The most bytes of arguments in a fast-path write. Longer arguments would produce too large a state for that path. */
-const MAX_FAST_PATH_BYTES = MAX_INLINE_BYTES + 256;
+/** A write with no more bytes of arguments is never sent in parts, so the view need not be asked. */
+const SHORT_BYTES = MAX_INLINE_BYTES + 256;
 
 /**
  * The most replicas that a key may have for the fast path, where this node and any one other replica must be a
@@ -135,7 +136,7 @@ export function route(write: Write, view: RouteView): Route {
   const replicas = view.replicasOf(slot);
   if (write.kind === 'command' && isWeakOverwrite(write, replicas.length, view)) return EVENTUAL;
   if (write.kind === 'command' && isPendingWrite(write, view)) return PENDING;
-  if (write.kind === 'command' && spanOf(write.args) > MAX_FAST_PATH_BYTES && view.isLarge(write))
+  if (write.kind === 'command' && spanOf(write.args) > SHORT_BYTES && view.isLarge(write))
     return twoPhase(view, view.self, 'its value is sent to the replicas in parts');
   const leaseholder = view.leaseholderOf(slot);
   if (leaseholder !== undefined) return leased(view, leaseholder, "one node holds a lease on the key's slot");
@@ -144,7 +145,7 @@ export function route(write: Write, view: RouteView): Route {
   if (!replicas.includes(view.self)) return coordinated(view, slot, 'this node is not a replica of the key');
   if (replicas.length > MAX_FAST_PATH_REPLICAS) return coordinated(view, slot, 'the key has more than three replicas');
   if (write.kind === 'step') return FAST_PATH;
-  if (spanOf(write.args) > MAX_FAST_PATH_BYTES) return coordinated(view, slot, 'the arguments are too long');
+  if (spanOf(write.args) > MAX_DIRECT_BYTES) return coordinated(view, slot, 'the arguments are too long');
   if (view.mayNotify(write.row)) return coordinated(view, slot, 'it may publish a keyspace notification');
   return FAST_PATH;
 }

@@ -30,7 +30,7 @@ void test('KV.EXPLAIN shows the route of a write', async () => {
   // The first write may be needed to learn what the other replicas support.
   await stage.ask(second, 'SET', '{t}warm', '1');
   assert.deepEqual(await explain('quorum', 'SET', '{t}short', '1'), ['fast-path', self, 0]);
-  assert.deepEqual(await explain('quorum', 'SET', '{t}long', 'v'.repeat(2_000)), ['coordinator', coordinator, 1]);
+  assert.deepEqual(await explain('quorum', 'SET', '{t}long', 'v'.repeat(20_000)), ['coordinator', coordinator, 1]);
   assert.deepEqual(await explain('quorum', 'MSET', '{t}a', '1', '{t}b', '2'), ['two-phase-commit', coordinator, 0]);
   assert.deepEqual(await explain('quorum', 'MSET', 'a', '1', 'b', '2'), ['two-phase-commit', self, 0]);
   assert.deepEqual(await explain('quorum', 'EVAL', 'return 1', '1', '{t}script'), ['fast-path', self, 0]);

@@ -12,7 +12,7 @@ import type { RawReply, Talker } from './talker.ts';
 const KEYS_PER_CLIENT = 6;
 
 /** Too long for a direct change; and longer than the input that a waiting connection keeps. */
-const LONG_BYTES = 1_500;
+const LONG_BYTES = 17_000;
 const HUGE_BYTES = 70_000;
 
 export class PipelinesCompany extends Company {
