@@ -34,7 +34,7 @@ export class BatchRow {
   readonly replicas: ReplicaSet;
   /** Set if the row is claimed exclusively. */
   ballot: Version | undefined = undefined;
-  /** Whether another node must send all elements of a large collection. */
+  /** Whether another node should send all elements of a collection, if they are few. */
   needsElements = false;
   /** The version on which the commands run, and its state. */
   version: Version | undefined = undefined;

@@ -30,6 +30,9 @@ export const PATIENCE = 1 / 6;
 /** A read with claims waits longer, because it may queue behind a write that waits for other such reads. */
 const SHARE_PATIENCE = 1 / 2;
 
+/** A larger collection is only a reference, and the proposer fetches the elements that it needs. */
+const MAX_WHOLE_BYTES = 16 * 1024;
+
 export interface ServedBatchDeps {
   readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
   readonly replica: Replica;
@@ -145,7 +148,7 @@ export abstract class ServedRows implements DurableGroup {
     if (rows.isLocked && style !== 'share') return 'refused';
     const isSame = have !== undefined && equalVersions(have, rows.held);
     const hasState = !isSame && wants !== 'version' && this.bytes < MAX_BATCH_BYTES;
-    if (hasState && !(wants === 'whole' ? rows.readToSend(maxBytes) : rows.readHere()))
+    if (hasState && !(wants === 'whole' ? rows.readToSend(MAX_WHOLE_BYTES) : rows.readHere()))
       return this.load(i, rows.fetch(row));
     if (rows.sequence > this.sequence) this.sequence = rows.sequence;
     if (isSame) return 'same';

@@ -13,8 +13,11 @@ import type { States } from '../transactions/row-locking.ts';
 import type { BatchProposer } from '../batch/batch-proposer.ts';
 import { BatchRow, type ReplicaSet } from '../batch/batch-row.ts';
 import type { LockedRows } from './locked-rows.ts';
+import type { RemoteCollections } from '../transactions/remote-collections.ts';
+import { giveRemote, isRemote } from './remote-rows.ts';
 
 export class HeldKeys implements StillRows {
+  readonly remote: RemoteCollections;
   private readonly proposer: BatchProposer;
   private readonly locked: LockedRows;
   private readonly rows: BatchRow[] = [];
@@ -22,13 +25,15 @@ export class HeldKeys implements StillRows {
   private readonly commits: (() => Promise<void>)[] = [];
   private origin: Version | undefined = undefined;
 
-  constructor(proposer: BatchProposer, locked: LockedRows) {
+  constructor(proposer: BatchProposer, locked: LockedRows, remote: RemoteCollections) {
+    this.remote = remote;
     this.proposer = proposer;
     this.locked = locked;
   }
 
   async take(names: readonly RowName[]): Promise<States | undefined> {
     if (names.length > 0 && !(await this.claim(names))) return undefined;
+    this.remote.beginRun();
     if (!this.rows.every((row) => this.isUsable(row))) return undefined;
     return new Map(this.rows.map(({ row, state }) => [row, state]));
   }
@@ -88,10 +93,11 @@ export class HeldKeys implements StillRows {
     }
   }
 
-  private isUsable({ row, state, version, isValid, witnesses, replicas }: BatchRow): boolean {
+  private isUsable(row: BatchRow): boolean {
     const { view, coordinator } = this.proposer.deps;
-    if (!isValid || !isDelta(state)) return isValid;
-    const own = (witnesses & replicas.tally.bitOf(view.self)) === 0 ? undefined : coordinator.held(row);
-    return own !== undefined && equalVersions(own.version, version as Version);
+    if (!row.isValid || !isDelta(row.state)) return row.isValid;
+    if (isRemote(row, view.self)) return giveRemote(this.remote, row);
+    const own = coordinator.held(row.row);
+    return own !== undefined && equalVersions(own.version, row.version as Version);
   }
 }

@@ -29,7 +29,7 @@ const SLICE_BYTES = 256 * 1024;
 
 export interface LockedCollection {
   readonly row: RowName;
-  /** The id of the transaction. */
+  /** The id of the transaction. It is zero for a read without locks, which needs exactly the version `lockedAt`. */
   readonly id: Version;
   /** The version under which the row was locked. An older copy may carry an earlier lock of the same transaction. */
   readonly lockedAt: Version;
@@ -56,7 +56,7 @@ export const CELLS = method({
   since: 'next',
   needs: 'fetched-cells',
   route: "transaction's node → replica",
-  purpose: 'fetch some elements of a locked collection',
+  purpose: 'fetch some elements of a collection that is locked or being read',
   request: wire.struct<CellsRequest>({
     row: wireRowName,
     id: wireVersion,
@@ -84,8 +84,9 @@ export async function answerCells(
   if (present === undefined) return new Failed('this node has no large collection under the key');
   const { version, value, cells } = present;
   try {
-    if (compareVersions(version, lockedAt) < 0 || !isLockedState(value) || !equalVersions(lockOfState(value).id, id))
-      return new Failed("this replica's copy does not have the lock");
+    const hasLock = isLockedState(value) && equalVersions(lockOfState(value).id, id);
+    if (id.stamp === 0 ? !equalVersions(version, lockedAt) : !hasLock || compareVersions(version, lockedAt) < 0)
+      return new Failed("this replica's copy has another version or lock");
     const answers = await answerAll(cells, questions, rest);
     return cells.isGone ? new Failed('the key was flushed or has moved') : answers;
   } finally {

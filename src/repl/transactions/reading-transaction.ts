@@ -9,11 +9,12 @@ import { markOfState } from '../../keyspace/state/given-rows.ts';
 import type { RowGuesses } from './row-guesses.ts';
 import type { States } from './row-locking.ts';
 import type { TransactionRun } from './transaction-run.ts';
+import type { RemoteCollections } from './remote-collections.ts';
 
 /** A second attempt follows a lost claim. */
 const MAX_ATTEMPTS = 2;
 
-/** How often its commands may ask for further rows or for the disk. */
+/** How often its commands may ask for further rows, elements or the disk. */
 const MAX_ROUNDS = 64;
 
 /** A replica reads the rows of one request in one tick. */
@@ -21,6 +22,8 @@ const MAX_ROWS = 10_000;
 
 /** Rows that writers are kept away from (reads/held-keys.ts). */
 export interface StillRows {
+  /** The elements of those that this node lacks. */
+  readonly remote: RemoteCollections;
   /** Adds rows. Resolves to the states of all rows so far, or to undefined if one of them cannot be read. */
   take(rows: readonly RowName[]): Promise<States | undefined>;
   /** Lets the writers go on. Resolves to true if the last states were those of one moment. Must be called once. */
@@ -65,11 +68,12 @@ async function runOn(still: StillRows, deps: ReadingDeps, transaction: Transacti
       wanted.clear();
     }
     const guesses = deps.newGuesses(round);
-    const result = transaction.body(states, guesses.at);
+    const result = transaction.body(states, guesses.at, still.remote);
     for (const row of guesses.rows) wanted.add(row);
     if ('missed' in result) for (const row of result.missed) wanted.add(row);
     else if ('load' in result) await result.load();
-    else if (wanted.size === 0) return result.size === 0 && mayEndAsRead?.() === true ? 'committed' : 'elsewhere';
+    else if (wanted.size === 0 && !still.remote.isIncomplete) return result.size === 0 && mayEndAsRead?.() === true ? 'committed' : 'elsewhere';
+    if (still.remote.isIncomplete) await still.remote.fetch();
   }
   return 'elsewhere';
 }

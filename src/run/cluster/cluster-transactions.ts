@@ -32,7 +32,7 @@ import { TransactionSteps } from './transaction-steps.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import type { Hooks } from '../../util/hooks.ts';
 import type { Store } from '../../engine/store.ts';
-import type { RemoteDeps } from '../../repl/transactions/remote-collections.ts';
+import { RemoteCollections, type RemoteDeps } from '../../repl/transactions/remote-collections.ts';
 import type { BatchProposer } from '../../repl/batch/batch-proposer.ts';
 import { HeldKeys } from '../../repl/reads/held-keys.ts';
 import { LockedRows } from '../../repl/reads/locked-rows.ts';
@@ -113,7 +113,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   }
 
   newStillRows(deadlineMs: number): HeldKeys | undefined {
-    return this.batches && new HeldKeys(this.batches, this.newLockedRows(deadlineMs));
+    return this.batches && new HeldKeys(this.batches, this.newLockedRows(deadlineMs), new RemoteCollections(this.remote));
   }
 
   newLockedRows(deadlineMs: number): LockedRows {

@@ -31,6 +31,8 @@ import { MAX_WORK_US } from './batch-plan.ts';
 import { CommandRun, type CommandRunner, type Obstacle } from './command-runner.ts';
 import { callsOf, type Line, type Queued } from './pipeline-order.ts';
 import { RemoteCommands } from './remote-commands.ts';
+import { giveRemote, isRemote } from '../../../repl/reads/remote-rows.ts';
+import { RemoteCollections } from '../../../repl/transactions/remote-collections.ts';
 
 /** A command runs alone after this many batches have failed for its keys. */
 const MAX_FAILURES = 3;
@@ -87,6 +89,7 @@ export class ClaimedBatch implements BatchTask {
   private readonly shares: Share[] = [];
   private readonly startMs: number;
   private readonly remote = new Map<MemberId, RemoteCommands<Step>>();
+  private fetched: RemoteCollections | undefined = undefined;
   private loadsUntilMs: number | undefined = undefined;
   private workUs = 0;
   private bytes = 0;
@@ -118,7 +121,7 @@ export class ClaimedBatch implements BatchTask {
           this.rows.push(row);
         }
         if (queued.writes) row.ballot ??= this.deps.runs.coordinator.newVersion();
-        row.needsElements ||= !mayRunElsewhere(queued);
+        row.needsElements ||= !mayRunElsewhere(queued) && mayReadMany(queued);
         return row;
       });
       if (this.style === 'share' && queued.failures > 1) this.urgency = { origin: this.id, takesLarge: false };
@@ -211,7 +214,8 @@ export class ClaimedBatch implements BatchTask {
     share.isCut = !step.rows.every(isValid);
     if (share.isCut) return undefined;
     const holder = this.holderOf(step);
-    const obstacle = holder === undefined ? this.deps.runner.run(step, step.context) : this.leaveTo(holder, step);
+    const obstacle = holder === undefined ? this.deps.runner.run(step, step.context) : this.runWithout(holder, step);
+    if (obstacle === 'moved' && step.cells?.isIncomplete === true) return this.fetch(share, step);
     if (obstacle instanceof Promise) return this.load(share, step, obstacle);
     if (obstacle !== undefined) this.stop(share, step, obstacle);
     else {
@@ -228,8 +232,33 @@ export class ClaimedBatch implements BatchTask {
     return !proposer.isClosed;
   }
 
+  /** Elements are fetched for one command after another, so the batch is cut when that has taken as long as a load may. */
+  private async fetch(share: Share, step: Step): Promise<boolean> {
+    const { runs, proposer } = this.deps;
+    const nowMs = runs.coordinator.nowMs();
+    const isFirst = this.onlyReads && step === this.shares[0]?.steps[0];
+    if (nowMs <= (this.loadsUntilMs ??= nowMs + MAX_LOAD_MS) || isFirst) await this.fetched?.fetch();
+    else this.stop(share, step, share.ran.length > 0 ? 'full' : 'moved');
+    return !proposer.isClosed;
+  }
+
+  /** Runs a command on a large collection that this node lacks: at `holder`, or on some fetched elements. */
+  private runWithout(holder: MemberId, step: Step): Obstacle | Promise<boolean> | undefined {
+    const { runs, runner } = this.deps;
+    if (mayRunElsewhere(step.queued) && step.rows[0]?.wasLocked === false) return this.leaveTo(holder, step);
+    if (step.queued.writes) return 'alone';
+    const fetched = (this.fetched ??= new RemoteCollections(runs.transactions.remote));
+    step.cells = fetched;
+    fetched.beginRun();
+    for (const row of step.rows.filter((each) => isRemote(each, runs.self))) {
+      // The batch's own writes of the row are not known yet. And without claims, the replicas may have moved on.
+      if (row.ballot !== undefined) return 'moved';
+      if (!giveRemote(fetched, row)) return this.style === 'look' ? 'moved' : 'alone';
+    }
+    return runner.run(step, step.context);
+  }
+
   private leaveTo(holder: MemberId, step: Step): Obstacle | undefined {
-    if (!mayRunElsewhere(step.queued) || step.rows[0]?.wasLocked === true) return 'alone';
     if (step.call.group !== undefined && !this.deps.proposer.mayShare) return 'alone';
     const commands = this.remote.get(holder) ?? new RemoteCommands();
     this.remote.set(holder, commands);
@@ -374,6 +403,11 @@ function mayRunElsewhere({ rows, call }: Queued): boolean {
   return (
     rows.length === 1 && (call.command.runs === undefined || !callsOf(call).some(({ command }) => isScript(command)))
   );
+}
+
+/** EXISTS, MGET and the like need no elements, or few. */
+function mayReadMany({ call }: Queued): boolean {
+  return callsOf(call).some(({ command }) => isScript(command) || !command.flags.includes('fast'));
 }
 
 function isValid(row: BatchRow): boolean {

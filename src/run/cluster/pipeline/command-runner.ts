@@ -21,6 +21,7 @@ import { expiredNote } from '../../pubsub/notify-feed.ts';
 import type { RunDeps } from '../client-command.ts';
 import { DamagedCopy, MIN_LARGE_BYTES, plainState } from '../row-handler.ts';
 import type { BatchedCommand } from './pipeline-order.ts';
+import type { GivenCells } from '../../../keyspace/rows/row-source.ts';
 
 /** A row whose state the commands of a batch replace one after another. */
 export interface RunRow {
@@ -33,6 +34,8 @@ export interface RunRow {
 export class CommandRun<R extends RunRow = RunRow> {
   readonly call: BatchedCommand;
   readonly rows: readonly R[];
+  /** For a read: the elements of the large collections that this node lacks. */
+  cells: GivenCells | undefined = undefined;
   reply: Reply = null;
   hasChanged = false;
   notes: readonly Note[] = NO_NOTES;
@@ -68,7 +71,7 @@ export class CommandRunner {
     const { notify, env } = handler.server;
     const { rows, call } = run;
     if (rows.length === 0) return undefined;
-    for (const { row, state } of rows) if (!reader.isHere(row, state)) return 'moved';
+    for (const { row, state } of rows) if (run.cells?.get(row) === undefined && !reader.isHere(row, state)) return 'moved';
     // The subscribers are at the keys' coordinators.
     notify.isForOthers =
       notify.isOn && (notify.isOnForCommands || rows.some(({ state }) => isPast(state, env.clock.wallMs() + 1)));
@@ -112,7 +115,8 @@ export class CommandRunner {
 
   private read(run: CommandRun, context: ClientContext): Obstacle | undefined {
     const { handler } = this.deps;
-    const { call, rows } = run;
+    const { call, rows, cells } = run;
+    const { command, args, database, group } = call;
     const isComposed = call.command.runs !== undefined;
     let largest = 0;
     let hasCells = false;
@@ -121,11 +125,15 @@ export class CommandRunner {
       if (state !== undefined) largest = Math.max(largest, wholeLength(state));
     }
     const mayBeLong = call.command.isLong !== undefined && largest >= MIN_LARGE_BYTES;
-    if (mayBeLong && handler.isLong(call, new Map(rows.map(({ row, state }) => [row, state])))) return 'alone';
+    if (mayBeLong && handler.isLong({ command, args, database, cells }, new Map(rows.map(({ row, state }) => [row, state])))) return 'alone';
     handler.begin(call.database, !isComposed && largest > MAX_VALUE_BYTES);
     for (const { row, state } of rows) handler.given.give(row, state);
-    const { command, args, group } = call;
+    handler.given.cells = cells;
     const reply = group ? handler.replies(group.calls, context.client) : handler.reply(command, args, context);
+    if (cells?.isIncomplete === true) {
+      discardStreams(reply);
+      return 'moved';
+    }
     if (isComposed && (handler.wanted !== undefined || handler.hasStaged)) return 'alone';
     if (handler.given.missed !== undefined || (largest > MAX_VALUE_BYTES && hasStreams(reply))) {
       discardStreams(reply);
