@@ -186,7 +186,7 @@ export class ReadingCore {
   /** Whether the row needs further replicas to report its highest version. */
   private lags(row: BatchRow): boolean {
     if (!row.hasQuorum || (isLeased(row) && row.hasHigher)) return true;
-    const needsOwn = this.style === 'share' && row.needsElements && isDelta(row.before);
+    const needsOwn = this.style === 'share' && isDelta(row.before);
     return needsOwn && (row.dissenters & row.replicas.tally.bitOf(this.terms.self)) !== 0;
   }
 

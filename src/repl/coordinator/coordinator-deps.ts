@@ -85,7 +85,7 @@ export interface CoordinatorReplica {
   /** Reads the row from disk if `baseFor` has just failed for lack of it, and otherwise returns undefined. */
   fetchBase(row: RowName): Promise<void> | undefined;
   readonly proposals: Pick<OwnProposals, 'promise' | 'conclude'>;
-  readonly history?: Pick<RowHistory, 'follow' | 'keep'> | undefined;
+  readonly history?: Pick<RowHistory, 'follow' | 'keep' | 'present'> | undefined;
   readonly claims: Pick<ClaimTable, 'hiding'>;
   /** Whether the local replica refuses the ballot for all rows of the slot. The other replicas then probably do too. */
   refusesAll(slot: number, ballot: Version): boolean;

@@ -15,17 +15,20 @@ import { BatchRow, type ReplicaSet } from '../batch/batch-row.ts';
 import type { LockedRows } from './locked-rows.ts';
 import type { RemoteCollections } from '../transactions/remote-collections.ts';
 import { giveRemote, isRemote } from './remote-rows.ts';
+import type { ReadOutcome } from '../coordinator/row-tasks.ts';
 
 export class HeldKeys implements StillRows {
   readonly remote: RemoteCollections;
   private readonly proposer: BatchProposer;
   private readonly locked: LockedRows;
+  private readonly deadlineMs: number;
   private readonly rows: BatchRow[] = [];
   /** For each batch, a function that commits it. */
   private readonly commits: (() => Promise<void>)[] = [];
   private origin: Version | undefined = undefined;
 
-  constructor(proposer: BatchProposer, locked: LockedRows, remote: RemoteCollections) {
+  constructor(proposer: BatchProposer, locked: LockedRows, remote: RemoteCollections, deadlineMs: number) {
+    this.deadlineMs = deadlineMs;
     this.remote = remote;
     this.proposer = proposer;
     this.locked = locked;
@@ -34,8 +37,39 @@ export class HeldKeys implements StillRows {
   async take(names: readonly RowName[]): Promise<States | undefined> {
     if (names.length > 0 && !(await this.claim(names))) return undefined;
     this.remote.beginRun();
-    if (!this.rows.every((row) => this.isUsable(row))) return undefined;
-    return new Map(this.rows.map(({ row, state }) => [row, state]));
+    const givenUp = this.remoteRows().filter((row) => !giveRemote(this.remote, row));
+    const states = await this.statesWith(givenUp);
+    // Fetching may have shown further commits, which change the other remote rows.
+    return states !== undefined && givenUp.length > 0 ? this.take([]) : states;
+  }
+
+  /** Like `take` without further keys, but fetches all elements of the collections that this node lacks. */
+  takeWhole(): Promise<States | undefined> {
+    return this.statesWith(this.remoteRows());
+  }
+
+  private remoteRows(): BatchRow[] {
+    return this.rows.filter((row) => row.isValid && isRemote(row, this.proposer.deps.view.self));
+  }
+
+  private async statesWith(whole: readonly BatchRow[]): Promise<States | undefined> {
+    await Promise.all(whole.map((row) => this.fetchWhole(row)));
+    if (whole.some(({ wasLocked }) => wasLocked)) await this.locked.resolve(whole);
+    return this.rows.every(({ isValid }) => isValid)
+      ? new Map(this.rows.map(({ row, state }) => [row, state]))
+      : undefined;
+  }
+
+  private async fetchWhole(row: BatchRow): Promise<void> {
+    const { coordinator } = this.proposer.deps;
+    const read = await new Promise<ReadOutcome>((resolve) =>
+      coordinator.read(row.row, 'whole', this.deadlineMs, resolve),
+    );
+    if (read.kind !== 'done' || !equalVersions(read.version, row.version as Version) || isDelta(read.state)) {
+      row.isValid = false;
+      return;
+    }
+    row.state = row.before = read.state;
   }
 
   private async claim(names: readonly RowName[]): Promise<boolean> {
@@ -93,11 +127,12 @@ export class HeldKeys implements StillRows {
     }
   }
 
-  private isUsable(row: BatchRow): boolean {
+  get isCurrent(): boolean {
     const { view, coordinator } = this.proposer.deps;
-    if (!row.isValid || !isDelta(row.state)) return row.isValid;
-    if (isRemote(row, view.self)) return giveRemote(this.remote, row);
-    const own = coordinator.held(row.row);
-    return own !== undefined && equalVersions(own.version, row.version as Version);
+    return this.rows.every((row) => {
+      if (!isDelta(row.state) || isRemote(row, view.self)) return true;
+      const own = coordinator.held(row.row);
+      return own !== undefined && equalVersions(own.version, row.version as Version);
+    });
   }
 }

@@ -24,6 +24,8 @@ const MAX_ROWS = 10_000;
 export interface StillRows {
   /** The elements of those that this node lacks. */
   readonly remote: RemoteCollections;
+  /** Whether this node's own large collections have the versions of their states in this tick. */
+  readonly isCurrent: boolean;
   /** Adds rows. Resolves to the states of all rows so far, or to undefined if one of them cannot be read. */
   take(rows: readonly RowName[]): Promise<States | undefined>;
   /** Lets the writers go on. Resolves to true if the last states were those of one moment. Must be called once. */
@@ -63,7 +65,7 @@ async function runOn(still: StillRows, deps: ReadingDeps, transaction: Transacti
   for (let round = 0; round < MAX_ROUNDS && states.size + wanted.size <= MAX_ROWS; round++) {
     if (round > 0 || scouts !== true) {
       states = await still.take([...wanted]);
-      if (states === undefined) return undefined;
+      if (states === undefined || !still.isCurrent) return undefined;
       if (isStale(rows, states, deps.wallMs())) return 'stale';
       wanted.clear();
     }
@@ -72,7 +74,8 @@ async function runOn(still: StillRows, deps: ReadingDeps, transaction: Transacti
     for (const row of guesses.rows) wanted.add(row);
     if ('missed' in result) for (const row of result.missed) wanted.add(row);
     else if ('load' in result) await result.load();
-    else if (wanted.size === 0 && !still.remote.isIncomplete) return result.size === 0 && mayEndAsRead?.() === true ? 'committed' : 'elsewhere';
+    else if (wanted.size === 0 && !still.remote.isIncomplete)
+      return result.size === 0 && mayEndAsRead?.() === true ? 'committed' : 'elsewhere';
     if (still.remote.isIncomplete) await still.remote.fetch();
   }
   return 'elsewhere';

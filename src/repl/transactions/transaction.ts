@@ -243,9 +243,10 @@ export class Transactions {
       transaction.takesLocks?.();
       return await this.runOne(transaction);
     }
+    const read = transaction.mayEndAsRead === undefined ? 'elsewhere' : await this.read(transaction);
+    if (read !== 'elsewhere') return read;
     const leased = this.deps.underLease?.(transaction);
-    let outcome = leased === undefined ? 'elsewhere' : await leased;
-    if (outcome === 'elsewhere' && transaction.mayEndAsRead !== undefined) outcome = await this.read(transaction);
+    const outcome = leased === undefined ? 'elsewhere' : await leased;
     if (outcome !== 'elsewhere') return outcome;
     transaction.takesLocks?.();
     return await this.batcher.run(transaction);

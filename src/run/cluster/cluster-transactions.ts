@@ -113,7 +113,10 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   }
 
   newStillRows(deadlineMs: number): HeldKeys | undefined {
-    return this.batches && new HeldKeys(this.batches, this.newLockedRows(deadlineMs), new RemoteCollections(this.remote));
+    return (
+      this.batches &&
+      new HeldKeys(this.batches, this.newLockedRows(deadlineMs), new RemoteCollections(this.remote), deadlineMs)
+    );
   }
 
   newLockedRows(deadlineMs: number): LockedRows {

@@ -1,5 +1,6 @@
 /**
- * Runs a command that reads several keys, if no batch can (pipeline/). Each key is read separately at its consistency
+ * Runs a command that reads several keys, if no batch can (pipeline/). A long read at `quorum` runs on a snapshot
+ * (snapshot-read.ts). Otherwise each key is read separately at its consistency
  * level, and then the handler runs on the results. At `quorum` and above, all keys are first read again. If none has
  * changed, they all had these values at a moment between the two reads.
  *
@@ -28,6 +29,7 @@ import { DamagedCopy, errorOf, type RowCommand, type States } from './row-handle
 import type { WholeWanted } from '../scripts/script-wholes.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { equalVersions } from '../../keyspace/versions/version.ts';
+import { SnapshotRead } from './snapshot-read.ts';
 
 /** How many times a frequently changing collection is read from this node's copy before it is fetched whole. */
 const MAX_TRIES = 3;
@@ -84,6 +86,11 @@ export class SeveralReads {
     const { reader } = this.runs;
     const { states, deadlineMs, mayForward } = fetch;
     let next = fetch.wanted;
+    const { isLong, meetsOtherRows } = call.command;
+    if (isLong !== undefined && meetsOtherRows === undefined && next.every((row) => fetch.levelOf(row) === QUORUM)) {
+      const ran = await new SnapshotRead(this.runs, { rows: next, deadlineMs, mayForward }).run(client, call);
+      if (ran !== undefined) return ran;
+    }
     for (let tries = 0; ;) {
       let lacked: RowName | undefined;
       const failure = await this.bring(client, { ...fetch, wanted: next }, async (row, options) => {

@@ -110,3 +110,42 @@ for (const [nodes, up, replicas] of [
     });
   }
 }
+
+for (const [nodes, replicas] of [
+  [3, 3],
+  [2, 1],
+] as const) {
+  scenario(
+    `reads of large sets see each move between them whole, and take no lock, on ${nodes} nodes`,
+    async (seed) => {
+      const stage = await distantNodes(nodes, seed, replicas);
+      const holderOf = (key: string): number => stage.replicasOf(key)[0] as number;
+      const other = Array.from({ length: 30 }, (_, i) => `b${i}`).find(
+        (key) => holderOf(key) !== holderOf('a'),
+      ) as string;
+      const members = Array.from({ length: 6_000 }, (_, i) => `member${i}`);
+      await stage.askAll(0, [
+        ['SADD', 'a', ...members.slice(0, 3_000)],
+        ['SADD', other, ...members.slice(3_000)],
+      ]);
+      const before = await stage.versionAt(holderOf(UNWRITTEN), UNWRITTEN);
+      const counts = [
+        "local n = redis.call('exists', ARGV[3]) for i = 1, 2 do",
+        "for _, has in ipairs(redis.call('smismember', ARGV[i], unpack(ARGV, 4))) do n = n + has end end return n",
+      ].join(' ');
+      const rest = ['a', other, UNWRITTEN];
+      const [moves, unions, ...scripts] = await stage.loop.settle(
+        Promise.all([
+          repeat(stage, 0, (i) => [['SMOVE', 'a', other, `member${i}`]]),
+          repeat(stage, 1, () => [['SUNION', ...rest]]),
+          repeat(stage, 0, () => [['EVAL', counts, '0', ...rest, ...members.slice(0, 30)]]),
+          repeat(stage, 1, () => [['EVAL', counts, '3', ...rest, ...rest, ...members.slice(0, 30)]]),
+        ]),
+      );
+      assert.ok(moves.length > 3 && moves.every(({ reply }) => reply === ':1'));
+      for (const { reply } of unions) assert.equal(reply.split(' ').length, members.length);
+      for (const { reply } of scripts.flat()) assert.equal(reply, ':30');
+      assert.equal(await stage.versionAt(holderOf(UNWRITTEN), UNWRITTEN), before);
+    },
+  );
+}

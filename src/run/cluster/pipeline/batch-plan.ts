@@ -36,7 +36,7 @@ const ALONE: BatchPlan = { kind: 'alone', count: 1 };
 
 export function planBatch({ waiting, maxLength }: Pick<Line, 'waiting' | 'maxLength'>, view: PlanView): BatchPlan {
   const count = transactionLength(waiting, view);
-  if (count > 1 || (count === 1 && hasFailedRead(waiting[0] as Queued))) return { kind: 'transaction', count };
+  if (count > 1) return { kind: 'transaction', count };
   const writes = oneWriteLength(waiting, view);
   return writes > 1 ? { kind: 'one-write', count: writes } : planClaims(waiting, maxLength, view);
 }
@@ -101,7 +101,7 @@ function planClaims(waiting: readonly Queued[], maxLength: number, view: PlanVie
  */
 function transactionLength(waiting: readonly Queued[], view: PlanView): number {
   const first = waiting[0] as Queued;
-  if ((waiting.length === 1 && !hasFailedRead(first)) || !first.mayTransact) return 0;
+  if (waiting.length === 1 || !first.mayTransact) return 0;
   const leaseholder = view.leaseholderOf(first.rows[0] as RowName);
   const isLeased = ({ rows }: Queued): boolean =>
     leaseholder !== undefined && rows.every((row) => view.leaseholderOf(row) === leaseholder);
@@ -118,14 +118,9 @@ function transactionLength(waiting: readonly Queued[], view: PlanView): number {
     // Scripts on unrelated keys stay apart, so that each can run where its keys are, and can get a lease there.
     if (hasLease ? !isLeased(each) : scripts > 0 && !each.rows.some((row) => keys.has(row))) break;
     for (const row of each.rows) keys.add(row);
-    if (hasLease ? each.writes || length > 0 || hasFailedRead(first) : each.needsTransaction) length = i + 1;
+    if (hasLease ? each.writes || length > 0 : each.needsTransaction) length = i + 1;
   }
   return length;
-}
-
-/** Under one lease, such a read joins a round. That needs no lock and, unlike a pause, holds up no writer. */
-function hasFailedRead({ writes, rows, failures }: Queued): boolean {
-  return !writes && rows.length > 1 && failures > 0;
 }
 
 class Size {

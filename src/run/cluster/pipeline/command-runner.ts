@@ -71,7 +71,8 @@ export class CommandRunner {
     const { notify, env } = handler.server;
     const { rows, call } = run;
     if (rows.length === 0) return undefined;
-    for (const { row, state } of rows) if (run.cells?.get(row) === undefined && !reader.isHere(row, state)) return 'moved';
+    for (const { row, state } of rows)
+      if (run.cells?.get(row) === undefined && !reader.isHere(row, state)) return 'moved';
     // The subscribers are at the keys' coordinators.
     notify.isForOthers =
       notify.isOn && (notify.isOnForCommands || rows.some(({ state }) => isPast(state, env.clock.wallMs() + 1)));
@@ -125,7 +126,11 @@ export class CommandRunner {
       if (state !== undefined) largest = Math.max(largest, wholeLength(state));
     }
     const mayBeLong = call.command.isLong !== undefined && largest >= MIN_LARGE_BYTES;
-    if (mayBeLong && handler.isLong({ command, args, database, cells }, new Map(rows.map(({ row, state }) => [row, state])))) return 'alone';
+    if (
+      mayBeLong &&
+      handler.isLong({ command, args, database, cells }, new Map(rows.map(({ row, state }) => [row, state])))
+    )
+      return 'alone';
     handler.begin(call.database, !isComposed && largest > MAX_VALUE_BYTES);
     for (const { row, state } of rows) handler.given.give(row, state);
     handler.given.cells = cells;
