@@ -1,6 +1,6 @@
 /**
  * The directives that give a new series or filter its settings. Redis replicates and logs the bare command that
- * creates such a key, so whoever replays that with other defaults builds another key.
+ * creates such a key, so a server that replays it with other defaults builds another key.
  */
 
 import type { Config } from '../config/config.ts';

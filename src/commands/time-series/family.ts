@@ -137,7 +137,7 @@ const commands: readonly Command[] = [
     name: 'ts.createrule',
     arity: -6,
     syntax: 'source:k destination:k AGGREGATION aggregator duration:i [align:i]',
-    // The rule shows the source's values to whoever may read the destination.
+    // The rule shows the source's values to every user who may read the destination.
     keyFlags: ['RW access update', 'RW update'],
     keys: TWO_KEYS,
     access: 'transaction',
