@@ -346,7 +346,7 @@ export class Replica {
    */
   ownsAll(slots: readonly SlotRange[]): boolean {
     const { topology } = this.view;
-    if (topology === undefined) return false;
+    if (topology === undefined || this.recall.isSuspended) return false;
     if (this.isSteady && this.ownedIn.get(slots) === topology) return true;
     for (const { from, end } of slots) for (let slot = from; slot < end; slot++) if (!this.owns(slot)) return false;
     this.ownedIn.set(slots, topology);
