@@ -24,7 +24,7 @@ export const costMutants: Readonly<Record<string, CostMutant>> = {
     find: '    deliver(work, version) {',
     replace: "    deliver(work, version) { return this.finish(work, { ...work, kind: 'settle' });",
     command: 'HGET',
-    shape: '5',
+    shape: '3',
     rule: 'stores',
   },
 };

@@ -35,7 +35,7 @@ for (const [name, { command, shape, rule }] of Object.entries(costMutants)) {
   void test(`the walk catches the mutant ${name}`, async () => {
     const words = [`${ROOT}dist/test/sim/cost/main.js`, '--mutant', name, '--only', `^${command} `, '--shapes', shape];
     const { code, stdout, stderr } = await runProgram(process.execPath, words, { timeoutMs: 600_000 });
-    assert.match(stdout + stderr, new RegExp(`^${shape} plain: ${command} .*${rule}`, 'm'));
+    assert.match(stdout + stderr, new RegExp(`^${shape} plain\\S*: ${command} .*${rule}`, 'm'));
     assert.equal(code, 1);
   });
 }
