@@ -17,7 +17,7 @@ export interface Duties {
   /** Called when the node has begun to accept clients. */
   ready?(): void | Promise<void>;
   /** Called when the node stops accepting clients. */
-  drain?(): void | Promise<void>;
+  drain?(how: { readonly atOnce: boolean }): void | Promise<void>;
   /**
    * Called when the clients are gone, before the needed modules stop. If the start failed, `start` may not have run.
    */

@@ -231,9 +231,9 @@ export class Node {
     this.server.pause.end();
     this.server.pause.release();
     this.server.busy.abandon();
-    this.server.blocked.closeAll();
     this.listeners.close();
     await this.modules.end('drain', { atOnce: graceMs === 0 });
+    this.server.blocked.closeAll();
     await this.front.close(graceMs);
   }
 

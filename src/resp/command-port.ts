@@ -37,6 +37,8 @@ export interface CommandPort<Client> {
    * cover all of them (the highest of all does).
    */
   sequenceToAwait(): number;
+  /** Returns the error to send instead of this one, or undefined to close the connection in its place. */
+  shownError?(client: Client, error: ErrorReply): ErrorReply | undefined;
   /** The connection ends once its replies are sent, which may take a while: it gets no more messages. */
   leaving?(client: Client): void;
   /** The connection is gone. Called once for each client that `open` returned. */

@@ -57,6 +57,8 @@ const halt = {
   FULL: 32,
   /** Waits in the queue of admission control. */
   NOT_ADMITTED: 64,
+  /** Is closing, and takes no further output. */
+  HUNG_UP: 128,
 } as const;
 
 /** The keys of the commands that a session is about to run; used only within a call. */
@@ -203,6 +205,12 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     // Further input is read and dropped: closing with unread input would reset the connection, and lose our last
     // reply.
     this.startReading();
+  }
+
+  hangUp(): void {
+    this.closeAfterReply();
+    this.halted |= halt.HUNG_UP;
+    this.host.hasOutput(this);
   }
 
   close(): void {
@@ -515,11 +523,15 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   }
 
   private putReply(reply: Reply, sequence: number): void {
-    if ((this.halted & halt.CLOSED) !== 0) {
+    if ((this.halted & (halt.CLOSED | halt.HUNG_UP)) !== 0) {
       discardStreams(reply);
       return;
     }
-    this.sender.put(reply, this.protocol, sequence);
+    const { port, client } = this;
+    const shown =
+      reply instanceof ErrorReply && client !== undefined && port.shownError ? port.shownError(client, reply) : reply;
+    if (shown === undefined) this.hangUp();
+    else this.sender.put(shown, this.protocol, sequence);
   }
 
   /** The rest of the stream cannot be parsed. */
@@ -536,7 +548,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   private flushedWhileHalted(): void {
     if ((this.halted & halt.CLOSING) !== 0) {
       const isAnswered = this.underWay.length === 0 && (this.halted & halt.AWAITING) === 0;
-      const isDone = isAnswered && this.sender.isAllSent;
+      const isDone = (isAnswered || (this.halted & halt.HUNG_UP) !== 0) && this.sender.isAllSent;
       if (isDone && !this.isEndSent) {
         this.isEndSent = true;
         this.connection.end();

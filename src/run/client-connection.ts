@@ -57,6 +57,8 @@ export interface ClientConnection {
   pushBehind(reply: Reply): void;
   /** Runs no further command, and closes once the reply of the running one has been sent. */
   closeAfterReply(): void;
+  /** Closes once the replies so far are sent, and drops those in progress. Only a connection over the network has it. */
+  hangUp?(): void;
   /** Closes without sending what is unsent. `CommandPort.closed` is called soon, not now. */
   close(): void;
   /** Stops and restarts reading and running commands, except for the running one (CLIENT PAUSE). */

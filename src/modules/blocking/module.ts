@@ -31,6 +31,6 @@ export const blockingModule = defineClusterModule({
     keeper.onTopology(() => {
       if (keeper.isShared) waits.joined();
     });
-    return { stop: () => waits.close() };
+    return { drain: ({ atOnce }) => (atOnce ? undefined : waits.finish()), stop: () => waits.close() };
   },
 });

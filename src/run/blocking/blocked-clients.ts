@@ -270,7 +270,10 @@ export class BlockedClients {
   closeAll(): void {
     for (const waiter of this.table.waiters()) {
       this.remove(waiter);
-      waiter.client.connection.close();
+      const { connection } = waiter.client;
+      // The reply to an earlier pop may not have been sent yet.
+      if (connection.hangUp === undefined) connection.close();
+      else connection.hangUp();
     }
   }
 

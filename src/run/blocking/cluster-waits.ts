@@ -17,12 +17,14 @@
  *   between or, which is logged, if the outcome of the second change is uncertain.
  * - XREAD counts as blocked only once `$` has been replaced by an id (starting-points.ts). When its time is up it looks once more,
  *   so it does not miss an entry whose notice was lost or late.
+ * - A loss of the majority ends no wait, unless it leaves the outcome of a try uncertain.
+ * - A stopping node starts no try, and finishes those that it has begun.
  * - If the time is up while a row is being tried, the client waits for the outcome, at most the request timeout.
  *
  * Invariant: a row that is being tried is marked in the table, and a waiter tries one row at a time.
  */
 
-import { monotonicMs, sleep, type Timer } from '../../env/env.ts';
+import { monotonicMs, sleep, tickEnd, type Timer } from '../../env/env.ts';
 import { rowType, type RowType, traitsOf } from '../../keyspace/rows/head.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { RowWatch } from '../../repl/feeds/row-watch.ts';
@@ -83,6 +85,9 @@ export class ClusterWaits implements SharedWaits {
   /** Rows to be tried because their poll is due. */
   private readonly polled = new Set<RowName>();
   private readonly startingPoints = new StartingPoints();
+  /** The tries, and the writes that put an element back. */
+  private readonly underWay = new Set<Promise<unknown>>();
+  private isFinishing = false;
   private timer: Timer | undefined = undefined;
 
   constructor(options: { server: Server; rows: ClusterRunner; watch: RowWatch }) {
@@ -124,6 +129,8 @@ export class ClusterWaits implements SharedWaits {
     const { client, command } = blocking;
     const blocks = command.blocks as Required<Blocking>;
     const rows = keyIndexes(command, blocking.args).map((i) => this.rows.rowAt(client.database, blocking.args, i));
+    const { clock, timers } = this.server.env;
+    const untilMs = monotonicMs(clock) + timeoutMs;
     let failure: Reply | undefined;
     const ask = async (words: Args): Promise<Reply> => {
       const reply = await this.rows.runUncounted(client, words);
@@ -135,6 +142,12 @@ export class ClusterWaits implements SharedWaits {
       rows,
       Promise.all([blocks.waitWordsInCluster(blocking.args, ask), reading]),
     );
+    if (isOutage(failure)) {
+      client.connection.park();
+      await sleep(timers, LOOK_MS);
+      const leftMs = untilMs - monotonicMs(clock);
+      return leftMs > 0 && client.connection.isOpen ? this.read(blocking, leftMs) : NULL_ARRAY;
+    }
     if (failure !== undefined || !client.connection.isOpen) return failure ?? NULL_ARRAY;
     const reply = await this.wait({ ...blocking, args, type: typeIn(type) }, timeoutMs);
     if (!isNothing(reply) || !client.connection.isOpen) return reply;
@@ -156,16 +169,17 @@ export class ClusterWaits implements SharedWaits {
       this.blocked.add(waiter, timeoutMs);
       const rows = this.blocked.namesOf(waiter);
       this.watch.add(rows);
-      void this.firstPass(waiter, rows).finally(() => this.rest(waiter));
+      void this.tracked(this.firstPass(waiter, rows)).finally(() => this.rest(waiter));
     });
   }
 
   serve(row: RowName): void {
     const { table } = this.blocked;
+    if (this.isFinishing) return;
     if (!this.polled.has(row) && this.leaveToTries(row)) return;
     table.hold(row);
     const serving = this.polled.delete(row) ? this.servePolled(row) : this.serveInOrder(row, table.waitersOf(row));
-    void serving.finally(() => {
+    void this.tracked(serving).finally(() => {
       table.release(row);
       this.blocked.serve();
     });
@@ -209,6 +223,19 @@ export class ClusterWaits implements SharedWaits {
     this.lookSoon();
   }
 
+  /** Resolves when every element that has been taken is with its client or back in its row. */
+  async finish(): Promise<void> {
+    this.isFinishing = true;
+    while (this.underWay.size > 0) await Promise.allSettled(this.underWay);
+    // The replies reach their sessions within the tick.
+    await tickEnd(this.server.env.timers);
+  }
+
+  private tracked<T>(work: Promise<T>): Promise<T> {
+    this.underWay.add(work);
+    return work.finally(() => this.underWay.delete(work));
+  }
+
   close(): void {
     this.watch.close();
     this.polls.clear();
@@ -229,15 +256,19 @@ export class ClusterWaits implements SharedWaits {
     const { blocks, places } = waiter;
     const readFirst = async (row: RowName, at: number): Promise<Reply | undefined> => {
       const isLikelyMissing = places.length > FEW_KEYS || this.watch.get(row)?.isQuiet === true;
-      return isLikelyMissing && blocks.gone === undefined ? await this.readType(waiter, at) : undefined;
+      return isLikelyMissing && blocks.gone === undefined && this.rows.hasMajority(row)
+        ? await this.readType(waiter, at)
+        : undefined;
     };
     for (let from = 0; from < places.length && this.isWaiting(waiter); from += KEYS_AT_ONCE) {
       const some = places.slice(from, from + KEYS_AT_ONCE);
       const types = await Promise.all(some.map((at, i) => readFirst(rows[from + i] as RowName, at)));
       for (const [i, at] of some.entries()) {
         const type = types[i];
-        if (type instanceof ErrorReply) this.blocked.end(waiter, type);
-        else if (typeIn(type) !== rowType.DELETED) await this.tryWord(waiter, rows[from + i] as RowName, at, true);
+        const row = rows[from + i] as RowName;
+        if (isOutage(type) || !this.rows.hasMajority(row)) this.poll(row);
+        else if (type instanceof ErrorReply) this.blocked.end(waiter, type);
+        else if (typeIn(type) !== rowType.DELETED) await this.tryWord(waiter, row, at, true);
       }
     }
   }
@@ -315,7 +346,7 @@ export class ClusterWaits implements SharedWaits {
   private async tryWord(waiter: Waiter, row: RowName, at: number, isFirst: boolean): Promise<boolean> {
     const { client, blocks, args } = waiter;
     // From here on an element may be taken: whether the client is still connected is checked in this tick.
-    if (!this.isWaiting(waiter)) return true;
+    if (!this.isWaiting(waiter) || this.isFinishing) return true;
     const startUs = this.server.env.clock.monotonicUs();
     const reply = await this.rows.runUncounted(client, blocks.only(args, at), waiter.beyond);
     // A list or sorted set without elements does not exist, whereas a stream or time series usually does.
@@ -325,14 +356,15 @@ export class ClusterWaits implements SharedWaits {
       if (blocks.awaitsCreation === true) await this.endIfGone(waiter, row, at);
       return false;
     }
-    if (!isFirst && reply instanceof ErrorReply && isPassing(reply) && !(await this.isTargetWrong(waiter, at, reply))) {
+    const mayPass = !isFirst && reply instanceof ErrorReply && isPassing(reply);
+    if (isOutage(reply) || (mayPass && !(await this.isTargetWrong(waiter, at, reply)))) {
       this.poll(row, POLL_AGAIN_MS);
       return false;
     }
     const workUs = this.server.env.clock.monotonicUs() - startUs;
     const told = !isFirst && reply instanceof ErrorReply ? await this.toldOf(waiter, at, reply) : reply;
     if (this.isWaiting(waiter)) this.blocked.end(waiter, told, workUs);
-    else if (!(reply instanceof ErrorReply)) void this.putBack(waiter, at, reply);
+    else if (!(reply instanceof ErrorReply)) void this.tracked(this.putBack(waiter, at, reply));
     return true;
   }
 
@@ -373,7 +405,7 @@ export class ClusterWaits implements SharedWaits {
     for (let tries = 0; tries < UNDO_TRIES; tries++) {
       const reply = await this.rows.runUncounted(client, words);
       if (!(reply instanceof ErrorReply)) return;
-      if (!isPassing(reply)) {
+      if (!isPassing(reply) || this.isFinishing) {
         log.error('an element popped for a disconnected client may not have been pushed back', {
           key: args.text(at),
           reason: reply.message,
@@ -417,6 +449,10 @@ export class ClusterWaits implements SharedWaits {
 
 /** Errors after which nothing has happened, and which may be gone at the next try. */
 const PASSING: ReadonlySet<string> = new Set([NO_QUORUM, UNREAD, OVERLOADED, NOT_JOINED, WRONG_TYPE]);
+
+function isOutage(reply: Reply | undefined): boolean {
+  return reply instanceof ErrorReply && (reply.message === NO_QUORUM || reply.message === UNREAD);
+}
 
 function isPassing(reply: ErrorReply): boolean {
   return PASSING.has(reply.message);

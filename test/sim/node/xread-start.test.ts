@@ -65,10 +65,13 @@ scenario(
     assert.match(await firstOf(stage, replies), /1-1/);
     assert.doesNotMatch((await stage.ask(0, 'XREAD', 'BLOCK', '1000', 'STREAMS', 's', '+')) ?? '1-1', /1-1/);
     stage.isolate(0, 'both');
-    const failed = sendPipeline(stage, 0, [['XREAD', 'BLOCK', '5000', 'STREAMS', 's', '$']]);
+    const delayed = sendPipeline(stage, 0, [['XREAD', 'BLOCK', '9000', 'STREAMS', 's', '$']]);
     await stage.loop.advance(1_100);
     stage.network.mendAll();
-    assert.match(await firstOf(stage, failed), /^-NOQUORUM/);
+    await stage.loop.advance(5_000);
+    assert.deepEqual(delayed, []);
+    await stage.ask(1, ...adding('s', '3-3'));
+    assert.match(await firstOf(stage, delayed), /^[^-]*3-3/);
   },
 );
 
