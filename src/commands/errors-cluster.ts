@@ -9,6 +9,7 @@
 export const POLICIES_NOT_SPREAD =
   'UNCERTAIN the policies were changed, but too few members have confirmed it, and others may still evict by the old ones';
 
+export const NO_CLUSTER = 'ERR This instance has cluster support disabled';
 export const NOT_JOINED = 'CLUSTERDOWN this node has not joined its cluster yet';
 /** For CLUSTER SLOTS, SHARDS and NODES; it lasts two seconds at most. */
 export const NOT_MET = 'CLUSTERDOWN this node has just started and has not heard from all other nodes yet';

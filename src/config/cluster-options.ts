@@ -223,6 +223,11 @@ export const clusterOptions = {
     change: 'live',
     summary: 'values above this many bytes are copied between nodes in parts; new ones from four times this size',
   }),
+  'emulate-standalone': yesNo({
+    initial: false,
+    change: 'live',
+    summary: 'make the client port act as one Redis: its errors, health checks and keyspace events',
+  }),
   'cluster-direct-changes': yesNo({
     initial: true,
     change: 'live',

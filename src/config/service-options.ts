@@ -23,6 +23,13 @@ export const serviceOptions = {
     change: 'start',
     summary: 'syslog facility: user, or local0 to local7',
   }),
+  'shutdown-delay': integer({
+    initial: 0,
+    min: 0,
+    max: 3_600_000,
+    change: 'start',
+    summary: 'milliseconds for which the server fails /ready and goes on serving after SIGTERM or SIGINT',
+  }),
   'metrics-port': integer({
     initial: 0,
     min: 0,

@@ -14,8 +14,7 @@ import { assert } from '../util/assert.ts';
 import type { Kernel } from './kernel.ts';
 import type { Module, Duties } from './module.ts';
 import { JobGroup } from '../util/scheduler.ts';
-
-const NO_CLUSTER = 'ERR This instance has cluster support disabled';
+import { NO_CLUSTER } from '../commands/errors-cluster.ts';
 
 /** Needs cannot form a cycle, because a module is defined after those that it names. */
 export function inOrderOfNeeds(modules: readonly Module[]): Module[] {

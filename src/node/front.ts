@@ -8,6 +8,7 @@ import type { Client } from '../run/client.ts';
 import type { Dispatcher } from '../run/dispatch.ts';
 import type { Server } from '../run/server-state.ts';
 import { admit, silence, dismiss } from '../server/client-registry.ts';
+import { emulatedError, isEmulatedFor } from '../run/emulation.ts';
 
 export function newFront(
   server: Server,
@@ -37,6 +38,7 @@ export function newFront(
       isLoad: (client, args) => dispatcher.isLoad(client, args),
       refuse: (client, args) => dispatcher.refuse(client, args),
       sequenceToAwait: () => dispatcher.sequenceToAwait(),
+      shownError: (client, error) => (isEmulatedFor(client, server.config) ? emulatedError(error) : error),
       leaving: (client) => silence(server, client),
       closed: (client) => dismiss(server, client),
     },

@@ -27,6 +27,7 @@ import { largeStoreModule } from '../modules/large-store/module.ts';
 import { largeValuesModule } from '../modules/large-values/module.ts';
 import { leasesModule } from '../modules/leases/module.ts';
 import { lookupsModule } from '../modules/lookups/module.ts';
+import { emulationModule } from '../modules/emulation/module.ts';
 import { machineEventsModule } from '../modules/machine-events/module.ts';
 import { memberModule } from '../modules/member/module.ts';
 import { memoryModule } from '../modules/memory/module.ts';
@@ -80,6 +81,7 @@ export const MODULES: readonly Module[] = [
   syncsModule,
   pubsubModule,
   machineEventsModule,
+  emulationModule,
   searchModule,
   seriesLabelsModule,
   orderModule,

@@ -108,6 +108,7 @@ class Service {
   private readonly manager: ServiceManager;
   /** Empty: none. */
   private pidFile = '';
+  private isSignalled = false;
   private isEnding = false;
 
   constructor(config: Config, log: NodeLog) {
@@ -162,7 +163,7 @@ class Service {
         async () => ({ status: 200, contentType: CONTENT_TYPE, text: expositionOf(await served.metrics()) }),
       ],
       ['/live', async () => probePage(await served.whyNotLive())],
-      ['/ready', async () => probePage(await served.whyNotReady())],
+      ['/ready', async () => probePage(this.isSignalled ? 'the node is shutting down' : await served.whyNotReady())],
     ]);
     try {
       await servePages(host, port, pages);
@@ -183,12 +184,16 @@ class Service {
   }
 
   private endOnSignals(served: Served): void {
-    let isSignalled = false;
     const signalled = (signal: NodeJS.Signals): void => {
-      if (isSignalled) process.exit(1);
-      isSignalled = true;
+      if (this.isSignalled) process.exit(1);
+      this.isSignalled = true;
       this.log.info(`${signal}: shutting down; a second signal exits immediately`);
-      this.end(served, false);
+      const delayMs = this.config.get('shutdown-delay');
+      if (delayMs === 0) this.end(served, false);
+      else {
+        this.log.info('serving clients until shutdown-delay has passed', { ms: delayMs });
+        createNodeEnv({ log: this.log }).timers.after(delayMs, () => this.end(served, false));
+      }
     };
     process.on('SIGTERM', signalled);
     process.on('SIGINT', signalled);

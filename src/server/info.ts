@@ -28,6 +28,7 @@ import { type Reply, VerbatimReply } from '../commands/reply.ts';
 import { plainRow } from './server-row.ts';
 import type { Server } from '../run/server-state.ts';
 import { moduleFields } from './modules.ts';
+import { isEmulatedFor } from '../run/emulation.ts';
 
 interface Section {
   readonly title: string;
@@ -41,7 +42,8 @@ interface Section {
  * the like. `redis_mode` still says standalone: clients that see `cluster` there forbid SELECT and commands on
  * several slots, which any node here supports.
  */
-function clusterFields(server: Server): InfoFields {
+function clusterFields(server: Server, client?: Client): InfoFields {
+  if (client !== undefined && isEmulatedFor(client, server.config)) return [['cluster_enabled', 0]];
   const { cluster } = server;
   const enabled = ['cluster_enabled', Number(cluster !== undefined)] as const;
   if (cluster?.topology === undefined) return [enabled];

@@ -49,9 +49,9 @@ export class ServerClient {
     return new ServerClient(await RemoteServer.open(network, address));
   }
 
-  /** Without a password nothing is said. */
-  async login({ user, password }: Login): Promise<void> {
+  async login({ user, password }: Pick<Login, 'user' | 'password'>): Promise<void> {
     if (password !== '') await this.call('AUTH', ...(user === '' ? [] : [user]), password);
+    await this.server.introduce();
   }
 
   /** The reply to one command; rejects with a `RemoteError` if it is an error. */

@@ -55,7 +55,7 @@ async function takeCheckpoint(options: OnlineBackup): Promise<string> {
   const { host, port, password, tls, parts, timers } = options;
   const server = await ServerClient.connect(options.network, { host, port, tls });
   try {
-    if (password !== '') await server.call('AUTH', password);
+    await server.login({ user: '', password });
     if (Number((await fieldsOf(server, 'shard')).get('shard_count')) > 1) throw new HasShards('the server has shards');
     await refuseWithoutCheckpoints(server);
     parts.print(await nameOf(server, `${host}:${port}`));

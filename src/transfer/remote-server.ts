@@ -5,6 +5,10 @@ import { createRequire } from 'node:module';
 import { type Connection, type ConnectionEvents, type Network, type TlsIdentity, messageOf } from '../env/env.ts';
 import { must } from '../util/assert.ts';
 import { type CommandStream, type Outcome, wordsOf } from './command-stream.ts';
+import { TOOL_NAME } from '../run/emulation.ts';
+
+/** A server sends these in place of the first reply, and closes the connection. */
+const CONNECTION_REFUSED = /^(?:DENIED|ERR max number of clients)/;
 
 interface ReplyParser {
   execute(bytes: Buffer): void;
@@ -118,10 +122,21 @@ export class RemoteServer implements CommandStream {
 
   /** Lets a cluster of Kvorum run this connection's commands on different slots concurrently. Other servers refuse, which is fine. */
   async allowReordering(): Promise<void> {
+    if (await this.accepts('KV.ORDER', 'SLOT')) await this.introduce();
+  }
+
+  /** Exempts this connection from `emulate-standalone`. Every user may send HELLO, unlike CLIENT SETNAME. */
+  async introduce(): Promise<void> {
+    await this.accepts('HELLO', '2', 'SETNAME', TOOL_NAME);
+  }
+
+  private async accepts(...words: readonly string[]): Promise<boolean> {
     try {
-      await this.call('KV.ORDER', 'SLOT');
+      await this.callList(words);
+      return true;
     } catch (error) {
-      if (!(error instanceof RemoteError)) throw error;
+      if (!(error instanceof RemoteError) || CONNECTION_REFUSED.test(error.message)) throw error;
+      return false;
     }
   }
 

@@ -7,6 +7,10 @@ import { RawClient } from '../support/raw-client.ts';
 import type { RespError } from '../support/resp-decoder.ts';
 import { freePort } from '../support/free-port.ts';
 import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { silentLog } from '../../src/env/env.ts';
+import { createNodeEnv } from '../../src/env/node-env.ts';
+import { ServerClient } from '../../src/tools/ask-server.ts';
 
 let server: ServerProcess;
 let metricsPort: number;
@@ -122,4 +126,23 @@ void test('status shows a node on its own, asks for the password, and says what 
   const silent = await status(`127.0.0.1:${await freePort()}`);
   assert.equal(silent.code, 1);
   assert.match(silent.err, /no server answers.*\nstart that node, or ask another one/);
+});
+
+void test('the tools see the cluster under emulate-standalone, and a node serves through shutdown-delay', async (context) => {
+  const port = await freePort();
+  const flags = `--cluster-enabled yes --emulate-standalone yes --shutdown-delay 600000 --metrics-port ${port}`;
+  const node = await startKvorum({ flags: flags.split(' ') });
+  // This second signal ends it at once.
+  context.after(() => node.stop());
+  const { network } = createNodeEnv({ log: silentLog });
+  const tool = await ServerClient.connect(network, { host: node.host, port: node.port, tls: undefined });
+  context.after(() => tool.close());
+  await assert.rejects(tool.call('CLUSTER', 'INFO'), /cluster support disabled/);
+  await tool.login({ user: '', password: '' });
+  assert.match(String(await tool.call('CLUSTER', 'INFO')), /cluster_state:ok/);
+  const ready = async (): Promise<number> => (await fetch(`http://127.0.0.1:${port}/ready`)).status;
+  assert.equal(await ready(), 200);
+  process.kill(node.pid, 'SIGTERM');
+  while ((await ready()) === 200) await sleep(20);
+  assert.equal(await tool.call('INCR', 'served'), 1);
 });

@@ -1,6 +1,7 @@
 /**
  * Shares keyspace notifications among the shards of a machine. A client at the client port cannot choose its shard, so
  * it gets the events of them all. A Redis Cluster client subscribes at every shard port, and gets each event once.
+ * Under `emulate-standalone`, a node shares its events with all members.
  */
 
 import { machineOf } from '../../cluster/machines.ts';
@@ -14,7 +15,7 @@ export const KEY_EVENT = notice({
   number: 148,
   since: '9acbb08',
   needs: 'machines',
-  route: 'shard → the other shards of its machine',
+  route: 'node → the other shards of its machine, or all members',
   purpose: 'pass a keyspace notification on',
   request: wire.struct({ channel: wire.block, message: wire.rest }),
 });
@@ -22,23 +23,25 @@ export const KEY_EVENT = notice({
 export const machineEventsModule = defineClusterModule({
   name: 'machine-events',
   methods: [KEY_EVENT],
-  create({ server, peers, keeper }) {
-    const { machine, notify, pubsub } = server;
+  create({ config, server, peers, keeper }) {
+    const { notify, pubsub } = server;
     peers.hear(KEY_EVENT, ({ channel, message }) => void pubsub.deliver(topicKind.CHANNEL, channel, message, true));
-    if (machine.shard === undefined) return {};
-    const findSiblings = (): string[] => {
+    let receivers: string[] = [];
+    const follow = (): void => {
       const members = keeper.topology?.members ?? [];
       const self = members.find(({ id }) => id === keeper.self);
-      if (self === undefined) return [];
-      return members
-        .filter((each) => each !== self && machineOf(each) === machineOf(self))
+      const isForAll = config.get('emulate-standalone');
+      receivers = members
+        .filter((each) => self !== undefined && each !== self && (isForAll || machineOf(each) === machineOf(self)))
         .map(({ identity }) => identity);
+      // Commands collect their events as soon as the relay has a listener.
+      if (receivers.length === 0 || notify.relay.isHeard) return;
+      notify.relay.listen((channel, message) => {
+        for (const name of receivers) peers.tell(name, KEY_EVENT, { channel, message });
+      });
     };
-    let siblings = findSiblings();
-    keeper.onTopology(() => (siblings = findSiblings()));
-    notify.relay.listen((channel, message) => {
-      for (const name of siblings) peers.tell(name, KEY_EVENT, { channel, message });
-    });
+    config.follow('emulate-standalone', follow);
+    keeper.onTopology(follow);
     return {};
   },
 });

@@ -48,7 +48,7 @@ export class NotifyFeed {
   /** Events of commands that have run but are not committed yet. */
   private notes: Note[] = [];
 
-  /** Set on a shard, to pass each event on to the other shards of its machine. */
+  /** Passes each event on to other nodes (modules/machine-events/). */
   readonly relay = new Emitter<[channel: Uint8Array, message: Uint8Array]>();
 
   /** `traced`: a script has ended, and its changes are committed. */

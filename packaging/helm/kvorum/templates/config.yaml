@@ -13,4 +13,5 @@ data:
     join {{ join "," $seeds }}
     cluster-bootstrap yes
     replicas {{ .Values.replicationFactor }}
+    shutdown-delay 5000
   values.conf: {{ .Values.config | quote }}
