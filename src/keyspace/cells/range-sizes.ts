@@ -19,7 +19,13 @@ const SLICE_ELEMENTS = 1500;
 const MAX_KEPT = 4096;
 
 export class RangeSizes {
-  private readonly kept = new Map<string, SizeWalk>();
+  private readonly kept = new Map<string, SizeWalk | number>();
+  private readonly keepsAll: boolean;
+
+  /** With `keepsAll`, the results of short scans are cached too, for a caller that asks for the same range often. */
+  constructor({ keepsAll = false } = {}) {
+    this.keepsAll = keepsAll;
+  }
 
   /**
    * Returns the size of a range. If that takes more than a tick it throws a `Miss`, whose `load` does the rest in
@@ -29,23 +35,29 @@ export class RangeSizes {
     const { kept } = this;
     const name = `${range.tag} ${range.lower.length} ${latin1(range.lower)}${latin1(range.upper)}`;
     const known = kept.get(name);
-    if (known?.isOver === true) return known.bytes;
+    if (typeof known === 'number') return known;
     if (known !== undefined) throw new Miss(() => known.done);
     const begun = new SizeWalk(walk(range), rest);
-    if (begun.begin()) return begun.bytes;
+    if (begun.begin()) {
+      if (this.keepsAll) kept.set(name, begun.bytes);
+      return begun.bytes;
+    }
     if (kept.size >= MAX_KEPT) kept.clear();
     kept.set(name, begun);
-    begun.done = begun.run().catch((error: unknown) => {
-      kept.delete(name);
-      throw error;
-    });
+    begun.done = begun.run().then(
+      () => void kept.set(name, begun.bytes),
+      (error: unknown) => {
+        kept.delete(name);
+        throw error;
+      },
+    );
     throw new Miss(() => begun.done);
   }
 }
 
 class SizeWalk {
   bytes = 0;
-  isOver = false;
+  private isOver = false;
   done: Promise<void> = Promise.resolve();
   private readonly steps: ElementSteps;
   private readonly rest: () => Promise<void>;

@@ -261,6 +261,7 @@ export class ReplicaJournals implements RowListener {
         if (!this.learn(slot)) await this.load(slot);
         else if (!isPendingUpTo(this.openFor(slot), upTo)) slot++;
         else if (!(await this.whenRowsWritten(slot))) return false;
+        else if (this.isStill(slots, upTo)) return true;
       }
     }
     return true;

@@ -21,7 +21,7 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { type Bytes, copyShared, writeLatin1 } from '../../util/bytes.ts';
+import { type Bytes, copyShared, latin1, writeLatin1 } from '../../util/bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Lookup, type Store } from '../../engine/store.ts';
 import type { CellMemory, Changes } from '../../keyspace/cells/cell-memory.ts';
@@ -71,7 +71,7 @@ const FIRST_KEY_BYTES = 256;
 const NOTHING = new Uint8Array(0);
 
 /** The number of collections whose measured size is cached. */
-const MAX_SIZES = 64;
+const MAX_SIZES = 1_024;
 
 /** The element range under which `RangeSizes` caches the total size of a collection's elements. */
 const EVERYTHING = { tag: 0, lower: NOTHING, upper: NOTHING } as const;
@@ -116,11 +116,8 @@ export class ReplicaRows {
    * block.
    */
   private missedCells: Miss | undefined = undefined;
-  /**
-   * The measured sizes of large collections that were written in standalone mode, whose heads do not store a size. The
-   * key is the generation number of the collection's cells.
-   */
-  private readonly sizes = new Map<number, RangeSizes>();
+  /** The measured sizes of large collections whose heads store none, by generation, stamp and row. */
+  private readonly sizes = new Map<string, RangeSizes>();
 
   /** The row that was looked up last. `lookedUpAt` is the store's write count at that moment. */
   private lookedUp: RowName = '';
@@ -330,16 +327,17 @@ export class ReplicaRows {
 
   /**
    * Measures the size that a large collection's elements would have if packed into one value. The head normally stores
-   * that size, but not if the collection was written in standalone mode. Returns undefined if the caller must `fetch`
-   * first.
+   * that size, but not if the collection was written in standalone mode, or created by its only replica. Returns
+   * undefined if the caller must `fetch` first.
    */
   private measured(): number | undefined {
     const { before, key, keyLength, memory, sizes } = this;
     const { generation } = before;
-    let known = sizes.get(generation);
+    const name = `${generation} ${before.stamp} ${latin1(key, 0, keyLength)}`;
+    let known = sizes.get(name);
     if (known === undefined) {
       if (sizes.size >= MAX_SIZES) sizes.clear();
-      sizes.set(generation, (known = new RangeSizes()));
+      sizes.set(name, (known = new RangeSizes({ keepsAll: true })));
     }
     const walk = (): ElementSteps => {
       const head = key.slice(0, keyLength);
