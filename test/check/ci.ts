@@ -12,6 +12,8 @@ const FIXED: readonly Step[] = [
   testStep('test/access/walk.test'),
   testStep('test/sim/node/combined.test'),
   testStep('test/sim/archive/archive.test'),
+  programStep('simulated', 'test/sim/cost/main'),
+  programStep('simulated', 'test/sim/cost/patterns-main'),
   testStep('test/nemesis/nemesis.test'),
   programStep('alone', `test/released/main --release ${LAST_RELEASE} --rounds 1 --untimed`, 'tar'),
 ];

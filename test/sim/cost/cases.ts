@@ -51,7 +51,7 @@ const CONSTANT = [
   ['SET @new 1 ; DELIFEQ @new 1', 'LCS @number @number2', 'MGET @number @number2', 'MGET @hash @number2'],
   ['MSET @number # @number2 #', 'MSETNX @new2 1 @string 1', 'MSETEX 2 @number # @number2 # EX 9#'],
   ['SETBIT @string 7 0 ; SETBIT @string 7 1', 'BITFIELD @string INCRBY u8 800 1', 'BITFIELD_RO @string GET u8 800'],
-  ['PFADD @hll #', 'PFCOUNT @hll', 'PFCOUNT @hll @hll2', 'PFMERGE @new2 @hll'],
+  ['PFADD @hll #', 'PFCOUNT @hll', 'PFMERGE @new2 @hll'],
 
   // Hashes.
   on('hash', 'HGET HMGET HLEN HSTRLEN HEXISTS HINCRBY HINCRBYFLOAT HSCAN HRANDFIELD HSETNX'),
@@ -220,7 +220,7 @@ const LINEAR = [
   on('hash', 'HGETALL HKEYS HVALS DUMP'),
   on('set', 'SMEMBERS FT.DICTDUMP'),
   ['BITOP OR @new2 @string @number', 'LRANGE @list 0 -1', 'ZRANGE @zset 0 -1', 'JSON.GET @json'],
-  ['SORT @list LIMIT 0 5 STORE @new2', 'SORT_RO @list LIMIT 0 5', 'SINTER @set @set2'],
+  ['SORT @list LIMIT 0 5 STORE @new2', 'SORT_RO @list LIMIT 0 5', 'SINTER @set @set2', 'PFCOUNT @hll @hll2'],
   ['SUNION @set @few2', 'SUNIONSTORE @new @set @few2', 'ZUNION 2 @zset @few2', 'ZUNIONSTORE @new 2 @zset @few2'],
   ['BF.SCANDUMP @bloom 1', 'CF.SCANDUMP @cuckoo 1', 'CF.COMPACT @cuckoo'],
   ['CMS.INITBYDIM @new2 $size 8 ; CMS.MERGE @new2 1 @cms', 'COPY @set @new2'],

@@ -24,7 +24,7 @@ export const EXCEPTIONS: readonly Exception[] = [
   },
   {
     commands: [/^TS\.INFO /],
-    rules: ['bytesRead'],
+    rules: ['bytesRead', 'bytesSent'],
     why: 'It estimates the size of a series from 16 chunks, and the medium series has fewer.',
   },
   {
@@ -37,6 +37,24 @@ export const EXCEPTIONS: readonly Exception[] = [
     commands: [/^VLINKS /],
     rules: ['recordsRead', 'bytesRead'],
     why: 'A vector set has no graph, so VLINKS searches for the neighbours. The effort of a search is bounded, but covers a set of this size.',
+  },
+  {
+    commands: [/^(?:VLINKS|VSIM|BF\.M?EXISTS|GEO(?:SEARCH|RADIUS\w*)) /],
+    where: /^(?:5|s2) (?:multi|script)\+writer/,
+    rules: ['roundTrips', 'waits', 'bytesSent', 'bytesRead'],
+    why: 'Inside a read of several keys, a node that lacks the key fetches its elements as the command asks for them. These commands choose each element by the one before.',
+  },
+  {
+    commands: [/^SINTERCARD .* LIMIT/],
+    where: /^(?:5|s2) /,
+    rules: ['recordsRead', 'bytesRead', 'bytesSent'],
+    why: 'A node that lacks one of the sets fetches it whole. Redis stops at the limit, but promises only linear time.',
+  },
+  {
+    commands: [/^TS\.N(?:REV)?RANGE /],
+    where: /^5 /,
+    rules: ['bytesRead', 'bytesSent'],
+    why: 'A read of several keys takes a collection of up to 16 KiB whole, and the large series is compressed to about that.',
   },
 ];
 

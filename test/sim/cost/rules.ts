@@ -23,6 +23,9 @@ const SLACK = {
 const MAX_READ_TRIPS = 6;
 const MAX_ADDED_TRIPS = 3;
 
+/** A read of several busy keys may look in vain, and then queue for its claims (docs/design/reads.md). */
+const CONTENDED_TRIPS = 4;
+
 /** A count that grows too fast, a read that `stores` something, or a read that `waits` for too many round trips. */
 export type Rule = keyof typeof SLACK | 'roundTrips' | 'stores' | 'waits';
 
@@ -37,7 +40,14 @@ export interface Breach {
 /** A size that has not been measured counts as free, which makes the rules about growth stricter. */
 export type Costs = Partial<Record<Size, Cost>>;
 
-export function breachesOf(costs: Costs, kind: { isLinear: boolean; isRead: boolean }): Breach[] {
+export interface Kind {
+  readonly isLinear: boolean;
+  readonly isRead: boolean;
+  /** Whether it uses several keys beside a writer. */
+  readonly isContended: boolean;
+}
+
+export function breachesOf(costs: Costs, kind: Kind): Breach[] {
   const sizes = Object.keys(SIZES) as Size[];
   const breaches: Breach[] = [];
   const limit = (rule: Rule, count: keyof Cost, most: number, among: readonly Size[] = ['large']): void => {
@@ -50,10 +60,11 @@ export function breachesOf(costs: Costs, kind: { isLinear: boolean; isRead: bool
   for (const count of Object.keys(SLACK) as (keyof typeof SLACK)[]) {
     limit(count, count, TOLERANCE * growth * (base(count) + SLACK[count]));
   }
-  limit('roundTrips', 'roundTrips', growth * base('roundTrips') + MAX_ADDED_TRIPS);
+  const extraTrips = kind.isRead && kind.isContended ? CONTENDED_TRIPS : 0;
+  limit('roundTrips', 'roundTrips', growth * base('roundTrips') + MAX_ADDED_TRIPS + extraTrips);
   if (kind.isRead) {
     limit('stores', 'rowsWritten', 0, sizes);
-    limit('waits', 'roundTrips', MAX_READ_TRIPS, sizes);
+    limit('waits', 'roundTrips', MAX_READ_TRIPS + extraTrips, sizes);
   }
   return breaches;
 }

@@ -45,6 +45,8 @@ export class Walk {
   /** Whether the breaches of an outcome are expected, so that further runs would be wasted. */
   private readonly isExpected: (outcome: Outcome) => boolean;
   private readonly scenes: Partial<Record<Size, Scene>> = {};
+  /** A script reaches its keys as MULTI does, so only the first read of the same keys runs in both. */
+  private readonly scripted = new Set<string>();
 
   constructor(name: string, shape: WalkedShape, isExpected: Walk['isExpected']) {
     this.name = name;
@@ -54,7 +56,14 @@ export class Walk {
 
   async visit(sample: Case): Promise<Outcome[]> {
     const outcomes: Outcome[] = [];
-    for (const way of waysOf(sample)) outcomes.push(await this.measure(sample, way));
+    const keys = keysIn(sample.line).join();
+    for (const way of waysOf(sample)) {
+      if (way.wrapper === 'script') {
+        if (this.scripted.has(keys)) continue;
+        this.scripted.add(keys);
+      }
+      outcomes.push(await this.measure(sample, way));
+    }
     // A small key would soon outgrow its single record.
     if (!isRead(sample)) this.scenes.small?.discardKeysOf(sample);
     return outcomes;
@@ -62,6 +71,7 @@ export class Walk {
 
   private async measure(sample: Case, way: Way): Promise<Outcome> {
     const where = `${this.name} ${way.wrapper}${way.hasWriter ? '+writer' : ''}`;
+    const isContended = way.hasWriter && (way.wrapper !== 'plain' || keysIn(sample.line).length > 1);
     const costs: Costs = {};
     const runs = { small: 0, medium: 0, large: 0 };
     for (let size: Size = 'large'; ;) {
@@ -69,7 +79,7 @@ export class Walk {
       const cost = await scene.costOf(sample, way);
       costs[size] = combine(cost, costs[size] ?? cost, Math.min);
       runs[size]++;
-      const breaches = breachesOf(costs, { isLinear: sample.isLinear, isRead: isRead(sample) });
+      const breaches = breachesOf(costs, { isLinear: sample.isLinear, isRead: isRead(sample), isContended });
       const outcome = { sample, where, costs, breaches };
       const open = this.isExpected(outcome) ? [] : breaches;
       const next = nextSize(sample, open, runs);
