@@ -63,8 +63,8 @@ export function breachesOf(costs: Costs, kind: Kind): Breach[] {
   const extraTrips = kind.isRead && kind.isContended ? CONTENDED_TRIPS : 0;
   limit('roundTrips', 'roundTrips', growth * base('roundTrips') + MAX_ADDED_TRIPS + extraTrips);
   if (kind.isRead) {
-    limit('stores', 'rowsWritten', 0, sizes);
-    limit('waits', 'roundTrips', MAX_READ_TRIPS + extraTrips, sizes);
+    limit('stores', 'rowsWritten', 0, ['small', 'large']);
+    limit('waits', 'roundTrips', MAX_READ_TRIPS + extraTrips, ['small', 'large']);
   }
   return breaches;
 }

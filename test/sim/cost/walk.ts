@@ -19,6 +19,9 @@ export const SHAPES: Readonly<Record<string, WalkedShape>> = {
  */
 const MAX_RUNS = 3;
 
+/** Subtracting the writer's share can make a count too low, so the medium keys' baseline is the higher of two runs. */
+const BASELINE_RUNS = 2;
+
 export interface Outcome {
   readonly sample: Case;
   /** Such as `5 multi+writer`. */
@@ -77,7 +80,7 @@ export class Walk {
     for (let size: Size = 'large'; ;) {
       const scene = (this.scenes[size] ??= await Scene.open(this.shape, SIZES[size]));
       const cost = await scene.costOf(sample, way);
-      costs[size] = combine(cost, costs[size] ?? cost, Math.min);
+      costs[size] = combine(cost, costs[size] ?? cost, size === 'medium' ? Math.max : Math.min);
       runs[size]++;
       const breaches = breachesOf(costs, { isLinear: sample.isLinear, isRead: isRead(sample), isContended });
       const outcome = { sample, where, costs, breaches };
@@ -94,5 +97,8 @@ function nextSize(sample: Case, breaches: readonly Breach[], runs: Readonly<Reco
   const mayGrow = breaches.some(isAboutGrowth);
   if (runs.small === 0 && (mayGrow || isRead(sample))) return 'small';
   if (runs.medium === 0 && mayGrow) return 'medium';
-  return breaches.find(({ size }) => runs[size] < MAX_RUNS)?.size;
+  return (
+    breaches.find(({ size }) => runs[size] < MAX_RUNS)?.size ??
+    (mayGrow && runs.medium < BASELINE_RUNS ? 'medium' : undefined)
+  );
 }
