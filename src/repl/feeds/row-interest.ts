@@ -24,7 +24,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
-import { type Head, isRowType, rowType, type RowType, shownType } from '../../keyspace/rows/head.ts';
+import { type Head, isRowType, rowType, type RowType, shownType, traitsOf } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { type RowName, slotOfRow, wireRowName } from '../../keyspace/rows/row-name.ts';
 import type { RunReceipt } from '../lineage/edge-recorder.ts';
@@ -228,7 +228,7 @@ export class RowInterest implements RowListener {
    */
   noteChange(row: RowName, state: Uint8Array | undefined): void {
     if (this.wanted.size === 0 || !this.wanted.has(row)) return;
-    this.changed(row, state === undefined ? rowType.DELETED : shownType(decodeRowState(state).type));
+    this.changed(row, typeOf(state));
   }
 
   private note(listener: Listener, row: RowName, durationMs: number): void {
@@ -288,6 +288,18 @@ export class RowInterest implements RowListener {
   }
 }
 
+function typeOf(state: Uint8Array | undefined): RowType {
+  return state === undefined ? rowType.DELETED : shownType(decodeRowState(state).type);
+}
+
+/**
+ * Whether a blocked client may care about this change. A queue that keeps up is emptied by every job, and only the readers
+ * of a stream or time series are told that their key is gone.
+ */
+export function mayWake(before: Uint8Array | undefined, after: Uint8Array | undefined): boolean {
+  return typeOf(after) !== rowType.DELETED || traitsOf(typeOf(before)).isLog === true;
+}
+
 /** Wraps a write of one row. If the write changes the row, the nodes whose blocked clients wait for it are notified. */
 class WatchedTask implements RowTask {
   readonly passOn?: () => void;
@@ -312,8 +324,8 @@ class WatchedTask implements RowTask {
 
   nextState(state: Uint8Array | undefined, ballot: Version, whole: Whole): Uint8Array | undefined {
     const after = this.task.nextState(state, ballot, whole);
-    this.hasChanged = after !== state;
-    if (this.hasChanged) this.type = after === undefined ? rowType.DELETED : shownType(decodeRowState(after).type);
+    this.hasChanged = after !== state && mayWake(state, after);
+    if (this.hasChanged) this.type = typeOf(after);
     return after;
   }
 

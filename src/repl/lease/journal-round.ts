@@ -104,6 +104,8 @@ export class JournalRound implements RowTask {
    * (lineage/edge.ts), in which a node can look up whether a write with an unknown outcome took effect.
    */
   rowRuns = new Map<RowName, ProposedRun>();
+  /** The rows of its transactions on which blocked clients must be woken. A single-key write does that itself. */
+  waking: RowName[] = [];
   /**
    * The outcome of a transaction that ran alone in this round and did not finish. If it needed data from disk, `load`
    * fetches that data. If it threw an error, `thrown` holds the error.

@@ -14,6 +14,7 @@
  * Invariant: a transaction neither reads nor writes a row that another transaction has locked.
  */
 
+import { mayWake } from '../feeds/row-interest.ts';
 import { assert, must } from '../../util/assert.ts';
 import { pushAll, unshiftAll } from '../../util/arrays.ts';
 import type { NotChosen } from '../coordinator/learner-reply.ts';
@@ -241,6 +242,7 @@ export class Leaseholder {
     const hasProposed = round.standing === 'ours' && round.version.stamp !== 0;
     if (hasProposed && !equalVersions(round.version, last)) this.discarded.push(round.version);
     round.writes = NO_WRITES;
+    round.waking = [];
     round.standing = this.deps.core.standingOf(journal);
     round.version = round.standing === 'behind' ? last : ZERO_VERSION;
     if (journal === undefined || round.standing !== 'ours') return state;
@@ -265,6 +267,7 @@ export class Leaseholder {
       assert(!isLockedState(before), 'a leased transaction never writes a row that another transaction has locked');
       const after = state === undefined ? undefined : stamped(state, before, ballot);
       writes.set(row, after);
+      if (mayWake(before, after)) round.waking.push(row);
       round.rowRuns.set(row, { row, ballot, parent: modifiedOf(before), after, tasks: NO_TASKS });
     }
     const byRow = new Map<RowName, JournaledChange[]>();
@@ -520,7 +523,7 @@ export class Leaseholder {
     this.gate.admitWaiting();
     if (!this.startRound() && round !== undefined && round.version.stamp !== 0)
       this.notices.chosen(round.version, round.writes.size);
-    if (round !== undefined) for (const [row, state] of round.writes) deps.changed(row, state);
+    if (round !== undefined) for (const row of round.waking) deps.changed(row, round.writes.get(row));
     for (const answer of answers) answer();
     this.setLockTimer();
   }

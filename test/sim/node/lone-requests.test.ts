@@ -39,6 +39,27 @@ scenario('a round of a lease sends its lineage in one message to each other repl
   assert.equal(countOf(await trafficDuring(write), 'EDGES'), 2);
 });
 
+scenario('a job of a queue costs a waiting node one notice, with and without a lease', async (seed) => {
+  const stage = await quietStage(seed);
+  for (const leases of [0, 1]) {
+    for (let i = 0; i < 60 * leases; i++) await stage.ask(0, 'MSET', 'a', '1', 'b', '2');
+    assert.equal(stage.openJournals(0), leases);
+    for (const node of [0, 1, 2]) await stage.ask(node, 'BLPOP', 'jobs', '0.01');
+    const takes = [
+      ['BLPOP', 'jobs', '1'],
+      ['BLMOVE', 'jobs', 'working', 'RIGHT', 'LEFT', '1'],
+    ];
+    for (const take of takes.slice(0, 1 + leases)) {
+      const traffic = await trafficDuring(async () => {
+        await stage.ask(0, 'LPUSH', 'jobs', 'mail');
+        assert.match((await stage.ask(1, ...take)) ?? '', /mail/);
+        await stage.loop.advance(20);
+      });
+      assert.equal(countOf(traffic, 'ROW_CHANGED'), 2, `${take[0]} with ${leases} leases`);
+    }
+  }
+});
+
 scenario('an intersection of cached sets sees the writes of other nodes and of its own transaction', async (seed) => {
   const stage = await quietStage(seed);
   for (const key of ['a', 'b'])
