@@ -358,8 +358,7 @@ export class FrameReader {
 function readFrame(bytes: Uint8Array, start: number, end: number, take: (message: Message) => void): void {
   const first = start + FRAME_HEADER_BYTES;
   const messages = received.view(bytes, first, end);
-  if (crc32c(messages) !== readU32(bytes, start + 12))
-    throw new DamagedError('wrong frame checksum');
+  if (crc32c(messages) !== readU32(bytes, start + 12)) throw new DamagedError('wrong frame checksum');
   if (first === end) throw new DamagedError('a frame without messages');
   for (let at = first; at < end;) {
     if (end - at < MESSAGE_HEADER_BYTES) throw new DamagedError('truncated message header');

@@ -51,10 +51,10 @@ export const EXCEPTIONS: readonly Exception[] = [
     why: 'A node that lacks one of the sets fetches it whole. Redis stops at the limit, but promises only linear time.',
   },
   {
-    commands: [/^TS\.N(?:REV)?RANGE /],
-    where: /^5 /,
+    commands: [/^TS\.(?:NRANGE|NREVRANGE|CREATERULE) /],
+    where: /^(?:5|s2) /,
     rules: ['bytesRead', 'bytesSent'],
-    why: 'A read of several keys takes a collection of up to 16 KiB whole, and the large series is compressed to about that.',
+    why: 'A node that lacks a collection fetches many of its elements at once, and the large series has only about 20 chunks.',
   },
 ];
 

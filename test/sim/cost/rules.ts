@@ -58,6 +58,8 @@ export function breachesOf(costs: Costs, kind: Kind): Breach[] {
   const base = (count: keyof Cost): number => Math.max(costs.small?.[count] ?? 0, costs.medium?.[count] ?? 0);
   const growth = kind.isLinear ? SIZES.large / SIZES.medium : 1;
   for (const count of Object.keys(SLACK) as (keyof typeof SLACK)[]) {
+    // What a read writes is judged by `stores`. The rest of these counts is the writer's.
+    if (kind.isRead && count.endsWith('Written')) continue;
     limit(count, count, TOLERANCE * growth * (base(count) + SLACK[count]));
   }
   const extraTrips = kind.isRead && kind.isContended ? CONTENDED_TRIPS : 0;

@@ -22,21 +22,21 @@ export function gapsOf(table: readonly TableEntry[], cases: readonly Case[]): st
   ];
 }
 
-/** The patterns and rules of an exception that have excused nothing yet. */
-type Unused = Set<RegExp | Rule>;
+/** The patterns of an exception that have excused nothing yet. */
+type Unused = Set<RegExp>;
 
 export class Verdict {
   private readonly unused: ReadonlyMap<Exception, Unused>;
 
   constructor(exceptions: readonly Exception[]) {
-    this.unused = new Map(exceptions.map((each) => [each, new Set([...each.commands, ...each.rules])]));
+    this.unused = new Map(exceptions.map((each) => [each, new Set(each.commands)]));
   }
 
   /** Whether exceptions that are already known to apply excuse all breaches. */
   expects(outcome: Outcome): boolean {
     return outcome.breaches.every(({ rule }) => {
       const excuse = this.excuseOf(outcome, rule);
-      return excuse !== undefined && !excuse.unused.has(excuse.pattern) && !excuse.unused.has(rule);
+      return excuse !== undefined && !excuse.unused.has(excuse.pattern);
     });
   }
 
@@ -46,7 +46,7 @@ export class Verdict {
     for (const { rule, counts } of outcome.breaches) {
       const excuse = this.excuseOf(outcome, rule);
       if (excuse === undefined) left.push(`${rule} ${counts}`);
-      else for (const part of [excuse.pattern, rule]) excuse.unused.delete(part);
+      else excuse.unused.delete(excuse.pattern);
     }
     return left.length === 0 ? undefined : `${outcome.where}: ${outcome.sample.line}: ${left.join(', ')}`;
   }

@@ -25,10 +25,7 @@ void test('an exception excuses only what it names, and must excuse something', 
   };
   assert.equal(verdict.judge(outcome), undefined);
   assert.equal(verdict.judge({ ...outcome, where: '3 plain' }), '3 plain: GET @number: stores 0/-/3');
-  assert.deepEqual(verdict.outdated(), [
-    'an exception no longer applies to /^SET /: Why.',
-    'an exception no longer applies to waits: Why.',
-  ]);
+  assert.deepEqual(verdict.outdated(), ['an exception no longer applies to /^SET /: Why.']);
 });
 
 for (const [name, { command, shape, rule }] of Object.entries(costMutants)) {

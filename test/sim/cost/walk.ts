@@ -19,7 +19,7 @@ export const SHAPES: Readonly<Record<string, WalkedShape>> = {
  */
 const MAX_RUNS = 3;
 
-/** Subtracting the writer's share can make a count too low, so the medium keys' baseline is the higher of two runs. */
+/** Subtracting the writer's share can make a count too low, so the medium keys run once more without it, and the higher counts hold. */
 const BASELINE_RUNS = 2;
 
 export interface Outcome {
@@ -79,7 +79,10 @@ export class Walk {
     const runs = { small: 0, medium: 0, large: 0 };
     for (let size: Size = 'large'; ;) {
       const scene = (this.scenes[size] ??= await Scene.open(this.shape, SIZES[size]));
-      const cost = await scene.costOf(sample, way);
+      const cost = await scene.costOf(
+        sample,
+        size === 'medium' && runs.medium > 0 ? { ...way, hasWriter: false } : way,
+      );
       costs[size] = combine(cost, costs[size] ?? cost, size === 'medium' ? Math.max : Math.min);
       runs[size]++;
       const breaches = breachesOf(costs, { isLinear: sample.isLinear, isRead: isRead(sample), isContended });
