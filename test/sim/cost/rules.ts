@@ -43,7 +43,7 @@ export type Costs = Partial<Record<Size, Cost>>;
 export interface Kind {
   readonly isLinear: boolean;
   readonly isRead: boolean;
-  /** Whether it uses several keys beside a writer. */
+  /** Whether it uses several keys, or a whole database, beside a writer. */
   readonly isContended: boolean;
 }
 

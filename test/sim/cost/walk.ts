@@ -74,7 +74,7 @@ export class Walk {
 
   private async measure(sample: Case, way: Way): Promise<Outcome> {
     const where = `${this.name} ${way.wrapper}${way.hasWriter ? '+writer' : ''}`;
-    const isContended = way.hasWriter && (way.wrapper !== 'plain' || keysIn(sample.line).length > 1);
+    const isContended = way.hasWriter && (way.wrapper !== 'plain' || keysIn(sample.line).length !== 1);
     const costs: Costs = {};
     const runs = { small: 0, medium: 0, large: 0 };
     for (let size: Size = 'large'; ;) {
