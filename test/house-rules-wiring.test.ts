@@ -30,10 +30,12 @@ const STATE: Readonly<Record<string, readonly string[]>> = {
     'run/cluster/pipeline/pipeline-order.ts alone',
   ],
   'the state of a request or a round': [
+    'keyspace/state/given-rows.ts cells',
     'keyspace/state/given-rows.ts guess',
     'repl/coordinator/learner-reply.ts answer',
     'repl/coordinator/proposal-batch.ts',
     'repl/lease/journal-round.ts',
+    'run/cluster/pipeline/command-runner.ts cells',
     'run/cluster/client-command.ts level',
     'run/cluster/row-op-task.ts asked',
     'run/pending-reply.ts onSettled',

@@ -154,6 +154,7 @@ export class BloomFilter implements BloomShape {
   private probe(layer: Layer, start: number, sets: boolean): boolean {
     const { array } = this;
     const bits = layer.power === 0 ? layer.bits : 2 ** layer.power;
+    let areSet = true;
     let upper = hashes.firstHigh;
     let lower = hashes.firstLow;
     for (let left = hashCount(layer); left > 0; left--) {
@@ -163,14 +164,15 @@ export class BloomFilter implements BloomShape {
       const byte = array.byte(at);
       const mask = 1 << (bit & 7);
       if ((byte & mask) === 0) {
-        if (!sets) return false;
-        array.setByte(at, byte | mask);
+        if (sets) array.setByte(at, byte | mask);
+        else if (array.elements.base.isIncomplete === true) areSet = false;
+        else return false;
       }
       lower += hashes.stepLow;
       upper = (upper + hashes.stepHigh + (lower > MAX_COUNTER ? 1 : 0)) >>> 0;
       lower >>>= 0;
     }
-    return true;
+    return areSet;
   }
 }
 

@@ -29,6 +29,11 @@ export interface ElementSteps {
 
 /** The stored elements of a collection. */
 export interface ElementBase {
+  /**
+   * Whether elements seem absent only because they are not fetched yet (fetched-cells.ts). The run is then discarded, so a
+   * handler may go on past an absent element, to have all that it needs fetched at once.
+   */
+  readonly isIncomplete?: boolean;
   /** Returns the value, valid until the tick ends. Throws `Miss`. */
   find(tag: number, key: Uint8Array): Bytes | undefined;
   steps(tag: number, range: TagRange): ElementSteps;

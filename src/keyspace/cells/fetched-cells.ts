@@ -3,7 +3,7 @@
  * cells. Whatever they read that is unknown becomes a question (cell-questions.ts). The caller then discards the run,
  * fetches the answers, and runs the handlers again.
  *
- * A lookup of an unknown element pretends that it is absent, so that one run finds all the elements that its commands
+ * Lookups and scans pretend that unknown elements are absent, so that one run finds all the elements that its commands
  * name. Any other unknown read ends its command. Each round reads further ahead, which limits the rounds of commands whose
  * reads depend on one another.
  *
@@ -39,6 +39,9 @@ const SCAN_GROWTH = 7;
 /** The most unknown reads in one run. It also ends a script that searches for an element which exists. */
 const MAX_UNKNOWN_READS = 4_096;
 
+/** A run goes on past this many unknown ranges, and as many more in each round. A search would otherwise ask for all. */
+const UNKNOWN_RANGES = 9;
+
 /** Ends a command that cannot continue without an answer. It is no `Miss`, which a handler would try to load itself. */
 class NotFetched extends Error {}
 
@@ -57,6 +60,7 @@ export class FetchedCells extends CellElements {
   private readonly asked = new Map<string, CellQuestion>();
   private readonly answers = new Map<string, CellAnswer>();
   private unknownReads = 0;
+  private unknownRanges = 0;
   private readonly random: () => number;
   /** The places of the random elements. Every run draws the same ones, or it would always need further elements. */
   private readonly places: number[] = [];
@@ -79,6 +83,7 @@ export class FetchedCells extends CellElements {
   beginRun(): void {
     this.asked.clear();
     this.unknownReads = 0;
+    this.unknownRanges = 0;
     this.drawn = 0;
   }
 
@@ -121,7 +126,8 @@ export class FetchedCells extends CellElements {
       if (element === undefined) {
         if (rest.lower >= rest.upper) return false;
         this.ask({ kind: question.SCAN, ...rest, reverse, amount: this.pageBytes(passed) });
-        throw NOT_FETCHED;
+        if (++this.unknownRanges >= UNKNOWN_RANGES * (this.rounds + 1)) throw NOT_FETCHED;
+        return false;
       }
       passed += elementBytes(element);
       steps.key = keyOfName(element.name);

@@ -237,7 +237,8 @@ export class StringPieces {
   /** Throws `Miss`. */
   private piece(index: number): Bytes | undefined {
     const piece = this.elements.get(ELEMENT, pieceKey(index));
-    if (piece === undefined && this.fewestIn(index, index + 1) > 0) throw new EngineError('corruption', LOST_PIECES);
+    const isAbsent = piece === undefined && this.elements.base.isIncomplete !== true;
+    if (isAbsent && this.fewestIn(index, index + 1) > 0) throw new EngineError('corruption', LOST_PIECES);
     return piece;
   }
 

@@ -23,7 +23,7 @@ const MAX_ROUNDS = 32;
 
 /** A transaction fetches up to this share of a collection in parts, but at least MIN_BYTES and at most MAX_BYTES. */
 const MAX_SHARE = 1 / 4;
-const MIN_BYTES = 256 * 1024;
+const MIN_BYTES = 1024 * 1024;
 const MAX_BYTES = 32 * 1024 * 1024;
 
 export interface RemoteDeps {

@@ -39,10 +39,10 @@ export const EXCEPTIONS: readonly Exception[] = [
     why: 'A vector set has no graph, so VLINKS searches for the neighbours. The effort of a search is bounded, but covers a set of this size.',
   },
   {
-    commands: [/^(?:VLINKS|VSIM|BF\.M?EXISTS|GEO(?:SEARCH|RADIUS\w*)) /],
+    commands: [/^(?:VLINKS|VSIM) /],
     where: /^(?:5|s2) (?:multi|script)\+writer/,
-    rules: ['roundTrips', 'waits', 'bytesSent', 'bytesRead'],
-    why: 'Inside a read of several keys, a node that lacks the key fetches its elements as the command asks for them. These commands choose each element by the one before.',
+    rules: ['bytesSent', 'bytesRead'],
+    why: 'Inside a read of several keys, a node that lacks the key fetches the elements that the command reads, which for a search are all its candidates.',
   },
   {
     commands: [/^SINTERCARD .* LIMIT/],

@@ -60,6 +60,24 @@ const KINDS: Record<string, Kind> = {
     ],
     costly: ['ZUNIONSTORE A 2 A B', 'ZRANGE A 0 -1 WITHSCORES'],
   },
+  stream: {
+    fill: [
+      ...Array.from({ length: SIZE / 2 }, (_, i) => ['XADD', 'A', i + 1, PAD, PAD]),
+      ['XGROUP', 'CREATE', 'A', 'g', 0],
+    ],
+    cheap: [
+      'XADD A 9000 f v; XREADGROUP GROUP g c COUNT 3 STREAMS A >; XACK A g 2',
+      'XDEL A 700; XRANGE A 699 701; XPENDING A g',
+    ],
+    costly: ['XTRIM A MAXLEN 200', 'XRANGE A - +'],
+  },
+  filter: {
+    fill: [
+      ['BF.RESERVE', 'A', '0.001', 200_000],
+      ['BF.MADD', 'A', ...times(SIZE, (i) => [i])],
+    ],
+    cheap: ['BF.ADD A new; BF.ADD A 5', 'BF.MEXISTS A new 6 none; BF.ADD A 7'],
+  },
   string: {
     fill: [
       ['SETRANGE', 'A', 0, PAD.repeat(5_000)],

@@ -78,7 +78,7 @@ export const transactionMutants = {
     file: 'repl/transactions/transaction.js',
     find: '? await this.decidedBy(lock, deadlineMs) : proposed;',
     replace: "? { kind: 'no-quorum' } : proposed;",
-    seed: 12,
+    seed: 33,
   },
   freesLaneEarly: {
     why: 'a lane goes to the next transaction before every row of the last one is written',
@@ -146,9 +146,8 @@ export const transactionMutants = {
   forgetsForwardedMarks: {
     why: 'the node that coordinates a slot does not look at the marks of WATCH of a transaction that is forwarded to it',
     file: 'run/cluster/transaction-runner.js',
-    find: 'this.transactHere(standIn, rows, calls, deadlineMs, { told, isOptional })',
-    replace:
-      'this.transactHere(standIn, new Map([...rows.keys()].map(unmarked)), calls, deadlineMs, { told, isOptional })',
+    find: 'this.transactHere(standIn, rows,',
+    replace: 'this.transactHere(standIn, new Map([...rows.keys()].map(unmarked)),',
     seed: 19,
   },
   runsUncertainHere: {
@@ -198,7 +197,7 @@ export const transactionMutants = {
     file: 'repl/transactions/transaction-batcher.js',
     find: 'if (all.length === 1 && ahead === undefined) {\n            first.end(committer.runOne(first.run, ticket));',
     replace: 'if (all.length === 1) {\n            first.end(committer.runOne(first.run, ticket, ahead));',
-    seed: 16,
+    seed: 36,
   },
   keepsLocksAhead: {
     why: 'locks that were taken in advance stay when no transaction comes for them',
