@@ -284,8 +284,8 @@ export const mutants = {
   skipsEarlierChanges: {
     why: 'an owner that has missed changes of a large collection takes the next one without them',
     file: 'repl/replica/replica-rows.js',
-    find: 'for (const earlier of from?.changes ?? [])',
-    replace: 'for (const earlier of [])',
+    find: '...(from?.changes ?? [])',
+    replace: '...[]',
     nodes: 3,
     swarm: copying,
     seed: 13,
