@@ -10,6 +10,7 @@ import { coordinatorModule } from '../coordinator/module.ts';
 import { feedsModule } from '../feeds/module.ts';
 import { repairModule } from '../repair/module.ts';
 import { replicaModule } from '../replica/module.ts';
+import { PackedRows } from '../../repl/batch/packed-rows.ts';
 
 export const batchesModule = defineClusterModule({
   name: 'batches',
@@ -26,6 +27,7 @@ export const batchesModule = defineClusterModule({
       replica,
       hlc: identity.hlc,
       marks,
+      packed: new PackedRows(),
       isWriting: (row) => coordinator.isWriting(row),
       gateOf: (slot) => coordinator.leases?.gateOf(slot),
       changed: (row, state) => interest.noteChange(row, state),

@@ -23,6 +23,7 @@ import {
   MAX_VALUE_BYTES,
 } from './batch-message.ts';
 import type { WriteMarks } from './write-marks.ts';
+import type { PackedRows } from './packed-rows.ts';
 
 /** A replica waits for the disk and for other batches for this part of a lifetime, and then refuses the rest. */
 export const PATIENCE = 1 / 6;
@@ -30,14 +31,12 @@ export const PATIENCE = 1 / 6;
 /** A read with claims waits longer, because it may queue behind a write that waits for other such reads. */
 const SHARE_PATIENCE = 1 / 2;
 
-/** A larger collection is only a reference, and the proposer fetches the elements that it needs. */
-const MAX_WHOLE_BYTES = 16 * 1024;
-
 export interface ServedBatchDeps {
   readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
   readonly replica: Replica;
   readonly hlc: Pick<Hlc, 'observe' | 'newest'>;
   readonly marks: WriteMarks;
+  readonly packed: PackedRows;
   /** Whether this node has a proposal for the row in progress, whose outcome a claim could make uncertain. */
   isWriting(row: RowName): boolean;
   /** Returns the gate of this node's lease on the slot, even if that is still being acquired, or by another node. */
@@ -148,7 +147,7 @@ export abstract class ServedRows implements DurableGroup {
     if (rows.isLocked && style !== 'share') return 'refused';
     const isSame = have !== undefined && equalVersions(have, rows.held);
     const hasState = !isSame && wants !== 'version' && this.bytes < MAX_BATCH_BYTES;
-    if (hasState && !(wants === 'whole' ? rows.readToSend(MAX_WHOLE_BYTES) : rows.readHere()))
+    if (hasState && !(wants === 'whole' ? this.deps.packed.read(rows, row) : rows.readHere()))
       return this.load(i, rows.fetch(row));
     if (rows.sequence > this.sequence) this.sequence = rows.sequence;
     if (isSame) return 'same';

@@ -59,6 +59,8 @@ export class LineScheduler implements Lines, PlanView {
   private filling: ClaimedBatch[] = [];
   /** The rows that this node's batches have claimed exclusively. */
   private readonly writing = new InFlight<RowName, ClaimedBatch>();
+  /** Those that they hold for reading. */
+  private readonly sharing = new InFlight<RowName, ClaimedBatch>();
   private readonly busy = new BusyRows();
   /** The rows that are too large even for a batch that only reads. */
   private readonly unreadable = new BusyRows();
@@ -217,7 +219,7 @@ export class LineScheduler implements Lines, PlanView {
   /** Returns false if the clock issues no ballots. */
   private join(line: Line, { kind, count }: BatchPlan): boolean {
     // Lines that need the rows of a running batch wait for it here, so that they can then share one batch.
-    const running = line.hasYielded ? undefined : this.writerOf(line, count);
+    const running = line.hasYielded ? undefined : (this.holderOf(this.writing, line, count) ?? (line.isCautious && kind !== 'writes' ? this.holderOf(this.sharing, line, count) : undefined));
     if (running !== undefined) {
       line.hasYielded = true;
       running.followers.push(line);
@@ -249,10 +251,10 @@ export class LineScheduler implements Lines, PlanView {
     return kind === 'reads' ? 'hold' : 'look';
   }
 
-  private writerOf({ waiting }: Line, count: number): ClaimedBatch | undefined {
-    for (let i = 0; i < count && this.writing.size > 0; i++) {
+  private holderOf(held: InFlight<RowName, ClaimedBatch>, { waiting }: Line, count: number): ClaimedBatch | undefined {
+    for (let i = 0; i < count && held.size > 0; i++) {
       for (const row of (waiting[i] as Queued).rows) {
-        const batch = this.writing.get(row);
+        const batch = held.get(row);
         if (batch !== undefined) return batch;
       }
     }
@@ -264,11 +266,13 @@ export class LineScheduler implements Lines, PlanView {
     this.counts.batches++;
     this.room -= FULL_BATCH;
     for (const { row, ballot } of batch.rows) if (ballot !== undefined) this.writing.set(row, batch);
+    if (batch.style === 'share') for (const { row } of batch.rows) this.sharing.set(row, batch);
     this.deps.proposer?.propose(batch);
   }
 
   private released(batch: ClaimedBatch): void {
-    const { writing } = this;
+    const { writing, sharing } = this;
+    if (batch.style === 'share') for (const { row } of batch.rows) if (sharing.get(row) === batch) sharing.delete(row);
     for (const { row, ballot } of batch.rows)
       if (ballot !== undefined && writing.get(row) === batch) writing.delete(row);
     for (const line of batch.followers) this.schedule(line);
