@@ -6,7 +6,7 @@ import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 for (const [what, bytes, retried] of [
-  ['a short write is sent to the next replica', 2_000, 1],
+  ['a short write is sent to the next replica', 17_000, 1],
   ['a large write waits for it', 500_000, 0],
 ] as const) {
   scenario(`when the coordinator is silent for two seconds, ${what}`, async (seed) => {
