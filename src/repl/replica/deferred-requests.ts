@@ -15,7 +15,7 @@
  * limits is not deferred.
  */
 
-import type { Store } from '../../engine/store.ts';
+import { lookup, type Store } from '../../engine/store.ts';
 import type { Env } from '../../env/env.ts';
 import type { ReplicaJournals } from './replica-journals.ts';
 import { isJournalRow, isMarkRow, isSystemRow, slotOfRow } from '../../keyspace/rows/row-name.ts';
@@ -32,6 +32,7 @@ import type { OwnProposals } from './own-proposals.ts';
 import type { ReplicaRows } from './replica-rows.ts';
 import { type RoomLimits, WaitingRoom } from './waiting-room.ts';
 import type { ClaimTable } from './claim-table.ts';
+import { compareVersions } from '../../keyspace/versions/version.ts';
 
 type Answered = (answer: ReplicaAnswer<Uint8Array>) => void;
 
@@ -179,7 +180,7 @@ export class DeferredRequests {
     if (group !== undefined) return true;
     // When this replica defers a write, it asks for the slot's lease to be ended. A fast-path write should not end a
     // lease, so it is refused instead. Its sender then forwards it to the leaseholder.
-    const kept = isDirect(request) ? undefined : this.room.enter(request);
+    const kept = isDirect(request) || this.isOutdated(request) ? undefined : this.room.enter(request);
     if (kept === undefined) {
       answer(REFUSED);
       return true;
@@ -192,6 +193,13 @@ export class DeferredRequests {
     if (request.kind === 'read') journals.waitForRows(slot, waiter);
     else journals.waitForEnd(slot, waiter, request.kind === 'accept' && request.isEventual !== true);
     return true;
+  }
+
+  /** Whether it is a repair of a version that the lease's entries have brought meanwhile, which must not end the lease. */
+  private isOutdated(request: ReplicaRequest<Uint8Array>): boolean {
+    const { rows } = this.options;
+    if (request.kind !== 'accept' || request.isEventual === true || isSystemRow(request.row)) return false;
+    return rows.lookUp(request.row) !== lookup.MISS && compareVersions(request.ballot, rows.held) <= 0;
   }
 
   /** Defers the request until the row has been read from disk. */

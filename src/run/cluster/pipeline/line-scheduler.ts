@@ -219,7 +219,10 @@ export class LineScheduler implements Lines, PlanView {
   /** Returns false if the clock issues no ballots. */
   private join(line: Line, { kind, count }: BatchPlan): boolean {
     // Lines that need the rows of a running batch wait for it here, so that they can then share one batch.
-    const running = line.hasYielded ? undefined : (this.holderOf(this.writing, line, count) ?? (line.isCautious && kind !== 'writes' ? this.holderOf(this.sharing, line, count) : undefined));
+    const running = line.hasYielded
+      ? undefined
+      : (this.holderOf(this.writing, line, count) ??
+        (line.isCautious && kind !== 'writes' ? this.holderOf(this.sharing, line, count) : undefined));
     if (running !== undefined) {
       line.hasYielded = true;
       running.followers.push(line);
