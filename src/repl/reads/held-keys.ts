@@ -3,6 +3,7 @@
  * style `share`, and all of them end together, so a script can discover its keys one after another.
  */
 
+import { priority } from '../../cluster/frame.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
@@ -15,20 +16,18 @@ import { BatchRow, type ReplicaSet } from '../batch/batch-row.ts';
 import type { LockedRows } from './locked-rows.ts';
 import type { RemoteCollections } from '../transactions/remote-collections.ts';
 import { giveRemote, isRemote } from './remote-rows.ts';
-import type { ReadOutcome } from '../coordinator/row-tasks.ts';
+import type { ReplicaAnswer } from '../register/replica-message.ts';
 
 export class HeldKeys implements StillRows {
   readonly remote: RemoteCollections;
   private readonly proposer: BatchProposer;
   private readonly locked: LockedRows;
-  private readonly deadlineMs: number;
   private readonly rows: BatchRow[] = [];
   /** For each batch, a function that commits it. */
   private readonly commits: (() => Promise<void>)[] = [];
   private origin: Version | undefined = undefined;
 
-  constructor(proposer: BatchProposer, locked: LockedRows, remote: RemoteCollections, deadlineMs: number) {
-    this.deadlineMs = deadlineMs;
+  constructor(proposer: BatchProposer, locked: LockedRows, remote: RemoteCollections) {
     this.remote = remote;
     this.proposer = proposer;
     this.locked = locked;
@@ -60,16 +59,23 @@ export class HeldKeys implements StillRows {
       : undefined;
   }
 
+  /**
+   * Asks the replicas that have reported the row's version. A quorum read could find a later write on a minority, and
+   * could not complete it, because that write waits for these very claims.
+   */
   private async fetchWhole(row: BatchRow): Promise<void> {
     const { coordinator } = this.proposer.deps;
-    const read = await new Promise<ReadOutcome>((resolve) =>
-      coordinator.read(row.row, 'whole', this.deadlineMs, resolve),
-    );
-    if (read.kind !== 'done' || !equalVersions(read.version, row.version as Version) || isDelta(read.state)) {
-      row.isValid = false;
+    const { asked, tally } = row.replicas;
+    for (const witness of asked.filter((member) => (tally.bitOf(member) & row.witnesses) !== 0)) {
+      const answer = await new Promise<ReplicaAnswer<Uint8Array>>((resolve) =>
+        coordinator.deliver(witness, { kind: 'read', row: row.row, digest: false }, priority.CLIENT, resolve),
+      );
+      if (answer.kind !== 'held' || !equalVersions(answer.version, row.version as Version)) continue;
+      if (isDelta(answer.value)) break;
+      row.state = row.before = answer.value;
       return;
     }
-    row.state = row.before = read.state;
+    row.isValid = false;
   }
 
   private async claim(names: readonly RowName[]): Promise<boolean> {

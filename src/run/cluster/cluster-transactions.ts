@@ -114,8 +114,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   newStillRows(deadlineMs: number): HeldKeys | undefined {
     return (
-      this.batches &&
-      new HeldKeys(this.batches, this.newLockedRows(deadlineMs), new RemoteCollections(this.remote), deadlineMs)
+      this.batches && new HeldKeys(this.batches, this.newLockedRows(deadlineMs), new RemoteCollections(this.remote))
     );
   }
 
