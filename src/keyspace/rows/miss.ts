@@ -1,4 +1,7 @@
-/** Thrown by a read that needs the disk: await `load()`, then run the handler again. */
+/**
+ * Thrown by a read that needs the disk: await `load()`, then run the handler again. A caller that gives up must call `load`
+ * too, because it closes the cursor that has missed.
+ */
 export class Miss {
   readonly load: () => Promise<void>;
   constructor(load: () => Promise<void>) {

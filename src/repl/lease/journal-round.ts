@@ -108,9 +108,9 @@ export class JournalRound implements RowTask {
   waking: RowName[] = [];
   /**
    * The outcome of a transaction that ran alone in this round and did not finish. If it needed data from disk, `load`
-   * fetches that data. If it threw an error, `thrown` holds the error.
+   * is the loading of that data. If it threw an error, `thrown` holds the error.
    */
-  load: (() => Promise<void>) | undefined = undefined;
+  load: Promise<void> | undefined = undefined;
   thrown: { readonly thrown: unknown } | undefined = undefined;
   isTooLarge = false;
   /**

@@ -317,7 +317,7 @@ export class Leaseholder {
     if (one === undefined) return NO_WRITES;
     try {
       const ran = one.run.body(NO_WRITES, this.guessFor(blockers));
-      if ('load' in ran) round.load = ran.load;
+      if ('load' in ran) round.load = ran.load();
       else if ('missed' in ran) blockers.isElsewhere ||= blockers.rows.size === 0 && !blockers.isLocked;
       else return ran;
     } catch (thrown) {
@@ -494,11 +494,11 @@ export class Leaseholder {
 
   private async loadFor(
     transaction: JournaledTransaction,
-    load: (() => Promise<void>) | undefined,
+    load: Promise<void> | undefined,
     rows: readonly RowName[],
   ): Promise<void> {
     try {
-      await load?.();
+      await load;
       for (const row of rows) await this.deps.load(row);
     } catch {
       // The transaction will meet the same disk error when it runs with locks, and will report it there.

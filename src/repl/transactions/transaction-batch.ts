@@ -202,6 +202,7 @@ function partOf(member: TransactionRun, states: States, now: Guess, cells?: Give
   }
   try {
     const ran = member.body(own, now, cells);
+    if ('load' in ran) void ran.load();
     return 'missed' in ran || 'load' in ran ? 'alone' : ran;
   } catch {
     // The transaction will throw again when it runs alone, and its client then gets the error.

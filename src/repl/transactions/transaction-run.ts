@@ -94,7 +94,7 @@ export interface InParts {
 
 /**
  * Why a transaction's commands could not finish. Either they need further rows (`missed`), or they need local data that
- * is still on disk. `load` reads that data into memory and never rejects.
+ * is still on disk. `load` reads that data into memory and never rejects. It must be called, like that of a `Miss`.
  */
 export type Lacking = { readonly missed: ReadonlySet<RowName> } | { readonly load: () => Promise<void> };
 

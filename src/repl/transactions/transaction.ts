@@ -325,7 +325,10 @@ export class Transactions {
       }
       for (const row of ran.needed) if (!rows.has(row)) rows.set(row, NO_MARKS);
       ticket.add(ran.needed);
-      if ('load' in ran.result) return undefined;
+      if ('load' in ran.result) {
+        void ran.result.load();
+        return undefined;
+      }
       for (const [row, marks] of rows) if (marks.length === 0 && !ran.needed.has(row)) rows.delete(row);
       return ran;
     } catch (thrown) {

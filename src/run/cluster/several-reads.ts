@@ -124,7 +124,7 @@ export class SeveralReads {
         if (error !== undefined) return { reply: error };
         const isInTime = this.runs.coordinator.nowMs() < deadlineMs;
         const mayLoad = thrown instanceof Miss && !(thrown instanceof DamagedCopy);
-        if (mayLoad && isInTime && (await isLoaded(thrown))) continue;
+        if (mayLoad && (await isLoaded(thrown)) && isInTime) continue;
         // After a local disk error, fetch the collections whole from other replicas.
         next = [...states.keys()].filter((row) => isDelta(states.get(row)));
         const isOfDisk = thrown instanceof Miss || thrown instanceof EngineError || thrown instanceof DiskError;

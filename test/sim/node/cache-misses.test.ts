@@ -59,6 +59,20 @@ class Walk {
     }
   }
 
+  async whenCold<T>(run: () => Promise<T>): Promise<T> {
+    for (const cache of this.caches) cache.empty();
+    this.isCold = true;
+    const result = await run();
+    this.isCold = false;
+    return result;
+  }
+
+  /** Such a cursor would keep its tables on disk until the node restarts. */
+  async leakedCursors(): Promise<number> {
+    await this.stage.loop.advance(1_000);
+    return this.caches.reduce((count, { interrupted }) => count + interrupted.size, 0);
+  }
+
   /** Returns the command's shortest call, on the first type of key for which it succeeds. */
   private async workingCall(entry: TableEntry): Promise<Call[]> {
     for (const type of TYPES) {
@@ -72,10 +86,8 @@ class Walk {
   private async outcomeOf(call: Call, commands: Call[], isCold: boolean): Promise<string[]> {
     const { stage } = this;
     await stage.askAll(0, preparing(call));
-    for (const cache of this.caches) cache.empty();
-    this.isCold = isCold;
-    const reply = await stage.askAll(0, commands);
-    this.isCold = false;
+    const ask = (): Promise<unknown> => stage.askAll(0, commands);
+    const reply = await (isCold ? this.whenCold(ask) : ask());
     const values = await stage.askAll(0, [['MULTI'], ...keysOf(call).map(reading), ['EXEC']]);
     return [reply, await stage.ask(0, 'GET', 'app:runs'), values].map((part) =>
       String(part).replaceAll(STREAM_ID, 'id'),
@@ -102,7 +114,34 @@ async function walkTable(seed: number, nodes: number, policy?: readonly string[]
   for (const entry of entries) await walk.visit(entry);
   assert.equal([...walk.problems, ...stage.violations].join('\n'), '');
   assert.ok(walk.misses > entries.length, `only ${walk.misses} lookups have missed`);
+  assert.equal(await walk.leakedCursors(), 0);
 }
+
+scenario('transactions that compete for a cold collection leave no cursor open', async (seed) => {
+  const stage = (await Stage.open({ nodes: 3, seed, appendfsync: 'no' })).withFastDisks();
+  const walk = new Walk(stage, new Prng(seed).split('misses'));
+  await stage.ask(
+    0,
+    'ZADD',
+    'scores',
+    ...Array.from({ length: 500 }, (_, i) => [String(i), `member number ${i}`]).flat(),
+  );
+  const script = "redis.call('INCR', 'undeclared') return #redis.call('ZRANGEBYSCORE', KEYS[1], ARGV[1], ARGV[2])";
+  const transaction = (round: number, ...range: string[]): Call[] =>
+    round % 2 === 0
+      ? [['MULTI'], ['INCR', 'runs'], ['ZRANGEBYSCORE', 'scores', ...range], ['EXEC']]
+      : [['EVAL', script, '1', 'scores', ...range]];
+  // The first rounds use locks, and the later ones a lease.
+  for (let round = 0; round < 20; round++) {
+    const replies = [0, 1, 2, 3].map((i) =>
+      stage.beginAll(0, transaction(round, String(100 * i), String(100 * i + 9))),
+    );
+    await walk.whenCold(() => stage.loop.settle(Promise.all(replies)));
+  }
+  assert.equal(await stage.ask(2, 'MGET', 'runs', 'undeclared'), '[$40 $40]');
+  assert.ok(walk.misses > 20);
+  assert.equal(await walk.leakedCursors(), 0);
+});
 
 scenario('linked keys of a standalone node', (seed) => walkTable(seed, 1, ['CONFLICT', 'crdt']));
 longScenario('ordinary keys of a standalone node', (seed) => walkTable(seed, 1));

@@ -31,6 +31,8 @@ export interface ColdCacheOptions {
 }
 
 export class ColdCache {
+  /** The cursors that have missed, and are still open. */
+  readonly interrupted = new Set<Cursor>();
   private readonly options: ColdCacheOptions;
   /** When each key or position of a cursor was last used. */
   private readonly warm = new Map<string, number>();
@@ -153,12 +155,14 @@ class ColdCursor implements Cursor {
   }
 
   close(): void {
+    this.cache.interrupted.delete(this);
     this.inner.close();
   }
 
   private misses(): boolean {
     const position = `${this.steps} after ${this.origin}`;
     this.missed = this.cache.misses(position) ? position : undefined;
+    if (this.missed !== undefined) this.cache.interrupted.add(this);
     return this.missed !== undefined;
   }
 }

@@ -117,13 +117,16 @@ export class Stage extends SimCluster {
 
   /** As `ask`, without waiting: for commands that block. */
   begin(index: number, ...words: string[]): Promise<ReplyText | undefined> {
-    return askOnce(this.operator, { target: machineName(index), commands: [words], timeoutMs: ANSWER_MS });
+    return this.beginAll(index, [words]);
+  }
+
+  beginAll(index: number, commands: readonly (readonly string[])[]): Promise<ReplyText | undefined> {
+    return askOnce(this.operator, { target: machineName(index), commands, timeoutMs: ANSWER_MS });
   }
 
   /** The last reply of several commands sent on one connection. */
   askAll(index: number, commands: readonly (readonly string[])[]): Promise<ReplyText | undefined> {
-    const question = { target: machineName(index), commands, timeoutMs: ANSWER_MS };
-    return this.loop.settle(askOnce(this.operator, question));
+    return this.loop.settle(this.beginAll(index, commands));
   }
 
   /** Indices of the machines that own a key, the first replica first. */

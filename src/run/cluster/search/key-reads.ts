@@ -119,7 +119,7 @@ export class KeyReads {
         }
         const isOfDisk = thrown instanceof Miss || thrown instanceof EngineError || thrown instanceof DiskError;
         if (!isOfDisk || !usesOwnCopy) throw thrown;
-        usesOwnCopy = thrown instanceof Miss && loads < MAX_LOADS && (await isLoaded(thrown));
+        usesOwnCopy = thrown instanceof Miss && (await isLoaded(thrown)) && loads < MAX_LOADS;
       }
     }
   }
