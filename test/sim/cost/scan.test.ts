@@ -40,6 +40,30 @@ for (const shape of [
   });
 }
 
+void test('on five nodes, a scan fetches each key about twice, in about one round trip for a page', async () => {
+  const rig = await Rig.open({ nodes: 5, replicas: 3 });
+  await rig.run(async () => {
+    const client = await rig.connect(0, 'text');
+    await client.pipeline(times(8_000, (i) => ['SET', `key:${i}`, 1]));
+    await rig.rest();
+    const keys = new Set<string>();
+    let roundTrips = 0;
+    const { bytesSent } = await rig.workOf(async () => {
+      const start = rig.now;
+      for (let cursor: string | undefined; cursor !== '0';) {
+        const [next, page] = (await client.call('SCAN', cursor ?? 0, 'COUNT', 100)) as [string, string[]];
+        for (const key of page) keys.add(key);
+        cursor = next;
+      }
+      roundTrips = rig.now - start;
+    });
+    assert.equal(keys.size, 8_000);
+    // A listed key takes 37 bytes.
+    assert.ok(bytesSent < 2.5 * 37 * keys.size, `${bytesSent} bytes`);
+    assert.ok(roundTrips < 90, `${roundTrips} round trips for 80 pages`);
+  });
+});
+
 void test('a replica ends its list after very many tombstones, and the scan goes on behind them', async () => {
   const rig = await Rig.open({ nodes: 3, replicas: 3 });
   await rig.run(async () => {

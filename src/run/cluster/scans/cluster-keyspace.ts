@@ -56,6 +56,7 @@ export class ClusterKeyspace {
   private readonly coordinator: Coordinator;
   private readonly reader: RowReader;
   private readonly lists: RowLists;
+  private readonly spacings = new Map<number, number>();
   private readonly counts: KeyCounts;
   private readonly replicas: ChoiceDeps;
 
@@ -100,7 +101,19 @@ export class ClusterKeyspace {
       this.counts,
       () => (isOfShard(command) ? coveredRangesOf(client, cluster) : undefined) ?? ALL_SLOTS,
     );
-    const rows = new WholeRows({ lists, blocks, reader, replicas, database, covers, counts, wallMs, deadlineMs });
+    const { spacings } = this;
+    const rows = new WholeRows({
+      lists,
+      spacings,
+      blocks,
+      reader,
+      replicas,
+      database,
+      covers,
+      counts,
+      wallMs,
+      deadlineMs,
+    });
     const view = new View(keyspace, keyspace.store, rows);
     view.waitsForHeld = false;
     const reply = await this.runHandler(view, command, args, client.context, logical);

@@ -31,7 +31,7 @@ import type { KeyPages, OrderedQuery } from '../../../keyspace/order/key-range.t
 import { QuorumPages, type QuorumPagesDeps } from './quorum-pages.ts';
 
 /**
- * How many slots a scan's first request covers. Each time the scan has listed all keys of the requested slots, its next
+ * The most slots that a scan's first request covers. Each time the scan has listed all keys of the requested slots, its next
  * request covers enough slots to fill a page at the same density of keys, and at least twice as many.
  */
 const FIRST_WINDOW_SLOTS = 1_024;
@@ -45,7 +45,15 @@ const FIRST_ROWS = 32;
 /** The first page is this much longer than the caller wants, so that a few expired keys do not cost another round. */
 const SPARE_FACTOR = 1.1;
 
+/** The first request covers this many times the slots that should fill its page, because the density of keys varies. */
+const WINDOW_FACTOR = 1.15;
+
 interface WholeRowsOptions extends QuorumPagesDeps {
+  /**
+   * By database, the slots for each key in this node's last page. Every member with a slot in a request lists up to a
+   * whole page, so a request should cover few more slots than it needs.
+   */
+  readonly spacings: Map<number, number>;
   readonly lists: RowLists;
   readonly blocks: Pick<KeyCounts, 'withoutEmptyBlocks'>;
   readonly counts: CountedRows;
@@ -108,7 +116,7 @@ class ListedRows implements RowScan {
   /** The next page of the scan begins after the key `after`. If `after` is undefined, it begins at the slot `from`. */
   private after: RowName | undefined;
   private from: number;
-  private window = FIRST_WINDOW_SLOTS;
+  private window: number;
   private limit: number;
   /** Whether a request has found fewer keys than blocks of slots. */
   private isSparse = false;
@@ -129,6 +137,8 @@ class ListedRows implements RowScan {
     this.after = after === undefined || after.length <= 3 ? undefined : latin1(after);
     this.limit =
       wanted === undefined ? MAX_LISTED : Math.min(MAX_LISTED, Math.max(FIRST_ROWS, Math.ceil(wanted * SPARE_FACTOR)));
+    const spacing = source.spacings.get(source.database) ?? Number.POSITIVE_INFINITY;
+    this.window = Math.min(FIRST_WINDOW_SLOTS, 1 + Math.ceil(WINDOW_FACTOR * spacing * this.limit));
   }
 
   get physicalKey(): Uint8Array {
@@ -200,6 +210,7 @@ class ListedRows implements RowScan {
       this.from = slotOf(merged.after);
       this.limit = Math.min(MAX_LISTED, limit * 2);
     }
+    this.source.spacings.set(database, (this.from - from + 1) / (merged.rows.length + 1));
   }
 
   /** Spares the replicas a seek in each slot that has only tombstones, a flush marker or the keys of other databases. */
