@@ -109,7 +109,7 @@ void test('commands of one connection on keys wait in order, and a command witho
   const second = node.execute(['SET', 'b', '2']);
   assert.ok(first instanceof PendingReply && second instanceof PendingReply);
   const reads = [node.reply(['GET', 'a']), node.reply(['MGET', 'a', 'b'])];
-  assert.ok(node.execute(['PING']) instanceof AfterPending);
+  assert.ok(node.execute(['TIME']) instanceof AfterPending);
   assert.equal(node.client().cluster.count, 4);
   assert.deepEqual(show(await cluster.loop.settle(Promise.all(reads))), ['1', ['1', '2']]);
   assert.equal(first.reply, OK);

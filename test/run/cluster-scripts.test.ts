@@ -169,7 +169,7 @@ void test('scripts that a client pipelines run in order and together, and comman
       node.reply(['EVALSHA', digest, '2', one, other, text], client),
     );
     const read = node.reply(['GET', one], client);
-    assert.ok(node.execute(['DBSIZE'], client) instanceof AfterPending);
+    assert.ok(node.execute(['TIME'], client) instanceof AfterPending);
     const shown = (await cluster.loop.settle(Promise.all(replies))).map((reply) => String(show(reply)));
     assert.match(shown[2] as string, /on purpose/);
     assert.deepEqual(shown.toSpliced(2, 1), ['a', 'ab', 'abcd', 'abcde']);
