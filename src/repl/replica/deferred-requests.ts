@@ -177,10 +177,11 @@ export class DeferredRequests {
     // This replica has promised a higher ballot, so it will refuse the request anyway. The proposer should get the
     // refusal now, instead of waiting for the lease to end.
     if (request.kind !== 'read' && promises.isAbove(row, request.ballot)) return false;
+    if (this.isOutdated(request)) return false;
     if (group !== undefined) return true;
     // When this replica defers a write, it asks for the slot's lease to be ended. A fast-path write should not end a
     // lease, so it is refused instead. Its sender then forwards it to the leaseholder.
-    const kept = isDirect(request) || this.isOutdated(request) ? undefined : this.room.enter(request);
+    const kept = isDirect(request) ? undefined : this.room.enter(request);
     if (kept === undefined) {
       answer(REFUSED);
       return true;
@@ -195,11 +196,15 @@ export class DeferredRequests {
     return true;
   }
 
-  /** Whether it is a repair of a version that the lease's entries have brought meanwhile, which must not end the lease. */
+  /**
+   * Whether it is a repair or a hint of a version that the lease's entries have brought meanwhile. It changes nothing, so it
+   * need not end the lease, and its sender must learn that this replica is up to date.
+   */
   private isOutdated(request: ReplicaRequest<Uint8Array>): boolean {
     const { rows } = this.options;
-    if (request.kind !== 'accept' || request.isEventual === true || isSystemRow(request.row)) return false;
-    return rows.lookUp(request.row) !== lookup.MISS && compareVersions(request.ballot, rows.held) <= 0;
+    if (request.kind !== 'accept' || request.isEventual === true || isDirect(request)) return false;
+    if (isSystemRow(request.row) || rows.lookUp(request.row) === lookup.MISS) return false;
+    return compareVersions(request.next, rows.held) <= 0;
   }
 
   /** Defers the request until the row has been read from disk. */

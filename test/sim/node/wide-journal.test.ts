@@ -1,11 +1,12 @@
 /** Transactions over several slots, which change together in the journal of all slots with the same replicas. */
 
 import assert from 'node:assert/strict';
+import { priority } from '../../../src/cluster/frame.ts';
 import { must } from '../../../src/util/assert.ts';
 import { differingRows } from './equality.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
-import { clusterOf, idOf, rowOf } from './inside.ts';
+import { clusterOf, idOf, memberOf, rowOf } from './inside.ts';
 import { infoCounter } from '../../support/counters.ts';
 
 const LEFT = 'left';
@@ -169,3 +170,27 @@ scenario(
     assert.deepEqual(stage.violations, []);
   },
 );
+
+scenario('the sender of an outdated hint learns that the replica is up to date, and the lease stays', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed, appendfsync: 'no' });
+  const { writer } = await withJournal(stage);
+  await stage.loop.advance(200);
+  const nodeAt = (index: number) => must(stage.machines[index]?.node, 'it serves');
+  const { coordinator } = must(clusterOf(nodeAt(writer)), 'it is a member');
+  const row = rowOf(LEFT);
+  const hints = [];
+  for (let i = 0; i < 2; i++) {
+    await move(stage, writer);
+    const { version, value } = must(coordinator.held(row), 'the key is in memory');
+    hints.push({ kind: 'accept', row, ballot: version, next: version, value } as const);
+  }
+  await stage.loop.advance(200);
+  const answers = hints.map(
+    (hint) =>
+      new Promise((resolve) =>
+        coordinator.deliver(memberOf(nodeAt(0)), hint, priority.REPAIR, ({ kind }) => resolve(kind)),
+      ),
+  );
+  assert.deepEqual(await stage.loop.settle(Promise.all(answers)), ['conflict', 'accepted']);
+  assert.equal(stage.openJournals(0), 1);
+});
