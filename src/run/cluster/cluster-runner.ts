@@ -280,7 +280,8 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     const pipeline = this.lines.pipelineOf(client);
     const mayJoin = pipeline.order === 'all' && !this.isAlone;
     if (command.inPipeline !== undefined) return !mayJoin || !this.entries.mayStartEarly(client);
-    if (command.runs === 'queue') return !mayJoin || !this.entries.takesExec(client);
+    // EXEC forgets the watched keys, and an earlier PFCOUNT would then write one of them (count-cache.ts).
+    if (command.runs === 'queue') return !mayJoin || client.watched.length > 0 || !this.entries.takesExec(client);
     if (command.access === 'none' || command.blocks !== undefined) return true;
     const { planned } = this;
     planOf(command, args, planned);
