@@ -51,6 +51,12 @@ export const EXCEPTIONS: readonly Exception[] = [
     why: 'A node that lacks one of the sets fetches it whole. Redis stops at the limit, but promises only linear time.',
   },
   {
+    commands: [/^ZUNION /],
+    where: /^s2 plain$/,
+    rules: ['recordsRead', 'bytesRead'],
+    why: 'The large set is read once, as in Redis. The medium one is not read at all, because its replica has kept it packed for the next reader.',
+  },
+  {
     commands: [/^TS\.(?:NRANGE|NREVRANGE|CREATERULE) /],
     where: /^(?:5|s2) /,
     rules: ['bytesRead', 'bytesSent'],
