@@ -59,7 +59,7 @@ export interface FastPathOptions {
   readonly replica: CoordinatorReplica;
   readonly ballots: BallotCache;
   readonly register: RegisterCore<Uint8Array, RowTask, undefined>;
-  readonly missed: Pick<MissedWrites, 'refused'>;
+  readonly missed: Pick<MissedWrites, 'refused' | 'undecided' | 'repair'>;
   readonly edges: CoordinatorOptions['edges'];
   /**
    * Schedules anti-entropy repair of the slot with the replica `target`, because it is unknown whether that replica has
@@ -272,9 +272,13 @@ export class FastPath implements BatchListener {
 
   private newRoute(batch: ProposalBatch, replicas: Replicas): BatchRoute | undefined {
     const { view, bus } = this.options;
-    const others = tallyOf(replicas).members.filter((member) => member !== view.self);
+    const tally = tallyOf(replicas);
+    const others = tally.members.filter((member) => member !== view.self && view.isHealthy(member));
+    const absent = tally.members.filter((member) => !view.isHealthy(member));
     batch.routes.set(replicas, undefined);
-    if (others.length === 0 || !others.every((member) => view.isHealthy(member))) return undefined;
+    if (others.length === 0 || tally.isHopeless(tally.maskOf(absent))) return undefined;
+    // The general path knows which replicas of a moving slot need no hints.
+    if (absent.length > 0 && replicas.incoming.length > 0) return undefined;
     const bundles: BatchBundle[] = [];
     for (const member of others) {
       let bundle = batch.bundles.find(({ replica }) => replica === member);
@@ -288,7 +292,7 @@ export class FastPath implements BatchListener {
       }
       bundles.push(bundle);
     }
-    const route = new BatchRoute(batch, replicas, bundles);
+    const route = new BatchRoute(batch, replicas, bundles, absent);
     batch.routes.set(replicas, route);
     return route;
   }
@@ -344,10 +348,10 @@ export class FastPath implements BatchListener {
     const isTaken = this.acceptLocally(proposal, group);
     if (isTaken) this.options.replica.proposals.conclude(slotOfRow(proposal.row));
     else this.askLocalReplica(proposal);
-    if ((proposal.refused | proposal.unable) === 0) return isTaken;
-    const { tally } = proposal.route;
-    for (const member of tally.members)
-      if ((tally.bitOf(member) & (proposal.refused | proposal.unable)) !== 0) this.noteMissed(proposal, member);
+    const { tally, absentMask } = proposal.route;
+    const lacking = (proposal.refused | proposal.unable) & ~absentMask;
+    if (lacking === 0) return isTaken;
+    for (const member of tally.members) if ((tally.bitOf(member) & lacking) !== 0) this.noteMissed(proposal, member);
     return isTaken;
   }
 
@@ -424,6 +428,7 @@ export class FastPath implements BatchListener {
       const sinceMs = route.batch.dueMs - PHASE_TIMEOUT_MS;
       this.options.ballots.put(row, { ballot: next, version: ballot, replicas: route.replicas, sinceMs });
     }
+    for (const member of route.absent) this.options.missed.repair(member, proposal);
     proposal.change.done({ kind: 'done', reply: undefined, version: ballot });
     proposal.follower?.();
   }
@@ -464,6 +469,7 @@ export class FastPath implements BatchListener {
     if (proposal.attempt !== NO_ATTEMPT) return;
     this.remove(proposal);
     proposal.attempt = this.options.register.adopt(proposal, nowMs);
+    for (const member of proposal.route.absent) this.options.missed.undecided(member, proposal, nowMs);
     // If another write is waiting for this row, start it at the end of the tick rather than now. The caller may be
     // about to submit a write of the same row to `RegisterCore`.
     if (proposal.follower !== undefined) this.options.timers.atTickEnd(proposal.follower);

@@ -80,6 +80,7 @@ export class Proposal
     this.change = change;
     this.deadlineMs = deadlineMs;
     this.route = route;
+    this.refused = route.absentMask;
   }
 
   /**
@@ -112,8 +113,8 @@ export class Proposal
 }
 
 /**
- * The messages through which a batch of writes reaches one replica set: one `BatchBundle` for each remote replica. A
- * route exists only if all those replicas are healthy.
+ * The messages through which a batch of writes reaches one replica set: one `BatchBundle` for each healthy remote
+ * replica. A route exists only if those replicas and this node are a majority.
  */
 export class BatchRoute {
   readonly batch: ProposalBatch;
@@ -121,14 +122,19 @@ export class BatchRoute {
   readonly tally: Tally;
   /** For each remote replica, the requests that are sent to it as one message. */
   readonly bundles: readonly BatchBundle[];
-  /** Whether every remote replica supports direct writes and forms a majority with this node. Computed on first use. */
+  /** The replicas that are down. They are sent nothing, which counts as their refusal, and get hints instead. */
+  readonly absent: readonly MemberId[];
+  readonly absentMask: number;
+  /** Whether every asked replica supports direct writes and forms a majority with this node. Computed on first use. */
   isDirect: boolean | undefined = undefined;
 
-  constructor(batch: ProposalBatch, replicas: Replicas, bundles: readonly BatchBundle[]) {
+  constructor(batch: ProposalBatch, replicas: Replicas, bundles: readonly BatchBundle[], absent: readonly MemberId[]) {
     this.batch = batch;
     this.replicas = replicas;
     this.tally = tallyOf(replicas);
     this.bundles = bundles;
+    this.absent = absent;
+    this.absentMask = this.tally.maskOf(absent);
   }
 }
 
@@ -148,7 +154,7 @@ export class ProposalBatch implements DurableGroup {
   readonly bundles: BatchBundle[] = [];
   /**
    * Caches the messages through which this batch reaches each replica set. The value is undefined for a set that the
-   * batch cannot reach, for example because one of its replicas is unhealthy.
+   * batch cannot reach, for example because most of its replicas are unhealthy.
    */
   readonly routes = new Map<Replicas, BatchRoute | undefined>();
   isOpen = true;
