@@ -73,7 +73,7 @@ export interface RowListener {
    */
   wrote(key: Bytes, start: number, end: number, before: Head | undefined, after: Head): void;
   /** Reports that rows of the slot were flushed or dropped without a call of `wrote`. */
-  upset?(slot: number): void;
+  changedInBulk?(slot: number): void;
 }
 
 /** Pass `hooks` to the store before it opens, so that this state follows the replay of the WAL. */
@@ -140,8 +140,8 @@ export class KeyspaceState {
   }
 
   /** Notifies the listeners that rows of the slot have changed without a call of `wrote`. */
-  upset(slot: number): void {
-    for (const listener of this.listeners) listener.upset?.(slot);
+  changedInBulk(slot: number): void {
+    for (const listener of this.listeners) listener.changedInBulk?.(slot);
   }
 
   /** Counts a row that was just written, and notifies the listeners. The arguments are those of `RowListener.wrote`. */

@@ -45,5 +45,5 @@ export class IndexUses implements RowListener {
       if (coveredRowsOf(use.index.definition).covers(head, head.length)) use.usedMs = monotonicMs(this.clock);
   }
 
-  upset(): void {}
+  changedInBulk(): void {}
 }

@@ -18,6 +18,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { assert } from '../../util/assert.ts';
 import type { ClaimAnswer, ClaimItem, ClaimRequest, CommitRequest, Grant } from './batch-message.ts';
+import { BatchParts, Part } from './batch-parts.ts';
 import type { BatchRow } from './batch-row.ts';
 
 export interface BatchTerms {
@@ -55,25 +56,13 @@ export type BatchEffect =
   /** The replica is not known to have the row's write. */
   | { readonly kind: 'missed'; readonly to: MemberId; readonly row: BatchRow };
 
-/** The rows that one node is asked for, in the order of the request's items. */
-interface Part {
-  readonly member: MemberId;
-  rows: BatchRow[];
-  /** The request whose answer is awaited. */
-  awaited: ClaimRequest | CommitRequest | undefined;
-  mayHold: boolean;
-  isAtOnce: boolean;
-}
-
 export class BatchCore {
   style: BatchTerms['style'];
   /** When the caller must pass the event `wake`. */
   wakeAtMs = Number.POSITIVE_INFINITY;
+  readonly parts: BatchParts<Part>;
   private phase: 'local' | 'remote' | 'running' | 'offering' | 'committing' | 'ended' = 'local';
   private readonly terms: BatchTerms;
-  private readonly parts: Part[] = [];
-  private readonly own: Part | undefined;
-  private readonly others: readonly Part[];
   private used: BatchRow[] = [];
   private lingers = false;
   private startMs = 0;
@@ -83,15 +72,11 @@ export class BatchCore {
   constructor(terms: BatchTerms) {
     this.terms = terms;
     this.style = terms.style;
-    for (const row of terms.rows) for (const member of row.replicas.asked) this.partOf(member).rows.push(row);
-    this.own = this.parts.find(({ member }) => member === terms.self);
-    this.others = this.parts.filter((part) => part !== this.own);
-    assert(terms.style !== 'direct' || this.own?.rows.length === terms.rows.length, 'a direct batch has all rows here');
-  }
-
-  /** The nodes that take part. */
-  get members(): MemberId[] {
-    return this.parts.map(({ member }) => member);
+    this.parts = new BatchParts(terms.self, terms.rows, (member) => new Part(member));
+    assert(
+      terms.style !== 'direct' || this.parts.own?.rows.length === terms.rows.length,
+      'a direct batch has all rows here',
+    );
   }
 
   step(event: BatchEvent, nowMs: number): readonly BatchEffect[] {
@@ -100,11 +85,11 @@ export class BatchCore {
     switch (event.kind) {
       case 'start':
         this.startMs = nowMs;
-        if (this.own === undefined) this.askOthers();
-        else this.ask(this.own, () => 'state');
+        if (this.parts.own === undefined) this.askOthers();
+        else this.ask(this.parts.own, () => 'state');
         break;
       case 'granted': {
-        const part = this.partOf(event.from);
+        const part = this.parts.of(event.from);
         if (part.awaited === event.request) this.granted(part, event.request, event.answer);
         break;
       }
@@ -112,7 +97,7 @@ export class BatchCore {
         this.ran(event.lingers);
         break;
       case 'confirmed':
-        this.confirmed(this.partOf(event.from), event.answer);
+        this.confirmed(this.parts.of(event.from), event.answer);
         break;
       case 'wake':
         if (this.phase === 'remote') this.endRound();
@@ -123,17 +108,6 @@ export class BatchCore {
   /** Past this time, the claims could expire before a COMMIT arrives, so the batch writes nothing. */
   private get dueMs(): number {
     return this.startMs + this.terms.lifetimeMs / 2;
-  }
-
-  private partOf(member: MemberId): Part {
-    for (const part of this.parts) if (part.member === member) return part;
-    const part = { member, rows: [], awaited: undefined, mayHold: false, isAtOnce: false };
-    this.parts.push(part);
-    return part;
-  }
-
-  private awaitedMembers(): MemberId[] {
-    return this.parts.filter(({ awaited }) => awaited !== undefined).map(({ member }) => member);
   }
 
   // --- reading -------------------------------------------------------------------------------------------------------
@@ -151,8 +125,8 @@ export class BatchCore {
 
   private askOthers(): void {
     this.phase = 'remote';
-    for (const part of this.others) this.ask(part, (row) => row.wantsFrom(part.member, this.terms));
-    if (this.others.length === 0) this.endRound();
+    for (const part of this.parts.others) this.ask(part, (row) => row.wantsFrom(part.member, this.terms));
+    if (this.parts.others.length === 0) this.endRound();
     else this.wakeAtMs = this.dueMs;
   }
 
@@ -161,7 +135,6 @@ export class BatchCore {
     part.awaited = undefined;
     if (answer === 'unsent') part.mayHold = false;
     else if (answer !== 'unknown') {
-      part.isAtOnce = answer.isAtOnce;
       for (const item of answer.reserved) (rows[item] as BatchRow).isReserved = true;
       if (answer.reserved.length > 0 && this.style === 'direct') this.style = 'hold';
       for (let i = 0; i < rows.length; i++)
@@ -176,7 +149,7 @@ export class BatchCore {
   /** A batch waits briefly for more witnesses than a majority, so that it can afford to lose one. */
   private judgeRound(): void {
     const { terms, nowMs } = this;
-    const awaited = this.awaitedMembers();
+    const awaited = this.parts.awaitedMembers();
     const isSettled = (row: BatchRow): boolean => row.isClaimed || row.isBusy;
     if (awaited.length > 0 && !terms.rows.every(isSettled)) return;
     const graceMs = awaited.length === 0 ? 0 : terms.graceMs(awaited, nowMs - this.startMs);
@@ -185,7 +158,7 @@ export class BatchCore {
   }
 
   private endRound(): void {
-    for (const part of this.parts) part.awaited = undefined;
+    this.parts.stopWaiting();
     this.run((row) => row.isClaimed);
   }
 
@@ -211,7 +184,7 @@ export class BatchCore {
       return;
     }
     this.phase = 'committing';
-    for (const part of this.parts) {
+    for (const part of this.parts.all) {
       if (part.mayHold) this.commit(part);
       else this.count(part, 'unsent');
     }
@@ -219,7 +192,8 @@ export class BatchCore {
   }
 
   private offer(): void {
-    const { used, lingers, others } = this;
+    const { used, lingers } = this;
+    const { others } = this.parts;
     const { id, lifetimeMs } = this.terms;
     const items = used.map(({ row, ballot, version, written }): ClaimItem => {
       return { row, ballot: written && ballot, have: version, wants: 'version', value: written };
@@ -270,12 +244,12 @@ export class BatchCore {
 
   /** This node accepts last, as on the fast path, so an offer that all others refuse has certainly had no effect. */
   private judgeOffer({ member }: Part, isTaken: boolean): void {
-    const own = this.own as Part;
+    const own = this.parts.own as Part;
     if (isTaken) {
       for (const row of this.used) row.witnesses |= row.replicas.tally.bitOf(member);
       this.phase = 'committing';
       this.commit(own);
-    } else if (this.awaitedMembers().length === 0) {
+    } else if (this.parts.awaitedMembers().length === 0) {
       this.count(own, 'unsent');
       const isInDoubt = this.used.some(({ refused, replicas }) => refused !== replicas.tally.maskOf(replicas.asked));
       const request = { id: this.terms.id, lingers: false, isInDoubt, writes: [] };
@@ -285,7 +259,7 @@ export class BatchCore {
   }
 
   private judgeCommit(): void {
-    const awaited = this.awaitedMembers();
+    const awaited = this.parts.awaitedMembers();
     if (awaited.length > 0 && !this.used.every(({ isConfirmed }) => isConfirmed)) return;
     this.phase = 'ended';
     for (const row of this.used) {

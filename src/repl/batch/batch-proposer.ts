@@ -229,7 +229,7 @@ class Proposal {
         this.count();
         task.end(() => {
           const request = { id: task.id, lingers: false, isInDoubt: false, writes: [] };
-          for (const member of this.core.members) this.commit(member, request, () => undefined);
+          for (const { member } of this.core.parts.all) this.commit(member, request, () => undefined);
         });
     }
   }

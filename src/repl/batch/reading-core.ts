@@ -16,7 +16,8 @@ import type { MemberId } from '../../cluster/member.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import { assert } from '../../util/assert.ts';
 import type { BatchEffect, BatchEvent, BatchTerms } from './batch-core.ts';
-import type { ClaimAnswer, ClaimItem, ClaimRequest, CommitRequest, Grant, Reading } from './batch-message.ts';
+import type { ClaimAnswer, ClaimItem, ClaimRequest, Grant, Reading } from './batch-message.ts';
+import { BatchParts, Part } from './batch-parts.ts';
 import type { BatchRow } from './batch-row.ts';
 
 export interface ReadingTerms extends Omit<BatchTerms, 'style'> {
@@ -27,28 +28,27 @@ export interface ReadingTerms extends Omit<BatchTerms, 'style'> {
   readingAt(member: MemberId): Reading | undefined;
 }
 
-interface Part {
-  readonly member: MemberId;
+class ReadPart extends Part {
   readonly reading: Reading | undefined;
-  readonly rows: BatchRow[];
   /** The rows of its latest request. */
-  asked: readonly BatchRow[];
-  awaited: ClaimRequest | CommitRequest | undefined;
-  mayHold: boolean;
-  isAtOnce: boolean;
+  asked: readonly BatchRow[] = [];
+  isAtOnce = false;
   /** Whether it had the reported versions already when the batch started. */
-  isStill: boolean;
+  isStill = false;
+
+  constructor(member: MemberId, reading: Reading | undefined) {
+    super(member);
+    this.reading = reading;
+  }
 }
 
 export class ReadingCore {
   readonly style: ReadingTerms['style'];
   /** When the caller must pass the event `wake`. */
   wakeAtMs = Number.POSITIVE_INFINITY;
+  readonly parts: BatchParts<ReadPart>;
   private phase: 'local' | 'remote' | 'catching-up' | 'checking' | 'running' | 'committing' | 'ended' = 'local';
   private readonly terms: ReadingTerms;
-  private readonly parts: Part[] = [];
-  private readonly own: Part | undefined;
-  private readonly others: readonly Part[];
   private lingers = false;
   private nowMs = 0;
   private effects: BatchEffect[] = [];
@@ -56,17 +56,12 @@ export class ReadingCore {
   constructor(terms: ReadingTerms) {
     this.terms = terms;
     this.style = terms.style;
-    for (const row of terms.rows) for (const member of row.replicas.asked) this.partOf(member).rows.push(row);
-    this.own = this.parts.find(({ member }) => member === terms.self);
-    this.others = this.parts.filter((part) => part !== this.own);
-  }
-
-  get members(): MemberId[] {
-    return this.parts.map(({ member }) => member);
+    this.parts = new BatchParts(terms.self, terms.rows, (member) => new ReadPart(member, terms.readingAt(member)));
   }
 
   step(event: BatchEvent, nowMs: number): readonly BatchEffect[] {
-    const { own, phase } = this;
+    const { phase } = this;
+    const { own } = this.parts;
     this.effects = [];
     this.nowMs = nowMs;
     switch (event.kind) {
@@ -75,7 +70,7 @@ export class ReadingCore {
         else this.ask(own, own.rows, this.style);
         break;
       case 'granted': {
-        const part = this.partOf(event.from);
+        const part = this.parts.of(event.from);
         if (part.awaited === event.request) this.granted(part, event.request, event.answer);
         break;
       }
@@ -87,7 +82,7 @@ export class ReadingCore {
         this.judgeCommit();
         break;
       case 'confirmed':
-        if (phase === 'committing') this.confirmed(this.partOf(event.from), event.answer);
+        if (phase === 'committing') this.confirmed(this.parts.of(event.from), event.answer);
         break;
       case 'wake':
         if (phase === 'remote' || phase === 'catching-up' || phase === 'checking') this.endRound();
@@ -95,30 +90,9 @@ export class ReadingCore {
     return this.effects;
   }
 
-  private partOf(member: MemberId): Part {
-    for (const part of this.parts) if (part.member === member) return part;
-    const reading = this.terms.readingAt(member);
-    const part = {
-      member,
-      reading,
-      rows: [],
-      asked: [],
-      awaited: undefined,
-      mayHold: false,
-      isAtOnce: false,
-      isStill: false,
-    };
-    this.parts.push(part);
-    return part;
-  }
-
-  private awaitedMembers(): MemberId[] {
-    return this.parts.filter(({ awaited }) => awaited !== undefined).map(({ member }) => member);
-  }
-
   // --- rounds --------------------------------------------------------------------------------------------------------
 
-  private ask(part: Part, rows: readonly BatchRow[], style: ClaimRequest['style']): void {
+  private ask(part: ReadPart, rows: readonly BatchRow[], style: ClaimRequest['style']): void {
     if (rows.length === 0) return;
     const { id, lifetimeMs } = this.terms;
     const items = rows.map((each): ClaimItem => {
@@ -131,38 +105,38 @@ export class ReadingCore {
     this.effects.push({ kind: 'claim', to: [part.member], request });
   }
 
-  private wantsOf(part: Part, row: BatchRow): ClaimItem['wants'] {
+  private wantsOf(part: ReadPart, row: BatchRow): ClaimItem['wants'] {
     const { phase, terms } = this;
     if (phase === 'checking') return 'version';
-    if (part === this.own) return 'state';
+    if (part === this.parts.own) return 'state';
     return phase === 'catching-up' ? 'version' : row.wantsFrom(part.member, terms);
   }
 
   private askOthers(): void {
     this.phase = 'remote';
-    for (const part of this.others) this.ask(part, part.rows, this.style);
+    for (const part of this.parts.others) this.ask(part, part.rows, this.style);
     this.awaitRound();
   }
 
   private awaitRound(): void {
     const { terms, phase } = this;
-    const awaited = this.awaitedMembers();
+    const awaited = this.parts.awaitedMembers();
     if (awaited.length === 0) this.endRound();
     else if (terms.isThorough && phase !== 'catching-up') this.wakeAtMs = this.nowMs + terms.lifetimeMs / 2;
     else this.wakeAtMs = this.nowMs + terms.graceMs(awaited, Number.POSITIVE_INFINITY);
   }
 
-  private granted(part: Part, { items }: ClaimRequest, answer: ClaimAnswer | 'unsent' | 'unknown'): void {
+  private granted(part: ReadPart, { items }: ClaimRequest, answer: ClaimAnswer | 'unsent' | 'unknown'): void {
     const { member, asked } = part;
     part.awaited = undefined;
     if (typeof answer !== 'string') {
       part.isAtOnce = answer.isAtOnce;
-      part.isStill = part === this.own ? answer.isAtOnce : answer.stillness?.isStill === true;
+      part.isStill = part === this.parts.own ? answer.isAtOnce : answer.stillness?.isStill === true;
       for (const item of answer.reserved) (asked[item] as BatchRow).isReserved = true;
       for (let i = 0; i < asked.length; i++) {
         const row = asked[i] as BatchRow;
         const grant = answer.grants[i] as Grant;
-        if (this.phase !== 'checking') row.note(member, grant, (items[i] as ClaimItem).have, part === this.own);
+        if (this.phase !== 'checking') row.note(member, grant, (items[i] as ClaimItem).have, part === this.parts.own);
         else if (grant === 'same') row.confirmed |= bitOf(part, row);
       }
     }
@@ -172,7 +146,7 @@ export class ReadingCore {
 
   private judgeRound(): void {
     const { terms, phase, nowMs } = this;
-    const awaited = this.awaitedMembers();
+    const awaited = this.parts.awaitedMembers();
     // Any replica that has not answered yet may be the leaseholder, whose version counts.
     const isSettled = (row: BatchRow): boolean =>
       phase === 'checking'
@@ -191,7 +165,7 @@ export class ReadingCore {
   }
 
   private endRound(): void {
-    for (const part of this.parts) part.awaited = undefined;
+    this.parts.stopWaiting();
     if (this.phase === 'checking') this.run((row) => row.hasState && row.isConfirmed);
     else if (this.phase === 'catching-up') this.run((row) => row.hasQuorum);
     else if (this.style === 'look') this.check();
@@ -202,7 +176,7 @@ export class ReadingCore {
     const lagging = this.terms.rows.filter((row) => row.isGranted && !row.isBusy && this.lags(row));
     this.phase = 'catching-up';
     for (const row of lagging) row.takeHighest();
-    for (const part of this.parts) {
+    for (const part of this.parts.all) {
       const rows = lagging.filter((row) => (row.dissenters & bitOf(part, row)) !== 0);
       this.ask(part, rows, 'catch-up');
     }
@@ -214,11 +188,11 @@ export class ReadingCore {
    * all its rows at once, that was the moment. This node has read its own before, so it only has to read them again.
    */
   private check(): void {
-    const last = this.others.length > 1 ? undefined : (this.others[0] ?? this.own);
-    const isWitness = (part: Part, row: BatchRow): boolean => (row.witnesses & bitOf(part, row)) !== 0;
-    const areStill = this.parts.every((part) => part.isStill || !part.rows.some((row) => isWitness(part, row)));
+    const last = this.parts.others.length > 1 ? undefined : (this.parts.others[0] ?? this.parts.own);
+    const isWitness = (part: ReadPart, row: BatchRow): boolean => (row.witnesses & bitOf(part, row)) !== 0;
+    const areStill = this.parts.all.every((part) => part.isStill || !part.rows.some((row) => isWitness(part, row)));
     this.phase = 'checking';
-    for (const part of this.parts) {
+    for (const part of this.parts.all) {
       const rows = part.rows.filter((row) => row.hasQuorum && isWitness(part, row));
       if (areStill || (part === last && part.isAtOnce)) for (const row of rows) row.confirmed |= bitOf(part, row);
       else this.ask(part, rows, 'look');
@@ -238,14 +212,14 @@ export class ReadingCore {
   /** This node comes last, because it may hold a lease, whose next entry must not overtake these requests. */
   private commit(): void {
     const request = { id: this.terms.id, lingers: this.lingers, isInDoubt: false, writes: [] };
-    for (const part of [...this.others, this.own]) {
+    for (const part of [...this.parts.others, this.parts.own]) {
       if (part?.mayHold !== true) continue;
       part.awaited = request;
       this.effects.push({ kind: 'commit', to: part.member, request });
     }
   }
 
-  private confirmed(part: Part, answer: Uint8Array | 'unsent' | 'unknown'): void {
+  private confirmed(part: ReadPart, answer: Uint8Array | 'unsent' | 'unknown'): void {
     part.awaited = undefined;
     if (typeof answer !== 'string')
       for (const [i, row] of part.rows.entries()) if (answer[i] === 1) row.confirmed |= bitOf(part, row);
@@ -254,7 +228,7 @@ export class ReadingCore {
 
   private judgeCommit(): void {
     const { rows } = this.terms;
-    if (this.awaitedMembers().length > 0 && !rows.every((row) => !row.isUsed || row.isConfirmed)) return;
+    if (this.parts.awaitedMembers().length > 0 && !rows.every((row) => !row.isUsed || row.isConfirmed)) return;
     this.phase = 'ended';
     for (const row of rows) {
       assert(
@@ -271,7 +245,7 @@ export class ReadingCore {
   }
 }
 
-function bitOf({ member }: Part, { replicas }: BatchRow): number {
+function bitOf({ member }: ReadPart, { replicas }: BatchRow): number {
   return replicas.tally.bitOf(member);
 }
 

@@ -36,10 +36,10 @@ export class WriteMarks implements RowListener {
   }
 
   wrote(key: Bytes, start: number): void {
-    this.upset(((key[start] as number) << 8) | (key[start + 1] as number));
+    this.changedInBulk(((key[start] as number) << 8) | (key[start + 1] as number));
   }
 
-  upset(slot: number): void {
+  changedInBulk(slot: number): void {
     this.bySlot[slot] = ++this.writes;
   }
 }

@@ -206,7 +206,7 @@ export class RowInterest implements RowListener {
     this.remember(latin1(key, start, end));
   }
 
-  upset(slot: number): void {
+  changedInBulk(slot: number): void {
     if (this.wantedInSlot[slot] !== 0) this.unreported.clear();
   }
 

@@ -85,7 +85,7 @@ export class BulkSource implements RowListener {
 
   wrote(): void {}
 
-  upset(slot: number): void {
+  changedInBulk(slot: number): void {
     for (const open of this.snapshots.values()) if (open.slots.has(slot)) this.release(open);
   }
 

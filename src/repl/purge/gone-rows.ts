@@ -77,7 +77,7 @@ export class GoneRows implements RowListener {
     this.written[((key[start] as number) << 8) | (key[start + 1] as number)] = 1;
   }
 
-  upset(slot: number): void {
+  changedInBulk(slot: number): void {
     this.written[slot] = 1;
   }
 

@@ -20,7 +20,7 @@ export interface PurgeStepsDeps {
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'replicas'> & { readonly epoch: number };
   readonly replica: Replica;
   readonly floors: PurgeWatermarks;
-  readonly trees: Pick<HashTrees, 'upset'>;
+  readonly trees: Pick<HashTrees, 'changedInBulk'>;
   readonly gone: Pick<GoneRows, 'add'>;
   /** Whether this node stores a hint for one of the slots with a timestamp at or below the purge watermark `floor`. */
   hasHints(floor: number, slots: readonly SlotRange[]): boolean;
@@ -56,7 +56,7 @@ export class PurgeSteps {
       } else if (step === 'purge') {
         if (!(await floors.enforce(slots, floor))) return stepAnswer.NOT_NOW;
         if (!isReplica) return stepAnswer.DONE;
-        for (const { from, end } of slots) for (let slot = from; slot < end; slot++) trees.upset(slot);
+        for (const { from, end } of slots) for (let slot = from; slot < end; slot++) trees.changedInBulk(slot);
         gone.add(slots);
       } else if (!floors.hasAgreed(slots, floor)) {
         // The replicas have been compared and found to agree. The compared rows must survive a power failure, so flush
@@ -87,7 +87,7 @@ export class PurgeSteps {
       const ranges = slotRanges(slots.sort((a, b) => a - b));
       await floors.agree(ranges, floor);
       await floors.enforce(ranges, floor);
-      for (const slot of slots) trees.upset(slot);
+      for (const slot of slots) trees.changedInBulk(slot);
     }
   }
 

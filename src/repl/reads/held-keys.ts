@@ -13,7 +13,7 @@ import type { StillRows } from '../transactions/reading-transaction.ts';
 import type { States } from '../transactions/row-locking.ts';
 import type { BatchProposer } from '../batch/batch-proposer.ts';
 import { BatchRow, type ReplicaSet } from '../batch/batch-row.ts';
-import type { LockedRows } from './locked-rows.ts';
+import type { LockedValues } from './locked-values.ts';
 import type { RemoteCollections } from '../transactions/remote-collections.ts';
 import { giveRemote, isRemote } from './remote-rows.ts';
 import type { ReplicaAnswer } from '../register/replica-message.ts';
@@ -21,13 +21,13 @@ import type { ReplicaAnswer } from '../register/replica-message.ts';
 export class HeldKeys implements StillRows {
   readonly remote: RemoteCollections;
   private readonly proposer: BatchProposer;
-  private readonly locked: LockedRows;
+  private readonly locked: LockedValues;
   private readonly rows: BatchRow[] = [];
   /** For each batch, a function that commits it. */
   private readonly commits: (() => Promise<void>)[] = [];
   private origin: Version | undefined = undefined;
 
-  constructor(proposer: BatchProposer, locked: LockedRows, remote: RemoteCollections) {
+  constructor(proposer: BatchProposer, locked: LockedValues, remote: RemoteCollections) {
     this.remote = remote;
     this.proposer = proposer;
     this.locked = locked;

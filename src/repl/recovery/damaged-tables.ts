@@ -134,7 +134,7 @@ export class DamagedTables {
     this.open++;
     lost(slots);
     await store.endSalvage(saved, true);
-    for (const slot of slots) state.upset(slot);
+    for (const slot of slots) state.changedInBulk(slot);
     // Rows whose tombstones were lost have reappeared just now, possibly behind the backfill.
     state.derived.rebuild();
     this.lacksLocal ||= losesMoreThanRows(saved);

@@ -123,7 +123,7 @@ export class TreeBuilder {
         return true;
       });
     } catch (error) {
-      trees.upset(slot);
+      trees.changedInBulk(slot);
       if (!(error instanceof EngineError)) throw error;
       return false;
     }

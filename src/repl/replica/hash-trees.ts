@@ -202,7 +202,7 @@ export class HashTrees implements RowListener {
   }
 
   /** Invalidates the slot's leaves, because its rows have changed in bulk. */
-  upset(slot: number): void {
+  changedInBulk(slot: number): void {
     this.enter(slot, slotState.UNKNOWN);
     if (this.touched !== undefined) this.touched[slot] = 1;
   }

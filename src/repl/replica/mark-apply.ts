@@ -117,7 +117,7 @@ export class MarkApply {
     const sequence = this.rows.apply(version, state, { key, value: encodeMarkRecord(marks, left) });
     this.state.slotMarks.raise(slot, marks);
     this.state.freshMarks.add(slot);
-    this.state.upset(slot);
+    this.state.changedInBulk(slot);
     const { counts, lateMarks } = this.state;
     if (lateMarks.size > 0) for (let each = 0; each < SYSTEM_DATABASE; each++) lateMarks.delete(slot * 256 + each);
     for (const { database, count } of left) {

@@ -586,7 +586,7 @@ export class ReplicaJournals implements RowListener {
     if (isJournalRow(row)) this.forget(slotOfRow(row));
   }
 
-  upset(slot: number): void {
+  changedInBulk(slot: number): void {
     this.forget(slot);
   }
 

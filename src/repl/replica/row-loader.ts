@@ -71,7 +71,7 @@ export class RowLoader implements RowListener {
     for (const fill of this.fills) if (fill.slot === slot && fill !== this.reporting) fill.note(key, start, end);
   }
 
-  upset(slot: number): void {
+  changedInBulk(slot: number): void {
     for (const fill of this.fills) if (fill.slot === slot) fill.forget();
   }
 

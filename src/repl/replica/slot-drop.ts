@@ -231,7 +231,7 @@ export class SlotDrop {
     const { counts, freshMarks, lateMarks, slotMarks } = this.state;
     if (lateMarks.size > 0) for (let database = 0; database < 256; database++) lateMarks.delete(slot * 256 + database);
     counts.clearSlot(slot);
-    this.state.upset(slot);
+    this.state.changedInBulk(slot);
     slotMarks.forget(slot);
     freshMarks.delete(slot);
   }

@@ -35,7 +35,7 @@ import type { Store } from '../../engine/store.ts';
 import { RemoteCollections, type RemoteDeps } from '../../repl/transactions/remote-collections.ts';
 import type { BatchProposer } from '../../repl/batch/batch-proposer.ts';
 import { HeldKeys } from '../../repl/reads/held-keys.ts';
-import { LockedRows } from '../../repl/reads/locked-rows.ts';
+import { LockedValues } from '../../repl/reads/locked-values.ts';
 
 /** The timeout for removing a lock in the background. */
 const END_LOCK_MS = 2_000;
@@ -114,12 +114,12 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   newStillRows(deadlineMs: number): HeldKeys | undefined {
     return (
-      this.batches && new HeldKeys(this.batches, this.newLockedRows(deadlineMs), new RemoteCollections(this.remote))
+      this.batches && new HeldKeys(this.batches, this.newLockedValues(deadlineMs), new RemoteCollections(this.remote))
     );
   }
 
-  newLockedRows(deadlineMs: number): LockedRows {
-    return new LockedRows((lock) => this.protocol.decisionOf(lock, deadlineMs));
+  newLockedValues(deadlineMs: number): LockedValues {
+    return new LockedValues((lock) => this.protocol.decisionOf(lock, deadlineMs));
   }
 
   hasCopy(row: RowName): boolean {

@@ -176,7 +176,7 @@ export class Eviction implements ClusterEvictionHost, RowListener {
     this.bytesAfterWrite = total;
   }
 
-  upset(slot: number): void {
+  changedInBulk(slot: number): void {
     if (this.parts === undefined) return;
     this.parts.evictor.sampler.wrote(slot);
     this.reviewSoon();

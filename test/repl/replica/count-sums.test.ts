@@ -31,7 +31,7 @@ const CHANGES: readonly ((replica: ReturnType<typeof newReplica>, slot: number) 
   ({ counts }) => counts.reset(),
   ({ counts }) => counts.replayCounts(new Uint8Array(0)),
   ({ trees }, slot) => trees.wrote(Uint8Array.of(slot >>> 8, slot, 0, 1), 0, 4, undefined, HEAD),
-  ({ trees }, slot) => trees.upset(slot),
+  ({ trees }, slot) => trees.changedInBulk(slot),
   ({ trees }, slot) => trees.foundEmpty(slot),
   ({ trees }) => trees.follow(!trees.isListening),
 ];

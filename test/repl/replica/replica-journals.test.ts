@@ -142,7 +142,7 @@ void test('an open journal stays as it is when the replica forgets what another 
   assert.equal(acceptJournal(replica, OPEN, ENTRY.version), 'accepted');
   assert.equal(journals.chosen(SLOT, ENTRY.version), true);
   // A wide journal might be at home there, and cover any slot.
-  journals.upset(0);
+  journals.changedInBulk(0);
   assert.equal(journals.learn(SLOT), true);
   assert.equal(journals.isPending(SLOT, ROW), false);
   assert.equal(await journals.fence([{ from: SLOT, end: SLOT + 1 }], ballot(3)), true);

@@ -79,7 +79,7 @@ export const pipelineMutants = {
   },
   readsUnderCommittedLock: {
     why: 'a read takes the value under the lock of a transaction that has committed',
-    file: 'repl/reads/locked-rows.js',
+    file: 'repl/reads/locked-values.js',
     find: "decision?.kind === 'aborted'",
     replace: 'true',
     ...directed,

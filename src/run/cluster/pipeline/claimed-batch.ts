@@ -140,7 +140,7 @@ export class ClaimedBatch implements BatchTask {
   private async runAll(ran: (lingers: boolean) => void): Promise<void> {
     const { runs, proposer } = this.deps;
     const resolving =
-      this.style === 'share' ? runs.transactions.newLockedRows(runs.deadlineMs()).resolve(this.rows) : undefined;
+      this.style === 'share' ? runs.transactions.newLockedValues(runs.deadlineMs()).resolve(this.rows) : undefined;
     if (resolving !== undefined) await resolving;
     if (proposer.isClosed) return;
     this.judgeRows();

@@ -23,7 +23,7 @@ interface Holder {
   readonly rows: Map<BatchRow, Uint8Array>;
 }
 
-export class LockedRows {
+export class LockedValues {
   private readonly read: ReadDecision;
   private readonly undecided = new Map<string, Holder>();
 
