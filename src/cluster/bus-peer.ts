@@ -8,7 +8,7 @@
  *
  * Invariants:
  * - The core is up exactly while there is a link.
- * - `isHealthy` requires a link to a node of the same cluster that was not silent for `patienceMs` of listening time,
+ * - `isHealthy` requires a link to a node of the same cluster that was not silent for `maxSilenceMs` of listening time,
  *   or that the peer was presumed healthy and has not been dialled for much longer than that.
  * - `capabilities` describes the process at the other end of the link. Without a link it is set only while the peer is
  *   presumed healthy, and what is queued then is never sent to a process that lacks one of these capabilities.
@@ -38,7 +38,7 @@ import {
   allowanceMs,
   DIAL_ROUND_TRIPS,
   HEARTBEAT_MS,
-  LATE_MS,
+  DELAYED_MS,
   PROMPT_MS,
   RTT_FRAMES,
   RTT_MS,
@@ -48,7 +48,12 @@ import {
 } from './bus-silence.ts';
 import { type Capability, type CapabilitySet, inferCapabilities, RELEASE_PROBE } from './capabilities.ts';
 import { MESSAGE_HEADER_BYTES, messageType, priority, type FrameWriter, type Message } from './frame.ts';
+import type { PeerDelays, TimedPeer } from './peer-delays.ts';
+import { PeerTiming } from './peer-timing.ts';
 import type { NodeName } from './swim-message.ts';
+
+/** The payload of a PING to a peer that is late. Earlier releases ignore it. */
+const YOU_ARE_LATE = Uint8Array.of(1);
 
 /** A notice that each peer with the capability gets once on a connection, ahead of the next message. */
 export interface Preface {
@@ -63,6 +68,9 @@ export interface PeerHost {
   readonly counters: BusCounters;
   readonly writer: FrameWriter;
   readonly preface: Preface | undefined;
+  readonly delays: Pick<PeerDelays, 'watch' | 'isLate'>;
+  /** Whether each key has enough replicas for a majority without one of them. Otherwise no peer is timed. */
+  hasSpareReplica(): boolean;
   /** The monotonic clock in milliseconds, as of the last `tick`. */
   readonly nowMs: number;
   /** Reads the monotonic clock, in milliseconds. */
@@ -111,7 +119,7 @@ interface OpenParts {
   count: number;
 }
 
-export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
+export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundle> {
   readonly name: NodeName;
   /** The address that the peer gave in its HELLO. */
   toldAddress: string;
@@ -130,6 +138,7 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
   isForeign = false;
   clusterId: string | undefined = undefined;
   rttMs = Number.POSITIVE_INFINITY;
+  readonly timing = new PeerTiming();
   connection: BusConnection | undefined = undefined;
   /** Undefined while the peer is down, and until the release of a peer that announced nothing has been identified. */
   capabilities: CapabilitySet | undefined = undefined;
@@ -156,13 +165,13 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
   private framesSincePing = 0;
   /** When the last frame was written, on the monotonic clock. */
   private wroteMs = 0;
-  /** The longest time without input since the last message, if it was at least LATE_MS, and otherwise 0. */
+  /** The longest time without input since the last message, if it was at least DELAYED_MS, and otherwise 0. */
   private gapMs = 0;
   private heardMs = 0;
   /** When something was last read from the connection, on the monotonic clock. */
   private readMs = 0;
   /** When a pause was noticed, after which arriving messages may be stale. Undefined once they are fresh again. */
-  private lateMs: number | undefined = undefined;
+  private delayedMs: number | undefined = undefined;
   private sentMs = 0;
   /** When the round trip was last measured, or Infinity during a measurement. */
   private pingedMs = Number.NEGATIVE_INFINITY;
@@ -221,17 +230,17 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
 
   /** Whether something arrived on its connection recently. */
   get isHeard(): boolean {
-    return this.connection !== undefined && this.host.listeningMs() - this.heardMs < this.patienceMs;
+    return this.connection !== undefined && this.host.listeningMs() - this.heardMs < this.maxSilenceMs;
   }
 
   /** How long the peer may be silent. TCP needs a round trip longer to resend a lost packet to a distant one. */
-  private get patienceMs(): number {
+  private get maxSilenceMs(): number {
     return UNHEALTHY_MS + allowanceMs(this.rttMs);
   }
 
   /** Whether messages that arrive now may have been delayed by a pause, so that their sender has given up. */
-  get isLate(): boolean {
-    return this.lateMs !== undefined;
+  get isDelayed(): boolean {
+    return this.delayedMs !== undefined;
   }
 
   /** Whether the peer has lately read more slowly than this node sends (bus-backlog.ts). */
@@ -393,12 +402,14 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
     this.capabilities = connection.peer?.capabilities;
     this.hasClosed = false;
     this.wasUp = true;
+    this.timing.reset();
+    this.timing.findsUsLate = false;
     const nowMs = this.host.listeningMs();
     this.heardMs = nowMs;
     this.readMs = this.host.clockMs();
     this.wroteMs = this.readMs;
     this.gapMs = 0;
-    this.lateMs = undefined;
+    this.delayedMs = undefined;
     this.sentMs = nowMs;
     this.linger.extend(nowMs);
     this.pingedMs = Number.NEGATIVE_INFINITY;
@@ -421,7 +432,7 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
   /** Closes a link that has failed. Does nothing if the peer has a newer one. */
   lost(connection: BusConnection | undefined, reason: string): void {
     if (connection === undefined || this.connection !== connection) return;
-    this.hasClosed = this.isHealthy && !this.isLate && this.host.clockMs() - this.readMs < LATE_MS;
+    this.hasClosed = this.isHealthy && !this.isDelayed && this.host.clockMs() - this.readMs < DELAYED_MS;
     this.connection = undefined;
     this.backlog = new Backlog();
     this.formerCapabilities = this.capabilities;
@@ -501,12 +512,12 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
 
   /**
    * Checks whether the process at the other end is alive now; bytes can still arrive after it has ended. It counts as
-   * dead if the connection ends or a ping is unanswered for `patienceMs`. `ended` is called in a later tick.
+   * dead if the connection ends or a ping is unanswered for `maxSilenceMs`. `ended` is called in a later tick.
    */
   probe(ended: (isAlive: boolean) => void): void {
     const probe = { sinceMs: this.host.listeningMs(), ended };
     this.probes.add(probe);
-    this.request(control(busMethod.PING, EMPTY), (outcome) => {
+    this.request(this.newPing(), (outcome) => {
       if (outcome.kind === 'answered') this.endProbe(probe, true);
     });
   }
@@ -538,7 +549,7 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
     const { host } = this;
     host.tick();
     const { nowMs } = host;
-    if (nowMs - this.readMs >= LATE_MS) this.gapMs = Math.max(this.gapMs, nowMs - this.readMs);
+    if (nowMs - this.readMs >= DELAYED_MS) this.gapMs = Math.max(this.gapMs, nowMs - this.readMs);
     this.isAsked = false;
     this.readMs = nowMs;
     this.heardMs = host.listeningMs();
@@ -553,16 +564,19 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
     const { nowMs } = this.host;
     const delayMs = this.gapMs - (this.connection?.quietMs ?? 0);
     this.gapMs = 0;
-    if (delayMs < LATE_MS) return;
-    this.lateMs = nowMs;
-    this.request(control(busMethod.PING, EMPTY), () => {
-      if (this.lateMs === nowMs) this.lateMs = undefined;
+    if (delayMs < DELAYED_MS) return;
+    this.delayedMs = nowMs;
+    this.request(this.newPing(), () => {
+      if (this.delayedMs === nowMs) this.delayedMs = undefined;
     });
   }
 
   onMessage(message: Message): void {
     if (this.gapMs > 0) this.catchUp();
     this.linger.use(message.priority);
+    if (message.type === messageType.ANSWER || message.type === messageType.PARTS)
+      this.timing.answered(message.requestId);
+    else if (message.method === busMethod.PING && message.type !== messageType.HELLO) this.takeOpinion(message.payload);
     this.core.takeMessage(message, this.host.nowMs);
     // The core itself answers if too many requests are waiting.
     if (message.type === messageType.REQUEST || message.type === messageType.BATCH) this.updateOutput();
@@ -579,11 +593,11 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
   round(nowMs: number): void {
     const { connection } = this;
     if (connection === undefined) return;
-    for (const probe of this.probes) if (nowMs - probe.sinceMs >= this.patienceMs) this.endProbe(probe, false);
+    for (const probe of this.probes) if (nowMs - probe.sinceMs >= this.maxSilenceMs) this.endProbe(probe, false);
     const { isWatched, core } = this;
     if (!isWatched && !this.isAsked && core.inFlight === 0 && !this.isOffering) this.heardMs = nowMs;
     const silentMs = nowMs - this.heardMs;
-    const isDoubtful = this.heardMs <= this.doubtedMs && nowMs - this.doubtedMs >= this.patienceMs;
+    const isDoubtful = this.heardMs <= this.doubtedMs && nowMs - this.doubtedMs >= this.maxSilenceMs;
     if (silentMs >= SILENCE_MS || isDoubtful) {
       this.lost(connection, `silent for ${Math.round(silentMs)} ms`);
       return;
@@ -603,7 +617,7 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
 
   /** Sends a heartbeat, or dials the peer if there is no connection. */
   beat(): void {
-    this.notice({ ...control(busMethod.PING, EMPTY), epoch: this.host.epoch() });
+    this.notice({ ...this.newPing(), epoch: this.host.epoch() });
   }
 
   tellCluster(clusterId: string | undefined): void {
@@ -614,19 +628,38 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
     const startMs = this.host.clockMs();
     this.pingedMs = Number.POSITIVE_INFINITY;
     this.framesSincePing = 0;
-    this.request(control(busMethod.PING, EMPTY), (outcome) => {
+    this.request(this.newPing(), (outcome) => {
       this.pingedMs = this.host.listeningMs();
       if (outcome.kind !== 'answered') return;
       const sampleMs = this.host.clockMs() - startMs;
       this.rttMs = smoothed(this.rttMs, sampleMs);
       this.backlog.measured(sampleMs);
+      this.timing.measured(sampleMs, startMs + sampleMs);
     });
+  }
+
+  pingTimed(): void {
+    const { timing, host } = this;
+    if (!this.isUp || timing.isPinged) return;
+    timing.pinged(host.clockMs());
+    host.delays.watch();
+    this.request(this.newPing(), ({ kind }) => (kind === 'answered' ? timing.ponged(host.clockMs()) : timing.reset()));
+  }
+
+  private newPing(): Outgoing {
+    const isLate = this.isHealthy ? this.host.delays.isLate(this.name) : this.timing.isAccused;
+    return control(busMethod.PING, isLate ? YOU_ARE_LATE : EMPTY);
+  }
+
+  private takeOpinion(ping: Uint8Array): void {
+    this.timing.findsUsLate = ping[0] === YOU_ARE_LATE[0];
+    if (this.timing.findsUsLate) this.host.delays.watch();
   }
 
   /** The probe has the priority of clients' requests, so it does not overtake those that are still queued here. */
   private probeBacklog(): void {
     const { backlog } = this;
-    const probe = { ...control(busMethod.PING, EMPTY), priority: priority.CLIENT };
+    const probe = { ...this.newPing(), priority: priority.CLIENT };
     this.request(probe, () => backlog.answered(this.host.listeningMs()));
   }
 
@@ -652,6 +685,10 @@ export class BusPeer implements ConnectionPeer, BusPort<Ended | Bundle> {
     this.host.counters.messagesOut++;
     this.linger.use(out.priority);
     this.host.writer.add(out, timeLeftMs);
+    if (out.token === undefined || out.priority !== priority.CLIENT || !this.timing.isIdle) return;
+    if (!this.host.hasSpareReplica()) return;
+    this.timing.asked(out.requestId, this.host.nowMs);
+    this.host.delays.watch();
   }
 
   private addPreface(): void {

@@ -29,9 +29,9 @@ export function allowanceMs(rttMs: number): number {
 
 /**
  * If nothing was read from a connection for this long in real time, the sender of the next message may have given up on
- * it already (`Arrival.isLate`). This is less than any sender waits for an unhealthy peer.
+ * it already (`Arrival.isDelayed`). This is less than any sender waits for an unhealthy peer.
  */
-export const LATE_MS = 500;
+export const DELAYED_MS = 500;
 
 /** A connection silent for this long is closed, so that a new one can take another path. */
 export const SILENCE_MS = 4_000;
@@ -59,9 +59,9 @@ export class ListeningClock {
     this.lastMs = monotonicMs;
   }
 
-  /** Returns how often this process has stood still for LATE_MS or longer, including a pause that has just ended. */
+  /** Returns how often this process has stood still for DELAYED_MS or longer, including a pause that has just ended. */
   pausesAt(monotonicMs: number): number {
-    return this.pauses + Number(monotonicMs - this.lastMs >= LATE_MS);
+    return this.pauses + Number(monotonicMs - this.lastMs >= DELAYED_MS);
   }
 
   round(monotonicMs: number): void {

@@ -7,6 +7,7 @@
  * ```
  * bus ─┬─ bus-meeting ─ bus-link ─ hello      connecting, the handshake, and which of two connections stays
  *      ├─ bus-contacts                        the members, and which of them need a permanent connection
+ *      ├─ peer-delays ─ peer-timing           which peers are late, and how long to wait for each
  *      └─ bus-peer ─ bus-core                 the outcomes of requests, and the health of the peer
  * ```
  *
@@ -41,6 +42,7 @@ import { ListeningClock, ROUND_MS } from './bus-silence.ts';
 import { type CapabilitySet, type Feature, OWN_CAPABILITIES } from './capabilities.ts';
 import { FrameWriter, messageType, type Message } from './frame.ts';
 import { INSTANCE_BYTES, newInstance, type HelloPeer, type HelloSelf, type Refusal } from './hello.ts';
+import { PeerDelays } from './peer-delays.ts';
 import type { NodeName } from './swim-message.ts';
 import { Emitter } from '../util/emitter.ts';
 
@@ -105,7 +107,7 @@ export interface Arrival {
    * The message may have been delayed by a pause of this process or of the network, so its sender may have given up on
    * it and moved on.
    */
-  readonly isLate: boolean;
+  readonly isDelayed: boolean;
 }
 
 export type RequestHandler = (arrival: Arrival, answer: Answer) => void;
@@ -123,6 +125,7 @@ type SharedByPeers = { -readonly [Name in keyof PeerHost]: PeerHost[Name] };
 export class Bus {
   /** Called with the topology epoch of each notice. */
   readonly onEpoch = new Emitter<[from: NodeName, epoch: number]>();
+  readonly delays: PeerDelays;
   private readonly options: BusOptions;
   private readonly counters = new BusCounters();
   private readonly writer = new FrameWriter();
@@ -162,6 +165,13 @@ export class Bus {
     this.contacts = new Contacts(options.capabilities ?? OWN_CAPABILITIES);
     this.instance = newInstance(env.clock.wallMs(), env.random.bytes(INSTANCE_BYTES));
     this.clusterId = options.clusterId();
+    this.delays = new PeerDelays({
+      self: identity,
+      timers: env.timers,
+      peers: this.peers,
+      nowMs: () => this.clockMs(),
+      spareNodes: () => this.spareNodes(),
+    });
     this.shared = this.newShared();
     this.tls = options.tls === undefined ? {} : { tls: options.tls };
     this.meeting = new BusMeeting({ host: this.newMeetingHost(), identity, env, tls: () => this.tls.tls });
@@ -375,6 +385,8 @@ export class Bus {
       peers: names.length,
       peers_connected: peers.filter((peer) => peer.isUp).length,
       peers_healthy: names.filter((name) => this.isHealthy(name)).length,
+      nodes_late: this.delays.lateNodes,
+      late_alarms: this.delays.alarms,
       requests_in_flight: peers.reduce((sum, peer) => sum + peer.inFlight, 0),
       waiting_bytes: peers.reduce((sum, peer) => sum + peer.waitingBytes, 0),
       frames_in: counters.framesIn,
@@ -398,6 +410,7 @@ export class Bus {
     this.flushAll();
     this.isClosed = true;
     this.roundTimer.cancel();
+    this.delays.close();
     this.wakeTimer?.cancel();
     this.meeting.close();
     this.contacts.all.clear();
@@ -489,7 +502,14 @@ export class Bus {
   }
 
   private healthChanged(name: NodeName, isHealthy: boolean): void {
+    if (!this.isClosed) this.delays.choose();
     for (const listener of this.healthListeners) listener(name, isHealthy);
+  }
+
+  private spareNodes(): number {
+    if (this.options.hasSpareReplica?.() !== true) return 0;
+    const others = [...this.contacts.all.keys()];
+    return Math.floor(others.length / 2) - others.filter((name) => !this.isHealthy(name)).length;
   }
 
   private canSpare(slow: BusPeer): boolean {
@@ -505,6 +525,8 @@ export class Bus {
       counters: this.counters,
       writer: this.writer,
       preface: undefined,
+      delays: this.delays,
+      hasSpareReplica: () => this.options.hasSpareReplica?.() === true,
       nowMs: this.clockMs(),
       wakeAtMs: Number.POSITIVE_INFINITY,
       clockMs: () => this.clockMs(),
@@ -675,6 +697,6 @@ export class Bus {
   }
 }
 
-function arrivalOf({ name: from, toldAddress: address, isLate }: BusPeer, message: Message): Arrival {
-  return { from, address, message, isLate };
+function arrivalOf({ name: from, toldAddress: address, isDelayed }: BusPeer, message: Message): Arrival {
+  return { from, address, message, isDelayed };
 }

@@ -9,7 +9,25 @@ import type { Replicas } from './replicas.ts';
 import type { NodeName } from './swim-message.ts';
 import type { Topology } from './topology.ts';
 
-export interface ClusterView {
+/** What the protocols know about delays (peer-delays.ts). */
+export interface DelayView {
+  /**
+   * Whether a healthy member answers far more slowly than usual, or has lately done so. Nothing should wait for it, and
+   * it should neither coordinate nor hold a lease. It is still sent all writes. This node is late if its peers say so.
+   */
+  isLate(id: MemberId): boolean;
+  /** Returns a few usual round trips to the member: how long one answer may take. It is 0 for this node. */
+  patienceMs(id: MemberId): number;
+  /**
+   * Finds out, within one patience, whether the member is late. Requests do that by themselves. So this is for those
+   * who wait for a member without having asked it anything, as for its lock.
+   */
+  probe(id: MemberId): void;
+  /** Calls the listener whenever a member has become late, or has ceased to be. */
+  onLateness(listener: () => void): void;
+}
+
+export interface ClusterView extends DelayView {
   /** The document in force, or undefined before this node belongs to a cluster. */
   readonly topology: Topology | undefined;
   /** This node's member number, or 0 if it is not a member. */
@@ -53,4 +71,19 @@ export interface ClusterView {
 export function allSupport(view: ClusterView, capability: Capability, members?: readonly MemberId[]): boolean {
   const asked = members ?? view.topology?.members.map(({ id }) => id);
   return asked !== undefined && asked.every((id) => view.isHealthy(id) && view.supports(id, capability));
+}
+
+/** Whether the member is healthy and not late. */
+export function isPrompt(view: Pick<ClusterView, 'isHealthy' | 'isLate'>, id: MemberId): boolean {
+  return view.isHealthy(id) && !view.isLate(id);
+}
+
+/** Returns how long it is worth waiting for the answers of these members, if one can do without them. */
+export function worthWaitingMs(
+  view: Pick<ClusterView, 'isHealthy' | 'isLate' | 'patienceMs'>,
+  members: readonly MemberId[],
+): number {
+  let longestMs = 0;
+  for (const id of members) if (isPrompt(view, id)) longestMs = Math.max(longestMs, view.patienceMs(id));
+  return longestMs;
 }

@@ -65,9 +65,9 @@ export class TownNode {
       beforeFlush: () => this.beforeFlush(),
     });
     for (const method of [busMethod.REPLICA, busMethod.JOIN]) {
-      this.bus.onRequest(method, ({ from, message, isLate }, answer) => {
+      this.bus.onRequest(method, ({ from, message, isDelayed }, answer) => {
         const text = latin1(message.payload);
-        if (isLate) this.late.push(text);
+        if (isDelayed) this.late.push(text);
         this.came.push(`${method} ${from} ${text}`);
         this.noteCame(text);
         if (this.held === undefined) answer(utf8(`${text} ok`));

@@ -40,7 +40,7 @@ class Village {
               from: name,
               address: name,
               message: { ...rest, method, epoch, payload },
-              isLate: false,
+              isDelayed: false,
             });
           });
         },
@@ -155,7 +155,7 @@ void test('what is no message of membership is dropped and reported', async () =
     from: 'x',
     address: 'x',
     message: { ...rest, payload: Uint8Array.of(9, 9) },
-    isLate: false,
+    isDelayed: false,
   });
   assert.equal(village.warnings.length, 1);
   assert.equal(home.membership.all().length, 1);

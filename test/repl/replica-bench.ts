@@ -25,6 +25,7 @@ import { ZERO_VERSION, type Version } from '../../src/keyspace/versions/version.
 import { silent } from '../support/silent-log.ts';
 import { Hooks } from '../../src/util/hooks.ts';
 import { testEnv } from '../support/test-jobs.ts';
+import { SteadyDelays } from '../support/steady-delays.ts';
 
 /** Wall clock of the bench in ms. */
 export const BENCH_MS = 1_000_000;
@@ -57,12 +58,13 @@ export function threeMembers(): Topology {
   ]);
 }
 
-export class BenchView implements ClusterView {
+export class BenchView extends SteadyDelays implements ClusterView {
   topology: Topology | undefined;
   self: MemberId;
   private readonly listeners = new Set<(next: Topology, previous: Topology | undefined) => void>();
 
   constructor(topology: Topology | undefined, self: MemberId = 1) {
+    super();
     this.topology = topology;
     this.self = self;
   }

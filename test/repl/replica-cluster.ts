@@ -201,7 +201,7 @@ export class TestNode {
     const payload = copyOf(outgoing.payload);
     this.send(target, () => {
       const message = messageOf(outgoing.method, outgoing.epoch, payload);
-      const arrival: Arrival = { from: memberOf(this.id).identity, address: '', message, isLate: false };
+      const arrival: Arrival = { from: memberOf(this.id).identity, address: '', message, isDelayed: false };
       const handler = target.handlers.get(outgoing.method);
       handler?.(arrival, answer);
       // What the bus brings is valid only during the call.
@@ -232,7 +232,7 @@ export class TestNode {
     const handler = this.handlers.get(bundle.method);
     for (let place = 0; place < arrived.count; place++) {
       const message = arrived.part(place);
-      const arrival: Arrival = { from: memberOf(from.id).identity, address: '', message, isLate: false };
+      const arrival: Arrival = { from: memberOf(from.id).identity, address: '', message, isDelayed: false };
       handler?.(arrival, (said, method = 0) => arrived.answer(place, copyOf(said), method));
     }
   }

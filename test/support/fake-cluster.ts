@@ -65,6 +65,7 @@ import { Hooks } from '../../src/util/hooks.ts';
 import { withJobs } from '../../src/util/scheduler.ts';
 import { ClusterRegisters, REREAD } from '../../src/modules/shared-values/cluster-registers.ts';
 import { SHARED_REGISTERS } from '../../src/run/shared/shared-store.ts';
+import { SteadyDelays } from './steady-delays.ts';
 
 /** One way, in ms, when nothing else is asked for. */
 const DELAY_MS = 0.5;
@@ -321,7 +322,7 @@ export class FakeNode {
 }
 
 /** A node's view: everybody is healthy that the test calls so. */
-export class FakeView implements ClusterView {
+export class FakeView extends SteadyDelays implements ClusterView {
   readonly self: MemberId;
   isShared = true;
   hasJoined = true;
@@ -329,6 +330,7 @@ export class FakeView implements ClusterView {
   private readonly cluster: FakeCluster;
 
   constructor(cluster: FakeCluster, self: MemberId) {
+    super();
     this.cluster = cluster;
     this.self = self;
   }
@@ -442,7 +444,7 @@ export class FakeCluster {
     }
     this.loop.post(2 * this.delayMs * 1000, () => {
       handler(
-        { from: String(from), address: '', isLate: false, message: messageOf(outgoing) },
+        { from: String(from), address: '', isDelayed: false, message: messageOf(outgoing) },
         (answer, method = 0) => {
           const payload = Uint8Array.from(answer);
           ended({ kind: 'answered', message: messageOf({ ...outgoing, method, payload }) });
@@ -497,7 +499,7 @@ export class FakeCluster {
       answer(encodeAnswer(to.replica.answer(request) as Exclude<ReplicaAnswer<Uint8Array>, { kind: 'unsent' }>));
     } else if (outgoing.method === busMethod.FORWARD) {
       to.commands.forwardServer.serve(
-        { from: String(from.id), address: '', message: messageOf(outgoing), isLate: false },
+        { from: String(from.id), address: '', message: messageOf(outgoing), isDelayed: false },
         answer,
       );
     } else throw new Error(`method ${outgoing.method}`);

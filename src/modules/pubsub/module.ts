@@ -1,7 +1,7 @@
 /** Delivers pub/sub messages across the cluster, to the nodes that have a subscriber (run/pubsub/). */
 
 import { PING } from '../../cluster/bus-messages.ts';
-import { LATE_MS, DIAL_ROUND_TRIPS } from '../../cluster/bus-silence.ts';
+import { DELAYED_MS, DIAL_ROUND_TRIPS } from '../../cluster/bus-silence.ts';
 import type { CallOptions } from '../../cluster/peers.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import type { Topology } from '../../cluster/topology.ts';
@@ -14,7 +14,7 @@ import { PubSubRoutes } from '../../run/pubsub/pubsub-routes.ts';
 import { SURVEY_NAMES, SURVEY_COUNTS, serveSurveys } from '../../run/pubsub/pubsub-survey.ts';
 
 /** A follower that is silent for this long has noticed its own pause, or the silence of a neighbour. */
-const INTEREST_TIMEOUT_MS = 2 * LATE_MS;
+const INTEREST_TIMEOUT_MS = 2 * DELAYED_MS;
 
 export const pubsubModule = defineClusterModule({
   name: 'pubsub',

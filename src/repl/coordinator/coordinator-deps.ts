@@ -20,10 +20,11 @@ import type { Version } from '../../keyspace/versions/version.ts';
 import type { ClaimTable } from '../replica/claim-table.ts';
 import type { Hooks } from '../../util/hooks.ts';
 import type { RowHistory } from '../replica/row-history.ts';
+import type { DelayView } from '../../cluster/cluster-view.ts';
 import type { Peers } from '../../cluster/peers.ts';
 
 /** The part of `ClusterView` that the coordinator uses. */
-export interface CoordinatorView {
+export interface CoordinatorView extends DelayView {
   readonly topology: { readonly epoch: number } | undefined;
   readonly self: MemberId;
   replicas(slot: number): Replicas;

@@ -54,7 +54,7 @@ const MAX_FORWARDED = 100_000;
 
 /**
  * How long to wait for the answer of an unhealthy node. A node that resumes after a pause declines requests that may
- * have waited longer than LATE_MS (cluster/bus-silence.ts). This timeout is longer, so the node never starts a request
+ * have waited longer than DELAYED_MS (cluster/bus-silence.ts). This timeout is longer, so the node never starts a request
  * that its sender has given up.
  */
 export const FORWARD_TIMEOUT_MS = 600;
@@ -256,20 +256,23 @@ export class Forwarder implements Asker<Underway> {
   }
 
   /**
-   * Returns the node that should coordinate writes in `slot`: the leaseholder, else the first healthy replica, else
-   * this node. Members in `declined` are skipped.
+   * Returns the node that should coordinate writes in `slot`: the leaseholder, else the first prompt replica, else
+   * a late one, else this node. Members in `declined` are skipped.
    */
   coordinatorOf(slot: number, declined?: readonly MemberId[]): MemberId {
     const { view } = this;
     const writer = this.leases?.leaseholderOf(slot);
     if (writer !== undefined && declined?.includes(writer) !== true) return writer;
     const { current } = view.replicas(slot);
+    let late: MemberId | undefined;
     for (let i = 0; i < current.length; i++) {
       const replica = current[i] as MemberId;
       if (declined?.includes(replica) === true) continue;
-      if (replica === view.self ? this.mayCoordinate(slot) : view.isHealthy(replica)) return replica;
+      if (!(replica === view.self ? this.mayCoordinate(slot) : view.isHealthy(replica))) continue;
+      if (!view.isLate(replica)) return replica;
+      late ??= replica;
     }
-    return view.self;
+    return late ?? view.self;
   }
 
   /**

@@ -35,6 +35,7 @@ import type { DurableValues } from '../../cluster/durable-values.ts';
 import { LOCAL_PREFIX } from '../../keyspace/rows/row-key.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
+import type { PeerDelays } from '../../cluster/peer-delays.ts';
 
 /** The name of the durable value that holds the topology document that this node uses, encoded by topology-codec.ts. */
 export const TOPOLOGY_KNOWN = 'topology-known';
@@ -80,7 +81,9 @@ export interface KeeperOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly identity: NodeName;
   readonly values: DurableValues;
-  readonly bus: Pick<Bus, 'request' | 'know' | 'forget' | 'isHealthy' | 'rttMs' | 'capabilitiesOf'>;
+  readonly bus: Pick<Bus, 'request' | 'know' | 'forget' | 'isHealthy' | 'rttMs' | 'capabilitiesOf'> & {
+    readonly delays: Pick<PeerDelays, 'lateNodes' | 'isLate' | 'patienceMs' | 'probe' | 'onChange'>;
+  };
   /** Whether SWIM reports the node as dead or as having left. */
   isGone(name: NodeName): boolean;
 }
@@ -202,6 +205,23 @@ export class TopologyKeeper implements ClusterView {
       if (this.bus.isHealthy(identity)) longest = Math.max(longest, allowanceMs(this.bus.rttMs(identity)));
     }
     return longest;
+  }
+
+  isLate(id: MemberId): boolean {
+    const { delays } = this.bus;
+    return delays.lateNodes > 0 && delays.isLate(this.nameOf(id));
+  }
+
+  patienceMs(id: MemberId): number {
+    return id === this.self ? 0 : this.bus.delays.patienceMs(this.nameOf(id));
+  }
+
+  probe(id: MemberId): void {
+    this.bus.delays.probe(this.nameOf(id));
+  }
+
+  onLateness(listener: () => void): void {
+    this.bus.delays.onChange.listen(listener);
   }
 
   learn(from: MemberId, epoch: number): void {

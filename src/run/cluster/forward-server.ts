@@ -81,7 +81,7 @@ export class ForwardServer implements ServedDeps {
   }
 
   readonly serve = (arrival: Arrival, answer: Answer): void => {
-    if (arrival.isLate) {
+    if (arrival.isDelayed) {
       answer(NOT_BEGUN);
       return;
     }
@@ -92,7 +92,7 @@ export class ForwardServer implements ServedDeps {
 
   /** Serves a batch of requests. */
   readonly serveAll = (arrival: Arrival, batch: ArrivedBatch): void => {
-    if (arrival.isLate) {
+    if (arrival.isDelayed) {
       batch.answerAll(NOT_BEGUN);
       return;
     }

@@ -9,13 +9,14 @@ import type { Topology } from '../../../src/cluster/topology.ts';
 import type { Env, Log } from '../../../src/env/env.ts';
 import { Hlc } from '../../../src/keyspace/versions/hlc.ts';
 import { TopologyJoin } from '../../../src/repl/topology/topology-join.ts';
-import { TopologyKeeper, TOPOLOGY_GET } from '../../../src/repl/topology/topology-keeper.ts';
+import { type KeeperOptions, TopologyKeeper, TOPOLOGY_GET } from '../../../src/repl/topology/topology-keeper.ts';
 import { TopologyRegister } from '../../../src/repl/topology/topology-register.ts';
 import { TopologyVoter, TOPOLOGY_ASK } from '../../../src/repl/topology/topology-voter.ts';
 import { ceilingVersion } from '../../../src/keyspace/versions/version.ts';
 import { EventLoop, type Life } from '../../sim/event-loop.ts';
 import { Prng } from '../../sim/prng.ts';
 import type { Entry } from '../../../src/repl/topology/join-message.ts';
+import { Emitter } from '../../../src/util/emitter.ts';
 
 export const NO_LOG: Log = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 
@@ -231,8 +232,10 @@ export class TopologyNet {
 
   busOf(
     from: TopologyNode,
-  ): Pick<Bus, 'request' | 'requestAt' | 'whyMissed' | 'know' | 'forget' | 'isHealthy' | 'rttMs' | 'capabilitiesOf'> {
+  ): Pick<Bus, 'request' | 'requestAt' | 'whyMissed' | 'know' | 'forget' | 'isHealthy' | 'rttMs' | 'capabilitiesOf'> &
+    Pick<KeeperOptions['bus'], 'delays'> {
     return {
+      delays: { lateNodes: 0, isLate: () => false, patienceMs: () => 100, probe: () => {}, onChange: new Emitter() },
       whyMissed: () => undefined,
       know: () => {},
       forget: () => {},
@@ -284,7 +287,7 @@ export class TopologyNet {
       };
       const isOurs = to.keeper.clusterId === keeper.clusterId;
       if (!isOurs && outgoing.method !== busMethod.JOIN) return;
-      const arrival = { from: from.entry.identity, address: from.address, message, isLate: false };
+      const arrival = { from: from.entry.identity, address: from.address, message, isDelayed: false };
       to.handlers.get(outgoing.method)?.(arrival, answer);
     });
   }

@@ -105,7 +105,7 @@ export class MemberCluster extends LargeCluster {
     const payload = encodeSwim({ from, address, message: { kind: 'compare', reply: false, news } });
     const header = { type: messageType.NOTICE, priority: priority.CONTROL, requestId: 0, timeLeftMs: 0, epoch: 0 };
     const message = { ...header, method: SWIM.number, payload };
-    for (const { membership } of running) membership.onNotice({ from, address, message, isLate: false });
+    for (const { membership } of running) membership.onNotice({ from, address, message, isDelayed: false });
   }
 
   /** Gives one node the next topology, and returns the milliseconds until every node uses it. */

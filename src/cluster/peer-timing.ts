@@ -1,0 +1,151 @@
+/**
+ * How promptly one peer answers, as a pure state machine (docs/design/hedging.md).
+ *
+ * A request may wait for a lock or a disk, so its duration says little about the peer. But a peer reads its connection
+ * in order, and answers a PING at once. So if a request has no answer after one *patience*, and no later request has
+ * one either, the peer is pinged. It is *overdue* once the PING has taken as long again.
+ */
+
+import { allowanceMs, smoothed, UNHEALTHY_MS } from './bus-silence.ts';
+
+/** The patience is this many usual round trips, plus the time of a long tick or a minor garbage collection. */
+const PATIENCE_ROUND_TRIPS = 3;
+export const MIN_PATIENCE_MS = 10;
+
+/** The round trip that is assumed until one has been measured. */
+const FIRST_RTT_MS = 20;
+
+/** A false alarm doubles the patience. What it has added halves in this time. */
+const HALF_LIFE_MS = 5_000;
+
+/** A late peer must be prompt for this long. The time doubles if it is late again within `RELAPSE_MS`. */
+export const MIN_PROBATION_MS = 500;
+const MAX_PROBATION_MS = 4_000;
+const RELAPSE_MS = 2_000;
+
+/** A late peer's round trips count as usual only this rarely, so that a lasting change takes minutes to be accepted. */
+const LATE_SAMPLE_MS = 10_000;
+
+export class PeerTiming {
+  /** Whether the peer says that this node is late. */
+  findsUsLate = false;
+  /** When the latest request was sent that the peer has answered without being overdue. */
+  promptAtMs = Number.NEGATIVE_INFINITY;
+  /** Whether the peer has been overdue while others were prompt, and its probation has not ended. */
+  isAccused = false;
+  private usualMs = Number.POSITIVE_INFINITY;
+  private sampledMs = 0;
+  private penaltyMs = 0;
+  private probationMs = MIN_PROBATION_MS;
+  private probationLeftMs = 0;
+  private clearedMs = Number.NEGATIVE_INFINITY;
+  private decayedMs = 0;
+  /** The id of the request that is being timed, or 0. */
+  private requestId = 0;
+  private phase: 'idle' | 'asked' | 'pinged' = 'idle';
+  private sentMs = 0;
+  /** How long this node has listened for an answer in the current phase. */
+  private waitedMs = 0;
+  private isNewAlarm = false;
+
+  /** How long an answer of this peer may take before it is worth doing without it. */
+  get patienceMs(): number {
+    const rttMs = Number.isFinite(this.usualMs) ? this.usualMs : FIRST_RTT_MS;
+    const ms = MIN_PATIENCE_MS + PATIENCE_ROUND_TRIPS * rttMs + this.penaltyMs;
+    return Math.min(ms, UNHEALTHY_MS + allowanceMs(rttMs));
+  }
+
+  get isIdle(): boolean {
+    return this.phase === 'idle';
+  }
+
+  get isPinged(): boolean {
+    return this.phase === 'pinged';
+  }
+
+  /** When the request that is being timed was sent. */
+  get sinceMs(): number {
+    return this.sentMs;
+  }
+
+  get needsPing(): boolean {
+    return this.phase === 'asked' && this.waitedMs >= this.patienceMs;
+  }
+
+  /** Whether the PING has taken half of the time that it may take. */
+  get isSuspect(): boolean {
+    return this.phase === 'pinged' && 2 * this.waitedMs >= this.patienceMs;
+  }
+
+  get isOverdue(): boolean {
+    return this.phase === 'pinged' && this.waitedMs >= this.patienceMs;
+  }
+
+  /** Times a request that has been written. Requires: `isIdle`. */
+  asked(requestId: number, nowMs: number): void {
+    this.begin('asked', nowMs);
+    this.requestId = requestId;
+  }
+
+  /** Times a PING that is about to be written. */
+  pinged(nowMs: number): void {
+    this.begin('pinged', nowMs);
+  }
+
+  /** Takes the id of any answer. The ids of a connection rise in the order in which the requests are written. */
+  answered(requestId: number): void {
+    if (this.phase !== 'asked' || requestId < this.requestId) return;
+    this.phase = 'idle';
+    this.promptAtMs = this.sentMs;
+  }
+
+  /** Takes the answer to the PING. */
+  ponged(nowMs: number): void {
+    const tookMs = nowMs - this.sentMs;
+    if (!this.isOverdue) this.promptAtMs = this.sentMs;
+    // The peer was back too soon for a failover to pay, so the next delay of that kind is waited out.
+    if (this.isNewAlarm && tookMs < UNHEALTHY_MS) this.penaltyMs += this.patienceMs;
+    this.measured(tookMs, nowMs);
+    this.reset();
+  }
+
+  /** Takes a round-trip time. A single long one raises the usual time only a little. */
+  measured(rttMs: number, nowMs: number): void {
+    const isUnusual = rttMs > this.patienceMs && Number.isFinite(this.usualMs);
+    if (isUnusual && this.isAccused && nowMs - this.sampledMs < LATE_SAMPLE_MS) return;
+    this.usualMs = smoothed(this.usualMs, isUnusual ? this.patienceMs : rttMs);
+    this.sampledMs = nowMs;
+  }
+
+  /** Stops timing, for example because the connection has ended. */
+  reset(): void {
+    this.phase = 'idle';
+    this.isNewAlarm = false;
+  }
+
+  /** Lets time pass, of which this node has listened for `listenedMs`. */
+  age(listenedMs: number, nowMs: number): void {
+    this.waitedMs += Math.max(0, Math.min(listenedMs, nowMs - this.sentMs));
+    if (this.penaltyMs > 0) this.penaltyMs *= 0.5 ** ((nowMs - this.decayedMs) / HALF_LIFE_MS);
+    this.decayedMs = nowMs;
+    if (!this.isAccused) return;
+    this.probationLeftMs = this.isOverdue ? this.probationMs : this.probationLeftMs - listenedMs;
+    if (this.probationLeftMs > 0) return;
+    this.isAccused = false;
+    this.clearedMs = nowMs;
+  }
+
+  /** Requires: `isOverdue`, and not `isAccused`. */
+  accuse(nowMs: number): void {
+    const isRelapse = nowMs - this.clearedMs < RELAPSE_MS;
+    this.probationMs = isRelapse ? Math.min(2 * this.probationMs, MAX_PROBATION_MS) : MIN_PROBATION_MS;
+    this.probationLeftMs = this.probationMs;
+    this.isAccused = this.isNewAlarm = true;
+  }
+
+  private begin(phase: 'asked' | 'pinged', nowMs: number): void {
+    this.phase = phase;
+    this.sentMs = nowMs;
+    this.waitedMs = 0;
+  }
+}

@@ -1,0 +1,17 @@
+/** The delays of a hand-made cluster, in which no node is ever late. */
+
+import type { DelayView } from '../../src/cluster/cluster-view.ts';
+
+export class SteadyDelays implements DelayView {
+  isLate(): boolean {
+    return false;
+  }
+
+  patienceMs(): number {
+    return 100;
+  }
+
+  probe(): void {}
+
+  onLateness(): void {}
+}
