@@ -9,6 +9,7 @@ import { applyMutant, hunt, useSlots } from './node/mutant-run.ts';
 import { MUTANT_SLOTS, mutantOf, mutants } from './node/mutants.ts';
 import { transactionMutants } from './transaction/mutants.ts';
 import { combinedMutants, FAVOURED, INGREDIENTS } from './node/combined-mutants.ts';
+import type { FailureName } from './node/swarm.ts';
 
 const HELP = `npm run suite -- sim [options]
   --nodes N        whole nodes of the product; without it the engine alone
@@ -16,6 +17,8 @@ const HELP = `npm run suite -- sim [options]
   --purges         whole nodes, long absences, late hints and deleted rows that are removed
   --one-copy       whole nodes with a replication factor of 1, as the shards of a single machine are
   --combined       whole nodes; each seed combines features and faults, on 3 or 5 nodes or in linked centres
+  --one-failure    with --combined: one node at a time fails, and the clients of the others must not notice
+  --fault F        with --one-failure: only this fault; none runs the load alone
   --transactions   transactions over simulated rows
   --seed S         the first seed (default 1)
   --seeds N        how many (default 1000 of the engine, else 100)
@@ -35,6 +38,8 @@ const { values } = commandLine(
       purges: { type: 'boolean', default: false },
       'one-copy': { type: 'boolean', default: false },
       combined: { type: 'boolean', default: false },
+      'one-failure': { type: 'boolean', default: false },
+      fault: { type: 'string' },
       engine: { type: 'boolean', default: false },
       transactions: { type: 'boolean', default: false },
       seed: { type: 'string', default: '1' },
@@ -48,6 +53,9 @@ const { values } = commandLine(
   },
   ['nodes', 'slots', 'seed', 'seeds', 'seconds'],
 );
+
+if (values['one-failure'] && !values.combined) refuse('--one-failure needs --combined');
+if (values.fault !== undefined && !values['one-failure']) refuse('--fault needs --one-failure');
 
 const common = { seed: Number(values.seed), seconds: Number(values.seconds), keep: values.keep };
 
@@ -66,7 +74,7 @@ async function run(): Promise<boolean> {
     breakProduct(mutant, combined ? { ...mutants, ...combinedMutants } : mutants);
     const { huntSeeds } = await import('./node/main.ts');
     const runs = combined ? { needs: INGREDIENTS[mutant], favoured: FAVOURED[mutant] } : { mutant: mutantOf(mutant) };
-    return huntSeeds({ ...common, seeds, trace, ...runs });
+    return huntSeeds({ ...common, seeds, trace, ...runs, ...(await failureOptions()) });
   }
   if ((values.nodes !== undefined || combined) && !values.engine) {
     const { runNodeSeeds } = await import('./node/main.ts');
@@ -78,11 +86,21 @@ async function run(): Promise<boolean> {
       trace,
       purges: values.purges,
       combined,
+      ...(await failureOptions()),
       oneCopy: values['one-copy'],
     });
   }
   const { runEngineSeeds } = await import('./engine-main.ts');
   return runEngineSeeds({ ...common, seeds: Number(values.seeds ?? 1000) });
+}
+
+/** Requires: all patches are registered, since this loads a part of the product. */
+async function failureOptions(): Promise<{ oneFailure: boolean; fault: FailureName | undefined }> {
+  const { failures } = await import('./node/swarm.ts');
+  const oneFailure = values['one-failure'];
+  const fault = failures.find((name) => name === values.fault);
+  if (fault !== values.fault) refuse(`no fault ${values.fault}; there are ${failures.join(', ')}`);
+  return { oneFailure, fault };
 }
 
 function breakProduct(mutant: string, among: Parameters<typeof applyMutant>[1]): void {

@@ -8,6 +8,7 @@ import type { CellCommand } from './collection-model.ts';
 import type { EventLoop, Life } from '../event-loop.ts';
 import type { Prng } from '../prng.ts';
 import type { History, Outcome } from './history.ts';
+import type { CallLog } from './call-log.ts';
 import type { Host, SimNetwork } from './network.ts';
 import { padded, unpadded, wordsOf, type Operation, type ReplyText, type Single } from './operation.ts';
 import { Exchange } from './exchange.ts';
@@ -31,6 +32,7 @@ export interface ClientWorld {
   readonly swarm: Swarm;
   /** Names of the nodes' machines. */
   readonly targets: readonly string[];
+  readonly callLog?: CallLog | undefined;
   /** Whether new operations may begin. */
   isOpen(): boolean;
   note(event: string): void;
@@ -230,6 +232,7 @@ export class SimClient {
     const timer = this.life.after(this.world.swarm.clientTimeoutMs, () => settle(false));
     const at = { host: this.target, port: CLIENT_PORT };
     const connection: RespClient = new RespClient(this.world.network.of(this.host, this.life), at, {
+      observer: this.world.callLog?.observer(this.name, this.target),
       onOpen: () => settle(true),
       onReply: (reply) => this.heard(reply),
       onBroken: () => {

@@ -18,7 +18,7 @@ export abstract class Company {
   abstract readonly keys: readonly string[];
   protected readonly world: TalkerWorld;
   protected readonly random: Prng;
-  protected readonly talkers: readonly Talker[];
+  protected readonly talkers: Talker[];
   private turns = 0;
   private busy = 0;
 

@@ -12,9 +12,17 @@ import type { Mutant } from './mutants.ts';
 import { drawPurges } from './purge-swarm.ts';
 import { runScene, type SceneOptions, type SceneResult } from './scene.ts';
 import { schedules } from './schedules.ts';
-import type { Swarm } from './swarm.ts';
+import { describeOutage, drawOneFailure, summarizeOffences } from './one-failure.ts';
+import type { FailureName, Swarm } from './swarm.ts';
 
-export interface NodeRunOptions {
+interface OneFailureOptions {
+  /** Combined runs in which one node at a time fails: one-failure.ts. */
+  readonly oneFailure?: boolean;
+  /** The only way in which it does. */
+  readonly fault?: FailureName | undefined;
+}
+
+export interface NodeRunOptions extends OneFailureOptions {
   /** If left out, each seed draws three or five. */
   readonly nodes: number | undefined;
   readonly seed: number;
@@ -36,14 +44,14 @@ const PROGRESS_MS = 10_000;
 
 /** True: no violation. */
 export async function runNodeSeeds(options: NodeRunOptions): Promise<boolean> {
-  const { seed: first, seeds, seconds, keep, trace, purges, combined } = options;
+  const { seed: first, seeds, seconds, keep, trace, combined, oneFailure = false } = options;
   const startMs = performance.now();
   let shownMs = startMs;
   let failures = 0;
   const results: SceneResult[] = [];
   const linked = { seeds: 0, acknowledged: 0 };
   for (let seed = first; seed < first + seeds && performance.now() - startMs < seconds * 1000; seed++) {
-    if (combined && options.nodes === undefined && hasLinkedCentres(seed)) {
+    if (combined && !oneFailure && options.nodes === undefined && hasLinkedCentres(seed)) {
       const { wrong, acknowledged } = await runLinked(seed, trace);
       linked.seeds++;
       linked.acknowledged += acknowledged;
@@ -58,8 +66,7 @@ export async function runNodeSeeds(options: NodeRunOptions): Promise<boolean> {
       results.push({ ...result, notes: [] });
       if (result.violations.length > 0) {
         failures++;
-        const mode = combined ? ' --combined' : purges ? ' --purges' : options.oneCopy === true ? ' --one-copy' : '';
-        printFailure(result, `--nodes ${result.swarm.nodes} --slots ${SLOT_COUNT}${mode}`);
+        printFailure(result, `--nodes ${result.swarm.nodes} --slots ${SLOT_COUNT}${modeOf(options)}`);
       } else if (seeds === 1) console.log({ ...result, notes: result.notes.length });
     }
     // What a WeakRef has seen is kept until the real event loop turns, which it never does within a run.
@@ -70,8 +77,14 @@ export async function runNodeSeeds(options: NodeRunOptions): Promise<boolean> {
       console.log(`… ${results.length + linked.seeds} seeds, ${failures} failed`);
     }
   }
+  for (const line of summarizeOffences(results)) console.log(line);
   printSummary(results, { first, failures, linked, seconds: (performance.now() - startMs) / 1000 });
   return failures === 0;
+}
+
+function modeOf({ combined, purges, oneCopy, oneFailure, fault }: NodeRunOptions): string {
+  if (oneFailure === true) return ` --combined --one-failure${fault === undefined ? '' : ` --fault ${fault}`}`;
+  return combined ? ' --combined' : purges ? ' --purges' : oneCopy === true ? ' --one-copy' : '';
 }
 
 async function runLinked(seed: number, trace: boolean): Promise<{ wrong: readonly string[]; acknowledged: number }> {
@@ -89,17 +102,15 @@ function oneCopy(seed: number, nodes: number): Partial<Swarm> {
   return seed % 3 === 0 ? swarm : { ...swarm, companies: ['pipelines'], missChance: seed % 5 === 0 ? 0.05 : 0 };
 }
 
-function sceneOf(
-  seed: number,
-  options: Pick<NodeRunOptions, 'nodes' | 'purges' | 'combined' | 'oneCopy'>,
-): SceneOptions {
+function sceneOf(seed: number, options: NodeRunOptions): SceneOptions {
   const { nodes = nodesOfCombination(seed) } = options;
   if (options.oneCopy === true) return { seed, nodes, swarm: oneCopy(seed, nodes) };
+  if (options.oneFailure === true) return { seed, nodes, swarm: drawOneFailure(seed, options.fault) };
   if (options.combined) return { seed, nodes, swarm: drawCombination(seed) };
   return options.purges ? { seed, nodes, swarm: drawPurges(seed, nodes) } : { seed, nodes };
 }
 
-interface Hunt {
+interface Hunt extends OneFailureOptions {
   readonly seed: number;
   readonly seeds: number;
   readonly seconds: number;
@@ -117,7 +128,7 @@ export async function huntSeeds(options: Hunt): Promise<boolean> {
   const startMs = performance.now();
   let seed = first;
   for (; seed < first + seeds && performance.now() - startMs < seconds * 1000; seed++) {
-    if (needs !== undefined && !hasDrawn(seed, needs)) continue;
+    if (needs !== undefined && options.oneFailure !== true && !hasDrawn(seed, needs)) continue;
     const wrong = await firstViolation(seed, options);
     await setImmediate();
     if (wrong === undefined) continue;
@@ -129,12 +140,14 @@ export async function huntSeeds(options: Hunt): Promise<boolean> {
 }
 
 /** Runs the mutant's directed schedule or its swarm. Without a mutant, it runs the seed's combination. */
-async function firstViolation(seed: number, { mutant, trace, favoured }: Hunt): Promise<string | undefined> {
+async function firstViolation(seed: number, hunt: Hunt): Promise<string | undefined> {
+  const { mutant, trace, favoured, oneFailure = false } = hunt;
   if (mutant?.schedule !== undefined) return await schedules[mutant.schedule](seed);
-  if (mutant === undefined && hasLinkedCentres(seed)) return (await runLinked(seed, trace)).wrong[0];
+  if (mutant === undefined && !oneFailure && hasLinkedCentres(seed)) return (await runLinked(seed, trace)).wrong[0];
+  const drawn = oneFailure ? drawOneFailure(seed, hunt.fault) : drawCombination(seed);
   const scene =
     mutant === undefined
-      ? { seed, nodes: nodesOfCombination(seed), swarm: { ...drawCombination(seed), ...favoured } }
+      ? { seed, nodes: nodesOfCombination(seed), swarm: { ...drawn, ...favoured } }
       : { seed, nodes: mutant.nodes, swarm: mutant.swarm };
   const onNote = trace ? { onNote: (line: string) => console.log(line) } : {};
   return (await runScene({ ...scene, ...onNote })).violations[0];
@@ -142,7 +155,8 @@ async function firstViolation(seed: number, { mutant, trace, favoured }: Hunt): 
 
 function printFailure(result: SceneResult, words: string): void {
   console.log(`seed ${result.seed}: ${JSON.stringify(result.swarm)}`);
-  for (const line of result.notes) console.log(line);
+  const context = result.swarm.failures === undefined ? result.notes : result.outages.map(describeOutage);
+  for (const line of context) console.log(line);
   printViolations(result.violations, `${words} --seeds 1 --seed ${result.seed}`);
 }
 

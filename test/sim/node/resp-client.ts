@@ -16,7 +16,15 @@ interface ReplyParserOptions {
 
 const RedisParser = createRequire(import.meta.url)('redis-parser') as new (options: ReplyParserOptions) => ReplyParser;
 
+/** Sees all that is sent and received on a connection. */
+export interface RespObserver {
+  onSend(commands: readonly (readonly string[])[]): void;
+  onReply(reply: ReplyText): void;
+  onEnd(): void;
+}
+
 export interface RespEvents {
+  readonly observer?: RespObserver | undefined;
   onOpen(): void;
   /** As text, and as redis-parser gives it. */
   onReply(reply: ReplyText, raw: unknown): void;
@@ -44,6 +52,7 @@ export class RespClient {
 
   /** Sends commands in one piece. Requires: it is open. */
   send(commands: readonly (readonly string[])[]): void {
+    this.events.observer?.onSend(commands);
     const text = commands
       .map((words) => `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`)
       .join('');
@@ -53,6 +62,7 @@ export class RespClient {
   /** Nothing more is told of it. */
   drop(): void {
     this.isBroken = true;
+    this.events.observer?.onEnd();
     this.connection?.destroy();
   }
 
@@ -73,12 +83,16 @@ export class RespClient {
   }
 
   private reply(reply: unknown): void {
-    if (!this.isBroken) this.events.onReply(replyText(reply), reply);
+    if (this.isBroken) return;
+    const text = replyText(reply);
+    this.events.observer?.onReply(text);
+    this.events.onReply(text, reply);
   }
 
   private breakOff(): void {
     if (this.isBroken) return;
     this.isBroken = true;
+    this.events.observer?.onEnd();
     this.events.onBroken();
   }
 }

@@ -52,6 +52,10 @@ import { TalliesCompany } from './tallies-company.ts';
 import { Trouble } from './trouble.ts';
 import { CACHE_DIRECTIVES, CacheCompany } from './cache-company.ts';
 import { PoliciesCompany } from './policies-company.ts';
+import { CallLog } from './call-log.ts';
+import { FailingNodes, WARM_UP_MS } from './failing-nodes.ts';
+import { type Offence, offencesOf, type Outage } from './one-failure.ts';
+import { ServicesCompany } from './services-company.ts';
 
 export interface SceneOptions {
   readonly seed: number;
@@ -67,6 +71,9 @@ export interface SceneResult {
   /** Depends on everything that happened: two runs of a seed have the same one. */
   readonly digest: string;
   readonly violations: readonly string[];
+  /** The failures of single nodes, and what the clients of the others noticed. Each offence is a violation too. */
+  readonly outages: readonly Outage[];
+  readonly offences: readonly Offence[];
   /** Keys whose history was too long a search; they count neither as right nor as wrong. */
   readonly undecided: number;
   /** Rows that replicas lacked, and got because they were compared. */
@@ -118,6 +125,7 @@ const companyOf = {
   queries: QueriesCompany,
   policies: PoliciesCompany,
   cache: CacheCompany,
+  services: ServicesCompany,
 } as const satisfies Readonly<Record<CompanyName, unknown>>;
 
 /** Within this the product must serve at first, and again once nothing goes wrong. */
@@ -173,6 +181,9 @@ class Scene extends SimCluster {
   private readonly trouble: Trouble;
   private readonly episodes: Episodes;
   private readonly purging: Purging;
+  private readonly failing: FailingNodes;
+  private readonly callLog = new CallLog(this.loop);
+  private offences: readonly Offence[] = [];
   private digest = FNV_START;
   private undecided = 0;
   private repaired = 0;
@@ -193,6 +204,7 @@ class Scene extends SimCluster {
       swarm: this.swarm,
       machines: this.machines,
       targets,
+      callLog: swarm.failures === undefined ? undefined : this.callLog,
       isOpen: () => this.isOpen,
       note: (event: string) => this.note(event),
       violation: (what: string) => this.violation(what),
@@ -223,6 +235,7 @@ class Scene extends SimCluster {
       this.trouble,
       root.split('episodes'),
     );
+    this.failing = new FailingNodes({ ...world, companies: this.companies }, root.split('failures'));
     this.purging = new Purging(world, root.split('purging'));
   }
 
@@ -233,6 +246,7 @@ class Scene extends SimCluster {
       if (this.violations.length === 0) {
         await this.live();
         await this.heal();
+        this.offences = offencesOf(this.callLog.calls, this.failing.outages);
         await this.readFinally();
         const judged = this.swarm.losesWrites ? [] : this.companies;
         for (const company of judged) await this.loop.settle(company.finish(this.auditor));
@@ -285,11 +299,14 @@ class Scene extends SimCluster {
   private async form(): Promise<void> {
     const { swarm } = this;
     const first = this.machines.slice(0, swarm.nodes - Number(swarm.joins));
+    // The nodes measure round trips from their start.
+    if (swarm.failures !== undefined) this.network.faults = { ...swarm.network };
     for (const machine of first) {
       machine.disk.faults = { ...machine.disk.faults, slowness: swarm.disk.slowness };
       machine.start();
     }
     await this.until(() => first.every(({ node }) => node !== undefined), FORMING_MS, 'the nodes do not start');
+    if (swarm.failures !== undefined) await this.loop.advance(WARM_UP_MS);
     for (const company of this.companies) await this.loop.settle(company.prepare(this.auditor));
   }
 
@@ -307,9 +324,10 @@ class Scene extends SimCluster {
     // A write at level session may be on one disk only, and that one may be lost.
     if (!swarm.losesDisk) for (const session of this.sessions) session.start();
     if (swarm.joins) this.loop.post(this.random.next() * swarm.runMs * 500, () => this.machines.at(-1)?.start());
-    this.trouble.start();
+    if (swarm.failures === undefined) this.trouble.start();
     if (swarm.purges) this.purging.start();
-    if (swarm.episodes.length > 0) await this.loop.settle(this.episodes.run());
+    if (swarm.failures !== undefined) await this.loop.settle(this.failing.run(swarm.failures));
+    else if (swarm.episodes.length > 0) await this.loop.settle(this.episodes.run());
     else await this.loop.advance(swarm.runMs);
   }
 
@@ -500,7 +518,9 @@ class Scene extends SimCluster {
       seed: this.options.seed,
       swarm: this.swarm,
       digest: (this.digest >>> 0).toString(16).padStart(8, '0'),
-      violations: [...this.violations],
+      violations: [...this.violations, ...this.offences.map(({ text }) => text)],
+      outages: this.failing.outages,
+      offences: this.offences,
       undecided: this.undecided,
       repaired: this.repaired,
       operations: this.history.size,

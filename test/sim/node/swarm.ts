@@ -19,7 +19,7 @@ export const companies = ['marks', 'accounts', 'tokens', 'queues'] as const;
 const laterCompanies = ['streams', 'scripts'] as const;
 /** Large strings, and collections with a long history. Also drawn by themselves. */
 const largeCompanies = ['pieces', 'churn'] as const;
-/** The last ones are drawn by combination.ts and query-swarm.ts only. */
+/** The last ones are drawn by combination.ts, one-failure.ts and query-swarm.ts only. */
 export type CompanyName =
   | (typeof companies)[number]
   | (typeof laterCompanies)[number]
@@ -36,10 +36,27 @@ export type CompanyName =
   | 'compactions'
   | 'queries'
   | 'policies'
+  | 'services'
   | 'cache';
 
 /** Faults that take several steps: see episodes.ts. */
 export type EpisodeName = 'outage' | 'powerCut' | 'snapshot' | 'stops' | 'minority' | 'shrink' | 'backup' | 'spread';
+
+/** The ways in which a single node fails: see failing-nodes.ts. */
+export const failures = [
+  'none',
+  'kill',
+  'powerCut',
+  'crash',
+  'restart',
+  'pause',
+  'stutter',
+  'slowNetwork',
+  'slowDisk',
+  'cutOut',
+  'cutIn',
+] as const;
+export type FailureName = (typeof failures)[number];
 
 /** Of the seeds so many have each of the later companies. */
 const LATER_COMPANY_CHANCE = 0.2;
@@ -67,6 +84,8 @@ export interface Swarm {
   /** How long clients work, unless there are episodes: then they work until the last one has ended. */
   readonly runMs: number;
   readonly episodes: readonly EpisodeName[];
+  /** If given, these are the only faults, and the clients of healthy nodes must not notice them. */
+  readonly failures?: readonly FailureName[];
   /** A majority loses power under `everysec`. Replies are not judged then, but the cluster must recover. */
   readonly losesWrites: boolean;
   readonly thinkMs: number;

@@ -6,6 +6,7 @@
 import type { EventLoop, Life } from '../event-loop.ts';
 import type { Prng } from '../prng.ts';
 import { CERTAIN_REFUSALS, UNKNOWN } from './client.ts';
+import type { CallLog } from './call-log.ts';
 import type { Host, SimNetwork } from './network.ts';
 import { replyText, unpadded, type ReplyText } from './operation.ts';
 import { Exchange } from './exchange.ts';
@@ -36,6 +37,7 @@ export interface TalkerWorld {
     readonly appendfsync?: string;
   };
   readonly targets: readonly string[];
+  readonly callLog?: CallLog | undefined;
   isOpen(): boolean;
   note(event: string): void;
   violation(what: string): void;
@@ -156,6 +158,7 @@ export class Talker {
       });
       const at = { host: this.target, port: CLIENT_PORT };
       const connection: RespClient = new RespClient(this.world.network.of(this.host, this.life), at, {
+        observer: this.world.callLog?.observer(this.name, this.target),
         onOpen: () => {
           timer.cancel();
           resolve(true);

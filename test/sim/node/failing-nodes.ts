@@ -1,0 +1,136 @@
+/** Makes one node at a time fail, and lets it recover before the next one does. */
+
+import type { Life } from '../event-loop.ts';
+import type { Prng } from '../prng.ts';
+import type { Company } from './company.ts';
+import { votesOnAll } from './inside.ts';
+import type { Ending, Machine } from './machine.ts';
+import type { Outage } from './one-failure.ts';
+import type { FailureName } from './swarm.ts';
+import type { TroubleWorld } from './trouble.ts';
+
+interface FailingWorld extends TroubleWorld {
+  readonly companies: readonly Company[];
+  /** The nodes that clients move to. A victim is taken out, or all clients would soon be waiting for it. */
+  readonly targets: string[];
+}
+
+/** The nodes have this long to meet before the clients start. */
+export const WARM_UP_MS = 1_000;
+/** A node that is ready again counts as healthy after this time. */
+const SETTLING_MS = 1_000;
+const PATIENCE_MS = 40_000;
+const STEP_MS = 10;
+
+export class FailingNodes {
+  readonly outages: Outage[] = [];
+  private readonly world: FailingWorld;
+  private readonly random: Prng;
+  private readonly life: Life;
+
+  /** Each function returns once it has removed its fault. */
+  private readonly faults: Readonly<Record<FailureName, (victim: Machine) => Promise<void>>> = {
+    none: () => this.last(),
+    kill: (victim) => this.bury(victim, 'killed'),
+    powerCut: (victim) => this.bury(victim, 'power cut'),
+    crash: async (victim) => {
+      victim.end('killed');
+      await this.sleep(5, 200);
+      victim.start();
+    },
+    restart: async (victim) => {
+      victim.stop();
+      await this.until(() => !victim.isUp, `${victim.name} does not stop`);
+      await this.sleep(5, 500);
+      victim.start();
+    },
+    pause: async (victim) => {
+      victim.pause();
+      await this.last();
+      victim.resume();
+    },
+    stutter: async (victim) => {
+      for (let left = 8; left > 0; left--) {
+        victim.pause();
+        await this.sleep(30, 300);
+        victim.resume();
+        await this.sleep(2, 50);
+      }
+    },
+    slowNetwork: (victim) => {
+      const { network } = this.world;
+      const lagUs = this.random.pick([20_000, 60_000, 150_000]);
+      return this.impair(victim, (other) => {
+        network.lag(victim.name, other, lagUs);
+        network.lag(other, victim.name, lagUs);
+      });
+    },
+    slowDisk: async ({ disk }) => {
+      const { faults } = disk;
+      disk.faults = { ...faults, slowness: this.random.pick([20, 60]) };
+      await this.last();
+      disk.faults = faults;
+    },
+    cutOut: (victim) => this.impair(victim, (other) => this.world.network.cut(victim.name, other)),
+    cutIn: (victim) => this.impair(victim, (other) => this.world.network.cut(other, victim.name)),
+  };
+
+  constructor(world: FailingWorld, random: Prng) {
+    this.world = world;
+    this.random = random;
+    this.life = world.loop.life();
+  }
+
+  async run(names: readonly FailureName[]): Promise<void> {
+    const { world } = this;
+    for (const name of names) {
+      for (const company of world.companies) company.prolong();
+      await this.sleep(400, 700);
+      const victim = this.random.pick(world.machines);
+      const startMs = this.nowMs;
+      world.note(`failure: ${name} of ${victim.name}`);
+      world.targets.splice(world.targets.indexOf(victim.name), 1);
+      await this.faults[name](victim);
+      const endMs = this.nowMs;
+      world.note(`the failure of ${victim.name} ends`);
+      await this.until(() => isReady(victim), `${victim.name} does not become ready after ${name}`);
+      await this.sleep(SETTLING_MS, SETTLING_MS);
+      world.targets.push(victim.name);
+      if (name !== 'none') this.outages.push({ name, victim: victim.name, startMs, endMs, recoveredMs: this.nowMs });
+    }
+  }
+
+  private get nowMs(): number {
+    return this.world.loop.nowUs / 1000;
+  }
+
+  private async bury(victim: Machine, ending: Ending): Promise<void> {
+    victim.end(ending);
+    await this.last();
+    victim.start();
+  }
+
+  private async impair(victim: Machine, impairLink: (other: string) => void): Promise<void> {
+    for (const other of this.world.machines) if (other !== victim) impairLink(other.name);
+    await this.last();
+    this.world.network.mendAll();
+  }
+
+  /** A fault may end before the failure detector has noticed it, or long after. */
+  private last(): Promise<void> {
+    return this.sleep(300, this.random.pick([600, 1_500, 1_500, 4_000]));
+  }
+
+  private async until(isSo: () => boolean, failure: string): Promise<void> {
+    for (const untilMs = this.nowMs + PATIENCE_MS; !isSo(); await this.sleep(STEP_MS, STEP_MS))
+      if (this.nowMs > untilMs) throw new Error(failure);
+  }
+
+  private sleep(minMs: number, maxMs: number): Promise<void> {
+    return new Promise((resolve) => this.life.after(minMs + this.random.next() * (maxMs - minMs), resolve));
+  }
+}
+
+function isReady({ node }: Machine): boolean {
+  return node !== undefined && node.whyNotReady() === undefined && votesOnAll(node);
+}

@@ -1,0 +1,98 @@
+/** What a run with one failing node at a time draws (`--combined --one-failure`), and how its clients' calls are judged. */
+
+import { noFaults } from '../disk.ts';
+import { Prng } from '../prng.ts';
+import type { Call } from './call-log.ts';
+import { drawCombination } from './combination.ts';
+import { calmNetwork } from './network-faults.ts';
+import { type CompanyName, type FailureName, failures, type Swarm } from './swarm.ts';
+
+/** Zones of one region: each way takes 2.25 ms, plus a jitter with a mean of 0.25 ms. */
+const NETWORK = { ...calmNetwork(), baseUs: 2_250, jitterUs: 250 };
+const ROUND_TRIP_MS = (2 * (NETWORK.baseUs + NETWORK.jitterUs)) / 1000;
+const MAX_WAIT_MS = 50 * ROUND_TRIP_MS;
+
+/** Every run has `services`, and one of these. The other workloads administer the cluster, or expect refusals. */
+const COMPANIES: readonly CompanyName[] = [
+  'pipelines',
+  'tallies',
+  'accounts',
+  'marks',
+  'scripts',
+  'queues',
+  'streams',
+  'listings',
+];
+
+/** One failure that has happened. */
+export interface Outage {
+  readonly name: FailureName;
+  readonly victim: string;
+  readonly startMs: number;
+  /** When the fault was removed, or the process was started again. */
+  readonly endMs: number;
+  /** From then on the victim counts as healthy again. */
+  readonly recoveredMs: number;
+}
+
+/** An error or a long wait that a client of a healthy node has seen. */
+export interface Offence {
+  /** What a summary counts it under. */
+  readonly kind: string;
+  readonly waitMs: number;
+  readonly text: string;
+}
+
+/** `only` replaces the failures that the seed draws. */
+export function drawOneFailure(seed: number, only?: FailureName): Partial<Swarm> {
+  const random = new Prng(seed).split('one failure');
+  const drawn = random.shuffle(failures.filter((name) => name !== 'none')).slice(0, 2);
+  return {
+    ...drawCombination(seed),
+    failures: drawn.map((name) => only ?? name),
+    companies: ['services', random.pick(COMPANIES)],
+    network: NETWORK,
+    disk: { ...noFaults(), slowness: 0.1 },
+    thinkMs: 200,
+    sticky: 0.9,
+    requestTimeoutMs: 5_000,
+    clientTimeoutMs: 6_000,
+    // A write below quorum may stay uncertain.
+    sessions: 0,
+    hintWriters: 0,
+    episodes: [],
+    losesWrites: false,
+    purges: false,
+    missChance: random.pick([0, 0, 0.02]),
+  };
+}
+
+export function describeOutage({ name, victim, startMs, endMs, recoveredMs }: Outage): string {
+  return `${name} of ${victim} from ${startMs.toFixed(0)} to ${endMs.toFixed(0)} ms, healthy at ${recoveredMs.toFixed(0)} ms`;
+}
+
+export function offencesOf(calls: readonly Call[], outages: readonly Outage[]): Offence[] {
+  return calls.flatMap((call) => {
+    const waitMs = call.endMs - call.startMs - call.blockMs;
+    const error = call.reply === undefined ? 'no reply' : /^-[A-Z]+/.exec(call.reply)?.[0];
+    if (error === undefined && waitMs <= MAX_WAIT_MS) return [];
+    const met = outages.filter(({ startMs, recoveredMs }) => call.endMs >= startMs && call.startMs <= recoveredMs);
+    if (met.some(({ victim }) => victim === call.node)) return [];
+    const [outage] = met;
+    const when = outage === undefined ? 'no fault' : `${call.startMs < outage.endMs ? '' : 'after '}${outage.name}`;
+    const kind = `${when}, ${call.client.replace(/\.?\d+$/, '')}, ${error ?? 'wait'}`;
+    const timing = `from ${call.startMs.toFixed(1)} for ${waitMs.toFixed(0)} ms`;
+    const exchange = `${call.text.slice(0, 200)} → ${call.reply?.slice(0, 100) ?? 'no reply'}`;
+    return [{ kind, waitMs, text: `${when}: ${call.client} at ${call.node} ${timing}: ${exchange}` }];
+  });
+}
+
+/** Returns a line for each kind of offence. */
+export function summarizeOffences(runs: readonly { seed: number; offences: readonly Offence[] }[]): string[] {
+  const all = runs.flatMap(({ seed, offences }) => offences.map((offence) => ({ ...offence, seed })));
+  return [...new Set(all.map(({ kind }) => kind))].sort().map((kind) => {
+    const same = all.filter((offence) => offence.kind === kind);
+    const worst = same.reduce((a, b) => (b.waitMs > a.waitMs ? b : a));
+    return `${String(same.length).padStart(5)}  ${kind}: at most ${worst.waitMs.toFixed(0)} ms, in seed ${worst.seed}`;
+  });
+}
