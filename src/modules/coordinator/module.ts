@@ -6,7 +6,7 @@ import { defineClusterModule } from '../../kernel/module.ts';
 import { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { KeepHint } from '../../repl/coordinator/missed-writes.ts';
 import { Forwarder } from '../../repl/forwarding/forward.ts';
-import { OUTCOME, ANNOUNCE, EDGES, Outcomes } from '../../repl/forwarding/outcomes.ts';
+import { OUTCOME, ANNOUNCE, EDGES, Outcomes, PASS_STAMP } from '../../repl/forwarding/outcomes.ts';
 import { hook } from '../../util/hooks.ts';
 import { feedsModule } from '../feeds/module.ts';
 import { replicaModule, COORDINATOR } from '../replica/module.ts';
@@ -25,7 +25,7 @@ export const MISSED_WRITES = hook<{ readonly keepHint: KeepHint; giveUp(target: 
 export const coordinatorModule = defineClusterModule({
   name: 'coordinator',
   needs: { replica: replicaModule, feeds: feedsModule },
-  methods: [OUTCOME, ANNOUNCE, EDGES, TAKES_DIRECT, QUORUM_READ],
+  methods: [OUTCOME, ANNOUNCE, PASS_STAMP, EDGES, TAKES_DIRECT, QUORUM_READ],
   create({ env, config, state, identity, hooks, peers, bus, keeper }, needs) {
     const { replica, copies } = needs.replica;
     const { hlc, actor } = identity;

@@ -48,13 +48,15 @@ const FAR_MS = 10;
 /** An urgent read ranks as if it started this much later. It then waits for the claims that refused it. */
 const URGENT_LEAD_MS = 150;
 
+const NO_TASKS = [] as const;
+
 export interface BatchProposerDeps {
   readonly env: Pick<Env, 'timers' | 'log'>;
   readonly view: ClusterView;
   readonly bus: Pick<CoordinatorBus, 'request'>;
   readonly coordinator: Coordinator;
   readonly replica: BatchReplica;
-  readonly edges: Pick<EdgeRecorder, 'record' | 'recordsAll'>;
+  readonly edges: Pick<EdgeRecorder, 'record'>;
   /** Schedules the repair of a slot at a replica that may lack a write. */
   giveUp(target: MemberId, slot: number): void;
 }
@@ -272,19 +274,10 @@ class Proposal {
     this.step({ kind: 'confirmed', from, answer });
   }
 
-  /**
-   * A replica that has not granted the claim may have accepted another node's write, which this one makes uncertain. That
-   * node then searches the row's lineage, so the write must leave no gap in it.
-   */
   private recordEdges(): void {
-    const { edges, coordinator } = this.deps;
-    const recordsAll = edges.recordsAll(coordinator.nowMs());
-    for (const { row, ballot, before, written, witnesses, replicas } of this.task.rows) {
+    for (const { row, ballot, before, written } of this.task.rows) {
       if (written === undefined || ballot === undefined) continue;
-      const { tally, asked } = replicas;
-      const isUnanimous = this.core.style === 'direct' ? asked.length === tally.members.length : tally.isAll(witnesses);
-      if (recordsAll || !isUnanimous)
-        edges.record({ row, ballot, parent: modifiedOf(before), after: written, tasks: [] });
+      this.deps.edges.record({ row, ballot, parent: modifiedOf(before), after: written, tasks: NO_TASKS });
     }
   }
 

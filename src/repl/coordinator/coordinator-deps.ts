@@ -11,7 +11,7 @@ import type { EdgeRecorder } from '../lineage/edge-recorder.ts';
 import type { KeepHint } from './missed-writes.ts';
 import type { RowTask } from './row-tasks.ts';
 import type { DurableGroup } from '../replica/durable-answers.ts';
-import type { OwnProposals, Wanted } from '../replica/own-proposals.ts';
+import type { DirectBase, OwnProposals, Wanted } from '../replica/own-proposals.ts';
 import type { RowCopies } from '../replica/row-copies.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { ReplicaAnswer, ReplicaRequest } from '../register/replica-message.ts';
@@ -82,7 +82,7 @@ export interface CoordinatorReplica {
    * Returns the local copy from which a direct write can be computed, or undefined if the row cannot be written
    * directly.
    */
-  baseFor(row: RowName, ballot: Version, wanted: Wanted): Held<Uint8Array> | undefined;
+  baseFor(row: RowName, ballot: Version, wanted: Wanted): DirectBase | undefined;
   /** Reads the row from disk if `baseFor` has just failed for lack of it, and otherwise returns undefined. */
   fetchBase(row: RowName): Promise<void> | undefined;
   readonly proposals: Pick<OwnProposals, 'promise' | 'conclude'>;
@@ -149,7 +149,7 @@ export interface CoordinatorOptions {
    * Records which writes each proposal of this node contains, so that a node that lost the answer to a forwarded write
    * can find out whether it took effect.
    */
-  readonly edges?: Pick<EdgeRecorder, 'record' | 'needsNewStamp' | 'recordsAll'>;
+  readonly edges?: Pick<EdgeRecorder, 'record' | 'needsNewStamp'>;
   /** Stores a hint for a replica that missed a write. */
   readonly keepHint?: KeepHint;
   /**

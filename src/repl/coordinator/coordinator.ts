@@ -48,6 +48,7 @@ import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import { FastPath } from './fast-path.ts';
 import { hook, type Hooked, Hooks } from '../../util/hooks.ts';
 import { Emitter } from '../../util/emitter.ts';
+import { lateOf } from '../register/quorum.ts';
 
 export type { ReadFailure, ReadOutcome, RowChange, RowTask, Whole } from './row-tasks.ts';
 
@@ -204,7 +205,9 @@ export class Coordinator {
         held: (row) => replica.held(row),
         learnersOf,
         looks: (task) => task.looks === true,
+        isFence: (task) => task.isFence === true,
         needsNewStamp: (row, ballot, value) => edges?.needsNewStamp(row, ballot, value) === true,
+        lateOf: (tally) => lateOf(view, tally),
         remoteRttMs: () => view.remoteRttMs(),
         transferMs: (value) => transferMs(value?.length ?? 0),
         maxBatchOn,

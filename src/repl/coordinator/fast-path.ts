@@ -93,6 +93,8 @@ export interface FastPathOptions {
 export class FastPath implements BatchListener {
   private readonly options: FastPathOptions;
   private readonly inProgress = new RowTable<Proposal>();
+  /** The direct writes that one replica has not accepted, and that wait for the other. */
+  private readonly contested = new Set<Proposal>();
   private batch: ProposalBatch | undefined = undefined;
   /** The buffer into which the open batch encodes its requests. */
   private readonly bytes = new Uint8Array(BATCH_BYTES);
@@ -101,6 +103,9 @@ export class FastPath implements BatchListener {
 
   constructor(options: FastPathOptions) {
     this.options = options;
+    options.view.onLateness(() => {
+      for (const proposal of this.contested) this.skipLateReplica(proposal);
+    });
   }
 
   isAtWork(row: RowName): boolean {
@@ -127,15 +132,13 @@ export class FastPath implements BatchListener {
     // writes it directly, which ends the reservation. Otherwise the row is contended: `baseFor` returns undefined, and
     // the write takes the full Paxos path, which reserves the row.
     const isReserved = learnersOf(task).length > 0;
-    // A link names the state that the write replaces, so even a blind write must then read it.
-    const isLinked = task.receipts !== undefined || this.options.edges?.recordsAll(nowMs) === true;
-    const wanted = { isReserved, isBlind: task.isBlind === true && !isLinked, unlocks: task.unlocks === true };
+    const wanted = { isReserved, isBlind: task.isBlind === true, unlocks: task.unlocks === true };
     const held = ballot && replica.baseFor(row, ballot, wanted);
     if (ballot === undefined || held === undefined) return false;
     const proposal = new Proposal(row, ballot, change, deadlineMs, route);
     if (!this.runChange(proposal, held.value, ballot)) return false;
     if (!proposal.isShort || !register.reserve()) return false;
-    if (isLinked) this.recordEdge(proposal, ballot, held.value);
+    this.recordEdge(proposal, ballot, held.modified);
     proposal.direct = task;
     proposal.builtOn = held.version;
     replica.proposals.promise(row, ballot);
@@ -195,7 +198,7 @@ export class FastPath implements BatchListener {
       ballots.put(row, cached);
       return false;
     }
-    this.recordEdge(proposal, modified, held.value);
+    this.recordEdge(proposal, modified, modifiedOf(held.value));
     const { batch, tally } = route;
     const { isShort } = proposal;
     if (isShort) batch.writeRequest(proposal);
@@ -225,8 +228,8 @@ export class FastPath implements BatchListener {
     }
   }
 
-  private recordEdge({ row, value, change }: Proposal, ballot: Version, before: Uint8Array | undefined): void {
-    this.options.edges?.record({ row, ballot, parent: modifiedOf(before), after: value, tasks: [change] });
+  private recordEdge({ row, value, change }: Proposal, ballot: Version, parent: Version): void {
+    this.options.edges?.record({ row, ballot, parent, after: value, tasks: [change] });
   }
 
   /**
@@ -320,6 +323,7 @@ export class FastPath implements BatchListener {
       return;
     }
     for (const proposal of changes) {
+      if (proposal.isWithdrawn) continue;
       if (proposal.direct !== undefined)
         this.notAccepted(proposal, from, outcome.kind === 'unknown' ? undefined : answer);
       else {
@@ -333,6 +337,7 @@ export class FastPath implements BatchListener {
     const group = { sequence: 0 };
     const taken: Proposal[] = [];
     for (const proposal of changes) {
+      if (proposal.isWithdrawn) continue;
       if (proposal.builtOn !== undefined && this.acceptAfterPeer(proposal, group)) taken.push(proposal);
       this.countVote(proposal, from);
     }
@@ -345,6 +350,7 @@ export class FastPath implements BatchListener {
    */
   private acceptAfterPeer(proposal: Proposal, group: DurableGroup): boolean {
     proposal.builtOn = undefined;
+    if (this.contested.size > 0) this.contested.delete(proposal);
     const isTaken = this.acceptLocally(proposal, group);
     if (isTaken) this.options.replica.proposals.conclude(slotOfRow(proposal.row));
     else this.askLocalReplica(proposal);
@@ -387,7 +393,20 @@ export class FastPath implements BatchListener {
     if (!isOpen) this.noteMissed(proposal, from);
     if (proposal.attempt !== NO_ATTEMPT)
       this.options.tellCore(proposal.attempt, from, answer === undefined ? REFUSED : UNSENT);
-    if (isOpen && tally.isAll(proposal.refused | proposal.unable | tally.bitOf(view.self))) this.withdraw(proposal);
+    if (!isOpen) return;
+    if (tally.isAll(proposal.refused | proposal.unable | tally.bitOf(view.self))) this.withdraw(proposal);
+    else {
+      this.contested.add(proposal);
+      this.skipLateReplica(proposal);
+    }
+  }
+
+  /** Gives up on the missing answer if its replica is late. Finding out the outcome is then quicker than waiting. */
+  private skipLateReplica(proposal: Proposal): void {
+    const { tally, bundles } = proposal.route;
+    const awaited = bundles.find(({ replica }) => (tally.bitOf(replica) & (proposal.refused | proposal.unable)) === 0);
+    if (awaited !== undefined && this.options.view.isLate(awaited.replica))
+      this.notAccepted(proposal, awaited.replica, undefined);
   }
 
   /** Ends a direct write that no other replica is known to have accepted. The local replica never accepts it. */
@@ -395,6 +414,8 @@ export class FastPath implements BatchListener {
     const { replica, view, giveUp, counts } = this.options;
     const { tally } = proposal.route;
     const slot = slotOfRow(proposal.row);
+    proposal.isWithdrawn = true;
+    this.contested.delete(proposal);
     const isVoid = proposal.unable === 0 && proposal.attempt === NO_ATTEMPT;
     if (isVoid) this.forget(proposal);
     else this.moveToCore(proposal, this.options.nowMs());

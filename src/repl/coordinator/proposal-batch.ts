@@ -63,6 +63,8 @@ export class Proposal
   refused = 0;
   unable = 0;
   isChosen = false;
+  /** Whether this node has decided never to accept its direct write. Later answers are ignored. */
+  isWithdrawn = false;
   /**
    * Once the general proposer, `RegisterCore`, has taken the write over from the fast path, the id of its attempt
    * there. Until then it is NO_ATTEMPT.

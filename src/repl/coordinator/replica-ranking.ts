@@ -48,14 +48,16 @@ const NEAR = 2;
 const MIN_RTT_MS = 0.05;
 
 /**
- * The ranking penalty of an unhealthy replica. It exceeds the cost of any round-trip time, so that unhealthy replicas
+ * The ranking penalties of unhealthy and late replicas. They exceed the cost of any round-trip time, so that these replicas
  * come last.
  */
 const UNHEALTHY_COST = 1_000;
+const LATE_COST = 100;
 
 export interface RankingView {
   readonly self: MemberId;
   isHealthy(id: MemberId): boolean;
+  isLate(id: MemberId): boolean;
   rttMs(id: MemberId): number;
   remoteRttMs(): number;
 }
@@ -132,6 +134,7 @@ export class ReplicaRanking {
     if (member === view.self) return -1;
     const rttMs = Math.min(Math.max(view.rttMs(member), MIN_RTT_MS), MAX_HEDGE_MS);
     const rung = Math.floor(Math.log(rttMs / MIN_RTT_MS) / Math.log(NEAR));
-    return (view.isHealthy(member) ? 0 : UNHEALTHY_COST) + rung + this.random.next() / 2;
+    const penalty = view.isHealthy(member) ? Number(view.isLate(member)) * LATE_COST : UNHEALTHY_COST;
+    return penalty + rung + this.random.next() / 2;
   }
 }

@@ -46,6 +46,8 @@ export interface RowTask extends Receipted {
    * state, a hint made from the result would leave replicas with different states under one version.
    */
   readonly looks?: boolean;
+  /** Whether such a no-op write only has to outbid earlier proposals, and need not hear from every replica. */
+  readonly isFence?: boolean;
   /**
    * Returns the new state, or the same array if nothing changes. The function `whole` expands a delta into the complete
    * state. Unless `elements` is `'whole'`, this method may throw `Miss`, and is then called again after the data has

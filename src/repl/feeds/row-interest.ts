@@ -318,6 +318,10 @@ class WatchedTask implements RowTask {
     return this.task.elements;
   }
 
+  get isFence(): boolean {
+    return this.task.isFence === true;
+  }
+
   get looks(): boolean {
     return this.task.looks === true;
   }

@@ -8,6 +8,7 @@
  * learner reply                    pass it on once this node's copy has that version, durably (learner-reply.ts)
  * postponed                        the write had no effect: send it again (tracked-request.ts)
  * no answer, failed, uncertain     resend a read; find the outcome of a tracked write (outcomes.ts); else uncertain
+ * the node is late                 hedge: the same, but the answer to a tracked write still counts if it comes first
  * ```
  *
  * The caller encodes the request and decodes the answer. This file reads only the first byte of an answer.
@@ -30,13 +31,12 @@ import type { CoordinatorBus, CoordinatorView, RowLeases } from '../coordinator/
 import {
   decodeLearnerReply,
   encodeQuestion,
-  type LearnerNotice,
   isLearnerReply,
   LEARNER,
   UNCERTAIN,
 } from '../coordinator/learner-reply.ts';
 import type { LeasedTransactions } from '../transactions/transaction-run.ts';
-import type { Outcomes, Tracking, WriteKind } from './outcomes.ts';
+import type { Outcomes, Tracking } from './outcomes.ts';
 import { decodePostponed, encodeTracked } from './tracked-request.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
@@ -45,6 +45,10 @@ import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
 import { hook, type Hooked, type Hooks } from '../../util/hooks.ts';
 import { assert } from '../../util/assert.ts';
+import { lateOf, tallyOf } from '../register/quorum.ts';
+import { type ForwardTask, type Learned, Underway } from './underway.ts';
+
+export type { ForwardFailure, ForwardTask } from './underway.ts';
 
 /** The first byte of an answer that declines a request. The answering node has not started the request. */
 export const NOT_NOW = 0;
@@ -52,30 +56,14 @@ export const NOT_NOW = 0;
 /** The most requests in flight. Further requests are refused before anything is sent. */
 const MAX_FORWARDED = 100_000;
 
-/**
- * How long to wait for the answer of an unhealthy node. A node that resumes after a pause declines requests that may
- * have waited longer than DELAYED_MS (cluster/bus-silence.ts). This timeout is longer, so the node never starts a request
- * that its sender has given up.
- */
-export const FORWARD_TIMEOUT_MS = 600;
-
-/**
- * A pessimistic estimate of how many bytes of a command's arguments a coordinator processes per millisecond. The
- * coordinator answers no heartbeats during that time, so it may look unhealthy.
- */
-const RUN_BYTES_PER_MS = 250;
-
-/**
- * Returns how long to wait for the answer of an unhealthy node. A long command blocks its coordinator, which then looks
- * unhealthy. Sending the command to another replica would block that one too. So the wait grows with the size of the
- * request, and doubles with each attempt that was given up.
- */
-function forwardTimeoutMs(requestBytes: number, givenUp: number): number {
-  return (FORWARD_TIMEOUT_MS + Math.floor(requestBytes / RUN_BYTES_PER_MS)) * 2 ** givenUp;
-}
-
 /** How often the forwarder checks whether a request in flight was sent to a node that has become unhealthy. */
 const CHECK_INTERVAL_MS = 100;
+
+/** The same while a request to a late node may yet be hedged. */
+const HEDGE_CHECK_MS = 4;
+
+/** No write is hedged while the outcomes of this many are being looked up. */
+const MAX_HEDGES = 2_048;
 
 /**
  * A coordinator may reply before a write is chosen (learner-reply.ts). Such a reply is valid once this node has durably
@@ -90,9 +78,6 @@ const OWN_COPY_MS = 50;
  */
 const LEARNER_COOLDOWN_MS = 1_000;
 
-/** The time that is added to a deadline to allow for the round trip. */
-const ROUND_TRIP_MS = 100;
-
 /** The pause before a forwarded read is sent again after its answer was lost. */
 const READ_AGAIN_MS = 10;
 
@@ -102,96 +87,10 @@ const READ_AGAIN_MS = 10;
  */
 export const UNKNOWN_COMMAND = 'a command that this node does not know';
 
-/** Why a forwarded request has failed. With `uncertain` it may have taken effect; with any other reason it has not. */
-export type ForwardFailure = 'uncertain' | 'overloaded' | 'no-quorum' | 'unknown-command';
-
-/** A request that is being forwarded. The forwarder calls exactly one of these methods, once. */
-export interface ForwardTask {
-  /**
-   * What the forwarder does if the answer is lost. With `read` it sends the request again. With a `WriteKind` it finds
-   * out whether the write took effect. If the field is undefined, the task fails as `uncertain`.
-   */
-  readonly recovery?: WriteKind | 'read' | undefined;
-  /** The first key, if the request is a transaction. */
-  readonly firstRow?: RowName;
-  /**
-   * Called with the other node's answer in payload[start, end), which is valid only during the call. It is never called
-   * for an answer that declines the request (`NOT_NOW`).
-   */
-  answered(payload: Uint8Array, start: number, end: number): void;
-  /** Called if this node has to run the request itself. */
-  runHere(): void;
-  failed(reason: ForwardFailure): void;
-}
-
 /** What the forwarder needs from this node's replica. `Replica` implements it. */
 export interface ForwarderReplica {
   acceptedAt(row: RowName, version: Version): number | undefined;
   whenDurable(sequence: number, run: () => void): void;
-}
-
-/**
- * A coordinator's early reply to a write. The reply becomes valid once this node's copy of the key has the version that
- * the reply names (learner-reply.ts).
- */
-interface Learned extends LearnerNotice {
-  /** A copy of the coordinator's message, which contains the answer to the forwarded request. */
-  readonly reply: Uint8Array;
-  readonly sinceMs: number;
-  /**
-   * Whether this node has accepted the version that the reply names. The reply then only waits for that write to become
-   * durable.
-   */
-  isHere: boolean;
-  isAsked: boolean;
-}
-
-/** A forwarded request in flight: the message for the bus, and the task that waits for its answer. */
-class Underway implements Outgoing {
-  readonly method = busMethod.FORWARD;
-  readonly priority = priority.CLIENT;
-  /**
-   * When the bus stops waiting for the answer: the client's deadline, plus the timeout of one Paxos phase, plus a round
-   * trip.
-   */
-  readonly deadlineMs: number;
-  epoch = 0;
-  /**
-   * The bytes that are sent. If the outcome must be findable after a lost answer, the request is wrapped with an id and
-   * an expiry (tracked-request.ts).
-   */
-  payload: Uint8Array;
-  readonly request: Uint8Array;
-  readonly clientDeadlineMs: number;
-  tracking: Tracking | undefined = undefined;
-  /** How many times a coordinator has returned the request without running it, for example because it had expired. */
-  postponed = 0;
-  /** How many times this node has stopped waiting for an unhealthy node's answer to the request. */
-  givenUp = 0;
-  readonly row: RowName;
-  readonly task: ForwardTask;
-  target: MemberId;
-  sentMs = 0;
-  /** The index in `Forwarder.underway`, or -1 if it is not in that list. */
-  place = -1;
-  /** The replicas that have declined the request. */
-  declined: MemberId[] | undefined = undefined;
-  isOver = false;
-  learned: Learned | undefined = undefined;
-
-  constructor(row: RowName, payload: Uint8Array, task: ForwardTask, deadlineMs: number, target: MemberId) {
-    this.row = row;
-    this.payload = this.request = payload;
-    this.clientDeadlineMs = deadlineMs;
-    this.task = task;
-    this.deadlineMs = deadlineMs + PHASE_TIMEOUT_MS + ROUND_TRIP_MS;
-    this.target = target;
-  }
-
-  end(): void {
-    assert(!this.isOver, 'a forwarded request ends once');
-    this.isOver = true;
-  }
 }
 
 /** Its payloads are specified in run/cluster/codecs/, and are written and read in place. */
@@ -221,12 +120,20 @@ export class Forwarder implements Asker<Underway> {
   private noLearnerUntilMs = 0;
   private readonly underway: Underway[] = [];
   private timer: Timer | undefined = undefined;
+  private timerAtMs = Number.POSITIVE_INFINITY;
   /** The number of writes whose answer was lost, and whose outcome is being looked up. */
   private inDoubt = 0;
   private isClosed = false;
   readonly outcomes: Outcomes | undefined;
   /** Counters for INFO, since the node started. */
-  readonly counts = { forwarded: 0, forwardedAgain: 0, forwardsForetold: 0, forwardsAsked: 0, forwardsUncertain: 0 };
+  readonly counts = {
+    forwarded: 0,
+    forwardedAgain: 0,
+    forwardsForetold: 0,
+    forwardsAsked: 0,
+    forwardsUncertain: 0,
+    forwardsHedged: 0,
+  };
 
   /** `mayCoordinate` returns whether this node is ready to coordinate writes in a slot. */
   constructor(options: {
@@ -245,6 +152,7 @@ export class Forwarder implements Asker<Underway> {
     this.bus = options.bus;
     this.replica = options.replica;
     this.mayCoordinate = (slot) => options.mayCoordinate(slot);
+    this.view.onLateness(() => this.checkIn(0));
   }
 
   get leases(): ForwarderLeases | undefined {
@@ -273,6 +181,12 @@ export class Forwarder implements Asker<Underway> {
       late ??= replica;
     }
     return late ?? view.self;
+  }
+
+  /** Whether this node should run the writes in `slot` that others forward. A late node leaves them to its stand-in. */
+  takesForwarded(slot: number): boolean {
+    const { view } = this;
+    return this.mayCoordinate(slot) && (!view.isLate(view.self) || this.coordinatorOf(slot) === view.self);
   }
 
   /**
@@ -319,12 +233,14 @@ export class Forwarder implements Asker<Underway> {
         task.firstRow ?? change.row,
         task.recovery,
         change.postponed,
+        change.runMs < 2 * this.view.patienceMs(change.target),
       );
       change.payload = change.tracking === undefined ? request : encodeTracked(change.tracking, request);
     }
     change.sentMs = this.nowMs();
     change.epoch = this.view.topology?.epoch ?? 0;
-    this.timer ??= this.env.timers.after(CHECK_INTERVAL_MS, this.onTimer);
+    change.isHedged = false;
+    this.checkIn(this.view.isLate(change.target) ? HEDGE_CHECK_MS : CHECK_INTERVAL_MS, change.sentMs);
     this.bus.ask(this.view.nameOf(change.target), change, this, change);
   }
 
@@ -371,7 +287,7 @@ export class Forwarder implements Asker<Underway> {
       this.remove(change);
       this.outcomes?.postponed(change.target, stamp);
       change.postponed++;
-      this.sendAgain(change, change.target);
+      this.sendAgain(change, this.view.isLate(change.target) ? undefined : change.target);
     } else if (payload[0] === UNCERTAIN[0] && change.task.recovery !== undefined) this.giveUp(change);
     else this.handAnswer(change, payload);
   }
@@ -493,13 +409,56 @@ export class Forwarder implements Asker<Underway> {
       const change = new Underway(row, request, task, clientDeadlineMs, target);
       change.postponed = old.postponed;
       change.givenUp = old.givenUp;
+      change.hedges = old.hedges;
       this.counts.forwardedAgain++;
       this.send(change);
     }
   }
 
+  // --- hedging -----------------------------------------------------------------------------------------------------
+
+  private mayHedge({ isHedged, target, row, task, tracking }: Underway): boolean {
+    const { view } = this;
+    if (isHedged || !view.isLate(target) || this.outcomes?.mayHedge !== true) return false;
+    const tally = tallyOf(view.replicas(slotOfRow(row)));
+    const isNeeded = (tally.bitOf(target) & ~lateOf(view, tally)) !== 0;
+    return !isNeeded && (tracking !== undefined || task.recovery === undefined || task.recovery === 'read');
+  }
+
+  private async hedge(change: Underway, outcomes: Outcomes): Promise<void> {
+    const { tracking } = change;
+    this.counts.forwardsHedged++;
+    change.hedges++;
+    change.isHedged = true;
+    if (tracking === undefined) {
+      this.giveUp(change);
+      return;
+    }
+    outcomes.release(tracking);
+    const isWanted = (): boolean => !change.isOver && change.tracking === tracking;
+    this.inDoubt++;
+    const outcome = await outcomes.ofForwarded(tracking, change.clientDeadlineMs, isWanted);
+    this.inDoubt--;
+    // If the search cannot tell, the coordinator may yet answer.
+    if (!isWanted() || outcome === 'unknown') return;
+    if (outcome === 'not-applied') {
+      this.remove(change);
+      this.sendAgain(change);
+    } else this.handAnswer(change, outcome.result);
+  }
+
+  // --- time --------------------------------------------------------------------------------------------------------
+
+  private checkIn(delayMs: number, nowMs = this.nowMs()): void {
+    if (nowMs + delayMs >= this.timerAtMs || this.underway.length === 0) return;
+    this.timer?.cancel();
+    this.timerAtMs = nowMs + delayMs;
+    this.timer = this.env.timers.after(delayMs, this.onTimer);
+  }
+
   private readonly onTimer = (): void => {
     this.timer = undefined;
+    this.timerAtMs = Number.POSITIVE_INFINITY;
     const nowMs = this.nowMs();
     for (const change of this.underway.slice()) {
       // The callback of a request earlier in this loop may have ended the current request.
@@ -510,11 +469,18 @@ export class Forwarder implements Asker<Underway> {
         if (nowMs > change.deadlineMs) this.giveUp(change);
         continue;
       }
-      if (nowMs - change.sentMs < forwardTimeoutMs(change.request.length, change.givenUp)) continue;
+      const waitedMs = nowMs - change.sentMs;
+      if (this.outcomes !== undefined && this.mayHedge(change)) {
+        const isDue = waitedMs >= change.hedgeAfterMs(this.view.patienceMs(change.target));
+        if (isDue && this.inDoubt < MAX_HEDGES) void this.hedge(change, this.outcomes);
+        else this.checkIn(HEDGE_CHECK_MS, nowMs);
+        continue;
+      }
+      if (waitedMs < change.giveUpAfterMs) continue;
       if (this.view.isHealthy(change.target)) continue;
       change.givenUp++;
       this.giveUp(change);
     }
-    if (this.underway.length > 0) this.timer = this.env.timers.after(CHECK_INTERVAL_MS, this.onTimer);
+    this.checkIn(CHECK_INTERVAL_MS, nowMs);
   };
 }

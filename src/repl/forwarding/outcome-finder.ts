@@ -7,7 +7,7 @@
  *
  * ```
  * fence   make no-op writes of each register that may hold the write, until a version above its expiry is chosen
- * ask     collect the edges of these registers from all reachable members (lineage/edge-log.ts)
+ * ask     collect the edges of these registers from their replicas (edge-queries.ts)
  * walk    follow the edges from the chosen state back to the write's id (lineage/edge.ts)
  *           the write is on the path         applied
  *           it is not                        not applied: it may be made again
@@ -28,8 +28,11 @@ import type { EdgeQuery } from '../lineage/edge-log.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 
-/** The pause before the no-op write of a register is repeated, and before each query for a key's recent history. */
+/** The pause before a failed no-op write, or a query for a key's recent history, is repeated. */
 const RETRY_MS = 20;
+
+/** How many times a no-op write is repeated without a pause. */
+const QUICK_TRIES = 3;
 
 /** How many times the members are asked for a key's recent history before a gap in it makes the outcome unknown. */
 const MAX_QUERIES = 3;
@@ -56,6 +59,8 @@ export interface Doubt<T> {
   readonly beganMs: number;
   readonly expiresMs: number;
   readonly deadlineMs: number;
+  /** Once this returns false, the search makes no further no-op write, since that could outbid the coordinator. */
+  readonly isWanted?: (() => boolean) | undefined;
   /**
    * Tests one proposal from the register's history. Returns the write's result if the proposal includes the write, else
    * undefined. `modified` is the proposal's modification version, and `receipts` name the forwarded requests in it.
@@ -76,11 +81,16 @@ export interface OutcomeFinderDeps {
   sleep(ms: number): Promise<void>;
   /** Makes a no-op write of the register. Resolves to undefined if that fails. */
   look(row: RowName, deadlineMs: number): Promise<Fence | undefined>;
-  /**
-   * Collects the recent history of some registers (their edges) from this node and all reachable members. `isComplete`
-   * is true if all of them have answered.
-   */
-  ask(query: EdgeQuery): Promise<{ readonly edges: readonly Edge[]; readonly isComplete: boolean }>;
+  /** Advances the clocks of the register's replicas past a stamp. */
+  pass(row: RowName, stamp: number): void;
+  /** Collects the recent history of some registers. With `isThorough` it waits for all reachable members. */
+  ask(query: EdgeQuery, isThorough: boolean): Promise<FoundEdges>;
+}
+
+export interface FoundEdges {
+  readonly edges: readonly Edge[];
+  /** Whether all reachable members record edges, and none that was awaited has failed to answer. */
+  readonly isComplete: boolean;
 }
 
 interface Known {
@@ -91,8 +101,8 @@ interface Known {
 export class OutcomeFinder {
   private readonly deps: OutcomeFinderDeps;
   private readonly looks = new Map<RowName, Promise<Fence | undefined>>();
-  /** The next query for the recent history of registers, by origin. Until it is sent, other searches can join it. */
-  private readonly next = new Map<MemberId, { readonly doubts: Doubt<unknown>[]; readonly known: Promise<Known> }>();
+  /** The next queries for the recent history of registers. Until one is sent, other searches can join it. */
+  private readonly next = new Map<string, { readonly doubts: Doubt<unknown>[]; readonly known: Promise<Known> }>();
   private isClosed = false;
 
   constructor(deps: OutcomeFinderDeps) {
@@ -107,29 +117,34 @@ export class OutcomeFinder {
     const { deps } = this;
     const waitMs = Math.min(doubt.expiresMs, doubt.deadlineMs) - deps.nowMs();
     if (waitMs > 0) await deps.sleep(waitMs);
+    const found = await Promise.all(doubt.registers.map(async (row) => [row, await this.fence(row, doubt)] as const));
     const fences = new Map<RowName, Fence>();
-    for (const row of doubt.registers) {
-      const fence = await this.fence(row, doubt);
+    for (const [row, fence] of found) {
       if (fence === undefined) return 'unknown';
       fences.set(row, fence);
     }
     for (let queries = 0; queries < MAX_QUERIES && !this.isClosed; queries++) {
-      const outcome = this.judge(doubt, fences, await this.query(doubt));
+      const outcome = this.judge(doubt, fences, await this.query(doubt, queries > 0));
       if (outcome !== 'unknown' || deps.nowMs() >= doubt.deadlineMs) return outcome;
     }
     return 'unknown';
   }
 
-  private async fence(row: RowName, { coveredRow, expiry, deadlineMs }: Doubt<unknown>): Promise<Fence | undefined> {
+  private async fence(
+    row: RowName,
+    { coveredRow, expiry, deadlineMs, isWanted }: Doubt<unknown>,
+  ): Promise<Fence | undefined> {
     const { deps } = this;
-    while (!this.isClosed && deps.nowMs() < deadlineMs) {
+    for (let tries = 0; !this.isClosed && deps.nowMs() < deadlineMs && isWanted?.() !== false; tries++) {
       // If the register is a lease's journal, first make a no-op write of a key under that lease. This revokes the
       // lease if its leaseholder is gone. Before the revocation, the no-op write of the journal could fail, because
       // replicas may refuse the journal's last entry under its old version.
       const isReady = coveredRow === undefined || (await this.look(coveredRow, deadlineMs)) !== undefined;
       const fence = isReady ? await this.look(row, deadlineMs) : undefined;
       if (fence !== undefined && fence.version.stamp > expiry) return fence;
-      await deps.sleep(RETRY_MS);
+      // The no-op write was begun for an older search, has used a cached ballot, or comes from a clock that is behind.
+      if (fence !== undefined) deps.pass(row, expiry);
+      if (tries >= QUICK_TRIES) await deps.sleep(RETRY_MS);
     }
     return undefined;
   }
@@ -143,21 +158,24 @@ export class OutcomeFinder {
     return look;
   }
 
-  private query(doubt: Doubt<unknown>): Promise<Known> {
+  private query(doubt: Doubt<unknown>, isThorough: boolean): Promise<Known> {
     const { origin } = doubt;
-    let next = this.next.get(origin);
+    const name = `${origin} ${isThorough}`;
+    let next = this.next.get(name);
     if (next === undefined) {
       const doubts: Doubt<unknown>[] = [];
-      next = { doubts, known: this.deps.sleep(RETRY_MS).then(() => this.ask(origin, doubts)) };
-      this.next.set(origin, next);
+      const known = this.deps.sleep(isThorough ? RETRY_MS : 0).then(() => {
+        this.next.delete(name);
+        return this.ask(origin, doubts, isThorough);
+      });
+      this.next.set(name, (next = { doubts, known }));
     }
     next.doubts.push(doubt);
     return next.known;
   }
 
-  private async ask(origin: MemberId, doubts: readonly Doubt<unknown>[]): Promise<Known> {
+  private async ask(origin: MemberId, doubts: readonly Doubt<unknown>[], isThorough: boolean): Promise<Known> {
     const { deps } = this;
-    this.next.delete(origin);
     const lineages = new Map<RowName, Lineage>();
     let since = Number.MAX_SAFE_INTEGER;
     let beganMs = deps.nowMs();
@@ -167,15 +185,14 @@ export class OutcomeFinder {
       for (const row of doubt.registers) lineages.set(row, new Lineage());
     }
     const ageMs = deps.nowMs() - beganMs + CLOCK_MARGIN_MS;
-    const { edges, isComplete } = await deps.ask({ ageMs, origin, since, rows: new Set(lineages.keys()) });
+    const { edges, isComplete } = await deps.ask({ ageMs, origin, since, rows: new Set(lineages.keys()) }, isThorough);
     for (const edge of edges) lineages.get(edge.row)?.add(edge);
     return { lineages, isComplete };
   }
 
   private judge<T>(doubt: Doubt<T>, fences: ReadonlyMap<RowName, Fence>, { lineages, isComplete }: Known): Outcome<T> {
-    // The write can be ruled out only if every member that was asked has answered. A silent member may run an earlier
-    // release, whose writes do not always raise the modification version. The walk back through the key's history could
-    // then stop before it reaches the write.
+    // The writes of the earliest releases do not always raise the modification version. With such a member, the walk
+    // back through the key's history could stop before it reaches the write.
     let isRuledOut = isComplete;
     for (const [row, { modified }] of fences) {
       const lineage = lineages.get(row) ?? new Lineage();

@@ -15,22 +15,22 @@
  * ```
  * query      u8 1 | as in edge-log.ts                        answer: edges
  * announce   u8 2 | u64 id | 24 bytes lock | the answer      answer: u8 1 go ahead, 0 do not commit
+ * pass       u8 3 | u64 stamp                                answer: u8 1 if the clock has passed it
  * ```
  */
 
 import { EMPTY, copyOf } from '../../util/bytes.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { type Env, monotonicMs, sleep } from '../../env/env.ts';
 import { WideSpans } from '../replica/span.ts';
-import { type Hlc, MAX_AHEAD_MS, msOfStamp, STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
+import { type Hlc, MAX_AHEAD_MS, msOfStamp } from '../../keyspace/versions/hlc.ts';
 import { journalRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { equalVersions } from '../../keyspace/versions/version.ts';
 import { LOCK_BYTES, readLock, type RowLock, writeLock } from '../../keyspace/state/row-lock.ts';
-import { type Edge, MAX_RECEIPT_BYTES } from '../lineage/edge.ts';
-import { decodeEdges, type EdgeQuery, readQuery, writeQuery } from '../lineage/edge-log.ts';
+import { MAX_RECEIPT_BYTES } from '../lineage/edge.ts';
+import { type EdgeQuery, readQuery, writeQuery } from '../lineage/edge-log.ts';
 import { EdgeRecorder } from '../lineage/edge-recorder.ts';
 import { listOfRuns, type OwnRun } from './own-runs.ts';
 import { type Fence, type Outcome, OutcomeFinder } from './outcome-finder.ts';
@@ -40,6 +40,8 @@ import { method, notice } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
 import { type Hooks, hook } from '../../util/hooks.ts';
 import { assert } from '../../util/assert.ts';
+import { EdgeQueries } from './edge-queries.ts';
+import { RequestWindows } from './request-windows.ts';
 
 const wireLock = wire.field<RowLock>(
   (writer, lock) => {
@@ -73,6 +75,18 @@ export const ANNOUNCE = method({
   answer: wire.flag,
 });
 
+export const PASS_STAMP = method({
+  name: 'PASS_STAMP',
+  number: 45,
+  tag: 3,
+  since: 'next',
+  needs: 'hedging',
+  route: "client's node → replicas",
+  purpose: 'advance the clock past the expiry of a forwarded write',
+  request: wire.u64,
+  answer: wire.flag,
+});
+
 export const EDGES = notice({
   name: 'EDGES',
   number: 45,
@@ -84,23 +98,10 @@ export const EDGES = notice({
 });
 
 /**
- * How long a coordinator may take to propose a request before the request expires. This window doubles each time the
- * coordinator returns the request without running it. After a failure, the client's node must wait for the window to
- * end before it can find the outcome.
- */
-const WINDOW_MS = 400;
-
-/**
- * How many round trips between data centres are added to `WINDOW_MS`. The request must reach the coordinator, wait for
- * the key's previous write, and may need a PREPARE.
- */
-const WINDOW_ROUND_TRIPS = 3;
-
-/**
  * After coordinators have returned a request this many times without running it, the request is sent without an expiry,
  * so that it cannot starve. Its outcome can then not be looked up.
  */
-const MAX_POSTPONED = 3;
+const MAX_POSTPONED = 9;
 
 const QUERY_TIMEOUT_MS = 1_000;
 
@@ -153,11 +154,7 @@ export class Outcomes {
    * two-phase commit.
    */
   private readonly awaited = new Map<number, Tracking>();
-  /**
-   * For each member, how far its clock was ahead of this node's when it last returned a request without running it. The
-   * expiry of later requests to that member is extended by this much.
-   */
-  private readonly aheadMs = new Map<MemberId, number>();
+  private readonly windows: RequestWindows;
   /** Counters for INFO, since the node started. */
   readonly counts = { outcomesApplied: 0, outcomesRetried: 0, outcomesUnknown: 0, forwardsPostponed: 0 };
 
@@ -171,11 +168,18 @@ export class Outcomes {
       if (this.isAble(to)) deps.peers.tell(to, EDGES, edges);
     };
     this.edges = new EdgeRecorder({ view, hlc, nowMs, send });
+    this.windows = new RequestWindows(view);
+    const queries = new EdgeQueries(view, async (member, query) =>
+      member === view.self
+        ? this.edgesFor(query)
+        : await deps.peers.ask(member, OUTCOME, query, { timeoutMs: QUERY_TIMEOUT_MS }),
+    );
     this.finder = new OutcomeFinder({
       nowMs,
       sleep: (ms) => sleep(env.timers, Math.ceil(ms)),
       look: (row, deadlineMs) => this.registers().writeNothing(row, deadlineMs),
-      ask: (query) => this.askAll(query),
+      pass: (row, stamp) => this.pass(row, stamp),
+      ask: (query, isThorough) => queries.collect(query, isThorough),
     });
   }
 
@@ -188,18 +192,21 @@ export class Outcomes {
   /**
    * Gives a request an id and an expiry, so that its outcome can be found later. Returns undefined if the request has
    * to be sent without them. Otherwise the caller must call `release` when it stops waiting for the answer.
+   * `isShort` says that the request takes no time worth mentioning to send and to run.
    */
-  track(target: MemberId, row: RowName, kind: WriteKind, postponed: number): Tracking | undefined {
+  track(target: MemberId, row: RowName, kind: WriteKind, postponed: number, isShort = false): Tracking | undefined {
     // All nodes that are not members have the id 0, so one of them could take another's receipt for its own.
     const isMember = this.deps.view.self !== 0;
     const id = isMember && postponed < MAX_POSTPONED && this.isAble(target) ? this.newId() : undefined;
     if (id === undefined) return undefined;
-    const windowMs = (WINDOW_MS + WINDOW_ROUND_TRIPS * this.deps.view.remoteRttMs()) * 2 ** postponed;
+    const { view, env } = this.deps;
+    const mayHedge = isShort && view.replicas(slotOfRow(row)).current.length > 2 && view.supports(target, 'hedging');
+    const windowMs = this.windows.next(target, mayHedge, postponed);
     const beganMs = this.nowMs();
     const tracking: Tracking = {
       origin: this.deps.view.self,
       id,
-      expiry: id + (windowMs + (this.aheadMs.get(target) ?? 0)) * STAMPS_PER_MS,
+      expiry: this.windows.expiryOf(target, id, windowMs, env.clock.wallMs()),
       anchor: kind === 'row' ? NO_ANCHOR : this.anchorOf(row),
       kind,
       row,
@@ -225,15 +232,21 @@ export class Outcomes {
    */
   postponed(target: MemberId, stamp: number): void {
     this.counts.forwardsPostponed++;
-    const aheadMs = msOfStamp(stamp) - this.deps.env.clock.wallMs();
-    this.aheadMs.set(target, Math.max(0, Math.min(Math.ceil(aheadMs), MAX_AHEAD_MS)));
+    this.windows.expired(target, stamp, this.deps.env.clock.wallMs());
+  }
+
+  /** Whether every write leaves an edge. Otherwise a hedge could make a write uncertain that would have been answered. */
+  get mayHedge(): boolean {
+    const { view } = this.deps;
+    return view.topology?.members.every(({ id }) => !view.isHealthy(id) || view.supports(id, 'hedging')) === true;
   }
 
   /**
    * Finds out whether a forwarded write whose answer was lost took effect, and what the answer was. The caller must
-   * have called `release`, so that this node agrees to no further two-phase commit of the write.
+   * have called `release`, so that this node agrees to no further two-phase commit of the write. A hedge passes
+   * `isWanted`, which ends the search once the answer has come after all.
    */
-  async ofForwarded(tracking: Tracking, deadlineMs: number): Promise<Outcome<Uint8Array>> {
+  async ofForwarded(tracking: Tracking, deadlineMs: number, isWanted?: () => boolean): Promise<Outcome<Uint8Array>> {
     const { id, announced } = tracking;
     assert(!this.awaited.has(id), 'a transaction may no longer commit while its outcome is looked up');
     let outcome: Outcome<Uint8Array>;
@@ -243,6 +256,7 @@ export class Outcomes {
         registers: registersOf(tracking),
         coveredRow: tracking.kind === 'row' ? undefined : tracking.row,
         since: id,
+        isWanted,
         deadlineMs,
         match: (_modified, receipts) => receipts.find((receipt) => receipt.id === id)?.answer,
       });
@@ -251,7 +265,8 @@ export class Outcomes {
       if (decision === 'committed') outcome = { result: announced.answer };
       else outcome = decision === 'aborted' ? 'not-applied' : 'unknown';
     }
-    return this.counted(typeof outcome === 'object' && outcome.result.length === 0 ? 'unknown' : outcome);
+    if (typeof outcome === 'object' && outcome.result.length === 0) outcome = 'unknown';
+    return isWanted !== undefined && outcome === 'unknown' ? outcome : this.counted(outcome);
   }
 
   /** Finds the outcome of a write that this node has proposed itself, and will not propose again. */
@@ -281,19 +296,9 @@ export class Outcomes {
     return outcome;
   }
 
-  private async askAll(query: EdgeQuery): Promise<{ readonly edges: readonly Edge[]; readonly isComplete: boolean }> {
+  private pass(row: RowName, stamp: number): void {
     const { view, peers } = this.deps;
-    const others = (view.topology?.members ?? []).filter(({ id }) => id !== view.self && view.isHealthy(id));
-    const answers = await Promise.all(
-      others.map(({ id }) => peers.ask(id, OUTCOME, query, { timeoutMs: QUERY_TIMEOUT_MS })),
-    );
-    try {
-      const edges = [this.edgesFor(query), ...answers].flatMap((answer) => decodeEdges(answer ?? EMPTY));
-      return { edges, isComplete: !answers.includes(undefined) };
-    } catch (thrown) {
-      if (!(thrown instanceof DamagedError)) throw thrown;
-      return { edges: [], isComplete: false };
-    }
+    for (const member of view.replicas(slotOfRow(row)).current) void peers.ask(member, PASS_STAMP, stamp);
   }
 
   // --- as the coordinator ------------------------------------------------------------------------------------------
@@ -325,6 +330,7 @@ export class Outcomes {
       tracking.announced = { lock, answer: copyOf(answer) };
       return true;
     });
+    peers.serve(PASS_STAMP, (stamp) => this.deps.hlc.observe(stamp));
     peers.hear(EDGES, (edges) => this.edges.log.append(edges, this.nowMs()));
   }
 

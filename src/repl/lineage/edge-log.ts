@@ -15,7 +15,7 @@ import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { equalVersions } from '../../keyspace/versions/version.ts';
-import { type Edge, readEdge, writeEdge } from './edge.ts';
+import { bareEdgeEnd, type Edge, modifiedStampAt, readEdge, writeEdge } from './edge.ts';
 
 const CHUNK_BYTES = 256 * 1024;
 
@@ -75,8 +75,16 @@ export class EdgeLog {
     const writer = new ByteWriter();
     for (const { bytes, end, lastMs } of this.chunks) {
       if (nowMs - lastMs > ageMs) continue;
-      for (const reader = new ByteReader(bytes, 0, end); reader.left > 0;) {
+      for (let at = 0; at < end;) {
+        // Most edges are too old to matter, and decoding them all would hold up a busy node.
+        const bareEnd = bareEdgeEnd(bytes, at);
+        if (bareEnd !== undefined && modifiedStampAt(bytes, at) <= since) {
+          at = bareEnd;
+          continue;
+        }
+        const reader = new ByteReader(bytes, at, end);
         const edge = readEdge(reader);
+        at = end - reader.left;
         if (!rows.has(edge.row)) continue;
         if (edge.modified.stamp <= since && !equalVersions(edge.modified, edge.parent)) continue;
         writeEdge(writer, { ...edge, receipts: edge.receipts.filter((receipt) => receipt.origin === origin) });

@@ -5,11 +5,6 @@
  * The recorder also upholds the two rules that the lineage depends on:
  * - The modification version of a key only rises.
  * - A proposal with a forwarded request has a modification version above the request's id, which is a timestamp.
- *
- * To keep the fast path cheap, a write on it gets no edge unless another node has forwarded the write, or the topology
- * has just changed. A new epoch interrupts the ACCEPTs in flight, which some replicas have accepted and others refuse as
- * stale, and it may give their keys another coordinator, which builds on them at once. The outcomes of these writes
- * are then found only if no later write leaves a gap in the lineage.
  */
 
 import { STAMP_MS } from '../register/ballot-cache.ts';
@@ -26,9 +21,6 @@ import type { Head } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { NO_RECEIPTS, type Receipt, writeEdge } from './edge.ts';
 import { EdgeLog } from './edge-log.ts';
-
-/** How long after a change of the topology all writes get edges. That is ample time for the searches that it causes. */
-const RECORD_ALL_MS = 3_000;
 
 export interface RunReceipt extends Receipt {
   /**
@@ -67,8 +59,8 @@ export interface ProposedRun {
 }
 
 export interface EdgeRecorderDeps {
-  readonly view: Pick<ClusterView, 'replicas' | 'self' | 'onTopology'>;
-  readonly hlc: Pick<Hlc, 'observe' | 'ageMs'>;
+  readonly view: Pick<ClusterView, 'replicas' | 'self'>;
+  readonly hlc: Pick<Hlc, 'observe' | 'ageMs' | 'newest'>;
   nowMs(): number;
   /**
    * Sends encoded edges (records of this node's proposals) to a member. Does nothing if the member is unhealthy, or
@@ -94,16 +86,9 @@ export class EdgeRecorder implements RowListener {
    * logical clock.
    */
   private newestRequest = 0;
-  private recordsAllUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: EdgeRecorderDeps) {
     this.deps = deps;
-    deps.view.onTopology(() => (this.recordsAllUntilMs = deps.nowMs() + RECORD_ALL_MS));
-  }
-
-  /** Whether a write on the fast path needs an edge even if it was not forwarded. `nowMs` is on the monotonic clock. */
-  recordsAll(nowMs: number): boolean {
-    return nowMs < this.recordsAllUntilMs;
   }
 
   /**
@@ -115,6 +100,12 @@ export class EdgeRecorder implements RowListener {
     if (!this.deps.hlc.observe(id)) return false;
     if (id > this.newestRequest) this.newestRequest = id;
     return true;
+  }
+
+  /** Whether this node's clock has passed the stamp, so that no write can be proposed under it any more. */
+  hasPassed(stamp: number): boolean {
+    const { hlc } = this.deps;
+    return hlc.newest > stamp || hlc.ageMs(stamp) > 1;
   }
 
   /**

@@ -20,9 +20,12 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, equalVersions, type Version, versionText } from '../../keyspace/versions/version.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
+import { readU32, readU64 } from '../../cluster/big-endian.ts';
 
 /** The longest answer that a receipt keeps. The size is limited because every replica gets a copy of the receipt. */
-export const MAX_RECEIPT_BYTES = 256 * 1024;
+export const MAX_RECEIPT_BYTES = 4 * 1024 * 1024;
+
+const VERSIONS_BYTES = 24;
 
 /** Says that a proposal includes a forwarded request. */
 export interface Receipt {
@@ -59,6 +62,17 @@ export function readEdge(reader: ByteReader): Edge {
     receipts.push({ origin: reader.u32(), id: reader.u64(), answer: reader.block() });
   }
   return { row, modified, parent, receipts };
+}
+
+/** Returns the stamp of the modification version of the edge that starts at `at`. */
+export function modifiedStampAt(bytes: Uint8Array, at: number): number {
+  return readU64(bytes, at + 4 + readU32(bytes, at));
+}
+
+/** Returns the end of the edge that starts at `at`, or undefined if the edge has receipts. */
+export function bareEdgeEnd(bytes: Uint8Array, at: number): number | undefined {
+  const countAt = at + 4 + readU32(bytes, at) + VERSIONS_BYTES;
+  return readU32(bytes, countAt) === 0 ? countAt + 4 : undefined;
 }
 
 /**

@@ -116,3 +116,14 @@ export function hasHealthyMajority(view: Pick<ClusterView, 'replicas' | 'isHealt
   for (const member of tally.members) if (view.isHealthy(member)) healthy |= tally.bitOf(member);
   return tally.isQuorum(healthy);
 }
+
+/** Returns the late replicas other than this node, as a mask. Returns 0 if there is no majority without them. */
+export function lateOf(view: Pick<ClusterView, 'self' | 'isHealthy' | 'isLate'>, tally: Tally): number {
+  let late = 0;
+  let prompt = 0;
+  for (const member of tally.members) {
+    if (member !== view.self && view.isLate(member)) late |= tally.bitOf(member);
+    else if (view.isHealthy(member)) prompt |= tally.bitOf(member);
+  }
+  return tally.isQuorum(prompt) ? late : 0;
+}

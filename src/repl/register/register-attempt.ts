@@ -5,7 +5,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { tallyOf, type Tally } from './quorum.ts';
-import type { Held, Result } from './register-deps.ts';
+import type { Held, RegisterDeps, Result } from './register-deps.ts';
 import { equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
 
 /** A write and its deadline. */
@@ -228,10 +228,23 @@ export function requeueNoOps<V, C, R>(work: RowWork<V, C, R>, looks: (change: C)
 export function wantsAll<V, C, R>(
   { doubt, waiting }: RowWork<V, C, R>,
   { tally, yes, refused, unable }: Attempt<V, R>,
-  looks: ((change: C) => boolean) | undefined,
+  { looks, isFence }: Pick<RegisterDeps<V, C, R>, 'looks' | 'isFence'>,
 ): boolean {
   if (looks === undefined || doubt !== undefined || !waiting.every(({ change }) => looks(change))) return false;
-  return !tally.isAll(yes | refused | unable);
+  return !tally.isAll(yes | refused | unable) && waiting.some(({ change }) => isFence?.(change) !== true);
+}
+
+/** After this many refused attempts, a write waits for late replicas too, because it may not succeed without them. */
+const MAX_HASTY_TRIES = 8;
+
+/** Whether only late replicas have yet to answer the row's attempt, and the others could decide a new one. */
+export function awaitsOnlyLate<V, C, R>(
+  { attempt, tries }: RowWork<V, C, R>,
+  lateOf: ((tally: Tally) => number) | undefined,
+): boolean {
+  if (attempt === undefined || lateOf === undefined || tries >= MAX_HASTY_TRIES) return false;
+  const { tally, yes, refused, unable } = attempt;
+  return !tally.isQuorum(yes) && tally.isQuorum(yes | refused) && tally.isAll(yes | refused | unable | lateOf(tally));
 }
 
 /** Whether the replica `replica` can still accept the attempt's proposal, and its vote would complete a majority. */

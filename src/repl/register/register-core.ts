@@ -40,7 +40,7 @@ import { InFlight } from './in-flight.ts';
 import { isMarkRow, slotOfRow, speaksForSlot, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ReplicaAnswer, ReplicaRequest } from './replica-message.ts';
 import { Attempt, AttemptTable, type Begun, type Doubt, RowWork, type Waiting } from './register-attempt.ts';
-import { changesOf, doubtOf, isDecisive, requeueNoOps, wantsAll } from './register-attempt.ts';
+import { awaitsOnlyLate, changesOf, doubtOf, isDecisive, requeueNoOps, wantsAll } from './register-attempt.ts';
 import { backoffMs, DEFAULT_LIMITS, LAST_REPLICAS_MS, MAX_MARK_AHEAD_MS } from './register-limits.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import { EngineError } from '../../engine/engine-error.ts';
@@ -356,11 +356,13 @@ export class RegisterCore<V, C, R> {
   private wake(nowMs: number): void {
     if (nowMs < this.nextTickMs) return;
     for (const work of this.rows.values()) {
-      if (work.dueMs > nowMs) continue;
       const attempt = work.attempt;
+      const isDue = work.dueMs <= nowMs;
+      if (!isDue && !awaitsOnlyLate(work, this.deps.lateOf)) continue;
       if (attempt?.result !== undefined) this.fail(work, attempt, nowMs);
       else if (attempt?.isPromised === true) this.promised(work, attempt, nowMs);
-      else this.begin(work, nowMs);
+      else if (isDue) this.begin(work, nowMs);
+      else this.backOff(work, nowMs);
     }
     this.nextTickMs = this.rows.size > 0 ? nowMs + this.limits.tickMs : Number.POSITIVE_INFINITY;
   }
@@ -409,7 +411,7 @@ export class RegisterCore<V, C, R> {
   private judgePrepare(work: RowWork<V, C, R>, attempt: Attempt<V, R>, nowMs: number): void {
     if (!attempt.isPromised) {
       if (attempt.tally.isHopeless(attempt.refused | attempt.unable)) this.backOff(work, nowMs);
-    } else if (wantsAll(work, attempt, this.deps.looks))
+    } else if (wantsAll(work, attempt, this.deps))
       work.dueMs = Math.min(work.dueMs, nowMs + LAST_REPLICAS_MS + (this.deps.remoteRttMs?.() ?? 0));
     else this.promised(work, attempt, nowMs);
   }

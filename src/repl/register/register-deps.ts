@@ -5,6 +5,7 @@ import type { Replicas } from '../../cluster/replicas.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest, ReplicaAnswer, ReplicaRequest } from './replica-message.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
+import type { Tally } from './quorum.ts';
 
 /** A row's version and state at one replica. */
 export interface Held<V> {
@@ -45,6 +46,8 @@ export interface RegisterDeps<V, C, R> {
    * no write counts as a no-op.
    */
   looks?(change: C): boolean;
+  /** Whether a no-op write repairs nothing, so that a majority is enough for it. */
+  isFence?(change: C): boolean;
   /**
    * Whether a write on the state `value` must record a fresh timestamp as the row's modification time, although its
    * ballot is recent. For example, modification times must rise, so a ballot that is not newer than the state's
@@ -55,6 +58,8 @@ export interface RegisterDeps<V, C, R> {
   transferMs?(value: V | undefined): number;
   /** Returns how many queued writes may run on this state in one proposal, which is at least one. */
   maxBatchOn?(row: RowName, value: V | undefined): number;
+  /** Returns the other replicas that are late, as a mask, provided that the prompt ones are a majority. The default is 0. */
+  lateOf?(tally: Tally): number;
   /** Returns the round trip to the farthest data centre. The default is 0. */
   remoteRttMs?(): number;
   /**

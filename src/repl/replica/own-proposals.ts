@@ -42,6 +42,11 @@ export interface Wanted {
   readonly unlocks: boolean;
 }
 
+/** What a direct write builds on. A blind write gets no state. */
+export interface DirectBase extends Held<Uint8Array> {
+  readonly modified: Version;
+}
+
 export class OwnProposals {
   /** The row for which `baseForDirect` last failed because it was not in memory. */
   missedRow: RowName | undefined = undefined;
@@ -66,7 +71,7 @@ export class OwnProposals {
    * write cannot take the fast path, for example because the row is large, is locked, is not in memory, or has been
    * promised to another node or to a higher ballot. Throws `EngineError`.
    */
-  baseForDirect(row: RowName, ballot: Version, { isReserved, isBlind, unlocks }: Wanted): Held<Uint8Array> | undefined {
+  baseForDirect(row: RowName, ballot: Version, { isReserved, isBlind, unlocks }: Wanted): DirectBase | undefined {
     const { rows, promises, waiting } = this;
     if (waiting.size > 0 && waiting.has(slotOfRow(row))) return undefined;
     if (rows.lookUpWhole(row) === lookup.MISS) {
@@ -77,8 +82,8 @@ export class OwnProposals {
     if (promises.isAbove(row, ballot) || compareVersions(ballot, rows.floor) <= 0) return undefined;
     const reservedFor = promises.reserved(row, rows.held);
     if (reservedFor === 0 ? isReserved : reservedFor !== ballot.actor || this.isBusy(row, ballot)) return undefined;
-    if (isBlind) return { version: rows.held, value: undefined };
-    if (rows.readState()) return { version: rows.held, value: rows.stateRead };
+    if (isBlind) return { version: rows.held, value: undefined, modified: rows.modified };
+    if (rows.readState()) return { version: rows.held, value: rows.stateRead, modified: rows.modified };
     this.missedRow = row;
     return undefined;
   }

@@ -382,6 +382,12 @@ export class ReplicaRows {
     return this.exists && (this.before.flags & headFlag.APART) !== 0 ? this.before.apartLength : 0;
   }
 
+  /** The modification version of the row that was looked up last. Requires: that was with `lookUpWhole`. */
+  get modified(): Version {
+    if (!this.exists) return this.flushed ? this.held : ZERO_VERSION;
+    return { stamp: this.before.modifiedStamp, actor: this.before.modifiedActor };
+  }
+
   /** Whether a transaction has locked the row that was looked up last. */
   get isLocked(): boolean {
     return this.exists && this.before.lock !== undefined;

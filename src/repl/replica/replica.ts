@@ -47,7 +47,7 @@ import type { ReplicaAnswer, ReplicaRequest } from '../register/replica-message.
 import { ACCEPTED_BYTES, nameEndOf, nameStartOf, slotOfRequest } from '../register/replica-codec.ts';
 import { ReplicaJournals } from './replica-journals.ts';
 import { MarkApply } from './mark-apply.ts';
-import { OwnProposals, type Wanted } from './own-proposals.ts';
+import { type DirectBase, OwnProposals, type Wanted } from './own-proposals.ts';
 import { ReplicaRecall } from './replica-recall.ts';
 import { ReplicaRows } from './replica-rows.ts';
 import { ReplicaSlots } from './replica-slots.ts';
@@ -520,7 +520,7 @@ export class Replica {
    * Returns the local version and state on which a fast-path write can build (`OwnProposals.baseForDirect`). Returns
    * undefined if this node could not accept the write soon.
    */
-  baseFor(row: RowName, ballot: Version, wanted: Wanted): Held<Uint8Array> | undefined {
+  baseFor(row: RowName, ballot: Version, wanted: Wanted): DirectBase | undefined {
     const slot = slotOfRow(row);
     if (!this.takesWritesWithin(MAX_WRITE_DELAY_MS) || !this.owns(slot)) return undefined;
     try {

@@ -3,7 +3,7 @@
  *
  * ```
  * request   u8 format (2) | u32 ms left | u32 the sender, if it is a learner | u32 length, row
- *           u8 op: 1 lock, 2 apply, 3 decide, 4 look, 5 look by reference | 24 bytes lock, then by op:
+ *           u8 op: 1 lock, 2 apply, 3 decide, 4 look, 5 look by reference, 6 fence | 24 bytes lock, then by op:
  *           lock     u8 flags: 1 waits, 2 by reference, 4 whole
  *                    u8 watched versions, each: u8 live | u64 stamp | u32 actor
  *           apply    u8 0 no write, 1 a write without a state, 2 a write | the state, to the end
@@ -28,12 +28,12 @@ import { LOCK_BYTES, readLock, type RowLock, writeLock } from '../../keyspace/st
 import { type Version, VERSION_BYTES, writeVersion } from '../../keyspace/versions/version.ts';
 import { takeVersion } from '../../keyspace/versions/version-codec.ts';
 import { readName } from '../register/row-writes.ts';
-import { APPLIED, decodeDecision, encodeDecision, OVER, type RowOp, type RowOpResult, STALE } from './row-op.ts';
+import { FENCE, APPLIED, decodeDecision, encodeDecision, OVER, type RowOp, type RowOpResult, STALE } from './row-op.ts';
 
 /** The first byte of a forwarded step of two-phase commit. It distinguishes the step from a forwarded command. */
 export const ROW_OP_FORMAT = 2;
 
-const opTag = { lock: 1, apply: 2, decide: 3, look: 4, lookByReference: 5 } as const;
+const opTag = { lock: 1, apply: 2, decide: 3, look: 4, lookByReference: 5, fence: 6 } as const;
 const resultTag = { locked: 1, busy: 2, stale: 3, applied: 4, decided: 5, over: 6 } as const;
 const WAITS = 1;
 const BY_REFERENCE = 2;
@@ -58,7 +58,7 @@ export function encodeRowOp(row: RowName, op: RowOp, leftMs: number, asker: Memb
   writeU32(bytes, 5, asker);
   writeU32(bytes, BEFORE_NAME - 4, row.length);
   writeLatin1(bytes, BEFORE_NAME, row);
-  bytes[nameEnd] = op.kind === 'look' && op.byReference === true ? opTag.lookByReference : opTag[op.kind];
+  bytes[nameEnd] = tagOf(op);
   writeLock(bytes, nameEnd + 1, op.lock);
   if (op.kind === 'lock') {
     assert(op.marks.length <= 0xff, 'a row must have at most 255 watched versions');
@@ -115,8 +115,9 @@ function readOp(reader: ByteReader, tag: number, held: RowLock): RowOp {
       return { kind: 'decide', lock: held, decision: decodeDecision(reader.raw(reader.left)).decision };
     case opTag.look:
     case opTag.lookByReference:
+    case opTag.fence:
       reader.finish();
-      return { kind: 'look', lock: held, byReference: tag === opTag.lookByReference };
+      return tag === opTag.fence ? FENCE : { kind: 'look', lock: held, byReference: tag === opTag.lookByReference };
     default:
       throw new DamagedError('unknown kind of transaction operation');
   }
@@ -160,4 +161,9 @@ export function decodeRowOpResult(bytes: Uint8Array): RowOpResult {
     default:
       throw new DamagedError('unknown result of a transaction operation');
   }
+}
+
+function tagOf(op: RowOp): number {
+  if (op.kind !== 'look' || op.byReference !== true) return opTag[op.kind];
+  return op.isFence === true ? opTag.fence : opTag.lookByReference;
 }

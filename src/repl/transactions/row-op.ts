@@ -67,7 +67,7 @@ export type RowOp =
     }
   | { readonly kind: 'apply'; readonly lock: RowLock; readonly write: RowWrite | undefined }
   | { readonly kind: 'decide'; readonly lock: RowLock; readonly decision: Decision }
-  | { readonly kind: 'look'; readonly lock: RowLock; readonly byReference?: boolean };
+  | { readonly kind: 'look'; readonly lock: RowLock; readonly byReference?: boolean; readonly isFence?: boolean };
 
 /** The new state of a row. */
 export interface RowWrite {
@@ -88,6 +88,8 @@ const NO_LOCK: RowLock = { id: { stamp: 0, actor: 0 }, slot: 0, lane: 0, deadlin
 
 export const LOOK: RowOp = { kind: 'look', lock: NO_LOCK };
 export const LOOK_BY_REFERENCE: RowOp = { kind: 'look', lock: NO_LOCK, byReference: true };
+/** A no-op write that repairs nothing, and so waits only for a majority. It needs the capability `hedging`. */
+export const FENCE: RowOp = { kind: 'look', lock: NO_LOCK, byReference: true, isFence: true };
 
 export const STALE: RowOpResult = { kind: 'stale' };
 export const APPLIED: RowOpResult = { kind: 'applied' };

@@ -246,6 +246,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
         ),
     });
     this.forwardServer = new ForwardServer({
+      forwarder: this.forwarder,
       handler: this.handler,
       transactions,
       standIn: standInFor(server, { isResp3: false, database: 0 }),

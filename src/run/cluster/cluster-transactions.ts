@@ -18,7 +18,7 @@ import type { Fence } from '../../repl/forwarding/outcome-finder.ts';
 import { type OutcomeRegisters, OUTCOME_REGISTERS } from '../../repl/forwarding/outcomes.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
-import { LOOK, LOOK_BY_REFERENCE, type RowOp, type RowOpResult } from '../../repl/transactions/row-op.ts';
+import { FENCE, LOOK, LOOK_BY_REFERENCE, type RowOp, type RowOpResult } from '../../repl/transactions/row-op.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import { LockWaiters } from '../../repl/transactions/lock-waiters.ts';
 import { isLockedState, lockOfState } from '../../keyspace/state/row-state.ts';
@@ -198,7 +198,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   // --- OutcomeRegisters --------------------------------------------------------------------------------------------
 
   async writeNothing(row: RowName, deadlineMs: number): Promise<Fence | undefined> {
-    const outcome = await this.change(row, LOOK_BY_REFERENCE, deadlineMs);
+    const outcome = await this.change(row, this.outcomes?.mayHedge === true ? FENCE : LOOK_BY_REFERENCE, deadlineMs);
     if (outcome.kind !== 'done' || outcome.reply.kind !== 'locked') return undefined;
     return { version: outcome.version, modified: modifiedOf(outcome.reply.state) };
   }

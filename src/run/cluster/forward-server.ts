@@ -17,7 +17,7 @@
  */
 
 import { pooledCopy, utf8 } from '../../util/bytes.ts';
-import { UNKNOWN_COMMAND } from '../../repl/forwarding/forward.ts';
+import { type Forwarder, UNKNOWN_COMMAND } from '../../repl/forwarding/forward.ts';
 import type { Answer, Arrival } from '../../cluster/bus.ts';
 import type { ArrivedBatch } from '../../cluster/bus-batch.ts';
 import { METHOD_FAILED } from '../../cluster/bus-method.ts';
@@ -52,6 +52,7 @@ export interface ForwardServerOptions {
   readonly transactions: ClusterTransactions;
   readonly standIn: Client;
   readonly coordinator: Coordinator;
+  readonly forwarder: Forwarder;
   readonly routeView: RouteView;
   readonly runner: TransactionRunner;
   readonly forwardedReads: ForwardedReads;
@@ -65,6 +66,7 @@ export class ForwardServer implements ServedDeps {
   readonly transactions: ClusterTransactions;
   readonly standIn: Client;
   readonly notChosen: NotChosen;
+  readonly forwarder: Forwarder;
   private readonly options: ForwardServerOptions;
   /** The number of forwarded single-key writes in flight. */
   private underway = 0;
@@ -77,6 +79,7 @@ export class ForwardServer implements ServedDeps {
     this.handler = options.handler;
     this.transactions = options.transactions;
     this.standIn = options.standIn;
+    this.forwarder = options.forwarder;
     this.notChosen = options.coordinator.notChosen;
   }
 
@@ -206,8 +209,13 @@ export class ForwardServer implements ServedDeps {
       answer(utf8(UNKNOWN_COMMAND), METHOD_FAILED);
       return;
     }
-    if (!coordinator.mayCoordinate(slotOfRow(row))) {
+    if (!this.forwarder.takesForwarded(slotOfRow(row))) {
       answer(NOT_BEGUN);
+      return;
+    }
+    // A proposal for an expired write would change nothing, but would outbid the node that has taken over.
+    if (tracked !== undefined && this.forwarder.outcomes?.edges.hasPassed(tracked.expiry) === true) {
+      answer(this.postponement());
       return;
     }
     const deadlineMs = coordinator.nowMs() + request.leftMs;

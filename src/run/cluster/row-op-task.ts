@@ -7,7 +7,6 @@ import type { Coordinator, Whole } from '../../repl/coordinator/coordinator.ts';
 import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
 import type { ForwardFailure, ForwardTask } from '../../repl/forwarding/forward.ts';
 import { type DirectTask, type ElementsNeeded, onlyLearner } from '../../repl/coordinator/row-tasks.ts';
-import type { RunReceipt } from '../../repl/lineage/edge-recorder.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
 import { applyRowOp, type RowOp, type RowOpResult } from '../../repl/transactions/row-op.ts';
@@ -40,13 +39,12 @@ export interface OpTaskDeps {
 /** A collection of up to this size comes with its lock, which costs less than a round trip for some of its elements. */
 const MAX_LOCKED_BYTES = 4_096;
 
-const NO_RECEIPTS: readonly RunReceipt[] = [];
-
 /** One step of two-phase commit that is in flight, such as locking a key. `ended` is called once. */
 export class OpTask implements DirectTask, ForwardTask, StepWrite {
   readonly kind = 'step';
   readonly elements: ElementsNeeded;
   readonly looks: boolean;
+  readonly isFence: boolean;
   readonly unlocks: boolean;
   readonly op: RowOp;
   readonly row: RowName;
@@ -68,6 +66,7 @@ export class OpTask implements DirectTask, ForwardTask, StepWrite {
     this.deps = deps;
     this.op = op;
     this.looks = op.kind === 'look';
+    this.isFence = op.kind === 'look' && op.isFence === true;
     this.unlocks = op.kind === 'apply';
     this.elements = (op.kind === 'look' || op.kind === 'lock') && op.byReference !== true ? 'here' : 'none';
     // A lock request that may wait is for a contended key, and a no-op write must not outbid the key's coordinator.
@@ -75,14 +74,6 @@ export class OpTask implements DirectTask, ForwardTask, StepWrite {
     this.row = options.row;
     this.deadlineMs = options.deadlineMs;
     this.ended = options.ended;
-  }
-
-  /**
-   * A step is idempotent, so it needs no receipt. Having this method makes a direct step leave a link in the key's
-   * lineage, without which the outcome of an earlier forwarded write of the key could not be found.
-   */
-  receipts(): readonly RunReceipt[] {
-    return NO_RECEIPTS;
   }
 
   passOn(): void {

@@ -65,7 +65,7 @@ export class TransactionSteps implements OpTaskDeps {
     }
     const { row, op, leftMs, asker: learner } = request;
     const { coordinator } = this;
-    if (!coordinator.mayCoordinate(slotOfRow(row))) {
+    if (!this.options.forwarder.takesForwarded(slotOfRow(row))) {
       answer(NOT_BEGUN);
       return;
     }
