@@ -23,7 +23,7 @@ export const MIN_PROBATION_MS = 500;
 const MAX_PROBATION_MS = 4_000;
 const RELAPSE_MS = 2_000;
 
-/** A late peer's round trips count as usual only this rarely, so that a lasting change takes minutes to be accepted. */
+/** While either side is late, a long round trip counts only this rarely, so a lasting change takes minutes to be accepted. */
 const LATE_SAMPLE_MS = 10_000;
 
 export class PeerTiming {
@@ -112,7 +112,7 @@ export class PeerTiming {
   /** Takes a round-trip time. A single long one raises the usual time only a little. */
   measured(rttMs: number, nowMs: number): void {
     const isUnusual = rttMs > this.patienceMs && Number.isFinite(this.usualMs);
-    if (isUnusual && this.isAccused && nowMs - this.sampledMs < LATE_SAMPLE_MS) return;
+    if (isUnusual && (this.isAccused || this.findsUsLate) && nowMs - this.sampledMs < LATE_SAMPLE_MS) return;
     this.usualMs = smoothed(this.usualMs, isUnusual ? this.patienceMs : rttMs);
     this.sampledMs = nowMs;
   }

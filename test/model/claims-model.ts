@@ -240,7 +240,9 @@ class Turn {
       const witnesses = answered.filter((at) => copyAt(at) && (isPrepare || copyAt(at)?.version === best?.version));
       if (best === undefined || witnesses.length < needed) break;
       own.bases.push(best);
-      own.witnesses.push(witnesses);
+      // The claim of a replica that is behind holds up others just as well, so its confirmation counts too.
+      const holders = answered.filter((at) => (copyAt(at)?.version ?? Infinity) <= best.version);
+      own.witnesses.push(style === 'hold' ? holders : witnesses);
     }
     own.phase = 'second';
     // The answers play no further part, and forgetting them merges many states.

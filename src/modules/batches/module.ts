@@ -24,6 +24,7 @@ export const batchesModule = defineClusterModule({
     state.listen(marks);
     const batchReplica = new BatchReplica({
       timers: env.timers,
+      view,
       replica,
       hlc: identity.hlc,
       marks,

@@ -9,7 +9,7 @@
  *
  * Invariants:
  * - No write is sent before the moment, and no replica becomes a witness after it.
- * - A row is `ordered` only if a majority of witnesses confirms it after the moment.
+ * - A row is `ordered` only if a majority confirms it after the moment, each a witness or a replica that was behind them.
  * - Every replica that may hold claims is sent a COMMIT.
  * - The effects `run` and `end` occur once each, in this order.
  */
@@ -43,7 +43,8 @@ export type BatchEvent =
       readonly answer: ClaimAnswer | 'unsent' | 'unknown';
     }
   | { readonly kind: 'confirmed'; readonly from: MemberId; readonly answer: Uint8Array | 'unsent' | 'unknown' }
-  | { readonly kind: 'ran'; readonly lingers: boolean }
+  /** With `mayBeTakenOver`, the replicas may have found this node late and ended its claims. */
+  | { readonly kind: 'ran'; readonly lingers: boolean; readonly mayBeTakenOver?: boolean }
   | { readonly kind: 'wake' };
 
 export type BatchEffect =
@@ -94,7 +95,7 @@ export class BatchCore {
         break;
       }
       case 'ran':
-        this.ran(event.lingers);
+        this.ran(event.lingers, event.mayBeTakenOver === true);
         break;
       case 'confirmed':
         this.confirmed(this.parts.of(event.from), event.answer);
@@ -159,6 +160,7 @@ export class BatchCore {
 
   private endRound(): void {
     this.parts.stopWaiting();
+    for (const row of this.terms.rows) row.countThoseBehind();
     this.run((row) => row.isClaimed);
   }
 
@@ -171,10 +173,11 @@ export class BatchCore {
 
   // --- writing -------------------------------------------------------------------------------------------------------
 
-  private ran(lingers: boolean): void {
+  private ran(lingers: boolean, mayBeTakenOver: boolean): void {
     const { style, terms } = this;
     assert(this.phase === 'running', 'the commands of a batch run once');
-    if (this.nowMs > this.dueMs) for (const row of terms.rows) row.isUsed = false;
+    if (this.nowMs > this.dueMs || (mayBeTakenOver && style === 'hold'))
+      for (const row of terms.rows) row.isUsed = false;
     this.used = terms.rows.filter(({ isUsed }) => isUsed);
     this.lingers = lingers;
     for (const { isValid, written, ballot } of this.used)

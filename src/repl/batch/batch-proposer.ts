@@ -3,7 +3,7 @@
 import type { BusOutcome } from '../../cluster/bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
-import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { type ClusterView, worthWaitingMs } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
@@ -15,7 +15,7 @@ import type { Version } from '../../keyspace/versions/version.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { CoordinatorBus } from '../coordinator/coordinator-deps.ts';
 import type { EdgeRecorder } from '../lineage/edge-recorder.ts';
-import { tallyOf } from '../register/quorum.ts';
+import { lateOf, tallyOf } from '../register/quorum.ts';
 import { PHASE_TIMEOUT_MS, transferMs } from '../register/register-limits.ts';
 import { BatchCore, type BatchEffect, type BatchEvent, type BatchTerms } from './batch-core.ts';
 import {
@@ -28,21 +28,23 @@ import {
   encodeCommit,
   type Reading,
 } from './batch-message.ts';
-import type { BatchReplica } from './batch-replica.ts';
+import { type BatchReplica, TAKE_OVER_PATIENCES } from './batch-replica.ts';
 import type { BatchRow, ReplicaSet } from './batch-row.ts';
 import { ReadingCore } from './reading-core.ts';
 import { NO_MARK, type WriteMark } from './write-marks.ts';
+import { InFlight } from '../register/in-flight.ts';
+import { FragileRows } from './fragile-rows.ts';
 
-/** A claim keeps other requests waiting for this long, and this many round trips to the farthest replica. */
+/** The claim of a prompt node keeps others waiting for this long, and this many round trips to the farthest replica. */
 const LIFETIME_MS = 600;
 const LIFETIME_ROUND_TRIPS = 6;
 const SHARE_ROUND_TRIPS = 12;
 const MAX_ROUND_TRIP_MS = 500;
 
-/** How long a batch waits for a replica that it can do without, beyond two round trips. */
-const GRACE_MS = 40;
+/** How many patiences a batch waits for a replica that it can do without. */
+const GRACE_PATIENCES = 3;
 
-/** A replica whose round trip is this much longer than the majority's is not waited for. */
+/** A replica is not waited for if its round trip is this much longer than what it would save. */
 const FAR_MS = 10;
 
 /** An urgent read ranks as if it started this much later. It then waits for the claims that refused it. */
@@ -78,25 +80,36 @@ type Answered = (answer: Uint8Array | 'unsent' | 'unknown') => void;
 
 export class BatchProposer {
   readonly deps: BatchProposerDeps;
-  /** The number of batches that have not ended. */
+  /** The number of batches that have not ended, including chains. */
   pending = 0;
+  readonly running = new InFlight<Proposal, Proposal>();
+  readonly fragile = new FragileRows();
   isClosed = false;
   /** The latest mark that each other replica has sent. */
   readonly marks = new Map<MemberId, WriteMark>();
+  /** The requests of `askUnlessLate` in flight. */
+  private readonly impatient = new Map<Answered, MemberId>();
   private known: { readonly members: readonly Member[]; readonly ids: readonly MemberId[] } = { members: [], ids: [] };
 
   constructor(deps: BatchProposerDeps) {
     this.deps = deps;
+    deps.view.onLateness(() => {
+      for (const proposal of this.running.values()) proposal.skipLate();
+      for (const [end, member] of this.impatient) if (!this.isClosed && deps.view.isLate(member)) end('unknown');
+    });
   }
 
-  /** Returns the healthy replicas, or undefined if their rows cannot be part of a batch. */
+  /** Returns the replicas to ask, or undefined if their rows cannot be part of a batch. */
   replicasOf(replicas: Replicas): ReplicaSet | undefined {
     const { view, coordinator } = this.deps;
     const tally = tallyOf(replicas);
     const members = view.topology?.members ?? [];
     if (members !== this.known.members) this.known = { members, ids: members.map(({ id }) => id) };
     // One ranking for all replica sets makes the reads of a batch meet at as few nodes as possible.
-    const asked = coordinator.rank(this.known.ids).filter((id) => tally.bitOf(id) !== 0 && view.isHealthy(id));
+    const late = lateOf(view, tally);
+    const asked = coordinator
+      .rank(this.known.ids)
+      .filter((id) => (tally.bitOf(id) & ~late) !== 0 && view.isHealthy(id));
     if (replicas.incoming.length > 0 || !tally.isQuorum(tally.maskOf(asked))) return undefined;
     return asked.every((member) => view.supports(member, 'claims')) ? { tally, asked } : undefined;
   }
@@ -109,8 +122,10 @@ export class BatchProposer {
 
   /** Requires: the replicas of the rows were chosen in this tick. */
   propose(task: BatchTask): void {
+    const proposal = new Proposal(this, task);
     this.pending++;
-    new Proposal(this, task).step({ kind: 'start' });
+    this.running.set(proposal, proposal);
+    proposal.step({ kind: 'start' });
   }
 
   /** Sends a request to another node. The answer's bytes are valid only during the call. */
@@ -121,6 +136,13 @@ export class BatchProposer {
     bus.request(view.nameOf(to), outgoing, (outcome) => {
       if (!this.isClosed) answered(answerOf(outcome));
     });
+  }
+
+  /** Like `ask`, but the request ends as `unknown` as soon as the node is late. */
+  askUnlessLate(to: MemberId, method: number, payload: Uint8Array, answered: Answered): void {
+    const end: Answered = (answer) => (this.impatient.delete(end) ? answered(answer) : undefined);
+    this.impatient.set(end, to);
+    this.ask(to, method, payload, end);
   }
 
   get epoch(): number {
@@ -140,6 +162,10 @@ class Proposal {
   private readonly task: BatchTask;
   private readonly core: BatchCore | ReadingCore;
   private readonly epoch: number;
+  private readonly startMs: number;
+  private hasSeenLate = false;
+  /** The distant nodes whose claims the batch has not waited for. */
+  private skipped: readonly MemberId[] = [];
   /** The local replica may answer within a step, so events are queued. */
   private readonly events: BatchEvent[] = [];
   private timer: Timer | undefined = undefined;
@@ -150,6 +176,7 @@ class Proposal {
     this.deps = proposer.deps;
     this.task = task;
     this.epoch = proposer.epoch;
+    this.startMs = this.deps.coordinator.nowMs();
     const { self } = this.deps.view;
     const { id, style, isThorough, rows } = task;
     const sets: ReplicaSet[] = [];
@@ -159,8 +186,10 @@ class Proposal {
       LIFETIME_MS + (style === 'share' ? SHARE_ROUND_TRIPS : LIFETIME_ROUND_TRIPS) * farthestMs,
     );
     const graceMs: BatchTerms['graceMs'] = (members, elapsedMs) => {
-      const roundTripMs = this.roundTripMs(members);
-      return roundTripMs > elapsedMs + FAR_MS ? 0 : GRACE_MS + 2 * roundTripMs;
+      // Without these replicas, each further key takes a batch of its own.
+      const isFar = this.roundTripMs(members) > elapsedMs * (2 * rows.length - 1) + FAR_MS;
+      if (isFar) this.skipped = members;
+      return isFar ? 0 : GRACE_PATIENCES * worthWaitingMs(this.deps.view, members);
     };
     if (style === 'look' || style === 'share') {
       const isUrgent = task.urgency !== undefined;
@@ -193,12 +222,38 @@ class Proposal {
     return Math.min(longestMs, MAX_ROUND_TRIP_MS);
   }
 
+  /** Stops waiting for the late nodes that the batch's rows can do without. */
+  skipLate(): void {
+    const { view } = this.deps;
+    this.hasSeenLate = true;
+    for (const { member, rows, awaited } of this.core.parts.others) {
+      if (awaited === undefined || !view.isLate(member)) continue;
+      if (rows.some(({ replicas }) => lateOf(view, replicas.tally) === 0)) continue;
+      if ('style' in awaited && awaited.style !== 'direct')
+        this.step({ kind: 'granted', from: member, request: awaited, answer: 'unknown' });
+      else this.confirmed(member, 'unknown');
+    }
+  }
+
+  /** Whether a COMMIT could come too late for some claims, and in time for others. */
+  private get mayBeTakenOver(): boolean {
+    const { view, coordinator } = this.deps;
+    if (!view.mayHaveLookedLate(this.startMs)) return false;
+    const patienceMs = worthWaitingMs(
+      view,
+      this.core.parts.others.map(({ member }) => member),
+    );
+    return coordinator.nowMs() - this.startMs > (TAKE_OVER_PATIENCES - 2) * patienceMs;
+  }
+
   step(event: BatchEvent): void {
     const { events, core } = this;
     const { coordinator, env } = this.deps;
     if (this.proposer.isClosed || events.push(event) > 1) return;
     for (const each of events) for (const effect of core.step(each, coordinator.nowMs())) this.carryOut(effect);
     events.length = 0;
+    // The next round may have been sent to a node that has become late during the last one.
+    if (this.hasSeenLate && this.proposer.running.has(this)) this.skipLate();
     if (core.wakeAtMs === this.timerAtMs) return;
     this.timer?.cancel();
     const atMs = (this.timerAtMs = core.wakeAtMs);
@@ -218,9 +273,10 @@ class Proposal {
         this.commit(effect.to, effect.request, (answer) => this.confirmed(effect.to, answer));
         break;
       case 'run':
+        if (this.core.style === 'hold') this.proposer.fragile.mark(task.rows, this.deps.view.self, this.skipped);
         task.run((lingers) => {
           this.recordEdges();
-          this.step({ kind: 'ran', lingers });
+          this.step({ kind: 'ran', lingers, mayBeTakenOver: this.mayBeTakenOver });
         });
         break;
       case 'missed':
@@ -228,6 +284,7 @@ class Proposal {
         break;
       case 'end':
         this.proposer.pending--;
+        this.proposer.running.delete(this);
         this.count();
         task.end(() => {
           const request = { id: task.id, lingers: false, isInDoubt: false, writes: [] };

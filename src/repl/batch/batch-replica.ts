@@ -2,7 +2,7 @@
 
 import type { Answer } from '../../cluster/bus.ts';
 import type { Timer } from '../../env/env.ts';
-import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { equalVersions, memberWithActor, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { EMPTY } from '../../util/bytes.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import { ClaimSet } from '../replica/claim-table.ts';
@@ -10,22 +10,37 @@ import { type ClaimAnswer, type ClaimRequest, type CommitRequest, decodeClaim, e
 import { ServedBatch } from './served-batch.ts';
 import { ServedRead } from './served-read.ts';
 import type { ServedBatchDeps, ServedRows } from './served-rows.ts';
+import { type ClusterView, isPrompt } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
 
 /** Claims age by counting these intervals, so a pause of this process does not end them. */
-const SWEEP_MS = 50;
+const SWEEP_MS = 10;
+
+/**
+ * The claims of a late node's batch that may write are taken over at this age. It is longer than other delays, because
+ * the node's own clients get errors if its COMMIT was already on the way.
+ */
+export const TAKE_OVER_PATIENCES = 5;
 
 /** Claims for which nothing waits end after this many lifetimes. */
 const MAX_LIFETIMES = 4;
 
 export class BatchReplica {
   private readonly deps: ServedBatchDeps;
+  private readonly view: ClusterView;
+  /** The late nodes whose claims have been taken over. They get no more while they are late. */
+  private readonly barred = new Set<MemberId>();
   /** Oldest first. There are few, since each proposer's admission control limits its commands in flight. */
   private served: readonly ServedRows[] = [];
   private timer: Timer | undefined = undefined;
   private isClosed = false;
 
-  constructor(deps: ServedBatchDeps) {
+  constructor(deps: ServedBatchDeps & { readonly view: ClusterView }) {
     this.deps = deps;
+    this.view = deps.view;
+    deps.view.onLateness(() => {
+      for (const member of this.barred) if (!deps.view.isLate(member)) this.barred.delete(member);
+    });
   }
 
   /** Answers CLAIM. Throws `DamagedError`. */
@@ -37,14 +52,39 @@ export class BatchReplica {
 
   claim(request: ClaimRequest, epoch: number, answer: (answer: ClaimAnswer) => void): void {
     if (request.style === 'catch-up') this.catchUp(request, answer);
+    else if (request.style === 'hold' && this.isBarred(request.id)) answer(this.uniform(request, 'busy'));
     else if (request.style === 'hold') this.open(ServedBatch, request, epoch)?.claim(answer);
     else this.open(ServedRead, request, epoch)?.claim(answer);
   }
 
-  private catchUp({ id, items }: ClaimRequest, answer: (answer: ClaimAnswer) => void): void {
+  private catchUp(request: ClaimRequest, answer: (answer: ClaimAnswer) => void): void {
+    const { id, items } = request;
     const batch = this.find(id);
     if (batch instanceof ServedRead && batch.catchUp(items, answer)) return;
-    answer({ isAtOnce: true, reserved: [], newestStamp: this.deps.hlc.newest, grants: items.map(() => 'refused') });
+    answer(this.uniform(request, 'refused'));
+  }
+
+  private uniform({ items }: ClaimRequest, grant: 'refused' | 'busy'): ClaimAnswer {
+    return { isAtOnce: true, reserved: [], newestStamp: this.deps.hlc.newest, grants: items.map(() => grant) };
+  }
+
+  private isBarred({ actor }: Version): boolean {
+    return this.barred.size > 0 && this.barred.has(memberWithActor(this.view.topology, actor) ?? 0);
+  }
+
+  /** Ends all claims of a batch whose proposer is late or gone, if they hold up others. */
+  private takeOver(batch: ServedRows): void {
+    const { view } = this;
+    const { set, ageMs, id } = batch;
+    const holder = memberWithActor(view.topology, id.actor);
+    if (holder === undefined || holder === view.self || ageMs <= view.patienceMs(holder)) return;
+    if (isPrompt(view, holder)) view.probe(holder);
+    else if (set.onlyReads) batch.expire();
+    else if (batch.phase !== 'writing' && set.claims.some((claim) => claim?.isAwaited === true)) {
+      if (view.isLate(holder) && ageMs <= TAKE_OVER_PATIENCES * view.patienceMs(holder)) return;
+      if (view.isLate(holder)) this.barred.add(holder);
+      batch.abandon();
+    }
   }
 
   private find(id: Version): ServedRows | undefined {
@@ -95,6 +135,7 @@ export class BatchReplica {
       if (batch.phase === 'claiming') continue;
       if (batch.ageMs > MAX_LIFETIMES * lifetimeMs) batch.abandon();
       else if (batch.ageMs > lifetimeMs) batch.expire();
+      else this.takeOver(batch);
     }
     const isIdle = this.served.length === 0 && replica.claims.isEmpty;
     this.timer = isIdle ? undefined : timers.after(SWEEP_MS, this.sweep);

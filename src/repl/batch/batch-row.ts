@@ -52,6 +52,10 @@ export class BatchRow {
   fate: Fate = 'void';
   /** The replicas that have reported `version` before the batch's moment, as a mask of the tally's bits. */
   witnesses = 0;
+  /** In a batch with `hold`, those that have granted the claim on an older version. They hold up others just as well. */
+  private behind = 0;
+  /** Whether the row can be confirmed only if none of its holders fails (fragile-rows.ts). */
+  isFragile = false;
   /** The other versions that were reported. */
   private rivals: Reported[] | undefined = undefined;
   /** Those that have reported any version. */
@@ -85,8 +89,18 @@ export class BatchRow {
     return this.hasQuorum && (this.granted & tally.bitOf(coordinator)) !== 0;
   }
 
+  /** The replicas whose confirmation counts. */
+  get holders(): number {
+    return this.witnesses | this.behind;
+  }
+
   get isConfirmed(): boolean {
-    return this.replicas.tally.isQuorum(this.witnesses & this.confirmed);
+    return this.replicas.tally.isQuorum(this.holders & this.confirmed);
+  }
+
+  /** Called at the batch's moment. */
+  countThoseBehind(): void {
+    for (const rival of this.rivals ?? []) if (!this.isBelow(rival)) this.behind |= rival.witnesses;
   }
 
   /** Whether a majority has reported some version. */

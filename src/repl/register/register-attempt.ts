@@ -79,6 +79,12 @@ export class Attempt<V, R> {
     this.next = next;
   }
 
+  /** The replicas to ask when the attempt starts. */
+  get recipients(): readonly MemberId[] {
+    const { tally, unable } = this;
+    return unable === 0 ? tally.members : tally.members.filter((member) => (tally.bitOf(member) & unable) === 0);
+  }
+
   /** For a PREPARE, whether a majority has promised. */
   get isPromised(): boolean {
     return this.tally.isQuorum(this.yes);
@@ -236,6 +242,19 @@ export function wantsAll<V, C, R>(
 
 /** After this many refused attempts, a write waits for late replicas too, because it may not succeed without them. */
 const MAX_HASTY_TRIES = 8;
+
+/**
+ * Returns the late replicas that a row's first PREPARE does without, as a mask. What only such a replica has accepted is
+ * then dropped in all rows alike, so that a batch which it has taken too late does not stand in part.
+ */
+export function leftOutOf<V, C, R>(
+  work: RowWork<V, C, R>,
+  attempt: Attempt<V, R>,
+  deps: RegisterDeps<V, C, R>,
+): number {
+  const late = work.tries > 1 ? 0 : (deps.lateOf?.(attempt.tally) ?? 0);
+  return late === 0 || wantsAll(work, attempt, deps) ? 0 : late;
+}
 
 /** Whether only late replicas have yet to answer the row's attempt, and the others could decide a new one. */
 export function awaitsOnlyLate<V, C, R>(

@@ -40,7 +40,15 @@ import { InFlight } from './in-flight.ts';
 import { isMarkRow, slotOfRow, speaksForSlot, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ReplicaAnswer, ReplicaRequest } from './replica-message.ts';
 import { Attempt, AttemptTable, type Begun, type Doubt, RowWork, type Waiting } from './register-attempt.ts';
-import { awaitsOnlyLate, changesOf, doubtOf, isDecisive, requeueNoOps, wantsAll } from './register-attempt.ts';
+import {
+  awaitsOnlyLate,
+  changesOf,
+  doubtOf,
+  isDecisive,
+  leftOutOf,
+  requeueNoOps,
+  wantsAll,
+} from './register-attempt.ts';
 import { backoffMs, DEFAULT_LIMITS, LAST_REPLICAS_MS, MAX_MARK_AHEAD_MS } from './register-limits.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import { EngineError } from '../../engine/engine-error.ts';
@@ -401,6 +409,7 @@ export class RegisterCore<V, C, R> {
       return;
     }
     const attempt = new Attempt<V, R>(this.attempts.newId(), ballot, replicas, local);
+    attempt.unable = leftOutOf(work, attempt, this.deps);
     const have = local?.version ?? ZERO_VERSION;
     let dueMs = nowMs + this.limits.phaseTimeoutMs;
     for (const waiting of work.waiting) if (waiting.deadlineMs < dueMs) dueMs = waiting.deadlineMs;
@@ -628,7 +637,7 @@ export class RegisterCore<V, C, R> {
   private ask(work: RowWork<V, C, R>, attempt: Attempt<V, R>, request: ReplicaRequest<V>, dueMs: number): void {
     this.attempts.enter(work, attempt);
     work.dueMs = dueMs;
-    this.emit({ kind: 'ask', attempt: attempt.id, to: attempt.tally.members, request });
+    this.emit({ kind: 'ask', attempt: attempt.id, to: attempt.recipients, request });
   }
 
   private dropOverdue(work: RowWork<V, C, R>, nowMs: number): void {

@@ -235,7 +235,14 @@ export class TopologyNet {
   ): Pick<Bus, 'request' | 'requestAt' | 'whyMissed' | 'know' | 'forget' | 'isHealthy' | 'rttMs' | 'capabilitiesOf'> &
     Pick<KeeperOptions['bus'], 'delays'> {
     return {
-      delays: { lateNodes: 0, isLate: () => false, patienceMs: () => 100, probe: () => {}, onChange: new Emitter() },
+      delays: {
+        lateNodes: 0,
+        isLate: () => false,
+        mayHaveLookedLate: () => false,
+        patienceMs: () => 100,
+        probe: () => {},
+        onChange: new Emitter(),
+      },
       whyMissed: () => undefined,
       know: () => {},
       forget: () => {},

@@ -37,7 +37,7 @@ export function publishEvents(deps: RunDeps, proposer: BatchProposer, notes: rea
   let left = others.size;
   if (left === 0) done();
   for (const [to, events] of others) {
-    proposer.ask(to, busMethod.BATCH_EVENTS, writeEvents(new ByteWriter(), events).written(), () => {
+    proposer.askUnlessLate(to, busMethod.BATCH_EVENTS, writeEvents(new ByteWriter(), events).written(), () => {
       if (--left === 0) done();
     });
   }

@@ -73,6 +73,8 @@ interface Share {
   ran: Step[];
   isCut: boolean;
   hasFailed: boolean;
+  /** The first step on a row that may remain unconfirmed (repl/batch/fragile-rows.ts). */
+  fragile: Step | undefined;
 }
 
 export class ClaimedBatch implements BatchTask {
@@ -127,7 +129,7 @@ export class ClaimedBatch implements BatchTask {
       if (this.style === 'share' && queued.failures > 1) this.urgency = { origin: this.id, takesLarge: false };
       return new Step(queued, rows);
     });
-    this.shares.push({ line, steps, ran: [], isCut: false, hasFailed: false });
+    this.shares.push({ line, steps, ran: [], isCut: false, hasFailed: false, fragile: undefined });
     this.commands += count;
   }
 
@@ -211,7 +213,7 @@ export class ClaimedBatch implements BatchTask {
   }
 
   private runStep(share: Share, step: Step): Promise<boolean> | undefined {
-    share.isCut = !step.rows.every(isValid);
+    share.isCut = !step.rows.every(isValid) || endangersOrder(share, step);
     if (share.isCut) return undefined;
     const holder = this.holderOf(step);
     const obstacle = holder === undefined ? this.deps.runner.run(step, step.context) : this.runWithout(holder, step);
@@ -221,6 +223,7 @@ export class ClaimedBatch implements BatchTask {
     else {
       this.bytes += replyBytes(step.reply) + (step.hasChanged ? (step.rows[0]?.state?.length ?? 0) : 0);
       share.ran.push(step);
+      if (step.rows.some(isFragile)) share.fragile ??= step;
     }
     return undefined;
   }
@@ -288,7 +291,7 @@ export class ClaimedBatch implements BatchTask {
       }
     };
     return new Promise((resolve) => {
-      this.deps.proposer.ask(holder, busMethod.EVALUATE, commands.encode(), (answer) => {
+      this.deps.proposer.askUnlessLate(holder, busMethod.EVALUATE, commands.encode(), (answer) => {
         const stopped = typeof answer === 'string' ? all('moved') : take(answer);
         for (const [step, obstacle] of stopped)
           this.stop(this.shares.find(({ ran }) => ran.includes(step)) as Share, step, obstacle);
@@ -408,6 +411,16 @@ function mayRunElsewhere({ rows, call }: Queued): boolean {
 /** EXISTS, MGET and the like need no elements, or few. */
 function mayReadMany({ call }: Queued): boolean {
   return callsOf(call).some(({ command }) => isScript(command) || !command.flags.includes('fast'));
+}
+
+/** Whether the step writes behind a fragile one, and they do not belong to one run of commands on the same key. */
+function endangersOrder({ fragile, ran }: Share, step: Step): boolean {
+  if (fragile === undefined || !step.queued.writes) return false;
+  return [...ran.slice(ran.indexOf(fragile)), step].some(({ rows }) => rows.some((row) => row !== fragile.rows[0]));
+}
+
+function isFragile(row: BatchRow): boolean {
+  return row.isFragile;
 }
 
 function isValid(row: BatchRow): boolean {
