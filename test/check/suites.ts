@@ -220,6 +220,13 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     lane: 'alone',
     runs: ['--seconds 10 --libraries bullmq'],
   }),
+  applications: program({
+    about: 'Sidekiq, Celery and BullMQ behind HAProxy, while nodes fail and restart',
+    path: 'test/nemesis/applications',
+    lane: 'alone',
+    runs: ['--failures 6 --restarts 3'],
+    needs: ['haproxy', 'sidekiq', 'celery'],
+  }),
   disaster: program({
     about: 'a cluster is lost under load, and restored',
     path: 'test/nemesis/disaster',

@@ -3,15 +3,15 @@
  * often each was done.
  */
 
-import { spawn } from 'node:child_process';
-import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import Bull from 'bull';
 import { Queue, QueueEvents, Worker } from 'bullmq';
+import { CELERY, SIDEKIQ, startApplication } from './queue-processes.ts';
 
 export const libraries = ['bullmq', 'bull', 'sidekiq'] as const;
-export type Library = (typeof libraries)[number];
+export type Library = (typeof libraries)[number] | 'celery';
+
+/** `tolerant` prepares BullMQ for broken connections: jobs have ids, and stalled ones are soon taken over. */
+type Settings = 'default' | 'tolerant';
 
 export interface QueueLoad {
   /** Adds a job; rejects if that is not certain. */
@@ -22,6 +22,7 @@ export interface QueueLoad {
   readonly taken: ReadonlyMap<number, number>;
   /** Jobs that a worker may lose when its connection breaks, by the library's own promise. */
   readonly mayLose: number;
+  readonly worker: { readonly running: boolean; readonly output: string };
   /** What the library says of a job, for a report. */
   stateOf(id: number): Promise<string>;
   close(): Promise<void>;
@@ -43,12 +44,17 @@ function count(counts: Map<number, number>, id: number): void {
 const ignored = (): void => undefined;
 
 /** `ports`: of the producer's node and of the workers'. */
-export async function startLoad(library: Library, ports: readonly [number, number]): Promise<QueueLoad> {
-  const loads = { bullmq: bullmqLoad, bull: bullLoad, sidekiq: sidekiqLoad };
-  return await loads[library](ports);
+export async function startLoad(
+  library: Library,
+  ports: readonly [number, number],
+  settings: Settings = 'tolerant',
+): Promise<QueueLoad> {
+  if (library === 'bullmq') return await bullmqLoad(ports, settings === 'tolerant');
+  if (library === 'bull') return await bullLoad(ports);
+  return await startApplication(library === 'sidekiq' ? SIDEKIQ : CELERY, ports);
 }
 
-async function bullmqLoad([from, to]: readonly [number, number]): Promise<QueueLoad> {
+async function bullmqLoad([from, to]: readonly [number, number], isTolerant: boolean): Promise<QueueLoad> {
   const done = new Map<number, number>();
   const taken = new Map<number, number>();
   const at = (port: number) => ({ host: '127.0.0.1', port, maxRetriesPerRequest: null });
@@ -59,15 +65,26 @@ async function bullmqLoad([from, to]: readonly [number, number]): Promise<QueueL
     return Promise.resolve();
   };
   const settings = { lockDuration: LOCK_MS, stalledInterval: STALLED_MS, maxStalledCount: 1_000 };
-  const worker = new Worker(queueNames.bullmq, run, { connection: at(to), concurrency: WORKERS, ...settings });
+  const worker = new Worker(queueNames.bullmq, run, {
+    connection: at(to),
+    concurrency: WORKERS,
+    ...(isTolerant ? settings : {}),
+  });
   queue.on('error', ignored);
   events.on('error', ignored);
-  worker.on('error', ignored);
+  const status = {
+    get running() {
+      return worker.isRunning();
+    },
+    output: '',
+  };
+  worker.on('error', ({ message }) => (status.output += `${message}\n`));
   worker.on('stalled', (id) => count(taken, Number(id.slice(1))));
   await queue.waitUntilReady();
   return {
     // Clients send a command again whose reply was lost: a job that is still there is not added twice.
-    add: (id) => queue.add('job', { id }, { jobId: `j${id}` }),
+    add: (id) => queue.add('job', { id }, isTolerant ? { jobId: `j${id}` } : {}),
+    worker: status,
     done,
     taken,
     mayLose: 0,
@@ -91,12 +108,15 @@ async function bullLoad([from, to]: readonly [number, number]): Promise<QueueLoa
   const workers = open(to);
   for (const each of [queue, workers]) each.on('error', ignored);
   workers.on('stalled', (job) => count(taken, job.data.id));
-  void workers.process(WORKERS, (job) => {
+  const worker = { running: true, output: '' };
+  const working = workers.process(WORKERS, (job) => {
     count(done, job.data.id);
     return Promise.resolve();
   });
+  void working.finally(() => (worker.running = false));
   await queue.isReady();
   return {
+    worker,
     add: (id) => queue.add({ id }, { jobId: `j${id}` }),
     done,
     taken,
@@ -107,82 +127,6 @@ async function bullLoad([from, to]: readonly [number, number]): Promise<QueueLoa
     },
     close: async () => {
       await Promise.all([queue.close(true), workers.close(true)]);
-    },
-  };
-}
-
-const SIDEKIQ_JOB = `require 'sidekiq'
-class Job
-  include Sidekiq::Job
-  def perform(id)
-    File.open(ENV['DONE'], 'a') { |file| file.write("#{id}\\n") }
-  end
-end
-`;
-
-const SIDEKIQ_ADD = `require_relative 'job'
-STDOUT.sync = true
-STDIN.each_line do |line|
-  id = line.to_i
-  begin
-    Job.perform_async(id)
-    puts "#{id} added"
-  rescue StandardError
-    puts "#{id} failed"
-  end
-end
-`;
-
-/** Debian's ruby-sidekiq. Its workers take a job out of the queue before they do it, so a broken connection can lose it. */
-async function sidekiqLoad([from, to]: readonly [number, number]): Promise<QueueLoad> {
-  const directory = mkdtempSync(join(tmpdir(), 'kvorum-sidekiq-'));
-  const file = (name: string): string => join(directory, name);
-  writeFileSync(file('job.rb'), SIDEKIQ_JOB);
-  writeFileSync(file('add.rb'), SIDEKIQ_ADD);
-  appendFileSync(file('done'), '');
-  const environment = (port: number): NodeJS.ProcessEnv => ({
-    ...process.env,
-    REDIS_URL: `redis://127.0.0.1:${port}`,
-    DONE: file('done'),
-  });
-  const workers = spawn('sidekiq', ['-r', './job.rb', '-c', String(WORKERS)], {
-    cwd: directory,
-    env: environment(to),
-    stdio: 'ignore',
-  });
-  const producer = spawn('ruby', ['add.rb'], {
-    cwd: directory,
-    env: environment(from),
-    stdio: ['pipe', 'pipe', 'ignore'],
-  });
-  const waiting = new Map<number, (isAdded: boolean) => void>();
-  let text = '';
-  producer.stdout.on('data', (bytes: Buffer) => {
-    const lines = (text + bytes.toString()).split('\n');
-    text = lines.pop() ?? '';
-    for (const line of lines) waiting.get(Number.parseInt(line, 10))?.(line.endsWith('added'));
-  });
-  await new Promise((resolve) => setTimeout(resolve, 3_000));
-  return {
-    add: (id) =>
-      new Promise<void>((resolve, reject) => {
-        waiting.set(id, (isAdded) => (isAdded ? resolve() : reject(new Error('not acknowledged'))));
-        producer.stdin.write(`${id}\n`);
-      }),
-    get done() {
-      const done = new Map<number, number>();
-      for (const line of readFileSync(file('done'), 'latin1').split('\n')) if (line !== '') count(done, Number(line));
-      return done;
-    },
-    taken: new Map(),
-    mayLose: WORKERS,
-    stateOf: () => Promise.resolve('unknown'),
-    close: async () => {
-      producer.stdin.end();
-      const ended = new Promise((resolve) => workers.once('exit', resolve));
-      workers.kill('SIGTERM');
-      await ended;
-      rmSync(directory, { recursive: true, force: true });
     },
   };
 }

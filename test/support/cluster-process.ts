@@ -134,6 +134,8 @@ export async function isSettled(at: RawClientOptions, size: number): Promise<boo
   const client = await RawClient.connect(at).catch(() => undefined);
   if (client === undefined) return false;
   try {
+    // This name shows the cluster also under `emulate-standalone`.
+    await client.call('CLIENT', 'SETNAME', 'kvorum');
     const lines = String(await client.call('CLUSTER', 'INFO')).split('\r\n');
     return [
       'cluster_state:ok',

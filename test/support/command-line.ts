@@ -37,3 +37,10 @@ export function refuse(why: string): never {
   console.error(`${why.split('. ', 1)[0]}; --help tells what there is`);
   process.exit(2);
 }
+
+/** Returns the names in a comma-separated list, or all `known` ones if there is no list. Refuses any other name. */
+export function listOf<const Name extends string>(list: string | undefined, known: readonly Name[]): Name[] {
+  return (list?.split(',') ?? known).map(
+    (word) => known.find((name) => name === word) ?? refuse(`'${word}' is none of ${known.join(', ')}`),
+  );
+}

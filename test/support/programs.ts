@@ -37,6 +37,14 @@ const PROBES = {
   chromium: { command: ['chromium', '--version'], debianPackage: 'chromium', isForSuites: true },
   debhelper: { command: ['dpkg', '--status', 'debhelper'], debianPackage: 'debhelper', isForSuites: true },
   systemd: { command: ['systemd-analyze', '--version'], debianPackage: 'systemd', isForSuites: true },
+  haproxy: { command: ['haproxy', '-v'], debianPackage: 'haproxy', isForSuites: true },
+  sidekiq: { command: ['sidekiq', '--version'], debianPackage: 'ruby-sidekiq', isForSuites: true },
+  celery: {
+    command: [PYTHON, '-c', 'import celery, redis'],
+    debianPackage: 'python3-celery python3-redis',
+    isForSuites: true,
+  },
+  etcd: { command: ['etcd', '--version'], debianPackage: 'etcd-server', isForSuites: true },
   helm: { command: ['helm', 'version'], isForSuites: true },
   /** Stores that speak S3, from conda-forge's packages rclone and seaweedfs. Debian's rclone cannot serve it. */
   rclone: { command: ['rclone', 'serve', '--help'], output: /^ +s3 /m, isForSuites: true },

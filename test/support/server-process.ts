@@ -142,6 +142,16 @@ export class ServerProcess implements Address {
   }
 }
 
+/** Spawns a program that is no Redis server in `directory`, without waiting for it. */
+export function startProgram(
+  [command, ...words]: readonly [string, ...string[]],
+  { directory, port = 0, environment }: Pick<StartOptions, 'port' | 'environment'> & { readonly directory: string },
+): ServerProcess {
+  const env = { ...process.env, ...environment };
+  const child = spawn(command, words, { cwd: directory, env, stdio: ['ignore', 'pipe', 'pipe'] });
+  return new ServerProcess(child, { host: '127.0.0.1', port }, directory, false);
+}
+
 /** Spawns and waits until PING is answered. Throws with what the server printed when it ends or stays silent. */
 export async function startServer(command: string, words: readonly string[], options: StartOptions) {
   const port = options.port ?? (await freePort());

@@ -24,7 +24,7 @@
  * Invariant: a row that is being tried is marked in the table, and a waiter tries one row at a time.
  */
 
-import { monotonicMs, sleep, tickEnd, type Timer } from '../../env/env.ts';
+import { monotonicMs, sleep, type Timer } from '../../env/env.ts';
 import { rowType, type RowType, traitsOf } from '../../keyspace/rows/head.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { RowWatch } from '../../repl/feeds/row-watch.ts';
@@ -66,6 +66,12 @@ const MAX_POLLS = 1_000;
 const UNDO_TRIES = 20;
 const UNDO_WAIT_MS = 500;
 
+/**
+ * How long a stopping node goes on serving after it has handed out its last element. Workers such as those of Celery and
+ * RQ record a job with further commands, and lose it if those fail.
+ */
+const FOLLOW_UP_MS = 1_000;
+
 interface BlockingCommand {
   readonly client: Client;
   readonly command: AnyCommand;
@@ -88,6 +94,7 @@ export class ClusterWaits implements SharedWaits {
   /** The tries, and the writes that put an element back. */
   private readonly underWay = new Set<Promise<unknown>>();
   private isFinishing = false;
+  private handedOutMs = Number.NEGATIVE_INFINITY;
   private timer: Timer | undefined = undefined;
 
   constructor(options: { server: Server; rows: ClusterRunner; watch: RowWatch }) {
@@ -223,12 +230,13 @@ export class ClusterWaits implements SharedWaits {
     this.lookSoon();
   }
 
-  /** Resolves when every element that has been taken is with its client or back in its row. */
+  /** Resolves when every element that has been taken is back in its row, or its client has had time to record it. */
   async finish(): Promise<void> {
     this.isFinishing = true;
     while (this.underWay.size > 0) await Promise.allSettled(this.underWay);
-    // The replies reach their sessions within the tick.
-    await tickEnd(this.server.env.timers);
+    const { clock, timers } = this.server.env;
+    const leftMs = this.handedOutMs + FOLLOW_UP_MS - monotonicMs(clock);
+    if (leftMs > 0) await sleep(timers, leftMs);
   }
 
   private tracked<T>(work: Promise<T>): Promise<T> {
@@ -363,6 +371,7 @@ export class ClusterWaits implements SharedWaits {
     }
     const workUs = this.server.env.clock.monotonicUs() - startUs;
     const told = !isFirst && reply instanceof ErrorReply ? await this.toldOf(waiter, at, reply) : reply;
+    this.handedOutMs = monotonicMs(this.server.env.clock);
     if (this.isWaiting(waiter)) this.blocked.end(waiter, told, workUs);
     else if (!(reply instanceof ErrorReply)) void this.tracked(this.putBack(waiter, at, reply));
     return true;

@@ -57,6 +57,27 @@ scenario('a stopping node pops no element whose reply it does not send', async (
   }
 });
 
+scenario('a stopping node lets a worker record the job that it has just been given', async (seed) => {
+  const stage = await distantNodes(3, seed);
+  await stage.ask(1, 'RPUSH', 'jobs', 'first', 'second');
+  const seen: string[] = [];
+  const worker = stage.connect(0, {
+    onOpen: () => worker.send([['BLPOP', 'jobs', '0']]),
+    onReply: (reply) => void seen.push(reply),
+    onBroken: () => void seen.push('closed'),
+  });
+  await stage.until(() => seen.length > 0, 'the worker has a job');
+  stage.machines[0]?.stop();
+  await stage.loop.advance(200);
+  worker.send([
+    ['SADD', 'started', 'first'],
+    ['BLPOP', 'jobs', '0'],
+  ]);
+  await stage.loop.advance(5_000);
+  assert.deepEqual(seen, ['[$jobs $first]', ':1', 'closed']);
+  assert.equal(await stage.ask(1, 'LLEN', 'jobs'), ':1');
+});
+
 scenario(
   'emulate-standalone: an uncertain write closes the connection, and other failures are LOADING',
   async (seed) => {

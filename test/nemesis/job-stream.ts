@@ -1,0 +1,65 @@
+/** Adds jobs to one library's queue at a steady pace, and judges what became of them. */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../support/until.ts';
+import type { Library, QueueLoad } from './queue-load.ts';
+
+const PAUSE_MS = 40;
+/** How long the workers may take for the jobs that are left. Libraries back off before they reconnect. */
+const CATCH_UP_MS = 45_000;
+const SHOWN_JOBS = 10;
+const SHOWN_OUTPUT = 3_000;
+
+export class JobStream {
+  private readonly library: Library;
+  private readonly load: QueueLoad;
+  private lastId = 0;
+
+  constructor(library: Library, load: QueueLoad) {
+    this.library = library;
+    this.load = load;
+  }
+
+  /**
+   * Adds jobs until `events` has ended, and prints the result. Returns whether the worker still works and, if `isExact`,
+   * whether every job was accepted and done once.
+   */
+  async during(events: Promise<unknown>, isExact: boolean): Promise<boolean> {
+    const { load } = this;
+    const firstId = this.lastId + 1;
+    const added: number[] = [];
+    const errors: string[] = [];
+    const add = async (): Promise<void> => {
+      const id = ++this.lastId;
+      const timeout = sleep(CATCH_UP_MS, undefined, { ref: false }).then(() => Promise.reject(new Error('no answer')));
+      await Promise.race([load.add(id), timeout]).then(
+        () => added.push(id),
+        (error: unknown) => errors.push(String(error)),
+      );
+    };
+    const ended = events.then(() => true);
+    while (!(await Promise.race([ended, sleep(PAUSE_MS, false)]))) await add();
+    // This job comes after all faults, so it shows whether the worker has recovered.
+    await add();
+    const awaited = isExact ? added : [this.lastId];
+    const isOver = (): boolean => !load.worker.running || this.undone(awaited).length === 0;
+    await until('the jobs are done', isOver, CATCH_UP_MS).catch(() => undefined);
+
+    const lost = this.undone(added);
+    const repeated = [...load.done].flatMap(([id, times]) => (id >= firstId && times > 1 ? [id] : []));
+    const state = load.worker.running ? (load.done.has(this.lastId) ? 'works' : 'is stuck') : 'has exited';
+    const isRight = state === 'works' && (!isExact || lost.length + repeated.length + errors.length === 0);
+    const counts = `${added.length} jobs, ${errors.length} refused, ${lost.length} not done, ${repeated.length} repeated`;
+    console.log(`  ${isRight ? 'ok    ' : 'FAILED'} ${this.library}: ${counts}; the worker ${state}`);
+    if (isRight) return true;
+    for (const [name, all] of Object.entries({ lost, repeated, errors }))
+      if (all.length > 0) console.log(`${name}: ${all.slice(0, SHOWN_JOBS).join(', ')}`);
+    console.log(load.worker.output.slice(-SHOWN_OUTPUT));
+    return false;
+  }
+
+  private undone(ids: readonly number[]): number[] {
+    const { done } = this.load;
+    return ids.filter((id) => !done.has(id));
+  }
+}

@@ -1,0 +1,118 @@
+/** Sidekiq and Celery as Debian ships them, each with a worker process and a producer process. */
+
+import { spawn } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { PYTHON } from '../support/programs.ts';
+import { scratch } from '../support/scratch.ts';
+import { startProgram } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
+import type { QueueLoad } from './queue-load.ts';
+
+/** A job appends its id to the file `done`. The producer reads ids, and prints for each whether it was added. */
+interface Application {
+  readonly files: Readonly<Record<string, string>>;
+  readonly worker: readonly [string, ...string[]];
+  readonly producer: readonly [string, ...string[]];
+  /** What the worker prints when it has started. */
+  readonly started: RegExp;
+  /** Both libraries take a job out of the queue before they do it, so a broken connection can lose this many. */
+  readonly mayLose: number;
+}
+
+export const SIDEKIQ: Application = {
+  files: {
+    'job.rb': `require 'sidekiq'
+class Job
+  include Sidekiq::Job
+  def perform(id)
+    File.open('done', 'a') { |file| file.write("#{id}\\n") }
+  end
+end
+`,
+    'add.rb': `require_relative 'job'
+STDOUT.sync = true
+STDIN.each_line do |line|
+  id = line.to_i
+  begin
+    Job.perform_async(id)
+    puts "#{id} added"
+  rescue StandardError => error
+    puts "#{id} #{error.inspect}"
+  end
+end
+`,
+  },
+  worker: ['sidekiq', '-r', './job.rb', '-c', '10'],
+  producer: ['ruby', 'add.rb'],
+  started: /Running in ruby/,
+  mayLose: 10,
+};
+
+export const CELERY: Application = {
+  files: {
+    'jobs.py': `import os
+from celery import Celery
+app = Celery('jobs', broker=os.environ['REDIS_URL'])
+
+@app.task
+def job(id):
+    with open('done', 'a') as file:
+        file.write(f'{id}\\n')
+`,
+    'add.py': `import sys
+from jobs import job
+for line in sys.stdin:
+    id = int(line)
+    try:
+        job.delay(id)
+        print(id, 'added', flush=True)
+    except Exception as error:
+        print(id, repr(error), flush=True)
+`,
+  },
+  worker: [PYTHON, '-m', 'celery', '-A', 'jobs', 'worker', '--concurrency', '2', '--loglevel', 'info'],
+  producer: [PYTHON, 'add.py'],
+  started: / ready\./,
+  mayLose: 8,
+};
+
+export async function startApplication(
+  application: Application,
+  [from, to]: readonly [number, number],
+): Promise<QueueLoad> {
+  const directory = scratch();
+  for (const [name, text] of Object.entries({ ...application.files, done: '' }))
+    writeFileSync(join(directory, name), text);
+  const at = (port: number): Record<string, string> => ({ REDIS_URL: `redis://127.0.0.1:${port}` });
+  const worker = startProgram(application.worker, { directory, environment: at(to) });
+  await until('the worker has started', () => !worker.running || application.started.test(worker.output));
+  if (!worker.running) throw new Error(`the worker ended at its start:\n${worker.output}`);
+  const [command, ...words] = application.producer;
+  const env = { ...process.env, ...at(from) };
+  const producer = spawn(command, words, { cwd: directory, env, stdio: ['pipe', 'pipe', 'ignore'] });
+  const waiting = new Map<number, (line: string) => void>();
+  createInterface(producer.stdout).on('line', (line) => waiting.get(Number.parseInt(line, 10))?.(line));
+  return {
+    add: (id) =>
+      new Promise<void>((resolve, reject) => {
+        waiting.set(id, (line) => (line === `${id} added` ? resolve() : reject(new Error(line))));
+        producer.stdin.write(`${id}\n`);
+      }),
+    get done() {
+      const done = new Map<number, number>();
+      const ids = readFileSync(join(directory, 'done'), 'latin1').split('\n').slice(0, -1).map(Number);
+      for (const id of ids) done.set(id, (done.get(id) ?? 0) + 1);
+      return done;
+    },
+    taken: new Map(),
+    mayLose: application.mayLose,
+    worker,
+    stateOf: () => Promise.resolve('unknown'),
+    close: async () => {
+      producer.kill();
+      await worker.stop();
+    },
+  };
+}
