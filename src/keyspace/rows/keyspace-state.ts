@@ -51,6 +51,7 @@ import {
 } from '../state/slot-marks.ts';
 import type { UnsentListener } from '../linked/link-index.ts';
 import { Emitter } from '../../util/emitter.ts';
+import { FlushedHeads } from '../state/flushed-heads.ts';
 
 export const FLUSH_KEY: Uint8Array = localKey('flush');
 export const DATABASES_KEY: Uint8Array = localKey('databases');
@@ -83,6 +84,7 @@ export class KeyspaceState {
   readonly flushMarks = new Float64Array(256);
   /** Flush markers of slots, used in a cluster. */
   readonly slotMarks = new SlotMarks();
+  readonly flushedHeads = new FlushedHeads();
   /** Slots whose flush markers may not be in an SSTable yet. */
   readonly freshMarks = new Set<number>();
   /**
@@ -266,6 +268,7 @@ export class KeyspaceState {
     for (const slot of this.freshMarks) {
       if (store === undefined || !isInTable(store, slotMarkKey(slot))) continue;
       this.freshMarks.delete(slot);
+      this.flushedHeads.dropping(slot);
       for (const { database, mark } of this.slotMarks.list(slot)) {
         if (this.isLate(slot, database)) continue;
         let stamps = durableSlots.get(database);

@@ -173,3 +173,13 @@ export function decodeMarkRecord(bytes: Uint8Array): { marks: DatabaseMark[]; le
   }
   return { marks: decodeMarks(bytes.subarray(2, end)), left };
 }
+
+/** Returns the highest marker that applies to this database. */
+export function markFor(marks: readonly DatabaseMark[], database: number): Version | undefined {
+  let highest: Version | undefined;
+  for (const each of marks) {
+    if (each.database !== database && each.database !== EVERY_DATABASE) continue;
+    if (highest === undefined || compareVersions(highest, each.mark) < 0) highest = each.mark;
+  }
+  return highest;
+}

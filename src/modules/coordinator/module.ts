@@ -15,6 +15,7 @@ import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { EMPTY } from '../../util/bytes.ts';
 import type { ReadOutcome } from '../../repl/coordinator/row-tasks.ts';
 import { QUORUM_READ } from '../../repl/coordinator/read-message.ts';
+import { BEFORE_FLUSH, serveFlushGaps } from '../../repl/forwarding/flush-gaps.ts';
 
 /** Takes over the writes that a replica has missed, as a hint or else for anti-entropy. */
 export const MISSED_WRITES = hook<{ readonly keepHint: KeepHint; giveUp(target: MemberId, slot: number): void }>(
@@ -25,7 +26,7 @@ export const MISSED_WRITES = hook<{ readonly keepHint: KeepHint; giveUp(target: 
 export const coordinatorModule = defineClusterModule({
   name: 'coordinator',
   needs: { replica: replicaModule, feeds: feedsModule },
-  methods: [OUTCOME, ANNOUNCE, PASS_STAMP, EDGES, TAKES_DIRECT, QUORUM_READ],
+  methods: [OUTCOME, ANNOUNCE, PASS_STAMP, BEFORE_FLUSH, EDGES, TAKES_DIRECT, QUORUM_READ],
   create({ env, config, state, identity, hooks, peers, bus, keeper }, needs) {
     const { replica, copies } = needs.replica;
     const { hlc, actor } = identity;
@@ -35,6 +36,7 @@ export const coordinatorModule = defineClusterModule({
     state.listen(outcomes.edges);
     bus.beforeEachFlush(() => outcomes.edges.flush());
     outcomes.serve(peers);
+    serveFlushGaps(peers, keeper, state.flushedHeads);
     const coordinator: Coordinator = new Coordinator({
       ...common,
       hlc,

@@ -83,6 +83,8 @@ export interface OutcomeFinderDeps {
   look(row: RowName, deadlineMs: number): Promise<Fence | undefined>;
   /** Advances the clocks of the register's replicas past a stamp. */
   pass(row: RowName, stamp: number): void;
+  /** If `mark` is a flush marker, resolves to the row's modification version before it (flush-gaps.ts). */
+  beforeFlush(row: RowName, mark: Version): Promise<Version | undefined>;
   /** Collects the recent history of some registers. With `isThorough` it waits for all reachable members. */
   ask(query: EdgeQuery, isThorough: boolean): Promise<FoundEdges>;
 }
@@ -124,7 +126,7 @@ export class OutcomeFinder {
       fences.set(row, fence);
     }
     for (let queries = 0; queries < MAX_QUERIES && !this.isClosed; queries++) {
-      const outcome = this.judge(doubt, fences, await this.query(doubt, queries > 0));
+      const outcome = await this.judge(doubt, fences, await this.query(doubt, queries > 0));
       if (outcome !== 'unknown' || deps.nowMs() >= doubt.deadlineMs) return outcome;
     }
     return 'unknown';
@@ -190,13 +192,31 @@ export class OutcomeFinder {
     return { lineages, isComplete };
   }
 
-  private judge<T>(doubt: Doubt<T>, fences: ReadonlyMap<RowName, Fence>, { lineages, isComplete }: Known): Outcome<T> {
+  private async walk<T>(
+    doubt: Doubt<T>,
+    row: RowName,
+    lineage: Lineage,
+    from: Version,
+  ): Promise<{ readonly found: T } | 'none' | 'gap'> {
+    const walked = lineage.find(from, doubt.since, (version, receipts) => doubt.match(version, receipts));
+    if (walked === 'none' || 'found' in walked) return walked;
+    const parent = await this.deps.beforeFlush(row, walked.gapAt);
+    return parent === undefined || parent.stamp >= walked.gapAt.stamp
+      ? 'gap'
+      : await this.walk(doubt, row, lineage, parent);
+  }
+
+  private async judge<T>(
+    doubt: Doubt<T>,
+    fences: ReadonlyMap<RowName, Fence>,
+    { lineages, isComplete }: Known,
+  ): Promise<Outcome<T>> {
     // The writes of the earliest releases do not always raise the modification version. With such a member, the walk
     // back through the key's history could stop before it reaches the write.
     let isRuledOut = isComplete;
     for (const [row, { modified }] of fences) {
       const lineage = lineages.get(row) ?? new Lineage();
-      const walked = lineage.find(modified, doubt.since, (version, receipts) => doubt.match(version, receipts));
+      const walked = await this.walk(doubt, row, lineage, modified);
       if (typeof walked === 'object') return { result: walked.found };
       if (walked === 'gap' || doubt.match(undefined, lineage.unmodifying) !== undefined) isRuledOut = false;
     }

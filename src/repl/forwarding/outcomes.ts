@@ -42,6 +42,7 @@ import { type Hooks, hook } from '../../util/hooks.ts';
 import { assert } from '../../util/assert.ts';
 import { EdgeQueries } from './edge-queries.ts';
 import { RequestWindows } from './request-windows.ts';
+import { modifiedBeforeFlush } from './flush-gaps.ts';
 
 const wireLock = wire.field<RowLock>(
   (writer, lock) => {
@@ -178,6 +179,7 @@ export class Outcomes {
       nowMs,
       sleep: (ms) => sleep(env.timers, Math.ceil(ms)),
       look: (row, deadlineMs) => this.registers().writeNothing(row, deadlineMs),
+      beforeFlush: (row, mark) => modifiedBeforeFlush(deps, row, mark),
       pass: (row, stamp) => this.pass(row, stamp),
       ask: (query, isThorough) => queries.collect(query, isThorough),
     });

@@ -25,6 +25,9 @@ import { readU32, readU64 } from '../../cluster/big-endian.ts';
 /** The longest answer that a receipt keeps. The size is limited because every replica gets a copy of the receipt. */
 export const MAX_RECEIPT_BYTES = 4 * 1024 * 1024;
 
+/** A write with a longer reply is left to its client's node. An answer has a few bytes besides the reply. */
+export const MAX_RECEIPT_REPLY_BYTES = MAX_RECEIPT_BYTES - 1024;
+
 const VERSIONS_BYTES = 24;
 
 /** Says that a proposal includes a forwarded request. */
@@ -94,18 +97,18 @@ export class Lineage {
   /**
    * Walks the row's history backwards from `newest`, the modification version of a chosen state, to the timestamp
    * `since`. Calls `match` for each version, and returns the first result that is not undefined. Returns `none` if the
-   * walk is complete and nothing matched, and `gap` if an edge is missing.
+   * walk is complete and nothing matched, and the version at which it ends if an edge is missing.
    */
   find<T>(
     newest: Version,
     since: number,
     match: (modified: Version, receipts: readonly Receipt[]) => T | undefined,
-  ): { readonly found: T } | 'none' | 'gap' {
+  ): { readonly found: T } | { readonly gapAt: Version } | 'none' {
     for (let at = newest; at.stamp > since;) {
       const edge = this.edges.get(versionText(at));
       const found = match(at, edge?.receipts ?? NO_RECEIPTS);
       if (found !== undefined) return { found };
-      if (edge === undefined || compareVersions(edge.parent, at) >= 0) return 'gap';
+      if (edge === undefined || compareVersions(edge.parent, at) >= 0) return { gapAt: at };
       at = edge.parent;
     }
     return 'none';

@@ -25,6 +25,7 @@ import {
   decodeMarks,
   encodeMarkRecord,
   EVERY_DATABASE,
+  markFor,
   slotMarkKey,
   type DatabaseMark,
   type RowsLeft,
@@ -37,6 +38,7 @@ export class MarkApply {
   private readonly promises: PromiseTable;
   private readonly rows: ReplicaRows;
   private readonly reclaim: MarkReclaim;
+  private readonly isFilling: (slot: number) => boolean;
   private readonly head = new Head();
   /**
    * `prepare` sets `slot`, `marks` and `left`, and `apply` uses them in the same tick. `left` has the number of rows
@@ -57,7 +59,15 @@ export class MarkApply {
   }) {
     const { timers, store, state, promises } = options;
     const isFilling = (slot: number): boolean => options.isFilling(slot);
-    this.reclaim = new MarkReclaim({ timers, store, slotMarks: state.slotMarks, promises, isFilling });
+    this.reclaim = new MarkReclaim({
+      timers,
+      store,
+      slotMarks: state.slotMarks,
+      flushedHeads: state.flushedHeads,
+      promises,
+      isFilling,
+    });
+    this.isFilling = isFilling;
     this.store = options.store;
     this.state = options.state;
     this.promises = options.promises;
@@ -115,6 +125,8 @@ export class MarkApply {
       this.state.derived.markStale([slot]);
     }
     const sequence = this.rows.apply(version, state, { key, value: encodeMarkRecord(marks, left) });
+    if (this.isFilling(slot)) this.state.flushedHeads.dropping(slot);
+    else this.state.flushedHeads.flushing(slot, this.state.slotMarks.list(slot));
     this.state.slotMarks.raise(slot, marks);
     this.state.freshMarks.add(slot);
     this.state.changedInBulk(slot);
@@ -160,14 +172,4 @@ export class MarkApply {
     readHead(head, value, 0, value.length);
     return !isAbsentType(head.type) && compareVersions(head, mark) > 0;
   }
-}
-
-/** Returns the highest marker that applies to this database. */
-function markFor(marks: readonly DatabaseMark[], database: number): Version | undefined {
-  let highest: Version | undefined;
-  for (const each of marks) {
-    if (each.database !== database && each.database !== EVERY_DATABASE) continue;
-    if (highest === undefined || compareVersions(highest, each.mark) < 0) highest = each.mark;
-  }
-  return highest;
 }

@@ -24,6 +24,7 @@ import type { PromiseTable } from '../register/promise-table.ts';
 import { databaseStart, slotOfHead, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import type { SlotMarks } from '../../keyspace/state/slot-marks.ts';
 import { compareVersions } from '../../keyspace/versions/version.ts';
+import type { FlushedHeads } from '../../keyspace/state/flushed-heads.ts';
 
 /** A run of adjacent flushed slots gets a range delete only if it has at least this many slots. */
 const MIN_STRETCH_SLOTS = 64;
@@ -46,6 +47,7 @@ export interface MarkReclaimOptions {
   readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
   readonly store: Store;
   readonly slotMarks: SlotMarks;
+  readonly flushedHeads: Pick<FlushedHeads, 'dropping'>;
   readonly promises: PromiseTable;
   /**
    * Whether recovery, or the copying of a large collection, may be writing to the slot. Such a slot gets no range
@@ -118,6 +120,7 @@ export class MarkReclaim {
       if (this.options.store.get(key, key.length, found) !== lookup.FOUND) return;
       pushAll(kept, [{ key, value: copyOf(found.bytes.subarray(found.start, found.end)) }, ...(cells.get(slot) ?? [])]);
     }
+    for (const slot of run) this.options.flushedHeads.dropping(slot);
     batch.deleteRange(databaseStart(run[0] as number, 0), databaseStart((run.at(-1) as number) + 1, 0));
     for (const { key, value } of kept) batch.put(key, value);
   }

@@ -187,7 +187,8 @@ export class ReplicaRows {
     this.writeKey(row);
     if (this.recall(row)) {
       this.resolveVersion(row);
-      return lookup.FOUND;
+      // The cache lacks the modification version, which `noteFlushed` needs.
+      if (!this.flushed) return lookup.FOUND;
     }
     return this.lookUpStore(row);
   }
@@ -482,6 +483,7 @@ export class ReplicaRows {
     if (along !== undefined) batch.put(along.key, along.value);
     this.remembered.noteOtherWrites();
     const sequence = writer.write();
+    if (this.flushed) this.noteFlushed(version);
     if (from?.generation !== undefined) memory?.forget(key, keyLength, from.generation);
     if ((before.flags & headFlag.CELLS) !== 0) {
       if (changes === undefined) memory?.forget(key, keyLength, before.generation);
@@ -493,6 +495,12 @@ export class ReplicaRows {
     this.state.wrote(key, 0, keyLength, this.exists ? before : undefined, after);
     this.applied?.(this.lookedUp);
     return sequence;
+  }
+
+  private noteFlushed(by: Version): void {
+    const { stamp, actor, modifiedStamp, modifiedActor } = this.before;
+    const stored = { version: { stamp, actor }, modified: { stamp: modifiedStamp, actor: modifiedActor } };
+    this.state.flushedHeads.overwritten(this.lookedUp, stored, this.held, by);
   }
 
   /**

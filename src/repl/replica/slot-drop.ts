@@ -234,6 +234,7 @@ export class SlotDrop {
     this.state.changedInBulk(slot);
     slotMarks.forget(slot);
     freshMarks.delete(slot);
+    this.state.flushedHeads.dropping(slot);
   }
 }
 

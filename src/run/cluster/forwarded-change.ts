@@ -12,6 +12,9 @@ import type { MemberId } from '../../cluster/member.ts';
 import { type DirectTask, onlyLearner } from '../../repl/coordinator/row-tasks.ts';
 import { LearnerReply, type NotChosen } from '../../repl/coordinator/learner-reply.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
+import { MAX_RECEIPT_REPLY_BYTES } from '../../repl/lineage/edge.ts';
+import type { Forwarder } from '../../repl/forwarding/forward.ts';
+import { type OwnRun, withRun } from '../../repl/forwarding/own-runs.ts';
 import type { RunReceipt } from '../../repl/lineage/edge-recorder.ts';
 import { mayRunAt, type TrackedRequest } from '../../repl/forwarding/tracked-request.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -37,6 +40,7 @@ const NO_RECEIPTS: readonly RunReceipt[] = [];
 /** What a forwarded write needs from the node. `ForwardServer` implements it. */
 export interface ServedDeps {
   readonly handler: RowHandler;
+  readonly forwarder: Pick<Forwarder, 'outcomes'>;
   readonly transactions: Pick<ClusterTransactions, 'whenUnlocked'>;
   /** The client object that handlers are given, because the real client is connected to another node. */
   readonly standIn: Client;
@@ -90,6 +94,8 @@ export class ForwardedChange implements DirectTask {
   private isExpired = false;
   /** Whether any run of the handler has produced a new state for the row. */
   private hasChanged = false;
+  /** The runs that have changed the key and left something to publish. */
+  private runs: OwnRun<readonly Note[]> | undefined = undefined;
   /** Caches the encoded answer of the handler's last run. */
   private answer: Uint8Array | undefined = undefined;
 
@@ -125,9 +131,11 @@ export class ForwardedChange implements DirectTask {
       single === undefined
         ? handler.runAll(this.calls, this.request.marks, standIn, row, state, ballot)
         : handler.runOnRow(single, standIn.context, row, state, ballot);
-    if (isDelta(state) && replyBytes(reply) > MAX_CARRIED_BYTES && handler.large.isOn) {
-      // The reply is too large for a message. So change nothing, and answer with an error that makes the client's node
-      // run the command itself.
+    const needsReceipt = this.tracked !== undefined && handler.state !== state;
+    const bytes = replyBytes(reply);
+    if (needsReceipt ? bytes > MAX_RECEIPT_REPLY_BYTES : bytes > MAX_CARRIED_BYTES && handler.large.isOn) {
+      // The reply is too large for a receipt or a message. So change nothing, and answer with an error that makes the
+      // client's node run the command itself.
       this.reply = new ErrorReply(IN_PARTS);
       this.notes = NO_NOTES;
       return state;
@@ -140,6 +148,8 @@ export class ForwardedChange implements DirectTask {
     this.hasChanged ||= after !== state;
     this.modified = modifiedOf(after);
     this.notes = handler.notes;
+    if (this.notes.length > 0)
+      this.runs = withRun(this.runs, { row, ballot, before: state, after, result: this.notes });
     return after;
   }
 
@@ -201,6 +211,7 @@ export class ForwardedChange implements DirectTask {
 
   done(outcome: ChangeOutcome<undefined>): void {
     const { deps, locked, long } = this;
+    if (outcome.kind === 'uncertain' && this.runs !== undefined) void this.publishIfApplied(this.runs);
     // If no run of the handler has changed the key, the request has had no effect even though the proposal's outcome is
     // uncertain. So this node declines the request, and the client's node sends it elsewhere.
     if (outcome.kind === 'uncertain' && !this.hasChanged) this.end(NOT_BEGUN);
@@ -220,6 +231,12 @@ export class ForwardedChange implements DirectTask {
       deps.handler.publish(this.notes);
       this.end(this.encodedAnswer());
     }
+  }
+
+  /** The client's node finds the reply by itself, but only this node has the write's messages. */
+  private async publishIfApplied(runs: OwnRun<readonly Note[]>): Promise<void> {
+    const outcome = await this.deps.forwarder.outcomes?.ofOwn(runs, this.deadlineMs);
+    if (typeof outcome === 'object') this.deps.handler.publish(outcome.result.result);
   }
 
   passOn(): void {

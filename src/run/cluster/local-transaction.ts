@@ -169,7 +169,8 @@ export class LocalTransaction {
       for (const call of calls) if (isScript(call.command)) deps.traits.noteWriter(call);
     if (!('writes' in ran)) return ran;
     if (transfers !== undefined) transfers.uploads = ran.uploads;
-    if (told !== undefined) told.isTooLong = !fitsInAnswer(ran.replies, ran.writes.keys());
+    if (told !== undefined)
+      told.isTooLong = !fitsInAnswer(ran.replies, ran.writes.keys(), told.isTracked && ran.writes.size > 0);
     if (told?.isTooLong !== true) this.last = { replies: ran.replies, changed: ran.writes, notes: handler.notes };
     this.hasWritten ||= this.last.changed.size > 0;
     return this.last.changed;

@@ -40,6 +40,7 @@ async function find(
       const fence = fences[Math.min(looks++, fences.length - 1)];
       return Promise.resolve(fence && { version: at(fence[0]), modified: at(fence[1]) });
     },
+    beforeFlush: () => Promise.resolve(undefined),
     pass: () => {},
     ask: (query) => Promise.resolve({ edges: decodeEdges(log.answer(query, nowMs)), isComplete }),
   });

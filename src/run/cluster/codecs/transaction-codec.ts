@@ -36,6 +36,7 @@ import {
 } from './forward-codec.ts';
 import type { Reply } from '../../../commands/reply.ts';
 import { replyBytes } from './reply-codec.ts';
+import { MAX_RECEIPT_REPLY_BYTES } from '../../../repl/lineage/edge.ts';
 
 /** The first byte of a forwarded transaction. */
 export const SEVERAL_FORMAT = 3;
@@ -128,10 +129,10 @@ export function decodeTransaction(payload: Uint8Array): Required<ForwardedTransa
 const WRITTEN_BYTES = 32;
 
 /** Whether the replies and the written rows fit into one answer. */
-export function fitsInAnswer(replies: readonly Reply[], written: Iterable<RowName>): boolean {
+export function fitsInAnswer(replies: readonly Reply[], written: Iterable<RowName>, needsReceipt: boolean): boolean {
   let bytes = replyBytes(replies);
   for (const row of written) bytes += WRITTEN_BYTES + row.length;
-  return bytes <= MAX_CARRIED_BYTES;
+  return bytes <= (needsReceipt ? MAX_RECEIPT_REPLY_BYTES : MAX_CARRIED_BYTES);
 }
 
 export function encodeTransactionReply({ reply, written }: TransactionReply): Uint8Array {
