@@ -95,6 +95,8 @@ const FIRST_RELEASE = {
   'count-sums': 'next',
   /** Answers QUORUM_READ: repl/coordinator/read-message.ts. */
   'replica-reads': 'next',
+  /** Asks for and grants the renewal of a lease, and answers RETURNED: repl/repair/returning-members.ts. */
+  rejoining: 'next',
   /** Answers CELLS: repl/transactions/cell-message.ts. */
   'fetched-cells': 'next',
   /** Serves batches that only read in the style `share`, and takes a MULTI in a batch: repl/batch/served-read.ts. */

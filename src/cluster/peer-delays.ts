@@ -55,6 +55,7 @@ export class PeerDelays {
   alarms = 0;
   private readonly options: PeerDelaysOptions;
   private late: readonly NodeName[] = [];
+  private behind: readonly NodeName[] = [];
   private timer: Timer | undefined = undefined;
   private checkedMs = 0;
   private firedMs = 0;
@@ -91,6 +92,13 @@ export class PeerDelays {
 
   probe(name: NodeName): void {
     this.options.peers.get(name)?.pingTimed();
+  }
+
+  /** Names the nodes that are catching up after an absence. They are late too, unless others have a better reason. */
+  setBehind(names: readonly NodeName[]): void {
+    if (names.length + this.behind.length === 0 || this.isClosed) return;
+    this.behind = names;
+    this.choose();
   }
 
   /** Called when a peer has begun to owe an answer, or has changed its opinion of this node. */
@@ -152,6 +160,7 @@ export class PeerDelays {
     const rankOf = ({ timing, name }: TimedPeer): number => 2 * Number(timing.isOverdue) + Number(this.isLate(name));
     const names = accused.sort((a, b) => rankOf(b) - rankOf(a)).map(({ name }) => name);
     if (peers.some(({ timing }) => timing.findsUsLate && !timing.isAccused)) names.push(self);
+    for (const name of this.behind) if (!names.includes(name)) names.push(name);
     const before = this.late;
     this.late = names.length === 0 ? names : names.slice(0, Math.max(0, spareNodes()));
     if (names.length > 0) this.watch();

@@ -71,7 +71,12 @@ export const memberModule = defineClusterModule({
       whyNotReady() {
         if (keeper.self === 0) return 'the node is not a member of a cluster';
         if (isRecovering()) return 'the node is recovering its keys from other replicas';
-        return catchingUp.whyBehind(must(server.cluster, 'a cluster is configured'), needs.repair.rowsToCopy());
+        const reason = catchingUp.whyBehind(must(server.cluster, 'a cluster is configured'), needs.repair.rowsToCopy());
+        // A node is late only while the others can do without it.
+        const hasReturned = needs.repair.returning.isBehind && keeper.isLate(keeper.self);
+        return (
+          reason ?? (hasReturned ? 'the node has been away, and is catching up with the other replicas' : undefined)
+        );
       },
     };
   },

@@ -10,6 +10,7 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { AntiEntropy } from '../../repl/repair/anti-entropy.ts';
 import { LACKING, OwedRows } from '../../repl/repair/owed-rows.ts';
+import { RETURNED, ReturningMembers } from '../../repl/repair/returning-members.ts';
 import { RowDeficit } from '../../repl/repair/row-deficit.ts';
 import { TREE, type TreeRequest, TreeAnswers } from '../../repl/repair/tree-answers.ts';
 import { TreeBuilder } from '../../repl/repair/tree-builder.ts';
@@ -24,9 +25,9 @@ const NO_TREES = new Failed('this node cannot serve the Merkle trees of these sl
 export const repairModule = defineClusterModule({
   name: 'repair',
   needs: { replica: replicaModule, coordinator: coordinatorModule, handoff: handoffModule },
-  methods: [TREE, LACKING],
+  methods: [TREE, LACKING, RETURNED],
   create(kernel, needs) {
-    const { env, engine, state, peers, keeper: view } = kernel;
+    const { env, engine, state, peers, bus, keeper: view } = kernel;
     const { timers, jobs } = env;
     const { replica, copies, trees } = needs.replica;
     const { coordinator } = needs.coordinator;
@@ -57,16 +58,28 @@ export const repairModule = defineClusterModule({
     const walk = { store: engine, state, timers };
     const builder = new TreeBuilder({ jobs, view, walk, trees, isThere: (slot) => replica.isThere(slot) });
     const answerTrees = treeHandler(kernel, replica, new TreeAnswers({ trees, walk }));
+    const owedTo = (member: MemberId): number => Math.max(hints.count(member), entropy.lackingAt(member));
+    const returning = new ReturningMembers({
+      env,
+      view,
+      peers,
+      owes: (member) => owedTo(member) > 0,
+      isFit: () => coordinator.isReady && !needs.replica.isRecovering() && copies.lacking === 0,
+      setBehind: (names) => bus.delays.setBehind(names),
+    });
+    bus.onHealth((name, isHealthy) => returning.healthChanged(name, isHealthy));
+    peers.serve(RETURNED, (owes, { from }) => returning.answer(from, owes));
     // The hints and the trees are loaded only when the needed modules have started.
     let hasStarted = false;
     peers.serve(TREE, (request, origin) => (hasStarted ? answerTrees(request, origin) : STARTING));
     peers.serve(LACKING, (_request, { from }) => {
       const asker = view.topology?.members.find(({ identity }) => identity === from)?.id ?? 0;
-      return hasStarted ? Math.max(hints.count(asker), entropy.lackingAt(asker)) : STARTING;
+      return hasStarted ? owedTo(asker) : STARTING;
     });
     return {
       entropy,
       owed,
+      returning,
       builder,
       versionAt,
       askTrees,
@@ -84,7 +97,10 @@ export const repairModule = defineClusterModule({
         hasStarted = true;
         await entropy.start();
       },
-      stop: () => entropy.close(),
+      stop() {
+        returning.close();
+        return entropy.close();
+      },
     };
   },
 });

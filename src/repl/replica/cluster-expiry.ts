@@ -10,7 +10,7 @@
  */
 
 import { latin1 } from '../../util/bytes.ts';
-import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { type ClusterView, isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Store } from '../../engine/store.ts';
 import { packCollection, PackedElements, readCollectionHead } from '../../keyspace/cells/element-pack.ts';
@@ -53,7 +53,7 @@ type Change = (
 export interface ClusterExpiryOptions {
   readonly store: Store;
   readonly state: KeyspaceState;
-  readonly view: Pick<ClusterView, 'topology' | 'self' | 'replicas' | 'isHealthy'>;
+  readonly view: Pick<ClusterView, 'topology' | 'self' | 'replicas' | 'isHealthy' | 'isLate'>;
   /**
    * Returns the slot's leaseholder, if any. Only the leaseholder expires the keys of a leased slot, because a write by
    * another node would revoke the lease.
@@ -129,11 +129,8 @@ function isSweeper(options: ClusterExpiryOptions, slot: number): boolean {
   if (view.topology === undefined) return false;
   const writer = options.leaseholderOf?.(slot);
   if (writer !== undefined) return writer === view.self;
-  for (const replica of view.replicas(slot).current) {
-    if (replica === view.self) return true;
-    if (view.isHealthy(replica)) return false;
-  }
-  return false;
+  const { current } = view.replicas(slot);
+  return (current.find((id) => isPrompt(view, id)) ?? current.find((id) => view.isHealthy(id))) === view.self;
 }
 
 /**
