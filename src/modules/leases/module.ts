@@ -4,6 +4,7 @@ import { defineClusterModule } from '../../kernel/module.ts';
 import { ROW_LEASES } from '../../repl/coordinator/coordinator.ts';
 import { LEASEHOLDERS } from '../../repl/forwarding/forward.ts';
 import { LEASE, LEASE_NEWS } from '../../repl/lease/lease-message.ts';
+import { LatePeers } from '../../repl/lease/late-peers.ts';
 import { Leases } from '../../repl/lease/leases.ts';
 import { coordinatorModule } from '../coordinator/module.ts';
 import { feedsModule } from '../feeds/module.ts';
@@ -28,6 +29,8 @@ export const leasesModule = defineClusterModule({
       replica,
       trees,
       know,
+      late: new LatePeers(keeper, env.timers),
+      hadLeases: (member) => bus.lastCapabilitiesOf(keeper.nameOf(member))?.has('leases') !== false,
       isAllowed: ({ isWide }) =>
         config.get('cluster-journals') !== 'no' && (!isWide || config.get('cluster-journals') === 'all'),
       coordinates: (slot) => forwarder.coordinatorOf(slot) === keeper.self,
@@ -38,7 +41,10 @@ export const leasesModule = defineClusterModule({
     hooks.provide(ROW_LEASES, leases);
     hooks.provide(LEASEHOLDERS, leases);
     bus.onHealth((name, isHealthy) => leases.met(name, isHealthy));
-    peers.serve(LEASE, (message) => new Promise((answer) => leases.answer(message, answer)));
+    peers.serve(LEASE, (message, { from }) => {
+      const sender = keeper.topology?.members.find(({ identity }) => identity === from)?.id ?? 0;
+      return new Promise((answer) => leases.answer(message, sender, answer));
+    });
     peers.hear(LEASE_NEWS, (message) => leases.hear(message));
     return { leases, stop: () => leases.close() };
   },

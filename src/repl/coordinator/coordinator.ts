@@ -585,7 +585,8 @@ export class Coordinator {
       request.kind === 'accept' &&
       (compareVersions(answer.held, request.ballot) < 0 || isJournalRow(request.row));
     if (request.kind === 'accept' && (lacks || kind === 'unsent' || kind === 'unable' || kind === 'need')) {
-      if (isOver) this.missed.late(to, request.row);
+      if (isJournalRow(request.row)) this.missed.entry(to, request);
+      else if (isOver) this.missed.late(to, request.row);
       else if (kind !== 'need') this.missed.undecided(to, request, nowMs);
     }
     if (isOver && answer.kind === 'conflict') {

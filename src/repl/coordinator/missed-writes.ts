@@ -22,6 +22,7 @@ import { assert } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest } from '../register/replica-message.ts';
+import { slotsWrittenBy } from '../replica/journal-state.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import { markerOf } from '../../keyspace/state/row-whole.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
@@ -143,6 +144,11 @@ export class MissedWrites {
         if (version === undefined || compareVersions(version, ballot) < 0) this.late(target, row);
       });
     }
+  }
+
+  /** Records that `target` missed a state of a journal. It gets no hint, because what it lacks are the entry's rows. */
+  entry(target: MemberId, { row, value }: AcceptRequest<Uint8Array>): void {
+    for (const slot of [slotOfRow(row), ...slotsWrittenBy(value)]) this.options.giveUp(target, slot);
   }
 
   /** Records that `target` missed an ACCEPT whose attempt is not decided yet. */

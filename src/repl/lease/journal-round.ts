@@ -113,6 +113,12 @@ export class JournalRound implements RowTask {
   load: Promise<void> | undefined = undefined;
   thrown: { readonly thrown: unknown } | undefined = undefined;
   isTooLarge = false;
+  /** How often the round has run its work. */
+  runs = 0;
+  /** How often its write to the journal has ended with an unknown outcome. */
+  doubts = 0;
+  /** Whether the journal, as the round last found it after such a write, does not show what became of that. */
+  isUntraceable = false;
   /**
    * The journal version that this round has named in early replies to forwarding nodes, before it was chosen. It is
    * undefined if no such reply was sent.
@@ -143,6 +149,14 @@ export class JournalRound implements RowTask {
     this.runner.done(this, outcome);
   }
 
+  /** The earliest deadline of the round's work. */
+  get deadlineMs(): number {
+    let deadlineMs = Infinity;
+    for (const { run } of this.transactions) deadlineMs = Math.min(deadlineMs, run.deadlineMs);
+    for (const change of this.changes) deadlineMs = Math.min(deadlineMs, change.deadlineMs);
+    return deadlineMs;
+  }
+
   // --- lineage -----------------------------------------------------------------------------------------------------
 
   /**
@@ -165,7 +179,7 @@ export class JournalRound implements RowTask {
   }
 
   private get isProposed(): boolean {
-    return this.standing === 'ours' && !this.isTooLarge;
+    return this.standing === 'ours' && !this.isTooLarge && !this.isUntraceable;
   }
 
   // --- learners ----------------------------------------------------------------------------------------------------

@@ -6,6 +6,7 @@
  * holding ◀──▶ closed ──▶ acquiring ──▶ opening ──▶ comparing ──▶ open ──▶ stopping ──▶ closing ──▶ closed
  * ```
  *
+ * An open lease goes back to `opening` when it is *renewed* for a replica that has missed the opening.
  * `TRANSITIONS` has the remaining arrows, which are those of failures. In every state but `closed`, writes to the
  * lease's slots queue at this node (leaseholder.ts). The writes leave the queue in rounds while the lease is open. When
  * the lease ends, the remaining writes go back to this node's `Coordinator`, which proposes them without a lease.
@@ -50,7 +51,7 @@ const TRANSITIONS: Readonly<Record<LeaseState, readonly LeaseState[]>> = {
   acquiring: ['opening', 'closed'],
   opening: ['comparing', 'closed'],
   comparing: ['open', 'closing'],
-  open: ['stopping', 'closed'],
+  open: ['opening', 'stopping', 'closed'],
   stopping: ['closing', 'closed'],
   closing: ['closed'],
 };
@@ -77,6 +78,10 @@ export type LeaseEvent =
   | { readonly kind: 'release' }
   /** The lease has to end. */
   | { readonly kind: 'close' }
+  /** A replica has missed the opening, and has promised too much since to accept the journal under its present id. */
+  | { readonly kind: 'renew' }
+  /** This node's replica shows that another node has taken the journal over. */
+  | { readonly kind: 'revoked' }
   /**
    * The periodic check that the lease is still useful. `isAllowed` says whether the setting `cluster-journals` still
    * permits the lease.
@@ -122,19 +127,12 @@ export type LeaseEffect =
   | { readonly kind: 'answer-hold'; readonly isHolding: boolean }
   /** Send RELEASE, which lets the other replicas resume their writes. */
   | { readonly kind: 'release-holds' }
-  /** Open the journal, and report `journal-opened`. */
+  /** Open the journal, in place of this lease's present one if it has one, and report `journal-opened`. */
   | { readonly kind: 'open-journal' }
   /** Ask the other replicas for a digest of their rows (the SAME request), and report `compared`. */
   | { readonly kind: 'compare'; readonly id: Version }
-  /**
-   * The replica `member` has different rows than this node. Schedule anti-entropy repair of the lease's slot with it.
-   */
-  | { readonly kind: 'repair'; readonly member: MemberId }
-  /**
-   * The lease is acquired: start committing the queued writes. `isAtAllReplicas` means that every replica has this
-   * journal open. The journal then no longer needs to list the slot's earlier journals for replicas that lag behind.
-   */
-  | { readonly kind: 'serve'; readonly isAtAllReplicas: boolean }
+  /** The lease is acquired or renewed: start committing the queued writes. */
+  | { readonly kind: 'serve' }
   /** Write the chosen entry to this node's rows, and report `applied`. */
   | { readonly kind: 'apply'; readonly entry: Version }
   /** Answer the clients whose writes are in the journal entry that was just chosen. */
@@ -145,7 +143,7 @@ export type LeaseEffect =
   | { readonly kind: 'back-off' }
   /** Forget the lease, and give the queued writes back to this node's `Coordinator`. */
   | { readonly kind: 'end' }
-  /** Close the journal by revoking it, in the same way as a node that is not the leaseholder (lease-revoker.ts). */
+  /** If the journal may still be open, revoke it like a node that is not the leaseholder (lease-revoker.ts). */
   | { readonly kind: 'revoke' };
 
 export interface LeaseCoreLimits {
@@ -154,6 +152,8 @@ export interface LeaseCoreLimits {
   readonly ownReplicaMs: number;
   readonly minAgeMs: number;
   readonly idleMs: number;
+  readonly minBackoffMs: number;
+  readonly maxBackoffMs: number;
   /**
    * A wide lease is closed when it gets more than this many single-key writes per transaction. The leaseholder has to
    * coordinate all those writes, whereas without the lease all replicas share that work.
@@ -194,6 +194,9 @@ export class LeaseCore {
    * have compared their rows, and the journal is closed at that point.
    */
   private isCancelled = false;
+  private isRenewalDue = false;
+  private renewedMs = Number.NEGATIVE_INFINITY;
+  private renewalPauseMs = 0;
   private journalId: Version | undefined = undefined;
   /**
    * The version of the last journal entry that this node has applied to its rows, or tried to apply. It is zero if the
@@ -266,7 +269,12 @@ export class LeaseCore {
     if (this.current !== 'open' || !isJournalOf(journal, must(this.journalId, 'an open lease has a journal'))) {
       return 'lost';
     }
-    return equalVersions(versionOfEntry(journal.last), this.applied) ? 'ours' : 'behind';
+    return this.hasApplied(journal) ? 'ours' : 'behind';
+  }
+
+  /** Whether the journal's last entry is the one that this node has applied last. */
+  hasApplied({ last }: Journal): boolean {
+    return equalVersions(versionOfEntry(last), this.applied);
   }
 
   /**
@@ -277,7 +285,7 @@ export class LeaseCore {
   closedJournal(journal: Journal | undefined): Journal | undefined {
     assert(this.round === 'none', 'a journal is closed only when no round is in flight');
     const id = must(this.journalId, 'only a journal that was opened is closed');
-    if (!isJournalOf(journal, id) || !equalVersions(versionOfEntry(journal.last), this.applied)) return undefined;
+    if (!isJournalOf(journal, id) || !this.hasApplied(journal)) return undefined;
     const chosen = journal.last === undefined ? journal.chosen : this.applied;
     return { ...journal, isOpen: false, chosen, last: undefined };
   }
@@ -307,6 +315,12 @@ export class LeaseCore {
         break;
       case 'close':
         this.close();
+        break;
+      case 'renew':
+        this.requestRenewal(nowMs);
+        break;
+      case 'revoked':
+        if (this.mayStartRound) this.end();
         break;
       case 'review':
         this.review(event.isAllowed, nowMs);
@@ -344,6 +358,7 @@ export class LeaseCore {
         assert(this.round === 'proposed', 'only a proposed round can be abandoned');
         this.round = 'none';
         this.end();
+        this.effects.push({ kind: 'revoke' });
         break;
       case 'applied':
         this.onApplied(event.outcome, nowMs);
@@ -437,11 +452,14 @@ export class LeaseCore {
       this.current === 'opening' && this.drain === 'done',
       'a journal is opened only after the writes have drained',
     );
-    this.effects.push({ kind: 'release-holds' });
+    const isRenewal = this.journalId !== undefined;
+    if (!isRenewal) this.effects.push({ kind: 'release-holds' });
     if (id === undefined) {
       this.end();
+      if (isRenewal) this.effects.push({ kind: 'revoke' });
       return;
     }
+    this.applied = ZERO_VERSION;
     this.journalId = id;
     this.enter('comparing');
     this.effects.push({ kind: 'compare', id });
@@ -456,20 +474,32 @@ export class LeaseCore {
     assert(this.journalId !== undefined, 'rows are compared only after the journal is open');
     const { tally, options } = this;
     let same = tally.bitOf(options.self);
-    let following = same;
-    for (const { member, hasSameRows } of answers) {
-      following |= tally.bitOf(member);
-      if (hasSameRows) same |= tally.bitOf(member);
-      // Repair a replica whose rows differ. For a wide lease that is unnecessary here, because anti-entropy compares
-      // all its replicas when its journal is closed.
-      else if (!options.isWide) this.effects.push({ kind: 'repair', member });
-    }
+    for (const { member, hasSameRows } of answers) if (hasSameRows) same |= tally.bitOf(member);
     if (this.current !== 'comparing') return;
     const hasNewestRows = tally.isQuorum(same);
     if (hasNewestRows && !this.isCancelled && options.isTopologyUnchanged()) {
       this.enter('open');
-      this.effects.push({ kind: 'serve', isAtAllReplicas: tally.isAll(following) });
+      this.effects.push({ kind: 'serve' });
     } else this.closeJournal();
+  }
+
+  /** A replica may be unable to follow even the renewed journal, so the pause between renewals doubles. */
+  private requestRenewal(nowMs: number): void {
+    const { minBackoffMs, maxBackoffMs } = this.limits;
+    const sinceMs = nowMs - this.renewedMs;
+    if (this.current !== 'open' || this.isRenewalDue || sinceMs < this.renewalPauseMs) return;
+    this.renewalPauseMs =
+      sinceMs > 2 * this.renewalPauseMs ? minBackoffMs : Math.min(2 * this.renewalPauseMs, maxBackoffMs);
+    this.renewedMs = nowMs;
+    this.isRenewalDue = true;
+    if (this.round === 'none') this.renew();
+  }
+
+  /** One write closes the journal and opens the next. Nothing needs to be held back, since the slots stay leased. */
+  private renew(): void {
+    this.isRenewalDue = false;
+    this.enter('opening');
+    this.effects.push({ kind: 'open-journal' });
   }
 
   // --- rounds ------------------------------------------------------------------------------------------------------
@@ -511,6 +541,7 @@ export class LeaseCore {
     this.round = 'none';
     if (this.current === 'stopping') this.closeJournal();
     else if (mustClose) this.close();
+    else if (this.isRenewalDue) this.renew();
   }
 
   // --- closing -----------------------------------------------------------------------------------------------------

@@ -14,6 +14,7 @@ import type { HashTrees } from '../replica/hash-trees.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Span } from '../replica/span.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
+import type { LatePeers } from './late-peers.ts';
 import { LEASE_LIMITS, ROUND_TRIPS } from './lease-limits.ts';
 import { type LeaseMessage, LEASE, LEASE_NEWS } from './lease-message.ts';
 import type { Peers } from '../../cluster/peers.ts';
@@ -25,6 +26,9 @@ export interface LeaseDeps {
   readonly coordinator: Coordinator;
   readonly replica: Replica;
   readonly trees: HashTrees;
+  readonly late: LatePeers;
+  /** Whether the member supported leases when it was last connected, or has not been connected yet. */
+  hadLeases(member: MemberId): boolean;
   /** Whether the setting `cluster-journals` allows a lease on the slots of `span`. */
   isAllowed(span: Span): boolean;
   /** Computes the slot's Merkle hashes if they are unknown. The promise resolves even if the computation fails. */

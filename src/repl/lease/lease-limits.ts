@@ -2,6 +2,9 @@
  * The time limits of leases, in milliseconds, each with its reason. None of them matters for safety, which rests on
  * ballots (docs/design/lease.md). A wrong value costs speed, or delays the recovery from a failure.
  *
+ * A wait for another node ends as soon as that node is late, which measured round trips decide (late-peers.ts). The limits
+ * here apply only to a node that answers promptly and yet does not finish, or to a lost notice.
+ *
  * How long a request waits for a journal at a replica is decided one layer below, in replica/waiting-line.ts. The
  * cooldown after a transfer is among the `thresholds` of lease-demand.ts, because simulations change it.
  */
@@ -30,7 +33,7 @@ export const LEASE_LIMITS = {
   drainMs: 50,
   /**
    * How long a replica holds its writes back for a node that is acquiring a lease. That node normally ends the hold
-   * earlier with RELEASE, but it may have died.
+   * earlier with RELEASE, which a broken connection may lose.
    */
   holdMs: 300,
   /**
@@ -93,7 +96,7 @@ export const LEASE_LIMITS = {
 
   // --- closing (leases.ts, lease-revoker.ts) ---
 
-  /** How long a leaseholder has to close its journal on request before the requesting node closes it. */
+  /** How long a prompt leaseholder has to close its journal on request before the requesting node closes it. */
   revokeAfterMs: 60,
   /**
    * The shortest pause between two revocations of one journal. The pause doubles each time that a revocation finds the
@@ -102,7 +105,7 @@ export const LEASE_LIMITS = {
   minRevokePauseMs: 50,
   /** The longest pause between two revocations of one journal. */
   maxRevokePauseMs: 1_000,
-  /** How long a stopping node waits for other leaseholders to close their journals. */
+  /** How long a stopping node waits for the outcome of its pending entries. */
   shutdownMs: 200,
 } as const;
 

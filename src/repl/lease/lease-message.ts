@@ -14,6 +14,7 @@
  * 6 HOLD_SLOT  request: the same as HOLD, for this slot only
  * 7 OFFER      the holder of the journal with this id invites the receiver to take the slot's lease over
  * 8 AWAITED    a read waits for CHOSEN; please send it without delay
+ * 9 RENEW      the sender cannot accept the journal with this id, whose opening it has missed; please open it anew
  * ```
  */
 
@@ -24,7 +25,17 @@ import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.t
 import { method, notice } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
 
-export const kind = { SAME: 1, CHOSEN: 2, WANTED: 3, HOLD: 4, RELEASE: 5, HOLD_SLOT: 6, OFFER: 7, AWAITED: 8 } as const;
+export const kind = {
+  SAME: 1,
+  CHOSEN: 2,
+  WANTED: 3,
+  HOLD: 4,
+  RELEASE: 5,
+  HOLD_SLOT: 6,
+  OFFER: 7,
+  AWAITED: 8,
+  RENEW: 9,
+} as const;
 
 export interface LeaseMessage {
   readonly kind: number;
@@ -62,6 +73,6 @@ export const LEASE_NEWS = notice({
   since: 'f7e18b6',
   needs: 'leases',
   route: 'leaseholder ↔ replicas',
-  purpose: 'report chosen entries; offer or end a lease',
+  purpose: 'report chosen entries; offer, renew or end a lease',
   request: { encode: encodeMessage, decode: decodeMessage },
 });

@@ -5,8 +5,8 @@
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
-import { decodeJournal, encodeJournal, nextRevocationState } from '../replica/journal-state.ts';
-import type { Version } from '../../keyspace/versions/version.ts';
+import { decodeJournal, encodeJournal, isRevocation, nextRevocationState } from '../replica/journal-state.ts';
+import { compareVersions, maxVersion, type Version } from '../../keyspace/versions/version.ts';
 import type { JournalChange } from './lease-deps.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 
@@ -34,10 +34,21 @@ export interface RevokerDeps {
   nowMs(): number;
   /** Whether this node has a lease at this home slot, in any state. */
   isOwn(home: number): boolean;
+  /** Whether the journal `id` was opened by another node that is prompt. */
+  isHeld(id: Version): boolean;
+  /** Called when a revocation begins. */
+  revoking(home: number, id: Version): void;
   /** Called after an attempt that has found the journal open. */
   revoked(home: number): void;
   /** Makes one write to the journal's register. */
   change(home: number, change: JournalChange): Promise<ChangeOutcome<undefined>>;
+}
+
+interface Pause {
+  readonly untilMs: number;
+  readonly pauseMs: number;
+  /** The pause does not apply to a journal with a higher id. */
+  readonly upTo: Version;
 }
 
 export class LeaseRevoker {
@@ -48,34 +59,37 @@ export class LeaseRevoker {
    * does harm, because each write to a journal invalidates the promised ballots of all rows in its slot. An immediate
    * retry is also useless while a restarted replica refuses every request.
    */
-  private readonly pauses = new Map<number, { readonly untilMs: number; readonly pauseMs: number }>();
+  private readonly pauses = new Map<number, Pause>();
 
   constructor(deps: RevokerDeps) {
     this.deps = deps;
   }
 
-  revoke(home: number): void {
+  /** Closes the journal `id`, and any successor whose holder is not prompt. */
+  revoke(home: number, id: Version): void {
     const { deps, pauses } = this;
     const before = pauses.get(home);
-    const isPaused = before !== undefined && deps.nowMs() < before.untilMs;
+    const isPaused = before !== undefined && deps.nowMs() < before.untilMs && compareVersions(id, before.upTo) <= 0;
     if (this.closing.has(home) || deps.isOwn(home) || isPaused) return;
     this.closing.add(home);
-    void this.closeJournal(home).then((wasOpen) => {
+    deps.revoking(home, id);
+    void this.closeJournal(home, id).then(({ wasOpen, upTo }) => {
       this.closing.delete(home);
       if (wasOpen) deps.revoked(home);
       const { minRevokePauseMs: minMs, maxRevokePauseMs: maxMs } = LEASE_LIMITS;
       const pauseMs = wasOpen ? minMs : Math.min(2 * (before?.pauseMs ?? minMs), maxMs);
       if (pauses.size >= MAX_PAUSES) pauses.clear();
-      pauses.set(home, { untilMs: deps.nowMs() + pauseMs, pauseMs });
+      pauses.set(home, { untilMs: deps.nowMs() + pauseMs, pauseMs, upTo });
     });
   }
 
   /**
    * Proposes the journal's last entry again under a new version, so that the entry is certainly chosen, and then closes
    * the journal. If the journal is closed already, its state is proposed unchanged, for the sake of replicas that
-   * missed the closing. Returns false if the journal was never found open.
+   * missed the closing. Returns whether the journal was ever found open, and the last ballot that was used.
    */
-  private async closeJournal(home: number): Promise<boolean> {
+  private async closeJournal(home: number, id: Version): Promise<{ wasOpen: boolean; upTo: Version }> {
+    let upTo = id;
     let wasOpen = false;
     /** The version under which the previous iteration got the journal's last entry chosen, if it did. */
     let known: Version | undefined;
@@ -88,7 +102,11 @@ export class LeaseRevoker {
       const outcome = await this.deps.change(home, (state, ballot) => {
         proposed = undefined;
         const journal = decodeJournal(state);
-        isOver = journal?.isOpen !== true;
+        upTo = maxVersion(upTo, ballot);
+        // A replica that was away may know only a journal that another lease has long replaced.
+        isOver =
+          journal?.isOpen !== true ||
+          (compareVersions(journal.id, id) > 0 && !isRevocation(journal) && this.deps.isHeld(journal.id));
         if (journal === undefined || isOver) return state;
         wasOpen = true;
         const next = nextRevocationState(journal, before, ballot);
@@ -100,7 +118,7 @@ export class LeaseRevoker {
       known = outcome.kind === 'done' ? proposed : undefined;
       if (outcome.kind !== 'done') isOver = false;
     }
-    return wasOpen;
+    return { wasOpen, upTo };
   }
 
   /**

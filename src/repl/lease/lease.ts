@@ -1,29 +1,50 @@
 /** One lease at this node: the shell that carries out the effects of lease-core.ts, and reports their results to it. */
 
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import { isPrompt } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
 import { journalRowOf } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { must } from '../../util/assert.ts';
-import { decodeJournal, encodeJournal, type Journal, MAX_PAST, pastWith } from '../replica/journal-state.ts';
+import {
+  decodeJournal,
+  encodeJournal,
+  isJournalOf,
+  type Journal,
+  type PastJournal,
+  pastWith,
+} from '../replica/journal-state.ts';
 import type { Span } from '../replica/span.ts';
 import { LeaseCore, type LeaseEffect, type LeaseEvent } from './lease-core.ts';
-import { askReplica, type LeaseDeps, notifyReplicas, otherReplicas, writeJournal } from './lease-deps.ts';
+import {
+  askReplica,
+  type JournalChange,
+  type LeaseDeps,
+  notifyReplicas,
+  otherReplicas,
+  writeJournal,
+} from './lease-deps.ts';
 import { LEASE_LIMITS, ROUND_TRIPS } from './lease-limits.ts';
 import { kind } from './lease-message.ts';
 import { Leaseholder, type LeaseholderDeps } from './leaseholder.ts';
+import type { PastJournals } from './past-journals.ts';
 import { compareRows } from './same-rows.ts';
+
+/** How often the write that opens a journal is made, while other proposers leave its outcome unknown. */
+const MAX_OPENING_WRITES = 3;
 
 /** What one lease needs from `Leases` (leases.ts), which manages all leases of the node. */
 export interface LeaseTable {
+  readonly past: PastJournals;
   mayOpen(span: Span, replicas: Replicas): boolean;
   /** Sends the event `drained` to the lease once this node has no write to the lease's slots in flight. */
   drain(lease: Lease): void;
   opened(lease: Lease): void;
   backOff(lease: Lease): void;
   ended(lease: Lease): void;
-  revoke(home: number): void;
+  revoke(home: number, id: Version): void;
 }
 
 export interface LeaseTerms {
@@ -47,8 +68,11 @@ export class Lease {
    * itself.
    */
   private answerHold: ((answer: Uint8Array) => void) | undefined = undefined;
-  /** The versions of the entries that were proposed in earlier journals of the slot but were not chosen. */
-  private discarded: readonly Version[] = [];
+  /** Ends a hold if the node that has asked for it is late. */
+  private candidateWatch: Timer | undefined = undefined;
+  /** The earlier journals that this lease's entries must still list. */
+  private past: readonly PastJournal[] = [];
+  private hasServed = false;
   private whenEnded: (() => void) | undefined = undefined;
   private timer: Timer | undefined = undefined;
   private timerAtMs = Number.POSITIVE_INFINITY;
@@ -76,7 +100,8 @@ export class Lease {
   }
 
   /** Holds this node's writes back for another node, and answers its HOLD request. */
-  hold(answer: (bytes: Uint8Array) => void): void {
+  hold(candidate: MemberId, answer: (bytes: Uint8Array) => void): void {
+    this.candidateWatch = this.deps.late.watch(candidate, () => this.step({ kind: 'release' }));
     this.answerHold = answer;
     this.step({ kind: 'hold' });
   }
@@ -86,12 +111,22 @@ export class Lease {
    * the promise resolves at once.
    */
   close(): Promise<void> {
-    const { state } = this.core;
+    const { state, id } = this.core;
     return new Promise((resolve) => {
-      if (state === 'open' || state === 'comparing') this.whenEnded = resolve;
+      if (state === 'open' || state === 'comparing' || (state === 'opening' && id !== undefined))
+        this.whenEnded = resolve;
       else resolve();
       this.step({ kind: 'close' });
     });
+  }
+
+  /** Whether this node's replica has seen the lease's journal closed or replaced. */
+  get isSuperseded(): boolean {
+    const { replica } = this.deps;
+    const { id } = this.core;
+    if (id === undefined || replica.journals.has(this.span.home, id)) return false;
+    const held = replica.held(journalRowOf(this.span.home));
+    return held !== undefined && compareVersions(held.version, id) > 0 && !isJournalOf(decodeJournal(held.value), id);
   }
 
   step(event: LeaseEvent): void {
@@ -118,14 +153,13 @@ export class Lease {
         void this.openJournal();
         break;
       case 'compare':
-        void compareRows(deps, this, effect.id).then((answers) => this.step({ kind: 'compared', answers }));
-        break;
-      case 'repair':
-        deps.suspect(effect.member, span.slots);
+        void this.compare(effect.id);
         break;
       case 'serve':
-        table.opened(this);
-        holder.begin(effect.isAtAllReplicas ? undefined : this.discarded);
+        if (!this.hasServed) table.opened(this);
+        this.hasServed = true;
+        this.past = table.past.beyond(span, this.past);
+        holder.begin();
         break;
       case 'apply':
         this.apply(effect.entry);
@@ -140,12 +174,13 @@ export class Lease {
         table.backOff(this);
         break;
       case 'end':
+        this.candidateWatch?.cancel();
         table.ended(this);
         holder.end();
         this.whenEnded?.();
         break;
       case 'revoke':
-        table.revoke(span.home);
+        if (!this.isSuperseded) table.revoke(span.home, must(this.core.id, 'only an opened journal is revoked'));
         break;
     }
   }
@@ -153,13 +188,16 @@ export class Lease {
   private async requestHolds(): Promise<void> {
     const { deps, span } = this;
     const request = { kind: span.isWide ? kind.HOLD : kind.HOLD_SLOT, slot: span.home, version: ZERO_VERSION };
-    const answers = await Promise.all(otherReplicas(deps, this.replicas).map((to) => askReplica(deps, to, request)));
-    // The journal's ballot must be above all earlier writes, so this node advances its clock to the newest timestamp
-    // that each replica reports.
-    const areAllHolding = answers.every(
-      (answer) => answer?.[0] === 1 && deps.coordinator.observe(new ByteReader(answer.subarray(1)).u64()),
-    );
-    this.step({ kind: 'holds-answered', areAllHolding });
+    const isOutOfTheWay = async (member: MemberId): Promise<boolean> => {
+      const answer = await deps.late.unlessLate(member, askReplica(deps, member, request));
+      // A replica that is late or down coordinates nothing. Should it write all the same, the lease merely ends.
+      if (answer === 'late' || !isPrompt(deps.view, member)) return true;
+      // The journal's ballot must be above all earlier writes, so this node advances its clock to the newest timestamp
+      // that each replica reports.
+      return answer?.[0] === 1 && deps.coordinator.observe(new ByteReader(answer.subarray(1)).u64());
+    };
+    const answers = await Promise.all(otherReplicas(deps, this.replicas).map(isOutOfTheWay));
+    this.step({ kind: 'holds-answered', areAllHolding: !answers.includes(false) });
   }
 
   private encodeHoldAnswer(isHolding: boolean): Uint8Array {
@@ -167,19 +205,48 @@ export class Lease {
   }
 
   private async openJournal(): Promise<void> {
-    const { home, isWide } = this.span;
+    const { home, slots } = this.span;
+    const proposed: Journal[] = [];
     let opened: Journal | undefined;
-    const outcome = await writeJournal(this.deps, home, (state, ballot) => {
+    const open: JournalChange = (state, ballot) => {
       const found = decodeJournal(state);
-      opened = undefined;
-      const discarded = found?.discarded ?? [];
-      const past = found === undefined ? [] : pastWith(found);
-      if (found?.isOpen === true || past.length > MAX_PAST) return state;
-      opened = { isOpen: true, isWide, id: ballot, chosen: ZERO_VERSION, discarded, past, last: undefined };
+      opened = proposed.find(({ id }) => isJournalOf(found, id));
+      if (opened !== undefined) return state;
+      opened = this.successorOf(found, ballot);
+      if (opened === undefined) return state;
+      proposed.push(opened);
       return encodeJournal(opened, ballot);
-    });
-    this.discarded = opened?.discarded ?? [];
-    this.step({ kind: 'journal-opened', id: outcome.kind === 'done' ? opened?.id : undefined });
+    };
+    let outcome = await writeJournal(this.deps, home, open);
+    for (let writes = 1; outcome.kind === 'uncertain' && writes < MAX_OPENING_WRITES; writes++)
+      outcome = await writeJournal(this.deps, home, open);
+    const id = outcome.kind === 'done' ? opened?.id : undefined;
+    if (id !== undefined) this.table.past.note(home, id, slots);
+    this.past = opened?.past ?? [];
+    this.step({ kind: 'journal-opened', id });
+  }
+
+  /** Returns the open journal `id` that follows `found`, or undefined if this lease may not replace that. */
+  private successorOf(found: Journal | undefined, id: Version): Journal | undefined {
+    const isRenewal = this.core.id !== undefined;
+    const closed = isRenewal ? this.core.closedJournal(found) : found;
+    if (closed === undefined ? isRenewal : closed.isOpen) return undefined;
+    const discarded = closed?.discarded ?? [];
+    const past = closed === undefined ? [] : pastWith(closed);
+    return { isOpen: true, isWide: this.span.isWide, id, chosen: ZERO_VERSION, discarded, past, last: undefined };
+  }
+
+  private async compare(id: Version): Promise<void> {
+    const { deps, span } = this;
+    const { decisive, all } = compareRows(deps, this, id);
+    this.step({ kind: 'compared', answers: await decisive });
+    const answers = await all;
+    const others = otherReplicas(deps, this.replicas);
+    // A replica that has this journal open has no pending entry of an earlier one.
+    if (answers.length === others.length && this.core.id === id && this.core.state === 'open') this.past = [];
+    for (const member of others) {
+      if (!answers.some((each) => each.member === member && each.hasSameRows)) deps.suspect(member, span.slots);
+    }
   }
 
   private apply(entry: Version): void {
@@ -231,6 +298,9 @@ export class Lease {
       step: (event) => this.step(event),
       notChosen: coordinator.notChosen,
       covers: has,
+      past: () => this.past,
+      isSuperseded: () => this.isSuperseded,
+      isLate: () => view.isLate(view.self),
       areAllHealthy: () => view.replicas(home).current.every((member) => view.isHealthy(member)),
       held: (row) => replica.held(row),
       load: (row) => replica.load(row),

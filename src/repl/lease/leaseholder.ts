@@ -39,7 +39,16 @@ import {
   JournalRound,
   NO_WRITES,
 } from './journal-round.ts';
-import { decodeJournal, encodeEntry, encodeJournal, MAX_PAST, versionOfEntry } from '../replica/journal-state.ts';
+import {
+  decodeJournal,
+  discardedIn,
+  encodeEntry,
+  encodeJournal,
+  isJournalOf,
+  MAX_PAST,
+  type PastJournal,
+  versionOfEntry,
+} from '../replica/journal-state.ts';
 import type { LeaseCore, LeaseEvent } from './lease-core.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 import { RoundGate } from '../replica/round-gate.ts';
@@ -57,6 +66,11 @@ const LOCK_WAIT_SHARE = 0.2;
 /** How often a transaction may start again because it needed data from disk. */
 const MAX_LOADS = 64;
 
+/** How often a round with an unknown outcome looks for its entry in the journal, before the lease is given up. */
+const MAX_DOUBTS = 3;
+
+const UNCERTAIN = { kind: 'uncertain' } as const;
+
 export interface LeaseholderDeps extends NoticeDeps {
   /** The slot that stores the journal. */
   readonly home: number;
@@ -70,6 +84,12 @@ export interface LeaseholderDeps extends NoticeDeps {
   readonly notChosen: NotChosen;
   /** Whether the lease covers this slot. */
   covers(slot: number): boolean;
+  /** Returns the earlier journals that a replica may still need to know about (past-journals.ts). */
+  past(): readonly PastJournal[];
+  /** Whether this node's replica has seen the lease's journal closed or replaced. */
+  isSuperseded(): boolean;
+  /** Whether the other nodes find this one late. */
+  isLate(): boolean;
   /** Whether all replicas of the lease's slots are healthy. */
   areAllHealthy(): boolean;
   /** Returns this node's copy of the row, or undefined if it must be loaded from disk first. */
@@ -102,13 +122,8 @@ export class Leaseholder {
   private lockTimerAtMs = Number.POSITIVE_INFINITY;
   private changes: JournaledChange[] = [];
   private round: JournalRound | undefined = undefined;
-  /** Entries that were proposed but not chosen. A replica that accepted one of them must not apply it. */
+  /** Entries of this journal that were proposed but not chosen. A replica that accepted one of them must not apply it. */
   private discarded: Version[] = [];
-  /**
-   * Whether every replica has accepted the opening of this journal. If so, the journal no longer needs to list the
-   * slot's earlier journals for replicas that lag behind.
-   */
-  private isAtAllReplicas = false;
   private isScheduled = false;
 
   constructor(deps: LeaseholderDeps) {
@@ -127,14 +142,9 @@ export class Leaseholder {
     return this.transactions.length + this.locked.length + this.changes.length + (this.round === undefined ? 0 : 1);
   }
 
-  /**
-   * Starts committing the queued work. `discarded` lists the entries that were proposed in the slot's earlier journals
-   * but were not chosen; a replica that still holds one must learn not to apply it. The argument is undefined if every
-   * replica has opened this journal, because no replica then holds such an entry.
-   */
-  begin(discarded: readonly Version[] | undefined): void {
-    this.discarded = [...(discarded ?? [])];
-    this.isAtAllReplicas = discarded === undefined;
+  /** Starts committing the queued work to a journal that has just been opened. */
+  begin(): void {
+    this.discarded = [];
     this.startRound();
   }
 
@@ -168,7 +178,11 @@ export class Leaseholder {
     this.changes = [];
     this.gate.admitWaiting();
     for (const { end } of transactions) end('elsewhere');
-    for (const { row, task, deadlineMs } of changes) deps.submit(row, task, deadlineMs);
+    for (const { row, task, deadlineMs } of changes) {
+      // Another node coordinates in place of a late one, and may have a lease that a proposal from here would end.
+      if (task.passOn !== undefined && deps.isLate()) task.passOn();
+      else deps.submit(row, task, deadlineMs);
+    }
   }
 
   // --- running a round ---------------------------------------------------------------------------------------------
@@ -195,14 +209,11 @@ export class Leaseholder {
     const transactions = this.takeTransactions(nowMs);
     const changes = this.takeChanges(nowMs);
     if (transactions.length === 0 && changes.length === 0) return false;
-    let deadlineMs = Infinity;
-    for (const { run } of transactions) deadlineMs = Math.min(deadlineMs, run.deadlineMs);
-    for (const change of changes) deadlineMs = Math.min(deadlineMs, change.deadlineMs);
     const round = new JournalRound(this, transactions, changes);
     this.round = round;
     deps.step({ kind: 'round-started' });
     this.notices.followed();
-    deps.submit(this.journalRow, round, deadlineMs);
+    deps.submit(this.journalRow, round, round.deadlineMs);
     return true;
   }
 
@@ -237,10 +248,20 @@ export class Leaseholder {
     assert(round === this.round, 'only the current round runs');
     const journal = decodeJournal(state);
     const last = versionOfEntry(journal?.last);
-    // If this round has proposed an entry before, record that entry as discarded, so that no replica applies it. That
-    // is safe because the `Coordinator` runs a round again only if its previous proposal can never be chosen.
     const hasProposed = round.standing === 'ours' && round.version.stamp !== 0;
+    if (round.doubts > 0) {
+      // Only this node adds entries to its journal. So the round's entry is either the last one, and is chosen along
+      // with this state, or it is absent, and the round may run again.
+      const { core } = this.deps;
+      const isOurs = isJournalOf(journal, must(core.id, 'a round has a journal'));
+      const isLast = hasProposed && equalVersions(round.version, last);
+      round.isUntraceable = !isOurs || !(isLast || core.hasApplied(journal));
+      if (isLast || round.isUntraceable) return state;
+    }
+    // If this round has proposed an entry before, record that entry as discarded, so that no replica applies it. That
+    // is safe because it can no longer be chosen once the state that says so is.
     if (hasProposed && !equalVersions(round.version, last)) this.discarded.push(round.version);
+    round.runs++;
     round.writes = NO_WRITES;
     round.waking = [];
     round.standing = this.deps.core.standingOf(journal);
@@ -249,12 +270,13 @@ export class Leaseholder {
     const writes = this.collect(round, ballot);
     round.writes = writes;
     const entry = writes.size === 0 ? undefined : encodeEntry({ version: ballot, was: [], writes });
-    round.isTooLarge = (entry?.length ?? 0) > MAX_BYTES || this.discarded.length > MAX_PAST;
+    const past = this.deps.past();
+    const discarded = past.length === 0 ? this.discarded : [...discardedIn(past, journal), ...this.discarded];
+    round.isTooLarge = (entry?.length ?? 0) > MAX_BYTES || Math.max(discarded.length, past.length) > MAX_PAST;
     if (round.isTooLarge) return state;
     if (entry !== undefined) round.version = ballot;
     const chosen = journal.last === undefined ? journal.chosen : last;
-    const past = this.isAtAllReplicas ? [] : journal.past;
-    return encodeJournal({ ...journal, chosen, discarded: this.discarded, past, last: entry }, ballot);
+    return encodeJournal({ ...journal, chosen, discarded, past, last: entry }, ballot);
   }
 
   /** Runs the round's transactions and single-key writes, and returns the new states of all rows that they wrote. */
@@ -364,18 +386,28 @@ export class Leaseholder {
   /** Receives the coordinator's outcome for the round's write to the journal. */
   done(round: JournalRound, outcome: ChangeOutcome<undefined>): void {
     assert(round === this.round, 'only the current round ends');
-    if (outcome.kind === 'done') {
-      this.onChosen(round);
-      return;
-    }
+    const { deps } = this;
+    const mayLookAgain = round.doubts < MAX_DOUBTS && !round.isUntraceable;
+    if (outcome.kind === 'done' && !round.isUntraceable) this.onChosen(round);
+    else if (outcome.kind === 'uncertain' && mayLookAgain && !deps.isSuperseded()) {
+      round.doubts++;
+      deps.atTickEnd(() => deps.submit(this.journalRow, round, round.deadlineMs));
+    } else this.onFailed(round, outcome.kind === 'done' || round.doubts > 0 ? UNCERTAIN : outcome);
+  }
+
+  /** Each write that ends as `uncertain` here finds its own outcome in the lineage (forwarding/outcome-finder.ts). */
+  private onFailed(round: JournalRound, outcome: Exclude<ChangeOutcome<undefined>, { kind: 'done' }>): void {
+    const { deps } = this;
     this.round = undefined;
-    this.deps.step({ kind: 'round-failed', isUncertain: outcome.kind === 'uncertain' });
     const answers: (() => void)[] = [];
     for (const each of round.transactions) this.failed(round, each, outcome.kind, answers);
     for (const { task, ...change } of round.changes) {
-      if (outcome.kind === 'no-quorum' && change.deadlineMs > this.deps.nowMs()) this.changes.push({ task, ...change });
+      if (outcome.kind === 'no-quorum' && change.deadlineMs > deps.nowMs()) this.changes.push({ task, ...change });
       else answers.push(() => task.done(outcome));
     }
+    // A write that closes the journal would only disturb the node that has taken it over.
+    if (deps.isSuperseded()) deps.step({ kind: 'round-abandoned' });
+    else deps.step({ kind: 'round-failed', isUncertain: outcome.kind === 'uncertain' });
     this.continueAfter(answers);
   }
 
@@ -387,7 +419,10 @@ export class Leaseholder {
     answers: (() => void)[],
   ): void {
     const { run, end } = transaction;
-    const mayBeMade = kind === 'uncertain' && (round.batch?.fateOf(run, 'uncertain') ?? 'uncertain') === 'uncertain';
+    // The batch knows only about the round's last run.
+    const mayBeMade =
+      kind === 'uncertain' &&
+      (round.runs > 1 || (round.batch?.fateOf(run, 'uncertain') ?? 'uncertain') === 'uncertain');
     const isLate = run.deadlineMs <= this.deps.nowMs();
     if (mayBeMade) answers.push(() => end('uncertain'));
     else if (kind === 'overloaded') answers.push(() => end('overloaded'));

@@ -6,12 +6,12 @@
  * Invariant: the leases of one node never overlap, so a write has at most one queue to join.
  */
 
-import { allSupport } from '../../cluster/cluster-view.ts';
+import { isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
 import { isInSystem, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import { memberWithActor, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { compareVersions, equalVersions, memberWithActor, type Version } from '../../keyspace/versions/version.ts';
 import { assert } from '../../util/assert.ts';
 import type { RowLeases } from '../coordinator/coordinator-deps.ts';
 import type { RowTask } from '../coordinator/row-tasks.ts';
@@ -19,11 +19,13 @@ import { type Span, spanOfSlot, type WideSpans } from '../replica/span.ts';
 import type { TransactionRun } from '../transactions/transaction-run.ts';
 import type { JournalOutcome } from './journal-round.ts';
 import { LeaseDemand } from './lease-demand.ts';
-import { type LeaseDeps, writeJournal } from './lease-deps.ts';
-import { LEASE_LIMITS, ROUND_TRIPS } from './lease-limits.ts';
+import type { LeaseDeps } from './lease-deps.ts';
+import { LEASE_LIMITS } from './lease-limits.ts';
 import { kind, LEASE_NEWS, type LeaseMessage } from './lease-message.ts';
 import type { RoundGate } from '../replica/round-gate.ts';
-import { LeaseRevoker } from './lease-revoker.ts';
+import { tallyOf } from '../register/quorum.ts';
+import { LeaseFollower } from './lease-follower.ts';
+import { PastJournals } from './past-journals.ts';
 import { Lease, type LeaseTable, type LeaseTerms } from './lease.ts';
 import { answerComparison, computeHashes, hasHashes } from './same-rows.ts';
 import { JOURNAL_WATCHER } from '../replica/replica-journals.ts';
@@ -34,7 +36,7 @@ const MAX_LEASES = 256;
 export class Leases implements RowLeases {
   private readonly deps: LeaseDeps;
   private readonly table: LeaseTable;
-  private readonly revoker: LeaseRevoker;
+  private readonly follower: LeaseFollower;
   private readonly spans: WideSpans;
   /** This node's leases in any state but `closed`, by home slot. */
   private readonly leases = new Map<number, Lease>();
@@ -43,13 +45,15 @@ export class Leases implements RowLeases {
   private readonly demand = new LeaseDemand();
   private readonly reviewTimer: Timer;
   private readonly unsubscribe: () => void;
+  /** The journals, by home slot, that this node could not get closed yet, because it had a lease there. */
+  private readonly wanted = new Map<number, Version>();
   private isClosed = false;
   /** Some lease waits for the writes in flight to end. */
   private awaitsChangeEnd = false;
   /** The node is shutting down, and starts no more leases. */
   private isFinishing = false;
-  /** During a shutdown, the callback to run once this node's replica has no open journal left. */
-  private whenAllClosed: (() => void) | undefined = undefined;
+  /** During a shutdown, it is called whenever a journal has changed at this node's replica. */
+  private onShutdownProgress: (() => void) | undefined = undefined;
   /** Counters for INFO. */
   private readonly counts = { journalsOpened: 0, journalsBorrowed: 0, journalTransactions: 0 };
 
@@ -58,6 +62,7 @@ export class Leases implements RowLeases {
     const { env, view, replica, coordinator } = deps;
     this.spans = replica.journals.spans;
     this.table = {
+      past: new PastJournals(),
       mayOpen: (span, replicas) => this.mayOpen(span, replicas),
       drain: (lease) => this.drain(lease),
       opened: ({ isTransfer, span }) => {
@@ -68,23 +73,22 @@ export class Leases implements RowLeases {
       },
       backOff: ({ span }) => this.demand.backOff(span, LEASE_LIMITS.maxBackoffMs, this.nowMs()),
       ended: (lease) => this.remove(lease),
-      revoke: (home) => this.revoker.revoke(home),
+      revoke: (home, id) => this.follower.revoke(home, id),
     };
-    this.revoker = new LeaseRevoker({
-      view,
-      abstaining: replica.journals.abstaining,
-      nowMs: () => this.nowMs(),
-      isOwn: (home) => this.leases.has(home),
-      change: (home, change) => writeJournal(deps, home, change),
-      revoked: (home) => env.log.debug('revoked a lease that its holder had not given up', { event: 'lease', home }),
-    });
+    this.follower = new LeaseFollower(deps, this.demand, (home) => this.leases.has(home));
     deps.hooks.provide(JOURNAL_WATCHER, {
       onCloseWanted: (home, id) => this.requestClose(home, id),
-      onEntryAwaited: (home) => this.requestNotice(home),
+      onEntryAwaited: (home, id) => {
+        if (!this.leases.has(home)) this.follower.entryAwaited(home, id);
+      },
+      onEntryOverdue: (home, id) => {
+        // If this node is the one that lags, the reads are answered by the other replicas.
+        if (!view.isLate(view.self) || this.follower.promptHolderOf(id) === undefined) this.requestClose(home, id);
+      },
+      onOpeningMissed: (home, id) => this.isFinishing || this.follower.requestRenewal(home, id),
       onUpdated: (home) => this.onJournalUpdated(home),
-      // When a wide lease ends, schedule anti-entropy repair of its slots with every other replica. Hints are not
-      // enough: a replica that has missed a journal entry gets no hints for the rows that the entry wrote, at most one
-      // for the journal itself.
+      // When a wide lease ends, schedule anti-entropy repair of its slots with every other replica. Only the
+      // leaseholder knows which entries a replica has missed, and it may be gone.
       onWideClosed: (home, slots) => {
         for (const member of view.replicas(home).current) if (member !== view.self) deps.suspect(member, slots);
       },
@@ -111,19 +115,26 @@ export class Leases implements RowLeases {
   }
 
   /**
-   * Prepares a shutdown. This node closes its own journals, so that other nodes need not revoke them. It also asks
-   * other leaseholders to close their journals. The reason is that this node may be restarted with an earlier release
-   * of Kvorum, which could not resolve an entry that is pending at its replica.
+   * Prepares a shutdown. This node closes its own journals, so that other nodes need not revoke them. The leases of other
+   * nodes go on if they keep a majority. But this node accepts no further entry, and waits for the outcome of its pending
+   * ones, because it may be restarted with an earlier release of Kvorum, which could not resolve them.
    */
   async finish(): Promise<void> {
-    const { replica, env } = this.deps;
+    const { replica, env, view } = this.deps;
+    const { journals } = replica;
     this.isFinishing = true;
     await Promise.all([...this.leases.values()].map((lease) => lease.close()));
-    for (const { home, id } of replica.journals.opened) this.requestClose(home, id);
-    if (replica.journals.opened.length === 0) return;
+    for (const { home, id } of journals.opened) {
+      const tally = tallyOf(view.replicas(home));
+      const staying = tally.members.filter((member) => member !== view.self && isPrompt(view, member));
+      const goesOn = tally.isQuorum(tally.maskOf(staying)) && this.follower.promptHolderOf(id) !== undefined;
+      if (goesOn) journals.leave(home);
+      else this.requestClose(home, id);
+    }
+    if (journals.hasLeftAll) return;
     let timeout: Timer | undefined;
     await new Promise<void>((resolve) => {
-      this.whenAllClosed = resolve;
+      this.onShutdownProgress = () => (journals.hasLeftAll ? resolve() : undefined);
       timeout = env.timers.after(LEASE_LIMITS.shutdownMs, resolve);
     });
     timeout?.cancel();
@@ -135,6 +146,8 @@ export class Leases implements RowLeases {
     this.isClosed = true;
     this.reviewTimer.cancel();
     this.unsubscribe();
+    this.follower.close();
+    this.deps.late.close();
   }
 
   knows(member: MemberId): boolean {
@@ -144,12 +157,15 @@ export class Leases implements RowLeases {
 
   /**
    * Reports that a member has become healthy or unhealthy. A replica that comes back may have missed the opening of a
-   * journal. So this node closes its leases on that replica's slots, and the replica takes part in the next leases.
+   * journal. One of an earlier release cannot ask for a renewal, so it takes part only in the next leases.
    */
   met(name: string, isHealthy: boolean): void {
+    const { view, late } = this.deps;
+    late.check();
     if (this.isClosed || !isHealthy) return;
-    const { view } = this.deps;
-    this.closeWhere(({ replicas }) => distinctReplicas(replicas).some((member) => view.nameOf(member) === name));
+    const isStranded = (member: MemberId): boolean =>
+      view.nameOf(member) === name && !view.supports(member, 'rejoining');
+    this.closeWhere(({ replicas }) => distinctReplicas(replicas).some(isStranded));
   }
 
   // --- routing -----------------------------------------------------------------------------------------------------
@@ -211,7 +227,7 @@ export class Leases implements RowLeases {
     if (this.leaseholderOf(slot) === member) this.deps.replica.journals.end(slot);
   }
 
-  /** Returns the slot's leaseholder, or undefined if there is none or it is unreachable. */
+  /** Returns the slot's leaseholder, or undefined if there is none or it is another node that is not prompt. */
   leaseholderOf(slot: number): MemberId | undefined {
     const { replica, view } = this.deps;
     // If the slot's lease is being transferred to this node, this node already counts as the leaseholder, so that
@@ -220,8 +236,8 @@ export class Leases implements RowLeases {
     const actor = replica.journals.leaseholderOf(slot);
     if (actor === undefined) return undefined;
     const member = memberWithActor(view.topology, actor);
-    if (member === undefined || !view.isHealthy(member)) return undefined;
-    return member !== view.self || this.leaseAt(slot) !== undefined ? member : undefined;
+    if (member === undefined) return undefined;
+    return (member === view.self ? this.leaseAt(slot) !== undefined : isPrompt(view, member)) ? member : undefined;
   }
 
   private leaseAt(slot: number): Lease | undefined {
@@ -235,8 +251,7 @@ export class Leases implements RowLeases {
   /** Counts a transaction that runs without a lease, and acquires one if such transactions are frequent. */
   private noteDemand(slots: ReadonlySet<number>): void {
     const [slot] = slots;
-    if (slot === undefined || (this.deps.replica.journals.isWide(slot) && this.leaseholderOf(slot) !== undefined))
-      return;
+    if (slot === undefined || this.deps.replica.journals.isWide(slot)) return;
     const span = slots.size === 1 ? spanOfSlot(slot) : this.spans.of(slots);
     if (span === undefined) {
       const crossed = new Set(Array.from(slots, (each) => this.spans.of([each])));
@@ -249,7 +264,7 @@ export class Leases implements RowLeases {
 
   /**
    * Offers the lease of one slot to the replica whose clients send most of the slot's transactions, so that those
-   * transactions need not be forwarded. The offer is made only if every member is a healthy replica of the slot,
+   * transactions need not be forwarded. The offer is made only if every member is a prompt replica of the slot,
    * because only replicas learn who the leaseholder is.
    */
   private offerTransfer({ span, replicas, core: { id } }: Lease, origin: MemberId): void {
@@ -257,27 +272,42 @@ export class Leases implements RowLeases {
     const nowMs = this.nowMs();
     if (!this.demand.noteOrigin(span, origin, nowMs) || origin === view.self || id === undefined) return;
     this.demand.noteTransfer(span, nowMs);
-    const isHealthyReplica = (member: MemberId): boolean => replicas.current.includes(member) && view.isHealthy(member);
-    if (view.topology?.members.every((member) => isHealthyReplica(member.id)) === true) {
+    const isPromptReplica = (member: MemberId): boolean => replicas.current.includes(member) && isPrompt(view, member);
+    if (view.topology?.members.every((member) => isPromptReplica(member.id)) === true) {
       this.deps.peers.tell(origin, LEASE_NEWS, { kind: kind.OFFER, slot: span.home, version: id });
     }
   }
 
   private async acquire(span: Span, isTransfer: boolean): Promise<void> {
-    const { view } = this.deps;
+    const { view, replica } = this.deps;
     const replicas = view.replicas(span.home);
     if (this.leases.size >= MAX_LEASES || !this.mayOpen(span, replicas)) return;
-    if (!allSupport(view, 'leases', distinctReplicas(replicas)) || !(await computeHashes(this.deps, span))) return;
+    // A journal without a holder has to be revoked first, and an attempt here would hold that up.
+    if (replica.journals.leaseholderOf(span.home) !== undefined && this.leaseholderOf(span.home) === undefined) {
+      replica.journals.end(span.home);
+      return;
+    }
+    if (!this.canFollow(replicas) || !(await computeHashes(this.deps, span))) return;
     if (span.isWide) await this.closeSlotLeases(span);
     this.add({ span, replicas, isTransfer })?.step({ kind: 'acquire' });
+  }
+
+  /** Whether a majority of the replicas can follow a lease now, and none is known to run a release without leases. */
+  private canFollow(replicas: Replicas): boolean {
+    const { view } = this.deps;
+    const tally = tallyOf(replicas);
+    const hasLeases = (id: MemberId): boolean => (view.isHealthy(id) ? this.knows(id) : this.deps.hadLeases(id));
+    return (
+      tally.members.every(hasLeases) && tally.isQuorum(tally.maskOf(tally.members.filter((id) => isPrompt(view, id))))
+    );
   }
 
   /**
    * Answers a HOLD request, with which another node asks this node to hold its writes back while it opens a journal.
    */
-  private async hold(span: Span | undefined, answer: (bytes: Uint8Array) => void): Promise<void> {
+  private async hold(span: Span | undefined, from: MemberId, answer: (bytes: Uint8Array) => void): Promise<void> {
     let lease: Lease | undefined;
-    if (span !== undefined) {
+    if (span !== undefined && isPrompt(this.deps.view, from)) {
       const replicas = this.deps.view.replicas(span.home);
       if (this.mayOpen(span, replicas) && hasHashes(this.deps, span)) {
         await this.closeSlotLeases(span);
@@ -285,14 +315,14 @@ export class Leases implements RowLeases {
       }
     }
     if (lease === undefined) answer(Uint8Array.of(0));
-    else lease.hold(answer);
+    else lease.hold(from, answer);
   }
 
   private mayOpen(span: Span, { incoming }: Replicas): boolean {
     const { replica, view, coordinator } = this.deps;
     const { home } = span;
     if (this.isFinishing || incoming.length > 0 || !replica.owns(home) || !view.isShared) return false;
-    return this.deps.isAllowed(span) && coordinator.mayCoordinate(home);
+    return this.deps.isAllowed(span) && coordinator.mayCoordinate(home) && !view.isLate(view.self);
   }
 
   /** Closes this node's single-slot leases inside the span, to make room for a lease that will cover them. */
@@ -324,6 +354,10 @@ export class Leases implements RowLeases {
     if (core.id !== undefined) this.demand.noteEnded(span, core.usedMs);
     this.leases.delete(span.home);
     this.wide = this.wide.filter((other) => other !== lease);
+    const wanted = this.wanted.get(span.home);
+    this.wanted.delete(span.home);
+    if (wanted !== undefined && this.deps.replica.journals.has(span.home, wanted))
+      this.follower.requestClose(span.home, wanted);
   }
 
   private drain(lease: Lease): void {
@@ -356,52 +390,43 @@ export class Leases implements RowLeases {
     for (const { home, id } of this.deps.replica.journals.opened) this.requestClose(home, id);
   }
 
-  /**
-   * Gets the journal `id` closed, because a request waits for rows that the journal covers. The leaseholder is asked
-   * first. If it is unreachable or does not close the journal in time, this node revokes the lease.
-   */
+  /** Gets the journal `id` closed, because a request waits for rows that the journal covers. */
   private requestClose(home: number, id: Version): void {
-    const { view, env, replica } = this.deps;
     const lease = this.leases.get(home);
-    this.demand.noteRevoked(lease?.span ?? spanOfSlot(home), id, env.clock.wallMs(), this.nowMs());
-    if (lease !== undefined) {
-      lease.step({ kind: 'close' });
-      return;
-    }
-    const leaseholder = memberWithActor(view.topology, id.actor);
-    if (leaseholder === undefined || leaseholder === view.self || !view.isHealthy(leaseholder)) {
-      this.revoker.revoke(home);
-      return;
-    }
-    this.deps.peers.tell(leaseholder, LEASE_NEWS, { kind: kind.WANTED, slot: home, version: id });
-    env.timers.after(LEASE_LIMITS.revokeAfterMs + ROUND_TRIPS.revoke * view.remoteRttMs(), () => {
-      if (!this.isClosed && replica.journals.has(home, id)) this.revoker.revoke(home);
-    });
+    this.demand.noteRevoked(lease?.span ?? spanOfSlot(home), id, this.deps.env.clock.wallMs(), this.nowMs());
+    if (lease === undefined) this.follower.requestClose(home, id);
+    else this.giveUp(lease, id);
   }
 
-  /** Asks the leaseholder to send its commit notices at once, because a read waits for one (chosen-notices.ts). */
-  private requestNotice(home: number): void {
-    if (this.leases.has(home) || !this.demand.noteWaitingRead({ home, isWide: false }, this.nowMs())) return;
-    const leaseholder = this.leaseholderOf(home);
-    if (leaseholder === undefined) return;
-    this.deps.peers.tell(leaseholder, LEASE_NEWS, { kind: kind.AWAITED, slot: home, version: ZERO_VERSION });
+  /** Ends a lease of this node for the sake of closing the journal `id`, which may be another node's. */
+  private giveUp(lease: Lease, id: Version): void {
+    this.wanted.set(lease.span.home, id);
+    lease.step({ kind: 'close' });
   }
 
   private onJournalUpdated(home: number): void {
     const { env, replica } = this.deps;
+    const { journals } = replica;
     const lease = this.leases.get(home);
+    this.follower.updated(home);
+    const entry = journals.pendingAt(home);
+    // A revocation is a journal of its own, whose id is the new version of its only entry.
+    if (entry !== undefined && entry.was.length > 0)
+      this.table.past.note(home, entry.version, Array.from(entry.writes.keys(), slotOfRow));
     // The local replica calls this in the middle of storing the journal's new state. So the lease, which will apply the
     // entry to the rows, is told only at the end of the tick.
     if (lease?.core.awaitsReplica === true) env.timers.atTickEnd(() => lease.step({ kind: 'replica-updated' }));
-    if (this.whenAllClosed !== undefined && replica.journals.opened.length === 0) this.whenAllClosed();
+    if (lease?.core.id !== undefined && !journals.has(home, lease.core.id))
+      env.timers.atTickEnd(() => (lease.isSuperseded ? lease.step({ kind: 'revoked' }) : undefined));
+    this.onShutdownProgress?.();
   }
 
   // --- messages of other nodes -------------------------------------------------------------------------------------
 
   /** Answers a request. */
-  answer(message: LeaseMessage, answer: (bytes: Uint8Array) => void): void {
-    if (message.kind === kind.HOLD) void this.hold(this.spans.at(message.slot), answer);
-    else if (message.kind === kind.HOLD_SLOT) void this.hold(spanOfSlot(message.slot), answer);
+  answer(message: LeaseMessage, from: MemberId, answer: (bytes: Uint8Array) => void): void {
+    if (message.kind === kind.HOLD) void this.hold(this.spans.at(message.slot), from, answer);
+    else if (message.kind === kind.HOLD_SLOT) void this.hold(spanOfSlot(message.slot), from, answer);
     else void answerComparison(this.deps, message, answer);
   }
 
@@ -424,8 +449,13 @@ export class Leases implements RowLeases {
         if (this.deps.replica.journals.has(slot, version)) void this.acquire(spanOfSlot(slot), true);
         break;
       case kind.WANTED:
-        if (lease === undefined) this.revoker.revoke(slot);
-        else lease.step({ kind: 'close' });
+        if (lease === undefined) this.follower.closeWanted(slot, version);
+        // A replica that was away may still have an earlier journal open, which this lease's next state replaces.
+        else if (compareVersions(version, lease.core.id ?? version) >= 0) this.giveUp(lease, version);
+        break;
+      case kind.RENEW:
+        if (lease?.core.id !== undefined && equalVersions(version, lease.core.id)) lease.step({ kind: 'renew' });
+        else if (lease === undefined) this.follower.closeWanted(slot, version);
         break;
     }
   }

@@ -2,14 +2,17 @@
  * Compares the rows of a lease's slots between replicas by their Merkle hashes (the SAME request). A node that has
  * opened a journal uses the comparison to prove that its own rows are the newest.
  *
- * Each replica is asked only once. That is enough because a majority of the replicas has accepted the opening of the
- * journal, and the rows of those replicas no longer change.
+ * The rows of a replica that has accepted the opening of the journal no longer change. So the comparison ends as soon as
+ * a majority agrees, and waits for no replica that is late.
  */
 
 import { ByteWriter } from '../../cluster/byte-cursor.ts';
+import type { MemberId } from '../../cluster/member.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import { sleep } from '../../env/env.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
+import { EMPTY } from '../../util/bytes.ts';
+import { tallyOf } from '../register/quorum.ts';
 import { type Span, spanOfSlot } from '../replica/span.ts';
 import type { Comparison } from './lease-core.ts';
 import { askReplica, type LeaseDeps, otherReplicas } from './lease-deps.ts';
@@ -35,21 +38,45 @@ export async function computeHashes(deps: LeaseDeps, { slots }: Span): Promise<b
   return unknown.every((slot) => deps.trees.isKnown(slot));
 }
 
-/** Asks the other replicas for their digests. Returns a result for each replica that has the journal `id` open. */
-export async function compareRows(
+/** Each list has a result for each replica that was found to have the journal open. */
+export interface Comparisons {
+  /** Resolves when a majority has the same rows, or no further answer is worth waiting for. */
+  readonly decisive: Promise<readonly Comparison[]>;
+  /** Resolves when all requests have ended. */
+  readonly all: Promise<readonly Comparison[]>;
+}
+
+/** Asks the other replicas for their digests, which they give if they have the journal `id` open. */
+export function compareRows(
   deps: LeaseDeps,
   { span, replicas }: { readonly span: Span; readonly replicas: Replicas },
   id: Version,
-): Promise<readonly Comparison[]> {
+): Comparisons {
+  const tally = tallyOf(replicas);
   const results: Comparison[] = [];
-  await Promise.all(
-    otherReplicas(deps, replicas).map(async (member) => {
-      const answer = await askReplica(deps, member, { kind: kind.SAME, slot: span.home, version: id });
-      if (answer?.[0] !== 1 || !hasHashes(deps, span)) return;
-      results.push({ member, hasSameRows: Buffer.compare(answer.subarray(1), digestOf(deps, span)) === 0 });
-    }),
-  );
-  return results;
+  let same = tally.bitOf(deps.view.self);
+  /** This node's digest stays as it was when a majority agreed, because rounds change the rows from then on. */
+  let own: Uint8Array = EMPTY;
+  const compareWith = async (member: MemberId): Promise<void> => {
+    const request = { kind: kind.SAME, slot: span.home, version: id };
+    let answer = await askReplica(deps, member, request);
+    // The request may have overtaken the opening, if that had to wait at the replica.
+    if (answer?.[0] === 0 && !tally.isQuorum(same)) answer = await askReplica(deps, member, request);
+    if (answer?.[0] !== 1 || !hasHashes(deps, span)) return;
+    if (!tally.isQuorum(same)) own = digestOf(deps, span);
+    const hasSameRows = Buffer.compare(answer.subarray(1), own) === 0;
+    results.push({ member, hasSameRows });
+    if (hasSameRows) same |= tally.bitOf(member);
+  };
+  const asked = otherReplicas(deps, replicas).map((member) => ({ member, ended: compareWith(member) }));
+  const decisive = new Promise<readonly Comparison[]>((resolve) => {
+    const waits = asked.map(async ({ member, ended }) => {
+      await deps.late.unlessLate(member, ended);
+      if (tally.isQuorum(same)) resolve([...results]);
+    });
+    void Promise.all(waits).then(() => resolve([...results]));
+  });
+  return { decisive, all: Promise.all(asked.map(({ ended }) => ended)).then(() => results) };
 }
 
 /** Answers a SAME request, with which a new leaseholder asks for the digest of this node's rows in the leased slots. */

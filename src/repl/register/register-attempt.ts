@@ -3,7 +3,7 @@
 import { assert } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
-import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { isJournalRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { tallyOf, type Tally } from './quorum.ts';
 import type { Held, RegisterDeps, Result } from './register-deps.ts';
 import { equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
@@ -232,11 +232,13 @@ export function requeueNoOps<V, C, R>(work: RowWork<V, C, R>, looks: (change: C)
  * it with an older value.
  */
 export function wantsAll<V, C, R>(
-  { doubt, waiting }: RowWork<V, C, R>,
+  { row, doubt, waiting }: RowWork<V, C, R>,
   { tally, yes, refused, unable }: Attempt<V, R>,
   { looks, isFence }: Pick<RegisterDeps<V, C, R>, 'looks' | 'isFence'>,
 ): boolean {
   if (looks === undefined || doubt !== undefined || !waiting.every(({ change }) => looks(change))) return false;
+  // A journal has no eventual writes, and all writes of its lease would wait.
+  if (isJournalRow(row)) return false;
   return !tally.isAll(yes | refused | unable) && waiting.some(({ change }) => isFence?.(change) !== true);
 }
 

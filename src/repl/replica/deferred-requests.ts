@@ -17,6 +17,7 @@
 
 import { lookup, type Store } from '../../engine/store.ts';
 import type { Env } from '../../env/env.ts';
+import { decodeJournal } from './journal-state.ts';
 import type { ReplicaJournals } from './replica-journals.ts';
 import { isJournalRow, isMarkRow, isSystemRow, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import {
@@ -32,7 +33,7 @@ import type { OwnProposals } from './own-proposals.ts';
 import type { ReplicaRows } from './replica-rows.ts';
 import { type RoomLimits, WaitingRoom } from './waiting-room.ts';
 import type { ClaimTable } from './claim-table.ts';
-import { compareVersions } from '../../keyspace/versions/version.ts';
+import { compareVersions, equalVersions, maxVersion } from '../../keyspace/versions/version.ts';
 
 type Answered = (answer: ReplicaAnswer<Uint8Array>) => void;
 
@@ -167,7 +168,7 @@ export class DeferredRequests {
     const { journals, promises } = this.options;
     const { row } = request;
     const slot = slotOfRow(row);
-    if (isSystemRow(row) && !(isJournalRow(row) && journals.isCovered(slot))) return false;
+    if (isSystemRow(row) && !(journals.isCovered(slot) && opensJournal(request))) return false;
     if (!journals.learn(slot)) {
       if (group === undefined) this.until(request, epoch, answer, journals.load(slot));
       return true;
@@ -177,7 +178,17 @@ export class DeferredRequests {
     // This replica has promised a higher ballot, so it will refuse the request anyway. The proposer should get the
     // refusal now, instead of waiting for the lease to end.
     if (request.kind !== 'read' && promises.isAbove(row, request.ballot)) return false;
-    if (this.isOutdated(request)) return false;
+    if (request.kind !== 'read' && this.mustNotEndLease(request)) {
+      const { rows } = this.options;
+      if (rows.lookUp(row) === lookup.MISS) {
+        if (group === undefined) this.fetch(request, epoch, answer);
+        return true;
+      }
+      // If the lease's entries have brought that version meanwhile, the request changes nothing.
+      if (request.kind === 'accept' && compareVersions(request.next, rows.held) <= 0) return false;
+      answer({ kind: 'conflict', max: maxVersion(journals.idFor(slot), rows.held), held: rows.held });
+      return true;
+    }
     if (group !== undefined) return true;
     // When this replica defers a write, it asks for the slot's lease to be ended. A fast-path write should not end a
     // lease, so it is refused instead. Its sender then forwards it to the leaseholder.
@@ -192,19 +203,22 @@ export class DeferredRequests {
     };
     const waiter = { again: () => this.takeUp(kept, epoch, answer), giveUp };
     if (request.kind === 'read') journals.waitForRows(slot, waiter);
-    else journals.waitForEnd(slot, waiter, request.kind === 'accept' && request.isEventual !== true);
+    else
+      journals.waitForEnd(slot, waiter, request.kind === 'accept' && request.isEventual !== true && !isJournalRow(row));
     return true;
   }
 
   /**
-   * Whether it is a repair or a hint of a version that the lease's entries have brought meanwhile. It changes nothing, so it
-   * need not end the lease, and its sender must learn that this replica is up to date.
+   * Whether it is a hint, a read repair, or a write from before the lease. These are what a returning replica gets and
+   * sends. A conflict makes the sender of a hint bring the row by a no-op write, which goes through the lease.
    */
-  private isOutdated(request: ReplicaRequest<Uint8Array>): boolean {
-    const { rows } = this.options;
-    if (request.kind !== 'accept' || request.isEventual === true || isDirect(request)) return false;
-    if (isSystemRow(request.row) || rows.lookUp(request.row) === lookup.MISS) return false;
-    return compareVersions(request.next, rows.held) <= 0;
+  private mustNotEndLease(request: PrepareRequest | AcceptRequest<Uint8Array>): boolean {
+    const { row, ballot } = request;
+    if (request.kind === 'accept') {
+      if (request.isEventual === true || isDirect(request)) return false;
+      if (equalVersions(ballot, request.next)) return true;
+    }
+    return this.options.journals.isBeforeLease(slotOfRow(row), ballot);
   }
 
   /** Defers the request until the row has been read from disk. */
@@ -267,4 +281,9 @@ export class DeferredRequests {
     // written afterwards would be missing from them.
     if (!this.isClosed) this.options.ask(kept, epoch, answer);
   }
+}
+
+/** Only this conflicts with a wide lease. The closed journals of its slots may be repaired and fenced meanwhile. */
+function opensJournal(request: ReplicaRequest<Uint8Array>): boolean {
+  return request.kind === 'accept' && isJournalRow(request.row) && decodeJournal(request.value)?.isOpen === true;
 }

@@ -17,7 +17,7 @@
  * A version is a u64 timestamp and a u32 node id. Decoding malformed bytes throws `DamagedError`.
  *
  * The lists of unchosen entries and earlier journals serve a replica that has missed some states. They tell it whether
- * the last entry that it accepted was chosen. The lists are cleared once a journal has been opened at all replicas.
+ * the last entry that it accepted was chosen. A later lease drops what is no longer needed (lease/past-journals.ts).
  */
 
 import { assert } from '../../util/assert.ts';
@@ -25,6 +25,7 @@ import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.
 import { decodeRowState, encodeRowState } from '../../keyspace/state/row-state.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
+import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { readWrites, type Writes, writeWrites } from '../register/row-writes.ts';
 
@@ -158,6 +159,24 @@ export function pastWith({ id, chosen, past }: Journal): readonly PastJournal[] 
   return chosen.stamp === 0 ? past : [...past, { id, chosen }];
 }
 
+/** Returns those of the journal's discarded entries that would count as chosen in one of the journals `past`. */
+export function discardedIn(past: readonly PastJournal[], { discarded }: Journal): readonly Version[] {
+  return discarded.filter((entry) =>
+    past.some(({ id, chosen }) => compareVersions(id, entry) <= 0 && compareVersions(entry, chosen) <= 0),
+  );
+}
+
+/** Whether the journal was opened only to propose the last entry of a revoked lease again. */
+export function isRevocation({ id, last }: Journal): boolean {
+  return equalVersions(id, versionOfEntry(last));
+}
+
+/** Returns the slots that the entry in this state of a journal's row writes. Throws `DamagedError`. */
+export function slotsWrittenBy(state: Uint8Array | undefined): readonly number[] {
+  const last = decodeJournal(state)?.last;
+  return last === undefined ? [] : Array.from(decodeEntry(last).writes.keys(), slotOfRow);
+}
+
 /**
  * Returns the next journal state that a node proposes while it revokes a lease.
  *
@@ -187,8 +206,8 @@ export function nextRevocationState(journal: Journal, known: Version | undefined
  * Returns whether the entry with version `entry`, which was proposed in the journal `id`, was chosen. The third
  * argument is a later state of the journal's register.
  *
- * If that state does not mention the journal `id`, none of that journal's entries was chosen. This conclusion is safe,
- * because a journal with chosen entries stays listed for as long as any replica may need to know.
+ * If that state does not mention the journal `id`, the entry counts as discarded. That is safe, because a journal with
+ * chosen entries stays listed until a majority has them in its rows.
  */
 export function outcomeOfEntry(
   entry: Version,

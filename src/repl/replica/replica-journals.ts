@@ -11,12 +11,13 @@
  *                            it is answered before the next entry is accepted
  * ```
  *
- * Rows of the system database remain ordinary registers. The exceptions are flush markers, and the journal of a single
- * slot while a wide journal covers that slot.
+ * Rows of the system database remain ordinary registers. The exceptions are flush markers, and the opening of a single
+ * slot's journal while a wide journal covers that slot.
  *
  * Invariants, which `prepare` enforces by refusing any journal state that would break them:
  * - A replica that has accepted an entry keeps it, pending or in its rows, until a later state says that it was not
- *   chosen under any of its versions. So a majority has each chosen entry, and every quorum for one of the entry's rows
+ *   chosen under any of its versions, or a later lease has found its rows at a majority (lease/past-journals.ts).
+ *   So a majority has each chosen entry, and every quorum for one of the entry's rows
  *   includes a replica that has the entry. A replica that has missed an entry never needs the entry itself, because
  *   repair delivers the rows.
  * - Rows are written under versions at or above all promises made for them. So a replica refuses an entry that is older
@@ -62,6 +63,10 @@ interface Open {
   pending: Entry | undefined;
   /** The last pending entry that was known to be chosen, but could not be written to the rows. */
   unwritable?: Entry;
+  /** The last entry that was written to the rows. It is not pending again if its state is proposed again. */
+  written: Version;
+  /** Whether this replica is shutting down, and accepts no further entry. */
+  isLeft: boolean;
   /**
    * The reads that wait until the journal's undecided entry (`pending`) has been applied to the rows. They run before
    * the next entry is accepted.
@@ -86,13 +91,17 @@ export interface JournalWatcher {
   /** Called when a request cannot proceed until the journal `id` is closed. */
   onCloseWanted(home: number, id: Version): void;
   /** Called when a request starts to wait for the leaseholder's notice that the journal's latest entry is chosen. */
-  onEntryAwaited(home: number): void;
+  onEntryAwaited(home: number, id: Version): void;
+  /** Called when such a request has waited for too long. */
+  onEntryOverdue(home: number, id: Version): void;
+  /** Called when this replica has refused a journal that it does not have open. Returns whether that is taken care of. */
+  onOpeningMissed(home: number, id: Version): boolean;
   /**
    * Called when this replica's state of the journal in slot `home` has changed. The callback must not read or write
    * rows.
    */
   onUpdated(home: number): void;
-  /** Called when the wide journal that covered these slots has been closed or replaced. */
+  /** Called when the wide journal that covered these slots has been closed, or replaced by another node's. */
   onWideClosed(home: number, slots: readonly number[]): void;
 }
 
@@ -239,6 +248,31 @@ export class ReplicaJournals implements RowListener {
     return entries;
   }
 
+  pendingAt(home: number): Entry | undefined {
+    return this.open.get(home)?.pending;
+  }
+
+  /** Returns the id of the journal that covers the slot. Requires: there is one. */
+  idFor(slot: number): Version {
+    return this.mustBeOpen(slot).id;
+  }
+
+  /** Whether the ballot is older than a lease on the slot that is not being revoked. Requires: a journal is open. */
+  isBeforeLease(slot: number, ballot: Version): boolean {
+    const { id, pending } = this.mustBeOpen(slot);
+    return compareVersions(ballot, id) < 0 && (pending?.was.length ?? 0) === 0;
+  }
+
+  /** Makes this replica refuse the further entries of an open journal. */
+  leave(home: number): void {
+    this.mustBeOpen(home).isLeft = true;
+  }
+
+  /** Whether this replica has left all open journals, and knows the outcome of each entry that it has accepted. */
+  get hasLeftAll(): boolean {
+    return [...this.open.values()].every(({ isLeft, pending }) => isLeft && pending === undefined);
+  }
+
   isPending(slot: number, row: RowName): boolean {
     return this.openFor(slot)?.pending?.writes.has(row) === true;
   }
@@ -313,7 +347,7 @@ export class ReplicaJournals implements RowListener {
         if (open?.pending === undefined) resolve(true);
         else {
           open.readers.add({ again, giveUp: () => resolve(false) });
-          this.watcher.provider?.onEntryAwaited(home);
+          this.watcher.provider?.onEntryAwaited(home, open.id);
         }
       };
       again();
@@ -349,9 +383,9 @@ export class ReplicaJournals implements RowListener {
    * open.
    */
   waitForRows(slot: number, waiter: Waiter): void {
-    const { home, readers } = this.mustBeOpen(slot);
+    const { home, id, readers } = this.mustBeOpen(slot);
     readers.add(waiter);
-    this.watcher.provider?.onEntryAwaited(home);
+    this.watcher.provider?.onEntryAwaited(home, id);
   }
 
   /**
@@ -404,7 +438,7 @@ export class ReplicaJournals implements RowListener {
       const blocker = chosen === undefined ? undefined : this.entries.write(chosen);
       if (blocker === 'lacking') open.unwritable = pending;
       if (blocker !== undefined) return blocker;
-      if (chosen !== undefined) open.pending = undefined;
+      if (chosen !== undefined) this.resolve(open, chosen);
     }
     // Reads that waited for the previous entry are served before the next entry is accepted. Otherwise a row that every
     // entry writes would always be pending, and could never be read.
@@ -413,6 +447,7 @@ export class ReplicaJournals implements RowListener {
     if (journal?.isOpen !== true) return undefined;
     const isNew = open === undefined || !equalVersions(open.id, journal.id);
     const entry = journal.last === undefined ? undefined : decodeEntry(journal.last);
+    if (!isNew && open.isLeft && entry !== undefined && !isHeld) return 'lacking';
     const span = this.spanOf(slot, journal, entry);
     const blocker = isNew ? this.canOpen(slot, journal.id, span?.slots) : undefined;
     if (blocker !== undefined || entry === undefined || isHeld) return blocker;
@@ -425,17 +460,25 @@ export class ReplicaJournals implements RowListener {
     return this.entries.canRepeat(entry) ?? this.entries.canWrite(entry);
   }
 
+  private resolve(open: Open, written: Entry): void {
+    open.pending = undefined;
+    open.written = written.version;
+    this.watcher.provider?.onUpdated(open.home);
+  }
+
   /**
-   * Called after this replica has refused a state of the slot's journal.
+   * Called after this replica has refused a state of the slot's journal. If it has missed the opening, it may never be
+   * able to accept the journal, and asks for a renewal.
    *
    * `isFound` means that the state does not come from the leaseholder: a slot move or a repair found it at another
-   * replica and proposed it unchanged. The move or repair will keep proposing it, but a replica that missed the opening
-   * of the journal may never be able to accept it. Such a replica therefore asks for the journal to be closed. Throws
-   * `DamagedError`.
+   * replica and proposed it unchanged. The move or repair will keep proposing it, so the journal has to be closed if
+   * nobody can renew it. Throws `DamagedError`.
    */
   refused(slot: number, { isOpen, id, last }: Journal, isFound: boolean): void {
     if (last !== undefined) this.entries.keepRefused(decodeEntry(last));
-    if (isFound && isOpen && !this.has(slot, id)) this.watcher.provider?.onCloseWanted(slot, id);
+    const { provider } = this.watcher;
+    if (!isOpen || this.has(slot, id) || provider?.onOpeningMissed(slot, id) === true) return;
+    if (isFound) provider?.onCloseWanted(slot, id);
   }
 
   /**
@@ -484,15 +527,19 @@ export class ReplicaJournals implements RowListener {
       const isSame =
         last !== undefined && equalVersions(before?.pending?.version ?? ZERO_VERSION, versionOfEntry(last));
       const pending = isSame ? before?.pending : last === undefined ? undefined : decodeEntry(last);
-      if (before !== undefined && equalVersions(before.id, id)) before.pending = pending;
+      if (before !== undefined && equalVersions(before.id, id))
+        before.pending = equalVersions(before.written, pending?.version ?? ZERO_VERSION) ? undefined : pending;
       else {
         this.drop(slot, slotState.FREE);
         const slots = journal.isWide ? this.slotsFor(slot, pending) : NO_SLOTS;
-        const line = (): WaitingLine =>
-          new WaitingLine(this.deps.timers, this.deps.view.remoteRttMs(), () =>
-            this.watcher.provider?.onCloseWanted(slot, id),
-          );
-        this.open.set(slot, { home: slot, id, slots, pending, readers: line(), others: line() });
+        const { timers, view } = this.deps;
+        const readers = new WaitingLine(timers, view.remoteRttMs(), () =>
+          this.watcher.provider?.onEntryOverdue(slot, id),
+        );
+        const others = new WaitingLine(timers, view.remoteRttMs(), () =>
+          this.watcher.provider?.onCloseWanted(slot, id),
+        );
+        this.open.set(slot, { home: slot, id, slots, pending, written: ZERO_VERSION, isLeft: false, readers, others });
         for (const each of slots) {
           this.covers[each] = slot + 1;
           this.states[each] = slotState.OPEN;
@@ -502,7 +549,7 @@ export class ReplicaJournals implements RowListener {
     }
     this.watcher.provider?.onUpdated(slot);
     if (before === undefined) return;
-    if (before.slots !== NO_SLOTS && this.open.get(slot) !== before)
+    if (before.slots !== NO_SLOTS && this.open.get(slot)?.id.actor !== before.id.actor)
       this.watcher.provider?.onWideClosed(slot, before.slots);
     takeUp(before);
   }
@@ -551,6 +598,7 @@ export class ReplicaJournals implements RowListener {
   chosen(slot: number, version: Version): boolean | Promise<boolean> {
     const open = this.open.get(slot);
     const pending = open?.pending;
+    if (open !== undefined && equalVersions(open.written, version)) return true;
     if (open === undefined || pending === undefined || !equalVersions(pending.version, version)) return false;
     try {
       const blocker = this.entries.write(pending);
@@ -559,7 +607,7 @@ export class ReplicaJournals implements RowListener {
     } catch (thrown) {
       return failedOnDisk(thrown);
     }
-    open.pending = undefined;
+    this.resolve(open, pending);
     takeUp(open);
     return true;
   }

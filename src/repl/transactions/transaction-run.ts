@@ -65,6 +65,11 @@ export interface TransactionRun {
   /** Called when the transaction will use two-phase commit rather than a lease. */
   takesLocks?(): void;
   /**
+   * Whether a forwarded transaction has expired in the queue of a lease. Its origin may have sent it elsewhere by now, so
+   * its locks would only be in the way.
+   */
+  hasExpired?(): boolean;
+  /**
    * Called just before the writes of the last run of `body` are committed under this lock. If the result is false, the
    * attempt is aborted and `body` runs again.
    */

@@ -248,6 +248,7 @@ export class Transactions {
     const leased = this.deps.underLease?.(transaction);
     const outcome = leased === undefined ? 'elsewhere' : await leased;
     if (outcome !== 'elsewhere') return outcome;
+    if (leased !== undefined && transaction.hasExpired?.() === true) return 'no-quorum';
     transaction.takesLocks?.();
     return await this.batcher.run(transaction);
   }

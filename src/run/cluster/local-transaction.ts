@@ -139,6 +139,7 @@ export class LocalTransaction {
           told.asked.tellLearner(version, () => encodeTransactionReply(this.reply(written)), home);
       },
       proposedIn: (home, written) => this.proposedIn(home, written),
+      hasExpired: () => told?.mayRun() === false,
       takesLocks: () => this.setUsesLocks(true),
       mayCommit: told?.isTracked === true ? (lock) => this.mayCommit(told, lock) : undefined,
       scouts: calls.some((call) => isScript(call.command) && roaming.has(call)),

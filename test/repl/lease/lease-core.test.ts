@@ -11,7 +11,15 @@ import { Prng } from '../../sim/prng.ts';
 const SEEDS = 2_000;
 const STEPS = 60;
 const ID: Version = { stamp: 100, actor: 1 };
-const LIMITS = { drainMs: 5, holdMs: 20, ownReplicaMs: 10, minAgeMs: 20, idleMs: 40 };
+const LIMITS = {
+  drainMs: 5,
+  holdMs: 20,
+  ownReplicaMs: 10,
+  minAgeMs: 20,
+  idleMs: 40,
+  minBackoffMs: 5,
+  maxBackoffMs: 20,
+};
 
 /** Plays the shell, the replicas and the clients of one lease. */
 class Model {
@@ -27,7 +35,6 @@ class Model {
   private isDrained = false;
   private areAllHolding = false;
   private sameReplicas = 1;
-  private followers = 1;
   private round: 'none' | 'proposed' | 'chosen' = 'none';
   private entry = ZERO_VERSION;
   private isEntryInRows = true;
@@ -62,6 +69,7 @@ class Model {
       else if (due.length > 0 && random.chance(0.7)) this.reportOne();
       else if (core.mayStartRound && random.chance(0.8)) this.startRound();
       else if (random.chance(0.05)) this.step({ kind: 'close' });
+      else if (random.chance(0.02)) this.step({ kind: 'revoked' });
       else this.step(random.pick<LeaseEvent>([...NOISE, { kind: 'review', isAllowed: random.chance(0.9) }]));
     }
     // Whatever has happened, a lease that is told to close ends, with no other help than results and its deadlines.
@@ -89,7 +97,7 @@ class Model {
 
   private startRound(): void {
     const { random } = this;
-    assert.equal(this.count('serve'), 1);
+    assert.equal(this.count('serve'), this.count('open-journal'), 'the rows were compared after each opening');
     assert.ok(this.round === 'none' && this.isEntryInRows && !this.mustStop, 'a round may start');
     assert.equal(this.core.standingOf(journalWith(this.entry)), 'ours');
     assert.equal(this.core.standingOf(journalWith({ stamp: 1e6, actor: 1 })), 'behind');
@@ -137,21 +145,21 @@ class Model {
         break;
       case 'open-journal':
         assert.ok(this.isDrained && (this.areAllHolding || !this.needsHolds), 'no write is in flight');
-        assert.equal(this.count('release-holds'), 0);
+        assert.equal(this.count('release-holds'), Math.min(1, this.count('serve')));
+        assert.ok(this.round === 'none' && this.isEntryInRows, 'a renewal finds all entries in the rows');
         due.push({ kind: 'journal-opened', id: random.chance(0.9) ? ID : undefined });
         break;
       case 'compare': {
         const answers = others
           .filter(() => random.chance(0.85))
           .map((member) => ({ member, hasSameRows: random.chance(0.8) }));
-        this.followers += answers.length;
-        this.sameReplicas += answers.filter(({ hasSameRows }) => hasSameRows).length;
+        this.entry = ZERO_VERSION;
+        this.sameReplicas = 1 + answers.filter(({ hasSameRows }) => hasSameRows).length;
         due.push({ kind: 'compared', answers });
         break;
       }
       case 'serve':
         assert.ok(2 * this.sameReplicas > others.length + 1 && !this.mustStop, 'a majority has the same rows');
-        assert.equal(effect.isAtAllReplicas, this.followers === others.length + 1);
         break;
       case 'apply':
         assert.equal(this.round, 'chosen');
@@ -175,7 +183,6 @@ class Model {
         assert.equal(this.count('end'), 1, 'the revoker skips journals for which this node has a lease');
         break;
       case 'release-holds':
-      case 'repair':
       case 'back-off':
         break;
     }
@@ -183,7 +190,12 @@ class Model {
 }
 
 /** Events that may arrive in any state. */
-const NOISE: readonly LeaseEvent[] = [{ kind: 'wake' }, { kind: 'release' }, { kind: 'replica-updated' }];
+const NOISE: readonly LeaseEvent[] = [
+  { kind: 'wake' },
+  { kind: 'release' },
+  { kind: 'replica-updated' },
+  { kind: 'renew' },
+];
 
 function journalWith(entry: Version): Journal {
   const last = entry.stamp === 0 ? undefined : encodeEntry({ version: entry, was: [], writes: new Map() });
@@ -244,6 +256,18 @@ void test('a chosen entry waits for the own replica, and is answered at the dead
   core.step({ kind: 'wake' }, LIMITS.ownReplicaMs);
   const effects = core.step({ kind: 'applied', outcome: 'missing' }, LIMITS.ownReplicaMs);
   assert.deepEqual(effects, [{ kind: 'answer-round' }, { kind: 'close-journal' }]);
+});
+
+void test('a replica that keeps asking for renewals gets them ever more rarely', () => {
+  const core = openLease();
+  const times: number[] = [];
+  for (let nowMs = 0; nowMs < 60; nowMs++) {
+    if (core.step({ kind: 'renew' }, nowMs).length === 0) continue;
+    times.push(nowMs);
+    core.step({ kind: 'journal-opened', id: ID }, nowMs);
+    core.step({ kind: 'compared', answers: [{ member: 2, hasSameRows: true }] }, nowMs);
+  }
+  assert.deepEqual(times, [0, 5, 15, 35, 55]);
 });
 
 void test('a review closes an idle lease, and a wide one that carries mostly plain writes', () => {

@@ -23,6 +23,8 @@ async function steps(healthy: readonly number[]): Promise<boolean[]> {
     abstaining,
     nowMs: () => 0,
     isOwn: () => false,
+    isHeld: () => false,
+    revoking: () => {},
     revoked: () => {},
     change: (home, change) => {
       const isOpen = !abstaining.has(home);
@@ -30,7 +32,7 @@ async function steps(healthy: readonly number[]): Promise<boolean[]> {
       change(encodeJournal({ ...LEASE, isOpen, last: isOpen ? last : undefined }, ID), version);
       return Promise.resolve(isOpen ? { kind: 'uncertain' } : { kind: 'done', reply: undefined, version });
     },
-  }).revoke(0);
+  }).revoke(0, ID);
   await turn();
   assert.equal(abstaining.size, 0);
   return made;

@@ -82,6 +82,8 @@ for (const [who, modified, closings] of [
     hooks.provide(JOURNAL_WATCHER, {
       onCloseWanted: (home, id) => void wanted.push([home, id]),
       onEntryAwaited() {},
+      onEntryOverdue() {},
+      onOpeningMissed: () => false,
       onUpdated() {},
       onWideClosed() {},
     });

@@ -73,8 +73,9 @@ scenario(
     const stage = await withFastDisks(seed);
     const { moved, writer } = await withJournal(stage);
     const client = (writer + 1) % 3;
-    // A replica whose answer is there before the writer's disk leaves nothing to be foretold.
-    for (const other of [client, (writer + 2) % 3]) stage.network.lag(machineName(other), machineName(writer), 20_000);
+    // A replica whose answer is there before the writer's disk leaves nothing to be foretold. A longer lag would
+    // make the writer late, and end its lease.
+    for (const other of [client, (writer + 2) % 3]) stage.network.lag(machineName(other), machineName(writer), 5_000);
     const foretold = await infoOf(stage, client, 'forwards_foretold');
     for (let more = 1; more <= 10; more++) assert.equal(await move(stage, client), `:${moved + more}`);
     assert.ok((await infoOf(stage, client, 'forwards_foretold')) > foretold + 5);

@@ -441,8 +441,8 @@ export const mutants = {
   leavesRefusedJournalOpen: {
     why: 'a move proposes for ever an open journal that one of the two owners who are left cannot take',
     file: 'repl/replica/replica-journals.js',
-    find: 'isFound && isOpen',
-    replace: 'false',
+    find: '!isOpen || this.has(slot, id)',
+    replace: 'true',
     nodes: 3,
     swarm: {},
     schedule: 'missedOpening',
@@ -538,8 +538,8 @@ export const mutants = {
   answersBeforeChosen: {
     why: 'the writer of a journal answers though nobody else has what was changed',
     file: 'repl/lease/leaseholder.js',
-    find: "if (outcome.kind === 'done') {",
-    replace: 'if (outcome !== undefined) {',
+    find: "outcome.kind === 'done' && !round.isUntraceable",
+    replace: 'true',
     nodes: 3,
     swarm: {},
     schedule: 'lonelyJournal',

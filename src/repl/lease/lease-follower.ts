@@ -1,0 +1,154 @@
+/**
+ * What this node does about a journal that another node holds, or that nobody holds any more, when its replica needs
+ * something from it: the outcome of an entry, a renewal, or the journal's end. It asks the leaseholder while that is
+ * prompt, and otherwise has the lease revoked.
+ */
+
+import { isPrompt } from '../../cluster/cluster-view.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { monotonicMs, type Timer } from '../../env/env.ts';
+import { equalVersions, memberWithActor, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import type { LeaseDemand } from './lease-demand.ts';
+import { type LeaseDeps, writeJournal } from './lease-deps.ts';
+import { LEASE_LIMITS, ROUND_TRIPS } from './lease-limits.ts';
+import { kind, LEASE_NEWS } from './lease-message.ts';
+import { LeaseRevoker } from './lease-revoker.ts';
+
+/** A wait for another node to close the journal `id`. */
+interface Closing {
+  readonly id: Version;
+  readonly timers: readonly Timer[];
+}
+
+export class LeaseFollower {
+  private readonly deps: LeaseDeps;
+  private readonly demand: LeaseDemand;
+  private readonly revoker: LeaseRevoker;
+  /** By home slot. */
+  private readonly closings = new Map<number, Closing>();
+  /** The watches on leaseholders for whose entries reads are waiting, by home slot. */
+  private readonly awaited = new Map<number, Timer>();
+
+  /** `isOwn` says whether this node has a lease at a home slot, in any state. */
+  constructor(deps: LeaseDeps, demand: LeaseDemand, isOwn: (home: number) => boolean) {
+    const { env, view, replica } = deps;
+    this.deps = deps;
+    this.demand = demand;
+    this.revoker = new LeaseRevoker({
+      view,
+      abstaining: replica.journals.abstaining,
+      nowMs: () => this.nowMs(),
+      isOwn,
+      isHeld: (id) => this.promptHolderOf(id) !== undefined,
+      change: (home, change) => writeJournal(deps, home, change),
+      revoking: (home, id) => this.warnHolder(home, id),
+      revoked: (home) => env.log.debug('revoked a lease that its holder had not given up', { event: 'lease', home }),
+    });
+  }
+
+  /** Returns the holder of the journal `id`, if that is another node and prompt. */
+  promptHolderOf(id: Version): MemberId | undefined {
+    const { view } = this.deps;
+    const holder = memberWithActor(view.topology, id.actor);
+    return holder !== undefined && holder !== view.self && isPrompt(view, holder) ? holder : undefined;
+  }
+
+  /** Gets the journal `id` closed, by its holder if possible. */
+  requestClose(home: number, id: Version): void {
+    if (equalVersions(this.closings.get(home)?.id ?? ZERO_VERSION, id)) return;
+    const holder = this.promptHolderOf(id);
+    if (holder === undefined) this.revoke(home, id);
+    else this.askToClose(holder, home, id, () => this.revoke(home, id));
+  }
+
+  /** Handles another replica's request to close a journal, for which this node has no lease. */
+  closeWanted(home: number, id: Version): void {
+    if (id.actor === this.deps.coordinator.actor) this.revoke(home, id);
+    else this.revoker.revoke(home, id);
+  }
+
+  /**
+   * All replicas notice a late leaseholder at the same time, and their revocations would outbid each other. So they
+   * leave it to the first prompt one.
+   */
+  revoke(home: number, id: Version): void {
+    const { view, coordinator } = this.deps;
+    const holder = memberWithActor(view.topology, id.actor);
+    const isAble = (member: MemberId): boolean =>
+      isPrompt(view, member) &&
+      (member === view.self
+        ? coordinator.mayBegin(this.nowMs())
+        : member !== holder && view.supports(member, 'leases'));
+    const first = holder === view.self && isAble(holder) ? holder : view.replicas(home).current.find(isAble);
+    if (first === undefined || first === view.self) this.revoker.revoke(home, id);
+    else this.askToClose(first, home, id, () => this.revoker.revoke(home, id));
+  }
+
+  /** A holder that is only thought to be late would otherwise go on with its rounds, and keep outbidding the revoker. */
+  private warnHolder(home: number, id: Version): void {
+    const { view, peers, replica } = this.deps;
+    const holder = memberWithActor(view.topology, id.actor);
+    if (holder !== undefined && holder !== view.self && view.isHealthy(holder) && replica.journals.has(home, id))
+      peers.tell(holder, LEASE_NEWS, { kind: kind.WANTED, slot: home, version: id });
+  }
+
+  private askToClose(member: MemberId, home: number, id: Version, otherwise: () => void): void {
+    const { env, view, peers, replica, late } = this.deps;
+    const giveUp = (): void => {
+      this.endClosing(home);
+      if (replica.journals.has(home, id)) otherwise();
+    };
+    const limitMs = LEASE_LIMITS.revokeAfterMs + ROUND_TRIPS.revoke * view.remoteRttMs();
+    this.endClosing(home);
+    this.closings.set(home, { id, timers: [late.watch(member, giveUp), env.timers.after(limitMs, giveUp)] });
+    peers.tell(member, LEASE_NEWS, { kind: kind.WANTED, slot: home, version: id });
+  }
+
+  private endClosing(home: number): void {
+    for (const timer of this.closings.get(home)?.timers ?? []) timer.cancel();
+    this.closings.delete(home);
+  }
+
+  /** Asks the leaseholder to send its commit notices at once, because a read waits for one (chosen-notices.ts). */
+  entryAwaited(home: number, id: Version): void {
+    const { peers, late } = this.deps;
+    if (this.awaited.has(home)) return;
+    const holder = this.promptHolderOf(id);
+    if (holder === undefined) {
+      this.requestClose(home, id);
+      return;
+    }
+    const watch = late.watch(holder, () => {
+      this.awaited.delete(home);
+      this.requestClose(home, id);
+    });
+    this.awaited.set(home, watch);
+    if (this.demand.noteWaitingRead({ home, isWide: false }, this.nowMs()))
+      peers.tell(holder, LEASE_NEWS, { kind: kind.AWAITED, slot: home, version: ZERO_VERSION });
+  }
+
+  /** Asks for a renewal of a journal whose opening this replica has missed. Returns false if nobody can renew it. */
+  requestRenewal(home: number, id: Version): boolean {
+    const { view, peers } = this.deps;
+    const holder = this.promptHolderOf(id);
+    if (holder === undefined || !view.supports(holder, 'rejoining')) return false;
+    peers.tell(holder, LEASE_NEWS, { kind: kind.RENEW, slot: home, version: id });
+    return true;
+  }
+
+  /** Called when the journal has changed at this replica, before its waiting requests run again. */
+  updated(home: number): void {
+    this.awaited.get(home)?.cancel();
+    this.awaited.delete(home);
+    const closing = this.closings.get(home);
+    if (closing !== undefined && !this.deps.replica.journals.has(home, closing.id)) this.endClosing(home);
+  }
+
+  close(): void {
+    for (const home of this.closings.keys()) this.endClosing(home);
+  }
+
+  private nowMs(): number {
+    return monotonicMs(this.deps.env.clock);
+  }
+}

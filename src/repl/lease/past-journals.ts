@@ -1,0 +1,34 @@
+/**
+ * Decides which earlier journals a journal no longer has to list, although a replica is away.
+ *
+ * That list tells a returning replica whether to apply its pending entry, so that a majority keeps every chosen entry.
+ * But a lease runs only after a majority was found to have all chosen writes of its slots in their rows. The absent
+ * replica may then drop an entry on those slots, as if it had missed it. A journal's state does not say which slots the
+ * earlier journals covered, so this node remembers that for its own leases and for the revocations that it has seen.
+ */
+
+import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
+import { MAX_PAST, type PastJournal } from '../replica/journal-state.ts';
+import { HOMES, type Span } from '../replica/span.ts';
+
+interface Known {
+  readonly id: Version;
+  readonly slots: readonly number[];
+}
+
+export class PastJournals {
+  /** By home slot. Beyond `HOMES`, every journal covers just that slot. */
+  private readonly known = new Map<number, readonly Known[]>();
+
+  /** Records that all entries of the journal `id` lie in these slots. */
+  note(home: number, id: Version, slots: readonly number[]): void {
+    if (home < HOMES) this.known.set(home, [...(this.known.get(home) ?? []).slice(-MAX_PAST), { id, slots }]);
+  }
+
+  /** Returns the journals that may have entries outside the span. */
+  beyond({ home, has }: Span, past: readonly PastJournal[]): readonly PastJournal[] {
+    if (home >= HOMES) return [];
+    const known = this.known.get(home) ?? [];
+    return past.filter(({ id }) => known.find((each) => equalVersions(each.id, id))?.slots.every(has) !== true);
+  }
+}

@@ -1,0 +1,132 @@
+/** One node of three fails and returns, while the clients of the others keep a lease busy. */
+
+import assert from 'node:assert/strict';
+import { must } from '../../../src/util/assert.ts';
+import { leasesModule } from '../../../src/modules/leases/module.ts';
+import { kind } from '../../../src/repl/lease/lease-message.ts';
+import { MAX_PAST } from '../../../src/repl/replica/journal-state.ts';
+import { journalRowOf } from '../../../src/keyspace/rows/row-name.ts';
+import { clusterOf } from './inside-repair.ts';
+import { partsOf } from './inside.ts';
+import { LeaseLoad, LISTS } from './lease-load.ts';
+import type { Machine } from './machine.ts';
+import { scenario } from './scenario.ts';
+import { machineName } from './setting.ts';
+import type { Stage } from './stage.ts';
+
+const VICTIM = 0;
+
+/** Fifty round trips, and the two in which a client connects and is answered. */
+const MAX_WAIT_MS = 52 * 2.1;
+
+const machineAt = (stage: Stage, node: number): Machine => must(stage.machines[node], 'a machine');
+
+function cut(stage: Stage, ways: 'in' | 'out' | 'both'): () => void {
+  stage.isolate(VICTIM, ways);
+  return () => stage.network.mendAll();
+}
+
+/** Each starts a failure of the victim, and returns what ends it. */
+const FAILURES: Record<string, (stage: Stage, victim: Machine) => () => void> = {
+  killed: (_, victim) => (victim.end('killed'), () => victim.start()),
+  stopped: (_, victim) => (victim.stop(), () => victim.start()),
+  paused: (_, victim) => (victim.pause(), () => victim.resume()),
+  'cut off': (stage) => cut(stage, 'both'),
+  deaf: (stage) => cut(stage, 'in'),
+  mute: (stage) => cut(stage, 'out'),
+  slow({ network }, { name }) {
+    const lag = (us: number): void => [1, 2].forEach((node) => network.lag(name, machineName(node), us));
+    lag(150_000);
+    return () => lag(0);
+  },
+};
+
+for (const [how, fail] of Object.entries(FAILURES)) {
+  for (const [role, holder] of [
+    ['a replica', 1],
+    ['the leaseholder', VICTIM],
+  ] as const) {
+    scenario(`${role} is ${how}: one lease serves the others, and it catches up under that lease`, async (seed) => {
+      const load = await LeaseLoad.open(seed);
+      const { stage } = load;
+      const sum = async (field: string): Promise<number> => (await load.info(1, field)) + (await load.info(2, field));
+      await load.lease(holder);
+      load.addClients(1, 2, 1, 2);
+      await stage.loop.advance(300);
+      const mend = fail(stage, machineAt(stage, VICTIM));
+      await stage.loop.advance(1_500);
+      await stage.ask(1, 'RPUSH', LISTS[1], 'missed');
+      assert.deepEqual([await sum('journals_opened'), await sum('journals')], [1, 1], 'while it is away');
+      mend();
+      await load.caughtUp(VICTIM);
+      assert.deepEqual([await sum('journals_opened'), await sum('journals')], [1, 1], 'after its return');
+      await load.finish();
+      assert.ok(load.longestMs <= MAX_WAIT_MS, `a client has waited for ${load.longestMs} ms`);
+    });
+  }
+}
+
+scenario('two replicas start more leases than a journal can list, and the third catches up', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  await load.lease(1);
+  machineAt(stage, VICTIM).end('killed');
+  for (let i = 0; i < MAX_PAST + 10; i++) {
+    // The replica that asks for the end does not make the holder back off.
+    clusterOf(machineAt(stage, 2)).replica.journals.end(0);
+    await stage.loop.advance(100);
+    await load.lease(1);
+  }
+  load.addClients(1, 2);
+  machineAt(stage, VICTIM).start();
+  await load.caughtUp(VICTIM);
+  await load.finish();
+});
+
+scenario('a leaseholder whose rounds are outbid finds their outcomes, and keeps its lease', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  await load.lease(1);
+  load.addClients(1, 1, 1, 1, 1, 2);
+  const { coordinator } = clusterOf(machineAt(stage, 0));
+  for (let i = 0; i < 60; i++) {
+    coordinator.changeHead(
+      journalRowOf(0),
+      (state) => ({ state, reply: 0 }),
+      coordinator.nowMs() + 20,
+      () => {},
+    );
+    await stage.loop.advance(50);
+  }
+  assert.ok(clusterOf(machineAt(stage, 1)).coordinator.counts.uncertain > 0, 'no round was in doubt');
+  assert.deepEqual([await load.info(1, 'journals_opened'), await load.info(1, 'journals')], [1, 1]);
+  await load.caughtUp(0, 2);
+  await load.finish();
+});
+
+scenario('the clients of a leaseholder that is revoked by mistake get their true replies', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  const nodes = stage.machines.map((machine) => ({
+    ...clusterOf(machine),
+    ...partsOf(must(machine.node, 'it serves'), leasesModule),
+  }));
+  const { journals } = must(nodes[0], 'a node').replica;
+  load.addClients(0, 1, 2, 0, 1, 2, 0, 1, 2);
+  for (let i = 0; i < 12; i++) {
+    await stage.until(() => journals.pendingAt(0)?.was.length === 0, 'an entry is under way', 0.5);
+    const version = journals.idFor(0);
+    const revoker = must(
+      nodes.find(({ coordinator }) => coordinator.actor !== version.actor),
+      'another node',
+    );
+    revoker.leases.hear({ kind: kind.WANTED, slot: 0, version });
+    await stage.until(() => !journals.has(0, version), 'the lease is revoked', 50);
+  }
+  assert.ok(
+    nodes.some(({ coordinator }) => coordinator.counts.uncertain > 0),
+    'no round was in doubt',
+  );
+  await load.caughtUp(0, 1, 2);
+  await load.finish();
+});
