@@ -46,13 +46,25 @@ const constantClasses = {
   renderChunk: (text) => text.replaceAll(/^var (?=[\w$]+ = class\b)/gm, 'const '),
 };
 
+/**
+ * V8 takes a function literal that is assigned to a property for a method. Until the code is optimized, it allocates that in the
+ * old generation, where it keeps its whole request alive through every scavenge. A conditional expression is no literal.
+ */
+const youngClosures = {
+  name: 'young-closures',
+  generateBundle(_options, files) {
+    for (const file of Object.values(files))
+      file.code = file.code.replaceAll(/\.#?[\w$]+ = (?=(?:async )?\([^()]*\) =>)/g, '$&false ? 0 : ');
+  },
+};
+
 await rm(outdir, { recursive: true, force: true });
 for (const entry of entries) {
   await build({
     input: join(dist, 'src/program', entry),
     platform: 'node',
     tsconfig: false,
-    plugins: [ownFiles, constantClasses],
+    plugins: [ownFiles, constantClasses, youngClosures],
     output: { file: join(outdir, entry), format: 'esm', topLevelVar: false, comments: false, intro: GLOBALS },
   });
 }
