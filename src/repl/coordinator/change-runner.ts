@@ -115,7 +115,7 @@ export class ChangeRunner {
       // This node has no copy of the row, perhaps because the slot has moved to other replicas.
       if (held === undefined && mayPassOn()) return 'elsewhere';
       if (held === undefined || compareVersions(held.version, base) > 0 || copies === undefined) return 'moved';
-      copies.missed(row, isDelta(held.value) ? held.version : ZERO_VERSION, base);
+      copies.missed(row, isDelta(held.value) ? held.version : ZERO_VERSION, value);
       if (mayPassOn()) return 'elsewhere';
       copies.want(row, base, () => this.options.loaded(row));
       return 'later';

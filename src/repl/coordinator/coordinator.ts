@@ -322,11 +322,11 @@ export class Coordinator {
   }
 
   /**
-   * Whether this node is fit to coordinate writes to the slot: its clock is ready, and it is not behind in copying the
+   * Whether this node is fit to coordinate writes to the slot: its clock is ready, and it is not far behind in copying the
    * slot's large collections.
    */
   mayCoordinate(slot: number): boolean {
-    return this.isReady && this.copies?.isBehind(slot) !== true;
+    return this.isReady && this.copies?.isFarBehind(slot) !== true;
   }
 
   /**

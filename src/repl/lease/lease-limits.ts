@@ -96,6 +96,8 @@ export const LEASE_LIMITS = {
 
   // --- closing (leases.ts, lease-revoker.ts) ---
 
+  /** How long a former leaseholder passes writes on to their coordinators. Other nodes learn of the end only later. */
+  handBackMs: 400,
   /** How long a prompt leaseholder has to close its journal on request before the requesting node closes it. */
   revokeAfterMs: 60,
   /**

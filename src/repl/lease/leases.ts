@@ -42,6 +42,8 @@ export class Leases implements RowLeases {
   private readonly leases = new Map<number, Lease>();
   /** The wide leases among `leases`. */
   private wide: readonly Lease[] = [];
+  /** The leases that have ended within `handBackMs`. */
+  private readonly ended = new Set<Lease>();
   private readonly demand = new LeaseDemand();
   private readonly reviewTimer: Timer;
   private readonly unsubscribe: () => void;
@@ -205,12 +207,21 @@ export class Leases implements RowLeases {
       lease.holder.change(row, task, deadlineMs);
       return true;
     }
-    if (task.passOn === undefined || this.leaseholderOf(slot) === undefined) return false;
+    if (task.passOn === undefined || (this.leaseholderOf(slot) === undefined && !this.handsBack(slot))) return false;
     this.deps.env.timers.after(LEASE_LIMITS.passOnMs, () => {
       if (this.nowMs() < deadlineMs) task.passOn?.();
       else task.done({ kind: 'no-quorum' });
     });
     return true;
+  }
+
+  /**
+   * Whether the slot's writes have just returned from this node to their usual coordinator. Those that were queued here, or
+   * are still on their way, must follow, because two proposers would make each other's outcomes uncertain.
+   */
+  private handsBack(slot: number): boolean {
+    for (const { span } of this.ended) if (span.has(slot)) return !this.deps.coordinates(slot);
+    return false;
   }
 
   /** Whether writes to the slot queue at this node, either for its own lease or while another node acquires one. */
@@ -358,6 +369,10 @@ export class Leases implements RowLeases {
     this.wanted.delete(span.home);
     if (wanted !== undefined && this.deps.replica.journals.has(span.home, wanted))
       this.follower.requestClose(span.home, wanted);
+    if (core.id === undefined) return;
+    const { env, view } = this.deps;
+    this.ended.add(lease);
+    env.timers.after(LEASE_LIMITS.handBackMs + view.remoteRttMs(), () => this.ended.delete(lease));
   }
 
   private drain(lease: Lease): void {

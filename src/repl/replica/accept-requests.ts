@@ -145,7 +145,8 @@ export class AcceptRequests {
       // those two cases this replica fetches the data itself. Missed deltas can be applied only to a row that is stored
       // in cells, so for any other row the replica reports no version and gets all elements.
       const have = rows.isInCells ? held : ZERO_VERSION;
-      if (copies?.isCopied(value) === true || equalVersions(base, ballot)) copies?.missed(row, have, base);
+      if (copies?.isCopied(value) === true || equalVersions(base, ballot))
+        copies?.missed(row, have, value as Uint8Array);
       answer(NEED);
       return;
     }

@@ -6,7 +6,7 @@
 import { lookup } from '../../engine/store.ts';
 import type { BaseSource, ReplicaRows } from './replica-rows.ts';
 import type { RowCopies } from './row-copies.ts';
-import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
+import { baseOf, decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
@@ -64,7 +64,7 @@ export class EntryRows {
       if (isAmong(was, rows.held)) return undefined;
       copies?.note(row, version, value as Uint8Array);
       if (!equalVersions(base, rows.held) || !rows.takesDelta()) {
-        const found = this.wayTo(row, base, version, was);
+        const found = this.wayTo(row, value as Uint8Array, version, was);
         if (found === undefined || 'then' in found) return found ?? 'lacking';
         from = found;
       }
@@ -84,11 +84,12 @@ export class EntryRows {
    */
   private wayTo(
     row: RowName,
-    base: Version,
+    delta: Uint8Array,
     version: Version,
     was: readonly Version[],
   ): BaseSource | Promise<void> | undefined {
     const { rows, copies } = this.deps;
+    const base = baseOf(delta);
     const held = rows.isInCells ? rows.held : undefined;
     let way = copies?.wayTo(row, held, base, version);
     // This entry may have been proposed before, under the versions in `was`. The replica from which the collection was
@@ -96,7 +97,7 @@ export class EntryRows {
     // too.
     for (const earlier of was) way ??= copies?.wayTo(row, undefined, base, earlier);
     if (way === undefined) {
-      copies?.missed(row, held ?? ZERO_VERSION, base);
+      copies?.missed(row, held ?? ZERO_VERSION, delta);
       return undefined;
     }
     return rows.lookUp(row) === lookup.MISS ? rows.fetch(row) : way;
@@ -137,15 +138,15 @@ export class EntryRows {
     const { rows, copies } = this.deps;
     let blocker: Blocker | undefined;
     for (const [row, value] of writes) {
-      const base = isDelta(value) ? decodeRowState(value).cells?.base : undefined;
-      if (base === undefined) continue;
+      if (!isDelta(value)) continue;
+      const base = baseOf(value);
       if (rows.lookUp(row) === lookup.MISS) return rows.fetch(row);
       // Skip a row that already has this entry's write. An applied entry can arrive again, because anti-entropy repair
       // proposes a journal's state again, as it does for any other row.
       if (equalVersions(version, rows.held) || isAmong(was, rows.held)) continue;
       if (equalVersions(base, rows.held) && rows.takesDelta()) continue;
       if (copies?.at(row, base) !== undefined) continue;
-      const found = this.wayTo(row, base, base, was);
+      const found = this.wayTo(row, value, base, was);
       if (found === undefined) blocker = 'lacking';
       else if ('then' in found) return found;
     }

@@ -18,7 +18,7 @@
  * the state of B₃. The acceptor rule (acceptor.ts) then decides as if B₃ had been sent whole. Logged deltas that were
  * never chosen do no harm, because the replica applies only the deltas that lead to the requested base.
  *
- * While this node lacks a row, it lets other replicas coordinate the row's slot (`isBehind`).
+ * During a long copy, this node lets other replicas coordinate the row's slot (`isFarBehind`).
  *
  * Invariants: the number of copies is bounded, and an unused copy is dropped. The cells of a dropped copy are
  * garbage-collected, because a record marks them as garbage until they become part of a row (cells-ahead.ts).
@@ -42,7 +42,7 @@ import type { BaseSource } from './replica-rows.ts';
 import type { Uploads } from './uploads.ts';
 import type { Held } from '../register/register-deps.ts';
 import { readDelta, wholeLength } from '../../keyspace/state/row-delta.ts';
-import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
+import { baseOf, decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { referenceTo } from '../../keyspace/state/row-whole.ts';
 
@@ -126,6 +126,8 @@ class RowCopy {
   /** Set once all elements have arrived. */
   copied: CopiedRow | undefined = undefined;
   cells: CellsAhead | undefined = undefined;
+  /** Whether the collection is at most `limit`, and need not wait for its turn. */
+  isBrief = false;
   isBegun = false;
   isFilled = false;
   isUsed = true;
@@ -148,6 +150,8 @@ export class RowCopies {
   private readonly copies = new Map<RowName, RowCopy>();
   /** For each slot, the number of its collections that are queued, being fetched, or fetched but not yet installed. */
   private readonly inSlot = new Map<number, number>();
+  /** Likewise, without the brief copies. */
+  private readonly longInSlot = new Map<number, number>();
   private filling = 0;
   private sweep: Timer | undefined = undefined;
   /** Counters since the process started. */
@@ -182,6 +186,14 @@ export class RowCopies {
   /** Whether this node is fetching a large collection of this slot, or has fetched one that it has not accepted yet. */
   isBehind(slot: number): boolean {
     return this.copies.size > 0 && this.inSlot.has(slot);
+  }
+
+  /**
+   * Whether another replica should coordinate the slot meanwhile. Writes wait for a brief copy instead, because each change
+   * of the coordinator lets two proposers compete, which leaves one of them behind again.
+   */
+  isFarBehind(slot: number): boolean {
+    return this.longInSlot.size > 0 && this.longInSlot.has(slot);
   }
 
   get uploads(): CopiesOptions['uploads'] {
@@ -266,25 +278,27 @@ export class RowCopies {
     return copied === undefined ? undefined : { generation: copied.generation };
   }
 
-  /** Starts to fetch what is missing between the local version `have` and the version `wanted`. */
-  missed(row: RowName, have: Version, wanted: Version): void {
+  /** Starts to fetch what is missing between the local version `have` and the base of `delta`. */
+  missed(row: RowName, have: Version, delta: Uint8Array): void {
+    const wanted = baseOf(delta);
     const copy = this.copies.get(row);
     if (copy !== undefined) {
       copy.isUsed = true;
       if (!copy.isFilled || this.leadsTo(copy, wanted)) return;
       this.drop(copy);
     }
-    this.begin(new RowCopy(row, wanted, have));
+    this.begin(new RowCopy(row, wanted, have), wholeLength(delta) <= this.limit);
   }
 
   /** Starts to copy this version or a newer one. `done` is called once, whether or not the copy has succeeded. */
   want(row: RowName, version: Version, done: () => void): RowCopy {
     let copy = this.copies.get(row);
+    const isSmall = copy?.isBrief === true;
     if (copy?.isFilled === true && (copy.copied === undefined || !this.leadsTo(copy, version))) {
       this.drop(copy);
       copy = undefined;
     }
-    if (copy === undefined) this.begin((copy = new RowCopy(row, version, ZERO_VERSION)));
+    if (copy === undefined) this.begin((copy = new RowCopy(row, version, ZERO_VERSION)), isSmall);
     if (copy.isFilled || copy.isOver) this.options.env.timers.after(COPY_RETRY_MS, done);
     else copy.waiting.push(done);
     return copy;
@@ -325,6 +339,7 @@ export class RowCopies {
     for (const copy of this.copies.values()) copy.isOver = true;
     this.copies.clear();
     this.inSlot.clear();
+    this.longInSlot.clear();
   }
 
   // --- copying -----------------------------------------------------------------------------------------------------
@@ -365,16 +380,25 @@ export class RowCopies {
     copy.copied = { version, generation: copied.generation, state: referenceTo(bytes, version, cells.generation) };
   }
 
-  private begin(copy: RowCopy): void {
+  private begin(copy: RowCopy, isSmall: boolean): void {
     if (this.copies.size >= MAX_COPIES) {
       copy.isOver = true;
       return;
     }
     this.copies.set(copy.row, copy);
-    const slot = slotOfRow(copy.row);
-    this.inSlot.set(slot, (this.inSlot.get(slot) ?? 0) + 1);
+    copy.isBrief = isSmall && this.filling < MAX_FILLING;
+    this.count(copy, 1);
     this.sweep ??= this.options.env.jobs.every({ name: 'copy-sweep', intervalMs: UNUSED_MS }, () => this.dropUnused());
     this.fillNext();
+  }
+
+  private count({ row, isBrief }: RowCopy, change: number): void {
+    const slot = slotOfRow(row);
+    for (const bySlot of isBrief ? [this.inSlot] : [this.inSlot, this.longInSlot]) {
+      const count = (bySlot.get(slot) ?? 0) + change;
+      if (count > 0) bySlot.set(slot, count);
+      else bySlot.delete(slot);
+    }
   }
 
   private fillNext(): void {
@@ -490,10 +514,7 @@ export class RowCopies {
     copy.isOver = true;
     if (this.copies.get(copy.row) === copy) {
       this.copies.delete(copy.row);
-      const slot = slotOfRow(copy.row);
-      const left = (this.inSlot.get(slot) ?? 0) - 1;
-      if (left > 0) this.inSlot.set(slot, left);
-      else this.inSlot.delete(slot);
+      this.count(copy, -1);
     }
     this.endCells(copy);
     this.notifyWaiters(copy);

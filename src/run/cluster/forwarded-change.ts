@@ -18,9 +18,9 @@ import { type OwnRun, withRun } from '../../repl/forwarding/own-runs.ts';
 import type { RunReceipt } from '../../repl/lineage/edge-recorder.ts';
 import { mayRunAt, type TrackedRequest } from '../../repl/forwarding/tracked-request.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import { isDelta, isDeletedState, isLockedState, modifiedState } from '../../keyspace/state/row-state.ts';
+import { isDelta, isLockedState } from '../../keyspace/state/row-state.ts';
 import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
-import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import type { Client } from '../client.ts';
 import type { ClusterTransactions } from './cluster-transactions.ts';
 import { encodeForwardAnswer, NOT_BEGUN, type ForwardedRequest } from './codecs/forward-codec.ts';
@@ -33,7 +33,6 @@ import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
 import { replyBytes } from './codecs/reply-codec.ts';
 import type { RowCommand, RowHandler } from './row-handler.ts';
 import type { Answer } from '../../cluster/bus.ts';
-import { isLinkedType } from '../../keyspace/rows/head.ts';
 
 const NO_RECEIPTS: readonly RunReceipt[] = [];
 
@@ -143,8 +142,7 @@ export class ForwardedChange implements DirectTask {
     // The reply may point to elements of a large collection in the engine's memory, which are valid only until the tick
     // ends. So such a reply is copied.
     this.reply = isDelta(state) ? ownBytes(reply) : reply;
-    const after =
-      this.tracked === undefined || handler.state === state ? handler.state : traceable(handler.state, ballot);
+    const after = handler.state;
     this.hasChanged ||= after !== state;
     this.modified = modifiedOf(after);
     this.notes = handler.notes;
@@ -251,15 +249,4 @@ export class ForwardedChange implements DirectTask {
     this.asked.end(payload);
     this.deps.release();
   }
-}
-
-/**
- * Sets the state's modification version to `ballot` if the handler has not done so. Consumer group commands leave a
- * stream's modification version unchanged, so that WATCH ignores them. But the search for a write whose answer was lost
- * goes by that version. It would miss such a command, which could then be applied twice.
- */
-function traceable(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
-  if (state === undefined || isDeletedState(state) || equalVersions(modifiedOf(state), ballot)) return state;
-  // In a linked row only the link's bookkeeping leaves the version unchanged, and that is safe to repeat.
-  return isLinkedType(state[1] as number) ? state : modifiedState(state, ballot);
 }

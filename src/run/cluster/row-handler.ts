@@ -29,6 +29,7 @@ import { scanToUpload, stateToUpload, type Upload } from '../../keyspace/state/r
 import type { Elements } from '../../keyspace/cells/elements.ts';
 import { isRowChanged, type Row, type RowMark } from '../../keyspace/rows/row.ts';
 import type { Args } from '../../commands/args.ts';
+import { traceable } from '../../repl/lineage/traceable.ts';
 import type { AnyCommand, Client, ClientContext } from '../client.ts';
 import type { Following } from '../following.ts';
 import { asFault, checkArguments, checkReply, HandlerFault } from '../handler-faults.ts';
@@ -371,7 +372,7 @@ export class RowHandler {
       this.notes = NO_NOTES;
       return this.large.tooLarge();
     }
-    this.state = after;
+    this.state = after === state ? state : traceable(after, ballot);
     return reply;
   }
 

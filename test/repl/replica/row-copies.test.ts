@@ -61,6 +61,7 @@ class Copier {
   readonly copies: RowCopies;
   readonly replica: Replica;
   readonly keyspace: Keyspace;
+  limit = 0;
 
   constructor(from?: Copier, startMs = BENCH_MS) {
     const { store, state, view } = this;
@@ -72,7 +73,7 @@ class Copier {
       env,
       store,
       memory: keyspace.cells,
-      limit: () => 0,
+      limit: () => this.limit,
       sources: () => (from === undefined ? [] : [9]),
       peers: scriptedPeers((_to, { payload }, answered) => {
         void from?.replica.source
@@ -142,6 +143,21 @@ void test('a replica that never had a collection copies it, and takes the next c
   assert.equal(target.accept(ballot(3), source.changed(ballot(3), 'third')), 'accepted');
   assert.deepEqual(target.whole(), source.whole());
   assert.equal(source.store.openCursors, 0);
+});
+
+void test('a replica leaves its slot to another coordinator only for a collection above the threshold', async () => {
+  const source = new Copier();
+  source.accept(ballot(1), collection(ballot(1)));
+  const delta = source.changed(ballot(2), 'second');
+  for (const limit of [0, 1 << 20]) {
+    const target = new Copier(source);
+    target.limit = limit;
+    assert.equal(target.accept(ballot(2), delta), 'need');
+    assert.deepEqual([target.copies.isBehind(SLOT), target.copies.isFarBehind(SLOT)], [true, limit === 0]);
+    await turns();
+    assert.equal(target.accept(ballot(2), delta), 'accepted');
+    assert.equal(target.copies.isFarBehind(SLOT), false);
+  }
 });
 
 void test('a copy may be of the very version that a replica is asked to accept again', async () => {

@@ -1,0 +1,54 @@
+/** The writes of a busy key pass from one proposer to another without errors. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { must } from '../../../src/util/assert.ts';
+import { chosenPatterns } from '../../bench/patterns/all-patterns.ts';
+import { type Player, PLAYERS, times } from '../../bench/patterns/pattern.ts';
+import { infoCounter } from '../../support/counters.ts';
+import { Rig } from '../cost/rig.ts';
+import { scenario } from './scenario.ts';
+import { Stage } from './stage.ts';
+
+void test('when a wide lease ends, its holder does not compete with the coordinator of a busy stream', async () => {
+  const rig = await Rig.open({ nodes: 3, replicas: 3 });
+  const { stage } = rig;
+  const { fill, step } = must(new Map(chosenPatterns(undefined)).get('stream-group'), 'the pattern exists');
+  const holder = stage.replicasOf('events')[1] as number;
+  stage.network.faults = { ...stage.network.faults, jitterUs: 500 };
+  await rig.run(async () => {
+    const players = await Promise.all(
+      times(PLAYERS, async (me): Promise<Player> => ({ redis: await rig.connect(me % 3, 'text'), me, any: () => 0 })),
+    );
+    const first = players[holder] as Player;
+    while (stage.openJournals(holder) === 0) await first.redis.call('MSET', 'a', 1, 'b', 2);
+    await fill?.(first);
+    await Promise.all(
+      players.map(async (player) => {
+        while (stage.openJournals(holder) > 0) await step(player);
+        for (let i = 0; i < 10; i++) await step(player);
+      }),
+    );
+  });
+  for (const node of [0, 1, 2]) {
+    const info = String(await stage.ask(node, 'INFO', 'everything'));
+    for (const name of ['outcomes_applied', 'outcomes_retried']) assert.equal(infoCounter(info, name), 0, name);
+  }
+});
+
+scenario('a coordinator that was overtaken finds out the outcome of its own XACK', async (seed) => {
+  const stage = (await Stage.open({ nodes: 3, seed, isDirect: false, requestTimeoutMs: 10_000 })).withFastDisks();
+  const [coordinator, other] = stage.replicasOf('events') as [number, number];
+  await stage.ask(coordinator, 'XADD', 'events', '1-1', 'field', 'value');
+  await stage.ask(coordinator, 'XGROUP', 'CREATE', 'events', 'g', '0');
+  await stage.ask(coordinator, 'XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'events', '>');
+  await stage.loop.advance(20);
+  const before = await stage.versionAt(other, 'events');
+  stage.isolate(coordinator, 'in');
+  const acknowledged = stage.begin(coordinator, 'XACK', 'events', 'g', '1-1');
+  await stage.loop.advance(1_500);
+  assert.notEqual(await stage.versionAt(other, 'events'), before);
+  await stage.ask(other, 'XADD', 'events', '2-1', 'field', 'value');
+  stage.network.mendAll();
+  assert.equal(await stage.loop.settle(acknowledged), ':1');
+});
