@@ -2,20 +2,20 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ChangeRunner } from '../../../src/repl/coordinator/change-runner.ts';
 import { must } from '../../../src/util/assert.ts';
 import { chosenPatterns } from '../../bench/patterns/all-patterns.ts';
 import { type Player, PLAYERS, times } from '../../bench/patterns/pattern.ts';
-import { infoCounter } from '../../support/counters.ts';
 import { Rig } from '../cost/rig.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
-void test('when a wide lease ends, its holder does not compete with the coordinator of a busy stream', async () => {
+void test('when a wide lease ends, its holder does not compete with the coordinator of a busy stream', async ({ mock }) => {
   const rig = await Rig.open({ nodes: 3, replicas: 3 });
   const { stage } = rig;
   const { fill, step } = must(new Map(chosenPatterns(undefined)).get('stream-group'), 'the pattern exists');
   const holder = stage.replicasOf('events')[1] as number;
-  stage.network.faults = { ...stage.network.faults, jitterUs: 500 };
+  const runs = mock.method(ChangeRunner.prototype, 'run').mock;
   await rig.run(async () => {
     const players = await Promise.all(
       times(PLAYERS, async (me): Promise<Player> => ({ redis: await rig.connect(me % 3, 'text'), me, any: () => 0 })),
@@ -30,10 +30,8 @@ void test('when a wide lease ends, its holder does not compete with the coordina
       }),
     );
   });
-  for (const node of [0, 1, 2]) {
-    const info = String(await stage.ask(node, 'INFO', 'everything'));
-    for (const name of ['outcomes_applied', 'outcomes_retried']) assert.equal(infoCounter(info, name), 0, name);
-  }
+  const ofStream = runs.calls.filter(({ arguments: [row] }) => row.includes('events'));
+  assert.equal(new Set(ofStream.map((call) => call.this)).size, 1, 'one node proposes the writes');
 });
 
 scenario('a coordinator that was overtaken finds out the outcome of its own XACK', async (seed) => {
