@@ -44,6 +44,11 @@ const CASES: Readonly<Record<string, { fill: readonly string[]; long: string; wr
     long: `TOPK.INCRBY k ${many(8, (i) => `${i} ${99_000 + i}`)}`,
     write: 'TOPK.ADD k a',
   },
+  'TDIGEST.MERGE': {
+    fill: ['TDIGEST.CREATE k COMPRESSION 5000', `TDIGEST.ADD k ${many(25_000, String)}`, 'EXPIRE k 100'],
+    long: 'TDIGEST.MERGE k 1 k',
+    write: 'TDIGEST.ADD k 7',
+  },
   'CMS.MERGE': { fill: COUNTERS, long: 'CMS.MERGE k 3 k few k WEIGHTS -1 2 3', write: 'CMS.INCRBY k 7 1' },
   'CMS.MERGE that overflows': { fill: COUNTERS, long: 'CMS.MERGE k 2 k few WEIGHTS 1 -1', write: 'CMS.INCRBY k 7 1' },
   'CMS.MERGE to zeros': { fill: COUNTERS, long: 'CMS.MERGE k 1 k WEIGHTS 0', write: 'CMS.INCRBY k 7 1' },

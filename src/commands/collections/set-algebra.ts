@@ -142,7 +142,7 @@ function store(view: View, args: Args, algebra: Algebra): Reply {
     view.remove(target);
     return 0;
   }
-  view.create(target, rowType.SET).addRising(ELEMENT, keys, EMPTY);
+  view.create(target, rowType.SET).addRising(ELEMENT, keys, () => EMPTY);
   return keys.length;
 }
 

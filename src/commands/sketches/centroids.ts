@@ -9,7 +9,7 @@ export interface Centroid {
 }
 
 /** The work of sorting and merging one centroid. */
-const CENTROID_COST = 400;
+export const CENTROID_COST = 400;
 
 /** Sorts the centroids and merges neighbours, in place. A centroid near the quantile q may weigh in proportion to q(1 − q). */
 export function mergeCentroids(centroids: Centroid[], compression: number): Centroid[] {

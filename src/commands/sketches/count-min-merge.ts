@@ -54,9 +54,10 @@ export class CounterSums {
     }
   }
 
-  /** Requires: the sums fit. */
+  /** Adds the pieces in ascending order. Requires: the sums fit. */
   writeTo(empty: Pick<Elements, 'add'>): Sliced<void> {
-    return putSliced(this.pieces, 1, ([index, sums]) => {
+    return putSliced(Uint32Array.from(this.pieces.keys()).sort(), 1, (index) => {
+      const sums = this.pieces.get(index) as number[];
       const piece = pooledBytes(PIECE_BYTES);
       for (let i = 0; i < sums.length; i++) {
         for (let rest = sums[i] as number, at = i * COUNTER_BYTES; rest !== 0; rest >>>= 8) piece[at++] = rest;

@@ -1,6 +1,7 @@
 /** The CMS.* commands. */
 
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import { ELEMENT } from '../../keyspace/cells/elements.ts';
 import { LONG_ELEMENTS } from '../../keyspace/cells/long-change.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
@@ -172,11 +173,29 @@ function storeSum(view: View, args: Args, summands: readonly Summand[], meta: Ui
   const becoming = { type: rowType.COUNT_MIN, expiresAtMs: row.expiresAtMs, isLong: pieces > LONG_ELEMENTS };
   const reply = inTicks(view, row, becoming, (cells) => sumSliced(cells, summands, meta));
   if (reply !== undefined) return reply;
-  const sums = new CounterSums();
-  for (const summand of summands) sums.add(summand);
-  if (!sums.fits) refuse(MERGE_OVERFLOW);
-  inOneGo(sums.writeTo(createSketch(view, row, rowType.COUNT_MIN, meta)));
+  const made = becoming.isLong ? view.longWork?.resultOf(view, piecesOfSum(summands, true)) : undefined;
+  const { keys, values } = made ?? inOneGo(piecesOfSum(summands, false));
+  createSketch(view, row, rowType.COUNT_MIN, meta).addRising(ELEMENT, keys, (i) => values[i] as Uint8Array);
   return OK;
+}
+
+function* piecesOfSum(
+  summands: readonly Summand[],
+  spansTicks: boolean,
+): Sliced<Record<'keys' | 'values', Uint8Array[]>> {
+  const sums = new CounterSums();
+  if (spansTicks) yield* sums.addSliced(summands);
+  else for (const summand of summands) sums.add(summand);
+  if (!sums.fits) refuse(MERGE_OVERFLOW);
+  const keys: Uint8Array[] = [];
+  const values: Uint8Array[] = [];
+  yield* sums.writeTo({
+    add(_tag, key, value) {
+      keys.push(key);
+      values.push(value);
+    },
+  });
+  return { keys, values };
 }
 
 function* sumSliced(cells: CellsAhead, summands: readonly Summand[], meta: Uint8Array): Sliced<Reply> {

@@ -13,6 +13,7 @@ import type { Context } from '../command.ts';
 import { CuckooFilter } from './cuckoo-filter.ts';
 import { HeavyKeeper } from './heavy-keeper.ts';
 import { PIECE_COST } from './sparse-bytes.ts';
+import { mergeCost, StoredDigest } from './stored-digest.ts';
 
 export const SKETCH_TASK = 'sketch';
 
@@ -45,6 +46,12 @@ const OPERATIONS = {
     keeper.save();
     return expelled;
   },
+  /** The items are packed digests. */
+  mergeDigests(elements: Elements, items: Items): void {
+    const sources = items.map((item) => new StoredDigest(unpack(item)));
+    budget.spend(mergeCost(sources));
+    new StoredDigest(elements).addAll(sources.map((source) => source.centroids()));
+  },
 };
 
 type Name = keyof typeof OPERATIONS;
@@ -53,6 +60,8 @@ type ResultOf<N extends Name> = ReturnType<(typeof OPERATIONS)[N]>;
 interface Operation<N extends Name> {
   readonly name: N;
   readonly items: Items;
+  /** Whether the items are the values of other keys, and not arguments. */
+  readonly areStored?: boolean;
   readonly increments?: readonly number[];
 }
 
@@ -86,7 +95,7 @@ export function operate<N extends Name>(
       task: SKETCH_TASK,
       settings: JSON.stringify({ name, increments }),
       inputs: [...items, elements.packed()],
-      requestInputs: items.length,
+      requestInputs: operation.areStored === true ? 0 : items.length,
     }),
     revive: (value) => stage(elements, value as JobValue) as ResultOf<N>,
   });

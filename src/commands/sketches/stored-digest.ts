@@ -15,7 +15,7 @@ import { doublePart, unsignedPart, writeDoubleParts, writeUnsignedParts } from '
 import { RdbReader } from '../../rdb/reader.ts';
 import { sum } from '../../util/arrays.ts';
 import { whenLoaded } from '../collections/collection-snapshot.ts';
-import { type Centroid, mergeCentroids } from './centroids.ts';
+import { type Centroid, CENTROID_COST, mergeCentroids } from './centroids.ts';
 import { expectValid, sketchType } from './sketch-encoding.ts';
 import { isWithin } from './sketch-row.ts';
 import { metaNumber, metaOf, SparseBytes } from './sparse-bytes.ts';
@@ -36,6 +36,11 @@ export function digestCapacity(compression: number): number {
   return 6 * compression + 10;
 }
 
+/** Estimates the work of merging these digests. Each centroid is read, merged in its source, and merged in the result. */
+export function mergeCost(sources: readonly StoredDigest[]): number {
+  return 3 * CENTROID_COST * sum(sources.map(({ merged, unmerged }) => merged + unmerged));
+}
+
 /** The methods throw `Miss`. */
 export class StoredDigest {
   readonly compression: number;
@@ -46,7 +51,7 @@ export class StoredDigest {
   merges: number;
   unmerged: number;
   unmergedWeight: number;
-  private readonly array: SparseBytes;
+  readonly array: SparseBytes;
 
   constructor(elements: Elements) {
     const { meta } = elements;
@@ -71,6 +76,15 @@ export class StoredDigest {
     this.unmergedWeight += centroid.weight;
     this.min = Math.min(this.min, centroid.mean);
     this.max = Math.max(this.max, centroid.mean);
+  }
+
+  /** Adds the centroids of other digests, and saves the result. */
+  addAll(contents: readonly (readonly Centroid[])[]): void {
+    for (const centroids of contents) {
+      this.merge();
+      for (const centroid of centroids) this.add(centroid);
+    }
+    this.save();
   }
 
   /** The centroids as they would be after a merge. */

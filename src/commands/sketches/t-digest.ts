@@ -4,12 +4,15 @@ import type { Elements } from '../../keyspace/cells/elements.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { maxOf, sum } from '../../util/arrays.ts';
+import { work } from '../../util/budget.ts';
 import type { Args } from '../args.ts';
 import { elementsAt, typedRowAt } from '../collections/collection-row.ts';
+import type { Context } from '../command.ts';
 import { rowAt } from '../key-row.ts';
 import { OK, type Reply } from '../reply.ts';
 import { scoreAt } from '../sorted-sets/sorted-set-words.ts';
 import { Distribution } from './centroids.ts';
+import { operate } from './sketch-job.ts';
 import {
   createSketch,
   doubleReply,
@@ -30,6 +33,7 @@ import {
   digestCapacity,
   emptyDigestMeta,
   MAX_COMPRESSION,
+  mergeCost,
   StoredDigest,
   WEIGHT_LIMIT,
 } from './stored-digest.ts';
@@ -223,7 +227,7 @@ function add(view: View, args: Args): Reply {
   return OK;
 }
 
-function merge(view: View, args: Args): Reply {
+function merge(view: View, args: Args, context: Context): Reply {
   const { live } = typedRowAt(view, args, 1, rowType.T_DIGEST);
   const count = integerAt(args, 2) ?? fail('error parsing numkeys');
   if (count <= 0) fail('numkeys needs to be a positive integer');
@@ -238,14 +242,15 @@ function merge(view: View, args: Args): Reply {
   const compression = given ?? kept[0]?.compression ?? maxOf(sources.map((source) => source.compression));
   if (compression > MAX_COMPRESSION) fail('allocation of destination digest failed');
   if (sum(sources.map(({ total }) => total)) >= WEIGHT_LIMIT) fail('overflow detected');
-  const contents = sources.map((source) => source.centroids());
   // As in Redis, the result replaces the destination, which loses its expiry.
-  const digest = new StoredDigest(makeEmpty(view, args, compression, 0));
-  for (const centroids of contents) {
-    digest.merge();
-    for (const centroid of centroids) digest.add(centroid);
+  const replaced = (): Elements => makeEmpty(view, args, compression, 0);
+  if (mergeCost(sources) <= work.STEP) {
+    const contents = sources.map((source) => source.centroids());
+    new StoredDigest(replaced()).addAll(contents);
+  } else {
+    const items = sources.map(({ array }) => array.elements.packed());
+    operate(replaced(), { name: 'mergeDigests', items, areStored: true }, args, context);
   }
-  digest.save();
   return OK;
 }
 

@@ -185,11 +185,11 @@ export class Elements {
     this.counted(tag, 1);
   }
 
-  /** Adds many absent elements with the same value. The keys must ascend. Requires: nothing is staged. */
-  addRising(tag: number, keys: readonly Uint8Array[], value: Uint8Array): void {
+  /** Adds many absent elements. The keys must ascend. Requires: nothing is staged. */
+  addRising(tag: number, keys: readonly Uint8Array[], valueAt: (index: number) => Uint8Array): void {
     assert(this.staged.length === 0, 'addRising() requires that no changes are staged');
     budget.step(keys.length);
-    this.staged = keys.map((key) => ({ tag, key, value, stored: false }));
+    this.staged = keys.map((key, i) => ({ tag, key, value: valueAt(i), stored: false }));
     this.sorted = this.staged.slice();
     this.places = undefined;
     this.touch();

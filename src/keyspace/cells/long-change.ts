@@ -59,6 +59,16 @@ export class LongChange {
   }
 }
 
+/** Takes the place of `LongChange` in a cluster, where the result stays in memory until the handler stages it. */
+export interface LongWork {
+  /**
+   * Returns the result of the slices, or throws so that the handler runs again when they have ended. They must depend only on
+   * the command and the view's rows, and must open their walks in the first slice. Returns undefined if the caller must do
+   * the work in this tick.
+   */
+  resultOf<T>(view: HeldView, slices: Slices<T>): T | undefined;
+}
+
 /** The result of the slices. */
 export interface Made {
   /** If `cells.begin` was never called, the row stays as it is. */
@@ -85,7 +95,7 @@ interface HoldingKeyspace {
 }
 
 /** The rows that a view has looked up: rows[0, rowCount). */
-interface HeldView {
+export interface HeldView {
   readonly rows: readonly Row[];
   readonly rowCount: number;
 }

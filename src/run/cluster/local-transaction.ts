@@ -161,7 +161,8 @@ export class LocalTransaction {
     if (told?.mayRun() === false) return NOTHING.changed;
     const { transfers } = this;
     const fetch = transfers && ((row: RowName) => transfers.fetch(row));
-    const ran = handler.runRows(calls, client, states, ZERO_VERSION, { guess, cells, fetch, isOptional });
+    const longWork = transfers?.longWork;
+    const ran = handler.runRows(calls, client, states, ZERO_VERSION, { guess, cells, fetch, longWork, isOptional });
     // The writes of such a run only show the next transactions of its batch which elements they will need.
     if (cells?.isIncomplete === true) return 'writes' in ran ? ran.writes : ran;
     const isOfOthers = handler.given.hasGuessed || handler.view.rowCount < states.size;

@@ -29,6 +29,8 @@ import { scanToUpload, stateToUpload, type Upload } from '../../keyspace/state/r
 import type { Elements } from '../../keyspace/cells/elements.ts';
 import { isRowChanged, type Row, type RowMark } from '../../keyspace/rows/row.ts';
 import type { Args } from '../../commands/args.ts';
+import type { LongWork } from '../../keyspace/cells/long-change.ts';
+import { askingForParts } from './long-work.ts';
 import { traceable } from '../../repl/lineage/traceable.ts';
 import type { AnyCommand, Client, ClientContext } from '../client.ts';
 import type { Following } from '../following.ts';
@@ -80,6 +82,8 @@ export interface RowsOptions {
    * can move values which are too large for one message (large-values.ts).
    */
   readonly fetch?: ((row: RowName) => Promise<void>) | undefined;
+  /** It is set together with `fetch`. */
+  readonly longWork?: LongWork | undefined;
   /** If set, all commands get the error IN_PARTS unless each has run just as it would alone. */
   readonly isOptional?: boolean;
 }
@@ -140,6 +144,7 @@ export class RowHandler {
   /** The key's new state, after `runOnRow` or `runAll` has been called with a ballot. */
   state: Uint8Array | undefined = undefined;
   private readonly policies: RowPolicies;
+  private readonly asksForParts: LongWork;
   /**
    * The keyspace notifications and other messages that commands have produced since `begin`. They are published once
    * the commands have taken effect.
@@ -166,6 +171,7 @@ export class RowHandler {
     this.given = new GivenRows(policies);
     this.view = new GivenView(keyspace, keyspace.store, this.given);
     this.large = new LargeValues(keyspace.features, copyThreshold);
+    this.asksForParts = askingForParts(keyspace.features);
     this.server = server;
   }
 
@@ -321,6 +327,7 @@ export class RowHandler {
     this.begin(call.database, mayStream);
     this.given.cells = call.cells;
     this.given.give(row, state);
+    this.allowLongWork(call);
     const reply = this.reply(call.command, call.args, context);
     this.state = state;
     if (this.wanted !== undefined) return new ErrorReply(OTHER_ROWS);
@@ -330,6 +337,10 @@ export class RowHandler {
     reply.close();
     this.notes = NO_NOTES;
     return new ErrorReply(IN_PARTS);
+  }
+
+  private allowLongWork({ command }: RowCommand, longWork = this.asksForParts): void {
+    this.view.longWork = command.spansTicks === true ? longWork : undefined;
   }
 
   /**
@@ -448,7 +459,7 @@ export class RowHandler {
     client: Client,
     states: States,
     ballot: Version,
-    { guess, cells, fetch, isOptional = false }: RowsOptions,
+    { guess, cells, fetch, longWork, isOptional = false }: RowsOptions,
   ): RanRows | { readonly missed: ReadonlySet<RowName> } {
     const only = fetch !== undefined && calls.length === 1 ? calls[0] : undefined;
     this.begin(calls[0]?.database ?? 0, only?.mayStream === true && only.command.runs === undefined);
@@ -463,6 +474,7 @@ export class RowHandler {
       const isRead = call.command.access === 'read';
       if (isOptional) view.mayStream = isRead;
       if (isOptional && this.isLongInView(call)) return refused();
+      if (calls.length === 1 || isOptional) this.allowLongWork(call, calls.length === 1 ? longWork : undefined);
       replies.push(this.observed(call, client));
       if (this.wanted !== undefined) throw this.wanted;
       if (given.missed !== undefined) {

@@ -11,6 +11,7 @@ import type { Held } from '../../repl/register/register-deps.ts';
 import type { Writes } from '../../repl/transactions/row-op.ts';
 import type { InParts } from '../../repl/transactions/transaction-run.ts';
 import { upload, type UploaderOptions } from '../../repl/transactions/uploader.ts';
+import { LockedWork } from './long-work.ts';
 
 /** What fetching and uploading large values needs from the node. */
 export interface TransferDeps extends UploaderOptions {
@@ -27,9 +28,10 @@ export interface TransferDeps extends UploaderOptions {
 export const NO_UPLOADS: ReadonlyMap<RowName, Upload> = new Map();
 
 export class ValueTransfers implements InParts {
-  spentMs = 0;
+  readonly longWork: LockedWork;
   /** The large values that the last run of the transaction's commands has written, and that must be uploaded. */
   uploads = NO_UPLOADS;
+  private transfersMs = 0;
   private readonly deps: TransferDeps;
   private readonly lockedAt: ReadonlyMap<RowName, Version>;
 
@@ -37,6 +39,11 @@ export class ValueTransfers implements InParts {
   constructor(deps: TransferDeps, lockedAt: ReadonlyMap<RowName, Version>) {
     this.deps = deps;
     this.lockedAt = lockedAt;
+    this.longWork = new LockedWork(deps.env.timers, () => deps.nowMs());
+  }
+
+  get spentMs(): number {
+    return this.transfersMs + this.longWork.spentMs;
   }
 
   fetched(row: RowName): Held<Uint8Array> | undefined {
@@ -45,7 +52,7 @@ export class ValueTransfers implements InParts {
 
   async fetch(row: RowName): Promise<void> {
     const startMs = this.deps.nowMs();
-    if (await this.deps.fetch(row, this.lockedAt.get(row) as Version)) this.spentMs += this.deps.nowMs() - startMs;
+    if (await this.deps.fetch(row, this.lockedAt.get(row) as Version)) this.transfersMs += this.deps.nowMs() - startMs;
   }
 
   async upload(writes: Writes, { id }: RowLock): Promise<Writes | undefined> {
@@ -64,7 +71,7 @@ export class ValueTransfers implements InParts {
     } finally {
       for (const { scan } of scans) scan.close();
     }
-    this.spentMs += deps.nowMs() - startMs;
+    this.transfersMs += deps.nowMs() - startMs;
     return uploaded;
   }
 }

@@ -10,7 +10,9 @@ import { Rig } from '../cost/rig.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
-void test('when a wide lease ends, its holder does not compete with the coordinator of a busy stream', async ({ mock }) => {
+void test('when a wide lease ends, its holder does not compete with the coordinator of a busy stream', async ({
+  mock,
+}) => {
   const rig = await Rig.open({ nodes: 3, replicas: 3 });
   const { stage } = rig;
   const { fill, step } = must(new Map(chosenPatterns(undefined)).get('stream-group'), 'the pattern exists');
