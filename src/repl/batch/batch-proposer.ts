@@ -5,8 +5,7 @@ import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { type ClusterView, worthWaitingMs } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
-import type { Member, MemberId } from '../../cluster/member.ts';
-import type { Replicas } from '../../cluster/replicas.ts';
+import type { MemberId } from '../../cluster/member.ts';
 import type { Env, Timer } from '../../env/env.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
@@ -15,7 +14,7 @@ import type { Version } from '../../keyspace/versions/version.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { CoordinatorBus } from '../coordinator/coordinator-deps.ts';
 import type { EdgeRecorder } from '../lineage/edge-recorder.ts';
-import { lateOf, tallyOf } from '../register/quorum.ts';
+import { lateOf } from '../register/quorum.ts';
 import { PHASE_TIMEOUT_MS, transferMs } from '../register/register-limits.ts';
 import { BatchCore, type BatchEffect, type BatchEvent, type BatchTerms } from './batch-core.ts';
 import {
@@ -31,6 +30,7 @@ import {
 import { type BatchReplica, TAKE_OVER_PATIENCES } from './batch-replica.ts';
 import type { BatchRow, ReplicaSet } from './batch-row.ts';
 import { ReadingCore } from './reading-core.ts';
+import { ReplicaChoice } from './replica-choice.ts';
 import { NO_MARK, type WriteMark } from './write-marks.ts';
 import { InFlight } from '../register/in-flight.ts';
 import { FragileRows } from './fragile-rows.ts';
@@ -89,7 +89,7 @@ export class BatchProposer {
   readonly marks = new Map<MemberId, WriteMark>();
   /** The requests of `askUnlessLate` in flight. */
   private readonly impatient = new Map<Answered, MemberId>();
-  private known: { readonly members: readonly Member[]; readonly ids: readonly MemberId[] } = { members: [], ids: [] };
+  private choice: ReplicaChoice | undefined = undefined;
 
   constructor(deps: BatchProposerDeps) {
     this.deps = deps;
@@ -99,19 +99,13 @@ export class BatchProposer {
     });
   }
 
-  /** Returns the replicas to ask, or undefined if their rows cannot be part of a batch. */
-  replicasOf(replicas: Replicas): ReplicaSet | undefined {
+  /** The result is valid in this tick. */
+  chooseReplicas(): ReplicaChoice {
     const { view, coordinator } = this.deps;
-    const tally = tallyOf(replicas);
-    const members = view.topology?.members ?? [];
-    if (members !== this.known.members) this.known = { members, ids: members.map(({ id }) => id) };
-    // One ranking for all replica sets makes the reads of a batch meet at as few nodes as possible.
-    const late = lateOf(view, tally);
-    const asked = coordinator
-      .rank(this.known.ids)
-      .filter((id) => (tally.bitOf(id) & ~late) !== 0 && view.isHealthy(id));
-    if (replicas.incoming.length > 0 || !tally.isQuorum(tally.maskOf(asked))) return undefined;
-    return asked.every((member) => view.supports(member, 'claims')) ? { tally, asked } : undefined;
+    const nowMs = coordinator.nowMs();
+    if (this.choice?.isCurrent(nowMs) === true) return this.choice;
+    const ranked = coordinator.rank(view.topology?.members.map(({ id }) => id) ?? []);
+    return (this.choice = new ReplicaChoice(view, ranked, nowMs));
   }
 
   /** Whether all members that are up serve the style `share`. */
@@ -179,9 +173,8 @@ class Proposal {
     this.startMs = this.deps.coordinator.nowMs();
     const { self } = this.deps.view;
     const { id, style, isThorough, rows } = task;
-    const sets: ReplicaSet[] = [];
-    for (const { replicas } of rows) if (!sets.includes(replicas)) sets.push(replicas);
-    const farthestMs = sets.reduce((most, { asked }) => Math.max(most, this.roundTripMs(asked)), 0);
+    const sets = [...new Set(rows.map(({ replicas }) => replicas))];
+    const farthestMs = this.roundTripMs(askedOf(sets));
     const lifetimeMs = Math.ceil(
       LIFETIME_MS + (style === 'share' ? SHARE_ROUND_TRIPS : LIFETIME_ROUND_TRIPS) * farthestMs,
     );
@@ -356,6 +349,12 @@ class Proposal {
       }
     }
   }
+}
+
+function askedOf(sets: readonly ReplicaSet[]): MemberId[] {
+  const members: MemberId[] = [];
+  for (const { asked } of sets) for (const member of asked) if (!members.includes(member)) members.push(member);
+  return members;
 }
 
 function mayBeDirect(sets: readonly ReplicaSet[], self: MemberId): boolean {

@@ -12,7 +12,7 @@ import { pushAll } from '../../util/arrays.ts';
 import type { StillRows } from '../transactions/reading-transaction.ts';
 import type { States } from '../transactions/row-locking.ts';
 import type { BatchProposer } from '../batch/batch-proposer.ts';
-import { BatchRow, type ReplicaSet } from '../batch/batch-row.ts';
+import { BatchRow } from '../batch/batch-row.ts';
 import type { LockedValues } from './locked-values.ts';
 import type { RemoteCollections } from '../transactions/remote-collections.ts';
 import { giveRemote, isRemote } from './remote-rows.ts';
@@ -110,15 +110,14 @@ export class HeldKeys implements StillRows {
 
   private rowsOf(names: Iterable<RowName>): BatchRow[] | undefined {
     const { proposer } = this;
-    const sets = new Map<object, ReplicaSet>();
+    const choice = proposer.chooseReplicas();
     const rows: BatchRow[] = [];
     for (const name of names) {
       const replicas = proposer.deps.view.replicas(slotOfRow(name));
-      const set = sets.get(replicas) ?? proposer.replicasOf(replicas);
+      const set = choice.of(replicas)?.all;
       if (set === undefined) return undefined;
       const row = new BatchRow(name, set);
       row.needsElements = true;
-      sets.set(replicas, set);
       rows.push(row);
     }
     return proposer.mayShare ? rows : undefined;

@@ -7,13 +7,13 @@
 
 import type { ClusterView } from '../../../cluster/cluster-view.ts';
 import type { Member, MemberId } from '../../../cluster/member.ts';
-import type { Replicas } from '../../../cluster/replicas.ts';
 import type { Reply } from '../../../commands/reply.ts';
 import { EngineError } from '../../../engine/engine-error.ts';
 import { type RowName, slotOfRow } from '../../../keyspace/rows/row-name.ts';
 import type { BatchStyle } from '../../../repl/batch/batch-message.ts';
 import type { BatchProposer } from '../../../repl/batch/batch-proposer.ts';
 import type { ReplicaSet } from '../../../repl/batch/batch-row.ts';
+import type { ChosenReplicas, ReplicaChoice } from '../../../repl/batch/replica-choice.ts';
 import type { Client } from '../../client.ts';
 import { TOLD } from '../../observe/observer.ts';
 import type { Server } from '../../server-state.ts';
@@ -64,8 +64,8 @@ export class LineScheduler implements Lines, PlanView {
   private readonly busy = new BusyRows();
   /** The rows that are too large even for a batch that only reads. */
   private readonly unreadable = new BusyRows();
-  /** For this tick: the healthy replicas of each set, and a majority of them. */
-  private readonly replicas = new Map<Replicas, readonly [ReplicaSet, ReplicaSet] | null>();
+  /** For this tick. */
+  private choice: ReplicaChoice | undefined = undefined;
   /** The commands that may still start in this tick. A batch with claims and a transaction count as full. */
   private room = 0;
   private nowMs = 0;
@@ -157,7 +157,7 @@ export class LineScheduler implements Lines, PlanView {
     this.nowMs = runs.coordinator.nowMs();
     this.mayWrite = server.config.get('cluster-direct-changes') && runs.coordinator.mayBegin(this.nowMs);
     this.isUpgraded = undefined;
-    this.replicas.clear();
+    this.choice = undefined;
     this.room = BATCHES_PER_TICK * FULL_BATCH;
     // A command that ends at once makes its line ready again, but that is for the next tick.
     const { length } = ready;
@@ -231,7 +231,7 @@ export class LineScheduler implements Lines, PlanView {
     // A direct batch could pass a busy coordinator by, which would then have to fetch the whole value.
     const isThorough = line.isCautious || (kind === 'writes' && this.busy.suspects(line.waiting, this.nowMs));
     const style = kind === 'writes' ? (isThorough ? 'hold' : 'direct') : this.styleOfReads(line, kind);
-    const choice = style === 'look' && !isThorough ? 1 : 0;
+    const choice = style === 'look' && !isThorough ? 'majority' : 'all';
     const open = this.filling.find((each) => each.style === style && each.isThorough === isThorough);
     let batch: ClaimedBatch;
     try {
@@ -281,17 +281,9 @@ export class LineScheduler implements Lines, PlanView {
     for (const line of batch.followers) this.schedule(line);
   }
 
-  private replicasOf(row: RowName): readonly [ReplicaSet, ReplicaSet] | null {
+  private replicasOf(row: RowName): ChosenReplicas | null {
     const { view, proposer } = this.deps;
-    const replicas = view.replicas(slotOfRow(row));
-    let sets = this.replicas.get(replicas);
-    if (sets === undefined) {
-      const all = proposer?.replicasOf(replicas);
-      const majority = (replicas.current.length >> 1) + 1;
-      sets = all === undefined ? null : [all, { tally: all.tally, asked: all.asked.slice(0, majority) }];
-      this.replicas.set(replicas, sets);
-    }
-    return sets;
+    return (this.choice ??= proposer?.chooseReplicas())?.of(view.replicas(slotOfRow(row))) ?? null;
   }
 
   // --- transactions --------------------------------------------------------------------------------------------------
