@@ -139,6 +139,8 @@ export class StoredRows implements RowScan {
   private stagedRows: readonly Row[];
   private stagedAt = 0;
   private row: Uint8Array = EMPTY;
+  /** The cursor's key as it was last read, since each read allocates a view. */
+  private storedKey: Uint8Array = EMPTY;
   type: RowType = rowType.DELETED;
 
   constructor(view: ScannedView, store: Store, options: ScanOptions) {
@@ -182,7 +184,7 @@ export class StoredRows implements RowScan {
         const step = this.step();
         if (step === scanStep.MISS || step === scanStep.PAUSE) return step;
         this.ahead = step === scanStep.FOUND;
-      }
+      } else if (this.ahead) this.storedKey = this.cursor.key;
       const staged = this.stagedRows[this.stagedAt];
       if (staged === undefined) return this.takeStored();
       const order = this.ahead ? this.compare(staged) : -1;
@@ -216,7 +218,7 @@ export class StoredRows implements RowScan {
   private takeStored(): ScanStep {
     if (!this.ahead) return scanStep.ABSENT;
     this.ahead = false;
-    this.row = this.cursor.key;
+    this.row = this.storedKey;
     this.type = shownType(this.head.type);
     return scanStep.FOUND;
   }
@@ -246,7 +248,8 @@ export class StoredRows implements RowScan {
         else this.enterSlot(this.current + 1);
         continue;
       }
-      if (this.isWanted(this.cursor.key)) return scanStep.FOUND;
+      this.storedKey = this.cursor.key;
+      if (this.isWanted(this.storedKey)) return scanStep.FOUND;
     }
   }
 

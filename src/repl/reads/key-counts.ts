@@ -123,40 +123,52 @@ interface Reading<T> {
   at: number;
 }
 
-interface AnsweredRange<T> extends SlotRange {
-  readonly quorum: Reading<T>[];
-}
-
-/** Returns the ranges in ascending order, which is also the order of the entries in each answer. */
-function byRange<T>(answers: readonly SlotsAnswer<T>[]): AnsweredRange<T>[] {
-  const ranges = new Map<number, AnsweredRange<T>>();
-  for (const answer of answers) {
-    const reading = { answer, at: 0 };
-    for (const { from, end } of answer.ranges) {
-      if (ranges.get(from)?.quorum.push(reading) === undefined) ranges.set(from, { from, end, quorum: [reading] });
+/** Visits the ranges in ascending order, which is also the order of the entries in each answer. */
+function eachRange<T>(
+  answers: readonly SlotsAnswer<T>[],
+  visit: (range: SlotRange, quorum: readonly Reading<T>[]) => void,
+): void {
+  const readings = answers.map((answer) => ({ answer, at: 0, visited: 0 }));
+  for (;;) {
+    let lowest: SlotRange | undefined;
+    let quorum: typeof readings = [];
+    for (const reading of readings) {
+      const range = reading.answer.ranges[reading.visited];
+      if (range === undefined) continue;
+      if (range.from === lowest?.from) quorum.push(reading);
+      else if (lowest === undefined || range.from < lowest.from) {
+        lowest = range;
+        quorum = [reading];
+      }
     }
+    if (lowest === undefined) return;
+    for (const reading of quorum) reading.visited++;
+    visit(lowest, quorum);
   }
-  return [...ranges.values()].sort((a, b) => a.from - b.from);
 }
 
 function compareSums(answers: readonly SlotsAnswer<readonly CountSum[]>[]): SummedRange[] {
   const summed: SummedRange[] = [];
-  for (const range of byRange(answers)) {
-    eachBlockPart(range.from, range.end, (from, end) => {
-      const sums = range.quorum.map((reading) => reading.answer.plain[reading.at++]);
-      const first = sums[0];
-      const isAgreed =
-        first !== undefined && sums.every((sum) => sum?.count === first.count && sum.hash === first.hash);
-      summed.push({ from, end, count: isAgreed ? first.count : undefined });
-    });
-  }
+  eachRange(answers, (range, quorum) => {
+    eachBlockPart(range.from, range.end, (from, end) => summed.push({ from, end, count: nextAgreed(quorum) }));
+  });
   return summed;
+}
+
+/** Reads the next sum of each answer, and returns its count if all are equal. */
+function nextAgreed(quorum: readonly Reading<readonly CountSum[]>[]): number | undefined {
+  let agreed = quorum[0]?.answer.plain[quorum[0].at];
+  for (const reading of quorum) {
+    const sum = reading.answer.plain[reading.at++];
+    if (sum?.count !== agreed?.count || sum?.hash !== agreed?.hash) agreed = undefined;
+  }
+  return agreed?.count;
 }
 
 /** Leaves out the slots that are empty at all replicas. */
 function compareCounts(answers: readonly SlotsAnswer<readonly number[]>[]): ReportedCount[] {
   const reported: ReportedCount[] = [];
-  for (const { from, end, quorum } of byRange(answers)) {
+  eachRange(answers, ({ from, end }, quorum) => {
     for (let slot = from; slot < end; slot++) {
       let highest = 0;
       let lowest = Number.POSITIVE_INFINITY;
@@ -172,6 +184,6 @@ function compareCounts(answers: readonly SlotsAnswer<readonly number[]>[]): Repo
       }
       if (highest > 0) reported.push({ slot, count: highest, countsDiffer: lowest !== highest, digestsDiffer });
     }
-  }
+  });
   return reported;
 }

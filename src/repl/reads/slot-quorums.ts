@@ -10,20 +10,18 @@
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { CallOptions, Peers } from '../../cluster/peers.ts';
-import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import type { Method } from '../../cluster/rpc.ts';
-import { type SlotStretch, stretchesIn } from '../../cluster/slot-stretches.ts';
 import { sleep, type Timers } from '../../env/env.ts';
 import type { Locks } from '../../keyspace/rows/locked-rows.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import { versionText } from '../../keyspace/versions/version.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
-import { tallyOf } from '../register/quorum.ts';
 import { CLIENT_COUNT, CLIENT_LIST, COUNT_SUMS, type WithLocks } from '../replica/client-lists.ts';
 import type { CountSum } from '../replica/count-sums.ts';
 import { COUNT, joinedRanges, LIST, type ListRequest, type RowList, type SlotRange } from '../replica/slot-list.ts';
 import type { Resolution } from '../transactions/row-locking.ts';
+import { type QuorumPlan, QuorumPlans } from './quorum-plans.ts';
 
 /**
  * How many rounds of requests to the replicas are tried before listing or counting keys fails. A replica that did not
@@ -74,6 +72,7 @@ export class SlotQuorums {
   private readonly coordinator: Pick<Coordinator, 'nowMs'>;
   private readonly timers: Pick<Timers, 'after'>;
   private readonly locks: ListedLocks;
+  private readonly plans: QuorumPlans;
 
   constructor(options: {
     locks: ListedLocks;
@@ -83,6 +82,7 @@ export class SlotQuorums {
     timers: Pick<Timers, 'after'>;
   }) {
     this.view = options.view;
+    this.plans = new QuorumPlans(options.view);
     this.timers = options.timers;
     this.locks = options.locks;
     this.peers = options.peers;
@@ -190,18 +190,17 @@ export class SlotQuorums {
       if (round > 0) await this.backOff(RETRY_MS * 2 ** (round - 1));
       const { topology } = this.view;
       if (topology === undefined) continue;
-      const stretches = stretchesIn(topology.slots, slots);
-      let byMember = this.quorums(stretches, failed);
+      let byMember = this.plans.of(topology.slots, slots, failed);
       if (byMember === undefined) {
         failed.clear();
-        byMember = this.quorums(stretches, failed) as Map<MemberId, SlotRange[]>;
+        byMember = this.plans.of(topology.slots, slots, failed) as QuorumPlan;
       }
       const options = { epoch: topology.epoch, timeoutMs: ROUND_TIMEOUT_MS };
       const answers = await Promise.all(
         [...byMember].map(async ([member, ranges]) => {
           const answer = await question(member, ranges, options);
           if (answer === undefined) failed.add(member);
-          return answer && { ...answer, ranges };
+          return answer && { plain: answer.plain, locks: answer.locks, digests: answer.digests, ranges };
         }),
       );
       const given = answers.filter((answer) => answer !== undefined);
@@ -230,59 +229,9 @@ export class SlotQuorums {
       return plain === undefined ? undefined : { plain, locks: NO_LOCKS, digests: [] };
     };
   }
-
-  /**
-   * Chooses a quorum of replicas for each slot, avoiding the members in `failed`. Returns the slots to request from
-   * each member, or undefined if some slot has too few replicas left.
-   */
-  private quorums(
-    stretches: readonly SlotStretch[],
-    failed: ReadonlySet<MemberId>,
-  ): Map<MemberId, SlotRange[]> | undefined {
-    const chosen = new Map<Replicas, readonly MemberId[]>();
-    const byMember = new Map<MemberId, SlotRange[]>();
-    let last: { from: number; end: number; members: readonly MemberId[] } | undefined;
-    for (const { from, end, entry } of stretches) {
-      let members = chosen.get(entry.replicas);
-      if (members === undefined) {
-        members = this.quorumOf(entry.replicas, failed);
-        if (members === undefined) return undefined;
-        chosen.set(entry.replicas, members);
-      }
-      if (last?.end === from && isSameQuorum(last.members, members)) last.end = end;
-      else {
-        last = { from, end, members };
-        for (const member of members) if (byMember.get(member)?.push(last) === undefined) byMember.set(member, [last]);
-      }
-    }
-    return byMember;
-  }
-
-  /**
-   * Prefers the same members for all slots, so that few members are asked, and for long ranges. Each node prefers those
-   * whose numbers follow its own, which spreads the load.
-   */
-  private quorumOf(replicas: Replicas, failed: ReadonlySet<MemberId>): readonly MemberId[] | undefined {
-    const { self } = this.view;
-    const tally = tallyOf(replicas);
-    const cost = (id: MemberId): number => (id === self ? -1 : Number(!this.view.isHealthy(id)));
-    const ranked = distinctReplicas(replicas)
-      .filter((id) => !failed.has(id))
-      .sort((a, b) => cost(a) - cost(b) || Number(a < self) - Number(b < self) || a - b);
-    let mask = 0;
-    for (const [i, id] of ranked.entries()) {
-      mask |= tally.bitOf(id);
-      if (tally.isQuorum(mask)) return ranked.slice(0, i + 1);
-    }
-    return undefined;
-  }
 }
 
 function combined(resolutions: readonly Resolution[]): Resolution {
   if (resolutions.includes('failed')) return 'failed';
   return resolutions.includes('gone') ? 'gone' : 'standing';
-}
-
-function isSameQuorum(a: readonly MemberId[], b: readonly MemberId[]): boolean {
-  return a.length === b.length && a.every((member, i) => member === b[i]);
 }
