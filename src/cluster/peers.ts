@@ -27,6 +27,8 @@ export interface CallOptions {
   /** The topology epoch in which the request was planned. The default is the current one. */
   readonly epoch?: number;
   readonly timeoutMs?: number;
+  /** Stops waiting as soon as the member is late (peer-delays.ts). The request is sent even if it is late already. */
+  readonly untilLate?: boolean;
 }
 
 /** What a handler knows about a request besides its content. */
@@ -46,7 +48,10 @@ export interface PeersOptions {
   readonly cluster:
     | {
         readonly bus: Pick<Bus, 'request' | 'notice' | 'onRequest' | 'onNotice' | 'capabilitiesOf'>;
-        readonly view: Pick<ClusterView, 'topology' | 'self' | 'nameOf' | 'isHealthy' | 'remoteRttMs'>;
+        readonly view: Pick<
+          ClusterView,
+          'topology' | 'self' | 'nameOf' | 'isHealthy' | 'remoteRttMs' | 'isLate' | 'onLateness'
+        >;
         /** Called with the epoch of each request, so that this node fetches a newer topology. */
         heard(from: NodeName, epoch: number): void;
       }
@@ -64,11 +69,16 @@ export class Peers {
   private readonly cluster: PeersOptions['cluster'];
   /** By number, and then by tag. */
   private readonly receivers = new Map<number, Map<number | undefined, Receiver>>();
+  /** The calls in flight that have `untilLate`. */
+  private readonly impatient = new Set<{ readonly member: MemberId; giveUp(): void }>();
 
   constructor({ env, identity, cluster }: PeersOptions) {
     this.self = identity;
     this.env = env;
     this.cluster = cluster;
+    cluster?.view.onLateness(() => {
+      for (const call of this.impatient) if (cluster.view.isLate(call.member)) call.giveUp();
+    });
   }
 
   // --- sending -----------------------------------------------------------------------------------------------------
@@ -81,8 +91,19 @@ export class Peers {
   }
 
   /** Asks all other reachable members, and resolves to the answers that arrive in time. */
-  askOthers<Q, A>(method: Method<Q, A>, request: NoInfer<Q>): Promise<A[]> {
-    return this.askEach(this.others(), method, request);
+  askOthers<Q, A>(method: Method<Q, A>, request: NoInfer<Q>, options: CallOptions = {}): Promise<A[]> {
+    return this.askEach(this.others(), method, request, options);
+  }
+
+  /** Asks all other reachable members for something that any may have, and resolves to the first answer that is not empty. */
+  findAtOthers<Q, A extends ArrayLike<unknown>>(method: Method<Q, A>, request: NoInfer<Q>): Promise<A | undefined> {
+    return new Promise((resolve) => {
+      const asked = this.others().map(async (to) => {
+        const answer = await this.ask(to, method, request);
+        if (answer !== undefined && answer.length > 0) resolve(answer);
+      });
+      void Promise.all(asked).then(() => resolve(undefined));
+    });
   }
 
   /** Like `askOthers`, but includes this node. */
@@ -90,10 +111,17 @@ export class Peers {
     return this.askEach([this.self, ...this.others()], method, request);
   }
 
-  async askEach<Q, A>(members: readonly Peer[], method: Method<Q, A>, request: NoInfer<Q>): Promise<A[]> {
+  async askEach<Q, A>(
+    members: readonly Peer[],
+    method: Method<Q, A>,
+    request: NoInfer<Q>,
+    options: CallOptions = {},
+  ): Promise<A[]> {
     const payload = payloadOf(method, request);
     const answers = await Promise.all(
-      members.map((to) => new Promise<A | undefined>((done) => this.send(to, method, { request, payload }, {}, done))),
+      members.map(
+        (to) => new Promise<A | undefined>((done) => this.send(to, method, { request, payload }, options, done)),
+      ),
     );
     return answers.filter((answer) => answer !== undefined);
   }
@@ -136,7 +164,7 @@ export class Peers {
     to: Peer,
     method: Method<Q, A>,
     { request, payload }: { readonly request: Q; readonly payload: Uint8Array },
-    { epoch = this.epoch, timeoutMs = method.timeoutMs ?? this.defaultTimeoutMs() }: CallOptions,
+    { epoch = this.epoch, timeoutMs = method.timeoutMs ?? this.defaultTimeoutMs(), untilLate = false }: CallOptions,
     answered: (answer: A | undefined) => void,
   ): void {
     const name = this.nameOf(to);
@@ -159,10 +187,25 @@ export class Peers {
         epoch,
         payload,
       };
+      const end = untilLate ? this.endWhenLate(name, answered) : answered;
       this.cluster.bus.request(name, outgoing, (outcome) => {
-        answered(outcome.kind === 'answered' ? decoded(outcome.message.payload, outcome.message.method) : undefined);
+        end(outcome.kind === 'answered' ? decoded(outcome.message.payload, outcome.message.method) : undefined);
       });
     }
+  }
+
+  /** Calls `answered` once: through the returned function, or without an answer when the member is late. */
+  private endWhenLate<A>(name: NodeName, answered: (answer: A | undefined) => void): typeof answered {
+    const view = this.cluster?.view;
+    const member = view?.topology?.members.find(({ identity }) => identity === name)?.id;
+    if (view === undefined || member === undefined) return answered;
+    const end: typeof answered = (answer) => {
+      if (this.impatient.delete(call)) answered(answer);
+    };
+    const call = { member, giveUp: () => end(undefined) };
+    this.impatient.add(call);
+    if (view.isLate(member)) call.giveUp();
+    return end;
   }
 
   private get epoch(): number {

@@ -23,7 +23,7 @@ const keyIn = (slot: number, name = 'k'): RowName => `\0${String.fromCharCode(sl
 const HEALTHY: RouteView = {
   self: 1,
   replicasOf: () => [1, 2, 3],
-  isHealthy: () => true,
+  isPrompt: () => true,
   leaseholderOf: () => undefined,
   coordinatorOf: (slot) => must([2, 3, 1][slot], 'a slot of the test'),
   affinityOf: () => undefined,

@@ -47,7 +47,15 @@ export function scriptedPeers(
         onNotice: ignore,
         capabilitiesOf: () => undefined,
       },
-      view: { topology: undefined, self: 0, nameOf: String, isHealthy: () => true, remoteRttMs: () => 0 },
+      view: {
+        topology: undefined,
+        self: 0,
+        nameOf: String,
+        isHealthy: () => true,
+        remoteRttMs: () => 0,
+        isLate: () => false,
+        onLateness: ignore,
+      },
       heard: ignore,
     },
   });

@@ -62,11 +62,7 @@ export class ScanTokens {
     const peers = this.peers();
     if (peers === undefined || cursor % TOKEN_RANGE === 0 || this.keys.has(cursor)) return this.keyOf(cursor);
     throw new Miss(async () => {
-      const keys = await peers.askOthers(CURSOR, cursor);
-      this.remember(
-        cursor,
-        keys.find(({ length }) => length > 0),
-      );
+      this.remember(cursor, await peers.findAtOthers(CURSOR, cursor));
     });
   }
 

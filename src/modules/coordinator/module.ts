@@ -5,6 +5,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import { defineClusterModule } from '../../kernel/module.ts';
 import { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { KeepHint } from '../../repl/coordinator/missed-writes.ts';
+import { OPEN_REQUESTS } from '../../repl/forwarding/announced-commits.ts';
 import { Forwarder } from '../../repl/forwarding/forward.ts';
 import { OUTCOME, ANNOUNCE, EDGES, Outcomes, PASS_STAMP } from '../../repl/forwarding/outcomes.ts';
 import { hook } from '../../util/hooks.ts';
@@ -26,7 +27,7 @@ export const MISSED_WRITES = hook<{ readonly keepHint: KeepHint; giveUp(target: 
 export const coordinatorModule = defineClusterModule({
   name: 'coordinator',
   needs: { replica: replicaModule, feeds: feedsModule },
-  methods: [OUTCOME, ANNOUNCE, PASS_STAMP, BEFORE_FLUSH, EDGES, TAKES_DIRECT, QUORUM_READ],
+  methods: [OUTCOME, ANNOUNCE, OPEN_REQUESTS, PASS_STAMP, BEFORE_FLUSH, EDGES, TAKES_DIRECT, QUORUM_READ],
   create({ env, config, state, identity, hooks, peers, bus, keeper }, needs) {
     const { replica, copies } = needs.replica;
     const { hlc, actor } = identity;

@@ -40,6 +40,7 @@ import { method, notice } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
 import { type Hooks, hook } from '../../util/hooks.ts';
 import { assert } from '../../util/assert.ts';
+import { AnnouncedCommits, OPEN_REQUESTS } from './announced-commits.ts';
 import { EdgeQueries } from './edge-queries.ts';
 import { RequestWindows } from './request-windows.ts';
 import { modifiedBeforeFlush } from './flush-gaps.ts';
@@ -146,6 +147,7 @@ export const OUTCOME_REGISTERS = hook<OutcomeRegisters>('outcome registers', 'cl
 
 export class Outcomes {
   readonly edges: EdgeRecorder;
+  readonly commits: AnnouncedCommits;
   private readonly registers: () => OutcomeRegisters;
   private readonly deps: OutcomesDeps;
   private readonly finder: OutcomeFinder;
@@ -155,6 +157,8 @@ export class Outcomes {
    * two-phase commit.
    */
   private readonly awaited = new Map<number, Tracking>();
+  /** The announced transactions whose records this node is reading. */
+  private readonly lookups = new Set<{ readonly id: number }>();
   private readonly windows: RequestWindows;
   /** Counters for INFO, since the node started. */
   readonly counts = { outcomesApplied: 0, outcomesRetried: 0, outcomesUnknown: 0, forwardsPostponed: 0 };
@@ -175,6 +179,12 @@ export class Outcomes {
         ? this.edgesFor(query)
         : await deps.peers.ask(member, OUTCOME, query, { timeoutMs: QUERY_TIMEOUT_MS }),
     );
+    this.commits = new AnnouncedCommits({
+      nowMs,
+      sleep: (ms) => sleep(env.timers, ms),
+      askOpen: async (origin, ids) =>
+        view.isHealthy(origin) ? await deps.peers.ask(origin, OPEN_REQUESTS, ids) : undefined,
+    });
     this.finder = new OutcomeFinder({
       nowMs,
       sleep: (ms) => sleep(env.timers, Math.ceil(ms)),
@@ -187,6 +197,7 @@ export class Outcomes {
 
   close(): void {
     this.finder.close();
+    this.commits.close();
   }
 
   // --- as the origin -----------------------------------------------------------------------------------------------
@@ -263,7 +274,10 @@ export class Outcomes {
         match: (_modified, receipts) => receipts.find((receipt) => receipt.id === id)?.answer,
       });
     } else {
+      const lookup = { id };
+      this.lookups.add(lookup);
       const decision = await this.registers().decisionOf(announced.lock, deadlineMs);
+      this.lookups.delete(lookup);
       if (decision === 'committed') outcome = { result: announced.answer };
       else outcome = decision === 'aborted' ? 'not-applied' : 'unknown';
     }
@@ -314,12 +328,18 @@ export class Outcomes {
 
   /**
    * Asks the client's node whether a forwarded transaction may commit under this lock, with this answer. Resolves to
-   * false if that node refuses or does not respond.
+   * false if that node refuses, is late, or does not respond.
    */
-  async announce({ origin, id }: TrackedRequest, lock: RowLock, answer: Uint8Array): Promise<boolean> {
+  async announce(
+    { origin, id }: TrackedRequest,
+    lock: RowLock,
+    answer: Uint8Array,
+    deadlineMs: number,
+  ): Promise<boolean> {
+    if (this.deps.view.supports(origin, 'hedging')) this.commits.add(lock, { origin, id, deadlineMs });
     const request = { id, lock, answer: answer.length <= MAX_RECEIPT_BYTES ? answer : EMPTY };
     const timeoutMs = ANNOUNCE_TIMEOUT_MS + this.deps.view.remoteRttMs();
-    return (await this.deps.peers.ask(origin, ANNOUNCE, request, { timeoutMs })) === true;
+    return (await this.deps.peers.ask(origin, ANNOUNCE, request, { timeoutMs, untilLate: true })) === true;
   }
 
   // --- for the bus -------------------------------------------------------------------------------------------------
@@ -333,6 +353,10 @@ export class Outcomes {
       return true;
     });
     peers.serve(PASS_STAMP, (stamp) => this.deps.hlc.observe(stamp));
+    peers.serve(OPEN_REQUESTS, (ids) => {
+      const sought = new Set(Array.from(this.lookups, ({ id }) => id));
+      return ids.filter((id) => this.awaited.has(id) || sought.has(id));
+    });
     peers.hear(EDGES, (edges) => this.edges.log.append(edges, this.nowMs()));
   }
 

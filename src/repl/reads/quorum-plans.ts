@@ -1,6 +1,6 @@
 /** Chooses a quorum of replicas for each of many slots. */
 
-import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { type ClusterView, isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import { type SlotEntry, type SlotStretch, stretchesIn } from '../../cluster/slot-stretches.ts';
@@ -13,7 +13,7 @@ export type QuorumPlan = ReadonlyMap<MemberId, readonly SlotRange[]>;
 
 export class QuorumPlans {
   private readonly view: ClusterView;
-  /** By table, the plan for all slots while all members are healthy. It has hundreds of ranges, and DBSIZE always needs it. */
+  /** By table, the plan for all slots while all members are prompt. It has hundreds of ranges, and DBSIZE always needs it. */
   private readonly usual = new WeakMap<readonly SlotEntry[], QuorumPlan | undefined>();
 
   constructor(view: ClusterView) {
@@ -25,7 +25,7 @@ export class QuorumPlans {
     const { view, usual } = this;
     const isWhole = slots[0]?.from === 0 && slots[0].end === SLOT_COUNT;
     const isUsual =
-      isWhole && failed.size === 0 && view.topology?.members.every(({ id }) => view.isHealthy(id)) === true;
+      isWhole && failed.size === 0 && view.topology?.members.every(({ id }) => isPrompt(view, id)) === true;
     const plan = (isUsual ? usual.get(table) : undefined) ?? this.quorums(stretchesIn(table, slots), failed);
     if (isUsual) usual.set(table, plan);
     return plan;
@@ -58,7 +58,8 @@ export class QuorumPlans {
   private quorumOf(replicas: Replicas, failed: ReadonlySet<MemberId>): readonly MemberId[] | undefined {
     const { self } = this.view;
     const tally = tallyOf(replicas);
-    const cost = (id: MemberId): number => (id === self ? -1 : Number(!this.view.isHealthy(id)));
+    const cost = (id: MemberId): number =>
+      id === self ? -1 : this.view.isHealthy(id) ? Number(this.view.isLate(id)) : 2;
     const ranked = distinctReplicas(replicas)
       .filter((id) => !failed.has(id))
       .sort((a, b) => cost(a) - cost(b) || Number(a < self) - Number(b < self) || a - b);

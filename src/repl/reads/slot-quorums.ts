@@ -180,7 +180,7 @@ export class SlotQuorums {
     }
   }
 
-  /** Asks a quorum of the replicas of each slot. Members that do not answer are replaced if possible. */
+  /** Asks a quorum of the replicas of each slot. Members that are late or do not answer are replaced if possible. */
   private async askQuorums<A>(
     slots: readonly SlotRange[],
     question: SlotsQuestion<A>,
@@ -198,7 +198,9 @@ export class SlotQuorums {
       const options = { epoch: topology.epoch, timeoutMs: ROUND_TIMEOUT_MS };
       const answers = await Promise.all(
         [...byMember].map(async ([member, ranges]) => {
-          const answer = await question(member, ranges, options);
+          // A member that is late already was chosen for want of another.
+          const untilLate = round === 0 && !this.view.isLate(member);
+          const answer = await question(member, ranges, { ...options, untilLate });
           if (answer === undefined) failed.add(member);
           return answer && { plain: answer.plain, locks: answer.locks, digests: answer.digests, ranges };
         }),

@@ -4,24 +4,20 @@
  * because another node may remove the lock instead.
  */
 
-import { MAX_DISTANT_RTT_MS } from '../../cluster/bus-silence.ts';
-import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { type ClusterView, worthWaitingMs } from '../../cluster/cluster-view.ts';
+import { MIN_PATIENCE_MS } from '../../cluster/peer-timing.ts';
 import type { Timer, Timers } from '../../env/env.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { RowLock } from '../../keyspace/state/row-lock.ts';
 
 /**
- * How long a request waits for a row's lock to be released. After that, the lock's transaction record is read to find
- * out whether the lock can be removed.
+ * How long a request waits, in patiences with the farthest member (cluster/peer-delays.ts). After that, the lock's
+ * transaction record is read to find out whether the lock can be removed. A request that timed out too early would lose
+ * its place in the queue, and requests from a nearer node could starve it.
  */
-const LOCK_WAIT_MS = 30;
-
-/**
- * How many round trips to the farthest member are added to `LOCK_WAIT_MS`, by what the request waits for. A request that
- * timed out too early would lose its place in the queue, and requests from a nearer node could starve it.
- */
-const ROUND_TRIPS = {
+const PATIENCES = {
   /** The request waits for the lock's transaction to commit and to write the row. */
-  transaction: 6,
+  transaction: 3,
   /** The request waits only for a write in flight that removes the lock. */
   write: 2,
 } as const;
@@ -30,30 +26,51 @@ const ROUND_TRIPS = {
 const RELEASE_MS = 500;
 
 interface Waiter {
+  /** Undefined if the request has queued behind others without looking at the row. */
+  readonly lock: RowLock | undefined;
   readonly ended: (isWoken: boolean) => void;
   timer: Timer | undefined;
 }
 
+export interface Holders {
+  /** Whether it is no use waiting for the node that took the lock. */
+  isGone(lock: RowLock): boolean;
+  /** Begins to find out whether that node is late. */
+  probe(lock: RowLock): void;
+}
+
 export class LockWaiters {
   private readonly timers: Timers;
-  private readonly view: Pick<ClusterView, 'topology' | 'isHealthy' | 'rttMs'>;
+  private readonly view: Pick<ClusterView, 'topology' | 'isHealthy' | 'isLate' | 'patienceMs' | 'onLateness'>;
+  private readonly holders: Holders;
   private readonly rows = new Map<RowName, Waiter[]>();
   /** The rows with waiters whose lock this node is removing. */
   private readonly releasing = new Set<RowName>();
 
-  constructor(timers: Timers, view: LockWaiters['view']) {
+  constructor(timers: Timers, view: LockWaiters['view'], holders: Holders) {
     this.timers = timers;
     this.view = view;
+    this.holders = holders;
+    view.onLateness(() => {
+      for (const [row, waiters] of this.rows)
+        if (waiters.some(({ lock }) => this.isAbandoned(row, lock))) this.endAll(row, false);
+    });
   }
 
-  /** Resolves to true when a lock on the row is released, or to false after a timeout. `leftMs` is the request's time. */
-  wait(row: RowName, awaited: keyof typeof ROUND_TRIPS, leftMs: number): Promise<boolean> {
+  /**
+   * Resolves to true when a lock on the row is released. Resolves to false after a timeout, or as soon as the holder of
+   * `lock` is late. `leftMs` is the request's time.
+   */
+  wait(row: RowName, awaited: keyof typeof PATIENCES, leftMs: number, lock: RowLock | undefined): Promise<boolean> {
+    if (this.isAbandoned(row, lock)) return Promise.resolve(false);
+    const { timers, view } = this;
+    const members = view.topology?.members.map(({ id }) => id) ?? [];
     // Half of the time is kept for resolving the lock, in case its node has died.
-    const maxMs =
-      LOCK_WAIT_MS +
-      Math.min(Math.floor(ROUND_TRIPS[awaited] * this.longestRttMs()), Math.max(0, Math.floor(leftMs / 2)));
+    const patienceMs = Math.ceil(
+      Math.max(MIN_PATIENCE_MS, Math.min(worthWaitingMs(view, members), leftMs / 2 / PATIENCES[awaited])),
+    );
     return new Promise((resolve) => {
-      const waiter: Waiter = { ended: resolve, timer: undefined };
+      const waiter: Waiter = { lock, ended: resolve, timer: undefined };
       const waiters = this.rows.get(row);
       if (waiters === undefined) this.rows.set(row, [waiter]);
       else waiters.push(waiter);
@@ -61,9 +78,13 @@ export class LockWaiters {
         this.leave(row, waiter);
         resolve(false);
       };
-      waiter.timer = this.timers.after(maxMs, () => {
-        if (this.releasing.has(row)) waiter.timer = this.timers.after(RELEASE_MS, giveUp);
+      const timeOut = (): void => {
+        if (this.releasing.has(row)) waiter.timer = timers.after(RELEASE_MS, giveUp);
         else giveUp();
+      };
+      waiter.timer = timers.after(patienceMs, () => {
+        if (lock !== undefined) this.holders.probe(lock);
+        waiter.timer = timers.after((PATIENCES[awaited] - 1) * patienceMs, timeOut);
       });
     });
   }
@@ -80,25 +101,22 @@ export class LockWaiters {
 
   /** Wakes all requests that wait for the row, in order of arrival. */
   wake(row: RowName): void {
+    this.endAll(row, true);
+  }
+
+  private endAll(row: RowName, isWoken: boolean): void {
     const waiters = this.rows.get(row);
     if (waiters === undefined) return;
     this.rows.delete(row);
     this.releasing.delete(row);
     for (const waiter of waiters) {
       waiter.timer?.cancel();
-      waiter.ended(true);
+      waiter.ended(isWoken);
     }
   }
 
-  /** Members of this data centre count too, because a slow network starves a request wherever its nodes are. */
-  private longestRttMs(): number {
-    const { view } = this;
-    let longest = 0;
-    for (const { id } of view.topology?.members ?? []) {
-      const rttMs = view.rttMs(id);
-      if (rttMs > longest && Number.isFinite(rttMs) && view.isHealthy(id)) longest = rttMs;
-    }
-    return Math.min(longest, MAX_DISTANT_RTT_MS);
+  private isAbandoned(row: RowName, lock: RowLock | undefined): boolean {
+    return lock !== undefined && !this.releasing.has(row) && this.holders.isGone(lock);
   }
 
   private leave(row: RowName, waiter: Waiter): void {

@@ -16,6 +16,9 @@ import type { ReadOutcome } from '../coordinator/row-tasks.ts';
 /** The maximum number of transaction records per node. Further transactions wait for a free one. */
 const MAX_RECORDS = 1024;
 
+/** At most this many released records are kept for other nodes, so that a dead node cannot use up the pool. */
+const MAX_KEPT = MAX_RECORDS / 2;
+
 export interface RecordPoolDeps {
   /** Makes a quorum read. */
   read(row: RowName, deadlineMs: number): Promise<ReadOutcome>;
@@ -38,6 +41,7 @@ export class RecordPool {
   private readonly free: TransactionRecord[] = [];
   private readonly waiting: (() => void)[] = [];
   private created = 0;
+  private kept = 0;
   private isClosed = false;
 
   constructor(deps: RecordPoolDeps) {
@@ -45,7 +49,7 @@ export class RecordPool {
   }
 
   get inUse(): number {
-    return this.created - this.free.length;
+    return this.created - this.free.length - this.kept;
   }
 
   close(): void {
@@ -91,9 +95,22 @@ export class RecordPool {
     return true;
   }
 
-  release(record: TransactionRecord): void {
+  /** The record is not reused before `keptUntil` resolves. */
+  release(record: TransactionRecord, keptUntil?: Promise<unknown>): void {
     assert(record.isInUse, 'a transaction record must be released only once');
     record.isInUse = false;
+    if (keptUntil === undefined || this.kept >= MAX_KEPT) {
+      this.reuse(record);
+      return;
+    }
+    this.kept++;
+    void keptUntil.then(() => {
+      this.kept--;
+      this.reuse(record);
+    });
+  }
+
+  private reuse(record: TransactionRecord): void {
     this.free.push(record);
     this.waiting.shift()?.();
   }

@@ -94,8 +94,10 @@ export class RemoteCollections implements GivenCells {
     const { questions } = cells;
     const isTooLong = sum(questions.map(({ lower, upper }) => lower.length + upper.length)) > MAX_CELLS_BYTES;
     if (cells.needsAll || cells.rounds >= MAX_ROUNDS || remote.bytesLeft <= 0 || isTooLong) return false;
-    for (const source of this.deps.sourcesOf(locked.row)) {
-      const answers = await this.deps.peers.ask(source, CELLS, { ...locked, questions });
+    const sources = this.deps.sourcesOf(locked.row);
+    for (const source of sources) {
+      const untilLate = source !== sources.at(-1);
+      const answers = await this.deps.peers.ask(source, CELLS, { ...locked, questions }, { untilLate });
       if (answers === undefined) continue;
       cells.learn(answers);
       remote.bytesLeft -= sum(answers.map(pageBytes));

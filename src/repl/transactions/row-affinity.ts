@@ -46,7 +46,7 @@ interface Facts {
 export interface Placement {
   readonly self: MemberId;
   replicasOf(slot: number): readonly MemberId[];
-  isHealthy(member: MemberId): boolean;
+  isPrompt(member: MemberId): boolean;
 }
 
 export interface RowFacts {
@@ -79,7 +79,7 @@ export class RowAffinity {
     if (bytes >= LARGE_BYTES && hasElements(decodeRowState(state).type)) this.record(row, 0, bytes, nowMs);
   }
 
-  /** Returns the healthy node that should run a transaction on these rows, or undefined if any node will do. */
+  /** Returns the prompt node that should run a transaction on these rows, or undefined if any node will do. */
   of(rows: Iterable<RowName>, placement: Placement, nowMs: number): MemberId | undefined {
     if (this.rows.size === 0) return undefined;
     let contendedAt = 0;
@@ -87,10 +87,10 @@ export class RowAffinity {
     for (const row of rows) {
       const facts = this.factsOf(row, nowMs);
       if (facts === undefined) continue;
-      if (facts.member !== 0 && placement.isHealthy(facts.member)) contendedAt = lowerOf(contendedAt, facts.member);
+      if (facts.member !== 0 && placement.isPrompt(facts.member)) contendedAt = lowerOf(contendedAt, facts.member);
       if (facts.bytes === 0) continue;
       for (const replica of placement.replicasOf(slotOfRow(row))) {
-        if (placement.isHealthy(replica)) bytesHeld.set(replica, (bytesHeld.get(replica) ?? 0) + facts.bytes);
+        if (placement.isPrompt(replica)) bytesHeld.set(replica, (bytesHeld.get(replica) ?? 0) + facts.bytes);
       }
     }
     if (bytesHeld.size === 0) return contendedAt === 0 ? undefined : contendedAt;

@@ -15,7 +15,7 @@
  * A node that finds a row locked reads the transaction record that the lock names (keyspace/state/row-lock.ts). If the
  * transaction committed, the node applies its write. If the transaction aborted, or a later transaction has reused the
  * record, the node removes the lock. If the transaction is undecided, the node waits until the lock expires or the
- * transaction's node is unreachable, and then proposes ABORTED. Clocks and failure detection only decide when to give
+ * transaction's node is late or gone, and then proposes ABORTED. Clocks and failure detection only decide when to give
  * up; the record alone decides the outcome.
  *
  * A node reuses its transaction records, so that they leave no tombstones. It reuses a record only after the previous
@@ -70,26 +70,7 @@ import type { RowMark } from '../../keyspace/rows/row.ts';
 import type { Lacking, TransactionOutcome, TransactionRun } from './transaction-run.ts';
 import type { GivenCells } from '../../keyspace/rows/row-source.ts';
 import { runReading, type StillRows } from './reading-transaction.ts';
-
-/**
- * How long other nodes wait before they abort an undecided transaction. The time doubles each time that the transaction
- * is retried.
- */
-export const LOCK_MS = 500;
-
-/**
- * `STEP_ROUND_TRIPS` is how many round trips between data centres one step of two-phase commit may take: one to forward
- * it to the row's coordinator, one for PREPARE and one for ACCEPT. `LOCK_ROUND_TRIPS` extends the lifetime of a lock by
- * three steps, because a transaction holds its locks for two steps before it is decided, and may wait for a third.
- */
-const STEP_ROUND_TRIPS = 3;
-const LOCK_ROUND_TRIPS = 3 * STEP_ROUND_TRIPS;
-
-/**
- * The longest time that other nodes wait before they abort an undecided transaction. It limits how long the locks of a
- * dead node can block other transactions.
- */
-const MAX_LOCK_MS = 32 * LOCK_MS;
+import { firstLifetimeMs, MAX_LOCK_MS, STEP_ROUND_TRIPS } from './lock-lifetime.ts';
 
 /**
  * The backoff between retries of a step that must eventually succeed, such as applying a committed write. It doubles up
@@ -148,10 +129,12 @@ export interface TransactionDeps extends LockingDeps, Omit<RecordPoolDeps, 'read
   /** Without it, a transaction that only reads takes locks too. */
   newStillRows?(deadlineMs: number): StillRows | undefined;
   /**
-   * Whether the node that runs the lock's transaction is unreachable, or has been at some time since the transaction
+   * Whether the node that runs the lock's transaction is late, or has been unreachable since the transaction
    * began. If so, the transaction may be aborted before its lock expires.
    */
   isGone?(lock: RowLock): boolean;
+  /** Resolves when no other node needs the lock's record to learn an outcome. Returns undefined if none does now. */
+  acknowledged?(lock: RowLock): Promise<unknown> | undefined;
   /**
    * Returns a version above all that this node has issued. Throws an `EngineError` with the code `refused` if the clock
    * cannot issue a timestamp at the moment.
@@ -584,7 +567,7 @@ export class Transactions {
     decision: Decision,
   ): Promise<void> {
     await onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision));
-    if (!this.isClosed) this.records.release(record);
+    if (!this.isClosed) this.records.release(record, this.deps.acknowledged?.(lock));
   }
 
   /**
@@ -597,7 +580,7 @@ export class Transactions {
     await onAll(this.deps, names, (row) =>
       this.deps.change(row, { kind: 'apply', lock, write: undefined }, deadlineMs),
     );
-    this.records.release(record);
+    this.records.release(record, this.deps.acknowledged?.(lock));
   }
 
   private async applyUntilDone(row: RowName, lock: RowLock, decision: Decision): Promise<void> {
@@ -622,7 +605,7 @@ export class Transactions {
 
   /**
    * Removes another transaction's lock from a row if that transaction is decided, and applies its write if it
-   * committed. An undecided transaction is aborted first if its lock has expired or its node has been unreachable.
+   * committed. An undecided transaction is aborted first if its lock has expired or its node is late or gone.
    */
   async resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
     const { deps, counts } = this;
@@ -662,7 +645,7 @@ export class Transactions {
       if (reads < READS_BEFORE_APPLY && this.deps.isGone?.(lock) !== true) await this.deps.sleep(reads);
       else {
         this.counts.locksEnded++;
-        if (!(await this.apply(row, lock, decision, deadlineMs))) return { kind: 'no-quorum' };
+        if (!(await this.apply(row, lock, decision, deadlineMs))) await this.deps.sleep(this.waitMs());
       }
     }
   }
@@ -720,7 +703,7 @@ export class Transactions {
   }
 
   private firstLockMs(): number {
-    return LOCK_MS + this.remoteMs(LOCK_ROUND_TRIPS);
+    return firstLifetimeMs(this.remoteMs(1));
   }
 
   private remoteMs(roundTrips: number): number {

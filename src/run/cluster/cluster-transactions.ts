@@ -82,9 +82,9 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     this.peers = options.peers;
     this.affinity = options.affinity;
     this.routeView = options.routeView;
-    this.waiters = new LockWaiters(options.env.timers, options.view);
-    this.steps = new TransactionSteps({ ...options, waiters: this.waiters });
     this.holders = new LockHolders(options.view, options.coordinator);
+    this.waiters = new LockWaiters(options.env.timers, options.view, this.holders);
+    this.steps = new TransactionSteps({ ...options, waiters: this.waiters });
     const { store, peers } = options;
     this.remote = { store, peers, random: () => this.random(), sourcesOf: (row) => this.sourcesOf(row) };
     this.protocol = new Transactions(this);
@@ -178,6 +178,10 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     return this.holders.isGone(lock);
   }
 
+  acknowledged(lock: RowLock): Promise<unknown> | undefined {
+    return this.outcomes?.commits.acknowledged(lock);
+  }
+
   newId(): Version {
     return this.coordinator.newVersion();
   }
@@ -205,8 +209,8 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   async decisionOf(lock: RowLock, deadlineMs: number): Promise<'committed' | 'aborted' | 'unknown'> {
     const outcome = await this.protocol.decidedBy(lock, deadlineMs);
-    // If a later transaction has reused the transaction record, the lock's transaction has ended, but its outcome is no
-    // longer known.
+    // The outcome is lost if a later transaction has reused the record. Only an earlier release does so before this node
+    // has acknowledged the request (repl/forwarding/announced-commits.ts).
     return outcome.kind === 'done' && outcome.reply.kind === 'decided' ? outcome.reply.decision.kind : 'unknown';
   }
 
@@ -250,7 +254,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     const lock = lockOfState(state);
     const wait = async (): Promise<void> => {
       // Nothing else may be awaited after a wake-up, or a lock request that was queued behind this write would overtake it.
-      const isWoken = await this.waiters.wait(row, 'transaction', deadlineMs - this.nowMs());
+      const isWoken = await this.waiters.wait(row, 'transaction', deadlineMs - this.nowMs(), lock);
       if (!isWoken) {
         const resolution = await protocol.resolveLock(row, lock, deadlineMs);
         if (resolution !== 'gone' && this.nowMs() < deadlineMs) await this.sleep(protocol.waitMs());

@@ -11,9 +11,11 @@ import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import { msOfStamp } from '../../keyspace/versions/hlc.ts';
 import { actorOf, memberWithActor } from '../../keyspace/versions/version.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
+import { yieldsWhenLate } from '../../repl/transactions/lock-lifetime.ts';
+import type { Holders } from '../../repl/transactions/lock-waiters.ts';
 
-export class LockHolders {
-  private readonly view: Pick<ClusterView, 'topology' | 'isHealthy'>;
+export class LockHolders implements Holders {
+  private readonly view: Pick<ClusterView, 'topology' | 'isHealthy' | 'isLate' | 'probe'>;
   private readonly own: Pick<Coordinator, 'actor' | 'earlierStamp'>;
   /** The wall-clock time at which each node last became reachable, keyed by the node id that its versions carry. */
   private readonly reachedMs = new Map<number, number>();
@@ -33,13 +35,19 @@ export class LockHolders {
   }
 
   /**
-   * Whether the node that took the lock is unreachable now, or was unreachable at some time after the transaction
-   * began. In the second case the node may have restarted, and so forgotten the transaction.
+   * Whether the node that took the lock is late or unreachable now, or was unreachable at some time after the
+   * transaction began. In the last case the node may have restarted, and so forgotten the transaction.
    */
   isGone(lock: RowLock): boolean {
     const { actor, stamp } = lock.id;
     if (actor === this.own.actor) return stamp <= this.own.earlierStamp;
     const node = this.nodeOf(lock);
-    return node === undefined || !this.view.isHealthy(node) || msOfStamp(stamp) < (this.reachedMs.get(actor) ?? 0);
+    if (node === undefined || !this.view.isHealthy(node)) return true;
+    return (this.view.isLate(node) && yieldsWhenLate(lock)) || msOfStamp(stamp) < (this.reachedMs.get(actor) ?? 0);
+  }
+
+  probe(lock: RowLock): void {
+    const node = this.nodeOf(lock);
+    if (node !== undefined) this.view.probe(node);
   }
 }

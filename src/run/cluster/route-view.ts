@@ -2,7 +2,7 @@
  * Implements `RouteView`, through which `route` (route.ts) reads this node's knowledge of replicas, leases and health.
  */
 
-import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { type ClusterView, isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { isInSystem, type RowName } from '../../keyspace/rows/row-name.ts';
 import { isPast } from '../../keyspace/state/given-rows.ts';
@@ -42,8 +42,8 @@ export class NodeRouteView implements RouteView {
     return this.deps.view.replicas(slot).current;
   }
 
-  isHealthy(member: MemberId): boolean {
-    return this.deps.view.isHealthy(member);
+  isPrompt(member: MemberId): boolean {
+    return isPrompt(this.deps.view, member);
   }
 
   leaseholderOf(slot: number): MemberId | undefined {

@@ -73,7 +73,7 @@ export type Write = CommandWrite | ExecWrite | StepWrite | TransactionWrite;
 export interface RouteView {
   readonly self: MemberId;
   replicasOf(slot: number): readonly MemberId[];
-  isHealthy(member: MemberId): boolean;
+  isPrompt(member: MemberId): boolean;
   /** Returns the slot's leaseholder, or undefined if the slot has no lease or the leaseholder is unreachable. */
   leaseholderOf(slot: number): MemberId | undefined;
   /** Returns the slot's leaseholder, else its first healthy replica, else this node. */

@@ -137,6 +137,7 @@ export class OpTask implements DirectTask, ForwardTask, StepWrite {
       this.row,
       awaited,
       this.deadlineMs - this.deps.coordinator.nowMs(),
+      this.result?.kind === 'busy' ? this.result.lock : undefined,
     ));
     this.runHere();
   }

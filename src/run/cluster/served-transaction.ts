@@ -21,6 +21,7 @@ import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import { encodeForwardAnswer, NOT_BEGUN } from './codecs/forward-codec.ts';
 import { encodeTransactionReply, type TransactionReply } from './codecs/transaction-codec.ts';
+import type { RouteView } from './route.ts';
 
 export interface ServedTransactionOptions {
   readonly coordinator: Pick<Coordinator, 'notChosen' | 'newestStamp'>;
@@ -30,6 +31,8 @@ export interface ServedTransactionOptions {
   /** The member id of the client's node if that node asks for an early reply (learner-reply.ts), else 0. */
   readonly learner: MemberId;
   readonly answer: Answer;
+  readonly deadlineMs: number;
+  readonly view: Pick<RouteView, 'isPrompt'>;
 }
 
 export class ServedTransaction {
@@ -47,6 +50,7 @@ export class ServedTransaction {
   private isPostponed = false;
   private hasAnnounced = false;
   private isRefused = false;
+  private isDeclined = false;
 
   constructor(options: ServedTransactionOptions) {
     this.options = options;
@@ -66,14 +70,16 @@ export class ServedTransaction {
 
   /** Must be called before each run of the commands. If it returns false, the run must change nothing. */
   mayRun(): boolean {
-    const { tracked, coordinator, outcomes, firstRow } = this.options;
+    const { tracked, coordinator, outcomes, firstRow, view } = this.options;
     if (tracked === undefined) return true;
     const isFindable =
       this.usesLocks ||
       (!this.hasAnnounced &&
         coordinator.newestStamp <= tracked.expiry &&
         outcomes?.anchorOf(firstRow) === tracked.anchor);
-    this.isPostponed = this.isRefused || !isFindable;
+    // The locks would be held while a late origin is asked for its consent, and other clients would wait for them.
+    this.isDeclined = this.usesLocks && !view.isPrompt(tracked.origin);
+    this.isPostponed = this.isDeclined || this.isRefused || !isFindable;
     return !this.isPostponed;
   }
 
@@ -92,10 +98,10 @@ export class ServedTransaction {
    * case the final answer is lost.
    */
   async mayCommit(lock: RowLock, done: TransactionReply): Promise<boolean> {
-    const { tracked, outcomes } = this.options;
+    const { tracked, outcomes, deadlineMs } = this.options;
     if (tracked === undefined || outcomes === undefined || !this.hasRun) return true;
     this.hasAnnounced = true;
-    this.isRefused = !(await outcomes.announce(tracked, lock, encodeTransactionReply(done)));
+    this.isRefused = !(await outcomes.announce(tracked, lock, encodeTransactionReply(done), deadlineMs));
     return !this.isRefused;
   }
 
@@ -108,6 +114,7 @@ export class ServedTransaction {
     const { asked } = this;
     const isUncertain = done.reply instanceof ErrorReply && done.reply.message === UNCERTAIN;
     if (isUncertain) asked.end(encodeForwardAnswer({ kind: 'uncertain' }));
+    else if (this.isDeclined) asked.end(NOT_BEGUN);
     else if (this.isPostponed) this.postpone();
     else if (this.isTooLong) asked.end(NOT_BEGUN);
     else if (!asked.isTold || !this.isCommitted) asked.end(encodeTransactionReply(done));

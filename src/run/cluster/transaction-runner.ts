@@ -279,6 +279,8 @@ export class TransactionRunner {
       firstRow: firstRowOf(rows),
       learner,
       answer,
+      deadlineMs,
+      view: this.runs.routeView,
     });
     if (!told.mayRun()) {
       told.postpone();

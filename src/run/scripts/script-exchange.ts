@@ -113,9 +113,9 @@ export class ScriptExchange {
   }
 
   private fetch(name: string): Promise<void> {
-    const fetched = this.ask(SCRIPT_FETCH, [name]).then((answers) => {
+    const fetched = Promise.resolve(this.peers()?.findAtOthers(SCRIPT_FETCH, [name])).then((answer) => {
       this.coming.delete(name);
-      const [script] = answers.flat();
+      const [script] = answer ?? [];
       if (script !== undefined) this.take(script, 'load');
     });
     this.coming.set(name, fetched);
@@ -132,9 +132,9 @@ export class ScriptExchange {
     return names.map((name, i) => (elsewhere.has(name) ? 1 : (known[i] as number)));
   }
 
-  /** Gives a script to all nodes. */
+  /** Gives a script to all nodes. A late one is not waited for, since it can fetch the script. */
   async spread(script: Uint8Array): Promise<void> {
-    if (script.length <= MAX_CARRIED_BYTES) await this.ask(SCRIPT_LOAD, script);
+    if (script.length <= MAX_CARRIED_BYTES) await this.peers()?.askOthers(SCRIPT_LOAD, script, { untilLate: true });
   }
 
   /** Has all other nodes forget their scripts. */

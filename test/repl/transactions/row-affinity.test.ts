@@ -18,7 +18,7 @@ const REPLICAS = new Map([
 ]);
 
 function at(self: number, ...down: number[]): Placement {
-  return { self, replicasOf: (slot) => REPLICAS.get(slot) ?? [], isHealthy: (member) => !down.includes(member) };
+  return { self, replicasOf: (slot) => REPLICAS.get(slot) ?? [], isPrompt: (member) => !down.includes(member) };
 }
 
 function stateOf(type: RowType, bytes: number): Uint8Array {

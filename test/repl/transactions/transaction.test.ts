@@ -19,7 +19,8 @@ import {
   modifiedOfState,
 } from '../../../src/keyspace/state/row-state.ts';
 import type { Guess } from '../../../src/repl/transactions/row-guesses.ts';
-import { LOCK_MS, Transactions } from '../../../src/repl/transactions/transaction.ts';
+import { LOCK_MS } from '../../../src/repl/transactions/lock-lifetime.ts';
+import { Transactions } from '../../../src/repl/transactions/transaction.ts';
 import type { TransactionRun } from '../../../src/repl/transactions/transaction-run.ts';
 import { ZERO_VERSION, type Version } from '../../../src/keyspace/versions/version.ts';
 import { lockOf, OTHER, ROW, stateOf, World } from './transaction-deps.ts';

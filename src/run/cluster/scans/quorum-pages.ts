@@ -112,12 +112,16 @@ export class QuorumPages implements KeyPages {
     return mergePages(answers as RangeAnswer[], this.query, (key) => choice.replicasOf(choice.bucketOf(key)));
   }
 
-  private async ask(to: MemberId, request: RangeRequest, { layout }: ReplicaChoice): Promise<RangeAnswer | undefined> {
+  private async ask(
+    to: MemberId,
+    request: RangeRequest,
+    { layout, untilLate }: ReplicaChoice,
+  ): Promise<RangeAnswer | undefined> {
     const { replicas } = this.deps;
     const isSelf = to === replicas.view.self;
     // Requests to other replicas are sent at the end of the tick, and they should work while this one does.
     if (isSelf) await tickEnd(replicas.env.timers);
-    const answer = await askWhileHealthy(replicas, to, RANGE, request, { epoch: layout.epoch });
+    const answer = await askWhileHealthy(replicas, to, RANGE, request, { epoch: layout.epoch, untilLate });
     if (!isSelf && answer?.outcome === rangeOutcome.REFUSED) replicas.view.learn(to, answer.epoch);
     return answer;
   }

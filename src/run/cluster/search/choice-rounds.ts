@@ -73,6 +73,8 @@ export function* withChoice<T>(deps: ChoiceDeps, need: Need, work: (choice: Repl
     if (topology === undefined) throw new CommandError(NOT_JOINED);
     const members = ranking(view, need.capability).filter((member) => !failed.has(member));
     const choice = ReplicaChoice.of(layoutOf(topology), need.prefixes, members, need.demand(members));
+    // A long query may itself make its replicas late, so it starts over for that reason only once.
+    if (choice !== undefined) choice.untilLate = untilMs === undefined;
     try {
       if (choice !== undefined) return yield* work(choice);
     } catch (thrown) {
@@ -93,7 +95,7 @@ export function* withChoice<T>(deps: ChoiceDeps, need: Need, work: (choice: Repl
   }
 }
 
-/** Like `Peers.ask`, but gives up as soon as the member is unhealthy. */
+/** Like `Peers.ask`, but gives up as soon as the member is unhealthy. One that is late already is waited for. */
 export function askWhileHealthy<Q, A>(
   { env, view, peers }: ChoiceDeps,
   to: MemberId,
@@ -113,13 +115,14 @@ export function askWhileHealthy<Q, A>(
     const watch = env.jobs.every({ name: 'query-watch', intervalMs: HEALTH_CHECK_MS }, () => {
       if (!view.isHealthy(to)) end(undefined);
     });
-    peers.call(to, method, request, options, end);
+    peers.call(to, method, request, view.isLate(to) ? { ...options, untilLate: false } : options, end);
   });
 }
 
 /**
- * Returns the members that a query can ask, in order of preference: this node, the others in its data centre, and the
- * rest. The order starts from this node's position in the member list, so different nodes prefer different members.
+ * Returns the members that a query can ask, in order of preference: this node, the others in its data centre, the
+ * rest, and late ones. The order starts from this node's position in the member list, so
+ * different nodes prefer different members.
  */
 function ranking(view: ClusterView, capability: Capability): MemberId[] {
   const members = view.topology?.members ?? [];
@@ -127,9 +130,11 @@ function ranking(view: ClusterView, capability: Capability): MemberId[] {
     0,
     members.findIndex(({ id }) => id === view.self),
   );
+  const isLate = (id: MemberId): boolean => id !== view.self && view.isLate(id);
   const centre = members[place]?.dataCentre;
   return [...members.slice(place), ...members.slice(0, place)]
     .filter(({ id }) => id === view.self || (view.isHealthy(id) && view.supports(id, capability)))
     .sort((a, b) => Number(a.dataCentre !== centre) - Number(b.dataCentre !== centre))
+    .sort((a, b) => Number(isLate(a.id)) - Number(isLate(b.id)))
     .map(({ id }) => id);
 }

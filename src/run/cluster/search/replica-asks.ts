@@ -58,7 +58,7 @@ export class ReplicaAsks {
       Promise.all(
         asked.map(({ member, buckets, question }) => {
           const request = { buckets, nowMs, id, definition: search.definition, search: search.request, question };
-          if (member !== this.deps.view.self) return this.askOther(member, request, choice.layout.epoch);
+          if (member !== this.deps.view.self) return this.askOther(member, request, choice);
           return this.askSelf(request, choice.layout.epoch, asked.length > 1);
         }),
       ),
@@ -79,8 +79,13 @@ export class ReplicaAsks {
     return monotonicMs(env.clock) < deadlineMs ? answer : { kind: 'failed', error: QUERY_TIMED_OUT };
   }
 
-  private async askOther(to: MemberId, request: ReplicaRequest, epoch: number): Promise<ReplicaAnswer | undefined> {
-    const answer = await askWhileHealthy(this.deps, to, SEARCH, request, { epoch, timeoutMs: ANSWER_TIMEOUT_MS });
+  private async askOther(
+    to: MemberId,
+    request: ReplicaRequest,
+    choice: ReplicaChoice,
+  ): Promise<ReplicaAnswer | undefined> {
+    const options = { epoch: choice.layout.epoch, timeoutMs: ANSWER_TIMEOUT_MS, untilLate: choice.untilLate };
+    const answer = await askWhileHealthy(this.deps, to, SEARCH, request, options);
     if (answer?.kind === 'refused') this.deps.view.learn(to, answer.epoch);
     return answer;
   }

@@ -13,6 +13,8 @@ import type { BucketLayout, BucketRange } from './bucket-layout.ts';
 export type IsEnough = (tally: Tally, mask: number) => boolean;
 
 export class ReplicaChoice implements Buckets {
+  /** Whether the query gives this choice up if one of its replicas becomes late. */
+  untilLate = false;
   readonly layout: BucketLayout;
   /** The buckets that can contain keys of the query, in ascending order. Undefined if any bucket can. */
   private readonly wanted: readonly number[] | undefined;

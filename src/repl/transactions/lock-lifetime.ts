@@ -1,0 +1,33 @@
+/** How long a transaction may hold its locks undecided, before other nodes abort it. */
+
+import type { RowLock } from '../../keyspace/state/row-lock.ts';
+import { msOfStamp } from '../../keyspace/versions/hlc.ts';
+
+/**
+ * The lifetime of a first attempt, which doubles with each retry. It matters only if the transaction's node seems well,
+ * and so it allows for long scripts and for waits at other locks.
+ */
+export const LOCK_MS = 500;
+export const MAX_LOCK_MS = 32 * LOCK_MS;
+
+/**
+ * How many round trips between data centres one step of two-phase commit may take: one to forward it to the row's
+ * coordinator, one for PREPARE and one for ACCEPT.
+ */
+export const STEP_ROUND_TRIPS = 3;
+
+/** A transaction holds its locks for two steps before it is decided, and may wait for a third. */
+export function firstLifetimeMs(remoteRttMs: number): number {
+  return LOCK_MS + 3 * STEP_ROUND_TRIPS * remoteRttMs;
+}
+
+/** This lies between the lifetimes of the fourth attempt and the fifth. */
+const MAX_YIELDING_MS = 12 * LOCK_MS;
+
+/**
+ * Whether the transaction may be aborted merely because its node is late. A long script makes its own node late, so after
+ * a few attempts it is left to finish. An upload has the longest lifetime from the start.
+ */
+export function yieldsWhenLate({ id, deadlineMs }: RowLock): boolean {
+  return deadlineMs - msOfStamp(id.stamp) < MAX_YIELDING_MS;
+}

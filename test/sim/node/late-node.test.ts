@@ -1,0 +1,98 @@
+/** Two-phase commit, and commands that ask many nodes, do not wait for the failure detector. */
+
+import assert from 'node:assert/strict';
+import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
+import { LOCK_MS, MAX_LOCK_MS } from '../../../src/repl/transactions/lock-lifetime.ts';
+import { must } from '../../../src/util/assert.ts';
+import { together } from './company.ts';
+import { rowOf, transactionsOf } from './inside.ts';
+import type { Machine } from './machine.ts';
+import { scenario } from './scenario.ts';
+import { Stage } from './stage.ts';
+
+/** Half of what the failure detector needs. */
+const SOON_MS = 200;
+
+async function calmStage(seed: number): Promise<Stage> {
+  const stage = await Stage.open({ nodes: 3, seed, requestTimeoutMs: 5_000, flags: ['--cluster-journals', 'no'] });
+  await stage.withFastDisks().loop.advance(2_000);
+  return stage;
+}
+
+const machineOf = (stage: Stage, index: number): Machine => must(stage.machines[index], 'a machine');
+const transactionsAt = (stage: Stage, index: number) => transactionsOf(must(machineOf(stage, index).node, 'it serves'));
+
+async function timed(stage: Stage, index: number, ...words: string[]): Promise<{ reply: string; isSoon: boolean }> {
+  const startUs = stage.loop.nowUs;
+  const reply = (await stage.ask(index, ...words)) ?? '';
+  return { reply, isSoon: stage.loop.nowUs - startUs < SOON_MS * 1000 };
+}
+
+for (const [what, lifetimeMs, isSoon] of [
+  ['loses the lock of a first attempt', LOCK_MS, true],
+  ['keeps the lock of a transaction that has often been aborted', MAX_LOCK_MS, false],
+] as const) {
+  scenario(`a late node ${what}`, async (seed) => {
+    const stage = await calmStage(seed);
+    const [coordinator, holder] = stage.replicasOf('k') as [number, number];
+    const world = transactionsAt(stage, holder);
+    const row = rowOf('k');
+    const lock = {
+      id: world.newId(),
+      slot: slotOfRow(row),
+      lane: 0,
+      deadlineMs: Math.ceil(world.wallMs() + lifetimeMs),
+    };
+    await stage.loop.settle(world.change(row, { kind: 'lock', lock, marks: [], waits: false }, world.nowMs() + 1_000));
+    machineOf(stage, holder).pause();
+    assert.deepEqual(await timed(stage, coordinator, 'INCR', 'k'), { reply: ':1', isSoon });
+  });
+}
+
+scenario(
+  'a forwarded transaction whose answer is lost gets its reply, although its node runs further ones',
+  async (seed) => {
+    const stage = await calmStage(seed);
+    const [runner, origin] = stage.replicasOf('{t}') as [number, number];
+    const [from, to] = [machineOf(stage, runner), machineOf(stage, origin)];
+    const transaction = together(['INCR', '{t}a'], ['INCR', '{t}b']);
+    const { outcomes } = transactionsAt(stage, runner);
+    assert.ok(outcomes !== undefined);
+    const announce = outcomes.announce.bind(outcomes);
+    // The origin stands still from its consent on, and so looks for the outcome only after the further transactions.
+    outcomes.announce = (...all) => announce(...all).finally(() => to.pause());
+    const reply = stage.beginAll(origin, transaction);
+    await stage.until(() => to.life.frozen, 'the origin has agreed to the commit');
+    for (let i = 2; i < 6; i++) assert.equal(await stage.askAll(runner, transaction), `[:${i} :${i}]`);
+    stage.network.resetBetween(from.host, to.host);
+    to.resume();
+    assert.equal(await stage.loop.settle(reply), '[:1 :1]');
+    assert.equal(transactionsAt(stage, origin).outcomes?.counts.outcomesApplied, 1);
+  },
+);
+
+scenario('listings, searches and scripts do without a late node', async (seed) => {
+  const stage = await calmStage(seed);
+  await stage.ask(0, 'KV.POLICY', 'SET', 'user:', 'ORDERED');
+  await stage.ask(0, 'FT.CREATE', 'users', 'SCHEMA', 'city', 'TAG');
+  await stage.ask(0, 'HSET', 'user:1', 'city', 'Oslo');
+  const sha = must(await stage.ask(2, 'EVAL', 'return redis.sha1hex(ARGV[1])', '0', 'return 7'), 'a reply').slice(1);
+  await stage.ask(2, 'EVAL', 'return 7', '0');
+  for (const [command, expected] of [
+    ['DBSIZE', /^:1$/],
+    ['SCAN 0 COUNT 100000', /user:1/],
+    ['KEYS user:*', /user:1/],
+    ['FT.SEARCH users @city:{Oslo}', /user:1/],
+    [`EVALSHA ${sha} 0`, /^:7$/],
+    ['SCRIPT LOAD return', /^\$\w{40}$/],
+  ] as const) {
+    await stage.loop.advance(5_000);
+    machineOf(stage, 1).pause();
+    const { reply, isSoon } = await timed(stage, 0, ...command.split(' '));
+    assert.match(reply, expected);
+    assert.ok(isSoon, command);
+    // A shorter pause would be a false alarm, which makes the others more patient.
+    await stage.loop.advance(500);
+    machineOf(stage, 1).resume();
+  }
+});
