@@ -14,6 +14,8 @@ export interface Identity {
   readonly hlc: Hlc;
   /** The clock ceiling that the previous run stored, which is above all its promises. 0 in the first run. */
   readonly ceilingBefore: number;
+  /** The last stamp of the previous run if that stopped cleanly, and otherwise `ceilingBefore`. */
+  readonly stampBefore: number;
   /** The ceiling that an earlier release, or a tool, has stored last, or 0. It changes whenever one of them has run. */
   readonly foreignCeiling: number;
   /** The last sequence that the engine had when it was opened. */
@@ -35,6 +37,20 @@ const SIGN = '+';
 /** The durable value with `Identity.foreignCeiling`, in decimal. */
 const FOREIGN_CEILING = 'foreign-ceiling';
 
+/**
+ * The durable value in which a clean stop leaves the clock's ceiling and its last stamp, in decimal and separated by a
+ * space. It is valid only while the stored ceiling is that one, because every run begins by storing a higher one.
+ */
+const CLOCK_STOP = 'clock-stop';
+
+/**
+ * Spares the next run the wait for the wall clock to pass the ceiling. It could not vote for those seconds, so a quick
+ * rolling restart would lose the majority. Requires: the node issues and observes no more stamps.
+ */
+export function stopClock({ hlc }: Identity, values: DurableValues): Promise<void> {
+  return values.setValue(CLOCK_STOP, utf8(`${SIGN}${hlc.durableCeiling} ${hlc.newest}`));
+}
+
 /** Loads the identity of this node, or creates it in a new directory. */
 export async function identify(
   env: Env,
@@ -48,14 +64,17 @@ export async function identify(
   const ceilingBefore = Number(ceiling);
   if (ceiling !== '' && !ceiling.startsWith(SIGN)) await values.setValue(FOREIGN_CEILING, utf8(ceiling));
   const foreignCeiling = Number(textOf(values.getValue(FOREIGN_CEILING) ?? EMPTY));
+  const [stopCeiling, stopStamp] = textOf(values.getValue(CLOCK_STOP) ?? EMPTY).split(' ');
+  const stampBefore = stopCeiling === ceiling && stopStamp !== undefined ? Number(stopStamp) : ceilingBefore;
   const hlc = new Hlc({
     wallMs: () => env.clock.wallMs(),
     ceiling: ceilingBefore,
+    stoppedAt: stampBefore,
     persist: (stamp) => values.setValue(CLOCK_CEILING, utf8(SIGN + stamp)),
     persistNow: (stamp) => values.setValueNow(CLOCK_CEILING, utf8(SIGN + stamp)),
   });
   await hlc.ready;
   const nodeId = Buffer.from(id).toString('hex');
   // Stamps are never issued twice, so all runs of a node can share its actor.
-  return { hlc, ceilingBefore, foreignCeiling, sequenceBefore, actor: actorOf(nodeId), nodeId };
+  return { hlc, ceilingBefore, stampBefore, foreignCeiling, sequenceBefore, actor: actorOf(nodeId), nodeId };
 }

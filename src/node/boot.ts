@@ -83,6 +83,11 @@ export class BootMark {
     return mark;
   }
 
+  /** Whether the next run will have to recover lost writes. */
+  get isRecoveryDue(): boolean {
+    return this.needsRecovery;
+  }
+
   /** Records that every slot has been recovered. */
   async recovered(): Promise<void> {
     if (this.isClosed) return;

@@ -129,7 +129,7 @@ export class NodeCluster {
     this.membership = membership;
     // A restored snapshot has an older clock ceiling than the lost incarnation had, so use the present time in that
     // case.
-    const promisedBefore = ceilingVersion(boot.mayHaveLostWrites ? identity.hlc.newest : identity.ceilingBefore);
+    const promisedBefore = ceilingVersion(boot.mayHaveLostWrites ? identity.hlc.newest : identity.stampBefore);
     connectMesh({ identity: identity.nodeId, bus, membership, keeper });
     keeper.load();
     // `callFormer` may have connected to a lost member that has this node's former address.

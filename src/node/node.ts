@@ -22,6 +22,7 @@ import { Server } from '../run/server-state.ts';
 import { allCommands } from '../server/all-commands.ts';
 import type { Metric } from '../server/metrics/exposition.ts';
 import { metricsOf } from '../server/metrics/metrics-page.ts';
+import { stopClock } from '../kernel/identity.ts';
 import { BootMark } from './boot.ts';
 import { ClientListeners } from './client-listeners.ts';
 import { NodeCluster } from './cluster.ts';
@@ -244,7 +245,9 @@ export class Node {
     await this.cluster?.close();
     await this.jobs.stop();
     await this.modules.end('close', how);
-    const { engine } = this.storage;
+    const { engine, identity } = this.storage;
+    // If the value is not stored before the engine closes, the next run merely starts as after a crash.
+    if (this.boot?.isRecoveryDue === false) stopClock(identity, engine).catch(() => undefined);
     await this.boot?.stop(engine, this.server.env.timers);
     await engine.close();
   }

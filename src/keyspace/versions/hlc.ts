@@ -70,11 +70,13 @@ export class Hlc {
   /**
    * `ceiling` is the persisted ceiling, or 0 on a fresh disk. `persist` makes a new ceiling durable before it returns
    * or resolves; after a failure it is called again later. `persistNow` does so synchronously, or returns false.
-   * Without `persistNow`, the ceiling is renewed on an idle node too.
+   * Without `persistNow`, the ceiling is renewed on an idle node too. `stoppedAt` is the last stamp of the previous run,
+   * if that is known.
    */
   constructor(options: {
     wallMs(): number;
     ceiling: number;
+    stoppedAt?: number | undefined;
     persist(ceiling: number): void | Promise<void>;
     persistNow?: (ceiling: number) => boolean;
     ceilingStepMs?: number;
@@ -93,6 +95,7 @@ export class Hlc {
     const isShort = this.aheadMs > this.ceilingStepMs && SHORT_STEP_MS < this.ceilingStepMs;
     if (isShort) this.shortUpTo = this.last + (SHORT_STEP_MS / 8) * STAMPS_PER_MS;
     this.ready = this.raiseCeiling(0, isShort ? SHORT_STEP_MS : this.ceilingStepMs);
+    if (options.stoppedAt !== undefined) this.last = Math.max(options.stoppedAt, this.wallMs() * STAMPS_PER_MS);
     // Callers that await `ready` see the failure. Otherwise `keepAhead` retries.
     this.ready.catch(() => {});
   }
@@ -163,7 +166,7 @@ export class Hlc {
   }
 
   /**
-   * How far the last stamp is ahead of the wall clock, in ms, or 0. After a quick restart this is up to
+   * How far the last stamp is ahead of the wall clock, in ms, or 0. After a crash this is up to
    * `CEILING_STEP_MS`, and after several up to twice that. Other nodes refuse ballots that far ahead, so a node
    * coordinates writes only once this is below half of `MAX_AHEAD_MS`. It may answer as a replica from the start.
    */
@@ -200,7 +203,7 @@ export class Hlc {
 
   private raiseCeiling(above: number, stepMs = this.ceilingStepMs): Promise<void> {
     const from = Math.max(above, this.last, this.wallMs() * STAMPS_PER_MS);
-    const ceiling = from + stepMs * STAMPS_PER_MS;
+    const ceiling = Math.max(this.ceiling, from + stepMs * STAMPS_PER_MS);
     const persisted = this.persist(ceiling);
     if (persisted === undefined) {
       this.ceiling = ceiling;
