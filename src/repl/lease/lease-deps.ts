@@ -2,7 +2,7 @@
  * What leases need from the rest of the node, and the calls through which they reach other replicas and the journal.
  */
 
-import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { type ClusterView, worthWaitingMs } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import { monotonicMs, type Env } from '../../env/env.ts';
@@ -15,7 +15,7 @@ import type { Replica } from '../replica/replica.ts';
 import type { Span } from '../replica/span.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import type { LatePeers } from './late-peers.ts';
-import { LEASE_LIMITS, ROUND_TRIPS } from './lease-limits.ts';
+import { LEASE_LIMITS, PATIENCES } from './lease-limits.ts';
 import { type LeaseMessage, LEASE, LEASE_NEWS } from './lease-message.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import type { Hooks } from '../../util/hooks.ts';
@@ -69,9 +69,14 @@ export function otherReplicas({ view }: LeaseDeps, replicas: Replicas): readonly
   return distinctReplicas(replicas).filter((member) => member !== view.self);
 }
 
+/** Returns a time limit for the lease at `home`, at the round trips that are measured now. */
+export function limitMs({ view }: LeaseDeps, home: number, limit: keyof typeof PATIENCES): number {
+  return LEASE_LIMITS[limit] + Math.ceil(PATIENCES[limit] * worthWaitingMs(view, view.replicas(home).current));
+}
+
 /** Resolves with the replica's answer, or with undefined if there is none. */
 export function askReplica(deps: LeaseDeps, to: MemberId, message: LeaseMessage): Promise<Uint8Array | undefined> {
-  const timeoutMs = LEASE_LIMITS.requestTimeoutMs + ROUND_TRIPS.request * deps.view.remoteRttMs();
+  const timeoutMs = limitMs(deps, message.slot, 'requestTimeoutMs');
   return deps.peers.ask(to, LEASE, message, { timeoutMs });
 }
 

@@ -9,8 +9,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
 import { equalVersions, memberWithActor, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import type { LeaseDemand } from './lease-demand.ts';
-import { type LeaseDeps, writeJournal } from './lease-deps.ts';
-import { LEASE_LIMITS, ROUND_TRIPS } from './lease-limits.ts';
+import { type LeaseDeps, limitMs, writeJournal } from './lease-deps.ts';
 import { kind, LEASE_NEWS } from './lease-message.ts';
 import { LeaseRevoker } from './lease-revoker.ts';
 
@@ -93,14 +92,14 @@ export class LeaseFollower {
   }
 
   private askToClose(member: MemberId, home: number, id: Version, otherwise: () => void): void {
-    const { env, view, peers, replica, late } = this.deps;
+    const { env, peers, replica, late } = this.deps;
     const giveUp = (): void => {
       this.endClosing(home);
       if (replica.journals.has(home, id)) otherwise();
     };
-    const limitMs = LEASE_LIMITS.revokeAfterMs + ROUND_TRIPS.revoke * view.remoteRttMs();
+    const waitMs = limitMs(this.deps, home, 'revokeAfterMs');
     this.endClosing(home);
-    this.closings.set(home, { id, timers: [late.watch(member, giveUp), env.timers.after(limitMs, giveUp)] });
+    this.closings.set(home, { id, timers: [late.watch(member, giveUp), env.timers.after(waitMs, giveUp)] });
     peers.tell(member, LEASE_NEWS, { kind: kind.WANTED, slot: home, version: id });
   }
 

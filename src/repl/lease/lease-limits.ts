@@ -23,6 +23,8 @@ export const LEASE_LIMITS = {
   minBackoffMs: 100,
   /** The longest pause between two attempts to acquire a lease. A lease that lasts this long resets the backoff. */
   maxBackoffMs: 10_000,
+  /** If two nodes try for the same lease at once, the one with the higher member id leaves the other this much time. */
+  giveWayMs: 1_000,
 
   // --- opening (lease-core.ts) ---
 
@@ -30,12 +32,12 @@ export const LEASE_LIMITS = {
    * Before a lease opens, each replica waits for its writes in flight to end. This is the limit on that wait. New
    * writes queue meanwhile, so it must be short.
    */
-  drainMs: 50,
+  drainMs: 30,
   /**
    * How long a replica holds its writes back for a node that is acquiring a lease. That node normally ends the hold
    * earlier with RELEASE, which a broken connection may lose.
    */
-  holdMs: 300,
+  holdMs: 240,
   /**
    * How long a replica may spend computing a slot's Merkle hashes before it answers a request for their digest (SAME).
    * Writes queue meanwhile.
@@ -98,8 +100,10 @@ export const LEASE_LIMITS = {
 
   /** How long a former leaseholder passes writes on to their coordinators. Other nodes learn of the end only later. */
   handBackMs: 400,
+  /** How long a read waits for the outcome of a prompt leaseholder's entry, before it asks for the lease to end. */
+  entryWaitMs: 100,
   /** How long a prompt leaseholder has to close its journal on request before the requesting node closes it. */
-  revokeAfterMs: 60,
+  revokeAfterMs: 30,
   /**
    * The shortest pause between two revocations of one journal. The pause doubles each time that a revocation finds the
    * journal closed already.
@@ -111,17 +115,22 @@ export const LEASE_LIMITS = {
   shutdownMs: 200,
 } as const;
 
-/** In a cluster with several data centres, each of these timeouts is extended by this many round trips between them. */
-export const ROUND_TRIPS = {
-  /** For `drainMs`: a write in flight may need a PREPARE and an ACCEPT. */
-  drain: 2,
-  /** For `holdMs`: the acquiring node finishes its own writes, gets the answers to HOLD, and opens the journal. */
-  hold: 6,
-  /** For `requestTimeoutMs`: a replica finishes its writes in flight before it answers HOLD. */
-  request: 3,
+/**
+ * Each of these limits grows by this many patiences with the slowest prompt replica (`limitMs` in lease-deps.ts). So they
+ * follow distance and load. With fixed limits, a cluster that two-phase commit overloads would never get its lease.
+ */
+export const PATIENCES = {
+  /** A write in flight may need a PREPARE and an ACCEPT. */
+  drainMs: 2,
+  /** The acquiring node finishes its own writes, gets the answers to HOLD, and opens the journal. */
+  holdMs: 6,
+  /** A replica finishes its writes in flight before it answers HOLD. */
+  requestTimeoutMs: 3,
   /**
-   * For `revokeAfterMs`: the request to give up the lease (WANTED) must reach the leaseholder, which finishes the write
+   * The request to give up the lease (WANTED) must reach the leaseholder, which finishes the write
    * in flight and then closes the journal.
    */
-  revoke: 3,
+  revokeAfterMs: 3,
+  /** The leaseholder needs the votes, and its notice must arrive. */
+  entryWaitMs: 1,
 } as const;

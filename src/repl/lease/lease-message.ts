@@ -9,7 +9,8 @@
  * 2 CHOSEN     the entry with this version is chosen
  * 3 WANTED     a request waits for rows of the journal with this id; please close it
  * 4 HOLD       request: finish your writes to the wide span, and start no more until RELEASE.
- *              Answer: u8 1 | u64 newest stamp of the replica's clock, or u8 0.
+ *              Answer: u8 1 | u64 newest stamp of the replica's clock, or u8 0. A further u8 1 says that the replica
+ *              holds, but has no Merkle hashes to compare yet; it refuses a candidate without `rejoining` instead.
  * 5 RELEASE    the hold is over: the journal is open, or the attempt has failed
  * 6 HOLD_SLOT  request: the same as HOLD, for this slot only
  * 7 OFFER      the holder of the journal with this id invites the receiver to take the slot's lease over

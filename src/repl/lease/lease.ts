@@ -16,21 +16,22 @@ import {
   type PastJournal,
   pastWith,
 } from '../replica/journal-state.ts';
+import { tallyOf } from '../register/quorum.ts';
 import type { Span } from '../replica/span.ts';
 import { LeaseCore, type LeaseEffect, type LeaseEvent } from './lease-core.ts';
 import {
   askReplica,
   type JournalChange,
   type LeaseDeps,
+  limitMs,
   notifyReplicas,
   otherReplicas,
   writeJournal,
 } from './lease-deps.ts';
-import { LEASE_LIMITS, ROUND_TRIPS } from './lease-limits.ts';
 import { kind } from './lease-message.ts';
 import { Leaseholder, type LeaseholderDeps } from './leaseholder.ts';
 import type { PastJournals } from './past-journals.ts';
-import { compareRows } from './same-rows.ts';
+import { compareRows, hasHashes } from './same-rows.ts';
 
 /** How often the write that opens a journal is made, while other proposers leave its outcome unknown. */
 const MAX_OPENING_WRITES = 3;
@@ -91,10 +92,7 @@ export class Lease {
       isTransfer,
       mayOpen: () => table.mayOpen(span, replicas),
       isTopologyUnchanged: () => view.replicas(span.home) === replicas && replica.journals.spans.isInForce(span),
-      limits: {
-        drainMs: LEASE_LIMITS.drainMs + ROUND_TRIPS.drain * view.remoteRttMs(),
-        holdMs: LEASE_LIMITS.holdMs + ROUND_TRIPS.hold * view.remoteRttMs(),
-      },
+      limits: { drainMs: limitMs(deps, span.home, 'drainMs'), holdMs: limitMs(deps, span.home, 'holdMs') },
     });
     this.holder = new Leaseholder(this.holderDeps());
   }
@@ -188,20 +186,28 @@ export class Lease {
   private async requestHolds(): Promise<void> {
     const { deps, span } = this;
     const request = { kind: span.isWide ? kind.HOLD : kind.HOLD_SLOT, slot: span.home, version: ZERO_VERSION };
+    const tally = tallyOf(this.replicas);
+    let comparable = tally.bitOf(deps.view.self);
     const isOutOfTheWay = async (member: MemberId): Promise<boolean> => {
       const answer = await deps.late.unlessLate(member, askReplica(deps, member, request));
       // A replica that is late or down coordinates nothing. Should it write all the same, the lease merely ends.
       if (answer === 'late' || !isPrompt(deps.view, member)) return true;
+      if (answer?.[0] !== 1) return false;
+      const reader = new ByteReader(answer.subarray(1));
+      const stamp = reader.u64();
+      if (reader.left === 0) comparable |= tally.bitOf(member);
       // The journal's ballot must be above all earlier writes, so this node advances its clock to the newest timestamp
       // that each replica reports.
-      return answer?.[0] === 1 && deps.coordinator.observe(new ByteReader(answer.subarray(1)).u64());
+      return deps.coordinator.observe(stamp);
     };
     const answers = await Promise.all(otherReplicas(deps, this.replicas).map(isOutOfTheWay));
-    this.step({ kind: 'holds-answered', areAllHolding: !answers.includes(false) });
+    this.step({ kind: 'holds-answered', areAllHolding: !answers.includes(false) && tally.isQuorum(comparable) });
   }
 
   private encodeHoldAnswer(isHolding: boolean): Uint8Array {
-    return isHolding ? new ByteWriter().u8(1).u64(this.deps.coordinator.newestStamp).finish() : Uint8Array.of(0);
+    if (!isHolding) return Uint8Array.of(0);
+    const answer = new ByteWriter().u8(1).u64(this.deps.coordinator.newestStamp);
+    return (hasHashes(this.deps, this.span) ? answer : answer.u8(1)).finish();
   }
 
   private async openJournal(): Promise<void> {
@@ -300,7 +306,6 @@ export class Lease {
       covers: has,
       past: () => this.past,
       isSuperseded: () => this.isSuperseded,
-      isLate: () => view.isLate(view.self),
       areAllHealthy: () => view.replicas(home).current.every((member) => view.isHealthy(member)),
       held: (row) => replica.held(row),
       load: (row) => replica.load(row),

@@ -88,8 +88,6 @@ export interface LeaseholderDeps extends NoticeDeps {
   past(): readonly PastJournal[];
   /** Whether this node's replica has seen the lease's journal closed or replaced. */
   isSuperseded(): boolean;
-  /** Whether the other nodes find this one late. */
-  isLate(): boolean;
   /** Whether all replicas of the lease's slots are healthy. */
   areAllHealthy(): boolean;
   /** Returns this node's copy of the row, or undefined if it must be loaded from disk first. */
@@ -178,11 +176,7 @@ export class Leaseholder {
     this.changes = [];
     this.gate.admitWaiting();
     for (const { end } of transactions) end('elsewhere');
-    for (const { row, task, deadlineMs } of changes) {
-      // Another node coordinates in place of a late one, and may have a lease that a proposal from here would end.
-      if (task.passOn !== undefined && deps.isLate()) task.passOn();
-      else deps.submit(row, task, deadlineMs);
-    }
+    for (const { row, task, deadlineMs } of changes) deps.submit(row, task, deadlineMs);
   }
 
   // --- running a round ---------------------------------------------------------------------------------------------

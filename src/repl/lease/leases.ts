@@ -19,7 +19,7 @@ import { type Span, spanOfSlot, type WideSpans } from '../replica/span.ts';
 import type { TransactionRun } from '../transactions/transaction-run.ts';
 import type { JournalOutcome } from './journal-round.ts';
 import { LeaseDemand } from './lease-demand.ts';
-import type { LeaseDeps } from './lease-deps.ts';
+import { type LeaseDeps, limitMs } from './lease-deps.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 import { kind, LEASE_NEWS, type LeaseMessage } from './lease-message.ts';
 import type { RoundGate } from '../replica/round-gate.ts';
@@ -83,7 +83,8 @@ export class Leases implements RowLeases {
       onEntryAwaited: (home, id) => {
         if (!this.leases.has(home)) this.follower.entryAwaited(home, id);
       },
-      onEntryOverdue: (home, id) => {
+      onEntryOverdue: (home, id, waitedMs) => {
+        if (waitedMs < limitMs(deps, home, 'entryWaitMs')) return;
         // If this node is the one that lags, the reads are answered by the other replicas.
         if (!view.isLate(view.self) || this.follower.promptHolderOf(id) === undefined) this.requestClose(home, id);
       },
@@ -320,7 +321,9 @@ export class Leases implements RowLeases {
     let lease: Lease | undefined;
     if (span !== undefined && isPrompt(this.deps.view, from)) {
       const replicas = this.deps.view.replicas(span.home);
-      if (this.mayOpen(span, replicas) && hasHashes(this.deps, span)) {
+      if (from < this.deps.view.self && this.leases.get(span.home)?.core.state === 'acquiring')
+        this.demand.giveWay(span, this.nowMs());
+      if (this.mayOpen(span, replicas) && (this.deps.view.supports(from, 'rejoining') || hasHashes(this.deps, span))) {
         await this.closeSlotLeases(span);
         lease = this.add({ span, replicas, isTransfer: false });
       }

@@ -92,8 +92,8 @@ export interface JournalWatcher {
   onCloseWanted(home: number, id: Version): void;
   /** Called when a request starts to wait for the leaseholder's notice that the journal's latest entry is chosen. */
   onEntryAwaited(home: number, id: Version): void;
-  /** Called when such a request has waited for too long. */
-  onEntryOverdue(home: number, id: Version): void;
+  /** Called when such a request has waited for unusually long, and again each time that wait has doubled. */
+  onEntryOverdue(home: number, id: Version, waitedMs: number): void;
   /** Called when this replica has refused a journal that it does not have open. Returns whether that is taken care of. */
   onOpeningMissed(home: number, id: Version): boolean;
   /**
@@ -533,8 +533,8 @@ export class ReplicaJournals implements RowListener {
         this.drop(slot, slotState.FREE);
         const slots = journal.isWide ? this.slotsFor(slot, pending) : NO_SLOTS;
         const { timers, view } = this.deps;
-        const readers = new WaitingLine(timers, view.remoteRttMs(), () =>
-          this.watcher.provider?.onEntryOverdue(slot, id),
+        const readers = new WaitingLine(timers, view.remoteRttMs(), (waitedMs) =>
+          this.watcher.provider?.onEntryOverdue(slot, id, waitedMs),
         );
         const others = new WaitingLine(timers, view.remoteRttMs(), () =>
           this.watcher.provider?.onCloseWanted(slot, id),

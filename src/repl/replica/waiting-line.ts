@@ -24,7 +24,7 @@ export interface Waiter {
 
 export class WaitingLine {
   private readonly timers: Pick<Timers, 'after'>;
-  private readonly requestClose: () => void;
+  private readonly requestClose: (waitedMs: number) => void;
   private readonly closeAfterMs: number;
   private waiting: Waiter[] = [];
   private timer: Timer | undefined = undefined;
@@ -34,7 +34,7 @@ export class WaitingLine {
    * `remoteRttMs` is the round-trip time to another data centre. It is added to the timeout, because the leaseholder
    * needs one round trip before it can report that an entry is chosen.
    */
-  constructor(timers: Pick<Timers, 'after'>, remoteRttMs: number, requestClose: () => void) {
+  constructor(timers: Pick<Timers, 'after'>, remoteRttMs: number, requestClose: (waitedMs: number) => void) {
     this.closeAfterMs = CLOSE_AFTER_MS + remoteRttMs;
     this.timers = timers;
     this.requestClose = requestClose;
@@ -52,7 +52,7 @@ export class WaitingLine {
       for (const waiter of this.take()) waiter.giveUp();
       return;
     }
-    this.requestClose();
+    this.requestClose(waitedMs);
     this.timer = this.timers.after(waitedMs, () => this.onTimeout(2 * waitedMs));
   }
 

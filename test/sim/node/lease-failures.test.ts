@@ -1,6 +1,7 @@
 /** One node of three fails and returns, while the clients of the others keep a lease busy. */
 
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
 import { leasesModule } from '../../../src/modules/leases/module.ts';
 import { kind } from '../../../src/repl/lease/lease-message.ts';
@@ -81,6 +82,24 @@ scenario('two replicas start more leases than a journal can list, and the third 
   machineAt(stage, VICTIM).start();
   await load.caughtUp(VICTIM);
   await load.finish();
+});
+
+scenario('a replica that is still building its Merkle trees after a crash prevents no lease', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  mock.method(clusterOf(machineAt(load.stage, VICTIM)).trees, 'isKnown', () => false);
+  await load.lease(1);
+});
+
+scenario('of two nodes that always want the lease at the same moment, one gets it', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  for (let i = 0; i < 40; i++) {
+    await stage.loop.settle(
+      Promise.all([1, 2].map((node) => stage.begin(node, 'MSET', `a${node}`, 'x', `b${node}`, 'x'))),
+    );
+    await stage.loop.advance(30);
+  }
+  assert.equal(stage.openJournals(0), 1);
 });
 
 scenario('a leaseholder whose rounds are outbid finds their outcomes, and keeps its lease', async (seed) => {
