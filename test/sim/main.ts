@@ -8,7 +8,7 @@ import { commandLine, refuse } from '../support/command-line.ts';
 import { applyMutant, hunt, useSlots } from './node/mutant-run.ts';
 import { MUTANT_SLOTS, mutantOf, mutants } from './node/mutants.ts';
 import { transactionMutants } from './transaction/mutants.ts';
-import { combinedMutants, FAVOURED, INGREDIENTS } from './node/combined-mutants.ts';
+import { combinedMutants, FAVOURED, INGREDIENTS, oneFailureMutants } from './node/combined-mutants.ts';
 import type { FailureName } from './node/swarm.ts';
 
 const HELP = `npm run suite -- sim [options]
@@ -71,7 +71,7 @@ async function run(): Promise<boolean> {
   }
   if (mutant === 'all') return huntAll(seeds);
   if (mutant !== undefined) {
-    breakProduct(mutant, combined ? { ...mutants, ...combinedMutants } : mutants);
+    breakProduct(mutant, combined ? { ...mutants, ...combinedMutants, ...oneFailureMutants } : mutants);
     const { huntSeeds } = await import('./node/main.ts');
     const runs = combined ? { needs: INGREDIENTS[mutant], favoured: FAVOURED[mutant] } : { mutant: mutantOf(mutant) };
     return huntSeeds({ ...common, seeds, trace, ...runs, ...(await failureOptions()) });

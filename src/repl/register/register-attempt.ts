@@ -239,7 +239,8 @@ export function wantsAll<V, C, R>(
   if (looks === undefined || doubt !== undefined || !waiting.every(({ change }) => looks(change))) return false;
   // A journal has no eventual writes, and all writes of its lease would wait.
   if (isJournalRow(row)) return false;
-  return !tally.isAll(yes | refused | unable) && waiting.some(({ change }) => isFence?.(change) !== true);
+  if (isFence !== undefined && waiting.every(({ change }) => isFence(change))) return false;
+  return !tally.isAll(yes | refused | unable);
 }
 
 /** After this many refused attempts, a write waits for late replicas too, because it may not succeed without them. */

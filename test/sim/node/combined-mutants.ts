@@ -99,6 +99,16 @@ export const combinedMutants: Readonly<Record<string, CombinedMutant>> = {
   },
 };
 
+/** The runs with one failing node must catch these. */
+export const oneFailureMutants: Readonly<Record<string, Patch & { readonly why: string }>> = {
+  hedgesWithoutLooking: {
+    why: 'a hedged write is sent to the next replica although the late coordinator has made it, so it is applied twice',
+    file: 'repl/forwarding/forward.js',
+    find: 'await outcomes.ofForwarded(tracking, change.clientDeadlineMs, isWanted)',
+    replace: "await 'not-applied'",
+  },
+};
+
 /** All mutants that the combined runs must catch. Some are in mutants.ts, since other runs catch them too. */
 export const INGREDIENTS: Readonly<Record<string, Ingredient>> = {
   ...Object.fromEntries(Object.entries(combinedMutants).map(([name, { needs }]) => [name, needs])),
