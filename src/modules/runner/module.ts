@@ -16,6 +16,7 @@ import { replicaModule } from '../replica/module.ts';
 import { topologyModule } from '../topology/module.ts';
 import { CHAIN } from '../../run/cluster/pipeline/chain-message.ts';
 import { must } from '../../util/assert.ts';
+import { WATCHED_STREAMS } from '../../run/cluster/watched-streams.ts';
 
 export const runnerModule = defineClusterModule({
   name: 'runner',
@@ -28,7 +29,7 @@ export const runnerModule = defineClusterModule({
     largeValues: largeValuesModule,
     topology: topologyModule,
   },
-  methods: [FORWARD, AFFINITY, EVALUATE, BATCH_EVENTS, CHAIN],
+  methods: [FORWARD, AFFINITY, EVALUATE, BATCH_EVENTS, CHAIN, WATCHED_STREAMS],
   create({ env, config, dispatcher, peers, bus, keeper }, needs) {
     const { coordinator, forwarder } = needs.coordinator;
     const { levelRunner, pendingRunner } = needs.eventual;
@@ -64,6 +65,7 @@ export const runnerModule = defineClusterModule({
       keeper.heard(arrival.from, arrival.message.epoch);
       forwardServer.serveAll(arrival, batch);
     });
+    runner.handler.watchedStreams.serve(peers, keeper);
     peers.hear(AFFINITY, (known) => transactions.redirected(known));
     peers.serve(EVALUATE, (commands) => runner.evaluate(commands));
     peers.serve(BATCH_EVENTS, (events) => {

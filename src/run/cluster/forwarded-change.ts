@@ -33,6 +33,7 @@ import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
 import { replyBytes } from './codecs/reply-codec.ts';
 import type { RowCommand, RowHandler } from './row-handler.ts';
 import type { Answer } from '../../cluster/bus.ts';
+import { traceable } from '../../repl/lineage/traceable.ts';
 
 const NO_RECEIPTS: readonly RunReceipt[] = [];
 
@@ -142,7 +143,8 @@ export class ForwardedChange implements DirectTask {
     // The reply may point to elements of a large collection in the engine's memory, which are valid only until the tick
     // ends. So such a reply is copied.
     this.reply = isDelta(state) ? ownBytes(reply) : reply;
-    const after = handler.state;
+    // Even a watched stream needs a new version here, or the client's node could make the write a second time.
+    const after = needsReceipt ? traceable(handler.state, ballot) : handler.state;
     this.hasChanged ||= after !== state;
     this.modified = modifiedOf(after);
     this.notes = handler.notes;

@@ -48,6 +48,7 @@ import { LargeValues } from './large-values.ts';
 import { NO_UPLOADS } from './value-transfers.ts';
 import { type RowPolicies, NO_ROW_POLICIES } from '../../keyspace/state/row-policies.ts';
 import { isPlainKey } from './plain-keys.ts';
+import { WatchedStreams } from './watched-streams.ts';
 
 /** A command with its arguments and the logical database that it runs in. */
 export interface RowCommand {
@@ -139,6 +140,7 @@ export class RowHandler {
   readonly view: GivenView;
   readonly large: LargeValues;
   readonly given: GivenRows;
+  readonly watchedStreams: WatchedStreams;
   /** Set if the last command queried a whole database, as KEYS in a script does. This node cannot answer that alone. */
   wanted: WholeWanted | undefined = undefined;
   /** The key's new state, after `runOnRow` or `runAll` has been called with a ballot. */
@@ -172,6 +174,7 @@ export class RowHandler {
     this.view = new GivenView(keyspace, keyspace.store, this.given);
     this.large = new LargeValues(keyspace.features, copyThreshold);
     this.asksForParts = askingForParts(keyspace.features);
+    this.watchedStreams = new WatchedStreams(server.env.clock);
     this.server = server;
   }
 
@@ -383,7 +386,7 @@ export class RowHandler {
       this.notes = NO_NOTES;
       return this.large.tooLarge();
     }
-    this.state = after === state ? state : traceable(after, ballot);
+    this.state = after === state || this.watchedStreams.has(row) ? after : traceable(after, ballot);
     return reply;
   }
 

@@ -72,9 +72,12 @@ export class SeveralReads {
    * never forwarded.
    */
   private async watch(client: Client, call: RowCommand, fetch: Fetch): Promise<Ran> {
-    const failure = await this.bring(client, fetch, (row, options) =>
-      this.runs.reader.readLater(row, { ...options, elements: 'none' }),
-    );
+    const { reader, handler } = this.runs;
+    const read = (wanted: readonly RowName[]): ReturnType<SeveralReads['bring']> =>
+      this.bring(client, { ...fetch, wanted }, (row, options) =>
+        reader.readLater(row, { ...options, elements: 'none' }),
+      );
+    const failure = (await read(fetch.wanted)) ?? (await read(await handler.watchedStreams.announce(fetch.states)));
     if (failure === undefined) return this.run(client, call, fetch.states);
     client.watchFailed = true;
     return { reply: failure };

@@ -1,0 +1,81 @@
+/**
+ * The streams that a client of any node has lately watched.
+ *
+ * As in Redis, consumer group commands should not make a WATCH fail, so they should keep their stream's modification
+ * version. But then their outcome cannot be found after a failure (repl/lineage/traceable.ts). Few streams are ever
+ * watched, so those are announced to all members, and only they keep their version.
+ */
+
+import { type ClusterView, isPrompt } from '../../cluster/cluster-view.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../cluster/wire.ts';
+import { type Clock, monotonicMs } from '../../env/env.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+
+const KEPT_MS = 600_000;
+
+/** A stream is announced again after this long, for members that have started meanwhile. */
+const ANNOUNCED_MS = 1_000;
+
+const MAX_STREAMS = 10_000;
+
+export const WATCHED_STREAMS = method({
+  name: 'WATCHED_STREAMS',
+  number: 45,
+  tag: 5,
+  since: 'next',
+  needs: 'hedging',
+  route: "client's node → all",
+  purpose: 'name streams whose versions consumer group commands must keep',
+  request: wire.list(wire.name),
+  answer: wire.nothing,
+});
+
+export class WatchedStreams {
+  private readonly clock: Clock;
+  /** When each stream was last announced, oldest first. */
+  private readonly streams = new Map<RowName, number>();
+  private tellAll: ((rows: readonly RowName[]) => Promise<unknown>) | undefined = undefined;
+
+  constructor(clock: Clock) {
+    this.clock = clock;
+  }
+
+  serve(peers: Peers, view: ClusterView): void {
+    peers.serve(WATCHED_STREAMS, (rows) => {
+      for (const row of rows) this.add(row);
+      return null;
+    });
+    this.tellAll = (rows) => {
+      const members = (view.topology?.members ?? []).map(({ id }) => id);
+      return peers.askEach(
+        members.filter((id) => id === view.self || isPrompt(view, id)),
+        WATCHED_STREAMS,
+        rows,
+      );
+    };
+  }
+
+  has(row: RowName, withinMs = KEPT_MS): boolean {
+    const atMs = this.streams.size === 0 ? undefined : this.streams.get(row);
+    return atMs !== undefined && monotonicMs(this.clock) - atMs < withinMs;
+  }
+
+  /** Announces the streams among these keys. Resolves to those whose versions may have changed until then. */
+  async announce(states: ReadonlyMap<RowName, Uint8Array | undefined>): Promise<RowName[]> {
+    const rows = [...states.keys()].filter(
+      (row) => states.get(row)?.[1] === rowType.STREAM && !this.has(row, ANNOUNCED_MS),
+    );
+    if (rows.length > 0) await this.tellAll?.(rows);
+    return rows;
+  }
+
+  private add(row: RowName): void {
+    const { streams } = this;
+    streams.delete(row);
+    streams.set(row, monotonicMs(this.clock));
+    if (streams.size > MAX_STREAMS) streams.delete(streams.keys().next().value as RowName);
+  }
+}
