@@ -1,4 +1,4 @@
-/** The I/O shell of batch-core.ts and reading-core.ts. It chooses the replicas of a batch, and carries requests to them. */
+/** The I/O shell of batch-core.ts and reading-core.ts. It sets the time limits of a batch, and carries its requests. */
 
 import type { BusOutcome } from '../../cluster/bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';

@@ -1,6 +1,7 @@
 /** Reads of several keys that others keep writing: they take no lock, and neither side starves. */
 
 import assert from 'node:assert/strict';
+import { infoCounter } from '../../support/counters.ts';
 import type { ReplyText } from './operation.ts';
 import { distantNodes, ROUND_TRIP_MS } from './round-trips.ts';
 import { scenario } from './scenario.ts';
@@ -149,3 +150,32 @@ for (const [nodes, replicas] of [
     },
   );
 }
+
+scenario('a read joins a batch that is claiming its keys, and sees the writes that preceded it', async (seed) => {
+  const stage = await distantNodes(5, seed, 3);
+  let acknowledged = 0;
+  const writing = repeat(stage, 1, (i) => {
+    acknowledged = i;
+    return together(APART);
+  });
+  const floors: number[][] = [[], [], []];
+  const reading = [];
+  const batches = async (): Promise<number> => infoCounter(await stage.ask(0, 'INFO', 'everything'), 'batches');
+  const before = await batches();
+  for (const floor of floors) {
+    await stage.loop.advance(3);
+    reading.push(
+      repeat(stage, 0, () => {
+        floor.push(acknowledged);
+        return [['MGET', ...APART]];
+      }),
+    );
+  }
+  const [, ...reads] = await stage.loop.settle(Promise.all([writing, ...reading]));
+  for (const [reader, answers] of reads.entries()) {
+    for (const [i, { reply }] of answers.entries())
+      assert.ok(Number(/\d+/.exec(reply) ?? 0) >= (floors[reader]?.[i] as number), reply);
+  }
+  const perRead = ((await batches()) - before) / reads.flat().length;
+  assert.ok(perRead < 0.7, `${perRead} batches for each read`);
+});

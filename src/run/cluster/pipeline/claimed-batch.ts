@@ -95,6 +95,7 @@ export class ClaimedBatch implements BatchTask {
   private loadsUntilMs: number | undefined = undefined;
   private workUs = 0;
   private bytes = 0;
+  private isRunning = false;
   private hasNotes = false;
   private lingers = false;
 
@@ -111,6 +112,16 @@ export class ClaimedBatch implements BatchTask {
 
   private get onlyReads(): boolean {
     return this.style === 'look' || this.style === 'share';
+  }
+
+  /**
+   * Whether these reads may be added although the batch has been proposed. The moment of a batch in the style `share`
+   * comes only when its commands run, and its COMMIT confirms that the rows have stayed the same until then.
+   */
+  takesLate(reads: readonly Queued[]): boolean {
+    if (this.style !== 'share' || this.isRunning) return false;
+    // A read that has failed twice needs an urgent batch.
+    return reads.every(({ rows, failures }) => failures <= 1 && rows.every((row) => this.byName.has(row)));
   }
 
   /** Adds the first commands of a line. Throws `EngineError`, and has then added no command. */
@@ -136,6 +147,7 @@ export class ClaimedBatch implements BatchTask {
   // --- running -------------------------------------------------------------------------------------------------------
 
   run(ran: (lingers: boolean) => void): void {
+    this.isRunning = true;
     void this.runAll(ran);
   }
 

@@ -218,6 +218,7 @@ export class LineScheduler implements Lines, PlanView {
 
   /** Returns false if the clock issues no ballots. */
   private join(line: Line, { kind, count }: BatchPlan): boolean {
+    if (kind !== 'writes' && this.joinLate(line, count)) return true;
     // Lines that need the rows of a running batch wait for it here, so that they can then share one batch.
     const running = line.hasYielded
       ? undefined
@@ -243,6 +244,15 @@ export class LineScheduler implements Lines, PlanView {
     }
     if (open === undefined) this.filling.push(batch);
     if (Math.max(batch.commands, batch.rows.length) >= FULL_BATCH) this.propose(batch);
+    return true;
+  }
+
+  /** Adds reads to a batch that is already claiming their rows, if there is one. */
+  private joinLate(line: Line, count: number): boolean {
+    const batch = this.holderOf(this.sharing, line, 1);
+    if (batch === undefined || batch.commands >= FULL_BATCH || !batch.takesLate(line.waiting.slice(0, count)))
+      return false;
+    batch.add(line, count, (row) => this.replicasOf(row)?.all as ReplicaSet);
     return true;
   }
 
