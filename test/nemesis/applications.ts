@@ -21,7 +21,7 @@ const HELP = `npm run suite -- applications [options]
   --libraries LIST  of sidekiq,celery,bullmq (default all)
   --failures N      pauses and kills of nodes that the applications are not connected to (default 50)
   --outage N        seconds without a majority (default 10)
-  --restarts N      graceful restarts, each of the node with the most connections (default 20)
+  --restarts N      graceful restarts, each of the node that they are connected to (default 20)
   --busy            keeps every core busy meanwhile
   --seed N          repeats the choices, but not the timing
 `;

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../support/until.ts';
 import type { Library, QueueLoad } from './queue-load.ts';
 
-const PAUSE_MS = 40;
+const PAUSE_MS = 80;
 /** How long the workers may take for the jobs that are left. Libraries back off before they reconnect. */
 const CATCH_UP_MS = 45_000;
 const SHOWN_JOBS = 10;
