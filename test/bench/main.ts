@@ -35,6 +35,7 @@
  *     eviction           cache use beside redis-server: hit rate, stored bytes, stalls and disk space, by policy
  *     repair             how copies heal: equal and differing replicas, a damaged table, a lost disk
  *     background         clients' latency during a move, a backfill and a purge at once
+ *     bad-day            what clients notice when a node pauses, dies or restarts, beside Redis with Sentinel and etcd
  *     refill             how fast new replicas are filled, without a limit and with one
  *     trees              what keeping the hash trees costs a SET
  *     console            how soon the web console opens, and what an open page costs a node
@@ -80,6 +81,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   growth: () => import('./growth.ts'),
   repair: () => import('./repair.ts'),
   background: () => import('./background.ts'),
+  'bad-day': () => import('./bad-day.ts'),
   refill: () => import('./refill.ts'),
   trees: () => import('./trees.ts'),
   console: () => import('./console.ts'),
@@ -120,6 +122,7 @@ const HELP = `npm run bench -- [MODE] [options]
   growth             cost, memory and open time as the data grows
   repair             how copies heal at three nodes
   background         clients' latency during a move, a backfill and a purge at once
+  bad-day            what clients notice when a node pauses, dies or restarts, beside Redis with Sentinel and etcd
   refill             how fast new replicas are filled, without a limit and with one
   trees              what keeping the hash trees costs a SET
   console            how soon the web console opens, and what an open page costs a node
