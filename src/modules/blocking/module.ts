@@ -24,8 +24,11 @@ export const blockingModule = defineClusterModule({
     });
     const waits = new ClusterWaits({ server, rows: needs.runner.runner, watch });
     hooks.provide(SHARED_WAITS, waits);
+    // A node that fails may owe the notices of its last writes.
+    keeper.onLateness(() => watch.checkAll());
     bus.onHealth((_name, isHealthy) => {
       if (isHealthy) waits.askAgain();
+      else watch.checkAll();
     });
     // Once other nodes can write rows, blocked clients need subscriptions there.
     keeper.onTopology(() => {

@@ -126,6 +126,11 @@ export class RowWatch {
     this.subscribe(this.rows.keys());
   }
 
+  /** Asks the replicas which rows have been written. */
+  checkAll(): void {
+    for (const replica of this.replicas.values()) this.check(replica);
+  }
+
   /** Called when the topology has changed, so that rows may have other replicas. */
   moved(): void {
     for (const replica of this.replicas.values()) replica.state = 'lapsed';
@@ -167,7 +172,7 @@ export class RowWatch {
       this.close();
       return;
     }
-    for (const replica of this.replicas.values()) this.check(replica);
+    this.checkAll();
     if (nowMs >= this.pollUncoveredAtMs) {
       this.pollUncoveredAtMs = nowMs + UNCOVERED_POLL_MS - CHECK_MS / 2;
       this.pollUncovered();

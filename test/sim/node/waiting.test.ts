@@ -169,6 +169,24 @@ scenario('a wake-up arrives although its proposer dies before it sends the notic
   for (const each of waiting) await assertWoken(stage, each, RECOVERED_MS);
 });
 
+scenario('the death of a proposer makes up for its notice before the next periodic check', async (seed) => {
+  const stage = (await open(3, seed)).withFastDisks();
+  const [waiting] = (await block(stage, 0, (key) => stage.replicasOf(key)[0] === 1)) as [Waiting];
+  dropNotices(stage, 1, ROW_CHANGED.number);
+  const { bus } = clusterAt(stage, 0);
+  const request = bus.request.bind(bus);
+  let hasChecked = false;
+  bus.request = (to, outgoing, ended) => {
+    hasChecked ||= outgoing.method === CHECK_ROWS.number;
+    request(to, outgoing, ended);
+  };
+  await stage.until(() => hasChecked, 'a periodic check is made', 1);
+  await stage.loop.advance(10);
+  await stage.ask(1, ...waiting.wake);
+  machineAt(stage, 1).end('killed');
+  await assertWoken(stage, waiting, 200);
+});
+
 scenario(
   'waiting stays free while a replica is down, and subscriptions return when all replicas restart',
   async (seed) => {
