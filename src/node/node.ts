@@ -231,9 +231,13 @@ export class Node {
     this.server.isClosing = true;
     this.server.pause.end();
     this.server.pause.release();
-    this.server.busy.abandon();
     this.listeners.close();
+    // Scripts may run while the node drains, but an endless one must not hold it up.
+    const { busy, env } = this.server;
+    const cutOff = env.timers.after(graceMs, () => busy.abandon());
     await this.modules.end('drain', { atOnce: graceMs === 0 });
+    cutOff.cancel();
+    busy.abandon();
     this.server.blocked.closeAll();
     await this.front.close(graceMs);
   }

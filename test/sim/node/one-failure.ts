@@ -77,7 +77,7 @@ export function offencesOf(calls: readonly Call[], outages: readonly Outage[]): 
     const error = call.reply === undefined ? 'no reply' : /^-[A-Z]+/.exec(call.reply)?.[0];
     if (error === undefined && waitMs <= MAX_WAIT_MS) return [];
     const met = outages.filter(({ startMs, recoveredMs }) => call.endMs >= startMs && call.startMs <= recoveredMs);
-    if (met.some(({ victim }) => victim === call.node)) return [];
+    if (met.some((outage) => excuses(outage, call))) return [];
     const [outage] = met;
     const when = outage === undefined ? 'no fault' : `${call.startMs < outage.endMs ? '' : 'after '}${outage.name}`;
     const kind = `${when}, ${call.client.replace(/\.?\d+$/, '')}, ${error ?? 'wait'}`;
@@ -85,6 +85,11 @@ export function offencesOf(calls: readonly Call[], outages: readonly Outage[]): 
     const exchange = `${call.text.slice(0, 200)} → ${call.reply?.slice(0, 100) ?? 'no reply'}`;
     return [{ kind, waitMs, text: `${when}: ${call.client} at ${call.node} ${timing}: ${exchange}` }];
   });
+}
+
+/** A node that stops gracefully closes its connections, but must not answer with errors before that. */
+function excuses({ name, victim, endMs }: Outage, call: Call): boolean {
+  return victim === call.node && !(name === 'restart' && call.endMs < endMs && call.reply?.startsWith('-') === true);
 }
 
 /** Returns a line for each kind of offence. */
