@@ -110,6 +110,7 @@ async function restartUsedNodes(times: number): Promise<void> {
 }
 
 const PHASES = [
+  { size: 2, what: 'seconds without faults', run: (seconds: number) => sleep(seconds * 1000), isExact: true },
   { size: Number(values.failures), what: 'pauses and kills of other nodes', run: failUnusedNodes, isExact: true },
   // A write that is in flight when the majority goes has an unknown outcome, as when Redis crashes.
   { size: Number(values.outage), what: 'seconds without a majority', run: loseMajority, isExact: false },
@@ -130,7 +131,7 @@ try {
   for (let i = values.busy ? availableParallelism() : 0; i > 0; i--) new Worker('for (;;);', { eval: true }).unref();
   for (const { size, what, run, isExact } of PHASES.filter((phase) => phase.size > 0)) {
     console.log(`${size} ${what}, from second ${Math.round(process.uptime())}`);
-    const events = sleep(1_000).then(() => run(size));
+    const events = run(size);
     const verdicts = await Promise.all(streams.map((stream) => stream.during(events, isExact)));
     if (verdicts.includes(false)) process.exitCode = 1;
   }

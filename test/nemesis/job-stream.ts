@@ -5,8 +5,8 @@ import { until } from '../support/until.ts';
 import type { Library, QueueLoad } from './queue-load.ts';
 
 const PAUSE_MS = 80;
-/** How long the workers may take for the jobs that are left. Libraries back off before they reconnect. */
-const CATCH_UP_MS = 45_000;
+/** A worker or producer is stuck after this long without progress. Libraries back off before they reconnect. */
+const PATIENCE_MS = 30_000;
 const SHOWN_JOBS = 10;
 const SHOWN_OUTPUT = 3_000;
 
@@ -29,13 +29,16 @@ export class JobStream {
     const firstId = this.lastId + 1;
     const added: number[] = [];
     const errors: string[] = [];
+    let longestMs = 0;
     const add = async (): Promise<void> => {
       const id = ++this.lastId;
-      const timeout = sleep(CATCH_UP_MS, undefined, { ref: false }).then(() => Promise.reject(new Error('no answer')));
+      const startMs = performance.now();
+      const timeout = sleep(PATIENCE_MS, undefined, { ref: false }).then(() => Promise.reject(new Error('no answer')));
       await Promise.race([load.add(id), timeout]).then(
         () => added.push(id),
         (error: unknown) => errors.push(String(error)),
       );
+      longestMs = Math.max(longestMs, performance.now() - startMs);
     };
     const ended = events.then(() => true);
     while (!(await Promise.race([ended, sleep(PAUSE_MS, false)]))) await add();
@@ -43,13 +46,16 @@ export class JobStream {
     await add();
     const awaited = isExact ? added : [this.lastId];
     const isOver = (): boolean => !load.worker.running || this.undone(awaited).length === 0;
-    await until('the jobs are done', isOver, CATCH_UP_MS).catch(() => undefined);
+    for (let before = -1; !isOver() && load.done.size > before;) {
+      before = load.done.size;
+      await until('the jobs are done', isOver, PATIENCE_MS).catch(() => undefined);
+    }
 
     const lost = this.undone(added);
     const repeated = [...load.done].flatMap(([id, times]) => (id >= firstId && times > 1 ? [id] : []));
     const state = load.worker.running ? (load.done.has(this.lastId) ? 'works' : 'is stuck') : 'has exited';
     const isRight = state === 'works' && (!isExact || lost.length + repeated.length + errors.length === 0);
-    const counts = `${added.length} jobs, ${errors.length} refused, ${lost.length} not done, ${repeated.length} repeated`;
+    const counts = `${added.length} jobs added in at most ${Math.round(longestMs)} ms, ${errors.length} refused, ${lost.length} not done, ${repeated.length} repeated`;
     console.log(`  ${isRight ? 'ok    ' : 'FAILED'} ${this.library}: ${counts}; the worker ${state}`);
     if (isRight) return true;
     for (const [name, all] of Object.entries({ lost, repeated, errors }))

@@ -72,9 +72,9 @@ for line in sys.stdin:
         print(id, repr(error), flush=True)
 `,
   },
-  worker: [PYTHON, '-m', 'celery', '-A', 'jobs', 'worker', '--concurrency', '2', '--loglevel', 'info'],
+  worker: [PYTHON, '-u', '-m', 'celery', '-A', 'jobs', 'worker', '--concurrency', '2'],
   producer: [PYTHON, 'add.py'],
-  started: / ready\./,
+  started: /\[queues]/,
   mayLose: 8,
 };
 
