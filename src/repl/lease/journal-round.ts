@@ -115,8 +115,8 @@ export class JournalRound implements RowTask {
   isTooLarge = false;
   /** How often the round has run its work. */
   runs = 0;
-  /** How often its write to the journal has ended with an unknown outcome. */
-  doubts = 0;
+  /** Whether its write has ended with an unknown outcome, so that it now looks for its entry in the journal. */
+  isInDoubt = false;
   /** Whether the journal, as the round last found it after such a write, does not show what became of that. */
   isUntraceable = false;
   /**

@@ -16,7 +16,7 @@
  * - Rounds run only after a majority of the replicas, including this node, was found to have the same rows.
  * - At most one round is in flight, and it starts only when this node's rows contain all earlier entries.
  * - The clients of a round are answered only after its entry is chosen.
- * - The journal is closed, and the lease ends, only when no round is in flight.
+ * - The journal is closed only between rounds or in place of a round's entry. The lease ends only between rounds.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -100,10 +100,11 @@ export type LeaseEvent =
   | { readonly kind: 'round-started' }
   /** The round's write to the journal is chosen. `entry` is the entry's version, or zero if the round wrote no row. */
   | { readonly kind: 'round-chosen'; readonly entry: Version }
-  | { readonly kind: 'round-failed'; readonly isUncertain: boolean }
+  /** The round's write has certainly had no effect. */
+  | { readonly kind: 'round-failed' }
   /**
    * The leaseholder could not append its batch of writes to the journal, because another node has taken the journal
-   * over or the entry was too large.
+   * over or the entry was too large. Or it cannot tell whether it did.
    */
   | { readonly kind: 'round-abandoned' }
   /**
@@ -283,7 +284,10 @@ export class LeaseCore {
    * (lease-revoker.ts) can close the journal.
    */
   closedJournal(journal: Journal | undefined): Journal | undefined {
-    assert(this.round === 'none', 'a journal is closed only when no round is in flight');
+    assert(
+      this.round === 'none' || this.round === 'proposed',
+      'a journal is not closed while an entry is being applied',
+    );
     const id = must(this.journalId, 'only a journal that was opened is closed');
     if (!isJournalOf(journal, id) || !this.hasApplied(journal)) return undefined;
     const chosen = journal.last === undefined ? journal.chosen : this.applied;
@@ -350,9 +354,7 @@ export class LeaseCore {
         break;
       case 'round-failed':
         assert(this.round === 'proposed', 'only a proposed round can fail');
-        // If the outcome of the journal write is unknown, this node no longer knows which entry is the last, so the
-        // lease must close.
-        this.endRound(event.isUncertain);
+        this.endRound(false);
         break;
       case 'round-abandoned':
         assert(this.round === 'proposed', 'only a proposed round can be abandoned');

@@ -45,6 +45,7 @@ import {
   encodeEntry,
   encodeJournal,
   isJournalOf,
+  type Journal,
   MAX_PAST,
   type PastJournal,
   versionOfEntry,
@@ -65,9 +66,6 @@ const LOCK_WAIT_SHARE = 0.2;
 
 /** How often a transaction may start again because it needed data from disk. */
 const MAX_LOADS = 64;
-
-/** How often a round with an unknown outcome looks for its entry in the journal, before the lease is given up. */
-const MAX_DOUBTS = 3;
 
 const UNCERTAIN = { kind: 'uncertain' } as const;
 
@@ -243,7 +241,7 @@ export class Leaseholder {
     const journal = decodeJournal(state);
     const last = versionOfEntry(journal?.last);
     const hasProposed = round.standing === 'ours' && round.version.stamp !== 0;
-    if (round.doubts > 0) {
+    if (round.isInDoubt) {
       // Only this node adds entries to its journal. So the round's entry is either the last one, and is chosen along
       // with this state, or it is absent, and the round may run again.
       const { core } = this.deps;
@@ -260,17 +258,26 @@ export class Leaseholder {
     round.waking = [];
     round.standing = this.deps.core.standingOf(journal);
     round.version = round.standing === 'behind' ? last : ZERO_VERSION;
-    if (journal === undefined || round.standing !== 'ours') return state;
+    if (journal === undefined || round.standing !== 'ours') return this.closed(journal, ballot) ?? state;
     const writes = this.collect(round, ballot);
     round.writes = writes;
     const entry = writes.size === 0 ? undefined : encodeEntry({ version: ballot, was: [], writes });
     const past = this.deps.past();
     const discarded = past.length === 0 ? this.discarded : [...discardedIn(past, journal), ...this.discarded];
     round.isTooLarge = (entry?.length ?? 0) > MAX_BYTES || Math.max(discarded.length, past.length) > MAX_PAST;
-    if (round.isTooLarge) return state;
+    if (round.isTooLarge) return this.closed(journal, ballot) ?? state;
     if (entry !== undefined) round.version = ballot;
     const chosen = journal.last === undefined ? journal.chosen : last;
     return encodeJournal({ ...journal, chosen, discarded, past, last: entry }, ballot);
+  }
+
+  /**
+   * A round that ends the lease closes the journal if it may. The unchanged state would contain the last entry, which a
+   * replica that has missed it may have to refuse.
+   */
+  private closed(journal: Journal | undefined, ballot: Version): Uint8Array | undefined {
+    const closed = this.deps.core.closedJournal(journal);
+    return closed && encodeJournal(closed, ballot);
   }
 
   /** Runs the round's transactions and single-key writes, and returns the new states of all rows that they wrote. */
@@ -381,12 +388,11 @@ export class Leaseholder {
   done(round: JournalRound, outcome: ChangeOutcome<undefined>): void {
     assert(round === this.round, 'only the current round ends');
     const { deps } = this;
-    const mayLookAgain = round.doubts < MAX_DOUBTS && !round.isUntraceable;
     if (outcome.kind === 'done' && !round.isUntraceable) this.onChosen(round);
-    else if (outcome.kind === 'uncertain' && mayLookAgain && !deps.isSuperseded()) {
-      round.doubts++;
+    else if (outcome.kind === 'uncertain' && !round.isInDoubt && !deps.isSuperseded()) {
+      round.isInDoubt = true;
       deps.atTickEnd(() => deps.submit(this.journalRow, round, round.deadlineMs));
-    } else this.onFailed(round, outcome.kind === 'done' || round.doubts > 0 ? UNCERTAIN : outcome);
+    } else this.onFailed(round, outcome.kind === 'done' || round.isInDoubt ? UNCERTAIN : outcome);
   }
 
   /** Each write that ends as `uncertain` here finds its own outcome in the lineage (forwarding/outcome-finder.ts). */
@@ -399,9 +405,8 @@ export class Leaseholder {
       if (outcome.kind === 'no-quorum' && change.deadlineMs > deps.nowMs()) this.changes.push({ task, ...change });
       else answers.push(() => task.done(outcome));
     }
-    // A write that closes the journal would only disturb the node that has taken it over.
-    if (deps.isSuperseded()) deps.step({ kind: 'round-abandoned' });
-    else deps.step({ kind: 'round-failed', isUncertain: outcome.kind === 'uncertain' });
+    // If this node does not know which entry is the last, only a revocation can close the journal.
+    deps.step({ kind: outcome.kind === 'uncertain' || deps.isSuperseded() ? 'round-abandoned' : 'round-failed' });
     this.continueAfter(answers);
   }
 

@@ -448,6 +448,8 @@ export class ReplicaJournals implements RowListener {
     const isNew = open === undefined || !equalVersions(open.id, journal.id);
     const entry = journal.last === undefined ? undefined : decodeEntry(journal.last);
     if (!isNew && open.isLeft && entry !== undefined && !isHeld) return 'lacking';
+    // An entry that is in the rows already breaks no promise that was made since, for example for a transaction record.
+    if (!isNew && entry !== undefined && equalVersions(open.written, entry.version)) return undefined;
     const span = this.spanOf(slot, journal, entry);
     const blocker = isNew ? this.canOpen(slot, journal.id, span?.slots) : undefined;
     if (blocker !== undefined || entry === undefined || isHeld) return blocker;

@@ -107,7 +107,7 @@ class Model {
     this.step({ kind: 'round-started' });
     const entry = random.chance(0.2) ? ZERO_VERSION : { stamp: 200 + this.nowMs, actor: 1 };
     if (random.chance(0.85)) this.due.push({ kind: 'round-chosen', entry });
-    else if (random.chance(0.8)) this.due.push({ kind: 'round-failed', isUncertain: random.chance(0.4) });
+    else if (random.chance(0.8)) this.due.push({ kind: 'round-failed' });
     else this.due.push({ kind: 'round-abandoned' });
   }
 
@@ -122,7 +122,7 @@ class Model {
       this.isEntryInRows = event.entry.stamp === 0;
     } else if (event.kind === 'round-failed' || event.kind === 'round-abandoned') {
       this.round = 'none';
-      this.mustStop ||= event.kind === 'round-abandoned' || event.isUncertain;
+      this.mustStop ||= event.kind === 'round-abandoned';
     }
     for (const effect of this.core.step(event, this.nowMs)) {
       this.counts.set(effect.kind, this.count(effect.kind) + 1);

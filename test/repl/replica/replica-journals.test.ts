@@ -95,6 +95,20 @@ for (const [who, modified, closings] of [
   });
 }
 
+void test('a written entry is accepted again after a later promise in its slot, and is not pending again', async () => {
+  const replica = benchReplica(new MemoryStore(), new BenchView(threeMembers()));
+  assert.equal(acceptJournal(replica, OPEN, ENTRY.version), 'accepted');
+  assert.equal(replica.journals.chosen(SLOT, ENTRY.version), true);
+  const record = journalRowOf(SLOT).replace('journal', 'another');
+  assert.equal(
+    askNow(replica, { kind: 'prepare', row: record, ballot: ballot(5), have: ZERO_VERSION }).kind,
+    'promised',
+  );
+  assert.equal(acceptJournal(replica, OPEN, ballot(9)), 'accepted');
+  assert.equal(replica.journals.isPending(SLOT, ROW), false);
+  await replica.close();
+});
+
 void test('an entry keeps its first version, however often it is proposed again', () => {
   let journal = OPEN;
   for (let count = 10; count < 10 + 3 * MAX_PAST; count++)

@@ -38,8 +38,9 @@ async function increment(stage: Stage, index: number, row: string): Promise<stri
 }
 
 /** Adds to the row until its slot has a journal at this machine; returns how often. */
-async function openJournal(stage: Stage, index: number): Promise<number> {
+async function openJournal(stage: Stage, index: number, pauseMs = 0): Promise<number> {
   for (let added = 1; added <= ENOUGH; added++) {
+    if (pauseMs > 0) await stage.loop.advance(pauseMs);
     await increment(stage, index, ROW);
     if (/journals_opened:[1-9]/.test((await stage.ask(index, 'INFO', 'everything')) ?? '')) return added;
   }
@@ -61,16 +62,19 @@ export async function lonelyJournal(seed: number): Promise<string | undefined> {
 /** The coordinator of a slot has missed a change, and no journal begins on the rows that it has. */
 export async function journalOfOldRows(seed: number): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
-  const [writer, other] = stage.replicasOf(ROW) as [number, number];
+  const [writer, other, third] = stage.replicasOf(ROW) as [number, number, number];
   await stage.ask(other, 'SET', OTHER, '1');
-  stage.network.cut(machineName(other), machineName(writer));
-  for (let i = 0; i < 3; i++) await stage.ask(other, 'INCR', OTHER);
-  stage.network.mendAll();
-  const before = await stage.ask(other, 'GET', OTHER);
-  await openJournal(stage, writer);
+  await stage.ask(other, 'SET', COUNT, '4');
+  await stage.loop.advance(TOLD_MS);
+  // The write goes straight to two replicas, so that no hint brings it to the coordinator.
+  const { value } = must(replicaAt(stage, other).held(rowOf(COUNT)), 'the row');
+  const ballot = clusterOf(must(stage.machines[other], 'a machine')).coordinator.newVersion();
+  const request = { kind: 'accept', row: rowOf(OTHER), ballot, next: ballot, value } as const;
+  for (const index of [other, third])
+    await stage.loop.settle(new Promise((done) => replicaAt(stage, index).ask(request, Infinity, done)));
+  await openJournal(stage, writer, TOLD_MS);
   const reply = await increment(stage, writer, OTHER);
-  const expected = `:${Number(before?.slice(1)) + 1}`;
-  return stage.violations[0] ?? (reply === expected ? undefined : `${before ?? 'nothing'} and one are ${reply}`);
+  return stage.violations[0] ?? (reply === ':5' ? undefined : `4 and one are ${reply}`);
 }
 
 /**
@@ -155,6 +159,8 @@ export async function twoClosers(seed: number): Promise<string | undefined> {
   for (let tries = 0; tries < TRIES && reply !== '+OK'; tries++) reply = await stage.ask(third, 'SET', ROW, 'later');
   if (reply !== '+OK' || journalAt(stage, third) !== undefined) return 'the row was not changed beside the journal';
 
+  // So might a revocation that the others begin when they refuse the closer's state.
+  for (const index of [writer, third]) replicaAt(stage, index).journals.refused = () => {};
   network.mendAll();
   await loop.advance(TAKEN_OVER_MS);
   if (journalAt(stage, closer)?.isOpen === true) return 'the journal stays open';
