@@ -41,6 +41,7 @@ export function globMatches(pattern: Units, text: Units): boolean {
   while (textAt < text.length) {
     if (at < pattern.length && pattern[at] === STAR) {
       starAt = ++at;
+      if (at === pattern.length) return true;
       starTextAt = textAt;
       continue;
     }
