@@ -57,7 +57,7 @@ const OPERATIONS = {
 type Name = keyof typeof OPERATIONS;
 type ResultOf<N extends Name> = ReturnType<(typeof OPERATIONS)[N]>;
 
-interface Operation<N extends Name> {
+export interface Operation<N extends Name> {
   readonly name: N;
   readonly items: Items;
   /** Whether the items are the values of other keys, and not arguments. */
@@ -103,14 +103,18 @@ export function operate<N extends Name>(
 
 function stage(elements: Elements, { result, changes }: JobValue): unknown {
   if (changes === undefined) return result;
-  const put = unpack(changes.put);
-  for (const { tag, key, value } of put.merged()) elements.set(tag, key, value);
+  putAll(elements, unpack(changes.put));
   for (const { tag, key } of unpack(changes.deleted).merged()) elements.delete(tag, key);
-  elements.meta = put.meta;
   return result;
 }
 
-function unpack(packed: Uint8Array, row = { dirty: false, replaced: false, isSeen: false }): Elements {
+/** Sets the elements and the meta bytes that `from` has. */
+export function putAll(elements: Elements, from: Elements): void {
+  for (const { tag, key, value } of from.merged()) elements.set(tag, key, value);
+  elements.meta = from.meta;
+}
+
+export function unpack(packed: Uint8Array, row = { dirty: false, replaced: false, isSeen: false }): Elements {
   const { count, meta, end } = readCollectionHead(packed);
   return new Elements(row, new PackedElements(packed, end), count, meta);
 }

@@ -1,5 +1,6 @@
 /** The TDIGEST.* commands. */
 
+import { packCollection } from '../../keyspace/cells/element-pack.ts';
 import type { Elements } from '../../keyspace/cells/elements.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
@@ -7,12 +8,14 @@ import { maxOf, sum } from '../../util/arrays.ts';
 import { work } from '../../util/budget.ts';
 import type { Args } from '../args.ts';
 import { elementsAt, typedRowAt } from '../collections/collection-row.ts';
+import { whenLoaded } from '../collections/collection-snapshot.ts';
 import type { Context } from '../command.ts';
 import { rowAt } from '../key-row.ts';
 import { OK, type Reply } from '../reply.ts';
+import type { Sliced } from '../sliced.ts';
 import { scoreAt } from '../sorted-sets/sorted-set-words.ts';
 import { Distribution } from './centroids.ts';
-import { operate } from './sketch-job.ts';
+import { operate, type Operation, putAll, unpack } from './sketch-job.ts';
 import {
   createSketch,
   doubleReply,
@@ -78,6 +81,7 @@ export const digestCommands = sketchCommands(
       name: 'tdigest.merge',
       arity: -4,
       syntax: 'destination:k numkeys:i source:k... [COMPRESSION compression:i] [OVERRIDE]',
+      spansTicks: true,
       ...MERGES,
       summary: 'Merges t-digests into one.',
       complexity: 'O(N log N) for N centroids in all sources',
@@ -247,11 +251,31 @@ function merge(view: View, args: Args, context: Context): Reply {
   if (mergeCost(sources) <= work.STEP) {
     const contents = sources.map((source) => source.centroids());
     new StoredDigest(replaced()).addAll(contents);
-  } else {
-    const items = sources.map(({ array }) => array.elements.packed());
-    operate(replaced(), { name: 'mergeDigests', items, areStored: true }, args, context);
+    return OK;
   }
+  const made = view.longWork?.resultOf(view, mergedApart(sources, compression, args, context));
+  if (made === undefined) {
+    const operation = mergeOf(sources);
+    operate(replaced(), operation, args, context);
+  } else putAll(replaced(), made);
   return OK;
+}
+
+function mergeOf(sources: readonly StoredDigest[]): Operation<'mergeDigests'> {
+  return { name: 'mergeDigests', items: sources.map(({ array }) => array.elements.packed()), areStored: true };
+}
+
+/** Waits for the worker thread as long work, so that the keys stay locked and the request does not time out. */
+function* mergedApart(
+  sources: readonly StoredDigest[],
+  compression: number,
+  args: Args,
+  context: Context,
+): Sliced<Elements> {
+  const operation = mergeOf(sources);
+  const merged = unpack(packCollection(0, emptyDigestMeta(compression), []));
+  yield* whenLoaded(() => operate(merged, operation, args, context));
+  return merged;
 }
 
 function extreme(which: 'min' | 'max'): Handler {

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { CounterSums } from '../../../src/commands/sketches/count-min-merge.ts';
+import { LockedWork } from '../../../src/run/cluster/long-work.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
@@ -36,3 +37,17 @@ for (const nodes of [3, 5]) {
     mock.restoreAll();
   });
 }
+
+scenario('a long TDIGEST.MERGE runs as long work, with the same result as inside EXEC', async (seed) => {
+  const stage = (await Stage.open({ nodes: 3, seed, requestTimeoutMs: 5_000 })).withFastDisks();
+  await stage.ask(0, 'TDIGEST.CREATE', 'source', 'COMPRESSION', '2000');
+  await stage.ask(0, 'TDIGEST.ADD', 'source', ...Array.from({ length: 11_000 }, (_, i) => `${i}`));
+  const sources = ['4', 'source', 'source', 'source', 'source'];
+  const longWork = mock.method(LockedWork.prototype, 'resultOf').mock;
+  await stage.askAll(1, [['MULTI'], ['DEL', 'queued'], ['TDIGEST.MERGE', 'queued', ...sources], ['EXEC']]);
+  assert.equal(longWork.callCount(), 0);
+  assert.equal(await stage.ask(1, 'TDIGEST.MERGE', 'alone', ...sources), '+OK');
+  assert.ok(longWork.callCount() > 0);
+  assert.equal(await stage.ask(2, 'DUMP', 'alone'), await stage.ask(2, 'DUMP', 'queued'));
+  mock.restoreAll();
+});
