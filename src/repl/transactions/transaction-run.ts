@@ -65,8 +65,8 @@ export interface TransactionRun {
   /** Called when the transaction will use two-phase commit rather than a lease. */
   takesLocks?(): void;
   /**
-   * Whether a forwarded transaction has expired in the queue of a lease. Its origin may have sent it elsewhere by now, so
-   * its locks would only be in the way.
+   * Whether a forwarded transaction can no longer commit here: it has expired in the queue of a lease, or its origin is
+   * late or has refused it. The origin sends it elsewhere, so its locks would only be in the way.
    */
   hasExpired?(): boolean;
   /**

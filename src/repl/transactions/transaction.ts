@@ -233,7 +233,7 @@ export class Transactions {
     if (outcome !== 'elsewhere') return outcome;
     if (leased !== undefined && transaction.hasExpired?.() === true) return 'no-quorum';
     transaction.takesLocks?.();
-    return await this.batcher.run(transaction);
+    return transaction.hasExpired?.() === true ? 'no-quorum' : await this.batcher.run(transaction);
   }
 
   private read(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> {
@@ -279,7 +279,7 @@ export class Transactions {
         ticket.leave();
         ticket = undefined;
       } else if (outcome !== 'aborted') return outcome;
-      else if (deps.nowMs() >= transaction.deadlineMs) {
+      else if (deps.nowMs() >= transaction.deadlineMs || transaction.hasExpired?.() === true) {
         ticket.leave();
         return 'no-quorum';
       } else {

@@ -1,6 +1,7 @@
 /** Two-phase commit, and commands that ask many nodes, do not wait for the failure detector. */
 
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { LOCK_MS, MAX_LOCK_MS } from '../../../src/repl/transactions/lock-lifetime.ts';
 import { must } from '../../../src/util/assert.ts';
@@ -70,6 +71,19 @@ scenario(
     assert.equal(transactionsAt(stage, origin).outcomes?.counts.outcomesApplied, 1);
   },
 );
+
+scenario('a node declines the transaction of a late node before it takes any lock', async (seed) => {
+  const stage = await calmStage(seed);
+  const [runner, origin] = stage.replicasOf('{t}') as [number, number];
+  const world = transactionsAt(stage, runner);
+  const slow = machineOf(stage, origin);
+  for (const { name } of stage.machines) stage.network.lag(slow.name, name, 100_000);
+  await stage.ask(runner, 'SET', '{t}a', '1');
+  await stage.loop.advance(150);
+  const steps = mock.method(world, 'change');
+  assert.equal(await stage.askAll(origin, together(['INCR', '{t}a'], ['INCR', '{t}b'])), '[:2 :1]');
+  assert.deepEqual([world.protocol.counts.transactions, steps.mock.callCount()], [1, 0]);
+});
 
 scenario('listings, searches and scripts do without a late node', async (seed) => {
   const stage = await calmStage(seed);
