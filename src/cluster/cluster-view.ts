@@ -16,8 +16,6 @@ export interface DelayView {
    * it should neither coordinate nor hold a lease. It is still sent all writes. This node is late if its peers say so.
    */
   isLate(id: MemberId): boolean;
-  /** Whether this node is late, or has stood still since this monotonic time and may not have been told yet. */
-  mayHaveLookedLate(sinceMs: number): boolean;
   /** Returns a few usual round trips to the member: how long one answer may take. It is 0 for this node. */
   patienceMs(id: MemberId): number;
   /**

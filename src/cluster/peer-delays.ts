@@ -10,7 +10,7 @@
 
 import type { Timer, Timers } from '../env/env.ts';
 import { Emitter } from '../util/emitter.ts';
-import { MIN_PATIENCE_MS, PeerTiming } from './peer-timing.ts';
+import { PeerTiming } from './peer-timing.ts';
 import type { NodeName } from './swim-message.ts';
 
 /** How often the peers are checked while one owes an answer. */
@@ -18,9 +18,6 @@ const CHECK_MS = 4;
 
 /** At most this much of the time between two checks counts, because this node may not have listened for the rest. */
 const MAX_LISTENED_MS = 2 * CHECK_MS;
-
-/** A gap between two checks that is longer than this is a pause, which peers may have noticed. */
-const PAUSE_MS = 3 * MIN_PATIENCE_MS;
 
 /** How often a late peer is pinged. */
 const LATE_PING_MS = 20;
@@ -59,8 +56,6 @@ export class PeerDelays {
   private timer: Timer | undefined = undefined;
   private checkedMs = 0;
   private firedMs = 0;
-  /** When the latest pause of this node ended. Pauses are noticed only while a peer owes an answer. */
-  private resumedMs = Number.NEGATIVE_INFINITY;
   private isClosed = false;
 
   constructor(options: PeerDelaysOptions) {
@@ -78,16 +73,6 @@ export class PeerDelays {
 
   patienceMs(name: NodeName): number {
     return (this.options.peers.get(name)?.timing ?? UNMEASURED).patienceMs;
-  }
-
-  mayHaveLookedLate(sinceMs: number): boolean {
-    this.notePause();
-    return this.resumedMs > sinceMs || this.isLate(this.options.self);
-  }
-
-  private notePause(): void {
-    const nowMs = this.options.nowMs();
-    if (this.timer !== undefined && nowMs - this.checkedMs > PAUSE_MS) this.resumedMs = nowMs;
   }
 
   probe(name: NodeName): void {
@@ -134,7 +119,6 @@ export class PeerDelays {
       isAwaiting ||= !timing.isIdle;
       isAnyAccused ||= timing.isAccused || timing.findsUsLate;
     }
-    this.notePause();
     this.timer = undefined;
     if (isAwaiting || isAnyAccused) this.watch();
     if (isAnyAccused) this.choose();

@@ -19,7 +19,7 @@ const FIRST_RTT_MS = 20;
 const HALF_LIFE_MS = 5_000;
 
 /** A late peer must be prompt for this long. The time doubles if it is late again within `RELAPSE_MS`. */
-export const MIN_PROBATION_MS = 500;
+const MIN_PROBATION_MS = 500;
 const MAX_PROBATION_MS = 4_000;
 const RELAPSE_MS = 2_000;
 

@@ -7,10 +7,6 @@ export class SteadyDelays implements DelayView {
     return false;
   }
 
-  mayHaveLookedLate(): boolean {
-    return false;
-  }
-
   patienceMs(): number {
     return 100;
   }

@@ -11,11 +11,12 @@ import { feedsModule } from '../feeds/module.ts';
 import { repairModule } from '../repair/module.ts';
 import { replicaModule } from '../replica/module.ts';
 import { PackedRows } from '../../repl/batch/packed-rows.ts';
+import { TAKE_OVER } from '../../repl/batch/take-over.ts';
 
 export const batchesModule = defineClusterModule({
   name: 'batches',
   needs: { replica: replicaModule, coordinator: coordinatorModule, repair: repairModule, feeds: feedsModule },
-  methods: [CLAIM, COMMIT],
+  methods: [CLAIM, COMMIT, TAKE_OVER],
   create({ env, identity, state, peers, bus, keeper: view }, needs) {
     const { replica } = needs.replica;
     const { coordinator, outcomes } = needs.coordinator;
@@ -25,6 +26,7 @@ export const batchesModule = defineClusterModule({
     const batchReplica = new BatchReplica({
       timers: env.timers,
       view,
+      peers,
       replica,
       hlc: identity.hlc,
       marks,
@@ -44,6 +46,7 @@ export const batchesModule = defineClusterModule({
     });
     peers.serveBytes(CLAIM, ({ message }, answer) => batchReplica.serve(message.payload, message.epoch, answer));
     peers.serveBytes(COMMIT, ({ message }, answer) => batchReplica.commit(decodeCommit(message.payload), answer));
+    peers.serve(TAKE_OVER, ({ id, step }) => batchReplica.takeOvers.answer(id, step));
     return { batches, stop: () => batches.close() };
   },
 });

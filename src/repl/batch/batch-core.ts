@@ -3,7 +3,7 @@
  * one moment, at which a majority of each row's replicas, its *witnesses*, has the version that they run on.
  *
  * ```
- * hold     claim here ─ claim at the others ─ run ─ COMMIT everywhere
+ * hold     claim here ─ claim at the others ─ run ─ COMMIT at the others ─ one confirms ─ COMMIT here
  * direct   claim here ─ run ─ offer to the others ─ one takes it all ─ COMMIT here
  * ```
  *
@@ -43,8 +43,7 @@ export type BatchEvent =
       readonly answer: ClaimAnswer | 'unsent' | 'unknown';
     }
   | { readonly kind: 'confirmed'; readonly from: MemberId; readonly answer: Uint8Array | 'unsent' | 'unknown' }
-  /** With `mayBeTakenOver`, the replicas may have found this node late and ended its claims. */
-  | { readonly kind: 'ran'; readonly lingers: boolean; readonly mayBeTakenOver?: boolean }
+  | { readonly kind: 'ran'; readonly lingers: boolean }
   | { readonly kind: 'wake' };
 
 export type BatchEffect =
@@ -95,7 +94,7 @@ export class BatchCore {
         break;
       }
       case 'ran':
-        this.ran(event.lingers, event.mayBeTakenOver === true);
+        this.ran(event.lingers);
         break;
       case 'confirmed':
         this.confirmed(this.parts.of(event.from), event.answer);
@@ -173,11 +172,10 @@ export class BatchCore {
 
   // --- writing -------------------------------------------------------------------------------------------------------
 
-  private ran(lingers: boolean, mayBeTakenOver: boolean): void {
+  private ran(lingers: boolean): void {
     const { style, terms } = this;
     assert(this.phase === 'running', 'the commands of a batch run once');
-    if (this.nowMs > this.dueMs || (mayBeTakenOver && style === 'hold'))
-      for (const row of terms.rows) row.isUsed = false;
+    if (this.nowMs > this.dueMs) for (const row of terms.rows) row.isUsed = false;
     this.used = terms.rows.filter(({ isUsed }) => isUsed);
     this.lingers = lingers;
     for (const { isValid, written, ballot } of this.used)
@@ -186,12 +184,20 @@ export class BatchCore {
       this.offer();
       return;
     }
-    this.phase = 'committing';
-    for (const part of this.parts.all) {
+    const isLast = this.commitsLast();
+    this.phase = isLast ? 'offering' : 'committing';
+    for (const part of isLast ? this.parts.others : this.parts.all) {
       if (part.mayHold) this.commit(part);
       else this.count(part, 'unsent');
     }
-    this.judgeCommit();
+    if (!isLast) this.judgeCommit();
+  }
+
+  /** Whether this node has writes that must leave no trace if the others abort the batch (take-over.ts). */
+  private commitsLast(): boolean {
+    const isAbortable = ({ written, replicas }: BatchRow): boolean =>
+      written !== undefined && replicas.tally.members.length > 2;
+    return this.parts.own?.rows.some(isAbortable) === true;
   }
 
   private offer(): void {
@@ -224,7 +230,8 @@ export class BatchCore {
     if (part.awaited === undefined) return;
     part.awaited = undefined;
     const isAll = this.count(part, answer);
-    if (this.phase === 'offering') this.judgeOffer(part, isAll);
+    if (this.phase === 'offering')
+      this.judgeOffer(part, this.style === 'direct' ? isAll : typeof answer !== 'string' && answer.includes(1));
     else if (this.phase === 'committing') this.judgeCommit();
     else if (!isAll) for (const row of part.rows) this.noteMissed(row, part.member);
   }
@@ -245,11 +252,11 @@ export class BatchCore {
     return isAll;
   }
 
-  /** This node accepts last, as on the fast path, so an offer that all others refuse has certainly had no effect. */
+  /** This node accepts last, as on the fast path, so a batch that all others refuse has certainly had no effect. */
   private judgeOffer({ member }: Part, isTaken: boolean): void {
     const own = this.parts.own as Part;
     if (isTaken) {
-      for (const row of this.used) row.witnesses |= row.replicas.tally.bitOf(member);
+      if (this.style === 'direct') for (const row of this.used) row.witnesses |= row.replicas.tally.bitOf(member);
       this.phase = 'committing';
       this.commit(own);
     } else if (this.parts.awaitedMembers().length === 0) {

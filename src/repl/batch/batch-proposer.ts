@@ -27,7 +27,7 @@ import {
   encodeCommit,
   type Reading,
 } from './batch-message.ts';
-import { type BatchReplica, TAKE_OVER_PATIENCES } from './batch-replica.ts';
+import type { BatchReplica } from './batch-replica.ts';
 import type { BatchRow, ReplicaSet } from './batch-row.ts';
 import { ReadingCore } from './reading-core.ts';
 import { ReplicaChoice } from './replica-choice.ts';
@@ -156,7 +156,6 @@ class Proposal {
   private readonly task: BatchTask;
   private readonly core: BatchCore | ReadingCore;
   private readonly epoch: number;
-  private readonly startMs: number;
   private hasSeenLate = false;
   /** The distant nodes whose claims the batch has not waited for. */
   private skipped: readonly MemberId[] = [];
@@ -170,7 +169,6 @@ class Proposal {
     this.deps = proposer.deps;
     this.task = task;
     this.epoch = proposer.epoch;
-    this.startMs = this.deps.coordinator.nowMs();
     const { self } = this.deps.view;
     const { id, style, isThorough, rows } = task;
     const sets = [...new Set(rows.map(({ replicas }) => replicas))];
@@ -228,17 +226,6 @@ class Proposal {
     }
   }
 
-  /** Whether a COMMIT could come too late for some claims, and in time for others. */
-  private get mayBeTakenOver(): boolean {
-    const { view, coordinator } = this.deps;
-    if (!view.mayHaveLookedLate(this.startMs)) return false;
-    const patienceMs = worthWaitingMs(
-      view,
-      this.core.parts.others.map(({ member }) => member),
-    );
-    return coordinator.nowMs() - this.startMs > (TAKE_OVER_PATIENCES - 2) * patienceMs;
-  }
-
   step(event: BatchEvent): void {
     const { events, core } = this;
     const { coordinator, env } = this.deps;
@@ -269,7 +256,7 @@ class Proposal {
         if (this.core.style === 'hold') this.proposer.fragile.mark(task.rows, this.deps.view.self, this.skipped);
         task.run((lingers) => {
           this.recordEdges();
-          this.step({ kind: 'ran', lingers, mayBeTakenOver: this.mayBeTakenOver });
+          this.step({ kind: 'ran', lingers });
         });
         break;
       case 'missed':

@@ -12,20 +12,17 @@ import { ServedRead } from './served-read.ts';
 import type { ServedBatchDeps, ServedRows } from './served-rows.ts';
 import { type ClusterView, isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { TakeOvers } from './take-over.ts';
 
 /** Claims age by counting these intervals, so a pause of this process does not end them. */
 const SWEEP_MS = 10;
-
-/**
- * The claims of a late node's batch that may write are taken over at this age. It is longer than other delays, because
- * the node's own clients get errors if its COMMIT was already on the way.
- */
-export const TAKE_OVER_PATIENCES = 5;
 
 /** Claims for which nothing waits end after this many lifetimes. */
 const MAX_LIFETIMES = 4;
 
 export class BatchReplica {
+  readonly takeOvers: TakeOvers;
   private readonly deps: ServedBatchDeps;
   private readonly view: ClusterView;
   /** The late nodes whose claims have been taken over. They get no more while they are late. */
@@ -35,9 +32,10 @@ export class BatchReplica {
   private timer: Timer | undefined = undefined;
   private isClosed = false;
 
-  constructor(deps: ServedBatchDeps & { readonly view: ClusterView }) {
+  constructor(deps: ServedBatchDeps & { readonly view: ClusterView; readonly peers: Peers }) {
     this.deps = deps;
     this.view = deps.view;
+    this.takeOvers = new TakeOvers({ ...deps, abandon: (id) => this.abort(id) });
     deps.view.onLateness(() => {
       for (const member of this.barred) if (!deps.view.isLate(member)) this.barred.delete(member);
     });
@@ -74,17 +72,25 @@ export class BatchReplica {
 
   /** Ends all claims of a batch whose proposer is late or gone, if they hold up others. */
   private takeOver(batch: ServedRows): void {
-    const { view } = this;
+    const { view, takeOvers } = this;
     const { set, ageMs, id } = batch;
     const holder = memberWithActor(view.topology, id.actor);
     if (holder === undefined || holder === view.self || ageMs <= view.patienceMs(holder)) return;
     if (isPrompt(view, holder)) view.probe(holder);
     else if (set.onlyReads) batch.expire();
-    else if (batch.phase !== 'writing' && set.claims.some((claim) => claim?.isAwaited === true)) {
-      if (view.isLate(holder) && ageMs <= TAKE_OVER_PATIENCES * view.patienceMs(holder)) return;
-      if (view.isLate(holder)) this.barred.add(holder);
-      batch.abandon();
-    }
+    else if (batch.phase === 'lingering') batch.abandon();
+    else if (batch.phase !== 'holding') return;
+    else if (takeOvers.hasBegun(id)) {
+      // The proposer has sent a part of its COMMITs, and is unlikely to send the rest.
+      if (!view.isHealthy(holder) && takeOvers.hasFailed(id)) batch.expire();
+    } else if (!view.isHealthy(holder) || set.claims.some((claim) => claim?.isAwaited === true))
+      void takeOvers.begin(id, holder);
+  }
+
+  private abort(id: Version): void {
+    const holder = memberWithActor(this.view.topology, id.actor);
+    if (holder !== undefined && this.view.isLate(holder)) this.barred.add(holder);
+    this.find(id)?.commit({ id, lingers: false, isInDoubt: true, writes: [] }, () => undefined);
   }
 
   private find(id: Version): ServedRows | undefined {
@@ -92,9 +98,11 @@ export class BatchReplica {
   }
 
   commit(request: CommitRequest, answer: (confirmed: Uint8Array) => void): void {
-    const batch = this.find(request.id);
-    if (batch === undefined) answer(EMPTY);
-    else batch.commit(request, answer);
+    this.takeOvers.admit(request.id, () => {
+      const batch = this.find(request.id);
+      if (batch === undefined) answer(EMPTY);
+      else batch.commit(request, answer);
+    });
   }
 
   /** Opens a set that the caller closes. It counts as the oldest, so every batch may wait for it, and it waits for none. */

@@ -82,10 +82,7 @@ export interface KeeperOptions {
   readonly identity: NodeName;
   readonly values: DurableValues;
   readonly bus: Pick<Bus, 'request' | 'know' | 'forget' | 'isHealthy' | 'rttMs' | 'capabilitiesOf'> & {
-    readonly delays: Pick<
-      PeerDelays,
-      'lateNodes' | 'isLate' | 'mayHaveLookedLate' | 'patienceMs' | 'probe' | 'onChange'
-    >;
+    readonly delays: Pick<PeerDelays, 'lateNodes' | 'isLate' | 'patienceMs' | 'probe' | 'onChange'>;
   };
   /** Whether SWIM reports the node as dead or as having left. */
   isGone(name: NodeName): boolean;
@@ -213,10 +210,6 @@ export class TopologyKeeper implements ClusterView {
   isLate(id: MemberId): boolean {
     const { delays } = this.bus;
     return delays.lateNodes > 0 && delays.isLate(this.nameOf(id));
-  }
-
-  mayHaveLookedLate(sinceMs: number): boolean {
-    return this.bus.delays.mayHaveLookedLate(sinceMs);
   }
 
   patienceMs(id: MemberId): number {

@@ -238,7 +238,6 @@ export class TopologyNet {
       delays: {
         lateNodes: 0,
         isLate: () => false,
-        mayHaveLookedLate: () => false,
         patienceMs: () => 100,
         probe: () => {},
         onChange: new Emitter(),

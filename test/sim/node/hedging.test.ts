@@ -129,6 +129,23 @@ scenario('the claims of a paused node are taken over, and its pipeline then runs
   assert.deepEqual(replies, [':2', ':1']);
 });
 
+scenario('a batch whose COMMIT is delayed is aborted at all replicas, and runs again', async (seed) => {
+  const { stage, second, third, machine } = await cast(seed);
+  const keys = ['k', 'a', 'b', 'c', 'd', 'e'];
+  const replies = sendPipeline(
+    stage,
+    third,
+    keys.map((key) => ['INCR', key]),
+  );
+  await stage.until(() => !clusterOf(machine(second)).replica.claims.isEmpty, 'the key is claimed');
+  for (const { name } of stage.machines) stage.network.lag(machine(third).name, name, 300_000);
+  await stage.loop.advance(ROUND_TRIP_MS);
+  assert.equal(await promptly(stage, () => stage.ask(second, 'INCR', 'k')), ':1');
+  lagAll(stage, ROUND_TRIP_MS);
+  await stage.until(() => replies.length === keys.length, 'the pipeline is answered', 1);
+  assert.deepEqual(replies, [':2', ':1', ':1', ':1', ':1', ':1']);
+});
+
 scenario('a pipeline with a distant replica keeps its order when a near one dies before the COMMIT', async (seed) => {
   const { stage, first, third, origin, machine } = await cast(seed);
   for (const { name } of stage.machines) stage.network.lag(name, machine(third).name, 60_000);

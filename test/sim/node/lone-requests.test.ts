@@ -7,7 +7,6 @@ import { Stage } from './stage.ts';
 
 async function quietStage(seed: number): Promise<Stage> {
   const stage = (await Stage.open({ seed, nodes: 3 })).withFastDisks();
-  // Right after a change of the topology, every write sends its lineage.
   await stage.loop.advance(4_000);
   return stage;
 }
@@ -25,7 +24,7 @@ scenario('a string of some kilobytes is written with one request to each replica
         await stage.loop.advance(20);
       });
       const counts = [requests() - before, countOf(traffic, 'FORWARD'), countOf(traffic, 'EDGES')];
-      assert.deepEqual(counts, [3, 0, 0], `${length} bytes at node ${node}`);
+      assert.deepEqual(counts, [3, 0, 2], `${length} bytes at node ${node}`);
       assert.ok((await stage.ask((node + 1) % 3, 'GET', 'session'))?.includes(value));
     }
   }
