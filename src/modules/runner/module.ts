@@ -65,7 +65,7 @@ export const runnerModule = defineClusterModule({
       keeper.heard(arrival.from, arrival.message.epoch);
       forwardServer.serveAll(arrival, batch);
     });
-    runner.handler.watchedStreams.serve(peers, keeper);
+    runner.handler.watchedStreams.serve(peers);
     peers.hear(AFFINITY, (known) => transactions.redirected(known));
     peers.serve(EVALUATE, (commands) => runner.evaluate(commands));
     peers.serve(BATCH_EVENTS, (events) => {

@@ -23,6 +23,7 @@ import type { Held } from '../register/register-deps.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import type { CoordinatorReplica } from './coordinator-deps.ts';
 import { QUORUM_READ } from './read-message.ts';
+import { isPrompt } from '../../cluster/cluster-view.ts';
 
 type Reader = Pick<Read, 'elements' | 'done'>;
 
@@ -200,17 +201,23 @@ export class RowReads {
       this.settle(row, reader, deadlineMs);
     };
     const { members } = tallyOf(view.replicas(slotOfRow(row)));
-    const replica = members.includes(view.self) ? undefined : members.find((member) => view.isHealthy(member));
+    const replica = members.includes(view.self) ? undefined : members.find((member) => isPrompt(view, member));
     if (replica === undefined || peers === undefined) {
       settle();
       return;
     }
     // Half of the time is left for the no-op write, in case the replica does not answer.
     const timeoutMs = Math.min(PHASE_TIMEOUT_MS, (deadlineMs - this.options.nowMs()) / 2);
-    peers.call(replica, QUORUM_READ, { row, isWhole: elements === 'whole' }, { timeoutMs }, (answer) => {
-      if (answer === undefined) settle();
-      else done(readOutcome(answer.version, answer.state.length === 0 ? undefined : answer.state, elements));
-    });
+    peers.call(
+      replica,
+      QUORUM_READ,
+      { row, isWhole: elements === 'whole' },
+      { timeoutMs, untilLate: true },
+      (answer) => {
+        if (answer === undefined) settle();
+        else done(readOutcome(answer.version, answer.state.length === 0 ? undefined : answer.state, elements));
+      },
+    );
   }
 
   /**

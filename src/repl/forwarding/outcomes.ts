@@ -41,7 +41,7 @@ import { wire } from '../../cluster/wire.ts';
 import { type Hooks, hook } from '../../util/hooks.ts';
 import { assert } from '../../util/assert.ts';
 import { AnnouncedCommits, OPEN_REQUESTS } from './announced-commits.ts';
-import { EdgeQueries } from './edge-queries.ts';
+import { collectEdges } from './edge-queries.ts';
 import { RequestWindows } from './request-windows.ts';
 import { modifiedBeforeFlush } from './flush-gaps.ts';
 
@@ -174,24 +174,14 @@ export class Outcomes {
     };
     this.edges = new EdgeRecorder({ view, hlc, nowMs, send });
     this.windows = new RequestWindows(view);
-    const queries = new EdgeQueries(view, async (member, query) =>
-      member === view.self
-        ? this.edgesFor(query)
-        : await deps.peers.ask(member, OUTCOME, query, { timeoutMs: QUERY_TIMEOUT_MS }),
-    );
-    this.commits = new AnnouncedCommits({
-      nowMs,
-      sleep: (ms) => sleep(env.timers, ms),
-      askOpen: async (origin, ids) =>
-        view.isHealthy(origin) ? await deps.peers.ask(origin, OPEN_REQUESTS, ids) : undefined,
-    });
     this.finder = new OutcomeFinder({
       nowMs,
       sleep: (ms) => sleep(env.timers, Math.ceil(ms)),
       look: (row, deadlineMs) => this.registers().writeNothing(row, deadlineMs),
       beforeFlush: (row, mark) => modifiedBeforeFlush(deps, row, mark),
       pass: (row, stamp) => this.pass(row, stamp),
-      ask: (query, isThorough) => queries.collect(query, isThorough),
+      ask: (query, isThorough) =>
+        collectEdges(view, query, isThorough, (member) => this.edgesAt(member, query, !isThorough)),
     });
   }
 
@@ -310,6 +300,11 @@ export class Outcomes {
     else if (outcome === 'not-applied') this.counts.outcomesRetried++;
     else this.counts.outcomesApplied++;
     return outcome;
+  }
+
+  private edgesAt(member: MemberId, query: EdgeQuery, untilLate: boolean): Promise<Uint8Array | undefined> {
+    if (member === this.deps.view.self) return Promise.resolve(this.edgesFor(query));
+    return this.deps.peers.ask(member, OUTCOME, query, { timeoutMs: QUERY_TIMEOUT_MS, untilLate });
   }
 
   private pass(row: RowName, stamp: number): void {

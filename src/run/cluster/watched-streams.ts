@@ -6,7 +6,6 @@
  * watched, so those are announced to all members, and only they keep their version.
  */
 
-import { type ClusterView, isPrompt } from '../../cluster/cluster-view.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
@@ -43,19 +42,12 @@ export class WatchedStreams {
     this.clock = clock;
   }
 
-  serve(peers: Peers, view: ClusterView): void {
+  serve(peers: Peers): void {
     peers.serve(WATCHED_STREAMS, (rows) => {
       for (const row of rows) this.add(row);
       return null;
     });
-    this.tellAll = (rows) => {
-      const members = (view.topology?.members ?? []).map(({ id }) => id);
-      return peers.askEach(
-        members.filter((id) => id === view.self || isPrompt(view, id)),
-        WATCHED_STREAMS,
-        rows,
-      );
-    };
+    this.tellAll = (rows) => peers.askEach([peers.self, ...peers.others()], WATCHED_STREAMS, rows, { untilLate: true });
   }
 
   has(row: RowName, withinMs = KEPT_MS): boolean {
