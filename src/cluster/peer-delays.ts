@@ -79,7 +79,7 @@ export class PeerDelays {
     this.options.peers.get(name)?.pingTimed();
   }
 
-  /** Names the nodes that are catching up after an absence. They are late too, unless others have a better reason. */
+  /** Names the nodes that are catching up after an absence. They are late too. */
   setBehind(names: readonly NodeName[]): void {
     if (names.length + this.behind.length === 0 || this.isClosed) return;
     this.behind = names;
@@ -142,9 +142,10 @@ export class PeerDelays {
     const peers = this.connected();
     const accused = peers.filter(({ timing }) => timing.isAccused);
     const rankOf = ({ timing, name }: TimedPeer): number => 2 * Number(timing.isOverdue) + Number(this.isLate(name));
-    const names = accused.sort((a, b) => rankOf(b) - rankOf(a)).map(({ name }) => name);
-    if (peers.some(({ timing }) => timing.findsUsLate && !timing.isAccused)) names.push(self);
-    for (const name of this.behind) if (!names.includes(name)) names.push(name);
+    const slow = accused.sort((a, b) => rankOf(b) - rankOf(a)).map(({ name }) => name);
+    if (peers.some(({ timing }) => timing.findsUsLate && !timing.isAccused)) slow.push(self);
+    // Nodes that are catching up come first, because they could not stand in for a slow one.
+    const names = [...new Set([...this.behind, ...slow])];
     const before = this.late;
     this.late = names.length === 0 ? names : names.slice(0, Math.max(0, spareNodes()));
     if (names.length > 0) this.watch();

@@ -83,11 +83,7 @@ export class Leases implements RowLeases {
       onEntryAwaited: (home, id) => {
         if (!this.leases.has(home)) this.follower.entryAwaited(home, id);
       },
-      onEntryOverdue: (home, id, waitedMs) => {
-        if (waitedMs < limitMs(deps, home, 'entryWaitMs')) return;
-        // If this node is the one that lags, the reads are answered by the other replicas.
-        if (!view.isLate(view.self) || this.follower.promptHolderOf(id) === undefined) this.requestClose(home, id);
-      },
+      onEntryOverdue: (home, id, waitedMs) => this.onEntryOverdue(home, id, waitedMs),
       onOpeningMissed: (home, id) => this.isFinishing || this.follower.requestRenewal(home, id),
       onUpdated: (home) => this.onJournalUpdated(home),
       // When a wide lease ends, schedule anti-entropy repair of its slots with every other replica. Only the
@@ -414,6 +410,17 @@ export class Leases implements RowLeases {
     this.demand.noteRevoked(lease?.span ?? spanOfSlot(home), id, this.deps.env.clock.wallMs(), this.nowMs());
     if (lease === undefined) this.follower.requestClose(home, id);
     else this.giveUp(lease, id);
+  }
+
+  /** A read has waited for long for the outcome of an entry. Ends the lease if that can help. */
+  private onEntryOverdue(home: number, id: Version, waitedMs: number): void {
+    const { view } = this.deps;
+    const core = this.leases.get(home)?.core;
+    const isOwnRoundSlow = core?.state === 'open' && !core.mayStartRound;
+    // If this node is the one that lags, the other replicas answer the read.
+    const isLagging = view.isLate(view.self) && this.follower.promptHolderOf(id) !== undefined;
+    if (!isOwnRoundSlow && !isLagging && waitedMs >= limitMs(this.deps, home, 'entryWaitMs'))
+      this.requestClose(home, id);
   }
 
   /** Ends a lease of this node for the sake of closing the journal `id`, which may be another node's. */

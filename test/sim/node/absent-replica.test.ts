@@ -81,6 +81,14 @@ scenario('a returning node takes up its work at once if another node fails', asy
   assert.deepEqual(standing(), [true, 2]);
 });
 
+scenario('a returning node does not stand in for a node that pauses briefly', async (seed) => {
+  const { stage, second, standing } = await withLaggingCoordinator(seed);
+  stage.machines[second]?.pause();
+  for (const node of [0, 1, 2]) if (node !== second) void stage.begin(node, 'SET', `other${node}`, 'x');
+  await stage.loop.advance(150);
+  assert.deepEqual(standing(), [false, 0]);
+});
+
 scenario('a node votes at once after a clean stop, so a quick rolling restart keeps the majority', async (seed) => {
   const stage = (await Stage.open({ seed, nodes: 3, requestTimeoutMs: 5_000 })).withFastDisks();
   await stage.loop.advance(4_000);
