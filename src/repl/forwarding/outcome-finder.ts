@@ -137,7 +137,8 @@ export class OutcomeFinder {
     { coveredRow, expiry, deadlineMs, isWanted }: Doubt<unknown>,
   ): Promise<Fence | undefined> {
     const { deps } = this;
-    for (let tries = 0; !this.isClosed && deps.nowMs() < deadlineMs && isWanted?.() !== false; tries++) {
+    for (let tries = 0; !this.isClosed && deps.nowMs() < deadlineMs; tries++) {
+      if (isWanted?.() === false) break;
       // If the register is a lease's journal, first make a no-op write of a key under that lease. This revokes the
       // lease if its leaseholder is gone. Before the revocation, the no-op write of the journal could fail, because
       // replicas may refuse the journal's last entry under its old version.

@@ -174,6 +174,12 @@ export class Outcomes {
     };
     this.edges = new EdgeRecorder({ view, hlc, nowMs, send });
     this.windows = new RequestWindows(view);
+    this.commits = new AnnouncedCommits({
+      nowMs,
+      sleep: (ms) => sleep(env.timers, ms),
+      askOpen: async (origin, ids) =>
+        view.isHealthy(origin) ? await deps.peers.ask(origin, OPEN_REQUESTS, ids) : undefined,
+    });
     this.finder = new OutcomeFinder({
       nowMs,
       sleep: (ms) => sleep(env.timers, Math.ceil(ms)),
