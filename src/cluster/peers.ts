@@ -200,6 +200,8 @@ export class Peers {
     const member = view?.topology?.members.find(({ identity }) => identity === name)?.id;
     if (view === undefined || member === undefined) return answered;
     const end: typeof answered = (answer) => {
+      // The discarded tables of the set are in V8's old generation, and would keep the answer alive through the call.
+      call.giveUp = doNothing;
       if (this.impatient.delete(call)) answered(answer);
     };
     const call = { member, giveUp: () => end(undefined) };
@@ -329,3 +331,5 @@ function payloadOf<Q>({ tag, request: codec }: Method<Q, unknown>, request: Q): 
   const payload = codec.encode(request);
   return tag === undefined ? payload : new ByteWriter().u8(tag).raw(payload).finish();
 }
+
+function doNothing(): void {}

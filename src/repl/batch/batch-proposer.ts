@@ -50,6 +50,9 @@ const FAR_MS = 10;
 /** An urgent read ranks as if it started this much later. It then waits for the claims that refused it. */
 const URGENT_LEAD_MS = 150;
 
+/** A batch allocates about as much as this many single requests. */
+const BATCH_WEIGHT = 64;
+
 const NO_TASKS = [] as const;
 
 export interface BatchProposerDeps {
@@ -82,7 +85,7 @@ export class BatchProposer {
   readonly deps: BatchProposerDeps;
   /** The number of batches that have not ended, including chains. */
   pending = 0;
-  readonly running = new InFlight<Proposal, Proposal>();
+  readonly running = new InFlight<Proposal, Proposal>(BATCH_WEIGHT);
   readonly fragile = new FragileRows();
   isClosed = false;
   /** The latest mark that each other replica has sent. */

@@ -15,6 +15,12 @@ const ADDED_FACTOR = 8;
 export class InFlight<K, V> {
   private map = new Map<K, V>();
   private added = 0;
+  private readonly minAdded: number;
+
+  /** `weight` says roughly how many ordinary requests allocate as much as one entry. */
+  constructor(weight = 1) {
+    this.minAdded = MIN_ADDED / weight;
+  }
 
   get size(): number {
     return this.map.size;
@@ -29,7 +35,7 @@ export class InFlight<K, V> {
   }
 
   set(key: K, value: V): void {
-    if (++this.added > MIN_ADDED + ADDED_FACTOR * this.map.size) {
+    if (++this.added > this.minAdded + ADDED_FACTOR * this.map.size) {
       this.map = new Map(this.map);
       this.added = 0;
     }
