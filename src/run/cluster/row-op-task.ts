@@ -77,6 +77,8 @@ export class OpTask implements DirectTask, ForwardTask, StepWrite {
   }
 
   passOn(): void {
+    // The lock will be removed at another node, so those who wait for it here must follow.
+    if (this.unlocks) this.deps.waiters.wake(this.row);
     if (this.asked === undefined) this.deps.startSoon(this);
     else this.asked.end(NOT_BEGUN);
   }
