@@ -73,6 +73,12 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     lane: 'simulated',
     runs: COMBINED_RUNS,
   }),
+  'one-failure': program({
+    about: 'simulated runs in which one node fails, and the clients of the others must not notice',
+    path: 'test/sim/main --combined --one-failure',
+    lane: 'simulated',
+    runs: [7, 104].map((seed) => `--slots 64 --keep --seed ${seed} --seeds 97`),
+  }),
   'sim:cluster': program({
     about: 'registers, moves and hints as state machines',
     path: 'test/sim/cluster/main',

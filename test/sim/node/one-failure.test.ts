@@ -1,0 +1,19 @@
+/** The fixed part of the runs with one failing node. More of them: `npm run check -- one-failure`. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { long } from '../../support/long-tests.ts';
+import { hunt } from './mutant-run.ts';
+
+const ONE_FAILURE = ['--combined', '--one-failure', '--slots', '64'];
+const MUTANT = 'hedgesWithoutLooking';
+
+void test('the clients of healthy nodes do not notice a failing one, seeds 1 to 6', async () => {
+  const { output } = await hunt(MUTANT, { seed: 1, seeds: 6, words: [...ONE_FAILURE, '--intact'] });
+  assert.match(output, /^not caught/m);
+});
+
+void test('the runs with one failing node catch a hedged write that is applied twice', long(), async () => {
+  const { caught, output } = await hunt(MUTANT, { seed: 1, seeds: 100, words: ONE_FAILURE });
+  assert.ok(caught, output);
+});
