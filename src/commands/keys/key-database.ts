@@ -156,6 +156,8 @@ function randomKeyInScript({ args, context, writes, ask }: ScriptQuery<Context>)
  * position between its first and last key.
  */
 function* drawKey(view: View, { random }: Context): Walk {
+  // A cluster then fetches the counts of all slots first. They give the size too, which saves up to three rounds.
+  if (view.isGiven) view.slotOfRow(0);
   const size = view.size();
   if (size <= 0) return undefined;
   const { slot, row } = view.slotOfRow(Math.floor(random.next() * size));

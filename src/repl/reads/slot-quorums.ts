@@ -187,7 +187,8 @@ export class SlotQuorums {
   ): Promise<SlotsAnswer<A>[] | undefined> {
     const failed = new Set<MemberId>();
     for (let round = 0; round < MAX_ROUNDS; round++) {
-      if (round > 0) await this.backOff(RETRY_MS * 2 ** (round - 1));
+      const isHedge = round === 1 && [...failed].some((member) => this.view.isLate(member));
+      if (round > 0 && !isHedge) await this.backOff(RETRY_MS * 2 ** (round - 1));
       const { topology } = this.view;
       if (topology === undefined) continue;
       let byMember = this.plans.of(topology.slots, slots, failed);
