@@ -1,5 +1,5 @@
 /**
- * `npm run suite -- applications`: Sidekiq, Celery and BullMQ with their default settings, behind HAProxy and three nodes
+ * `npm run suite -- applications`: unchanged Sidekiq, Celery and BullMQ, behind HAProxy and three nodes
  * that are set up as docs/load-balancers.md says. No worker may exit, and while there is a majority every job is done once.
  */
 

@@ -50,6 +50,9 @@ end
   mayLose: 10,
 };
 
+/** Without these, a worker of Celery 5.2 often stops taking jobs after it has reconnected, also to redis-server. */
+const RECONNECTING = ['--without-heartbeat', '--without-gossip', '--without-mingle'];
+
 export const CELERY: Application = {
   files: {
     'jobs.py': `import os
@@ -72,7 +75,7 @@ for line in sys.stdin:
         print(id, repr(error), flush=True)
 `,
   },
-  worker: [PYTHON, '-u', '-m', 'celery', '-A', 'jobs', 'worker', '--concurrency', '2'],
+  worker: [PYTHON, '-u', '-m', 'celery', '-A', 'jobs', 'worker', '--concurrency', '2', ...RECONNECTING],
   producer: [PYTHON, 'add.py'],
   started: /\[queues]/,
   mayLose: 8,
