@@ -313,7 +313,8 @@ export class RowCopies {
       const copy = this.want(row, version, () => resolve(copy));
     });
     if (isLost) return 'lost';
-    return copied !== undefined && compareVersions(copied.version, version) >= 0 ? copied : undefined;
+    // An older copy is kept as long as logged deltas lead from it to the version, as those of a busy lease do.
+    return copied === undefined || compareVersions(copied.version, version) >= 0 ? copied : this.at(row, version);
   }
 
   /** Drops the row's copy, if any, because this replica has accepted a version of the row. */
