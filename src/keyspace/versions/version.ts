@@ -45,6 +45,10 @@ export function ceilingVersion(stamp: number): Version {
   return { stamp, actor: MAX_ACTOR };
 }
 
+export function isCeiling({ actor }: Version): boolean {
+  return actor === MAX_ACTOR;
+}
+
 /** The actor of the node with this identity, 40 hex digits. */
 export function actorOf(identity: string): number {
   return Number.parseInt(identity.slice(0, 8), 16) || 1;

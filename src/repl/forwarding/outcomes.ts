@@ -159,6 +159,7 @@ export class Outcomes {
   private readonly awaited = new Map<number, Tracking>();
   /** The announced transactions whose records this node is reading. */
   private readonly lookups = new Set<{ readonly id: number }>();
+  private isClockReady = false;
   private readonly windows: RequestWindows;
   /** Counters for INFO, since the node started. */
   readonly counts = { outcomesApplied: 0, outcomesRetried: 0, outcomesUnknown: 0, forwardsPostponed: 0 };
@@ -378,6 +379,9 @@ export class Outcomes {
    */
   private newId(): number | undefined {
     const { hlc, env } = this.deps;
+    // After a crash, an id would push the coordinator's clock to the limit of what its peers accept.
+    this.isClockReady ||= hlc.aheadMs < MAX_AHEAD_MS / 2;
+    if (!this.isClockReady) return undefined;
     try {
       const wallMs = env.clock.wallMs();
       const id = hlc.next(wallMs);

@@ -49,7 +49,7 @@ import {
   requeueNoOps,
   wantsAll,
 } from './register-attempt.ts';
-import { backoffMs, DEFAULT_LIMITS, LAST_REPLICAS_MS, MAX_MARK_AHEAD_MS } from './register-limits.ts';
+import { backoffMs, CEILING_TRIES, DEFAULT_LIMITS, LAST_REPLICAS_MS, MAX_MARK_AHEAD_MS } from './register-limits.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type {
@@ -61,7 +61,13 @@ import type {
   RegisterDeps,
   Result,
 } from './register-deps.ts';
-import { compareVersions, equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
+import {
+  compareVersions,
+  equalVersions,
+  isCeiling,
+  ZERO_VERSION,
+  type Version,
+} from '../../keyspace/versions/version.ts';
 
 const UNCERTAIN = { kind: 'uncertain' } as const;
 const NONE: readonly never[] = [];
@@ -169,7 +175,7 @@ export class RegisterCore<V, C, R> {
    * the cached ballot is dropped, and the row's next write starts with a PREPARE.
    */
   outpromised(row: RowName, max: Version): void {
-    this.deps.clock.observe(max.stamp);
+    if (!isCeiling(max)) this.deps.clock.observe(max.stamp);
     this.ballots.drop(row);
     const attempt = this.rows.get(row)?.attempt;
     if (attempt !== undefined) attempt.conflictSeen = true;
@@ -321,7 +327,7 @@ export class RegisterCore<V, C, R> {
       case 'conflict':
         attempt.refused |= bit;
         attempt.conflictSeen = true;
-        this.deps.clock.observe(answer.max.stamp);
+        if (!isCeiling(answer.max) || work.tries >= CEILING_TRIES) this.deps.clock.observe(answer.max.stamp);
         break;
       case 'stale':
         attempt.refused |= bit;

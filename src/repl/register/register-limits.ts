@@ -44,6 +44,12 @@ export const MAX_BACKOFF_MS = 64;
  */
 export const MAX_MARK_AHEAD_MS = 64;
 
+/**
+ * A replica that has crashed counts its clock's ceiling as promised, which is ahead of all clocks. A proposer that followed
+ * it would have its ballots refused by nodes whose clocks are behind. So it does that only after this many refused attempts.
+ */
+export const CEILING_TRIES = 3;
+
 export const DEFAULT_LIMITS: RegisterLimits = {
   phaseTimeoutMs: PHASE_TIMEOUT_MS,
   maxBatch: MAX_BATCH,
