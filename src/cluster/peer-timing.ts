@@ -1,9 +1,9 @@
 /**
  * How promptly one peer answers, as a pure state machine (docs/design/hedging.md).
  *
- * A request may wait for a lock or a disk, so its duration says little about the peer. But a peer reads its connection
- * in order, and answers a PING at once. So if a request has no answer after one *patience*, and no later request has
- * one either, the peer is pinged. It is *overdue* once the PING has taken as long again.
+ * A request may wait for a lock or another node, so its duration says little about the peer. But a peer answers a PING
+ * as soon as its log is durable. So one request at a time is timed, and if it has no answer after one *patience*, the peer
+ * is pinged. It is *overdue* once the PING has taken as long again.
  */
 
 import { allowanceMs, smoothed, UNHEALTHY_MS } from './bus-silence.ts';
@@ -42,6 +42,9 @@ export class PeerTiming {
   private decayedMs = 0;
   /** The id of the request that is being timed, or 0. */
   private requestId = 0;
+  /** The latest request that was written meanwhile and is not known to be read, or 0. It is timed next. */
+  private nextId = 0;
+  private nextSentMs = 0;
   private phase: 'idle' | 'asked' | 'pinged' = 'idle';
   private sentMs = 0;
   /** How long this node has listened for an answer in the current phase. */
@@ -81,10 +84,11 @@ export class PeerTiming {
     return this.phase === 'pinged' && this.waitedMs >= this.patienceMs;
   }
 
-  /** Times a request that has been written. Requires: `isIdle`. */
+  /** Takes a request that has been written. */
   asked(requestId: number, nowMs: number): void {
-    this.begin('asked', nowMs);
-    this.requestId = requestId;
+    this.nextId = requestId;
+    this.nextSentMs = nowMs;
+    if (this.phase === 'idle') this.timeNext();
   }
 
   /** Times a PING that is about to be written. */
@@ -94,9 +98,10 @@ export class PeerTiming {
 
   /** Takes the id of any answer. The ids of a connection rise in the order in which the requests are written. */
   answered(requestId: number): void {
-    if (this.phase !== 'asked' || requestId < this.requestId) return;
-    this.phase = 'idle';
+    if (requestId >= this.nextId) this.nextId = 0;
+    if (this.phase !== 'asked' || requestId !== this.requestId) return;
     this.promptAtMs = this.sentMs;
+    this.timeNext();
   }
 
   /** Takes the answer to the PING. */
@@ -106,7 +111,8 @@ export class PeerTiming {
     // The peer was back too soon for a failover to pay, so the next delay of that kind is waited out.
     if (this.isNewAlarm && tookMs < UNHEALTHY_MS) this.penaltyMs += this.patienceMs;
     this.measured(tookMs, nowMs);
-    this.reset();
+    this.isNewAlarm = false;
+    this.timeNext();
   }
 
   /** Takes a round-trip time. A single long one raises the usual time only a little. */
@@ -120,6 +126,7 @@ export class PeerTiming {
   /** Stops timing, for example because the connection has ended. */
   reset(): void {
     this.phase = 'idle';
+    this.nextId = 0;
     this.isNewAlarm = false;
   }
 
@@ -141,6 +148,13 @@ export class PeerTiming {
     this.probationMs = isRelapse ? Math.min(2 * this.probationMs, MAX_PROBATION_MS) : MIN_PROBATION_MS;
     this.probationLeftMs = this.probationMs;
     this.isAccused = this.isNewAlarm = true;
+  }
+
+  private timeNext(): void {
+    this.requestId = this.nextId;
+    this.nextId = 0;
+    if (this.requestId === 0) this.phase = 'idle';
+    else this.begin('asked', this.nextSentMs);
   }
 
   private begin(phase: 'asked' | 'pinged', nowMs: number): void {
