@@ -688,7 +688,7 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
     this.host.counters.messagesOut++;
     this.linger.use(out.priority);
     this.host.writer.add(out, timeLeftMs);
-    if (out.token === undefined || out.priority !== priority.CLIENT || !this.host.hasSpareReplica()) return;
+    if (out.token === undefined || out.priority === priority.CONTROL || !this.host.hasSpareReplica()) return;
     this.timing.asked(out.requestId, this.host.nowMs);
     this.host.delays.watch();
   }

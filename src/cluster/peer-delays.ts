@@ -150,6 +150,8 @@ export class PeerDelays {
     this.late = names.length === 0 ? names : names.slice(0, Math.max(0, spareNodes()));
     if (names.length > 0) this.watch();
     if (before.length === this.late.length && before.every((name) => this.isLate(name))) return;
+    for (const { name, timing } of accused)
+      if (this.isLate(name) && !before.includes(name)) timing.alarmed(this.options.nowMs());
     // A PING tells the peer what this node thinks of it.
     for (const name of before) if (!this.isLate(name)) this.probe(name);
     this.onChange.emit();

@@ -49,7 +49,8 @@ export class PeerTiming {
   private sentMs = 0;
   /** How long this node has listened for an answer in the current phase. */
   private waitedMs = 0;
-  private isNewAlarm = false;
+  /** When the peer became late, if it has not been prompt since. */
+  private alarmMs = Number.NEGATIVE_INFINITY;
 
   /** How long an answer of this peer may take before it is worth doing without it. */
   get patienceMs(): number {
@@ -107,11 +108,12 @@ export class PeerTiming {
   /** Takes the answer to the PING. */
   ponged(nowMs: number): void {
     const tookMs = nowMs - this.sentMs;
-    if (!this.isOverdue) this.promptAtMs = this.sentMs;
-    // The peer was back too soon for a failover to pay, so the next delay of that kind is waited out.
-    if (this.isNewAlarm && tookMs < UNHEALTHY_MS) this.penaltyMs += this.patienceMs;
+    const { isOverdue } = this;
+    if (!isOverdue) this.promptAtMs = this.sentMs;
     this.measured(tookMs, nowMs);
-    this.isNewAlarm = false;
+    // The peer was prompt again too soon for a failover to pay, so the next delay of that kind is waited out.
+    if (!isOverdue && nowMs - this.alarmMs < UNHEALTHY_MS) this.penaltyMs += this.patienceMs;
+    if (!isOverdue) this.alarmMs = Number.NEGATIVE_INFINITY;
     this.timeNext();
   }
 
@@ -127,7 +129,6 @@ export class PeerTiming {
   reset(): void {
     this.phase = 'idle';
     this.nextId = 0;
-    this.isNewAlarm = false;
   }
 
   /** Lets time pass, of which this node has listened for `listenedMs`. */
@@ -147,7 +148,12 @@ export class PeerTiming {
     const isRelapse = nowMs - this.clearedMs < RELAPSE_MS;
     this.probationMs = isRelapse ? Math.min(2 * this.probationMs, MAX_PROBATION_MS) : MIN_PROBATION_MS;
     this.probationLeftMs = this.probationMs;
-    this.isAccused = this.isNewAlarm = true;
+    this.isAccused = true;
+  }
+
+  /** Called when this node begins to do without the peer. */
+  alarmed(nowMs: number): void {
+    if (this.isOverdue) this.alarmMs = nowMs;
   }
 
   private timeNext(): void {

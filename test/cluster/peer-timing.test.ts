@@ -44,7 +44,10 @@ void test('a false alarm doubles the patience, and a long pause does not', () =>
     timing.pinged(0);
     timing.age(16, 16);
     timing.accuse(16);
+    timing.alarmed(16);
     timing.ponged(pauseMs);
+    timing.pinged(pauseMs);
+    timing.ponged(pauseMs + 2);
     return timing.patienceMs;
   };
   assert.deepEqual([after(100), after(1_000)], [32, 16]);
