@@ -7,7 +7,13 @@
 import { isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
-import { equalVersions, memberWithActor, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import {
+  compareVersions,
+  equalVersions,
+  memberWithActor,
+  type Version,
+  ZERO_VERSION,
+} from '../../keyspace/versions/version.ts';
 import type { LeaseDemand } from './lease-demand.ts';
 import { type LeaseDeps, limitMs, writeJournal } from './lease-deps.ts';
 import { kind, LEASE_NEWS } from './lease-message.ts';
@@ -62,6 +68,10 @@ export class LeaseFollower {
 
   /** Handles another replica's request to close a journal, for which this node has no lease. */
   closeWanted(home: number, id: Version): void {
+    const current = this.deps.replica.journals.idAt(home);
+    // A returning replica asks about a journal that has been replaced. Revoking it would only outbid the successor's rounds.
+    const isReplaced = current !== undefined && compareVersions(current, id) > 0;
+    if (isReplaced && this.promptHolderOf(current) !== undefined) return;
     if (id.actor === this.deps.coordinator.actor) this.revoke(home, id);
     else this.revoker.revoke(home, id);
   }

@@ -3,7 +3,7 @@
  * ballots of the journal's register fence the old leaseholder out.
  */
 
-import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { type ClusterView, isPrompt } from '../../cluster/cluster-view.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import { decodeJournal, encodeJournal, isRevocation, nextRevocationState } from '../replica/journal-state.ts';
 import { compareVersions, maxVersion, type Version } from '../../keyspace/versions/version.ts';
@@ -25,7 +25,7 @@ const MAX_STEPS = 12;
 const STEPS_WITH_SELF = 3;
 
 export interface RevokerDeps {
-  readonly view: Pick<ClusterView, 'replicas' | 'self' | 'isHealthy'>;
+  readonly view: Pick<ClusterView, 'replicas' | 'self' | 'isHealthy' | 'isLate'>;
   /**
    * The home slots of the journals for which this node's replica currently refuses every PREPARE. The revoker adds a
    * slot to force its next attempt to use a majority of the other replicas.
@@ -133,6 +133,6 @@ export class LeaseRevoker {
   private abstain(home: number): void {
     const { view, abstaining } = this.deps;
     const others = view.replicas(home).current.filter((member) => member !== view.self);
-    if (others.length >= 2 && others.every((member) => view.isHealthy(member))) abstaining.add(home);
+    if (others.length >= 2 && others.every((member) => isPrompt(view, member))) abstaining.add(home);
   }
 }

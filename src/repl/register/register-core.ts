@@ -175,7 +175,9 @@ export class RegisterCore<V, C, R> {
    * the cached ballot is dropped, and the row's next write starts with a PREPARE.
    */
   outpromised(row: RowName, max: Version): void {
-    if (!isCeiling(max)) this.deps.clock.observe(max.stamp);
+    // A replica that has crashed refuses every ballot for a while, and no other node is writing the row.
+    if (isCeiling(max)) return;
+    this.deps.clock.observe(max.stamp);
     this.ballots.drop(row);
     const attempt = this.rows.get(row)?.attempt;
     if (attempt !== undefined) attempt.conflictSeen = true;
@@ -326,7 +328,7 @@ export class RegisterCore<V, C, R> {
         break;
       case 'conflict':
         attempt.refused |= bit;
-        attempt.conflictSeen = true;
+        attempt.conflictSeen ||= !isCeiling(answer.max);
         if (!isCeiling(answer.max) || work.tries >= CEILING_TRIES) this.deps.clock.observe(answer.max.stamp);
         break;
       case 'stale':

@@ -252,6 +252,11 @@ export class ReplicaJournals implements RowListener {
     return this.open.get(home)?.pending;
   }
 
+  /** Returns the id of the open journal that is stored in this slot, if there is one. */
+  idAt(home: number): Version | undefined {
+    return this.open.get(home)?.id;
+  }
+
   /** Returns the id of the journal that covers the slot. Requires: there is one. */
   idFor(slot: number): Version {
     return this.mustBeOpen(slot).id;

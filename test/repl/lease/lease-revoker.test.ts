@@ -19,7 +19,12 @@ async function steps(healthy: readonly number[]): Promise<boolean[]> {
   const made: boolean[] = [];
   const last = encodeEntry({ version: ID, was: [], writes: new Map() });
   new LeaseRevoker({
-    view: { self: 1, replicas: () => ({ current: [1, 2, 3], incoming: [] }), isHealthy: (id) => healthy.includes(id) },
+    view: {
+      self: 1,
+      replicas: () => ({ current: [1, 2, 3], incoming: [] }),
+      isLate: () => false,
+      isHealthy: (id) => healthy.includes(id),
+    },
     abstaining,
     nowMs: () => 0,
     isOwn: () => false,
