@@ -54,8 +54,12 @@ export class PeerTiming {
 
   /** How long an answer of this peer may take before it is worth doing without it. */
   get patienceMs(): number {
+    return this.patienceWith(this.penaltyMs);
+  }
+
+  private patienceWith(penaltyMs: number): number {
     const rttMs = Number.isFinite(this.usualMs) ? this.usualMs : FIRST_RTT_MS;
-    const ms = MIN_PATIENCE_MS + PATIENCE_ROUND_TRIPS * rttMs + this.penaltyMs;
+    const ms = MIN_PATIENCE_MS + PATIENCE_ROUND_TRIPS * rttMs + penaltyMs;
     return Math.min(ms, UNHEALTHY_MS + allowanceMs(rttMs));
   }
 
@@ -119,9 +123,10 @@ export class PeerTiming {
 
   /** Takes a round-trip time. A single long one raises the usual time only a little. */
   measured(rttMs: number, nowMs: number): void {
-    const isUnusual = rttMs > this.patienceMs && Number.isFinite(this.usualMs);
+    const limitMs = this.isAccused ? this.patienceWith(0) : this.patienceMs;
+    const isUnusual = rttMs > limitMs && Number.isFinite(this.usualMs);
     if (isUnusual && (this.isAccused || this.findsUsLate) && nowMs - this.sampledMs < LATE_SAMPLE_MS) return;
-    this.usualMs = smoothed(this.usualMs, isUnusual ? this.patienceMs : rttMs);
+    this.usualMs = smoothed(this.usualMs, isUnusual ? limitMs : rttMs);
     this.sampledMs = nowMs;
   }
 
@@ -137,7 +142,9 @@ export class PeerTiming {
     if (this.penaltyMs > 0) this.penaltyMs *= 0.5 ** ((nowMs - this.decayedMs) / HALF_LIFE_MS);
     this.decayedMs = nowMs;
     if (!this.isAccused) return;
-    this.probationLeftMs = this.isOverdue ? this.probationMs : this.probationLeftMs - listenedMs;
+    // The penalty must not clear a peer that keeps stalling.
+    const isSlow = this.isPinged && this.waitedMs >= this.patienceWith(0);
+    this.probationLeftMs = isSlow ? this.probationMs : this.probationLeftMs - listenedMs;
     if (this.probationLeftMs > 0) return;
     this.isAccused = false;
     this.clearedMs = nowMs;
