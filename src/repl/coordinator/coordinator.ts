@@ -188,6 +188,7 @@ export class Coordinator {
     this.catchUp = new RowCatchUp({
       timers: env.timers,
       nowMs: () => this.nowMs(),
+      patienceMs: (member) => view.patienceMs(member),
       isAtWork: (row) => this.fastPath.isAtWork(row) || this.register.isAtWork(row),
       isCopied: (state) => this.isCopied(state),
       read: (row, elements, done) => this.read(row, elements, this.nowMs() + PHASE_TIMEOUT_MS, done),

@@ -30,6 +30,7 @@ const IDLE_POLL_MS = 2;
 export interface CatchUpDeps {
   readonly timers: Pick<Env['timers'], 'after'>;
   nowMs(): number;
+  patienceMs(member: MemberId): number;
   /** Whether the row has writes in progress. */
   isAtWork(row: RowName): boolean;
   /** Whether the state is a collection above `RowCopies.resendLimit`, which replicas copy in parts. */
@@ -90,21 +91,31 @@ export class RowCatchUp {
       return;
     }
     this.waiting.set(row, []);
+    let isHolding = true;
     let isOver = false;
+    const release = (): void => {
+      if (!isHolding) return;
+      isHolding = false;
+      const waiting = must(this.waiting.get(row), 'a row must have one hint delivery at a time');
+      this.waiting.delete(row);
+      for (const run of waiting) run();
+    };
     const over = (answer: ReplicaAnswer<Uint8Array>): void => {
       if (isOver) return;
       isOver = true;
       longest.cancel();
-      const waiting = must(this.waiting.get(row), 'a row must have one hint delivery at a time');
-      this.waiting.delete(row);
-      for (const run of waiting) run();
+      release();
       answered(answer);
     };
     const longest = deps.timers.after(MAX_WAIT_MS, () => over(REFUSED));
     const untilMs = deps.nowMs() + PHASE_TIMEOUT_MS;
     const found = (outcome: ReadOutcome): void => {
       if (outcome.kind !== 'done' || !isSendable(outcome.state)) over(REFUSED);
-      else deps.deliver(to, acceptOf(row, outcome), over);
+      else {
+        // Clients must not wait for a replica that is late.
+        deps.timers.after(Math.ceil(2 * deps.patienceMs(to)), release);
+        deps.deliver(to, acceptOf(row, outcome), over);
+      }
     };
     const whenIdle = (): void => {
       if (deps.isAtWork(row) && deps.nowMs() < untilMs) deps.timers.after(IDLE_POLL_MS, whenIdle);

@@ -204,7 +204,11 @@ export class Leases implements RowLeases {
       lease.holder.change(row, task, deadlineMs);
       return true;
     }
-    if (task.passOn === undefined || (this.leaseholderOf(slot) === undefined && !this.handsBack(slot))) return false;
+    if (task.passOn === undefined) return false;
+    const holder = this.leaseholderOf(slot);
+    if (holder === undefined && !this.handsBack(slot)) return false;
+    // The sender may have come here because it finds the holder late, of which this node has seen nothing yet.
+    if (holder !== undefined) this.deps.view.probe(holder);
     this.deps.env.timers.after(LEASE_LIMITS.passOnMs, () => {
       if (this.nowMs() < deadlineMs) task.passOn?.();
       else task.done({ kind: 'no-quorum' });

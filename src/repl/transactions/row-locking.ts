@@ -87,6 +87,11 @@ export interface LockingDeps {
   readonly remote?: RemoteDeps | undefined;
   /** Whether the state is a collection above `RowCopies.resendLimit`. By default every large collection is. */
   isCopied?(state: Uint8Array | undefined): boolean;
+  /**
+   * Whether the node that runs the lock's transaction is late, or has been unreachable since the transaction
+   * began. If so, the transaction may be aborted before its lock expires.
+   */
+  isGone?(lock: RowLock): boolean;
   /** Called when a row is found locked by another transaction. */
   met?(row: RowName, lock: RowLock): void;
   nowMs(): number;
@@ -307,6 +312,7 @@ export class RowLocking {
     let busyAt = -1;
     let busyWith: RowLock | undefined;
     const behind: RowName[] = [];
+    const abandoned = new Map<RowName, RowLock>();
     for (const [i, outcome] of outcomes.entries()) {
       if (outcome.kind !== 'done') return this.failureOf(outcome.kind, deadlineMs);
       const row = batch[i] as RowName;
@@ -314,6 +320,7 @@ export class RowLocking {
       if (reply.kind === 'busy') {
         this.noteContended(row);
         this.deps.met?.(row, reply.lock);
+        if (this.deps.isGone?.(reply.lock) === true) abandoned.set(row, reply.lock);
         if (busyAt < 0) {
           busyAt = i;
           busyWith = reply.lock;
@@ -326,7 +333,12 @@ export class RowLocking {
     }
     if (busyAt < 0) return batch.length;
     if (behind.length > 0 && !(await this.release(behind, wanted))) return 'aborted';
-    const hasWaited = waits && busyAt === last;
+    // The locks of a failed node are removed together, since each takes several round trips.
+    if (abandoned.size > 0)
+      await onAll(this.deps, [...abandoned.keys()], (row) =>
+        this.resolveLock(row, abandoned.get(row) as RowLock, deadlineMs),
+      );
+    const hasWaited = waits && busyAt === last && !abandoned.has(batch[last] as RowName);
     const failure = await this.lockBusy(batch[busyAt] as RowName, hasWaited ? busyWith : undefined, wanted, locked);
     return failure ?? busyAt + 1;
   }

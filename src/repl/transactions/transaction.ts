@@ -128,11 +128,6 @@ export interface TransactionDeps extends LockingDeps, Omit<RecordPoolDeps, 'read
   underLease?(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
   /** Without it, a transaction that only reads takes locks too. */
   newStillRows?(deadlineMs: number): StillRows | undefined;
-  /**
-   * Whether the node that runs the lock's transaction is late, or has been unreachable since the transaction
-   * began. If so, the transaction may be aborted before its lock expires.
-   */
-  isGone?(lock: RowLock): boolean;
   /** Resolves when no other node needs the lock's record to learn an outcome. Returns undefined if none does now. */
   acknowledged?(lock: RowLock): Promise<unknown> | undefined;
   /**
