@@ -64,7 +64,7 @@ export class WatchedStreams {
     return rows;
   }
 
-  private add(row: RowName): void {
+  add(row: RowName): void {
     const { streams } = this;
     streams.delete(row);
     streams.set(row, monotonicMs(this.clock));

@@ -193,6 +193,8 @@ function byAccept(): string[] {
     const args = argsOf(words);
     const command = table.resolve(args);
     assert.ok(command !== undefined);
+    // Otherwise XGROUP gives the stream a new version, and no record here would keep an older one.
+    handler.watchedStreams.add(row);
     handler.runOnRow({ command, args, database: 0 }, context, row, held(row), ballot(count));
     accept(row, handler.state);
   }

@@ -95,8 +95,9 @@ void test('while its journal is open a change of a row waits, but not one that w
   const opened = encodeJournal(journal, ballot(20));
   assert.deepEqual(askNow(replica, accept(20, opened, journalRowOf(SLOT))), { kind: 'accepted' });
   assert.equal(askNow(replica, accept(5, state)).kind, 'conflict');
+  assert.equal(askNow(replica, accept(25, state)).kind, 'conflict', 'a hint does not end a lease');
   let answer: unknown;
-  replica.ask(accept(30, state), 1_000, (told) => {
+  replica.ask({ ...accept(30, state), next: ballot(31) }, 1_000, (told) => {
     answer = told;
   });
   assert.equal(answer, undefined);

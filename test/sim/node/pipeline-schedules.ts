@@ -166,8 +166,11 @@ export async function farAndNear(seed: number) {
   const lag = (ms: number): void => {
     for (const to of far) stage.network.lag(machineName(origin), machineName(to), ms * 1_000);
   };
-  lag(SLOW_MS);
-  await stage.loop.advance(HEALED_MS);
+  // The distance grows slowly, so that it becomes the usual one and nobody is late.
+  for (const part of [0.5, 0.7, 0.85, 1]) {
+    lag(part * SLOW_MS);
+    await stage.loop.advance(HEALED_MS / 2);
+  }
   return { stage, data, flag, origin, far, lag };
 }
 
