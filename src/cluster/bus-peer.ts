@@ -52,8 +52,8 @@ import type { PeerDelays, TimedPeer } from './peer-delays.ts';
 import { PeerTiming } from './peer-timing.ts';
 import type { NodeName } from './swim-message.ts';
 
-/** The flags in the payload of a PING. Earlier releases ignore them. */
-export const pingFlag = { YOU_ARE_LATE: 1, WHEN_DURABLE: 2 } as const;
+/** The payload of a PING to a peer that is late. Earlier releases ignore it. */
+const YOU_ARE_LATE = Uint8Array.of(1);
 
 /** A notice that each peer with the capability gets once on a connection, ahead of the next message. */
 export interface Preface {
@@ -643,19 +643,16 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
     if (!this.isUp || timing.isPinged) return;
     timing.pinged(host.clockMs());
     host.delays.watch();
-    this.request(this.newPing(pingFlag.WHEN_DURABLE), ({ kind }) =>
-      kind === 'answered' ? timing.ponged(host.clockMs()) : timing.reset(),
-    );
+    this.request(this.newPing(), ({ kind }) => (kind === 'answered' ? timing.ponged(host.clockMs()) : timing.reset()));
   }
 
-  private newPing(flags = 0): Outgoing {
+  private newPing(): Outgoing {
     const isLate = this.isHealthy ? this.host.delays.isLate(this.name) : this.timing.isAccused;
-    const all = flags | (isLate ? pingFlag.YOU_ARE_LATE : 0);
-    return control(busMethod.PING, all === 0 ? EMPTY : Uint8Array.of(all));
+    return control(busMethod.PING, isLate ? YOU_ARE_LATE : EMPTY);
   }
 
   private takeOpinion(ping: Uint8Array): void {
-    this.timing.findsUsLate = ((ping[0] ?? 0) & pingFlag.YOU_ARE_LATE) !== 0;
+    this.timing.findsUsLate = ping[0] === YOU_ARE_LATE[0];
     if (this.timing.findsUsLate) this.host.delays.watch();
   }
 

@@ -36,7 +36,7 @@ import {
   type DuplicateNode,
 } from './bus-meeting.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from './bus-method.ts';
-import { BusPeer, type PeerHost, pingFlag, type Preface } from './bus-peer.ts';
+import { BusPeer, type PeerHost, type Preface } from './bus-peer.ts';
 import { BusQueue } from './bus-queue.ts';
 import { ListeningClock, ROUND_MS } from './bus-silence.ts';
 import { type CapabilitySet, type Feature, OWN_CAPABILITIES } from './capabilities.ts';
@@ -85,8 +85,6 @@ export interface BusOptions {
   epoch?(): number;
   /** Whether each key has enough replicas for a majority without one of them. The default is false. */
   hasSpareReplica?(): boolean;
-  /** Resolves when all writes so far are as durable as `appendfsync` requires. */
-  whenDurable?(): Promise<void>;
   /** Called when another running process has this node's identity, because a data directory was copied. */
   onDuplicate?(duplicate: DuplicateNode): void;
   /** Called right before a tick's frames are written. Answers given during the call are sent in those frames. */
@@ -645,17 +643,10 @@ export class Bus {
       if (batch !== undefined) this.arrivedBatch(peer, batch, handler);
       return;
     }
-    if (method === busMethod.PING) this.answerPing(message, answer);
+    if (method === busMethod.PING) answer(EMPTY);
     else if (!this.mayTell(peer, method)) answer(utf8('this node belongs to another cluster'), METHOD_FAILED);
     else if (handler === undefined) answer(utf8(`this node knows no method ${method}`), METHOD_FAILED);
     else handler(arrivalOf(peer, message), answer);
-  }
-
-  /** A node with a slow disk holds up others like any slow node, so it must look late too. */
-  private answerPing({ payload }: Message, answer: Answer): void {
-    const durable = ((payload[0] ?? 0) & pingFlag.WHEN_DURABLE) === 0 ? undefined : this.options.whenDurable?.();
-    if (durable === undefined) answer(EMPTY);
-    else void durable.then(() => answer(EMPTY));
   }
 
   private arrivedBatch(peer: BusPeer, batch: ArrivedBatch, handler: RequestHandler): void {

@@ -2,7 +2,7 @@
  * How promptly one peer answers, as a pure state machine (docs/design/hedging.md).
  *
  * A request may wait for a lock or another node, so its duration says little about the peer. But a peer answers a PING
- * as soon as its log is durable. So one request at a time is timed, and if it has no answer after one *patience*, the peer
+ * at once. So one request at a time is timed, and if it has no answer after one *patience*, the peer
  * is pinged. It is *overdue* once the PING has taken as long again.
  */
 

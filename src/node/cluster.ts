@@ -21,7 +21,6 @@ import { BusAccess } from './bus-access.ts';
 import type { ClientListeners } from './client-listeners.ts';
 import { connectMesh } from './cluster-mesh.ts';
 import { formerAddress, callFormer, duplicateText } from './duplicate-node.ts';
-import { whenDurable } from '../engine/store.ts';
 
 const DECLARED_LOST =
   "the other members have declared this node's data centre lost with KV.FORGETCENTRE, so its data is out of date for " +
@@ -82,7 +81,6 @@ export class NodeCluster {
       // The clients of a lost data centre would otherwise go on using a second history of the keys.
       onLost: () => this.exclude(DECLARED_LOST),
       onDuplicate: (duplicate) => this.foundDuplicate(duplicate),
-      whenDurable: () => whenDurable(engine, engine.lastSequence),
       beforeFlush: () => engine.flushGroup(),
     });
     this.keeper = new TopologyKeeper({

@@ -20,7 +20,7 @@ void test('a request that was written while an earlier one was timed is timed ne
   assert.ok(timing.needsPing);
 });
 
-void test('the answer to a later request does not excuse an earlier one, which may wait for a slow disk', () => {
+void test('the answer to a later request does not excuse an earlier one', () => {
   const timing = measured();
   timing.asked(1, 0);
   timing.asked(2, 1);
