@@ -14,6 +14,6 @@ void test('the clients of healthy nodes do not notice a failing one, seeds 1 to 
 });
 
 void test('the runs with one failing node catch a hedged write that is applied twice', long(), async () => {
-  const { caught, output } = await hunt(MUTANT, { seed: 1, seeds: 100, words: ONE_FAILURE });
-  assert.ok(caught, output);
+  const { output } = await hunt(MUTANT, { seed: 1, seeds: 30, words: [...ONE_FAILURE, '--fault', 'slowNetwork'] });
+  assert.match(output, /^caught by seed.*applied twice/m);
 });
