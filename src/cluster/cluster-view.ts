@@ -73,6 +73,11 @@ export function allSupport(view: ClusterView, capability: Capability, members?: 
   return asked !== undefined && asked.every((id) => view.isHealthy(id) && view.supports(id, capability));
 }
 
+/** Like `allSupport` for the whole cluster, but ignores the members that are down or unreachable. */
+export function allReachableSupport(view: ClusterView, capability: Capability): boolean {
+  return view.topology?.members.every(({ id }) => !view.isHealthy(id) || view.supports(id, capability)) === true;
+}
+
 /** Whether the member is healthy and not late. */
 export function isPrompt(view: Pick<ClusterView, 'isHealthy' | 'isLate'>, id: MemberId): boolean {
   return view.isHealthy(id) && !view.isLate(id);

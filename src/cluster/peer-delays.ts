@@ -144,7 +144,7 @@ export class PeerDelays {
     const rankOf = ({ timing, name }: TimedPeer): number => 2 * Number(timing.isOverdue) + Number(this.isLate(name));
     const slow = accused.sort((a, b) => rankOf(b) - rankOf(a)).map(({ name }) => name);
     if (peers.some(({ timing }) => timing.findsUsLate && !timing.isAccused)) slow.push(self);
-    // Nodes that are catching up come first, because they could not stand in for a slow one.
+    // Nodes that are catching up come first, because they cannot replace a slow node.
     const names = [...new Set([...this.behind, ...slow])];
     const before = this.late;
     this.late = names.length === 0 ? names : names.slice(0, Math.max(0, spareNodes()));

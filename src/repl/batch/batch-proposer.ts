@@ -3,7 +3,7 @@
 import type { BusOutcome } from '../../cluster/bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
-import { type ClusterView, worthWaitingMs } from '../../cluster/cluster-view.ts';
+import { allReachableSupport, type ClusterView, worthWaitingMs } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Env, Timer } from '../../env/env.ts';
@@ -113,8 +113,7 @@ export class BatchProposer {
 
   /** Whether all members that are up serve the style `share`. */
   get mayShare(): boolean {
-    const { view } = this.deps;
-    return view.topology?.members.every(({ id }) => !view.isHealthy(id) || view.supports(id, 'shared-reads')) === true;
+    return allReachableSupport(this.deps.view, 'shared-reads');
   }
 
   /** Requires: the replicas of the rows were chosen in this tick. */

@@ -20,7 +20,7 @@
  */
 
 import { EMPTY, copyOf } from '../../util/bytes.ts';
-import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { allReachableSupport, type ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { type Env, monotonicMs, sleep } from '../../env/env.ts';
@@ -247,8 +247,7 @@ export class Outcomes {
 
   /** Whether every write leaves an edge. Otherwise a hedge could make a write uncertain that would have been answered. */
   get mayHedge(): boolean {
-    const { view } = this.deps;
-    return view.topology?.members.every(({ id }) => !view.isHealthy(id) || view.supports(id, 'hedging')) === true;
+    return allReachableSupport(this.deps.view, 'hedging');
   }
 
   /**

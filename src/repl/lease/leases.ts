@@ -239,7 +239,7 @@ export class Leases implements RowLeases {
     if (this.leaseholderOf(slot) === member) this.deps.replica.journals.end(slot);
   }
 
-  /** Returns the slot's leaseholder, or undefined if there is none or it is another node that is not prompt. */
+  /** Returns the slot's leaseholder, unless the slot has no lease or its holder is a late or unreachable peer. */
   leaseholderOf(slot: number): MemberId | undefined {
     const { replica, view } = this.deps;
     // If the slot's lease is being transferred to this node, this node already counts as the leaseholder, so that

@@ -248,7 +248,7 @@ const MAX_HASTY_TRIES = 8;
 
 /**
  * Returns the late replicas that a row's first PREPARE does without, as a mask. What only such a replica has accepted is
- * then dropped in all rows alike, so that a batch which it has taken too late does not stand in part.
+ * then dropped in all rows alike, so that a batch which it has taken too late is not partly applied.
  */
 export function leftOutOf<V, C, R>(
   work: RowWork<V, C, R>,
