@@ -105,6 +105,16 @@ export class BatchCore {
     return this.effects;
   }
 
+  /**
+   * Whether the order of the commands can still be established if the answers that are missing in the second round never
+   * come. That is not so for a batch on several keys that has already done without another replica.
+   */
+  get bearsDoubt(): boolean {
+    const isBearable = ({ isConfirmed, isFragile, replicas }: BatchRow): boolean =>
+      this.style === 'direct' ? replicas.asked.length === replicas.tally.members.length : isConfirmed || isFragile;
+    return this.used.length === 1 || this.used.every(isBearable);
+  }
+
   /** Past this time, the claims could expire before a COMMIT arrives, so the batch writes nothing. */
   private get dueMs(): number {
     return this.startMs + this.terms.lifetimeMs / 2;

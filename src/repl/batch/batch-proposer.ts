@@ -224,8 +224,18 @@ class Proposal {
       if (rows.some(({ replicas }) => lateOf(view, replicas.tally) === 0)) continue;
       if ('style' in awaited && awaited.style !== 'direct')
         this.step({ kind: 'granted', from: member, request: awaited, answer: 'unknown' });
-      else this.confirmed(member, 'unknown');
+      else if (this.mayEndInDoubt()) this.confirmed(member, 'unknown');
     }
+  }
+
+  /**
+   * A node that is late now may be prompt a moment later, while another is late. So a batch gives up on a confirmation
+   * only as a last resort, and never if that would turn a delay into an error.
+   */
+  private mayEndInDoubt(): boolean {
+    const { core } = this;
+    if (core instanceof ReadingCore) return true;
+    return core.bearsDoubt && core.parts.awaitedMembers().every((member) => this.deps.view.isLate(member));
   }
 
   step(event: BatchEvent): void {

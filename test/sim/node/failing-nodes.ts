@@ -6,6 +6,7 @@ import type { Company } from './company.ts';
 import { votesOnAll } from './inside.ts';
 import type { Ending, Machine } from './machine.ts';
 import type { Outage } from './one-failure.ts';
+import { Stalls } from './stalls.ts';
 import type { FailureName } from './swarm.ts';
 import type { TroubleWorld } from './trouble.ts';
 
@@ -73,6 +74,11 @@ export class FailingNodes {
     },
     cutOut: (victim) => this.impair(victim, (other) => this.world.network.cut(victim.name, other)),
     cutIn: (victim) => this.impair(victim, (other) => this.world.network.cut(other, victim.name)),
+    stalls: async () => {
+      const stalls = new Stalls(this.world, this.random);
+      await this.sleep(3_000, 5_000);
+      stalls.end();
+    },
   };
 
   constructor(world: FailingWorld, random: Prng) {

@@ -46,7 +46,7 @@ export interface Offence {
 /** `only` replaces the failures that the seed draws. */
 export function drawOneFailure(seed: number, only?: FailureName): Partial<Swarm> {
   const random = new Prng(seed).split('one failure');
-  const drawn = random.shuffle(failures.filter((name) => name !== 'none')).slice(0, 2);
+  const drawn = random.shuffle(failures.filter((name) => name !== 'none' && name !== 'stalls')).slice(0, 2);
   return {
     ...drawCombination(seed),
     failures: drawn.map((name) => only ?? name),
@@ -87,8 +87,12 @@ export function offencesOf(calls: readonly Call[], outages: readonly Outage[]): 
   });
 }
 
-/** A node that stops gracefully closes its connections, but must not answer with errors before that. */
+/**
+ * A node that stops gracefully closes its connections, but must not answer with errors before that. While all nodes stall,
+ * their clients may wait, but must get no error.
+ */
 function excuses({ name, victim, endMs }: Outage, call: Call): boolean {
+  if (name === 'stalls') return call.reply?.startsWith('-') === false;
   return victim === call.node && !(name === 'restart' && call.endMs < endMs && call.reply?.startsWith('-') === true);
 }
 

@@ -42,7 +42,7 @@ export type CompanyName =
 /** Faults that take several steps: see episodes.ts. */
 export type EpisodeName = 'outage' | 'powerCut' | 'snapshot' | 'stops' | 'minority' | 'shrink' | 'backup' | 'spread';
 
-/** The ways in which a single node fails: see failing-nodes.ts. */
+/** The ways in which a single node fails, and `stalls`, which hits all: see failing-nodes.ts. */
 export const failures = [
   'none',
   'kill',
@@ -55,6 +55,7 @@ export const failures = [
   'slowDisk',
   'cutOut',
   'cutIn',
+  'stalls',
 ] as const;
 export type FailureName = (typeof failures)[number];
 
