@@ -66,7 +66,7 @@ export const sortCommands: readonly Command[] = [
     keys: SORT_KEYS,
     access: 'transaction',
     meetsOtherRows: 'perhaps',
-    readOnlyForm: (args) => (SORT_KEYS.find(args).length === 1 && !hasPattern(args) ? 'sort_ro' : undefined),
+    readOnlyForm: (args) => (SORT_KEYS.find(args).length === 1 ? 'sort_ro' : undefined),
     needsAllKeys: patternDenied,
     categories: ['set', 'sortedset', 'list', 'dangerous'],
     spansTicks: true,

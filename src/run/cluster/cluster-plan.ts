@@ -45,12 +45,16 @@ export function planOf(command: CommandRow, args: Args, planned: Planned): void 
   if (shape.otherwise !== plan.READ && shape.otherwise !== plan.ROWS) return;
   if (command.marksClient === true) return;
   const keys = keyIndexes(command, args);
-  const { meetsOtherRows } = command;
-  if (typeof meetsOtherRows === 'function' ? meetsOtherRows(args) : meetsOtherRows !== undefined) return;
+  if (mayMeetOtherRows(command, args)) return;
   if (keys.length === 1) {
     planned.kind = plan.ROW;
     planned.keyAt = keys[0] as number;
   } else if (keys.length === 0) planned.kind = plan.LOCAL;
+}
+
+/** Whether the command may use keys that these arguments do not name. */
+export function mayMeetOtherRows({ meetsOtherRows }: Pick<CommandRow, 'meetsOtherRows'>, args: Args): boolean {
+  return typeof meetsOtherRows === 'function' ? meetsOtherRows(args) : meetsOtherRows !== undefined;
 }
 
 /** Whether the command works on whole databases, like KEYS or FLUSHDB. */

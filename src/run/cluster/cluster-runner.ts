@@ -373,7 +373,9 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
   }
 
   seemsToRead(call: RowCommand): boolean {
-    return this.onlyReads(call) || (isScript(call.command) && this.traits.seemsToRead(call));
+    const { command, args } = call;
+    if (this.onlyReads(call)) return true;
+    return isScript(command) ? this.traits.seemsToRead(call) : command.readOnlyForm?.(args) !== undefined;
   }
 
   countHits(view: View = this.handler.view): void {

@@ -12,6 +12,7 @@ import type { RowMark } from '../../keyspace/rows/row.ts';
 import { Args } from '../../commands/args.ts';
 import type { AnyCommand as Command, Client, QueuedCommand } from '../client.ts';
 import type { ClusterKeyspace } from './scans/cluster-keyspace.ts';
+import { mayMeetOtherRows } from './cluster-plan.ts';
 import { type Beyond, NOTHING_BEYOND } from './cluster-levels.ts';
 import type { ClusterDeps, SeveralRowsDeps } from './cluster-deps.ts';
 import {
@@ -205,10 +206,9 @@ export class SeveralRows {
     const call = { command, args, database };
     const rows = this.rowsOf(call);
     const [row] = rows.keys();
-    const readOnly = command.readOnlyForm?.(args);
+    const readOnly = this.oneKeyReadOf(call);
     if (readOnly !== undefined && row !== undefined && beyond(row) === undefined) {
-      const words = Args.ofList([readOnly, ...args.from(1).words()]);
-      const run = this.runs.part(client, this.host.table.get(readOnly) as Command, words, 1);
+      const run = this.runs.part(client, readOnly, Args.ofList([readOnly.name, ...args.from(1).words()]), 1);
       run.mayBeLong = true;
       run.read();
       return whenSettled(run);
@@ -220,6 +220,13 @@ export class SeveralRows {
       if (isScript(command)) this.roaming.note(call);
     }
     return this.transactOne(client, command, args, rows.keys(), beyond);
+  }
+
+  /** Returns the read-only form of the command, if it has one for these arguments and that reads a single key. */
+  private oneKeyReadOf({ command, args }: RowCommand): Command | undefined {
+    const name = command.readOnlyForm?.(args);
+    const readOnly = name === undefined ? undefined : (this.host.table.get(name) as Command);
+    return readOnly === undefined || mayMeetOtherRows(readOnly, args) ? undefined : readOnly;
   }
 
   /**
