@@ -48,6 +48,7 @@ export function tuneV8(budgetBytes: number): void {
  */
 function optimizeEarly(): void {
   setFlagsFromString(`--interrupt-budget=${EAGER_BUDGET}`);
+  lowerHelperPriority();
   let busySeconds = 0;
   let before = performance.eventLoopUtilization();
   const timer = setInterval(() => {
@@ -55,14 +56,13 @@ function optimizeEarly(): void {
     before = performance.eventLoopUtilization();
     if (busySeconds < WARM_SECONDS) return;
     setFlagsFromString(`--interrupt-budget=${USUAL_BUDGET}`);
-    lowerHelperPriority();
     clearInterval(timer);
   }, 1_000).unref();
 }
 
 /**
- * V8 goes on compiling and collecting garbage in bursts, on several threads at once. On a machine with few cores they would
- * keep the event loop waiting for a processor. Only Linux has a priority for each thread.
+ * V8 compiles and collects garbage in bursts, on several threads at once, and most of all after a start. On a machine with few
+ * cores they would keep the event loops of all its nodes waiting for a processor. Only Linux has a priority for each thread.
  */
 function lowerHelperPriority(): void {
   if (process.platform !== 'linux') return;
