@@ -11,7 +11,7 @@
  *
  * Members know how far this node had written (write-progress.ts), which reveals an older copy of the directory, however
  * recent. They also know how far this node's clock had advanced (known-incarnations.ts). The clock reveals an older
- * copy even to members that missed the node's writes, and to members that incarnation earlier releases.
+ * copy even to members that missed the node's writes, and to members that run earlier releases.
  *
  * There are enough answers when the replicas that gave them form a quorum with this node. In addition, the node waits
  * until its first request to each replica has been answered or has failed, because the lost writes may be known to just
