@@ -12,6 +12,7 @@ import { ByteWriter, DamagedError } from './byte-cursor.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { priority } from './frame.ts';
 import { type AnyMethod, Failed, type Method, type Notice } from './rpc.ts';
+import { LateWaits } from './late-waits.ts';
 import type { MemberId } from './member.ts';
 import type { NodeName } from './swim-message.ts';
 
@@ -70,15 +71,13 @@ export class Peers {
   /** By number, and then by tag. */
   private readonly receivers = new Map<number, Map<number | undefined, Receiver>>();
   /** The calls in flight that have `untilLate`. */
-  private readonly impatient = new Set<{ readonly member: MemberId; giveUp(): void }>();
+  private readonly impatient: LateWaits | undefined;
 
   constructor({ env, identity, cluster }: PeersOptions) {
     this.self = identity;
     this.env = env;
     this.cluster = cluster;
-    cluster?.view.onLateness(() => {
-      for (const call of this.impatient) if (cluster.view.isLate(call.member)) call.giveUp();
-    });
+    this.impatient = cluster && new LateWaits(cluster.view);
   }
 
   // --- sending -----------------------------------------------------------------------------------------------------
@@ -198,15 +197,9 @@ export class Peers {
   private endWhenLate<A>(name: NodeName, answered: (answer: A | undefined) => void): typeof answered {
     const view = this.cluster?.view;
     const member = view?.topology?.members.find(({ identity }) => identity === name)?.id;
-    if (view === undefined || member === undefined) return answered;
-    const end: typeof answered = (answer) => {
-      // The discarded tables of the set are in V8's old generation, and would keep the answer alive through the call.
-      call.giveUp = doNothing;
-      if (this.impatient.delete(call)) answered(answer);
-    };
-    const call = { member, giveUp: () => end(undefined) };
-    this.impatient.add(call);
-    if (view.isLate(member)) call.giveUp();
+    if (this.impatient === undefined || member === undefined) return answered;
+    const end = this.impatient.until<A | undefined>(member, undefined, answered);
+    if (view?.isLate(member) === true) end(undefined);
     return end;
   }
 
@@ -331,5 +324,3 @@ function payloadOf<Q>({ tag, request: codec }: Method<Q, unknown>, request: Q): 
   const payload = codec.encode(request);
   return tag === undefined ? payload : new ByteWriter().u8(tag).raw(payload).finish();
 }
-
-function doNothing(): void {}

@@ -5,6 +5,7 @@ import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { allReachableSupport, type ClusterView, worthWaitingMs } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
+import { LateWaits } from '../../cluster/late-waits.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Env, Timer } from '../../env/env.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
@@ -91,15 +92,15 @@ export class BatchProposer {
   /** The latest mark that each other replica has sent. */
   readonly marks = new Map<MemberId, WriteMark>();
   /** The requests of `askUnlessLate` in flight. */
-  private readonly impatient = new Map<Answered, MemberId>();
+  private readonly impatient: LateWaits;
   private choice: ReplicaChoice | undefined = undefined;
 
   constructor(deps: BatchProposerDeps) {
     this.deps = deps;
     deps.view.onLateness(() => {
       for (const proposal of this.running.values()) proposal.skipLate();
-      for (const [end, member] of this.impatient) if (!this.isClosed && deps.view.isLate(member)) end('unknown');
     });
+    this.impatient = new LateWaits(deps.view);
   }
 
   /** The result is valid in this tick. */
@@ -136,9 +137,7 @@ export class BatchProposer {
 
   /** Like `ask`, but the request ends as `unknown` as soon as the node is late. */
   askUnlessLate(to: MemberId, method: number, payload: Uint8Array, answered: Answered): void {
-    const end: Answered = (answer) => (this.impatient.delete(end) ? answered(answer) : undefined);
-    this.impatient.set(end, to);
-    this.ask(to, method, payload, end);
+    this.ask(to, method, payload, this.impatient.until<Parameters<Answered>[0]>(to, 'unknown', answered));
   }
 
   get epoch(): number {
@@ -148,6 +147,7 @@ export class BatchProposer {
   /** Batches in progress never end. */
   close(): void {
     this.isClosed = true;
+    this.impatient.clear();
     this.deps.replica.close();
   }
 }
