@@ -207,6 +207,7 @@ export class Coordinator {
         learnersOf,
         looks: (task) => task.looks === true,
         isFence: (task) => task.isFence === true,
+        isInDoubt: (task) => task.isInDoubt === true,
         needsNewStamp: (row, ballot, value) => edges?.needsNewStamp(row, ballot, value) === true,
         lateOf: (tally) => lateOf(view, tally),
         remoteRttMs: () => view.remoteRttMs(),

@@ -55,13 +55,14 @@ export async function writeJournal(
   { env, coordinator }: LeaseDeps,
   home: number,
   change: JournalChange,
+  timeoutMs: number = LEASE_LIMITS.journalWriteMs,
 ): Promise<ChangeOutcome<undefined>> {
   // Yield first. The caller may be in the middle of a request at this node's replica, and the write must not re-enter
   // the replica's code.
   await Promise.resolve();
   return await new Promise((done) => {
     const task = { elements: 'here', nextState: change, done } as const;
-    coordinator.submit(journalRowOf(home), task, monotonicMs(env.clock) + LEASE_LIMITS.journalWriteMs);
+    coordinator.submit(journalRowOf(home), task, monotonicMs(env.clock) + timeoutMs);
   });
 }
 

@@ -16,6 +16,7 @@ import {
 } from '../../keyspace/versions/version.ts';
 import type { LeaseDemand } from './lease-demand.ts';
 import { type LeaseDeps, limitMs, writeJournal } from './lease-deps.ts';
+import { LEASE_LIMITS } from './lease-limits.ts';
 import { kind, LEASE_NEWS } from './lease-message.ts';
 import { LeaseRevoker } from './lease-revoker.ts';
 
@@ -45,7 +46,11 @@ export class LeaseFollower {
       nowMs: () => this.nowMs(),
       isOwn,
       isHeld: (id) => this.promptHolderOf(id) !== undefined,
-      change: (home, change) => writeJournal(deps, home, change),
+      isReplaced: (home, id) => this.isReplaced(home, id),
+      change: (home, change, failed) => {
+        const timeoutMs = limitMs(deps, home, 'revocationWriteMs') * 2 ** failed;
+        return writeJournal(deps, home, change, Math.min(timeoutMs, LEASE_LIMITS.journalWriteMs));
+      },
       revoking: (home, id) => this.warnHolder(home, id),
       revoked: (home) => env.log.debug('revoked a lease that its holder had not given up', { event: 'lease', home }),
     });
@@ -68,12 +73,15 @@ export class LeaseFollower {
 
   /** Handles another replica's request to close a journal, for which this node has no lease. */
   closeWanted(home: number, id: Version): void {
-    const current = this.deps.replica.journals.idAt(home);
     // A returning replica asks about a journal that has been replaced. Revoking it would only outbid the successor's rounds.
-    const isReplaced = current !== undefined && compareVersions(current, id) > 0;
-    if (isReplaced && this.promptHolderOf(current) !== undefined) return;
+    if (this.isReplaced(home, id)) return;
     if (id.actor === this.deps.coordinator.actor) this.revoke(home, id);
     else this.revoker.revoke(home, id);
+  }
+
+  private isReplaced(home: number, id: Version): boolean {
+    const current = this.deps.replica.journals.idAt(home);
+    return current !== undefined && compareVersions(current, id) > 0 && this.promptHolderOf(current) !== undefined;
   }
 
   /**

@@ -105,6 +105,11 @@ export const LEASE_LIMITS = {
   /** How long a prompt leaseholder has to close its journal on request before the requesting node closes it. */
   revokeAfterMs: 30,
   /**
+   * The deadline of a revocation's write to the journal. It doubles with each failure, up to `journalWriteMs`. Only between
+   * two writes can the revoker notice that a new lease has opened, whose rounds its retries would outbid.
+   */
+  revocationWriteMs: 50,
+  /**
    * The shortest pause between two revocations of one journal. The pause doubles each time that a revocation finds the
    * journal closed already.
    */
@@ -131,6 +136,8 @@ export const PATIENCES = {
    * in flight and then closes the journal.
    */
   revokeAfterMs: 3,
+  /** A write needs a PREPARE and an ACCEPT, and its first ballot is often too low. */
+  revocationWriteMs: 3,
   /** The leaseholder needs the votes, and its notice must arrive. */
   entryWaitMs: 1,
 } as const;

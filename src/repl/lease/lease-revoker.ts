@@ -36,12 +36,14 @@ export interface RevokerDeps {
   isOwn(home: number): boolean;
   /** Whether the journal `id` was opened by another node that is prompt. */
   isHeld(id: Version): boolean;
+  /** Whether this node's replica has accepted a later journal than `id`, whose holder is prompt. */
+  isReplaced(home: number, id: Version): boolean;
   /** Called when a revocation begins. */
   revoking(home: number, id: Version): void;
   /** Called after an attempt that has found the journal open. */
   revoked(home: number): void;
-  /** Makes one write to the journal's register. */
-  change(home: number, change: JournalChange): Promise<ChangeOutcome<undefined>>;
+  /** Makes one write to the journal's register, after this many consecutive ones have failed. */
+  change(home: number, change: JournalChange, failed: number): Promise<ChangeOutcome<undefined>>;
 }
 
 interface Pause {
@@ -99,7 +101,7 @@ export class LeaseRevoker {
       let proposed: Version | undefined;
       const before = known;
       if (failed >= STEPS_WITH_SELF && failed % 2 === 1) this.abstain(home);
-      const outcome = await this.deps.change(home, (state, ballot) => {
+      const change: JournalChange = (state, ballot) => {
         proposed = undefined;
         const journal = decodeJournal(state);
         upTo = maxVersion(upTo, ballot);
@@ -112,11 +114,12 @@ export class LeaseRevoker {
         const next = nextRevocationState(journal, before, ballot);
         if (next.isOpen) proposed = ballot;
         return encodeJournal(next, ballot);
-      });
+      };
+      const outcome = await this.deps.change(home, change, failed);
       this.deps.abstaining.delete(home);
       failed = outcome.kind === 'done' ? 0 : failed + 1;
       known = outcome.kind === 'done' ? proposed : undefined;
-      if (outcome.kind !== 'done') isOver = false;
+      if (outcome.kind !== 'done') isOver = this.deps.isReplaced(home, id);
     }
     return { wasOpen, upTo };
   }

@@ -259,14 +259,21 @@ export function leftOutOf<V, C, R>(
   return late === 0 || wantsAll(work, attempt, deps) ? 0 : late;
 }
 
-/** Whether only late replicas have yet to answer the row's attempt, and the others could decide a new one. */
+/** Whether only late replicas have yet to answer the row's attempt, and it is better ended than waited for. */
 export function awaitsOnlyLate<V, C, R>(
-  { attempt, tries }: RowWork<V, C, R>,
-  lateOf: ((tally: Tally) => number) | undefined,
+  work: RowWork<V, C, R>,
+  { lateOf, isInDoubt }: Pick<RegisterDeps<V, C, R>, 'lateOf' | 'isInDoubt'>,
 ): boolean {
+  const { attempt, tries } = work;
   if (attempt === undefined || lateOf === undefined || tries >= MAX_HASTY_TRIES) return false;
   const { tally, yes, refused, unable } = attempt;
-  return !tally.isQuorum(yes) && tally.isQuorum(yes | refused) && tally.isAll(yes | refused | unable | lateOf(tally));
+  if (tally.isQuorum(yes) || !tally.isQuorum(yes | refused | unable)) return false;
+  if (!tally.isAll(yes | refused | unable | lateOf(tally))) return false;
+  if (tally.isQuorum(yes | refused)) return true;
+  // A replica may never be able to accept a journal entry that is proposed a second time, because it has promised a
+  // higher ballot for a row since. All writes of the lease wait meanwhile, and revoking the lease needs no late replica.
+  if (attempt.result === undefined || !isJournalRow(work.row)) return false;
+  return work.doubt !== undefined || work.batch.some(({ change }) => isInDoubt?.(change) === true);
 }
 
 /** Whether the replica `replica` can still accept the attempt's proposal, and its vote would complete a majority. */

@@ -48,6 +48,8 @@ export interface RegisterDeps<V, C, R> {
   looks?(change: C): boolean;
   /** Whether a no-op write repairs nothing, so that a majority is enough for it. */
   isFence?(change: C): boolean;
+  /** Whether `change` repeats a write whose outcome is unknown. */
+  isInDoubt?(change: C): boolean;
   /**
    * Whether a write on the state `value` must record a fresh timestamp as the row's modification time, although its
    * ballot is recent. For example, modification times must rise, so a ballot that is not newer than the state's

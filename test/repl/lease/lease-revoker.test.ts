@@ -14,7 +14,7 @@ const LEASE = { isWide: true, id: ID, chosen: ZERO_VERSION, discarded: [], past:
  * For each step whether it went without this node's promise. Its own state is open, and refused; that of the others is
  * closed.
  */
-async function steps(healthy: readonly number[]): Promise<boolean[]> {
+async function steps(healthy: readonly number[], replacedAfter = Number.POSITIVE_INFINITY): Promise<boolean[]> {
   const abstaining = new Set<number>();
   const made: boolean[] = [];
   const last = encodeEntry({ version: ID, was: [], writes: new Map() });
@@ -29,6 +29,7 @@ async function steps(healthy: readonly number[]): Promise<boolean[]> {
     nowMs: () => 0,
     isOwn: () => false,
     isHeld: () => false,
+    isReplaced: () => made.length >= replacedAfter,
     revoking: () => {},
     revoked: () => {},
     change: (home, change) => {
@@ -45,6 +46,10 @@ async function steps(healthy: readonly number[]): Promise<boolean[]> {
 
 void test('after some steps in vain it asks a majority without itself', async () => {
   assert.deepEqual(await steps([2, 3]), [false, false, false, true]);
+});
+
+void test('it gives up once its own replica has accepted the journal of a new lease', async () => {
+  assert.deepEqual(await steps([2, 3], 1), [false]);
 });
 
 void test('not while that is out of reach', async () => {
