@@ -272,6 +272,13 @@ export class ReadGroups {
     this.pending--;
   }
 
+  /** Makes the reads that wait for a late replica overdue. */
+  skipLate(nowMs: number): void {
+    for (const group of this.sent) {
+      if (this.options.view.isLate(group.replica)) this.wakeAtMs = group.dueMs = nowMs;
+    }
+  }
+
   /** Hands overdue reads to `ReadCore`. */
   wake(nowMs: number): void {
     if (nowMs < this.wakeAtMs) return;

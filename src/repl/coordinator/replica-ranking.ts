@@ -93,11 +93,12 @@ export class ReplicaRanking {
     latency.deviationMs += (Math.abs(error) - latency.deviationMs) * DEVIATION_GAIN;
   }
 
-  /** Returns how long to wait for these replicas before asking others too. */
+  /** Returns how long to wait for these replicas before asking others too. A late one is not waited for. */
   hedgeAfterMs(members: readonly MemberId[]): number {
     let longest = MIN_HEDGE_MS;
     for (let i = 0; i < members.length; i++) {
       const member = members[i] as MemberId;
+      if (this.view.isLate(member)) continue;
       const latency = this.latencies.get(member);
       const ms =
         latency === undefined
@@ -121,6 +122,11 @@ export class ReplicaRanking {
       this.ranks.set(members, ranked);
     }
     return ranked;
+  }
+
+  /** Drops the cached rankings. */
+  refresh(): void {
+    this.ranksUntilUs = 0;
   }
 
   private order(members: readonly MemberId[]): readonly MemberId[] {

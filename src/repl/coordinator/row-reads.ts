@@ -88,6 +88,14 @@ export class RowReads {
         isReference: isDelta,
       },
     });
+    // The hedging delay follows a replica's past latency, which an earlier failure may have raised far above the usual.
+    view.onLateness(() => {
+      this.ranking.refresh();
+      if (this.pending === 0) return;
+      const nowMs = options.nowMs();
+      this.groups.skipLate(nowMs);
+      this.carryOut(this.core.step({ kind: 'late' }, nowMs), nowMs);
+    });
   }
 
   get pending(): number {

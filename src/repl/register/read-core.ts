@@ -81,6 +81,8 @@ export type ReadEvent<V> =
   /** This node has durably accepted another version of the row since it answered. */
   | { readonly kind: 'accepted'; readonly attempt: number; readonly held: Held<V> }
   | { readonly kind: 'answer'; readonly attempt: number; readonly from: MemberId; readonly answer: ReplicaAnswer<V> }
+  /** A replica has become late, so the hedging delays may be shorter now. */
+  | { readonly kind: 'late' }
   | { readonly kind: 'wake' };
 
 export type ReadEffect<V> =
@@ -221,6 +223,9 @@ export class ReadCore<V> {
         if (work?.own !== undefined) this.takeOwn(work, work.tally.placeOf(work.own), event.held, nowMs);
         break;
       }
+      case 'late':
+        for (const work of this.attempts.values()) this.shortenWait(work, nowMs);
+        break;
       case 'wake':
         this.wake(nowMs);
         break;
@@ -296,6 +301,12 @@ export class ReadCore<V> {
     }
     reported.mask |= 1 << place;
     if (hasState) reported.held ??= held;
+  }
+
+  private shortenWait(work: ReadWork<V>, nowMs: number): void {
+    if (work.phase !== 'quorum' && work.phase !== 'others') return;
+    const awaited = work.ranked.filter((member) => (work.tally.bitOf(member) & work.awaited) !== 0);
+    work.dueMs = Math.min(work.dueMs, nowMs + this.deps.hedgeAfterMs(work.phase === 'quorum' ? awaited : work.ranked));
   }
 
   private wake(nowMs: number): void {

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
+import { ReplicaRanking } from '../../../src/repl/coordinator/replica-ranking.ts';
 import { LOCK_MS, MAX_LOCK_MS } from '../../../src/repl/transactions/lock-lifetime.ts';
 import { must } from '../../../src/util/assert.ts';
 import { together } from './company.ts';
@@ -109,4 +110,29 @@ scenario('listings, searches and scripts do without a late node', async (seed) =
     await stage.loop.advance(500);
     machineOf(stage, 1).resume();
   }
+});
+
+scenario('a read does not wait for a late replica, however slow its earlier answers were', async (seed) => {
+  const stage = await calmStage(seed);
+  await stage.ask(0, 'SET', 'k', '1');
+  const { took } = ReplicaRanking.prototype;
+  const slowAnswers = mock.method(ReplicaRanking.prototype, 'took', function (this: ReplicaRanking, member: number) {
+    took.call(this, member, 1_000);
+  });
+  const waits: Promise<number>[] = [];
+  for (const peer of [1, 2]) {
+    for (let i = 0; i < 20; i++, await stage.loop.advance(100)) await stage.ask(0, 'GET', 'k');
+    machineOf(stage, peer).pause();
+    // A read may choose either replica, and the choice is made anew every 10 ms.
+    for (let i = 0; i < 3; i++, await stage.loop.advance(11)) {
+      const sinceMs = stage.nowMs;
+      waits.push(stage.begin(0, 'GET', 'k').then((reply) => (reply === '$1' ? stage.nowMs - sinceMs : Infinity)));
+    }
+    await stage.loop.advance(500);
+    machineOf(stage, peer).resume();
+    await stage.loop.advance(6_000);
+  }
+  slowAnswers.mock.restore();
+  const longestMs = Math.max(...(await stage.loop.settle(Promise.all(waits))));
+  assert.ok(longestMs < SOON_MS, `a read waited ${longestMs} ms`);
 });
