@@ -50,10 +50,8 @@ import { type Capability, type CapabilitySet, inferCapabilities, RELEASE_PROBE }
 import { MESSAGE_HEADER_BYTES, messageType, priority, type FrameWriter, type Message } from './frame.ts';
 import type { PeerDelays, TimedPeer } from './peer-delays.ts';
 import { PeerTiming } from './peer-timing.ts';
+import { decodePingNews, encodePingNews, NO_NEWS } from './ping-news.ts';
 import type { NodeName } from './swim-message.ts';
-
-/** The payload of a PING to a peer that is late. Earlier releases ignore it. */
-const YOU_ARE_LATE = Uint8Array.of(1);
 
 /** A notice that each peer with the capability gets once on a connection, ahead of the next message. */
 export interface Preface {
@@ -68,7 +66,7 @@ export interface PeerHost {
   readonly counters: BusCounters;
   readonly writer: FrameWriter;
   readonly preface: Preface | undefined;
-  readonly delays: Pick<PeerDelays, 'watch' | 'isLate'>;
+  readonly delays: Pick<PeerDelays, 'watch' | 'newsFor'>;
   /** Whether each key has enough replicas for a majority without one of them. Otherwise no peer is timed. */
   hasSpareReplica(): boolean;
   /** The monotonic clock in milliseconds, as of the last `tick`. */
@@ -403,7 +401,7 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
     this.hasClosed = false;
     this.wasUp = true;
     this.timing.reset();
-    this.timing.findsUsLate = false;
+    this.timing.news = NO_NEWS;
     const nowMs = this.host.listeningMs();
     this.heardMs = nowMs;
     this.readMs = this.host.clockMs();
@@ -576,7 +574,7 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
     this.linger.use(message.priority);
     if (message.type === messageType.ANSWER || message.type === messageType.PARTS)
       this.timing.answered(message.requestId);
-    else if (message.method === busMethod.PING && message.type !== messageType.HELLO) this.takeOpinion(message.payload);
+    else if (message.method === busMethod.PING && message.type !== messageType.HELLO) this.takeNews(message.payload);
     this.core.takeMessage(message, this.host.nowMs);
     // The core itself answers if too many requests are waiting.
     if (message.type === messageType.REQUEST || message.type === messageType.BATCH) this.updateOutput();
@@ -643,17 +641,29 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
     if (!this.isUp || timing.isPinged) return;
     timing.pinged(host.clockMs());
     host.delays.watch();
-    this.request(this.newPing(), ({ kind }) => (kind === 'answered' ? timing.ponged(host.clockMs()) : timing.reset()));
+    this.request(this.newPing(), (outcome) => {
+      if (outcome.kind !== 'answered') timing.reset();
+      else {
+        timing.ponged(host.clockMs());
+        if (outcome.message.method === METHOD_ANSWERED) this.takeNews(outcome.message.payload);
+      }
+    });
+  }
+
+  /** Returns the payload of a PING to this peer, or of the answer to one. */
+  newsPayload(): Uint8Array {
+    return this.host.hasSpareReplica() ? encodePingNews(this.host.delays.newsFor(this)) : EMPTY;
   }
 
   private newPing(): Outgoing {
-    const isLate = this.isHealthy ? this.host.delays.isLate(this.name) : this.timing.isAccused;
-    return control(busMethod.PING, isLate ? YOU_ARE_LATE : EMPTY);
+    return control(busMethod.PING, this.newsPayload());
   }
 
-  private takeOpinion(ping: Uint8Array): void {
-    this.timing.findsUsLate = ping[0] === YOU_ARE_LATE[0];
-    if (this.timing.findsUsLate) this.host.delays.watch();
+  private takeNews(payload: Uint8Array): void {
+    const news = decodePingNews(payload);
+    this.timing.news = news;
+    this.timing.newsAtMs = this.host.nowMs;
+    if (news.findsUsLate || news.isLogLagging) this.host.delays.watch();
   }
 
   /** The probe has the priority of clients' requests, so it does not overtake those that are still queued here. */

@@ -19,7 +19,7 @@
  */
 
 import { assert } from '../util/assert.ts';
-import { EMPTY, textOf, utf8 } from '../util/bytes.ts';
+import { textOf, utf8 } from '../util/bytes.ts';
 import type { Env, Listener, Timer, TlsIdentity } from '../env/env.ts';
 import { type ArrivedBatch, type Asker, type Bundle, CALLBACK, type Ended } from './bus-batch.ts';
 import { UNSENT, type Inbound, type Outgoing } from './bus-core.ts';
@@ -42,6 +42,7 @@ import { ListeningClock, ROUND_MS } from './bus-silence.ts';
 import { type CapabilitySet, type Feature, OWN_CAPABILITIES } from './capabilities.ts';
 import { FrameWriter, messageType, type Message } from './frame.ts';
 import { INSTANCE_BYTES, newInstance, type HelloPeer, type HelloSelf, type Refusal } from './hello.ts';
+import type { LogProgress } from './log-timing.ts';
 import { PeerDelays } from './peer-delays.ts';
 import type { NodeName } from './swim-message.ts';
 import { Emitter } from '../util/emitter.ts';
@@ -85,6 +86,8 @@ export interface BusOptions {
   epoch?(): number;
   /** Whether each key has enough replicas for a majority without one of them. The default is false. */
   hasSpareReplica?(): boolean;
+  /** This node's write-ahead log. If it is much slower than those of the peers, this node is late. */
+  readonly log?: LogProgress;
   /** Called when another running process has this node's identity, because a data directory was copied. */
   onDuplicate?(duplicate: DuplicateNode): void;
   /** Called right before a tick's frames are written. Answers given during the call are sent in those frames. */
@@ -169,6 +172,7 @@ export class Bus {
       self: identity,
       timers: env.timers,
       peers: this.peers,
+      log: options.log,
       nowMs: () => this.clockMs(),
       spareNodes: () => this.spareNodes(),
     });
@@ -462,6 +466,7 @@ export class Bus {
   private flushAll(): void {
     if (this.isClosed) return;
     this.options.beforeFlush();
+    if (this.delays.isLogAwaited && this.options.hasSpareReplica?.() === true) this.delays.watch();
     for (const run of this.flushListeners) run();
     this.updateCluster();
     this.tick();
@@ -643,7 +648,7 @@ export class Bus {
       if (batch !== undefined) this.arrivedBatch(peer, batch, handler);
       return;
     }
-    if (method === busMethod.PING) answer(EMPTY);
+    if (method === busMethod.PING) answer(peer.newsPayload());
     else if (!this.mayTell(peer, method)) answer(utf8('this node belongs to another cluster'), METHOD_FAILED);
     else if (handler === undefined) answer(utf8(`this node knows no method ${method}`), METHOD_FAILED);
     else handler(arrivalOf(peer, message), answer);

@@ -4,13 +4,16 @@
  *
  * Invariants, which keep overload and this node's own trouble from starting a storm of hedges:
  * - A peer becomes late only if another one has answered promptly in the same time.
+ * - This node calls itself late for its log only if the logs of most peers are prompt.
  * - Late and unhealthy nodes together are a minority, if any node is late.
  * - Time in which this node did not listen is not held against a peer.
  */
 
 import type { Timer, Timers } from '../env/env.ts';
 import { Emitter } from '../util/emitter.ts';
+import { type LogProgress, LogTiming } from './log-timing.ts';
 import { PeerTiming } from './peer-timing.ts';
+import type { PingNews } from './ping-news.ts';
 import type { NodeName } from './swim-message.ts';
 
 /** How often the peers are checked while one owes an answer. */
@@ -25,7 +28,14 @@ const LATE_PING_MS = 20;
 /** How many other peers are pinged for comparison with a suspect one. */
 const COMPARED_PEERS = 2;
 
+/** What a peer has said about its log counts for this long, plus the patience with it. */
+const LOG_NEWS_MS = LATE_PING_MS;
+
+/** If this many peers find this node late, it takes their word over its own measurements of them. */
+const CONVINCING_PEERS = 2;
+
 const UNMEASURED = new PeerTiming();
+const NO_LOG: LogProgress = { lastSequence: 0, durableSequence: 0, isLogBlocked: false };
 
 export interface TimedPeer {
   readonly name: NodeName;
@@ -34,12 +44,15 @@ export interface TimedPeer {
   readonly isHealthy: boolean;
   /** Sends a PING that `timing` times, unless one is in flight. */
   pingTimed(): void;
+  /** Sends a heartbeat, which tells the peer what this node thinks of it and of its own log. */
+  beat(): void;
 }
 
 export interface PeerDelaysOptions {
   readonly self: NodeName;
   readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
   readonly peers: ReadonlyMap<NodeName, TimedPeer>;
+  readonly log?: LogProgress | undefined;
   nowMs(): number;
   /** Returns how many more nodes the cluster can do without, beyond the unhealthy ones. */
   spareNodes(): number;
@@ -51,6 +64,7 @@ export class PeerDelays {
   /** How often a peer has become late. */
   alarms = 0;
   private readonly options: PeerDelaysOptions;
+  private readonly log: LogTiming;
   private late: readonly NodeName[] = [];
   private behind: readonly NodeName[] = [];
   private timer: Timer | undefined = undefined;
@@ -60,6 +74,7 @@ export class PeerDelays {
 
   constructor(options: PeerDelaysOptions) {
     this.options = options;
+    this.log = new LogTiming(options.log ?? NO_LOG);
   }
 
   get lateNodes(): number {
@@ -69,6 +84,27 @@ export class PeerDelays {
   /** This node is late while a prompt peer says so. All nodes thus come to choose the same coordinators. */
   isLate(name: NodeName): boolean {
     return this.late.length > 0 && this.late.includes(name);
+  }
+
+  /** Whether this node is late, and its log holds up a write right now. */
+  get isLogStuck(): boolean {
+    return this.isLate(this.options.self) && this.log.isStuck(this.options.nowMs());
+  }
+
+  /** Whether any write waits for this node's log. */
+  get isLogAwaited(): boolean {
+    return this.log.isAwaited;
+  }
+
+  /** Returns what this node tells a peer in a PING, or in the answer to one. */
+  newsFor({ name, timing, isHealthy }: TimedPeer): PingNews {
+    // A peer knows about its own log. Repeating its word would keep it late after its log has recovered.
+    const isListed = this.isLate(name) && (timing.isAccused || this.behind.includes(name));
+    return {
+      findsUsLate: isHealthy ? isListed : timing.isAccused,
+      isLogLagging: this.log.isLagging,
+      logStalledMs: this.log.report(this.options.nowMs()),
+    };
   }
 
   patienceMs(name: NodeName): number {
@@ -86,7 +122,7 @@ export class PeerDelays {
     this.choose();
   }
 
-  /** Called when a peer has begun to owe an answer, or has changed its opinion of this node. */
+  /** Called when a peer has begun to owe an answer or has named a late node, or when a write waits for the log. */
   watch(): void {
     if (this.timer !== undefined || this.isClosed) return;
     this.checkedMs = this.options.nowMs();
@@ -108,21 +144,42 @@ export class PeerDelays {
     if (this.isClosed) return;
     const nowMs = this.firedMs;
     const listenedMs = Math.min(nowMs - this.checkedMs, MAX_LISTENED_MS);
-    let isAwaiting = false;
-    let isAnyAccused = this.late.length > 0;
+    this.checkLog(listenedMs, nowMs);
+    let isAwaiting = this.log.isAwaited || this.log.isSuspect;
+    let isAnyAccused = this.late.length > 0 || this.log.isLagging;
     for (const peer of this.options.peers.values()) {
       if (!peer.isUp || !peer.isHealthy) continue;
       const { timing } = peer;
       timing.age(listenedMs, nowMs);
-      if (timing.needsPing || (timing.isAccused && nowMs - timing.sinceMs >= LATE_PING_MS)) peer.pingTimed();
+      const isSlow = timing.isAccused || timing.news.isLogLagging;
+      if (timing.needsPing || (isSlow && nowMs - timing.sinceMs >= LATE_PING_MS)) peer.pingTimed();
       if (timing.isSuspect && !timing.isAccused) this.compare(peer, nowMs);
       isAwaiting ||= !timing.isIdle;
-      isAnyAccused ||= timing.isAccused || timing.findsUsLate;
+      isAnyAccused ||= isSlow || timing.news.findsUsLate;
     }
     this.timer = undefined;
     if (isAwaiting || isAnyAccused) this.watch();
     if (isAnyAccused) this.choose();
   };
+
+  private checkLog(listenedMs: number, nowMs: number): void {
+    const { log } = this;
+    const wasLagging = log.isLagging;
+    log.age(listenedMs, nowMs);
+    if (log.isSuspect) {
+      const reports: number[] = [];
+      for (const peer of this.connected()) {
+        const { news, newsAtMs, patienceMs } = peer.timing;
+        if (nowMs - newsAtMs >= LOG_NEWS_MS) peer.pingTimed();
+        if (news.logStalledMs !== undefined && nowMs - newsAtMs < LOG_NEWS_MS + patienceMs)
+          reports.push(news.logStalledMs);
+      }
+      log.compare(reports, nowMs);
+    }
+    if (log.isLagging === wasLagging) return;
+    if (log.isLagging) this.alarms++;
+    for (const peer of this.connected()) peer.beat();
+  }
 
   private compare(suspect: TimedPeer, nowMs: number): void {
     const others = this.connected().filter((peer) => peer !== suspect);
@@ -140,10 +197,15 @@ export class PeerDelays {
   choose(): void {
     const { self, spareNodes } = this.options;
     const peers = this.connected();
-    const accused = peers.filter(({ timing }) => timing.isAccused);
-    const rankOf = ({ timing, name }: TimedPeer): number => 2 * Number(timing.isOverdue) + Number(this.isLate(name));
+    const accused = peers.filter(({ timing }) => timing.isAccused || timing.news.isLogLagging);
+    const rankOf = ({ timing, name }: TimedPeer): number =>
+      4 * Number(timing.isOverdue) + 2 * Number(timing.news.isLogLagging) + Number(this.isLate(name));
     const slow = accused.sort((a, b) => rankOf(b) - rankOf(a)).map(({ name }) => name);
-    if (peers.some(({ timing }) => timing.findsUsLate && !timing.isAccused)) slow.push(self);
+    const accusers = peers.filter(({ timing }) => timing.news.findsUsLate);
+    // A node with a slow network finds healthy peers late. If it named as many as can be spared beside itself, all
+    // replicas of a key could think themselves late, and each would leave the key to the others.
+    if (accusers.length >= CONVINCING_PEERS) slow.unshift(self);
+    else if (this.log.isLagging || accusers.some(({ timing }) => !timing.isAccused)) slow.push(self);
     // Nodes that are catching up come first, because they cannot replace a slow node.
     const names = [...new Set([...this.behind, ...slow])];
     const before = this.late;
@@ -152,8 +214,7 @@ export class PeerDelays {
     if (before.length === this.late.length && before.every((name) => this.isLate(name))) return;
     for (const { name, timing } of accused)
       if (this.isLate(name) && !before.includes(name)) timing.alarmed(this.options.nowMs());
-    // A PING tells the peer what this node thinks of it.
-    for (const name of before) if (!this.isLate(name)) this.probe(name);
+    for (const peer of peers) if (before.includes(peer.name) !== this.isLate(peer.name)) peer.beat();
     this.onChange.emit();
   }
 

@@ -7,6 +7,8 @@
  */
 
 import { allowanceMs, smoothed, UNHEALTHY_MS } from './bus-silence.ts';
+import { NO_NEWS, type PingNews } from './ping-news.ts';
+import { Probation } from './probation.ts';
 
 /** The patience is this many usual round trips, plus the time of a long tick or a minor garbage collection. */
 const PATIENCE_ROUND_TRIPS = 3;
@@ -18,27 +20,19 @@ const FIRST_RTT_MS = 20;
 /** A false alarm doubles the patience. What it has added halves in this time. */
 const HALF_LIFE_MS = 5_000;
 
-/** A late peer must be prompt for this long. The time doubles if it is late again within `RELAPSE_MS`. */
-const MIN_PROBATION_MS = 500;
-const MAX_PROBATION_MS = 4_000;
-const RELAPSE_MS = 2_000;
-
 /** While either side is late, a long round trip counts only this rarely, so a lasting change takes minutes to be accepted. */
 const LATE_SAMPLE_MS = 10_000;
 
 export class PeerTiming {
-  /** Whether the peer says that this node is late. */
-  findsUsLate = false;
+  /** What the peer has last said in a PING or in the answer to one, and when that arrived. */
+  news: PingNews = NO_NEWS;
+  newsAtMs = Number.NEGATIVE_INFINITY;
   /** When the latest request was sent that the peer has answered without being overdue. */
   promptAtMs = Number.NEGATIVE_INFINITY;
-  /** Whether the peer has been overdue while others were prompt, and its probation has not ended. */
-  isAccused = false;
+  private readonly probation = new Probation();
   private usualMs = Number.POSITIVE_INFINITY;
   private sampledMs = 0;
   private penaltyMs = 0;
-  private probationMs = MIN_PROBATION_MS;
-  private probationLeftMs = 0;
-  private clearedMs = Number.NEGATIVE_INFINITY;
   private decayedMs = 0;
   /** The id of the request that is being timed, or 0. */
   private requestId = 0;
@@ -61,6 +55,11 @@ export class PeerTiming {
     const rttMs = Number.isFinite(this.usualMs) ? this.usualMs : FIRST_RTT_MS;
     const ms = MIN_PATIENCE_MS + PATIENCE_ROUND_TRIPS * rttMs + penaltyMs;
     return Math.min(ms, UNHEALTHY_MS + allowanceMs(rttMs));
+  }
+
+  /** Whether the peer has been overdue while others were prompt, and its probation has not ended. */
+  get isAccused(): boolean {
+    return this.probation.isRunning;
   }
 
   get isIdle(): boolean {
@@ -125,7 +124,7 @@ export class PeerTiming {
   measured(rttMs: number, nowMs: number): void {
     const limitMs = this.isAccused ? this.patienceWith(0) : this.patienceMs;
     const isUnusual = rttMs > limitMs && Number.isFinite(this.usualMs);
-    if (isUnusual && (this.isAccused || this.findsUsLate) && nowMs - this.sampledMs < LATE_SAMPLE_MS) return;
+    if (isUnusual && (this.isAccused || this.news.findsUsLate) && nowMs - this.sampledMs < LATE_SAMPLE_MS) return;
     this.usualMs = smoothed(this.usualMs, isUnusual ? limitMs : rttMs);
     this.sampledMs = nowMs;
   }
@@ -143,19 +142,13 @@ export class PeerTiming {
     this.decayedMs = nowMs;
     if (!this.isAccused) return;
     // The penalty must not clear a peer that keeps stalling.
-    const isSlow = this.isPinged && this.waitedMs >= this.patienceWith(0);
-    this.probationLeftMs = isSlow ? this.probationMs : this.probationLeftMs - listenedMs;
-    if (this.probationLeftMs > 0) return;
-    this.isAccused = false;
-    this.clearedMs = nowMs;
+    if (this.isPinged && this.waitedMs >= this.patienceWith(0)) this.probation.renew();
+    else this.probation.serve(listenedMs, nowMs);
   }
 
   /** Requires: `isOverdue`, and not `isAccused`. */
   accuse(nowMs: number): void {
-    const isRelapse = nowMs - this.clearedMs < RELAPSE_MS;
-    this.probationMs = isRelapse ? Math.min(2 * this.probationMs, MAX_PROBATION_MS) : MIN_PROBATION_MS;
-    this.probationLeftMs = this.probationMs;
-    this.isAccused = true;
+    this.probation.begin(nowMs);
   }
 
   /** Called when this node begins to do without the peer. */

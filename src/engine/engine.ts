@@ -249,6 +249,11 @@ export class Engine implements Store {
     return this.#wal.durableSequence;
   }
 
+  /** Whether writes are refused until an overdue fsync of the WAL ends. */
+  get isLogBlocked(): boolean {
+    return this.#wal.isLate;
+  }
+
   get(key: Uint8Array, keyLength: number, found: Found, headerOnly = false): Lookup {
     found.omitted = 0;
     const memtable = this.#memtable;

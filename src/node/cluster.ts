@@ -78,6 +78,7 @@ export class NodeCluster {
       features: () => this.keeper.topology?.features ?? [],
       epoch: () => this.keeper.epoch,
       hasSpareReplica: () => (this.keeper.topology?.replicas ?? 0) >= 3,
+      log: engine,
       // The clients of a lost data centre would otherwise go on using a second history of the keys.
       onLost: () => this.exclude(DECLARED_LOST),
       onDuplicate: (duplicate) => this.foundDuplicate(duplicate),

@@ -99,7 +99,8 @@ export class Dispatcher {
     this.server = server;
     this.keyspace = server.keyspace;
     this.store = server.keyspace.store;
-    this.pace = new WritePace(this.store, server.env.timers);
+    // As on a full disk, the other replicas are a majority without a node that is late for its log.
+    this.pace = new WritePace(this.store, server.env.timers, () => server.cluster?.isLogStuck === true);
     this.view = server.keyspace.newView();
     server.busy.view = this.view;
     const runQueued = (view: View, queued: QueuedCommand, context: ClientContext): Reply | Promise<Reply> =>

@@ -13,15 +13,18 @@ const OVERLOAD_POLL_MS = 10;
 export class WritePace implements TickHost {
   private readonly store: Store;
   private readonly timers: Timers;
+  private readonly isStoreSkipped: () => boolean;
 
-  constructor(store: Store, timers: Timers) {
+  /** `isStoreSkipped` says whether other nodes take this node's commands now, so that these need not wait for the store. */
+  constructor(store: Store, timers: Timers, isStoreSkipped = (): boolean => false) {
+    this.isStoreSkipped = isStoreSkipped;
     this.store = store;
     this.timers = timers;
   }
 
   /** A promise if this command writes, and the store cannot take it now. */
   untilWritable(command: AnyCommand): Promise<void> | undefined {
-    return this.isOverloaded && isWrite(command) ? this.overloadPasses() : undefined;
+    return this.holdsCommands() && isWrite(command) ? this.waitWhile(() => this.holdsCommands()) : undefined;
   }
 
   /** What a long change does between its slices. */
@@ -29,15 +32,19 @@ export class WritePace implements TickHost {
     await tickEnd(this.timers);
     const delayMs = this.store.writeDelayMs;
     if (delayMs > 0) await sleep(this.timers, delayMs);
-    if (this.isOverloaded) await this.overloadPasses();
+    if (this.isOverloaded) await this.waitWhile(() => this.isOverloaded);
   }
 
   private get isOverloaded(): boolean {
     return this.store.refusal?.code === 'overloaded';
   }
 
-  private async overloadPasses(): Promise<void> {
-    for (let waitedMs = 0; waitedMs < OVERLOAD_PATIENCE_MS && this.isOverloaded; waitedMs += OVERLOAD_POLL_MS) {
+  private holdsCommands(): boolean {
+    return this.isOverloaded && !this.isStoreSkipped();
+  }
+
+  private async waitWhile(isHeld: () => boolean): Promise<void> {
+    for (let waitedMs = 0; waitedMs < OVERLOAD_PATIENCE_MS && isHeld(); waitedMs += OVERLOAD_POLL_MS) {
       await sleep(this.timers, OVERLOAD_POLL_MS);
     }
   }

@@ -47,7 +47,7 @@ export const memberModule = defineClusterModule({
   },
   methods: [SWIM],
   create(kernel, needs) {
-    const { env, server, hooks, peers, keeper, membership, boot } = kernel;
+    const { env, server, hooks, bus, peers, keeper, membership, boot } = kernel;
     const { isRecovering } = needs.replica;
     const catchingUp = new CatchingUp();
     hooks.provide(SELF_DESCRIPTION, () => ({ isRecovering: isRecovering(), ports: needs.shardReach.reach.told() }));
@@ -71,6 +71,7 @@ export const memberModule = defineClusterModule({
       whyNotReady() {
         if (keeper.self === 0) return 'the node is not a member of a cluster';
         if (isRecovering()) return 'the node is recovering its keys from other replicas';
+        if (bus.delays.isLogStuck) return 'the disk is much slower than those of the other nodes';
         const reason = catchingUp.whyBehind(must(server.cluster, 'a cluster is configured'), needs.repair.rowsToCopy());
         // A node is late only while the others can do without it.
         const hasReturned = needs.repair.returning.isBehind && keeper.isLate(keeper.self);

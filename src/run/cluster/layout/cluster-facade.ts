@@ -49,7 +49,7 @@ export interface ClusterFacadeOptions {
   readonly centres: Pick<CentreForget, 'dryRun' | 'forget'>;
   readonly rebalance: RebalanceControl;
   readonly leaving: Leaving;
-  readonly bus: Pick<Bus, 'metrics' | 'onHealth'>;
+  readonly bus: Pick<Bus, 'metrics' | 'onHealth'> & { readonly delays: Pick<Bus['delays'], 'isLogStuck'> };
   readonly version: string;
   /** Where clients reach this node. */
   ports(): MemberPorts;
@@ -174,6 +174,11 @@ export class ClusterFacade {
     const ports = this.portsOf(id);
     if (ports === undefined) return port;
     return (isTls ? ports.shardTls || ports.tls : ports.shard || ports.plain) || port;
+  }
+
+  /** Whether this node is late, and its log holds up a write right now. */
+  get isLogStuck(): boolean {
+    return this.bus.delays.isLogStuck;
   }
 
   busMetrics(): Readonly<Record<string, number>> {
