@@ -32,7 +32,7 @@ const STUCK_MS = 1_000;
 export interface LogProgress {
   readonly lastSequence: number;
   readonly durableSequence: number;
-  /** Whether writes are refused until an overdue fsync ends. */
+  /** Whether writes are refused until an overdue fsync ends, be it of the log or of the clock's ceiling. */
   readonly isLogBlocked: boolean;
 }
 

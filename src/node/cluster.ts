@@ -78,7 +78,18 @@ export class NodeCluster {
       features: () => this.keeper.topology?.features ?? [],
       epoch: () => this.keeper.epoch,
       hasSpareReplica: () => (this.keeper.topology?.replicas ?? 0) >= 3,
-      log: engine,
+      log: {
+        get lastSequence() {
+          return engine.lastSequence;
+        },
+        get durableSequence() {
+          return engine.durableSequence;
+        },
+        // A node whose clock waits for the disk cannot coordinate a write, however quick its WAL is.
+        get isLogBlocked() {
+          return engine.isLogBlocked || identity.hlc.isHeldBack;
+        },
+      },
       // The clients of a lost data centre would otherwise go on using a second history of the keys.
       onLost: () => this.exclude(DECLARED_LOST),
       onDuplicate: (duplicate) => this.foundDuplicate(duplicate),

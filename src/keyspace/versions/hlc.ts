@@ -174,6 +174,11 @@ export class Hlc {
     return Math.max(0, this.last / STAMPS_PER_MS - this.wallMs());
   }
 
+  /** Whether `observe` refuses current stamps until the next ceiling is durable. This node's ballots are then too low. */
+  get isHeldBack(): boolean {
+    return this.raising !== undefined && this.wallMs() * STAMPS_PER_MS > this.ceiling - this.reserved / 4;
+  }
+
   /** Persists a higher ceiling when the clock gets near it; to be called from a timer. */
   keepAhead(): void {
     // The wall clock may have been set back.

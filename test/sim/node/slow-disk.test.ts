@@ -102,6 +102,25 @@ scenario('stalls that all disks share make no node late, and end no lease', asyn
   assert.deepEqual([delays(stage, 'alarms'), await total(stage, 'journals_opened')], [0, 1]);
 });
 
+scenario('a node whose clock waits for the disk is late, and leaves its keys to the others', async (seed) => {
+  const stage = await calmStage(seed, 'everysec');
+  const [slow, other] = stage.replicasOf('k') as [number, number];
+  const { engine, identity } = must(machineOf(stage, slow).node, 'it serves').storage;
+  const increment = [['EVAL', "return redis.call('INCR', KEYS[1])", '1', 'k']];
+  await waitFor(stage, other, increment);
+  // Only the fsync of the clock's next ceiling is slow, so the WAL shows nothing.
+  mock.method(engine, 'setValue', () => new Promise<void>(() => {}));
+  for (let i = 0; !identity.hlc.isHeldBack; i++, await stage.loop.advance(100)) {
+    assert.ok(i < 100, 'the clock is never held back');
+    await waitFor(stage, other, [['SET', 'j', '1']]);
+  }
+  for (let i = 0; i < 10; i++, await stage.loop.advance(50)) {
+    await waitFor(stage, other, [['SET', 'j', '1']]);
+    assert.ok((await waitFor(stage, other, increment)) < SOON_MS);
+  }
+  assert.deepEqual([isReady(machineOf(stage, slow)), delays(stage, 'lateNodes')], [false, 3]);
+});
+
 scenario('under everysec a slow fsync makes its node late only once it blocks writes', async (seed) => {
   const stage = await calmStage(seed, 'everysec');
   const [holder, other] = await lease(stage);
