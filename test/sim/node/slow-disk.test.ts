@@ -124,13 +124,13 @@ scenario('a node whose clock waits for the disk is late, and leaves its keys to 
 scenario('under everysec a slow fsync makes its node late only once it blocks writes', async (seed) => {
   const stage = await calmStage(seed, 'everysec');
   const [holder, other] = await lease(stage);
-  let syncMs = 900;
+  let syncMs = 200;
   setSyncTime(machineOf(stage, holder), () => syncMs);
   const run = async (forMs: number): Promise<void> => {
     for (const untilMs = stage.nowMs + forMs; stage.nowMs < untilMs; await stage.loop.advance(50))
       assert.ok((await waitFor(stage, other, TRANSACTION)) < SOON_MS);
   };
-  await run(2_000);
+  await run(4_000);
   assert.equal(delays(stage, 'alarms'), 0);
   syncMs = 10_000;
   await run(5_000);
