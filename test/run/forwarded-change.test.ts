@@ -70,6 +70,7 @@ void test('replies of a change that waits for its replicas are in memory of thei
     submit: () => assert.fail('a change runs once'),
     release: () => undefined,
     postponement: () => assert.fail('no request is tracked'),
+    takesMessages: () => assert.fail('no request is tracked'),
     forwarder: { outcomes: undefined },
     notChosen: new NotChosen(0),
   };

@@ -10,8 +10,8 @@
  * ```
  *
  * Numbers are big-endian, and a version is a u64 stamp and a u32 actor. An edge whose two versions are equal has
- * modified nothing. Such an edge is recorded only for a request that publishes messages, because that request must not
- * run twice even though it wrote nothing.
+ * modified nothing. Such an edge is recorded only if the coordinator publishes the messages of a request for an origin
+ * of an earlier release, because that request must not run twice even though it wrote nothing.
  */
 
 import { EMPTY } from '../../util/bytes.ts';

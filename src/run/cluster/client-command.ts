@@ -616,6 +616,7 @@ export class ClientCommand
       this.failed(outcome.kind);
       return;
     }
+    if (outcome.messages !== undefined) this.deps.handler.publish(outcome.messages);
     this.acknowledge(outcome.version, outcome.reply);
   }
 

@@ -256,6 +256,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       forwardedReads: this.several.forwardedReads,
       table: options.host.table,
       isMember: () => view.topology !== undefined,
+      takesMessages: (origin) => view.supports(origin, 'hedging'),
     });
   }
 

@@ -126,8 +126,12 @@ export class ExecRun implements RowTask, ForwardTask {
 
   answered(payload: Uint8Array, start: number, end: number): void {
     const outcome = outcomeOf(payload, start, end);
-    if (outcome.kind === 'done') this.succeed(outcome.version, outcome.reply);
-    else this.failed(outcome.kind);
+    if (outcome.kind !== 'done') {
+      this.failed(outcome.kind);
+      return;
+    }
+    if (outcome.messages !== undefined) this.deps.handler.publish(outcome.messages);
+    this.succeed(outcome.version, outcome.reply);
   }
 
   failed(reason: Failure): void {

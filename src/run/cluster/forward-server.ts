@@ -22,6 +22,7 @@ import type { Answer, Arrival } from '../../cluster/bus.ts';
 import type { ArrivedBatch } from '../../cluster/bus-batch.ts';
 import { METHOD_FAILED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
+import type { MemberId } from '../../cluster/member.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import { decodeQuestion, QUESTION_FORMAT, type NotChosen, UNCERTAIN } from '../../repl/coordinator/learner-reply.ts';
 import {
@@ -59,6 +60,7 @@ export interface ForwardServerOptions {
   readonly table: CommandTable<ClientContext>;
   /** Whether this node knows a topology. */
   isMember(): boolean;
+  takesMessages(origin: MemberId): boolean;
 }
 
 export class ForwardServer implements ServedDeps {
@@ -145,6 +147,10 @@ export class ForwardServer implements ServedDeps {
 
   postponement(): Uint8Array {
     return encodePostponed(this.options.coordinator.newestStamp);
+  }
+
+  takesMessages(origin: MemberId): boolean {
+    return this.options.takesMessages(origin);
   }
 
   submit(run: ForwardedChange): void {

@@ -6,6 +6,8 @@
  * - A request may have an id and an expiry, which are both HLC timestamps (repl/forwarding/tracked-request.ts). If such
  *   a request changes its key, the key gets a new modification version between the two. The origin can then find the
  *   write by that version if the answer is lost.
+ * - If such a request changes nothing, the origin cannot find it and sends it again. So its messages travel with the
+ *   answer, and the origin publishes those of the one answer that it uses.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
@@ -20,12 +22,12 @@ import { mayRunAt, type TrackedRequest } from '../../repl/forwarding/tracked-req
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { isDelta, isLockedState } from '../../keyspace/state/row-state.ts';
 import type { ChangeOutcome } from '../../repl/register/register-deps.ts';
-import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import type { Client } from '../client.ts';
 import type { ClusterTransactions } from './cluster-transactions.ts';
-import { encodeForwardAnswer, NOT_BEGUN, type ForwardedRequest } from './codecs/forward-codec.ts';
+import { encodeForwardAnswer, messagesBytes, NOT_BEGUN, type ForwardedRequest } from './codecs/forward-codec.ts';
 import { type LongRead, readInSlices } from './long-read.ts';
-import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
+import { isPublication, NO_NOTES, type Note, type Publication } from '../pubsub/notify-events.ts';
 import { areTraces } from '../scripts/script-trace.ts';
 import { ErrorReply, ownBytes, type Reply } from '../../commands/reply.ts';
 import { IN_PARTS } from '../../commands/errors-cluster.ts';
@@ -48,6 +50,8 @@ export interface ServedDeps {
   readonly notChosen: NotChosen;
   /** Returns the answer which says that the request was not run, and that the client's node should send it again. */
   postponement(): Uint8Array;
+  /** Whether that node publishes the messages in an answer. A node of an earlier release does not. */
+  takesMessages(origin: MemberId): boolean;
   /** Queues the write to be proposed by this node, for the first time or again. */
   submit(run: ForwardedChange): void;
   /** Called once, when the write has ended. */
@@ -82,6 +86,8 @@ export class ForwardedChange implements DirectTask {
   private modified: Version = ZERO_VERSION;
   /** The keyspace notifications and other messages that the handler's last run produced, to be published on success. */
   private notes: readonly Note[] = NO_NOTES;
+  /** The messages of the last run that are left to the origin. They are not among `notes`. */
+  private messages: readonly Publication[] | undefined = undefined;
   /**
    * The result of a read that takes several ticks (long-read.ts), if the last attempt started one. Resolves to
    * undefined if the read fails.
@@ -120,6 +126,7 @@ export class ForwardedChange implements DirectTask {
     const { handler, standIn } = deps;
     this.asked.noteRun();
     this.answer = undefined;
+    this.messages = undefined;
     this.isExpired = this.tracked !== undefined && !mayRunAt(this.tracked, ballot.stamp);
     if (this.isExpired) return state;
     this.locked = isLockedState(state) ? state : undefined;
@@ -132,7 +139,12 @@ export class ForwardedChange implements DirectTask {
         ? handler.runAll(this.calls, this.request.marks, standIn, row, state, ballot)
         : handler.runOnRow(single, standIn.context, row, state, ballot);
     const needsReceipt = this.tracked !== undefined && handler.state !== state;
-    const bytes = replyBytes(reply);
+    // Even a watched stream needs a new version here, or the client's node could make the write a second time.
+    const after = needsReceipt ? traceable(handler.state, ballot) : handler.state;
+    const modified = modifiedOf(after);
+    const leavesEdge = after !== state && equalVersions(modified, ballot);
+    const messages = leavesEdge ? undefined : this.messagesForOrigin(handler.notes);
+    const bytes = replyBytes(reply) + (messages === undefined ? 0 : messagesBytes(messages));
     if (needsReceipt ? bytes > MAX_RECEIPT_REPLY_BYTES : bytes > MAX_CARRIED_BYTES && handler.large.isOn) {
       // The reply is too large for a receipt or a message. So change nothing, and answer with an error that makes the
       // client's node run the command itself.
@@ -143,21 +155,26 @@ export class ForwardedChange implements DirectTask {
     // The reply may point to elements of a large collection in the engine's memory, which are valid only until the tick
     // ends. So such a reply is copied.
     this.reply = isDelta(state) ? ownBytes(reply) : reply;
-    // Even a watched stream needs a new version here, or the client's node could make the write a second time.
-    const after = needsReceipt ? traceable(handler.state, ballot) : handler.state;
     this.hasChanged ||= after !== state;
-    this.modified = modifiedOf(after);
-    this.notes = handler.notes;
+    this.modified = modified;
+    this.messages = messages;
+    this.notes = messages === undefined ? handler.notes : handler.notes.filter((note) => !isPublication(note));
     if (this.notes.length > 0)
       this.runs = withRun(this.runs, { row, ballot, before: state, after, result: this.notes });
     return after;
   }
 
+  private messagesForOrigin(notes: readonly Note[]): readonly Publication[] | undefined {
+    const { tracked, deps } = this;
+    const isLeft = tracked !== undefined && notes.some(isPublication) && deps.takesMessages(tracked.origin);
+    return isLeft ? notes.filter(isPublication) : undefined;
+  }
+
   receipts(): readonly RunReceipt[] {
     const { tracked } = this;
-    if (tracked === undefined || !this.hasReply) return NO_RECEIPTS;
+    if (tracked === undefined || !this.hasReply || this.messages !== undefined) return NO_RECEIPTS;
     return [
-      { origin: tracked.origin, id: tracked.id, answer: this.encodedAnswer(), publishes: !areTraces(this.notes) },
+      { origin: tracked.origin, id: tracked.id, answer: this.encodedAnswer(), publishes: this.notes.some(isPublication) },
     ];
   }
 
@@ -207,7 +224,7 @@ export class ForwardedChange implements DirectTask {
   }
 
   private readonly encodedAnswer = (): Uint8Array =>
-    (this.answer ??= encodeForwardAnswer({ kind: 'done', version: this.modified, reply: this.reply }));
+    (this.answer ??= encodeForwardAnswer({ kind: 'done', version: this.modified, reply: this.reply, messages: this.messages }));
 
   done(outcome: ChangeOutcome<undefined>): void {
     const { deps, locked, long } = this;

@@ -58,6 +58,10 @@ export interface KeyNote {
 
 export const NO_NOTES: readonly Note[] = [];
 
+export function isPublication(note: Note): note is Publication {
+  return 'channel' in note;
+}
+
 /**
  * Adds the events of a command that has changed these rows, in the order of their look-ups.
  */

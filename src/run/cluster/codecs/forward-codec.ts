@@ -9,18 +9,20 @@
  *           u16 commands, each: u16 logical database | u32 arguments, each: u32 length | bytes
  * answer    u8 0                                       declined: the write was not started
  *           u8 1 | u64 stamp | u32 actor | reply       done, with the key's modification version (reply-codec.ts)
+ *             messages, to the end, each: u8 kind of channel | u32 length | channel | u32 length | message
  *           u8 2                                       no quorum: nothing was written
  *           u8 3                                       uncertain
  *           u8 4                                       overloaded: nothing was written
  * ```
  *
  * A request without EXEC has one command. With EXEC the reply is an array with one element for each command, or a null
- * array if a watched key has changed. A message is valid if and only if its format and flags are known, its lengths
+ * array if a watched key has changed. `messages` are those that the origin must publish, and need the capability
+ * `hedging`. A request or an answer is valid if and only if its format and flags are known, its lengths
  * fit, and no bytes remain. Otherwise decoding throws `DamagedError`.
  */
 
 import { unreachable } from '../../../util/assert.ts';
-import { pooledCopy } from '../../../util/bytes.ts';
+import { copyOf, pooledCopy } from '../../../util/bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../../cluster/member.ts';
 import { isRowName, type RowName } from '../../../keyspace/rows/row-name.ts';
@@ -29,6 +31,8 @@ import type { RowMark } from '../../../keyspace/rows/row.ts';
 import { Args } from '../../../commands/args.ts';
 import { readReplyValue, writeReplyValue } from './reply-codec.ts';
 import type { Reply } from '../../../commands/reply.ts';
+import type { Publication } from '../../pubsub/notify-events.ts';
+import { topicKind } from '../../pubsub/pubsub-topics.ts';
 
 const FORMAT = 1;
 const flag = { RESP3: 1, EXEC: 2 } as const;
@@ -54,7 +58,7 @@ export interface ForwardedRequest {
 }
 
 export type ForwardedOutcome =
-  | { readonly kind: 'done'; readonly version: Version; readonly reply: Reply }
+  | { readonly kind: 'done'; readonly version: Version; readonly reply: Reply; readonly messages?: readonly Publication[] }
   | { readonly kind: 'no-quorum' | 'uncertain' | 'overloaded' };
 
 const NO_MARKS: readonly RowMark[] = [];
@@ -154,6 +158,8 @@ export function encodeForwardAnswer(outcome: ForwardedOutcome | undefined): Uint
     case 'done': {
       const out = scratch.clear().u8(answerTag.DONE).u64(outcome.version.stamp).u32(outcome.version.actor);
       writeReplyValue(out, outcome.reply);
+      if (outcome.messages !== undefined)
+        for (const { kind, channel, message } of outcome.messages) out.u8(kind).block(channel).block(message);
       return pooledCopy(out.written());
     }
     default:
@@ -169,8 +175,7 @@ export function decodeForwardAnswer(payload: Uint8Array): ForwardedOutcome {
     case answerTag.DONE: {
       const version = { stamp: from.u64(), actor: from.u32() };
       const reply = readReplyValue(from);
-      from.finish();
-      return { kind: 'done', version, reply };
+      return from.left === 0 ? { kind: 'done', version, reply } : { kind: 'done', version, reply, messages: readMessages(from) };
     }
     case answerTag.NO_QUORUM:
       return { kind: 'no-quorum' };
@@ -181,6 +186,23 @@ export function decodeForwardAnswer(payload: Uint8Array): ForwardedOutcome {
     default:
       throw new DamagedError('answer to a forwarded command has an unknown type');
   }
+}
+
+/** The encoded size of a message, without its channel and its text. */
+const MESSAGE_BYTES = 9;
+
+export function messagesBytes(messages: readonly Publication[]): number {
+  return messages.reduce((sum, { channel, message }) => sum + MESSAGE_BYTES + channel.length + message.length, 0);
+}
+
+function readMessages(from: ByteReader): Publication[] {
+  const messages: Publication[] = [];
+  while (from.left > 0) {
+    const kind = from.u8();
+    if (kind !== topicKind.CHANNEL && kind !== topicKind.SHARD) throw new DamagedError('a forwarded message has an unknown kind of channel');
+    messages.push({ kind, channel: copyOf(from.block()), message: copyOf(from.block()) });
+  }
+  return messages;
 }
 
 /** Decodes the answer in payload[start, end). A malformed answer counts as uncertain. */
