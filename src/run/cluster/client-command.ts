@@ -144,6 +144,8 @@ export class ClientCommand
   private notes: readonly Note[] = NO_NOTES;
   /** The key's state, if the last run found it locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
+  /** Whether the last run was discarded, because its outcome could not be found after a failure (watched-streams.ts). */
+  private needsTransaction = false;
   /**
    * The executions of the handler at this node that changed the key. If the outcome of the write is uncertain, the
    * key's recent history is searched for them.
@@ -229,7 +231,8 @@ export class ClientCommand
 
   get batching(): OrderedCommand['batching'] {
     const { level, command, args } = this;
-    return level === QUORUM && command.run !== undefined && args.byteLength < MAX_VALUE_BYTES ? 'claims' : 'none';
+    if (level !== QUORUM || command.run === undefined || args.byteLength >= MAX_VALUE_BYTES) return 'none';
+    return this.deps.handler.watchedStreams.expectsTransaction(this.row, command.name) ? 'transaction' : 'claims';
   }
 
   end(reply: Reply, workUs: number): void {
@@ -497,7 +500,9 @@ export class ClientCommand
   nextState(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     this.locked = isLockedState(state) ? state : undefined;
     if (this.locked !== undefined) return state;
-    const after = this.runOn(state, ballot);
+    const changed = this.runOn(state, ballot);
+    this.needsTransaction = this.deps.handler.watchedStreams.needsTransaction(this.row, state, changed, ballot);
+    const after = this.needsTransaction ? state : changed;
     const result = { reply: this.result, notes: this.notes };
     this.runs = withRun(this.runs, { row: this.row, ballot, before: state, after, result });
     return after;
@@ -533,6 +538,7 @@ export class ClientCommand
     const { locked } = this;
     if (outcome.kind === 'uncertain' && !this.isRead) void this.findOutcome();
     else if (outcome.kind !== 'done') this.failed(outcome.kind);
+    else if (locked === undefined && this.needsTransaction) void this.runAsTransaction(false);
     else if (locked === undefined) {
       this.deps.handler.publish(this.notes);
       this.acknowledge(this.modified, this.own(this.result));

@@ -69,6 +69,7 @@ import { joinsLine, LineEntries } from './pipeline/line-entries.ts';
 import { isScript } from './local-transaction.ts';
 import { ScriptTraits } from '../scripts/script-traits.ts';
 import { type RowCommand, RowHandler } from './row-handler.ts';
+import { WatchedStreams } from './watched-streams.ts';
 import { ClientCommand } from './client-command.ts';
 import { ForwardServer } from './forward-server.ts';
 import type { Server } from '../server-state.ts';
@@ -169,7 +170,8 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     const affinity = new RowAffinity();
     this.transfers = options.transfers;
     this.streams = options.streams;
-    this.handler = new RowHandler(server, () => options.transfers.limit(), this.levels);
+    const watched = new WatchedStreams(server.env.clock, (row) => view.replicas(slotOfRow(row)).current.length > 1);
+    this.handler = new RowHandler(server, () => options.transfers.limit(), this.levels, watched);
     const { large } = this.handler;
     const routeView = new NodeRouteView({
       view,

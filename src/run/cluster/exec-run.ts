@@ -10,7 +10,7 @@ import { isDelta, isLockedState } from '../../keyspace/state/row-state.ts';
 import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
 import type { Client } from '../client.ts';
-import { failureText, type Failure } from '../../commands/errors-cluster.ts';
+import { failureText, type Failure, OTHER_ROWS } from '../../commands/errors-cluster.ts';
 import { encodeForward, outcomeOf } from './codecs/forward-codec.ts';
 import { NO_NOTES, type Note } from '../pubsub/notify-events.ts';
 import { ErrorReply, ownBytes, type Reply } from '../../commands/reply.ts';
@@ -81,15 +81,19 @@ export class ExecRun implements RowTask, ForwardTask {
     const { calls } = this.plan;
     this.locked = isLockedState(state) ? state : undefined;
     if (this.locked !== undefined) return state;
-    const reply = handler.runAll(calls, this.marks, this.client, this.row, state, ballot);
+    let reply = handler.runAll(calls, this.marks, this.client, this.row, state, ballot);
+    let { state: after, notes } = handler;
+    // This error makes the caller run the commands as a transaction.
+    if (handler.watchedStreams.needsTransaction(this.row, state, after, ballot))
+      [reply, after, notes] = [new ErrorReply(OTHER_ROWS), state, NO_NOTES];
     // The reply may point to elements of a large collection in the engine's memory, which are valid only until the tick
     // ends. So such a reply is copied.
     this.reply = isDelta(state) ? ownBytes(reply) : reply;
-    this.modified = modifiedOf(handler.state);
-    this.notes = handler.notes;
+    this.modified = modifiedOf(after);
+    this.notes = notes;
     const result = { reply: this.reply, notes: this.notes };
-    this.runs = withRun(this.runs, { row: this.row, ballot, before: state, after: handler.state, result });
-    return handler.state;
+    this.runs = withRun(this.runs, { row: this.row, ballot, before: state, after, result });
+    return after;
   }
 
   passOn(): void {

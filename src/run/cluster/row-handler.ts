@@ -167,14 +167,14 @@ export class RowHandler {
   readonly server: HandlingServer;
 
   /** `copyThreshold` returns the value of `cluster-copy-threshold`. */
-  constructor(server: HandlingServer, copyThreshold = (): number => Infinity, policies = NO_ROW_POLICIES) {
+  constructor(server: HandlingServer, copyThreshold = (): number => Infinity, policies = NO_ROW_POLICIES, watchedStreams = new WatchedStreams(server.env.clock)) {
     const { keyspace } = server;
     this.policies = policies;
     this.given = new GivenRows(policies);
     this.view = new GivenView(keyspace, keyspace.store, this.given);
     this.large = new LargeValues(keyspace.features, copyThreshold);
     this.asksForParts = askingForParts(keyspace.features);
-    this.watchedStreams = new WatchedStreams(server.env.clock);
+    this.watchedStreams = watchedStreams;
     this.server = server;
   }
 

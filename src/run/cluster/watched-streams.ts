@@ -2,8 +2,9 @@
  * The streams that a client of any node has lately watched.
  *
  * As in Redis, consumer group commands should not make a WATCH fail, so they should keep their stream's modification
- * version. But then their outcome cannot be found after a failure (repl/lineage/traceable.ts). Few streams are ever
- * watched, so those are announced to all members, and only they keep their version.
+ * version. But then they cannot be found in the stream's lineage after a failure (repl/lineage/traceable.ts). Few streams
+ * are ever watched, so those are announced to all members, and only they keep their version. Such a write runs as a
+ * transaction, whose outcome does not depend on the versions of its keys.
  */
 
 import type { Peers } from '../../cluster/peers.ts';
@@ -12,6 +13,8 @@ import { wire } from '../../cluster/wire.ts';
 import { type Clock, monotonicMs } from '../../env/env.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { modifiedOf } from '../../keyspace/state/given-rows.ts';
+import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
 
 const KEPT_MS = 600_000;
 
@@ -19,6 +22,8 @@ const KEPT_MS = 600_000;
 const ANNOUNCED_MS = 1_000;
 
 const MAX_STREAMS = 10_000;
+
+const GROUP_WRITES = /^x(readgroup|ack|nack|claim|autoclaim|group\|.*)$/;
 
 export const WATCHED_STREAMS = method({
   name: 'WATCHED_STREAMS',
@@ -36,10 +41,13 @@ export class WatchedStreams {
   private readonly clock: Clock;
   /** When each stream was last announced, oldest first. */
   private readonly streams = new Map<RowName, number>();
+  private readonly isReplicated: (row: RowName) => boolean;
   private tellAll: ((rows: readonly RowName[]) => Promise<unknown>) | undefined = undefined;
 
-  constructor(clock: Clock) {
+  /** `isReplicated` returns whether a key has several replicas. Otherwise no outcome can be found anyway. */
+  constructor(clock: Clock, isReplicated = (_row: RowName): boolean => false) {
     this.clock = clock;
+    this.isReplicated = isReplicated;
   }
 
   serve(peers: Peers): void {
@@ -53,6 +61,17 @@ export class WatchedStreams {
   has(row: RowName, withinMs = KEPT_MS): boolean {
     const atMs = this.streams.size === 0 ? undefined : this.streams.get(row);
     return atMs !== undefined && monotonicMs(this.clock) - atMs < withinMs;
+  }
+
+  /** Whether a write that turns `before` into `after` under this ballot must be discarded, and run as a transaction. */
+  needsTransaction(row: RowName, before: Uint8Array | undefined, after: Uint8Array | undefined, ballot: Version): boolean {
+    if (after === before || after?.[1] !== rowType.STREAM) return false;
+    return !equalVersions(modifiedOf(after), ballot) && this.isReplicated(row);
+  }
+
+  /** Whether the command is likely to need a transaction, so that a pipeline of such commands should share one. */
+  expectsTransaction(row: RowName, command: string): boolean {
+    return this.has(row) && GROUP_WRITES.test(command) && this.isReplicated(row);
   }
 
   /** Announces the streams among these keys. Resolves to those whose versions may have changed until then. */

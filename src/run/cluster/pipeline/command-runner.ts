@@ -105,6 +105,7 @@ export class CommandRunner {
       after = handler.state;
       const isRefused = reply instanceof ErrorReply && (reply.message === IN_PARTS || reply.message === OTHER_ROWS);
       if (isRefused || handler.given.missed !== undefined || (after?.length ?? 0) > MAX_VALUE_BYTES) return 'alone';
+      if (handler.watchedStreams.needsTransaction(row.row, row.state, after, ballot)) return 'alone';
       run.reply = ownBytes(reply);
       run.notes = handler.notes;
       run.modified = modifiedOf(after);
