@@ -9,7 +9,7 @@
 
 import { type RowName, slotOfRow } from '../rows/row-name.ts';
 import { STAMPS_PER_MS } from '../versions/hlc.ts';
-import { compareVersions, type Version } from '../versions/version.ts';
+import { compareVersions, equalVersions, type Version } from '../versions/version.ts';
 import { type DatabaseMark, markFor } from './slot-marks.ts';
 
 /** No search for the outcome of a write looks further back than this. */
@@ -18,16 +18,20 @@ const MAX_AGE_MS = 10_000;
 /** The notes are kept in two generations of this size. */
 const GENERATION = 16_384;
 
+/** The number of versions that are remembered as those of a slot's markers. */
+const MAX_MARKERS = 8;
+
 export interface FlushedHead {
   readonly version: Version;
   readonly modified: Version;
 }
 
 export interface FlushNote {
+  /** The note holds for every marker above the head's version, up to this one. */
   readonly mark: Version;
   readonly head: FlushedHead;
-  /** The modification version that counts as the last before the flush. It is set at most once. */
-  decided: Version | undefined;
+  /** For each marker, the modification version that counts as the last before it. Each is set at most once. */
+  decided: Map<string, Version> | undefined;
 }
 
 export class FlushedHeads {
@@ -36,6 +40,20 @@ export class FlushedHeads {
   private young = new Map<RowName, FlushNote[]>();
   private old = new Map<RowName, FlushNote[]>();
   private count = 0;
+  /** For each slot, the latest markers that this replica has promised or accepted. */
+  private readonly markers = new Map<number, Version[]>();
+
+  /** A marker that only one replica has accepted can still be built on. But a majority has then promised its version. */
+  noteMarker(slot: number, mark: Version): void {
+    if (this.isMarker(slot, mark)) return;
+    const known = this.markers.get(slot);
+    if (known === undefined) this.markers.set(slot, [mark]);
+    else if (known.push(mark) > MAX_MARKERS) known.shift();
+  }
+
+  isMarker(slot: number, version: Version): boolean {
+    return this.markers.get(slot)?.some((mark) => equalVersions(mark, version)) === true;
+  }
 
   /** Called before a slot that has all its rows gets a new marker. */
   flushing(slot: number, marks: readonly DatabaseMark[]): void {

@@ -2,6 +2,7 @@
 
 import { TAKES_DIRECT } from '../../cluster/bus-messages.ts';
 import type { MemberId } from '../../cluster/member.ts';
+import { RecentWrites } from '../../keyspace/state/recent-writes.ts';
 import { defineClusterModule } from '../../kernel/module.ts';
 import { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { KeepHint } from '../../repl/coordinator/missed-writes.ts';
@@ -37,7 +38,9 @@ export const coordinatorModule = defineClusterModule({
     state.listen(outcomes.edges);
     bus.beforeEachFlush(() => outcomes.edges.flush());
     outcomes.serve(peers);
-    serveFlushGaps(peers, keeper, state.flushedHeads);
+    const writes = new RecentWrites(state.slotMarks, (slot) => replica.recall.isSlotRecovering(slot));
+    state.listen(writes);
+    serveFlushGaps(peers, keeper, state.flushedHeads, writes);
     const coordinator: Coordinator = new Coordinator({
       ...common,
       hlc,

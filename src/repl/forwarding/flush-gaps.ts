@@ -5,6 +5,9 @@
  * PREPARE, the highest version that a majority had before the marker includes every write that was chosen. Another
  * majority could name another version that was never chosen. So a majority must also record the result, and each replica
  * records only the first.
+ *
+ * A replica need not have had the marker. It then reports what it had before its first version above the marker. One
+ * replica of the majority must know that the version is a marker, since any other write may have read the row.
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -14,7 +17,8 @@ import { Failed, method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { FlushedHeads } from '../../keyspace/state/flushed-heads.ts';
-import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
+import type { RecentWrites } from '../../keyspace/state/recent-writes.ts';
+import { compareVersions, equalVersions, type Version, versionText } from '../../keyspace/versions/version.ts';
 import { wireVersion } from '../../keyspace/versions/version-codec.ts';
 import { type Tally, tallyOf } from '../register/quorum.ts';
 
@@ -27,17 +31,24 @@ export const BEFORE_FLUSH = method({
   route: "client's node → replicas",
   purpose: 'find, and then record, the last write of a key before a flush',
   request: wire.struct({ row: wire.name, mark: wireVersion, proposed: wire.optional(wireVersion) }),
-  answer: wire.struct({ version: wireVersion, modified: wireVersion, decided: wire.optional(wireVersion) }),
+  answer: wire.struct({ version: wireVersion, modified: wireVersion, isMarker: wire.flag, decided: wire.optional(wireVersion) }),
 });
 
-export function serveFlushGaps(peers: Peers, view: ClusterView, heads: FlushedHeads): void {
-  // A new replica of a slot has not seen what was flushed.
-  view.onTopology(() => heads.clear());
+export function serveFlushGaps(peers: Peers, view: ClusterView, heads: FlushedHeads, writes: RecentWrites): void {
+  const reset = (): void => {
+    // A new replica of a slot has not seen what was flushed.
+    heads.clear();
+    writes.clear();
+    writes.isListening = (view.topology?.replicas ?? 1) > 1;
+  };
+  reset();
+  view.onTopology(reset);
   peers.serve(BEFORE_FLUSH, ({ row, mark, proposed }, { epoch }) => {
-    const note = epoch === view.topology?.epoch ? heads.before(row, mark) : undefined;
+    const note = epoch === view.topology?.epoch ? (heads.before(row, mark) ?? writes.before(row, mark)) : undefined;
     if (note === undefined) return new Failed('this node does not know what the flush has deleted');
-    note.decided ??= proposed;
-    return { ...note.head, decided: note.decided };
+    const decided = note.decided?.get(versionText(mark)) ?? proposed;
+    if (decided !== undefined) (note.decided ??= new Map()).set(versionText(mark), decided);
+    return { ...note.head, isMarker: heads.isMarker(slotOfRow(row), mark), decided };
   });
 }
 
@@ -52,7 +63,7 @@ export async function modifiedBeforeFlush(
   const heads = await fromMajority(tally, (id) =>
     peers.ask(id, BEFORE_FLUSH, { row, mark, proposed: undefined }, options),
   );
-  if (heads === undefined) return undefined;
+  if (heads?.some(({ isMarker }) => isMarker) !== true) return undefined;
   const highest = heads.reduce((a, b) => (compareVersions(b.version, a.version) > 0 ? b : a));
   const proposed = heads.find(({ decided }) => decided !== undefined)?.decided ?? highest.modified;
   const votes = await fromMajority(tally, async (id) => {

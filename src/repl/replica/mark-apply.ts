@@ -107,6 +107,11 @@ export class MarkApply {
     this.reclaim.close();
   }
 
+  /** Called when this replica has promised the ballot of a flush marker. */
+  promised(slot: number, ballot: Version): void {
+    this.state.flushedHeads.noteMarker(slot, ballot);
+  }
+
   /** Resolves when the block that `prepare` needs is in memory. */
   load(): Promise<void> {
     return this.loading ?? Promise.resolve();
@@ -127,6 +132,7 @@ export class MarkApply {
     const sequence = this.rows.apply(version, state, { key, value: encodeMarkRecord(marks, left) });
     if (this.isFilling(slot)) this.state.flushedHeads.dropping(slot);
     else this.state.flushedHeads.flushing(slot, this.state.slotMarks.list(slot));
+    if (state !== undefined) this.state.flushedHeads.noteMarker(slot, state.modified);
     this.state.slotMarks.raise(slot, marks);
     this.state.freshMarks.add(slot);
     this.state.changedInBulk(slot);

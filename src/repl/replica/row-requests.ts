@@ -93,7 +93,10 @@ export class RowRequests {
       answer(verdict);
       return;
     }
-    if (isMarkRow(request.row)) deferred.marks.begin(slotOfRow(request.row));
+    if (isMarkRow(request.row)) {
+      deferred.marks.begin(slotOfRow(request.row));
+      this.options.marks.promised(slotOfRow(request.row), request.ballot);
+    }
     const value = same ? undefined : rows.stateRead;
     give(rows.sequence, { kind: 'promised', version: rows.held, value }, answer, group);
   }

@@ -58,7 +58,7 @@ export interface ForwardedRequest {
 }
 
 export type ForwardedOutcome =
-  | { readonly kind: 'done'; readonly version: Version; readonly reply: Reply; readonly messages?: readonly Publication[] }
+  | { readonly kind: 'done'; readonly version: Version; readonly reply: Reply; readonly messages?: readonly Publication[] | undefined }
   | { readonly kind: 'no-quorum' | 'uncertain' | 'overloaded' };
 
 const NO_MARKS: readonly RowMark[] = [];
