@@ -4,6 +4,7 @@ import { defineClusterModule } from '../../kernel/module.ts';
 import { CLAIM, COMMIT, decodeCommit } from '../../repl/batch/batch-message.ts';
 import { BatchProposer } from '../../repl/batch/batch-proposer.ts';
 import { BatchReplica } from '../../repl/batch/batch-replica.ts';
+import { OFFER_TAKEN } from '../../repl/batch/served-offers.ts';
 import { WriteMarks } from '../../repl/batch/write-marks.ts';
 import { readU32 } from '../../cluster/big-endian.ts';
 import { coordinatorModule } from '../coordinator/module.ts';
@@ -16,7 +17,7 @@ import { TAKE_OVER } from '../../repl/batch/take-over.ts';
 export const batchesModule = defineClusterModule({
   name: 'batches',
   needs: { replica: replicaModule, coordinator: coordinatorModule, repair: repairModule, feeds: feedsModule },
-  methods: [CLAIM, COMMIT, TAKE_OVER],
+  methods: [CLAIM, COMMIT, TAKE_OVER, OFFER_TAKEN],
   create({ env, identity, state, peers, bus, keeper: view }, needs) {
     const { replica } = needs.replica;
     const { coordinator, outcomes } = needs.coordinator;
@@ -47,6 +48,7 @@ export const batchesModule = defineClusterModule({
     peers.serveBytes(CLAIM, ({ message }, answer) => batchReplica.serve(message.payload, message.epoch, answer));
     peers.serveBytes(COMMIT, ({ message }, answer) => batchReplica.commit(decodeCommit(message.payload), answer));
     peers.serve(TAKE_OVER, ({ id, step }) => batchReplica.takeOvers.answer(id, step));
+    peers.serve(OFFER_TAKEN, ({ id, replica: asked }) => batchReplica.offers.answer(asked, id));
     return { batches, stop: () => batches.close() };
   },
 });

@@ -115,6 +115,15 @@ export class BatchCore {
     return this.used.length === 1 || this.used.every(isBearable);
   }
 
+  /**
+   * Whether the batch could take effect in part if this replica's answer stayed unknown: it has an offer of several rows,
+   * which no replica is known to have taken.
+   */
+  dependsOn(member: MemberId): boolean {
+    const isOffered = this.style === 'direct' && this.phase === 'offering' && this.used.length > 1;
+    return isOffered && this.parts.of(member).awaited !== undefined;
+  }
+
   /** Past this time, the claims could expire before a COMMIT arrives, so the batch writes nothing. */
   private get dueMs(): number {
     return this.startMs + this.terms.lifetimeMs / 2;

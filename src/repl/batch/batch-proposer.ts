@@ -159,6 +159,7 @@ class Proposal {
   private readonly core: BatchCore | ReadingCore;
   private readonly epoch: number;
   private hasSeenLate = false;
+  private askedAbout: MemberId[] | undefined = undefined;
   /** The distant nodes whose claims the batch has not waited for. */
   private skipped: readonly MemberId[] = [];
   /** The local replica may answer within a step, so events are queued. */
@@ -320,7 +321,19 @@ class Proposal {
   }
 
   private confirmed(from: MemberId, answer: Parameters<Answered>[0]): void {
-    this.step({ kind: 'confirmed', from, answer });
+    const { core } = this;
+    if (answer === 'unknown' && core instanceof BatchCore && core.dependsOn(from)) void this.askAbout(from);
+    else this.step({ kind: 'confirmed', from, answer });
+  }
+
+  /** Asks for a missing answer to an offer through the other replica (served-offers.ts). */
+  private async askAbout(from: MemberId): Promise<void> {
+    if (this.askedAbout?.includes(from) === true) return;
+    (this.askedAbout ??= []).push(from);
+    const { parts } = this.core;
+    const via = parts.others.find(({ member }) => member !== from)?.member ?? from;
+    const isTaken = await this.deps.replica.offers.ask(via, from, this.task.id);
+    this.step({ kind: 'confirmed', from, answer: isTaken ? new Uint8Array(parts.of(from).rows.length).fill(1) : 'unknown' });
   }
 
   private recordEdges(): void {

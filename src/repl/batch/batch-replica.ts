@@ -8,6 +8,7 @@ import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import { ClaimSet } from '../replica/claim-table.ts';
 import { type ClaimAnswer, type ClaimRequest, type CommitRequest, decodeClaim, encodeGrants } from './batch-message.ts';
 import { ServedBatch } from './served-batch.ts';
+import { ServedOffers } from './served-offers.ts';
 import { ServedRead } from './served-read.ts';
 import type { ServedBatchDeps, ServedRows } from './served-rows.ts';
 import { type ClusterView, isPrompt } from '../../cluster/cluster-view.ts';
@@ -23,6 +24,7 @@ const MAX_LIFETIMES = 4;
 
 export class BatchReplica {
   readonly takeOvers: TakeOvers;
+  readonly offers: ServedOffers;
   private readonly deps: ServedBatchDeps;
   private readonly view: ClusterView;
   /** The late nodes whose claims have been taken over. They get no more while they are late. */
@@ -36,6 +38,7 @@ export class BatchReplica {
     this.deps = deps;
     this.view = deps.view;
     this.takeOvers = new TakeOvers({ ...deps, abandon: (id) => this.abort(id) });
+    this.offers = new ServedOffers(deps);
     deps.view.onLateness(() => {
       for (const member of this.barred) if (!deps.view.isLate(member)) this.barred.delete(member);
     });
@@ -44,7 +47,7 @@ export class BatchReplica {
   /** Answers CLAIM. Throws `DamagedError`. */
   serve(payload: Uint8Array, epoch: number, answer: Answer): void {
     const request = decodeClaim(payload);
-    if (request.style === 'direct') this.open(ServedBatch, request, epoch)?.offer(answer);
+    if (request.style === 'direct') this.offers.admit(request.id, (done) => this.open(ServedBatch, request, epoch)?.offer(done), answer);
     else this.claim(request, epoch, (granted) => answer(encodeGrants(granted)));
   }
 
