@@ -173,16 +173,23 @@ function storeSum(view: View, args: Args, summands: readonly Summand[], meta: Ui
   const becoming = { type: rowType.COUNT_MIN, expiresAtMs: row.expiresAtMs, isLong: pieces > LONG_ELEMENTS };
   const reply = inTicks(view, row, becoming, (cells) => sumSliced(cells, summands, meta));
   if (reply !== undefined) return reply;
-  const made = becoming.isLong ? view.longWork?.resultOf(view, piecesOfSum(summands, true)) : undefined;
+  const made = becoming.isLong ? sumOverTicks(view, args, summands) : undefined;
   const { keys, values } = made ?? inOneGo(piecesOfSum(summands, false));
   createSketch(view, row, rowType.COUNT_MIN, meta).addRising(ELEMENT, keys, (i) => values[i] as Uint8Array);
   return OK;
 }
 
-function* piecesOfSum(
-  summands: readonly Summand[],
-  spansTicks: boolean,
-): Sliced<Record<'keys' | 'values', Uint8Array[]>> {
+type Pieces = Record<'keys' | 'values', Uint8Array[]>;
+
+/** In a cluster, computes the sum while the keys are locked. Returns undefined if it must be done in this tick. */
+function sumOverTicks(view: View, args: Args, summands: readonly Summand[]): Pieces | undefined {
+  const slices = piecesOfSum(summands, true);
+  if (view.longWork !== undefined) return view.longWork.resultOf(view, slices);
+  const sources = summands.map((_, i) => rowAt(view, args, 3 + i));
+  return view.nestedWork?.resultFrom(sources, `cms.merge ${summands.map(({ weight }) => weight).join()}`, slices);
+}
+
+function* piecesOfSum(summands: readonly Summand[], spansTicks: boolean): Sliced<Pieces> {
   const sums = new CounterSums();
   if (spansTicks) yield* sums.addSliced(summands);
   else for (const summand of summands) sums.add(summand);

@@ -69,6 +69,12 @@ export interface LongWork {
   resultOf<T>(view: HeldView, slices: Slices<T>): T | undefined;
 }
 
+/** Like `LongWork`, for a command inside a script or an EXEC, which is then run again as a whole. */
+export interface NestedWork {
+  /** The slices must depend only on `sources` and on `task`, which names the command and its other arguments. */
+  resultFrom<T>(sources: readonly Row[], task: string, slices: Slices<T>): T | undefined;
+}
+
 /** The result of the slices. */
 export interface Made {
   /** If `cells.begin` was never called, the row stays as it is. */

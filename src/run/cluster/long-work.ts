@@ -14,57 +14,96 @@ import { IN_PARTS } from '../../commands/errors-cluster.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { overTicks, type Sliced } from '../../commands/sliced.ts';
 import type { Timers } from '../../env/env.ts';
-import type { HeldView, LongWork } from '../../keyspace/cells/long-change.ts';
+import type { HeldView, LongWork, NestedWork } from '../../keyspace/cells/long-change.ts';
 import type { Features } from '../../keyspace/rows/features.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
+import { latin1 } from '../../util/bytes.ts';
+
+/** A script may ask for other work in each run. After this many results, it does the rest in one tick. */
+const MAX_NESTED_RESULTS = 16;
 
 /** The long work of a write on its usual path. */
-export function askingForParts(features: Features): LongWork {
-  return {
-    resultOf() {
-      if (features.refusal('string-pieces') === undefined) throw new CommandError(IN_PARTS);
-      return undefined;
-    },
-  };
+export class AskingForParts implements LongWork, NestedWork {
+  /** Set if a command inside a script or an EXEC has asked. They can go on after its error, so the caller must check. */
+  hasAsked = false;
+  private readonly features: Features;
+
+  constructor(features: Features) {
+    this.features = features;
+  }
+
+  resultOf(): undefined {
+    if (this.features.refusal('string-pieces') === undefined) throw new CommandError(IN_PARTS);
+    return undefined;
+  }
+
+  resultFrom(sources: readonly Row[]): undefined {
+    if (sources.some(isChanged) || this.features.refusal('string-pieces') !== undefined) return undefined;
+    this.hasAsked = true;
+    throw new CommandError(IN_PARTS);
+  }
 }
 
-/** The long work of a transaction with a single command. */
-export class LockedWork implements LongWork {
+type Ended = PromiseSettledResult<unknown>;
+
+/** The long work of a transaction in parts. */
+export class LockedWork implements LongWork, NestedWork {
   spentMs = 0;
   private readonly timers: Timers;
   private readonly nowMs: () => number;
-  private ended: { readonly versions: string; readonly outcome: PromiseSettledResult<unknown> } | undefined = undefined;
+  private ended: { readonly versions: string; readonly outcome: Ended } | undefined = undefined;
+  private readonly nested = new Map<string, Ended>();
 
   constructor(timers: Timers, nowMs: () => number) {
     this.timers = timers;
     this.nowMs = nowMs;
   }
 
+  /** Only the first attempt extends the request's deadline, so a transaction that keeps losing its locks ends. */
   resultOf<T>(view: HeldView, slices: Sliced<T>): T {
-    const versions = versionsIn(view);
-    if (this.ended?.versions === versions) {
-      const { outcome } = this.ended;
-      if (outcome.status === 'rejected') throw outcome.reason;
-      return outcome.value as T;
-    }
-    const first = slices.next();
-    if (first.done === true) return first.value;
-    const finished = this.finish(versions, overTicks(slices, first.value, this.timers));
-    throw new Miss(() => finished);
+    const versions = view.rows.slice(0, view.rowCount).map(versionOf).join();
+    if (this.ended?.versions === versions) return valueOf(this.ended.outcome) as T;
+    return this.begin(slices, (outcome, tookMs) => {
+      if (this.ended === undefined) this.spentMs += tookMs;
+      this.ended = { versions, outcome };
+    });
   }
 
-  /** Only the first attempt extends the request's deadline, so a transaction that keeps losing its locks ends. */
-  private async finish(versions: string, running: Promise<unknown>): Promise<void> {
+  resultFrom<T>(sources: readonly Row[], task: string, slices: Sliced<T>): T | undefined {
+    if (sources.some(isChanged)) return undefined;
+    const name = JSON.stringify([task, sources.map((row) => [latin1(row.head, 0, row.headLength), versionOf(row)])]);
+    const known = this.nested.get(name);
+    if (known !== undefined) return valueOf(known) as T;
+    if (this.nested.size >= MAX_NESTED_RESULTS) return undefined;
+    return this.begin(slices, (outcome, tookMs) => {
+      this.spentMs += tookMs;
+      this.nested.set(name, outcome);
+    });
+  }
+
+  /** Throws `Miss` unless the first slice is the last. */
+  private begin<T>(slices: Sliced<T>, ended: (outcome: Ended, tookMs: number) => void): T {
+    const first = slices.next();
+    if (first.done === true) return first.value;
     const startMs = this.nowMs();
-    const [outcome] = await Promise.allSettled([running]);
-    if (this.ended === undefined) this.spentMs = this.nowMs() - startMs;
-    this.ended = { versions, outcome };
+    const finished = Promise.allSettled([overTicks(slices, first.value, this.timers)]).then(([outcome]) =>
+      ended(outcome, this.nowMs() - startMs),
+    );
+    throw new Miss(() => finished);
   }
 }
 
-function versionsIn({ rows, rowCount }: HeldView): string {
-  return rows
-    .slice(0, rowCount)
-    .map(({ live, before }) => (live ? `${before.modifiedStamp} ${before.modifiedActor}` : ''))
-    .join();
+function valueOf(outcome: Ended): unknown {
+  if (outcome.status === 'rejected') throw outcome.reason;
+  return outcome.value;
+}
+
+/** Whether an earlier command of this run has changed the row, so that its version no longer says what it holds. */
+function isChanged({ isSeen, replaced, dirty }: Row): boolean {
+  return isSeen || replaced || dirty;
+}
+
+function versionOf({ live, before }: Row): string {
+  return live ? `${before.modifiedStamp} ${before.modifiedActor}` : '';
 }

@@ -29,8 +29,7 @@ import { scanToUpload, stateToUpload, type Upload } from '../../keyspace/state/r
 import type { Elements } from '../../keyspace/cells/elements.ts';
 import { isRowChanged, type Row, type RowMark } from '../../keyspace/rows/row.ts';
 import type { Args } from '../../commands/args.ts';
-import type { LongWork } from '../../keyspace/cells/long-change.ts';
-import { askingForParts } from './long-work.ts';
+import { AskingForParts, type LockedWork } from './long-work.ts';
 import { traceable } from '../../repl/lineage/traceable.ts';
 import type { AnyCommand, Client, ClientContext } from '../client.ts';
 import type { Following } from '../following.ts';
@@ -84,7 +83,7 @@ export interface RowsOptions {
    */
   readonly fetch?: ((row: RowName) => Promise<void>) | undefined;
   /** It is set together with `fetch`. */
-  readonly longWork?: LongWork | undefined;
+  readonly longWork?: LockedWork | undefined;
   /** If set, all commands get the error IN_PARTS unless each has run just as it would alone. */
   readonly isOptional?: boolean;
 }
@@ -146,7 +145,7 @@ export class RowHandler {
   /** The key's new state, after `runOnRow` or `runAll` has been called with a ballot. */
   state: Uint8Array | undefined = undefined;
   private readonly policies: RowPolicies;
-  private readonly asksForParts: LongWork;
+  private readonly asksForParts: AskingForParts;
   /**
    * The keyspace notifications and other messages that commands have produced since `begin`. They are published once
    * the commands have taken effect.
@@ -173,7 +172,7 @@ export class RowHandler {
     this.given = new GivenRows(policies);
     this.view = new GivenView(keyspace, keyspace.store, this.given);
     this.large = new LargeValues(keyspace.features, copyThreshold);
-    this.asksForParts = askingForParts(keyspace.features);
+    this.asksForParts = new AskingForParts(keyspace.features);
     this.watchedStreams = watchedStreams;
     this.server = server;
   }
@@ -205,6 +204,7 @@ export class RowHandler {
   begin(database: number, mayStream = false): void {
     this.given.clear();
     this.wanted = undefined;
+    this.asksForParts.hasAsked = false;
     this.notes = NO_NOTES;
     this.fault = undefined;
     this.replyBytes = 0;
@@ -333,17 +333,33 @@ export class RowHandler {
     this.allowLongWork(call);
     const reply = this.reply(call.command, call.args, context);
     this.state = state;
+    if (this.needsParts) return this.inParts();
     if (this.wanted !== undefined) return new ErrorReply(OTHER_ROWS);
     if (ballot === undefined || this.threw) return reply;
     if (!(reply instanceof StreamedBulk)) return this.become(row, state, ballot, reply, isEventual);
     // The reply of a proposal may be kept or sent to another node, which a stream cannot be.
     reply.close();
-    this.notes = NO_NOTES;
-    return new ErrorReply(IN_PARTS);
+    return this.inParts();
   }
 
-  private allowLongWork({ command }: RowCommand, longWork = this.asksForParts): void {
-    this.view.longWork = command.spansTicks === true ? longWork : undefined;
+  private allowLongWork({ command }: RowCommand, longWork?: LockedWork): void {
+    this.view.longWork = command.spansTicks === true ? (longWork ?? this.asksForParts) : undefined;
+    this.allowNestedWork(longWork);
+  }
+
+  /** Lets the commands of a script or an EXEC ask for time (long-work.ts). The caller must then check `needsParts`. */
+  allowNestedWork(longWork?: LockedWork): void {
+    this.view.nestedWork = longWork ?? this.asksForParts;
+  }
+
+  /** Whether all commands since `begin` must be discarded, and run as a transaction in parts. */
+  get needsParts(): boolean {
+    return this.asksForParts.hasAsked;
+  }
+
+  private inParts(): ErrorReply {
+    this.notes = NO_NOTES;
+    return new ErrorReply(IN_PARTS);
   }
 
   /**
@@ -410,8 +426,10 @@ export class RowHandler {
       const now = markOfState(state, view.nowMs);
       if (marks.some((then) => isRowChanged(then, now))) return NULL_ARRAY;
     }
+    this.allowNestedWork();
     const replies = this.replies(calls, client);
     if (this.fault !== undefined) return replies;
+    if (this.needsParts) return this.inParts();
     if (this.wanted !== undefined || this.given.missed !== undefined) {
       this.notes = NO_NOTES;
       return new ErrorReply(OTHER_ROWS);
@@ -478,7 +496,9 @@ export class RowHandler {
       if (isOptional) view.mayStream = isRead;
       if (isOptional && this.isLongInView(call)) return refused();
       if (calls.length === 1 || isOptional) this.allowLongWork(call, calls.length === 1 ? longWork : undefined);
+      else this.allowNestedWork(longWork);
       replies.push(this.observed(call, client));
+      if (this.needsParts) return refused();
       if (this.wanted !== undefined) throw this.wanted;
       if (given.missed !== undefined) {
         view.closeStreams();

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { CounterSums } from '../../../src/commands/sketches/count-min-merge.ts';
 import { LockedWork } from '../../../src/run/cluster/long-work.ts';
+import { together } from './company.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
@@ -34,6 +35,48 @@ for (const nodes of [3, 5]) {
     assert.equal(await stage.ask(2, 'CMS.MERGE', 'sum', '1', 'other', 'WEIGHTS', '2000000000'), '-CMS: MERGE overflow');
     assert.equal(await count(), 2 * expected);
     assert.equal(atOnce.callCount(), 0);
+    mock.restoreAll();
+  });
+}
+
+/** It would go on after an error of the first merge, and its second merge differs only in the weight. */
+const MERGING = `
+  local runs = redis.call('INCR', KEYS[4])
+  redis.pcall('CMS.MERGE', KEYS[1], 1, KEYS[3], 'WEIGHTS', runs)
+  redis.call('CMS.MERGE', KEYS[2], 1, KEYS[3], 'WEIGHTS', 10 * runs)
+  return { runs, redis.call('CMS.QUERY', KEYS[1], 'item7'), redis.call('CMS.QUERY', KEYS[2], 'item7') }`;
+
+const DOUBLING = "return redis.call('CMS.MERGE', KEYS[1], 1, KEYS[1], 'WEIGHTS', 2)";
+
+for (const nodes of [3, 5]) {
+  scenario(`CMS.MERGE inside a script or an EXEC runs in slices on ${nodes} nodes, and only once`, async (seed) => {
+    const stage = (await Stage.open({ nodes, seed, copyThreshold: 8_192, requestTimeoutMs: 5_000 })).withFastDisks();
+    for (const key of ['a', 'b', 'source']) await stage.ask(0, 'CMS.INITBYDIM', key, '80000', '5');
+    await stage.ask(0, 'CMS.INCRBY', 'source', ...INCREMENTS);
+    const atOnce = mock.method(CounterSums.prototype, 'add').mock;
+    const written = mock.method(CounterSums.prototype, 'writeTo').mock;
+    const query = (key: string): string[] => ['CMS.QUERY', key, 'item7'];
+    for (let node = 0; node < nodes; node++) {
+      const runs = node + 1;
+      const merged = await stage.ask(node, 'EVAL', MERGING, '4', 'a', 'b', 'source', 'runs');
+      assert.equal(merged, `[:${runs} [:${3 * runs}] [:${30 * runs}]]`);
+      const sum = together(['CMS.MERGE', 'a', '2', 'a', 'b'], query('a'));
+      assert.equal(await stage.askAll(node, sum), `[+OK [:${33 * runs}]]`);
+      const double = together(['CMS.MERGE', 'a', '2', 'a', 'a'], query('a'));
+      assert.equal(await stage.askAll(node, double), `[+OK [:${66 * runs}]]`);
+      // The comment makes the script new to the node, which first takes it for a read.
+      const script = ['EVAL', `${DOUBLING} -- ${node}`, '1', 'a'];
+      assert.equal(await stage.askAll(node, [script, script, query('a')]), `[:${264 * runs}]`);
+    }
+    assert.deepEqual([atOnce.callCount(), written.callCount()], [0, 6 * nodes]);
+    const changing = together(
+      ['CMS.MERGE', 'a', '1', 'source'],
+      ['CMS.INCRBY', 'source', 'item7', '1'],
+      ['CMS.MERGE', 'b', '1', 'source'],
+      query('a'),
+      query('b'),
+    );
+    assert.equal(await stage.askAll(0, changing), '[+OK [:4] +OK [:3] [:4]]');
     mock.restoreAll();
   });
 }

@@ -135,12 +135,13 @@ export class CommandRunner {
     handler.begin(call.database, !isComposed && largest > MAX_VALUE_BYTES);
     for (const { row, state } of rows) handler.given.give(row, state);
     handler.given.cells = cells;
+    if (isComposed) handler.allowNestedWork();
     const reply = group ? handler.replies(group.calls, context.client) : handler.reply(command, args, context);
     if (cells?.isIncomplete === true) {
       discardStreams(reply);
       return 'moved';
     }
-    if (isComposed && (handler.wanted !== undefined || handler.hasStaged)) return 'alone';
+    if (isComposed && (handler.wanted !== undefined || handler.hasStaged || handler.needsParts)) return 'alone';
     if (handler.given.missed !== undefined || (largest > MAX_VALUE_BYTES && hasStreams(reply))) {
       discardStreams(reply);
       return 'alone';
