@@ -53,7 +53,8 @@ export class LockedWork implements LongWork, NestedWork {
   private readonly timers: Timers;
   private readonly nowMs: () => number;
   private ended: { readonly versions: string; readonly outcome: Ended } | undefined = undefined;
-  private readonly nested = new Map<string, Ended>();
+  /** A speculative run does not wait for its work, so the next run may find that unfinished. */
+  private readonly nested = new Map<string, Ended | Miss>();
 
   constructor(timers: Timers, nowMs: () => number) {
     this.timers = timers;
@@ -64,7 +65,9 @@ export class LockedWork implements LongWork, NestedWork {
   resultOf<T>(view: HeldView, slices: Sliced<T>): T {
     const versions = view.rows.slice(0, view.rowCount).map(versionOf).join();
     if (this.ended?.versions === versions) return valueOf(this.ended.outcome) as T;
-    return this.begin(slices, (outcome, tookMs) => {
+    const first = slices.next();
+    if (first.done === true) return first.value;
+    throw this.finish(overTicks(slices, first.value, this.timers), (outcome, tookMs) => {
       if (this.ended === undefined) this.spentMs += tookMs;
       this.ended = { versions, outcome };
     });
@@ -74,23 +77,26 @@ export class LockedWork implements LongWork, NestedWork {
     if (sources.some(isChanged)) return undefined;
     const name = JSON.stringify([task, sources.map((row) => [latin1(row.head, 0, row.headLength), versionOf(row)])]);
     const known = this.nested.get(name);
+    if (known instanceof Miss) throw known;
     if (known !== undefined) return valueOf(known) as T;
     if (this.nested.size >= MAX_NESTED_RESULTS) return undefined;
-    return this.begin(slices, (outcome, tookMs) => {
+    const first = slices.next();
+    if (first.done === true) return first.value;
+    const miss = this.finish(overTicks(slices, first.value, this.timers), (outcome, tookMs) => {
       this.spentMs += tookMs;
       this.nested.set(name, outcome);
     });
+    this.nested.set(name, miss);
+    throw miss;
   }
 
-  /** Throws `Miss` unless the first slice is the last. */
-  private begin<T>(slices: Sliced<T>, ended: (outcome: Ended, tookMs: number) => void): T {
-    const first = slices.next();
-    if (first.done === true) return first.value;
+  /** Returns the `Miss` that makes the handler run again when the slices have ended. */
+  private finish(running: Promise<unknown>, ended: (outcome: Ended, tookMs: number) => void): Miss {
     const startMs = this.nowMs();
-    const finished = Promise.allSettled([overTicks(slices, first.value, this.timers)]).then(([outcome]) =>
+    const finished = Promise.allSettled([running]).then(([outcome]) =>
       ended(outcome, this.nowMs() - startMs),
     );
-    throw new Miss(() => finished);
+    return new Miss(() => finished);
   }
 }
 
