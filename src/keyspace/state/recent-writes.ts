@@ -87,7 +87,7 @@ export class RecentWrites implements RowListener {
     const name = bytesOf(row);
     let written: FlushedHead | undefined;
     for (const { bytes, end, notes } of [this.old, this.young]) {
-      for (let next = 0; next < end; ) {
+      for (let next = 0; next < end;) {
         const start = next + LENGTH_BYTES;
         const at = start + readU32(bytes, next);
         next = at + 2 * HEAD_BYTES;

@@ -333,7 +333,11 @@ class Proposal {
     const { parts } = this.core;
     const via = parts.others.find(({ member }) => member !== from)?.member ?? from;
     const isTaken = await this.deps.replica.offers.ask(via, from, this.task.id);
-    this.step({ kind: 'confirmed', from, answer: isTaken ? new Uint8Array(parts.of(from).rows.length).fill(1) : 'unknown' });
+    this.step({
+      kind: 'confirmed',
+      from,
+      answer: isTaken ? new Uint8Array(parts.of(from).rows.length).fill(1) : 'unknown',
+    });
   }
 
   private recordEdges(): void {

@@ -47,7 +47,8 @@ export class BatchReplica {
   /** Answers CLAIM. Throws `DamagedError`. */
   serve(payload: Uint8Array, epoch: number, answer: Answer): void {
     const request = decodeClaim(payload);
-    if (request.style === 'direct') this.offers.admit(request.id, (done) => this.open(ServedBatch, request, epoch)?.offer(done), answer);
+    if (request.style === 'direct')
+      this.offers.admit(request.id, (done) => this.open(ServedBatch, request, epoch)?.offer(done), answer);
     else this.claim(request, epoch, (granted) => answer(encodeGrants(granted)));
   }
 

@@ -31,7 +31,12 @@ export const BEFORE_FLUSH = method({
   route: "client's node → replicas",
   purpose: 'find, and then record, the last write of a key before a flush',
   request: wire.struct({ row: wire.name, mark: wireVersion, proposed: wire.optional(wireVersion) }),
-  answer: wire.struct({ version: wireVersion, modified: wireVersion, isMarker: wire.flag, decided: wire.optional(wireVersion) }),
+  answer: wire.struct({
+    version: wireVersion,
+    modified: wireVersion,
+    isMarker: wire.flag,
+    decided: wire.optional(wireVersion),
+  }),
 });
 
 export function serveFlushGaps(peers: Peers, view: ClusterView, heads: FlushedHeads, writes: RecentWrites): void {

@@ -174,7 +174,12 @@ export class ForwardedChange implements DirectTask {
     const { tracked } = this;
     if (tracked === undefined || !this.hasReply || this.messages !== undefined) return NO_RECEIPTS;
     return [
-      { origin: tracked.origin, id: tracked.id, answer: this.encodedAnswer(), publishes: this.notes.some(isPublication) },
+      {
+        origin: tracked.origin,
+        id: tracked.id,
+        answer: this.encodedAnswer(),
+        publishes: this.notes.some(isPublication),
+      },
     ];
   }
 
@@ -224,7 +229,12 @@ export class ForwardedChange implements DirectTask {
   }
 
   private readonly encodedAnswer = (): Uint8Array =>
-    (this.answer ??= encodeForwardAnswer({ kind: 'done', version: this.modified, reply: this.reply, messages: this.messages }));
+    (this.answer ??= encodeForwardAnswer({
+      kind: 'done',
+      version: this.modified,
+      reply: this.reply,
+      messages: this.messages,
+    }));
 
   done(outcome: ChangeOutcome<undefined>): void {
     const { deps, locked, long } = this;

@@ -93,9 +93,7 @@ export class LockedWork implements LongWork, NestedWork {
   /** Returns the `Miss` that makes the handler run again when the slices have ended. */
   private finish(running: Promise<unknown>, ended: (outcome: Ended, tookMs: number) => void): Miss {
     const startMs = this.nowMs();
-    const finished = Promise.allSettled([running]).then(([outcome]) =>
-      ended(outcome, this.nowMs() - startMs),
-    );
+    const finished = Promise.allSettled([running]).then(([outcome]) => ended(outcome, this.nowMs() - startMs));
     return new Miss(() => finished);
   }
 }

@@ -166,7 +166,12 @@ export class RowHandler {
   readonly server: HandlingServer;
 
   /** `copyThreshold` returns the value of `cluster-copy-threshold`. */
-  constructor(server: HandlingServer, copyThreshold = (): number => Infinity, policies = NO_ROW_POLICIES, watchedStreams = new WatchedStreams(server.env.clock)) {
+  constructor(
+    server: HandlingServer,
+    copyThreshold = (): number => Infinity,
+    policies = NO_ROW_POLICIES,
+    watchedStreams = new WatchedStreams(server.env.clock),
+  ) {
     const { keyspace } = server;
     this.policies = policies;
     this.given = new GivenRows(policies);

@@ -64,7 +64,12 @@ export class WatchedStreams {
   }
 
   /** Whether a write that turns `before` into `after` under this ballot must be discarded, and run as a transaction. */
-  needsTransaction(row: RowName, before: Uint8Array | undefined, after: Uint8Array | undefined, ballot: Version): boolean {
+  needsTransaction(
+    row: RowName,
+    before: Uint8Array | undefined,
+    after: Uint8Array | undefined,
+    ballot: Version,
+  ): boolean {
     if (after === before || after?.[1] !== rowType.STREAM) return false;
     return !equalVersions(modifiedOf(after), ballot) && this.isReplicated(row);
   }

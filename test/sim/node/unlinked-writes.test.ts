@@ -129,7 +129,10 @@ scenario('WATCH ignores consumer group commands, and a pipeline of them shares i
   assert.match((await stage.ask(first, ...NEXT_ENTRY.with(5, '40'))) ?? '', /43-1/);
   const acks = Array.from({ length: 40 }, (_, i) => ['XACK', 'k', 'g', `${i + 1}-1`]);
   const startUs = stage.loop.nowUs;
-  assert.deepEqual(await repliesTo(stage, first, acks), acks.map(() => ':1'));
+  assert.deepEqual(
+    await repliesTo(stage, first, acks),
+    acks.map(() => ':1'),
+  );
   const roundTrips = (stage.loop.nowUs - startUs) / 1_000 / ROUND_TRIP_MS;
   assert.ok(roundTrips < 20, `${roundTrips} round trips`);
   assert.equal(await exec(), '[+OK]');
@@ -164,22 +167,25 @@ for (const isMade of [true, false]) {
   });
 }
 
-scenario('a write is found at the replica that has missed the flush, if the other has missed the write', async (seed) => {
-  const { stage, first, second, third, origin, other, machine, cut } = await cast(seed);
-  await stage.ask(origin, 'SET', 'k', '5');
-  await stage.loop.advance(ROUND_TRIP_MS);
-  cut(first, origin);
-  cut(first, second);
-  const reply = stage.begin(origin, 'INCR', 'k');
-  await stage.loop.advance(3 * ROUND_TRIP_MS);
-  machine(origin).pause();
-  cut(other, third);
-  await flushSlot(stage, machine(other));
-  machine(first).end('killed');
-  machine(origin).resume();
-  assert.equal(await stage.loop.settle(reply), ':6');
-  assert.equal(await stage.ask(second, 'EXISTS', 'k'), ':0');
-});
+scenario(
+  'a write is found at the replica that has missed the flush, if the other has missed the write',
+  async (seed) => {
+    const { stage, first, second, third, origin, other, machine, cut } = await cast(seed);
+    await stage.ask(origin, 'SET', 'k', '5');
+    await stage.loop.advance(ROUND_TRIP_MS);
+    cut(first, origin);
+    cut(first, second);
+    const reply = stage.begin(origin, 'INCR', 'k');
+    await stage.loop.advance(3 * ROUND_TRIP_MS);
+    machine(origin).pause();
+    cut(other, third);
+    await flushSlot(stage, machine(other));
+    machine(first).end('killed');
+    machine(origin).resume();
+    assert.equal(await stage.loop.settle(reply), ':6');
+    assert.equal(await stage.ask(second, 'EXISTS', 'k'), ':0');
+  },
+);
 
 for (const fault of ['paused', 'slow to receive', 'slow towards the proposer'] as const) {
   longScenario(`a contested pipeline gets its replies while a replica is ${fault}`, async (seed) => {
@@ -195,7 +201,11 @@ for (const fault of ['paused', 'slow to receive', 'slow towards the proposer'] a
       const keys = ['a', 'b', 'c'].map((name) => `{k}${name}${forMs}`);
       if (fault === 'paused') machine(third).pause();
       delay(forMs);
-      const replies = sendPipeline(stage, second, keys.map((key) => ['INCR', key]));
+      const replies = sendPipeline(
+        stage,
+        second,
+        keys.map((key) => ['INCR', key]),
+      );
       const rival = stage.begin(first, 'INCRBY', keys[forMs % 2] as string, '10');
       await stage.loop.advance(forMs);
       if (fault === 'paused') machine(third).resume();

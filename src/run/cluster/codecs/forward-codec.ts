@@ -58,7 +58,12 @@ export interface ForwardedRequest {
 }
 
 export type ForwardedOutcome =
-  | { readonly kind: 'done'; readonly version: Version; readonly reply: Reply; readonly messages?: readonly Publication[] | undefined }
+  | {
+      readonly kind: 'done';
+      readonly version: Version;
+      readonly reply: Reply;
+      readonly messages?: readonly Publication[] | undefined;
+    }
   | { readonly kind: 'no-quorum' | 'uncertain' | 'overloaded' };
 
 const NO_MARKS: readonly RowMark[] = [];
@@ -175,7 +180,9 @@ export function decodeForwardAnswer(payload: Uint8Array): ForwardedOutcome {
     case answerTag.DONE: {
       const version = { stamp: from.u64(), actor: from.u32() };
       const reply = readReplyValue(from);
-      return from.left === 0 ? { kind: 'done', version, reply } : { kind: 'done', version, reply, messages: readMessages(from) };
+      return from.left === 0
+        ? { kind: 'done', version, reply }
+        : { kind: 'done', version, reply, messages: readMessages(from) };
     }
     case answerTag.NO_QUORUM:
       return { kind: 'no-quorum' };
@@ -199,7 +206,8 @@ function readMessages(from: ByteReader): Publication[] {
   const messages: Publication[] = [];
   while (from.left > 0) {
     const kind = from.u8();
-    if (kind !== topicKind.CHANNEL && kind !== topicKind.SHARD) throw new DamagedError('a forwarded message has an unknown kind of channel');
+    if (kind !== topicKind.CHANNEL && kind !== topicKind.SHARD)
+      throw new DamagedError('a forwarded message has an unknown kind of channel');
     messages.push({ kind, channel: copyOf(from.block()), message: copyOf(from.block()) });
   }
   return messages;
