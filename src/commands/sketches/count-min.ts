@@ -184,9 +184,9 @@ type Pieces = Record<'keys' | 'values', Uint8Array[]>;
 /** In a cluster, computes the sum while the keys are locked. Returns undefined if it must be done in this tick. */
 function sumOverTicks(view: View, args: Args, summands: readonly Summand[]): Pieces | undefined {
   const slices = piecesOfSum(summands, true);
-  if (view.longWork !== undefined) return view.longWork.resultOf(view, slices);
   const sources = summands.map((_, i) => rowAt(view, args, 3 + i));
-  return view.nestedWork?.resultFrom(sources, `cms.merge ${summands.map(({ weight }) => weight).join()}`, slices);
+  const task = `cms.merge ${summands.map(({ weight }) => weight).join()}`;
+  return view.longWork?.resultOf(view, slices) ?? view.longWork?.resultFrom(sources, task, slices);
 }
 
 function* piecesOfSum(summands: readonly Summand[], spansTicks: boolean): Sliced<Pieces> {

@@ -67,11 +67,10 @@ export interface LongWork {
    * the work in this tick.
    */
   resultOf<T>(view: HeldView, slices: Slices<T>): T | undefined;
-}
-
-/** Like `LongWork`, for a command inside a script or an EXEC, which is then run again as a whole. */
-export interface NestedWork {
-  /** The slices must depend only on `sources` and on `task`, which names the command and its other arguments. */
+  /**
+   * Like `resultOf`, but also works inside a script or an EXEC, which then runs again as a whole. The slices must depend
+   * only on `sources` and on `task`, which names the command and its other arguments.
+   */
   resultFrom<T>(sources: readonly Row[], task: string, slices: Slices<T>): T | undefined;
 }
 

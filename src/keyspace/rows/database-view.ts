@@ -16,7 +16,7 @@ import type { Features } from './features.ts';
 import { type Head, isAbsentType, isLinkedType, readHead, rowType, shownType } from './head.ts';
 import { KeptRow } from './kept-row.ts';
 import type { CountedRows } from './row-counts.ts';
-import type { LongRun, LongWork, NestedWork } from '../cells/long-change.ts';
+import type { LongRun, LongWork } from '../cells/long-change.ts';
 import { Miss } from './miss.ts';
 import type { PausedView } from './paused-view.ts';
 import { databaseOfHead, headKey, slotOfHead } from './row-key.ts';
@@ -87,7 +87,6 @@ export class DatabaseView {
   maySpanTicks = false;
   /** Set in a cluster if the view's only command may take several ticks. */
   longWork: LongWork | undefined = undefined;
-  nestedWork: NestedWork | undefined = undefined;
   /** The long change of this view's command, if it has run. */
   long: LongRun | undefined = undefined;
 
@@ -376,6 +375,5 @@ export class DatabaseView {
     // A long change writes its cells ahead of the commit, which could not derive their entries.
     this.maySpanTicks = false;
     this.longWork = undefined;
-    this.nestedWork = undefined;
   }
 }

@@ -14,7 +14,7 @@ import { IN_PARTS } from '../../commands/errors-cluster.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { overTicks, type Sliced } from '../../commands/sliced.ts';
 import type { Timers } from '../../env/env.ts';
-import type { HeldView, LongWork, NestedWork } from '../../keyspace/cells/long-change.ts';
+import type { HeldView, LongWork } from '../../keyspace/cells/long-change.ts';
 import type { Features } from '../../keyspace/rows/features.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
@@ -24,7 +24,8 @@ import { latin1 } from '../../util/bytes.ts';
 const MAX_NESTED_RESULTS = 16;
 
 /** The long work of a write on its usual path. */
-export class AskingForParts implements LongWork, NestedWork {
+export class AskingForParts implements LongWork {
+  readonly inside: LongWork = insideOf(this);
   /** Set if a command inside a script or an EXEC has asked. They can go on after its error, so the caller must check. */
   hasAsked = false;
   private readonly features: Features;
@@ -48,7 +49,8 @@ export class AskingForParts implements LongWork, NestedWork {
 type Ended = PromiseSettledResult<unknown>;
 
 /** The long work of a transaction in parts. */
-export class LockedWork implements LongWork, NestedWork {
+export class LockedWork implements LongWork {
+  readonly inside: LongWork = insideOf(this);
   spentMs = 0;
   private readonly timers: Timers;
   private readonly nowMs: () => number;
@@ -96,6 +98,11 @@ export class LockedWork implements LongWork, NestedWork {
     const finished = Promise.allSettled([running]).then(([outcome]) => ended(outcome, this.nowMs() - startMs));
     return new Miss(() => finished);
   }
+}
+
+/** Returns the work for the commands inside a script or an EXEC. The view's versions do not identify their inputs. */
+function insideOf(work: LongWork): LongWork {
+  return { resultOf: () => undefined, resultFrom: (sources, task, slices) => work.resultFrom(sources, task, slices) };
 }
 
 function valueOf(outcome: Ended): unknown {

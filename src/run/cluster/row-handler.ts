@@ -348,13 +348,13 @@ export class RowHandler {
   }
 
   private allowLongWork({ command }: RowCommand, longWork?: LockedWork): void {
-    this.view.longWork = command.spansTicks === true ? (longWork ?? this.asksForParts) : undefined;
-    this.allowNestedWork(longWork);
+    if (command.spansTicks === true) this.view.longWork = longWork ?? this.asksForParts;
+    else this.allowNestedWork(longWork);
   }
 
   /** Lets the commands of a script or an EXEC ask for time (long-work.ts). The caller must then check `needsParts`. */
   allowNestedWork(longWork?: LockedWork): void {
-    this.view.nestedWork = longWork ?? this.asksForParts;
+    this.view.longWork = (longWork ?? this.asksForParts).inside;
   }
 
   /** Whether all commands since `begin` must be discarded, and run as a transaction in parts. */
