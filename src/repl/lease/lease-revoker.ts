@@ -113,6 +113,8 @@ export class LeaseRevoker {
         wasOpen = true;
         const next = nextRevocationState(journal, before, ballot);
         if (next.isOpen) proposed = ballot;
+        // A further write would only outbid the requests that have waited for this one.
+        else isOver = true;
         return encodeJournal(next, ballot);
       };
       const outcome = await this.deps.change(home, change, failed);

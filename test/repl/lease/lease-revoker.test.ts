@@ -3,12 +3,30 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { LeaseRevoker } from '../../../src/repl/lease/lease-revoker.ts';
-import { encodeEntry, encodeJournal } from '../../../src/repl/replica/journal-state.ts';
+import { LeaseRevoker, type RevokerDeps } from '../../../src/repl/lease/lease-revoker.ts';
+import { decodeJournal, encodeEntry, encodeJournal } from '../../../src/repl/replica/journal-state.ts';
 import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 
 const ID = { stamp: 5, actor: 1 };
 const LEASE = { isWide: true, id: ID, chosen: ZERO_VERSION, discarded: [], past: [] };
+
+function idleDeps(healthy: readonly number[]): Omit<RevokerDeps, 'change'> {
+  return {
+    view: {
+      self: 1,
+      replicas: () => ({ current: [1, 2, 3], incoming: [] }),
+      isLate: () => false,
+      isHealthy: (id) => healthy.includes(id),
+    },
+    abstaining: new Set(),
+    nowMs: () => 0,
+    isOwn: () => false,
+    isHeld: () => false,
+    isReplaced: () => false,
+    revoking: () => {},
+    revoked: () => {},
+  };
+}
 
 /**
  * For each step whether it went without this node's promise. Its own state is open, and refused; that of the others is
@@ -19,19 +37,9 @@ async function steps(healthy: readonly number[], replacedAfter = Number.POSITIVE
   const made: boolean[] = [];
   const last = encodeEntry({ version: ID, was: [], writes: new Map() });
   new LeaseRevoker({
-    view: {
-      self: 1,
-      replicas: () => ({ current: [1, 2, 3], incoming: [] }),
-      isLate: () => false,
-      isHealthy: (id) => healthy.includes(id),
-    },
+    ...idleDeps(healthy),
     abstaining,
-    nowMs: () => 0,
-    isOwn: () => false,
-    isHeld: () => false,
     isReplaced: () => made.length >= replacedAfter,
-    revoking: () => {},
-    revoked: () => {},
     change: (home, change) => {
       const isOpen = !abstaining.has(home);
       const version = { stamp: 10 + made.push(!isOpen), actor: 1 };
@@ -54,4 +62,21 @@ void test('it gives up once its own replica has accepted the journal of a new le
 
 void test('not while that is out of reach', async () => {
   assert.deepEqual(new Set(await steps([2])), new Set([false]));
+});
+
+void test('it makes no further write once its closing of the journal is chosen', async () => {
+  const last = encodeEntry({ version: ID, was: [], writes: new Map() });
+  let state: Uint8Array | undefined = encodeJournal({ ...LEASE, isOpen: true, last }, ID);
+  const wasOpen: (boolean | undefined)[] = [];
+  new LeaseRevoker({
+    ...idleDeps([2, 3]),
+    change: (_home, change) => {
+      const version = { stamp: 10 + wasOpen.length, actor: 1 };
+      state = change(state, version);
+      wasOpen.push(decodeJournal(state)?.isOpen);
+      return Promise.resolve({ kind: 'done', reply: undefined, version });
+    },
+  }).revoke(0, ID);
+  await turn();
+  assert.deepEqual(wasOpen, [true, false]);
 });
