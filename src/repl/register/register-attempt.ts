@@ -133,6 +133,8 @@ export class RowWork<V, C, R> {
   isLoading = false;
   /** The number of consecutive refused attempts. */
   tries = 0;
+  /** How many ACCEPTs with an unknown outcome have been outbid since the last success. */
+  outbid = 0;
 
   constructor(row: RowName, first: Waiting<C>) {
     this.row = row;

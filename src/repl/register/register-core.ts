@@ -49,7 +49,14 @@ import {
   requeueNoOps,
   wantsAll,
 } from './register-attempt.ts';
-import { backoffMs, CEILING_TRIES, DEFAULT_LIMITS, LAST_REPLICAS_MS, MAX_MARK_AHEAD_MS } from './register-limits.ts';
+import {
+  backoffMs,
+  CEILING_TRIES,
+  DEFAULT_LIMITS,
+  LAST_REPLICAS_MS,
+  MAX_MARK_AHEAD_MS,
+  PROMPT_RETRIES,
+} from './register-limits.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type {
@@ -294,6 +301,9 @@ export class RegisterCore<V, C, R> {
     let work = this.rows.get(row);
     if (work !== undefined) {
       work.waiting.push(waiting);
+      // A PREPARE that waits for the last replica on behalf of no-op writes must not hold this write up.
+      const { attempt } = work;
+      if (attempt?.isPromised === true && attempt.result === undefined) this.judgePrepare(work, attempt, nowMs);
       return;
     }
     work = new RowWork(row, waiting);
@@ -550,6 +560,7 @@ export class RegisterCore<V, C, R> {
     const { replies } = attempt.result as Result<V, R>;
     work.batch = [];
     work.tries = 0;
+    work.outbid = 0;
     let first = 0;
     if (doubt !== undefined) {
       work.doubt = undefined;
@@ -591,7 +602,10 @@ export class RegisterCore<V, C, R> {
     if (isMarkRow(work.row)) for (const waiting of batch) this.reply(waiting, UNCERTAIN);
     else work.doubt = this.doubtOf(batch, replies, attempt.ballot, nowMs);
     if (this.deps.looks !== undefined) requeueNoOps(work, this.deps.looks);
-    this.begin(work, nowMs);
+    // A doubt is best resolved before the row changes again. But two proposers that are each one of the only two prompt
+    // replicas would outbid each other's ACCEPTs in turn for ever, unless they pause.
+    if (attempt.conflictSeen && ++work.outbid > PROMPT_RETRIES) this.backOff(work, nowMs, work.outbid);
+    else this.begin(work, nowMs);
   }
 
   /**
@@ -611,9 +625,9 @@ export class RegisterCore<V, C, R> {
   }
 
   /** Backs off exponentially and with jitter, so that one of several competing proposers succeeds. */
-  private backOff(work: RowWork<V, C, R>, nowMs: number): void {
+  private backOff(work: RowWork<V, C, R>, nowMs: number, tries = work.tries++): void {
     this.attempts.end(work);
-    work.dueMs = nowMs + backoffMs(work.tries++, this.deps.random(), this.deps.remoteRttMs?.());
+    work.dueMs = nowMs + backoffMs(tries, this.deps.random(), this.deps.remoteRttMs?.());
   }
 
   // --- helpers -------------------------------------------------------------------------------------------------------

@@ -50,6 +50,9 @@ export const MAX_MARK_AHEAD_MS = 64;
  */
 export const CEILING_TRIES = 3;
 
+/** How often a proposer retries without a pause after its ACCEPT was outbid with an unknown outcome. */
+export const PROMPT_RETRIES = 1;
+
 export const DEFAULT_LIMITS: RegisterLimits = {
   phaseTimeoutMs: PHASE_TIMEOUT_MS,
   maxBatch: MAX_BATCH,

@@ -564,3 +564,39 @@ void test('a state that is not this node’s own copy any more is found anew', (
   a.settle(replicas);
   assert.equal(replicas[0].held.value, 5);
 });
+
+void test('a no-op write stops waiting for the last replica when a write arrives', () => {
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS);
+  a.submit(0);
+  hearFrom(a, replicas, 0, 1);
+  assert.ok(a.sent.every(({ request }) => request.kind === 'prepare'));
+  a.submit(5);
+  hearFrom(a, replicas, 0, 1);
+  assert.deepEqual(
+    a.outcomes.map((outcome) => outcome.kind === 'done' && outcome.reply),
+    [5, 5],
+  );
+});
+
+void test('a proposer whose ACCEPTs keep being outbid pauses, so that its rival can finish', () => {
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
+  const rival = new ScriptedCoordinator(11, REPLICAS);
+  const loseAccept = (): void => {
+    hearFrom(a, replicas, 0, 1, 2, 0);
+    rival.clock.observe(a.clock.next());
+    rival.submit(100);
+    rival.settle(replicas);
+    hearFrom(a, replicas, 1, 2);
+  };
+  a.submit(5);
+  loseAccept();
+  assert.deepEqual(kinds(a), ['prepare>0', 'prepare>1', 'prepare>2']);
+  a.submit(1);
+  loseAccept();
+  a.submit(2);
+  assert.deepEqual(kinds(a), []);
+  a.wake();
+  assert.deepEqual(kinds(a), ['prepare>0', 'prepare>1', 'prepare>2']);
+});
