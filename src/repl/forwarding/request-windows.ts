@@ -27,6 +27,12 @@ const SHRINKING = 0.998;
 /** How long the lead of a coordinator's clock is remembered. */
 const AHEAD_KEPT_MS = 10_000;
 
+/**
+ * A greater lead is taken for a jump, which the wall clocks catch up with. If it were kept, a fence would have to push the
+ * replicas' clocks so far ahead that the slowest of them would refuse its ballots.
+ */
+const LASTING_AHEAD_MS = MAX_AHEAD_MS / 2;
+
 interface Target {
   scale: number;
   /** How far its clock was ahead of this node's, and when. */
@@ -54,8 +60,8 @@ export class RequestWindows {
   /** Returns the stamp at which a window ends on the member's clock. */
   expiryOf(member: MemberId, id: number, windowMs: number, wallMs: number): number {
     const target = this.targets.get(member);
-    const isKnown = target !== undefined && Math.abs(wallMs - target.seenMs) < AHEAD_KEPT_MS;
-    const leadMs = isKnown ? Math.max(0, Math.ceil(wallMs + target.aheadMs - msOfStamp(id))) : 0;
+    const aheadMs = target && aheadMsOf(target, wallMs);
+    const leadMs = aheadMs === undefined ? 0 : Math.max(0, Math.ceil(wallMs + aheadMs - msOfStamp(id)));
     return id + (leadMs + windowMs) * STAMPS_PER_MS;
   }
 
@@ -71,4 +77,9 @@ export class RequestWindows {
   private shortMs(member: MemberId): number {
     return PATIENCES * this.view.patienceMs(member) * (this.targets.get(member)?.scale ?? 1);
   }
+}
+
+function aheadMsOf({ aheadMs, seenMs }: Target, wallMs: number): number | undefined {
+  const ageMs = Math.abs(wallMs - seenMs);
+  return ageMs < AHEAD_KEPT_MS ? Math.max(aheadMs - ageMs, Math.min(aheadMs, LASTING_AHEAD_MS)) : undefined;
 }
