@@ -76,6 +76,8 @@ export function imageOf(
 }
 
 export class SimDisk {
+  /** When all asynchronous operations that have begun will have ended. */
+  busyUntilUs = 0;
   faults: DiskFaults = noFaults();
   capacityBytes = Number.POSITIVE_INFINITY;
   /** The process dies, with or without the machine, at this operation (counted from the last mount). */
@@ -213,7 +215,9 @@ export class SimDisk {
   delayUs(kind: 'read' | 'write' | 'sync'): number {
     const typical = { read: 150, write: 80, sync: 2_000 }[kind];
     const outlier = this.#random.chance(0.01) ? 50 : 1;
-    return Math.round(typical * this.faults.slowness * outlier * (0.2 + 1.6 * this.#random.next()));
+    const us = Math.round(typical * this.faults.slowness * outlier * (0.2 + 1.6 * this.#random.next()));
+    this.busyUntilUs = Math.max(this.busyUntilUs, this.loop.nowUs + us);
+    return us;
   }
 
   /** Whether a read misses the page cache. The slower the disk, the more reads do, and all of them at 40 times. */

@@ -71,6 +71,9 @@ export class FailingNodes {
       disk.faults = { ...faults, slowness: this.random.pick([20, 60]) };
       await this.last();
       disk.faults = faults;
+      // An fsync that has begun can take seconds more, and the next failure must not overlap it.
+      const untilMs = disk.busyUntilUs / 1000;
+      await this.until(() => this.nowMs >= untilMs, 'the disk does not finish its operations');
     },
     cutOut: (victim) => this.impair(victim, (other) => this.world.network.cut(victim.name, other)),
     cutIn: (victim) => this.impair(victim, (other) => this.world.network.cut(other, victim.name)),
