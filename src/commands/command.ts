@@ -215,6 +215,8 @@ export interface CommandRow {
    * The command that does the same with these arguments, and only reads (SORT: SORT_RO). Undefined if there is none.
    */
   readonly readOnlyForm?: (args: Args) => string | undefined;
+  /** Its changes do not make a WATCH fail, like those of XACK. */
+  readonly isUnseen?: true;
   /** What it does with siblings (KV.GET, KV.SET, KV.DEL). At `one` and `available` it then needs no other node. */
   readonly siblings?: 'get' | 'set' | 'del';
   /** Where no majority is asked for, this command may run for each key and value instead (MSET: SET). */

@@ -32,6 +32,7 @@ const EVERY_FIELD: Readonly<Record<keyof Command, undefined>> = {
   followsReferences: undefined,
   looksAtOldValue: undefined,
   readOnlyForm: undefined,
+  isUnseen: undefined,
   siblings: undefined,
   eachPairAs: undefined,
   isPlainWithTwo: undefined,

@@ -51,7 +51,7 @@ const groupSubcommands: readonly Command[] = [
     keys: SECOND_KEY,
     access: 'update',
     doc: streamDoc('Creates a consumer group.', '5.0.0'),
-    run: unseen(create),
+    ...unseen(create),
   }),
   streamCommand({
     name: 'setid',
@@ -63,7 +63,7 @@ const groupSubcommands: readonly Command[] = [
     keys: SECOND_KEY,
     access: 'update',
     doc: streamDoc('Sets the last delivered id of a group.', '5.0.0'),
-    run: unseen(setId),
+    ...unseen(setId),
   }),
   streamCommand({
     name: 'destroy',
@@ -75,7 +75,7 @@ const groupSubcommands: readonly Command[] = [
     keys: SECOND_KEY,
     access: 'update',
     doc: streamDoc('Deletes a group.', '5.0.0', 'O(N) for N pending entries'),
-    run: unseen(destroy),
+    ...unseen(destroy),
   }),
   streamCommand({
     name: 'createconsumer',
@@ -87,7 +87,7 @@ const groupSubcommands: readonly Command[] = [
     keys: SECOND_KEY,
     access: 'update',
     doc: streamDoc('Creates a consumer.', '6.2.0'),
-    run: unseen(createConsumer),
+    ...unseen(createConsumer),
   }),
   streamCommand({
     name: 'delconsumer',
@@ -99,7 +99,7 @@ const groupSubcommands: readonly Command[] = [
     keys: SECOND_KEY,
     access: 'update',
     doc: streamDoc('Deletes a consumer and its pending entries.', '5.0.0', 'O(N) for N pending entries'),
-    run: unseen(removeConsumer),
+    ...unseen(removeConsumer),
   }),
   {
     name: 'help',
@@ -131,7 +131,7 @@ export const streamGroupCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: streamDoc('Acknowledges entries, which removes them from the pending list.', '5.0.0', 'O(N) for N ids'),
-    run: unseen(acknowledge),
+    ...unseen(acknowledge),
   }),
 ];
 

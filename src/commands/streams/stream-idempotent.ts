@@ -24,7 +24,7 @@ export const idempotentStreamCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: streamDoc('Sets for how long, and how many, messages of idempotent producers are remembered.', '8.6.0'),
-    run: unseen(configure),
+    ...unseen(configure),
   }),
   streamCommand({
     name: 'xidmprecord',
@@ -35,7 +35,7 @@ export const idempotentStreamCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: streamDoc('Records the producer and idempotent id of an existing entry, for append-only files.', '8.6.2'),
-    run: unseen(record),
+    ...unseen(record),
   }),
 ];
 

@@ -56,7 +56,7 @@ export const pendingStreamCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: streamDoc('Transfers pending entries to another consumer.', '5.0.0', 'O(N) for N ids'),
-    run: unseen(claim),
+    ...unseen(claim),
   }),
   streamCommand({
     name: 'xautoclaim',
@@ -73,7 +73,7 @@ export const pendingStreamCommands: readonly Command[] = [
       '6.2.0',
       'O(N) for N entries',
     ),
-    run: unseen(claimIdle),
+    ...unseen(claimIdle),
   }),
   streamCommand({
     name: 'xnack',
@@ -84,7 +84,7 @@ export const pendingStreamCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: streamDoc('Releases pending entries, so that any consumer can claim them at once.', '8.8.0', 'O(N) for N ids'),
-    run: unseen(nack),
+    ...unseen(nack),
   }),
 ];
 

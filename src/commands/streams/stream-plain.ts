@@ -123,7 +123,7 @@ export const plainStreamCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: streamDoc('Sets the last id of a stream.', '5.0.0'),
-    run: unseen(setId),
+    ...unseen(setId),
   }),
 ];
 

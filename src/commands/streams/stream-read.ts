@@ -75,7 +75,7 @@ export const readStreamCommands: readonly Command[] = [
     access: 'transaction',
     categories: ['stream', 'blocking'],
     doc: streamDoc('Delivers entries of several streams to a consumer of a group.', '5.0.0', 'O(N) for N entries'),
-    run: unseen(read),
+    ...unseen(read),
   }),
 ];
 

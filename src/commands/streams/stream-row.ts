@@ -267,10 +267,10 @@ export function streamToFill(view: View, args: Args, i = 1): Stream {
  * A handler whose changes WATCH and client-side caches do not see, as in Redis: those of consumer groups. A stream that
  * it has made is seen.
  */
-export function unseen(run: Run): Run {
-  return (view, args, context) => {
+export function unseen(handler: Run): { readonly run: Run; readonly isUnseen: true } {
+  const run: Run = (view, args, context) => {
     const seen = new Set(view.rows.filter((row, i) => i < view.rowCount && row.isSeen));
-    const reply = run(view, args, context);
+    const reply = handler(view, args, context);
     for (let i = 0; i < view.rowCount; i++) {
       const row = view.rows[i] as Row;
       const { expiresAtMs } = row.before;
@@ -279,6 +279,7 @@ export function unseen(run: Run): Run {
     }
     return reply;
   };
+  return { run, isUnseen: true };
 }
 
 /** Word i as quoted in Redis's errors: up to its first zero byte. */

@@ -232,7 +232,12 @@ export class ClientCommand
   get batching(): OrderedCommand['batching'] {
     const { level, command, args } = this;
     if (level !== QUORUM || command.run === undefined || args.byteLength >= MAX_VALUE_BYTES) return 'none';
-    return this.deps.handler.watchedStreams.expectsTransaction(this.row, command.name) ? 'transaction' : 'claims';
+    return this.isOnWatchedStream ? 'transaction' : 'claims';
+  }
+
+  /** Whether this is a consumer group command on a stream that a client has lately watched. */
+  private get isOnWatchedStream(): boolean {
+    return this.deps.handler.watchedStreams.expectsTransaction(this.row, this.command);
   }
 
   end(reply: Reply, workUs: number): void {
@@ -322,6 +327,8 @@ export class ClientCommand
       case 'coordinator':
       case 'lease':
         if (forwardTo === undefined) this.runHere();
+        // A forwarded write gives its key a new version, which would make a WATCH of the stream fail.
+        else if (this.isOnWatchedStream) void this.runAsTransaction(false);
         else this.forward(forwardTo);
         return;
       case 'two-phase-commit':

@@ -15,6 +15,7 @@ import { rowType } from '../../keyspace/rows/head.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
+import type { AnyCommand } from '../client.ts';
 
 const KEPT_MS = 600_000;
 
@@ -22,8 +23,6 @@ const KEPT_MS = 600_000;
 const ANNOUNCED_MS = 1_000;
 
 const MAX_STREAMS = 10_000;
-
-const GROUP_WRITES = /^x(readgroup|ack|nack|claim|autoclaim|group\|.*)$/;
 
 export const WATCHED_STREAMS = method({
   name: 'WATCHED_STREAMS',
@@ -75,8 +74,8 @@ export class WatchedStreams {
   }
 
   /** Whether the command is likely to need a transaction, so that a pipeline of such commands should share one. */
-  expectsTransaction(row: RowName, command: string): boolean {
-    return this.has(row) && GROUP_WRITES.test(command) && this.isReplicated(row);
+  expectsTransaction(row: RowName, { isUnseen }: Pick<AnyCommand, 'isUnseen'>): boolean {
+    return isUnseen === true && this.has(row) && this.isReplicated(row);
   }
 
   /** Announces the streams among these keys. Resolves to those whose versions may have changed until then. */

@@ -138,6 +138,17 @@ scenario('WATCH ignores consumer group commands, and a pipeline of them shares i
   assert.equal(await exec(), '[+OK]');
 });
 
+scenario('WATCH ignores the consumer group commands of every node, whether it is a replica or not', async (seed) => {
+  const { stage, second } = await cast(seed, 5);
+  const exec = await watchStream(stage, second, 5);
+  for (const node of stage.machines.keys()) {
+    assert.match((await stage.ask(node, ...NEXT_ENTRY)) ?? '', new RegExp(`${node + 1}-1`));
+    assert.equal(await stage.ask(node, 'XGROUP', 'CREATECONSUMER', 'k', 'g', `idle${node}`), ':1');
+    assert.equal(await stage.ask(node, 'XGROUP', 'DELCONSUMER', 'k', 'g', `idle${node}`), ':0');
+  }
+  assert.equal(await exec(), '[+OK]');
+});
+
 /** Flushes only the slot of `k`. FLUSHALL would also need the other slots, in which these scenarios leave no majority. */
 async function flushSlot(stage: Stage, flusher: Machine): Promise<void> {
   const { coordinator } = clusterOf(flusher);
