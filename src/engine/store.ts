@@ -105,6 +105,10 @@ export interface CursorOptions {
   readonly mostPassed?: number;
   /** The cursor may leave out puts for which `StoreHooks.isTombstone` holds. It does so where an earlier one met many. */
   readonly skipsTombstones?: boolean;
+  /**
+   * The cursor may leave out a key for which this returns true. It asks only where showing the key would cost a lookup.
+   */
+  readonly passes?: ((key: Bytes) => boolean) | undefined;
   /** A value that is in a blob file is not read, and the cursor shows only its header (`HeaderRule`). */
   readonly headersOnly?: boolean;
   /** The values in blob files are read once, and need not be cached. The caller limits the work of each tick. */

@@ -10,7 +10,14 @@
  */
 
 import { SLOT_COUNT, slotOf } from '../../cluster/slot.ts';
-import { databaseOfHead, keyOfHead, ORDER_PREFIX, slotOfHead } from '../../keyspace/rows/row-key.ts';
+import {
+  databaseOfHead,
+  escapedPrefix,
+  hasPrefix,
+  keyOfHead,
+  ORDER_PREFIX,
+  slotOfHead,
+} from '../../keyspace/rows/row-key.ts';
 import { type RowScan, type ScanOptions, scanStep } from '../../keyspace/rows/row-scan.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
@@ -119,12 +126,33 @@ function* scan(command: ScanFilter['command'], view: View, args: Args, context: 
   const options = scanStart(view, cursor, filter, scanTokens);
   if (options === undefined) return ['0', []];
   const budget = Math.min(limit, SLICE_CELLS);
-  const rows = view.scan({ ...options, budget, wanted: filter.count });
+  const page = { budget, limit, seen: 0 };
+  const rows = view.scan({ ...options, budget, wanted: filter.count, passes: passingMisfits(filter, page) });
   try {
-    return yield* scanRows(rows, filter, context, { budget, limit });
+    return yield* scanRows(rows, filter, context, page);
   } finally {
     rows.close();
   }
+}
+
+/** The limits of one call, in cells, and the number of rows that count towards its COUNT. */
+interface Page {
+  readonly budget: number;
+  readonly limit: number;
+  seen: number;
+}
+
+/** A key without the pattern's prefix is counted, but not read. The last row of a page is read, to continue after it. */
+function passingMisfits({ pattern, count }: ScanBounds, page: Page): ScanOptions['passes'] {
+  const text = pattern === undefined ? '' : latin1(literalPrefix(pattern));
+  if (text === '') return undefined;
+  const prefix = escapedPrefix(text);
+  const most = Math.min(count - 1, page.budget);
+  return (head) => {
+    if (page.seen >= most || hasPrefix(head, head.length, prefix)) return false;
+    page.seen++;
+    return true;
+  };
 }
 
 /** The keys that a SCAN in key order has left. Returns undefined if this SCAN goes slot by slot. Throws `Miss`. */
@@ -172,15 +200,10 @@ function* scanInOrder(
   return [String(context.scanTokens.cursorAfter(0, entry)), found];
 }
 
-function* scanRows(
-  rows: RowScan,
-  filter: ScanFilter,
-  context: Context,
-  { budget, limit }: { budget: number; limit: number },
-): Sliced<Reply> {
+function* scanRows(rows: RowScan, filter: ScanFilter, context: Context, page: Page): Sliced<Reply> {
+  const { budget, limit } = page;
   const tokens = context.scanTokens;
   const found: Reply[] = [];
-  let seen = 0;
   let cells = 0;
   let last: Uint8Array | undefined;
   const pacer = new Pacer();
@@ -196,13 +219,13 @@ function* scanRows(
         const position = rows.position();
         return [String(tokens.cursorAfter(slotOfHead(position), position)), found];
       }
-    } else if (seen >= filter.count) {
+    } else if (page.seen >= filter.count) {
       // One more row was read to see whether the slot has any: if not, no token is needed.
       const slot = slotOfHead(last as Uint8Array);
       const next = rows.slot === slot ? tokens.cursorAfter(slot, last as Uint8Array) : cursorOfSlot(rows.slot);
       return [String(next), found];
     } else {
-      if (++seen === filter.count) last = rows.physicalKey;
+      if (++page.seen === filter.count) last = rows.physicalKey;
       const { key, type } = rows;
       if (isWanted({ key, type }, filter) && context.mayList(filter.command, key)) found.push(key);
     }

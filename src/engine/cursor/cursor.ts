@@ -47,6 +47,7 @@ export class StoreCursor implements Cursor {
   readonly #mostPassed: number;
   readonly #headersOnly: boolean;
   readonly #isBulk: boolean;
+  readonly #passes: CursorOptions['passes'];
   #leg: Leg = leg.NONE;
   /** Where the present or next leg begins (position.ts). Undefined: at the end of all keys. */
   #position: Bytes | undefined;
@@ -82,6 +83,7 @@ export class StoreCursor implements Cursor {
     this.#mostPassed = options.mostPassed ?? Infinity;
     this.#headersOnly = options.headersOnly === true;
     this.#isBulk = options.isBulk === true;
+    this.#passes = options.passes;
     this.#position = this.#reverse ? options.upper : options.lower;
   }
 
@@ -239,6 +241,7 @@ export class StoreCursor implements Cursor {
     for (; (this.#endIndex - this.#index) * step > 0; this.#index += step) {
       if (!range.mayBeLive(this.#index, this.#state.limit)) continue;
       const key = range.keyAt(this.#index);
+      if (this.#missedKey === undefined && this.#passes?.(key) === true) continue;
       const said = this.#state.get(key, found, this.#headersOnly);
       this.#missedKey = said === lookup.MISS ? key : undefined;
       if (said === lookup.MISS) return said;

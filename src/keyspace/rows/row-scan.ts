@@ -58,6 +58,8 @@ export interface ScanOptions {
   readonly budget?: number;
   /** Roughly how many rows the caller wants; all by default. It limits the lists that other nodes send. */
   readonly wanted?: number;
+  /** The scan may leave out a row, live or not, if this returns true for its head key. That can save a lookup. */
+  readonly passes?: ((head: Uint8Array) => boolean) | undefined;
 }
 
 /** The part of the keyspace that a scan uses. Database numbers are physical. */
@@ -332,13 +334,15 @@ export class StoredRows implements RowScan {
   }
 
   private openCursor(): Cursor {
-    const lower = this.options.after ?? databaseStart(this.current, 0);
+    const { after, passes } = this.options;
+    const lower = after ?? databaseStart(this.current, 0);
     return this.store.cursor({
       lower,
       upper: databaseStart(this.endSlot, 0),
       reverse: this.reverse,
       skipsTombstones: true,
       headersOnly: true,
+      passes: passes && ((key) => databaseOfHead(key) === this.physical && headEnd(key) === key.length && passes(key)),
     });
   }
 

@@ -32,6 +32,9 @@ import { wire } from '../../cluster/wire.ts';
 /** The most rows in one answer. */
 export const MAX_LISTED = 4_096;
 
+/** The bytes of a row in an answer, besides its name. */
+const LISTED_ROW_BYTES = 4 + 1 + VERSION_BYTES + 8;
+
 /** The database number that stands for all databases in a request. */
 export const ANY_DATABASE = 255;
 
@@ -128,7 +131,7 @@ export function decodeListRequest(payload: Uint8Array): ListRequest {
 }
 
 export function encodeList(list: RowList): Uint8Array {
-  const writer = new ByteWriter();
+  const writer = new ByteWriter(list.rows.reduce((bytes, { name }) => bytes + name.length + LISTED_ROW_BYTES, 1));
   writer.u8(Number(list.complete));
   const version = new Uint8Array(VERSION_BYTES);
   for (const row of list.rows) {
