@@ -7,6 +7,8 @@
  * - Corrupt data closes the connection, because the start of the next frame is then unknown.
  */
 
+import { activity } from '../env/activity.ts';
+import { causeOf } from './message-causes.ts';
 import type { Connection, ConnectionEvents } from '../env/env.ts';
 import type { BusCounters } from './bus-counters.ts';
 import { DamagedError } from './byte-cursor.ts';
@@ -175,6 +177,7 @@ export class BusConnection implements ConnectionEvents {
     if (this.isClosed) return;
     if (this.taker !== undefined) {
       this.host.counters.messagesIn++;
+      if (activity.isOn) activity.begin(causeOf(message));
       this.taker.onMessage(message);
     } else if (message.type === messageType.HELLO && this.peer === undefined) {
       this.follow(this.handshake.take(message));

@@ -12,7 +12,7 @@ import type { Value, Words } from './api.ts';
 
 const COMMANDS: ReadonlySet<string> = new Set(
   [
-    'info cluster|info cluster|keyslot kv.members kv.ring kv.policy|list latency|histogram kv.explain',
+    'info cluster|info cluster|keyslot kv.members kv.ring kv.policy|list latency|histogram latency|ticks latency|requests kv.explain',
     'slowlog|get kv.hotkeys client|list client|kill kv.backup|status kv.events kv.history',
     'kv.repair|status kv.repair|start kv.repair|cancel',
     'kv.rebalance|status kv.rebalance|pause kv.rebalance|resume kv.link|list',
@@ -49,6 +49,11 @@ export function withoutHiddenKeys(name: string, reply: Value, client: Client): V
     case 'slowlog|get':
       // The log shortens commands, so it is not certain which arguments are keys. Only the command's name remains.
       return (items as readonly List[]).map((entry) => entry.with(3, (entry[3] as List).slice(0, 1)));
+    case 'latency|requests':
+      return (items as readonly List[]).map((map) => {
+        const at = map.indexOf('command') + 1;
+        return map.with(at, (map[at] as List).slice(0, 1));
+      });
     default:
       return reply;
   }

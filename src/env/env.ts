@@ -5,6 +5,7 @@
  */
 
 import type { Jobs } from '../util/jobs.ts';
+import { activity, type CauseKind } from './activity.ts';
 
 export interface Clock {
   /** Wall clock in milliseconds since 1970, a safe integer. May jump in both directions. */
@@ -25,9 +26,11 @@ export interface Timers {
   atTickEnd(callback: () => void): void;
 }
 
-/** Resolves at the end of this tick. */
-export function tickEnd(timers: Pick<Timers, 'atTickEnd'>): Promise<void> {
-  return new Promise((resolve) => timers.atTickEnd(resolve));
+/** Resolves at the end of this tick. What the caller does then has the same cause as what it does now. */
+export function tickEnd(timers: Pick<Timers, 'atTickEnd'>, cause = activity.current): Promise<void> {
+  const ended = new Promise<void>((resolve) => timers.atTickEnd(resolve));
+  if (activity.isOn) void ended.then(() => activity.begin(cause));
+  return ended;
 }
 
 export function sleep(timers: Pick<Timers, 'after'>, ms: number): Promise<void> {
@@ -44,6 +47,30 @@ export interface LoopDelay {
   /** 99th percentile. */
   readonly highSeconds: number;
   readonly longestSeconds: number;
+}
+
+/** A tick that has kept everything else waiting. `kind` and `name` are those of the cause with the most time in it. */
+export interface LongTick {
+  /** On the monotonic clock. */
+  readonly startUs: number;
+  readonly us: number;
+  /** The parts of it in which the thread had no processor, and in which it collected garbage. They may overlap. */
+  readonly processorWaitUs: number;
+  readonly collectionUs: number;
+  readonly kind: CauseKind;
+  readonly name: string;
+}
+
+/** How long the event loop has had nothing to do, and has waited for a processor, since its start. */
+export interface LoopTimes {
+  readonly idleMs: number;
+  readonly processorWaitMs: number;
+}
+
+export interface LoopWatch {
+  times(): LoopTimes;
+  /** Calls the listener soon after each long tick. Returns a function that ends this. */
+  onLongTick(listener: (tick: LongTick) => void): () => void;
 }
 
 export interface Random {
@@ -320,4 +347,6 @@ export interface Env {
   readonly network: Network;
   readonly threads: Threads;
   readonly log: Log;
+  /** A simulated event loop has none, since its work takes no time. */
+  readonly loop?: LoopWatch;
 }

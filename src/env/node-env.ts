@@ -4,9 +4,11 @@ import { randomBytes } from 'node:crypto';
 // The global `performance` is a getter, which takes as long as reading the clock.
 import { performance } from 'node:perf_hooks';
 import type { Clock, Env, Log, Random, Timer, Timers } from './env.ts';
+import { activity, type Cause } from './activity.ts';
 import { NodeDisk } from './disk.ts';
 import { NodeNetwork } from './network.ts';
 import { NodeThreads } from './threads.ts';
+import { TickWatch } from './tick-watch.ts';
 import { withJobs } from '../util/scheduler.ts';
 
 class NodeClock implements Clock {
@@ -24,11 +26,22 @@ class NodeClock implements Clock {
  * that throws ends the process, so the others need not run.
  */
 class NodeTimers implements Timers {
+  readonly watch = new TickWatch(() => this.#schedule());
   #atEnd: (() => void)[] = [];
+  /** What was running when each callback was added. */
+  #causes: Cause[] = [];
+  #isScheduled = false;
   readonly #runAtEnd = (): void => {
     const callbacks = this.#atEnd;
+    const causes = this.#causes;
     this.#atEnd = [];
-    for (const callback of callbacks) callback();
+    this.#causes = [];
+    this.#isScheduled = false;
+    if (this.watch.isOn) activity.expectClose();
+    for (let i = 0; i < callbacks.length; i++) {
+      activity.begin(causes[i] as Cause);
+      (callbacks[i] as () => void)();
+    }
   };
 
   after(delayMs: number, callback: () => void): Timer {
@@ -42,7 +55,17 @@ class NodeTimers implements Timers {
   }
 
   atTickEnd(callback: () => void): void {
-    if (this.#atEnd.push(callback) === 1) setImmediate(this.#runAtEnd);
+    this.#atEnd.push(callback);
+    this.#causes.push(activity.current);
+    this.#schedule();
+  }
+
+  /** The second callback runs after the promises that the first one has resolved. */
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    setImmediate(this.#runAtEnd);
+    if (this.watch.isOn) setImmediate(this.watch.close);
   }
 }
 
@@ -57,9 +80,11 @@ class NodeRandom implements Random {
 }
 
 export function createNodeEnv(options: { log: Log }): Env {
+  const timers = new NodeTimers();
   return withJobs({
     clock: new NodeClock(),
-    timers: new NodeTimers(),
+    timers,
+    loop: timers.watch,
     random: new NodeRandom(),
     disk: new NodeDisk(),
     network: new NodeNetwork(options.log),

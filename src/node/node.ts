@@ -3,6 +3,7 @@
  * started. See docs/design/kernel.md.
  */
 
+import { nameMessageCauses } from '../cluster/message-causes.ts';
 import { Peers } from '../cluster/peers.ts';
 import type { LoopDelay } from '../env/env.ts';
 import { hzInterval } from '../config/hz.ts';
@@ -63,6 +64,7 @@ export class Node {
   private boot: BootMark | undefined = undefined;
   private cluster: NodeCluster | undefined = undefined;
   private base: ClusterBase | undefined = undefined;
+  private stopWatching: (() => void) | undefined = undefined;
   private closingClients: Promise<void> | undefined = undefined;
   private closing: Promise<void> | undefined = undefined;
 
@@ -88,6 +90,7 @@ export class Node {
     this.scheduler = new Scheduler(options.env, {
       requests: () =>
         server.stats.commandsRun + (this.modules.partsOf(replicaEndpointModule)?.endpoint.clientMessages ?? 0),
+      waits: () => server.observer.waitSums,
       isOverloaded: () => this.front.admission.waiting > 0,
       writeDelayMs: () => engine.writeDelayMs,
     });
@@ -96,7 +99,7 @@ export class Node {
     const server = new Server({ env, keyspace, config, machine, version, nodeId: identity.nodeId, values: engine });
     applyMemoryPlan(server);
     // This fails the start if two modules have taken the same number.
-    methodTable(modules);
+    nameMessageCauses(methodTable(modules));
     this.options = options;
     this.storage = storage;
     this.server = server;
@@ -106,6 +109,7 @@ export class Node {
     this.front = newFront(server, this.dispatcher, engine, () => this.base?.keeper);
     this.listeners = new ClientListeners({ server, front: this.front, log: env.log });
     this.jobs.every({ name: 'upkeep', intervalMs: hzInterval(config) }, () => {
+      this.scheduler.budget.review();
       server.stats.sampleRates(server.env.clock.monotonicUs());
       if (engine.refusal === undefined) identity.hlc.keepAhead();
     });
@@ -161,6 +165,9 @@ export class Node {
     await modules.begin('start');
     // A node that has given up meanwhile may not have loaded its users.
     if (server.isClosing) return;
+    this.stopWatching = env.loop?.onLongTick((tick) =>
+      server.longTicks.record(tick, Math.floor(env.clock.wallMs() / 1000)),
+    );
     await this.listeners.open();
     await modules.begin('ready');
   }
@@ -248,6 +255,7 @@ export class Node {
     await this.modules.end('stop', how);
     await this.cluster?.close();
     await this.jobs.stop();
+    this.stopWatching?.();
     await this.modules.end('close', how);
     const { engine, identity } = this.storage;
     // If the value is not stored before the engine closes, the next run merely starts as after a crash.

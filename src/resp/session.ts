@@ -19,6 +19,7 @@ import { AfterPending, PendingReply } from '../run/pending-reply.ts';
 import { ErrorReply, ownBytes, PushReply, Replies, type Reply } from '../commands/reply.ts';
 import { discardStreams } from '../commands/streamed-bulk.ts';
 import { assert } from '../util/assert.ts';
+import { activity, COMMANDS } from '../env/activity.ts';
 import type { Connection, ConnectionEvents } from '../env/env.ts';
 import type { Flow, FlowEvents } from './admission.ts';
 import type { ClientConnection, ConnectionCounters, PortKind, ReplyMode } from '../run/client-connection.ts';
@@ -77,6 +78,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   idleExempt = false;
   isListed = false;
   isWaiting = false;
+  queuedUs = 0;
   /** How many of the next commands have had their keys read ahead. */
   private keysAhead = 0;
   private readonly connection: Connection;
@@ -107,6 +109,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   private readonly flow: Flow;
   /** A command that waits for admission. It comes before the parser's input. */
   private unstarted: Args | undefined = undefined;
+  private unstartedSinceMs = 0;
   /** Kept only while `max-queue-wait` is set. */
   private ages: InputAges | undefined = undefined;
   /** Commands that end within this many bytes of the connection's input have waited too long. */
@@ -352,6 +355,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     // A command that pauses and resumes its own session must not run the next one recursively.
     if (this.isRunning) return;
     this.isRunning = true;
+    activity.begin(COMMANDS);
     const { parser } = this;
     if (this.ages !== undefined) this.findLateInput(this.ages);
     for (let started = 0; this.halted === 0;) {
@@ -375,10 +379,14 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     const { unstarted, parser } = this;
     if (unstarted !== undefined) {
       this.unstarted = undefined;
+      this.queuedUs += Math.round(1000 * (this.host.nowMs() - this.unstartedSinceMs));
       return unstarted;
     }
     const state = parser.next();
-    if (state === parsed.COMMAND) return parser.args;
+    if (state === parsed.COMMAND) {
+      this.queuedUs = 0;
+      return parser.args;
+    }
     if (state === parsed.BROKEN) this.breakOff();
     return undefined;
   }
@@ -395,6 +403,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
 
   private awaitAdmission(args: Args): void {
     this.unstarted = args === this.parser.args ? args.copy() : args;
+    this.unstartedSinceMs = this.host.nowMs();
     this.halted |= halt.NOT_ADMITTED;
     this.host.stats.admissionWaits++;
     this.host.admission.enqueue(this.flow, this.parser.heldBytes > LIGHT_INPUT_BYTES);

@@ -26,6 +26,8 @@ export interface ClientConnection {
   readonly takesStreams?: boolean;
   /** Whether input has arrived behind the running command. */
   readonly hasMoreInput?: boolean;
+  /** How long the latest command has waited before it started. Only a connection over the network has it. */
+  queuedUs?: number;
   /** Encodes a part of a long reply ahead of time. Only a connection that speaks RESP has it. */
   readonly encode?: (replies: readonly Reply[], protocol: 2 | 3) => Uint8Array[];
   /** Applies from the next reply on, including that of the running command. */

@@ -13,6 +13,7 @@ import type { ClientConnection } from './client-connection.ts';
 import { ClientCluster } from './cluster/client-cluster.ts';
 import type { Subscriptions } from './pubsub/pubsub-topics.ts';
 import type { Tracking } from './pubsub/tracking.ts';
+import type { NestedWork } from './nested-work.ts';
 
 /** What a handler may use besides its view and arguments: that of `Context`, and the client. */
 export interface ClientContext extends Context {
@@ -73,6 +74,8 @@ export class Client {
   execBegun: { readonly before: number; readonly kept: Map<number, Reply | Promise<Reply>> } | undefined = undefined;
   /** An EXEC in which a script pauses: the replies so far, and the client's database. */
   execRested: { readonly database: number; readonly replies: (Reply | Promise<Reply>)[] } | undefined = undefined;
+  /** What the commands inside its present script or EXEC have computed in slices, on a standalone node. */
+  nestedWork: NestedWork | undefined = undefined;
   watched: WatchedKey[] = [];
   /** The databases and keys in `watched`, once they are too many to search. */
   watchedNames: Set<string> | undefined = undefined;

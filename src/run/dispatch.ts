@@ -15,7 +15,7 @@ import { pushAll } from '../util/arrays.ts';
 import { EngineError } from '../engine/engine-error.ts';
 import { type Store, whenDurable } from '../engine/store.ts';
 import { tickEnd } from '../env/env.ts';
-import { LongChange, LongRun } from '../keyspace/cells/long-change.ts';
+import { LongChange, LongRun, type LongWork } from '../keyspace/cells/long-change.ts';
 import { budget } from '../util/budget.ts';
 import { Miss } from '../keyspace/rows/miss.ts';
 import type { View } from '../keyspace/rows/view.ts';
@@ -31,6 +31,7 @@ import type { SoleReplica } from './cluster/sole-replica.ts';
 import { errorReplyOf } from './error-reply.ts';
 import { asFault, checkArguments, checkReply, guarded } from './handler-faults.ts';
 import { countHits, endExpired } from './hits.ts';
+import { NestedWork } from './nested-work.ts';
 import { standInFor } from './no-connection.ts';
 import { Resting } from './scripts/lua-host.ts';
 import { CommandError } from '../commands/errors.ts';
@@ -93,6 +94,16 @@ export class Dispatcher {
     readonly tookUs: number;
     readonly reply: Reply | Promise<Reply>;
   }[] = [];
+
+  /** A second try would probably find its sources changed again, since nothing holds them. */
+  private readonly nestedWork: LongWork = {
+    resultOf: () => undefined,
+    resultFrom: (sources, task, slices) => {
+      const client = this.running as Client;
+      client.nestedWork ??= new NestedWork({ timers: this.server.env.timers, maxTries: 1 });
+      return client.nestedWork.resultFrom(sources, task, slices);
+    },
+  };
 
   constructor(server: Server, rows: readonly AnyCommand[]) {
     this.clusterHook = server.hooks.use(CLUSTER_RUNNER);
@@ -346,6 +357,7 @@ export class Dispatcher {
     const startUs = this.endedUs > 0 ? this.endedUs : server.env.clock.monotonicUs();
     this.begin(view, command, client, this.wallMs(startUs));
     view.maySpanTicks = view.mayStream = false;
+    view.longWork = undefined;
     let reply: Reply;
     let written = 0;
     try {
@@ -400,6 +412,7 @@ export class Dispatcher {
     // A script reads rows one after another, perhaps over several ticks.
     view.waitsForHeld = command.access !== 'read' || command.meetsOtherRows !== undefined;
     view.maySpanTicks = command.spansTicks === true;
+    view.longWork = command.runs === undefined ? undefined : this.nestedWork;
     view.begin(client.database, wallMs);
     // EXEC and scripts use the replies of their commands, or may drop them.
     view.mayStream = command.runs === undefined && client.connection.takesStreams === true;
@@ -474,7 +487,8 @@ export class Dispatcher {
     } catch (thrown) {
       settled = this.failed(client, command, thrown);
     }
-    await whenDurable(this.store, sequence);
+    client.nestedWork = undefined;
+    await this.server.waits.during('disk', client.id, whenDurable(this.store, sequence));
     this.server.observer.after(client, command, args, startUs, settled, undefined, blockedUs);
     return settled;
   }
@@ -490,7 +504,8 @@ export class Dispatcher {
     const { busy, env } = this.server;
     // Loads what it missed, and the heads of all its keys. A long change needs only the copy of the arguments.
     let isInTheWay = cause instanceof ScriptInTheWay;
-    if (cause instanceof Miss && !isInTheWay) await this.prefetch(client, command, args, cause);
+    if (cause instanceof Miss && !isInTheWay)
+      await this.awaitMiss(client, cause, this.prefetch(client, command, args, cause));
     // A long change holds rows of its view, so it gets a new view.
     let isLong = cause instanceof LongChange;
     let long: LongRun | undefined;
@@ -530,7 +545,7 @@ export class Dispatcher {
               long?.end();
               long = undefined;
             }
-            load = thrown.load();
+            load = this.awaitMiss(client, thrown, thrown.load());
           } else throw thrown;
         }
         await load;
@@ -540,6 +555,10 @@ export class Dispatcher {
       if (busy.slowView === slow) busy.slowView = undefined;
     }
     throw new Error(`${command.name} did not complete after ${MAX_ROUNDS} restarts`);
+  }
+
+  private awaitMiss({ id }: Client, miss: Miss, loaded: Promise<void>): Promise<void> {
+    return miss.awaits === 'work' ? loaded : this.server.waits.during(miss.awaits, id, loaded);
   }
 
   /** Throws `Miss`, `Resting`. */
@@ -678,10 +697,12 @@ export class Dispatcher {
 
   private async runLater(client: Client, command: AnyCommand, args: Args, delay?: Promise<void>): Promise<Reply> {
     const { once } = client.cluster;
+    const sinceUs = this.server.env.clock.monotonicUs();
     await delay;
     await this.pace.untilWritable(command);
     const { busy, env } = this.server;
     while (this.waitsForScript(client, command) && !busy.isTold(env.clock.monotonicUs())) await busy.whenWoken();
+    if (client.connection.queuedUs !== undefined) client.connection.queuedUs += env.clock.monotonicUs() - sinceUs;
     const refused = this.refusals.afterWait(client, command, args);
     if (refused !== undefined) return refuseQueued(client, command, refused);
     client.cluster.once = once;

@@ -34,6 +34,9 @@ import { CursorTable } from './search/cursor-table.ts';
 import { Searches } from './search/searches.ts';
 import type { ScriptTrace } from './scripts/script-trace.ts';
 import { ServerObserver } from './observe/server-observer.ts';
+import { LongTicks } from './observe/long-ticks.ts';
+import { RequestWaits } from './observe/request-waits.ts';
+import { SlowRequests } from './observe/slow-requests.ts';
 import { CommandLog } from './observe/slowlog-ring.ts';
 import { TrackingFeed } from './pubsub/tracking-feed.ts';
 import { LinkedRows } from './linked/linked-rows.ts';
@@ -62,6 +65,9 @@ export class Server extends NodeServices {
   readonly largeRequests = new CommandLog();
   readonly largeReplies = new CommandLog();
   readonly latency = new LatencyMonitor();
+  readonly longTicks = new LongTicks();
+  readonly slowRequests = new SlowRequests();
+  readonly waits: RequestWaits;
   readonly hotKeys: HotKeys;
   readonly keyUses: UseTracker;
   readonly eviction: Eviction;
@@ -128,6 +134,7 @@ export class Server extends NodeServices {
     super(options.keyspace.hooks);
     const { env } = options;
     this.env = env;
+    this.waits = new RequestWaits(env.clock);
     this.keyspace = options.keyspace;
     this.config = options.config ?? Config.initial();
     this.machine = options.machine ?? NO_MACHINE;

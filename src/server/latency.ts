@@ -1,4 +1,4 @@
-/** LATENCY: slow events, and histograms of command times. */
+/** LATENCY: slow events, long ticks, slow requests, and histograms of command times. */
 
 import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
@@ -6,10 +6,12 @@ import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError } from '../commands/errors.ts';
 import type { LatencyEvent } from '../run/observe/latency-monitor.ts';
 import { MapReply, type Reply, VerbatimReply } from '../commands/reply.ts';
-import { ADMIN, container, plainRow, type PlainRow } from './server-row.ts';
+import { ADMIN, container, plainRow, type PlainRow, wrongSubcommand } from './server-row.ts';
+import { countAt } from './slowlog.ts';
 
 const GRAPH_COLUMNS = 80;
 const GRAPH_ROWS = 8;
+const DEFAULT_COUNT = 10;
 
 function texts(args: Args, from: number): string[] {
   return Array.from({ length: Math.max(0, args.count - from) }, (_, i) => args.utf8(i + from));
@@ -50,7 +52,46 @@ function drawGraph(event: LatencyEvent): string {
 }
 
 function reset(_view: View, args: Args, { server }: ServerContext): Reply {
+  if (args.count === 2) {
+    server.longTicks.reset();
+    server.slowRequests.reset();
+  }
   return server.latency.reset(texts(args, 2));
+}
+
+function countIn(args: Args): number {
+  if (args.count > 3) throw wrongSubcommand(args);
+  return args.count === 3 ? countAt(args, 2) : DEFAULT_COUNT;
+}
+
+function ticks(_view: View, args: Args, { server }: ServerContext): Reply {
+  return server.longTicks.latest(countIn(args)).map(
+    (tick) =>
+      new MapReply([
+        ['time', tick.time],
+        ['microseconds', tick.us],
+        ['cause', tick.cause],
+        ['work', `${tick.kind} ${tick.name}`.trim()],
+        ['garbage-collection', tick.collectionUs],
+        ['processor-wait', tick.processorWaitUs],
+      ]),
+  );
+}
+
+function requests(_view: View, args: Args, { server }: ServerContext): Reply {
+  return server.slowRequests
+    .latest(countIn(args), server.longTicks)
+    .map(
+      ({ time, us, words, peer, clientName, parts }) =>
+        new MapReply([
+          ['time', time],
+          ['microseconds', us],
+          ['command', words],
+          ['client', peer],
+          ['client-name', clientName],
+          ...Object.entries(parts),
+        ]),
+    );
 }
 
 function doctor(_view: View, _args: Args, { server }: ServerContext): Reply {
@@ -74,7 +115,7 @@ function doctor(_view: View, _args: Args, { server }: ServerContext): Reply {
   });
   return new VerbatimReply(
     'txt',
-    `${lines.join('\n')}\nSLOWLOG GET shows the commands, INFO engine the work of the disk.\n`,
+    `${lines.join('\n')}\nLATENCY REQUESTS shows what they waited for, and LATENCY TICKS what kept the node busy.\n`,
   );
 }
 
@@ -154,6 +195,28 @@ const rows: readonly PlainRow[] = [
     complexity: 'O(N) for N commands',
     run: histogram,
   },
+  {
+    name: 'ticks',
+    arity: -2,
+    syntax: '[count:i]',
+    tips: ['nondeterministic_output', 'request_policy:all_nodes', 'response_policy:special'],
+    flags: ADMIN,
+    since: '7.0.0',
+    summary: 'Returns the latest long ticks of the event loop, with their causes.',
+    complexity: 'O(N) for N entries',
+    run: ticks,
+  },
+  {
+    name: 'requests',
+    arity: -2,
+    syntax: '[count:i]',
+    tips: ['nondeterministic_output', 'request_policy:all_nodes', 'response_policy:special'],
+    flags: ADMIN,
+    since: '7.0.0',
+    summary: 'Returns the latest slow requests, with what they waited for.',
+    complexity: 'O(N) for N entries',
+    run: requests,
+  },
 ];
 
 export const latencyCommands: readonly ServerCommand[] = [
@@ -176,6 +239,10 @@ export const latencyCommands: readonly ServerCommand[] = [
       '    Return a readable latency report.',
       'HISTOGRAM [<command> ...]',
       '    Return how many calls took at most 1, 2, 4, ... microseconds.',
+      'TICKS [<count>]',
+      '    Return the latest long ticks of the event loop, with their causes (default: 10, -1: all).',
+      'REQUESTS [<count>]',
+      '    Return the latest slow requests, with what they waited for (default: 10, -1: all).',
     ],
   }),
 ];

@@ -2,32 +2,48 @@
  * The time that all paced jobs of a node may take together (docs/design/background.md). Each step of work is paid for
  * with a pause of all jobs. After the pause, the job that has had the least time for its weight goes next.
  *
- * Invariants: a timer is set whenever a job waits. At most one job resumes in a tick.
+ * Invariants: a timer or the end of a tick is awaited whenever a job waits. At most one job resumes in a tick.
  */
 
 import { type Env, monotonicMs } from '../env/env.ts';
 import type { JobPriority } from './jobs.ts';
+import { MAX_SHARE, MIN_SHARE, ShareControl } from './share-control.ts';
 
 /** The budget polls these, so that it costs a command nothing. */
 export interface Load {
   /** A counter of the requests that the node has served for clients. */
   requests(): number;
+  /** The number of replies to the node's own clients, and the sum of the squares of their times in microseconds. */
+  waits(): WaitSums;
   /** Whether admission control makes clients wait. */
   isOverloaded(): boolean;
   /** How long the storage engine asks writers to wait. */
   writeDelayMs(): number;
 }
 
-export const NO_LOAD: Load = { requests: () => 0, isOverloaded: () => false, writeDelayMs: () => 0 };
+export interface WaitSums {
+  readonly count: number;
+  readonly squares: number;
+}
 
-/** The jobs' share of the time, and how long one works without a pause. An overloaded node has few, long ticks. */
-const LEVELS = {
-  idle: { name: 'idle', share: 0.75, sliceMs: 3 },
-  serving: { name: 'serving', share: 0.2, sliceMs: 0.5 },
-  overloaded: { name: 'overloaded', share: 0.1, sliceMs: 3 },
-} as const;
+export const NO_LOAD: Load = {
+  requests: () => 0,
+  waits: () => ({ count: 0, squares: 0 }),
+  isOverloaded: () => false,
+  writeDelayMs: () => 0,
+};
 
-export type Level = (typeof LEVELS)[keyof typeof LEVELS];
+/** The jobs' share of the time, and how long one works without a pause. */
+export interface Level {
+  readonly name: 'idle' | 'serving' | 'overloaded';
+  readonly share: number;
+  readonly sliceMs: number;
+}
+
+const IDLE: Level = { name: 'idle', share: MAX_SHARE, sliceMs: 3 };
+const SERVING_SLICE_MS = 0.5;
+/** An overloaded node has few, long ticks. */
+const OVERLOADED: Level = { name: 'overloaded', share: MIN_SHARE, sliceMs: 3 };
 
 const WEIGHTS: Readonly<Record<JobPriority, number>> = { urgent: 8, high: 8, normal: 4, low: 1 };
 
@@ -44,7 +60,7 @@ const IDLE_REQUESTS_PER_SECOND = 50;
 /** A longer step has mostly waited for a disk or a peer, and must not hold up the other jobs for that. */
 const MAX_CHARGED_MS = 10;
 
-/** Timers have this resolution. */
+/** Timers have this resolution, so shorter pauses are saved up. */
 const MIN_PAUSE_MS = 1;
 
 /** What the jobs of one name have used. */
@@ -55,26 +71,40 @@ export interface Account {
   virtualMs: number;
 }
 
+type BudgetEnv = Pick<Env, 'clock' | 'timers' | 'loop'>;
+
+/** The counters at the start of a period. */
+interface Sample extends WaitSums {
+  readonly atMs: number;
+  readonly requests: number;
+  readonly idleMs: number;
+  readonly processorWaitMs: number;
+}
+
 interface Waiter {
   readonly virtualMs: number;
   resume(): void;
 }
 
 export class BackgroundBudget {
-  private readonly env: Pick<Env, 'clock' | 'timers'>;
+  private readonly env: BudgetEnv;
   private readonly load: Load;
   /** Sorted by virtual time. */
   private readonly waiters: Waiter[] = [];
   private virtualMs = 0;
   private readyMs = 0;
-  private sampledMs: number;
-  private sampledRequests = 0;
-  private isServing = false;
+  /** The pause that the steps so far have earned, and that is too short for a timer. */
+  private owedMs = 0;
+  private readonly control = new ShareControl();
+  private sampled: Sample;
+  private haveJobsWorked = false;
+  /** Undefined if no clients are served. */
+  private serving: Level | undefined = undefined;
 
-  constructor(env: Pick<Env, 'clock' | 'timers'>, load: Load) {
+  constructor(env: BudgetEnv, load: Load) {
     this.env = env;
     this.load = load;
-    this.sampledMs = monotonicMs(env.clock);
+    this.sampled = { atMs: monotonicMs(env.clock), requests: 0, count: 0, squares: 0, idleMs: 0, processorWaitMs: 0 };
   }
 
   get waiting(): number {
@@ -84,16 +114,29 @@ export class BackgroundBudget {
   /** Urgent work gives way to clients only when they overload the node. */
   level(priority: JobPriority = 'normal'): Level {
     const { load } = this;
-    const nowMs = monotonicMs(this.env.clock);
-    if (nowMs - this.sampledMs >= SAMPLE_MS) {
-      const requests = load.requests();
-      this.isServing =
-        (1000 * (requests - this.sampledRequests)) / (nowMs - this.sampledMs) >= IDLE_REQUESTS_PER_SECOND;
-      this.sampledMs = nowMs;
-      this.sampledRequests = requests;
-    }
-    if (load.isOverloaded() || load.writeDelayMs() > 0) return LEVELS.overloaded;
-    return this.isServing && priority !== 'urgent' ? LEVELS.serving : LEVELS.idle;
+    this.review();
+    if (load.isOverloaded() || load.writeDelayMs() > 0) return OVERLOADED;
+    return priority === 'urgent' ? IDLE : (this.serving ?? IDLE);
+  }
+
+  /** Judges the load if a period has passed. It must also be called while no job works, to learn the usual waits. */
+  review(): void {
+    const { load, env, sampled: before, control, haveJobsWorked } = this;
+    const atMs = monotonicMs(env.clock);
+    const ms = atMs - before.atMs;
+    if (ms < SAMPLE_MS) return;
+    const times = env.loop?.times() ?? { idleMs: before.idleMs + ms, processorWaitMs: 0 };
+    const now = (this.sampled = { atMs, requests: load.requests(), ...load.waits(), ...times });
+    const replies = now.count - before.count;
+    control.step({
+      waitUs: replies > 0 ? Math.sqrt(Math.max(0, now.squares - before.squares) / replies) : undefined,
+      idleShare: (now.idleMs - before.idleMs) / ms,
+      processorWaitShare: (now.processorWaitMs - before.processorWaitMs) / ms,
+      haveJobsWorked,
+    });
+    this.haveJobsWorked = this.waiters.length > 0;
+    const isServing = (1000 * (now.requests - before.requests)) / ms >= IDLE_REQUESTS_PER_SECOND;
+    this.serving = isServing ? { name: 'serving', share: control.share, sliceMs: SERVING_SLICE_MS } : undefined;
   }
 
   /** Charges a step, and calls `resume` when the job may take its next one. */
@@ -102,12 +145,15 @@ export class BackgroundBudget {
     const { share } = this.level(priority);
     const nowMs = monotonicMs(clock);
     const chargedMs = Math.min(workedMs, MAX_CHARGED_MS);
-    const pauseMs = chargedMs * (1 / (priority === 'high' ? Math.max(share, HIGH_MIN_SHARE) : share) - 1);
+    this.haveJobsWorked = true;
+    this.owedMs += chargedMs * (1 / (priority === 'high' ? Math.max(share, HIGH_MIN_SHARE) : share) - 1);
+    const pauseMs = this.owedMs < MIN_PAUSE_MS ? 0 : this.owedMs;
+    this.owedMs -= pauseMs;
     this.readyMs = Math.max(Math.max(this.readyMs, nowMs) + pauseMs, nowMs + this.load.writeDelayMs());
     account.workedMs += chargedMs;
     // A job saves nothing up while it sleeps, and even an empty step counts, so that no job can shut out the others.
     account.virtualMs =
-      Math.max(account.virtualMs, this.virtualMs) + Math.max(chargedMs, LEVELS.serving.sliceMs) / WEIGHTS[priority];
+      Math.max(account.virtualMs, this.virtualMs) + Math.max(chargedMs, SERVING_SLICE_MS) / WEIGHTS[priority];
     const { virtualMs } = account;
     const waiter = {
       virtualMs,
@@ -129,12 +175,16 @@ export class BackgroundBudget {
 
   private plan(): void {
     const { clock, timers } = this.env;
-    timers.after(Math.max(MIN_PAUSE_MS, Math.round(this.readyMs - monotonicMs(clock))), () => {
+    const pauseMs = Math.round(this.readyMs - monotonicMs(clock));
+    const resumeNext = (): void => {
       const next = this.readyMs - monotonicMs(clock) < MIN_PAUSE_MS ? this.waiters.shift() : undefined;
       if (this.waiters.length > 0) this.plan();
       if (next === undefined) return;
       this.virtualMs = Math.max(this.virtualMs, next.virtualMs);
       next.resume();
-    });
+    };
+    // The end of this tick would come before the next requests are read.
+    if (pauseMs < MIN_PAUSE_MS) timers.atTickEnd(() => timers.atTickEnd(resumeNext));
+    else timers.after(pauseMs, resumeNext);
   }
 }

@@ -4,6 +4,7 @@
  * Invariants: a job never overlaps itself, and a cancelled job never begins another run.
  */
 
+import { activity, Cause } from '../env/activity.ts';
 import { type Env, messageOf, monotonicMs, tickEnd, type Timer } from '../env/env.ts';
 import { AssertionError } from './assert.ts';
 import { type Account, BackgroundBudget, type Load, NO_LOAD } from './background-budget.ts';
@@ -18,9 +19,10 @@ const TRANSIENT_ERRORS: ReadonlySet<string> = new Set(['EngineError', 'DiskError
 
 const CANCELLED = new Error('the job was cancelled');
 
-type SchedulerEnv = Pick<Env, 'clock' | 'timers' | 'log'>;
+type SchedulerEnv = Pick<Env, 'clock' | 'timers' | 'log' | 'loop'>;
 
 export interface JobStats extends Account {
+  readonly cause: Cause;
   running: number;
   runs: number;
   failures: number;
@@ -40,6 +42,7 @@ export class Scheduler {
 
   statsOf(name: string): JobStats {
     const stats = this.stats.get(name) ?? {
+      cause: new Cause('job', name),
       running: 0,
       runs: 0,
       failures: 0,
@@ -89,9 +92,14 @@ export class JobGroup implements Jobs {
     const { budget, env } = this.scheduler;
     const stats = this.scheduler.statsOf(name);
     const unpaidMs = (stats.unpaidMs += workedMs);
-    if (unpaidMs < budget.level(priority).sliceMs) return tickEnd(env.timers);
+    if (unpaidMs < budget.level(priority).sliceMs) return tickEnd(env.timers, stats.cause);
     stats.unpaidMs = 0;
-    return new Promise((resolve) => budget.wait(stats, priority, unpaidMs, resolve));
+    return new Promise((resolve) =>
+      budget.wait(stats, priority, unpaidMs, () => {
+        activity.begin(stats.cause);
+        resolve();
+      }),
+    );
   }
 
   /** The jobs that `declare` adds do not begin until `release` is called. */
@@ -210,6 +218,7 @@ class ScheduledJob implements Job, JobContext {
       this.interrupts.add(interrupt);
       const timer = wait(() => {
         this.interrupts.delete(interrupt);
+        activity.begin(this.stats.cause);
         this.resumedMs = monotonicMs(this.scheduler.env.clock);
         resolve();
       });
@@ -218,6 +227,7 @@ class ScheduledJob implements Job, JobContext {
 
   private run(): void {
     if (this.running !== undefined) return;
+    activity.begin(this.stats.cause);
     this.stats.runs++;
     this.stats.running++;
     this.resumedMs = monotonicMs(this.scheduler.env.clock);

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { CounterSums } from '../../src/commands/sketches/count-min-merge.ts';
 import { runSketchJob } from '../../src/commands/sketches/sketch-job.ts';
 import { encodeAnswer, inputsOf, offload } from '../../src/keyspace/rows/offload.ts';
 import { budget, work } from '../../src/util/budget.ts';
@@ -87,3 +88,23 @@ void test('CF.COMPACT does not visit the empty parts of a filter', async () => {
   assert.ok(budget.spent - before < work.SLICE);
   assert.equal(await runner.run(0, 'CF.COUNT', 'k', 'a'), 5);
 });
+
+const NESTED_MERGES = {
+  EXEC: [['MULTI'], ['CMS.MERGE', 'few', '2', 'k', 'k'], ['EXEC']],
+  'a script': [['EVAL', "return redis.call('CMS.MERGE', KEYS[1], 2, KEYS[2], KEYS[2])", '2', 'few', 'k']],
+};
+
+for (const [name, commands] of Object.entries(NESTED_MERGES)) {
+  void test(`CMS.MERGE inside ${name} runs in slices, and never uses an outdated sum`, async (context) => {
+    const atOnce = context.mock.method(CounterSums.prototype, 'add').mock;
+    const runner = await filled(COUNTERS);
+    const merge = async (meanwhile: readonly string[]): Promise<unknown> => {
+      for (const words of commands.slice(0, -1)) await runner.run(0, ...words);
+      await runner.untilDone(Promise.all([runner.begin(0, ...(commands.at(-1) ?? [])), runner.begin(1, ...meanwhile)]));
+      return await runner.run(0, 'CMS.QUERY', 'few', '7');
+    };
+    assert.deepEqual([await merge(['PING']), atOnce.callCount()], [[14], 0]);
+    assert.deepEqual([await merge(['CMS.INCRBY', 'k', '7', '1']), atOnce.callCount()], [[16], 2]);
+    assert.deepEqual([await merge(['PING']), atOnce.callCount()], [[16], 2]);
+  });
+}

@@ -4,9 +4,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EngineError } from '../../src/engine/engine-error.ts';
 import { sleep } from '../../src/env/env.ts';
-import { type Load, NO_LOAD } from '../../src/util/background-budget.ts';
+import { type Load, NO_LOAD, type WaitSums } from '../../src/util/background-budget.ts';
 import type { JobPriority } from '../../src/util/jobs.ts';
 import { JobGroup, Scheduler } from '../../src/util/scheduler.ts';
+import { FIRST_SHARE, MAX_SHARE, MIN_SHARE, type Period, ShareControl } from '../../src/util/share-control.ts';
 import { EventLoop } from '../sim/event-loop.ts';
 import { silent } from '../support/silent-log.ts';
 
@@ -15,13 +16,16 @@ class Rig {
   readonly timers = this.loop.life();
   readonly warnings: string[] = [];
   readonly jobs: JobGroup;
+  readonly share: () => number;
   /** Work takes no virtual time, so the jobs add theirs to the clock. */
   private workedUs = 0;
 
   constructor(load: Partial<Load> = {}) {
     const clock = { wallMs: () => 0, monotonicUs: () => this.loop.clock.monotonicUs() + this.workedUs };
     const log = { ...silent, warn: (message: string) => void this.warnings.push(message) };
-    this.jobs = new JobGroup(new Scheduler({ clock, timers: this.timers, log }, { ...NO_LOAD, ...load }));
+    const scheduler = new Scheduler({ clock, timers: this.timers, log }, { ...NO_LOAD, ...load });
+    this.jobs = new JobGroup(scheduler);
+    this.share = () => scheduler.budget.level().share;
   }
 
   /** Runs one endless job for each priority, and returns the share of the time that each gets. */
@@ -54,10 +58,47 @@ function assertNear(actual: readonly number[], expected: readonly number[]): voi
   );
 }
 
-void test('the budget shrinks with the load, and all jobs share it', async () => {
+/** Clients whose waits are `waitUs(share)` beside jobs with that share. */
+function clientsOf(waitUs: (share: number) => number): Rig {
+  const sums = { count: 0, squares: 0 };
+  let isAsking = false;
+  const waits = (): WaitSums => {
+    // The budget is judging the load, and must not begin that again.
+    if (isAsking) return sums;
+    isAsking = true;
+    sums.squares += waitUs(sums.count++ < 1 ? 0 : rig.share()) ** 2;
+    isAsking = false;
+    return { ...sums };
+  };
+  const rig: Rig = new Rig({ ...SERVING, waits });
+  return rig;
+}
+
+void test('jobs take the time that clients leave, and give it back when their waits grow', async () => {
+  assertNear(await clientsOf(() => 500).shares('normal'), [0.75]);
+  const [share = 0] = await clientsOf((taken) => (taken > 0.4 ? 20_000 : 500)).shares('normal');
+  assert.ok(share > 0.25 && share < 0.4, `${share}`);
+});
+
+void test('the share has a floor, and grows again if the waits have another cause', () => {
+  const calm = { waitUs: 500, idleShare: 0.5, processorWaitShare: 0, haveJobsWorked: true };
+  const after = (periods: number, change: Partial<Period>): number => {
+    const control = new ShareControl();
+    for (let i = 0; i < 20; i++) control.step(calm);
+    for (let i = 0; i < periods; i++) control.step({ ...calm, ...change });
+    return control.share;
+  };
+  assert.equal(after(0, {}), MAX_SHARE);
+  assert.equal(after(5, { waitUs: 20_000 }), MIN_SHARE);
+  assert.equal(after(40, { waitUs: 20_000 }), MAX_SHARE);
+  assert.equal(after(40, { idleShare: 0.02 }), MIN_SHARE);
+  assert.equal(after(40, { processorWaitShare: 0.3 }), MIN_SHARE);
+  assert.equal(after(1, { haveJobsWorked: false }), FIRST_SHARE);
+});
+
+void test('the budget shrinks under overload, and all jobs share it', async () => {
   assertNear(await new Rig().shares('normal'), [0.75]);
-  assertNear(await new Rig(SERVING).shares('normal'), [0.2]);
-  assertNear(await new Rig(SERVING).shares('normal', 'normal'), [0.1, 0.1]);
+  assertNear(await new Rig(SERVING).shares('normal', 'normal'), [0.375, 0.375]);
   assertNear(await new Rig(OVERLOADED).shares('normal'), [0.1]);
   assertNear(await new Rig({ writeDelayMs: () => 97 }).shares('normal'), [0.03]);
 });

@@ -14,6 +14,7 @@ import { Await, Card, type Column, Note, Progress, Table } from '../parts/layout
 import { callAt, type Cluster, type Node, type NodeReply, useCluster, useEachNode } from './cluster-state.ts';
 import { MONITORING } from './latency.ts';
 import { NodeName } from './node-name.tsx';
+import { Waits } from './waits.tsx';
 
 const POLL_MS = 4_000;
 const SHOWN_HOT_KEYS = 10;
@@ -34,6 +35,7 @@ export function Activity(): VNode {
             <BigKeys />
           </div>
           <SlowCommands cluster={cluster} />
+          <Waits cluster={cluster} />
           <Clients cluster={cluster} />
         </>
       )}

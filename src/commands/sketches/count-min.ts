@@ -181,7 +181,7 @@ function storeSum(view: View, args: Args, summands: readonly Summand[], meta: Ui
 
 type Pieces = Record<'keys' | 'values', Uint8Array[]>;
 
-/** In a cluster, computes the sum while the keys are locked. Returns undefined if it must be done in this tick. */
+/** Computes the sum where `inTicks` cannot be used. Returns undefined if it must be done in this tick. */
 function sumOverTicks(view: View, args: Args, summands: readonly Summand[]): Pieces | undefined {
   const slices = piecesOfSum(summands, true);
   const sources = summands.map((_, i) => rowAt(view, args, 3 + i));

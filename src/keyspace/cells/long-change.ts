@@ -59,7 +59,7 @@ export class LongChange {
   }
 }
 
-/** Takes the place of `LongChange` in a cluster, where the result stays in memory until the handler stages it. */
+/** Takes the place of `LongChange` in a cluster, a script or an EXEC. The result stays in memory until it is staged. */
 export interface LongWork {
   /**
    * Returns the result of the slices, or throws so that the handler runs again when they have ended. They must depend only on

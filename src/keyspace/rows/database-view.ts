@@ -85,7 +85,7 @@ export class DatabaseView {
   private hasSeenAll = false;
   /** Whether a handler may throw `LongChange`. */
   maySpanTicks = false;
-  /** Set in a cluster if the view's only command may take several ticks. */
+  /** Set if a command inside the view's script or EXEC, or in a cluster its only command, may take several ticks. */
   longWork: LongWork | undefined = undefined;
   /** The long change of this view's command, if it has run. */
   long: LongRun | undefined = undefined;
@@ -343,7 +343,7 @@ export class DatabaseView {
       // After SWAPDB a long change that starts over has other rows: it must not hold its own while it waits for them.
       long?.end();
       return run.over;
-    });
+    }, 'lock');
   }
 
   private judge(row: Row): void {

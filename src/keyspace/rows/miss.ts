@@ -4,7 +4,11 @@
  */
 export class Miss {
   readonly load: () => Promise<void>;
-  constructor(load: () => Promise<void>) {
+  /** What `load` waits for, in LATENCY REQUESTS. A `lock` is another client's hold, and `work` is the request's own. */
+  readonly awaits: 'disk' | 'lock' | 'work';
+
+  constructor(load: () => Promise<void>, awaits: Miss['awaits'] = 'disk') {
+    this.awaits = awaits;
     this.load = load;
   }
 }

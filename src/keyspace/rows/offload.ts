@@ -61,7 +61,9 @@ export interface Computation<T> {
 }
 
 /** The caller must wait for the thread, not for the disk. */
-export class Computing extends Miss {}
+export class Computing extends Miss {
+  override readonly awaits = 'work';
+}
 
 export interface OffloadHost {
   readonly timers: Timers;

@@ -9,7 +9,9 @@ import { Miss } from './miss.ts';
 import type { Row } from './row.ts';
 
 /** Thrown at a command that conflicts with a paused script. `load` resolves when the command should try again. */
-export class ScriptInTheWay extends Miss {}
+export class ScriptInTheWay extends Miss {
+  override readonly awaits = 'lock';
+}
 
 export class PausedView {
   private readonly view: { readonly nowMs: number; hasSeen(row: Row): boolean };

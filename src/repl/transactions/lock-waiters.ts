@@ -39,6 +39,9 @@ export interface Holders {
   probe(lock: RowLock): void;
 }
 
+/** Is told of each wait as it begins. */
+type Observe = (row: RowName, ended: Promise<boolean>) => unknown;
+
 export class LockWaiters {
   private readonly timers: Timers;
   private readonly view: Pick<ClusterView, 'topology' | 'isHealthy' | 'isLate' | 'patienceMs' | 'onLateness'>;
@@ -46,8 +49,10 @@ export class LockWaiters {
   private readonly rows = new Map<RowName, Waiter[]>();
   /** The rows with waiters whose lock this node is removing. */
   private readonly releasing = new Set<RowName>();
+  private readonly observe: Observe;
 
-  constructor(timers: Timers, view: LockWaiters['view'], holders: Holders) {
+  constructor(timers: Timers, view: LockWaiters['view'], holders: Holders, observe: Observe = () => undefined) {
+    this.observe = observe;
     this.timers = timers;
     this.view = view;
     this.holders = holders;
@@ -69,7 +74,7 @@ export class LockWaiters {
     const patienceMs = Math.ceil(
       Math.max(MIN_PATIENCE_MS, Math.min(worthWaitingMs(view, members), leftMs / 2 / PATIENCES[awaited])),
     );
-    return new Promise((resolve) => {
+    const ended = new Promise<boolean>((resolve) => {
       const waiter: Waiter = { lock, ended: resolve, timer: undefined };
       const waiters = this.rows.get(row);
       if (waiters === undefined) this.rows.set(row, [waiter]);
@@ -87,6 +92,8 @@ export class LockWaiters {
         waiter.timer = timers.after((PATIENCES[awaited] - 1) * patienceMs, timeOut);
       });
     });
+    this.observe(row, ended);
+    return ended;
   }
 
   /** Whether any request is waiting for the row. */

@@ -33,6 +33,7 @@ import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { isStandIn } from '../no-connection.ts';
 import { type CommandObserver, TOLD } from '../observe/observer.ts';
+import type { RequestWaits } from '../observe/request-waits.ts';
 import type { ClusterLevels } from './cluster-levels.ts';
 import type { ClusterTransactions } from './cluster-transactions.ts';
 import {
@@ -79,7 +80,7 @@ export interface RunDeps {
   readonly traits: ScriptTraits;
   readonly routeView: RouteView;
   readonly transfers: TransferDeps;
-  readonly server: { readonly observer: Pick<CommandObserver, 'after'> };
+  readonly server: { readonly observer: Pick<CommandObserver, 'after'>; readonly waits: RequestWaits };
   /** Counts the writes of this node's clients that are not answered yet. */
   readonly writes: { underWay: number };
   readonly self: number;
@@ -218,6 +219,7 @@ export class ClientCommand
       return;
     }
     const { deps } = this;
+    deps.server.waits.note('queue', this.client.id, this.startUs as number);
     // Time spent waiting for earlier commands does not count against the timeout, so the deadline is renewed. It is not
     // renewed if no majority is reachable, because each command of a pipeline would then wait for a full timeout.
     if (this.level !== QUORUM || deps.hasMajority(this.row)) this.deadlineMs = deps.deadlineMs();
@@ -361,7 +363,7 @@ export class ClientCommand
       return;
     }
     this.hasFetched = true;
-    void fetched.then(() => this.followRoute());
+    void this.deps.server.waits.during('disk', this.client.id, fetched).then(() => this.followRoute());
   }
 
   /** Routes the write again, without the fast path. Requires: the write has had no effect so far. */
@@ -402,7 +404,8 @@ export class ClientCommand
   private async showWhenLoaded(read: RowRead, miss: Miss): Promise<void> {
     const cells = read.kind === 'done' ? read.cells : undefined;
     const snapshot = cells?.snapshot();
-    const isReady = (await isLoaded(miss)) && cells?.isGone === false;
+    const isReady =
+      (await this.deps.server.waits.during('disk', this.client.id, isLoaded(miss))) && cells?.isGone === false;
     if (isReady && this.deps.coordinator.nowMs() < this.deadlineMs) this.found(read);
     else this.read();
     snapshot?.release();

@@ -187,6 +187,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     const transactions = new ClusterTransactions({
       env: server.env,
       hooks: server.hooks,
+      waits: server.waits,
       store: server.keyspace.store,
       peers,
       coordinator,

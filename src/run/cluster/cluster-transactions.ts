@@ -3,6 +3,9 @@
  * other write (transaction-steps.ts). This class also deals with the locks that other commands run into.
  */
 
+import { keyText } from '../../keyspace/rows/row-key.ts';
+import { bytesOf } from '../../util/bytes.ts';
+import type { RequestWaits } from '../observe/request-waits.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
@@ -51,6 +54,7 @@ export interface ClusterTransactionsOptions {
   readonly forwarder: Forwarder;
   readonly view: ClusterView;
   readonly hooks: Hooks;
+  readonly waits: RequestWaits;
   readonly peers: Pick<Peers, 'tell' | 'ask'>;
   readonly store: Store;
   readonly affinity: RowAffinity;
@@ -83,7 +87,9 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     this.affinity = options.affinity;
     this.routeView = options.routeView;
     this.holders = new LockHolders(options.view, options.coordinator);
-    this.waiters = new LockWaiters(options.env.timers, options.view, this.holders);
+    this.waiters = new LockWaiters(options.env.timers, options.view, this.holders, (row, ended) =>
+      options.waits.during('lock', keyText(bytesOf(row), row.length), ended),
+    );
     this.steps = new TransactionSteps({ ...options, waiters: this.waiters });
     const { store, peers } = options;
     this.remote = { store, peers, random: () => this.random(), sourcesOf: (row) => this.sourcesOf(row) };

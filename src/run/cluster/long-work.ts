@@ -16,12 +16,8 @@ import { overTicks, type Sliced } from '../../commands/sliced.ts';
 import type { Timers } from '../../env/env.ts';
 import type { HeldView, LongWork } from '../../keyspace/cells/long-change.ts';
 import type { Features } from '../../keyspace/rows/features.ts';
-import { Miss } from '../../keyspace/rows/miss.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
-import { latin1 } from '../../util/bytes.ts';
-
-/** A script may ask for other work in each run. After this many results, it does the rest in one tick. */
-const MAX_NESTED_RESULTS = 16;
+import { type Ended, isChanged, missUntil, NestedWork, valueOf, versionOf } from '../nested-work.ts';
 
 /** The long work of a write on its usual path. */
 export class AskingForParts implements LongWork {
@@ -46,8 +42,6 @@ export class AskingForParts implements LongWork {
   }
 }
 
-type Ended = PromiseSettledResult<unknown>;
-
 /** The long work of a transaction in parts. */
 export class LockedWork implements LongWork {
   readonly inside: LongWork = insideOf(this);
@@ -55,8 +49,7 @@ export class LockedWork implements LongWork {
   private readonly timers: Timers;
   private readonly nowMs: () => number;
   private ended: { readonly versions: string; readonly outcome: Ended } | undefined = undefined;
-  /** A speculative run does not wait for its work, so the next run may find that unfinished. */
-  private readonly nested = new Map<string, Ended | Miss>();
+  private nested: NestedWork | undefined = undefined;
 
   constructor(timers: Timers, nowMs: () => number) {
     this.timers = timers;
@@ -69,52 +62,26 @@ export class LockedWork implements LongWork {
     if (this.ended?.versions === versions) return valueOf(this.ended.outcome) as T;
     const first = slices.next();
     if (first.done === true) return first.value;
-    throw this.finish(overTicks(slices, first.value, this.timers), (outcome, tookMs) => {
-      if (this.ended === undefined) this.spentMs += tookMs;
+    const charge = this.startWatch();
+    throw missUntil(overTicks(slices, first.value, this.timers), (outcome) => {
+      if (this.ended === undefined) charge();
       this.ended = { versions, outcome };
     });
   }
 
   resultFrom<T>(sources: readonly Row[], task: string, slices: Sliced<T>): T | undefined {
-    if (sources.some(isChanged)) return undefined;
-    const name = JSON.stringify([task, sources.map((row) => [latin1(row.head, 0, row.headLength), versionOf(row)])]);
-    const known = this.nested.get(name);
-    if (known instanceof Miss) throw known;
-    if (known !== undefined) return valueOf(known) as T;
-    if (this.nested.size >= MAX_NESTED_RESULTS) return undefined;
-    const first = slices.next();
-    if (first.done === true) return first.value;
-    const miss = this.finish(overTicks(slices, first.value, this.timers), (outcome, tookMs) => {
-      this.spentMs += tookMs;
-      this.nested.set(name, outcome);
-    });
-    this.nested.set(name, miss);
-    throw miss;
+    this.nested ??= new NestedWork({ timers: this.timers, onBegin: () => this.startWatch() });
+    return this.nested.resultFrom(sources, task, slices);
   }
 
-  /** Returns the `Miss` that makes the handler run again when the slices have ended. */
-  private finish(running: Promise<unknown>, ended: (outcome: Ended, tookMs: number) => void): Miss {
+  /** Returns a function that adds the time since this call to `spentMs`. */
+  private startWatch(): () => void {
     const startMs = this.nowMs();
-    const finished = Promise.allSettled([running]).then(([outcome]) => ended(outcome, this.nowMs() - startMs));
-    return new Miss(() => finished);
+    return () => void (this.spentMs += this.nowMs() - startMs);
   }
 }
 
 /** Returns the work for the commands inside a script or an EXEC. The view's versions do not identify their inputs. */
 function insideOf(work: LongWork): LongWork {
   return { resultOf: () => undefined, resultFrom: (sources, task, slices) => work.resultFrom(sources, task, slices) };
-}
-
-function valueOf(outcome: Ended): unknown {
-  if (outcome.status === 'rejected') throw outcome.reason;
-  return outcome.value;
-}
-
-/** Whether an earlier command of this run has changed the row, so that its version no longer says what it holds. */
-function isChanged({ isSeen, replaced, dirty }: Row): boolean {
-  return isSeen || replaced || dirty;
-}
-
-function versionOf({ live, before }: Row): string {
-  return live ? `${before.modifiedStamp} ${before.modifiedActor}` : '';
 }

@@ -8,6 +8,7 @@
  */
 
 import type { Command } from '../../commands/command.ts';
+import { Cause } from '../../env/activity.ts';
 import { EVENT_KINDS } from './command-events.ts';
 
 const SUB_BUCKETS = 8;
@@ -44,6 +45,7 @@ export class CommandStat {
   readonly name: string;
   /** Set if the event log records the command. It is kept here so that no call has to look it up. */
   readonly eventKind: string | undefined;
+  readonly cause: Cause;
   calls = 0;
   totalUs = 0;
   /** Refused before it ran, and answered with an error. */
@@ -58,6 +60,7 @@ export class CommandStat {
 
   constructor(name: string) {
     this.name = name;
+    this.cause = new Cause('command', name);
     this.eventKind = EVENT_KINDS.get(name);
   }
 

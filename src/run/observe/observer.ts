@@ -4,6 +4,7 @@
  */
 
 import type { Args } from '../../commands/args.ts';
+import type { WaitSums } from '../../util/background-budget.ts';
 import type { ScriptTrace } from '../scripts/script-trace.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import type { ErrorReply, Reply } from '../../commands/reply.ts';
@@ -12,6 +13,8 @@ import type { ErrorReply, Reply } from '../../commands/reply.ts';
 export const TOLD = -1;
 
 export interface CommandObserver {
+  /** The times of the replies to commands on data, for the budget of background jobs. */
+  readonly waitSums: WaitSums;
   /**
    * Called before a command runs (not when MULTI queues it). A promise: the command must wait for it (CLIENT PAUSE).
    */

@@ -4,6 +4,7 @@
  */
 
 import type { Config } from '../../config/config.ts';
+import { activity } from '../../env/activity.ts';
 import { type Env, sleep } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { UseTracker } from '../eviction/use-tracker.ts';
@@ -15,6 +16,10 @@ import type { MonitorFeed } from './monitor-feed.ts';
 import type { Pause } from '../pause.ts';
 import type { RenamedCommands } from '../renamed-commands.ts';
 import type { CommandLog } from './slowlog-ring.ts';
+import type { RequestWaits } from './request-waits.ts';
+import type { SlowRequest, SlowRequests } from './slow-requests.ts';
+import { latin1 } from '../../util/bytes.ts';
+import { keyIndexes } from '../../commands/table.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { hiddenWords } from './hidden-words.ts';
@@ -31,6 +36,15 @@ const HTTP_WORDS = /^ERR unknown command '(?:post|host:)'/i;
 /** The client that MONITOR shows for the commands of scripts. */
 const SCRIPT = { peer: 'lua' } as const;
 
+/** A command that runs for this long is named as the cause of a long tick. */
+const NAMED_US = 1_000;
+
+/** A longer wait counts as this one, so that one request does not outweigh all others. */
+const MAX_COUNTED_WAIT_US = 100_000;
+
+/** The waits for locks on so many of a slow request's keys are looked up. */
+const MAX_WAITING_KEYS = 64;
+
 /** What it needs of the server. */
 interface ObservedServer {
   readonly env: Env;
@@ -43,6 +57,8 @@ interface ObservedServer {
   readonly largeRequests: CommandLog;
   readonly largeReplies: CommandLog;
   readonly latency: LatencyMonitor;
+  readonly slowRequests: SlowRequests;
+  readonly waits: RequestWaits;
   readonly hotKeys: HotKeys;
   readonly keyUses: UseTracker;
   readonly wallClockUs: { now(): number };
@@ -51,6 +67,7 @@ interface ObservedServer {
 }
 
 export class ServerObserver implements CommandObserver {
+  readonly waitSums = { count: 0, squares: 0 };
   private readonly server: ObservedServer;
   private isTracking = true;
 
@@ -101,6 +118,15 @@ export class ServerObserver implements CommandObserver {
     if (largeRequests.threshold >= 0) this.recordIfLarge(largeRequests, client, command, args, requestWireBytes(args));
     if (largeReplies.threshold >= 0) this.recordIfLarge(largeReplies, client, command, args, replyWireBytes(reply));
     this.worked(client, command, args, workUs ?? us, blockedUs);
+    if ((blockedUs ?? workUs ?? us) >= NAMED_US) activity.blame(stat.cause);
+    const { queuedUs } = client.connection;
+    if (queuedUs !== undefined && command.access !== 'none' && command.blocks === undefined) {
+      const waitedUs = us + queuedUs;
+      this.waitSums.count++;
+      this.waitSums.squares += Math.min(waitedUs, MAX_COUNTED_WAIT_US) ** 2;
+      if (server.slowlog.takes(waitedUs) && server.slowRequests.takes(waitedUs, endUs))
+        this.recordSlow(client, command, args, { startUs, endUs, queuedUs, workUs });
+    }
     if (latency.thresholdMs > 0 && us >= latency.thresholdMs * 1000) {
       const event = command.flags.includes('fast') ? 'fast-command' : 'command';
       latency.record(event, Math.round(us / 1000), Math.floor(server.env.clock.wallMs() / 1000));
@@ -113,6 +139,26 @@ export class ServerObserver implements CommandObserver {
     if (!slowlog.takes(workUs) || command.flags.includes('skip_slowlog')) return;
     stats.commands.of(command).slowUs += blockedUs;
     this.record(slowlog, client, args, workUs, blockedUs);
+  }
+
+  private recordSlow(
+    client: Client,
+    command: AnyCommand,
+    args: Args,
+    times: Pick<SlowRequest, 'startUs' | 'endUs' | 'queuedUs' | 'workUs'>,
+  ): void {
+    const { env, waits, slowRequests, renamed } = this.server;
+    const keys = keyIndexes(command, args).slice(0, MAX_WAITING_KEYS);
+    const waiters = new Set([client.id, ...keys.map((i) => latin1(args.at(i)))]);
+    const request = {
+      ...times,
+      workUs: times.workUs === undefined ? undefined : Math.max(0, Math.round(times.workUs)),
+      waits: waits.since(times.startUs, waiters),
+      time: Math.floor(env.clock.wallMs() / 1000),
+      peer: client.connection.peer,
+      clientName: client.name,
+    };
+    slowRequests.record(args, request, hiddenWords(args, renamed));
   }
 
   /** CLIENT CACHING applies to one command or transaction; other CLIENT commands in between do not count. */

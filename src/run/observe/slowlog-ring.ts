@@ -66,7 +66,7 @@ export class CommandLog {
   }
 }
 
-function shortened(args: Args, hidden: ReadonlySet<number>): Uint8Array[] {
+export function shortened(args: Args, hidden: ReadonlySet<number>): Uint8Array[] {
   const words: Uint8Array[] = [];
   const shown = Math.min(args.count, MAX_WORDS);
   for (let i = 0; i < shown; i++) {

@@ -1,5 +1,6 @@
 /** Calls, failures and times of commands as metrics, with the names of redis_exporter, and a histogram of the times. */
 
+import type { LongTicks } from '../../run/observe/long-ticks.ts';
 import { pushAll } from '../../util/arrays.ts';
 import type { CommandStat } from '../../run/observe/command-stats.ts';
 import type { CommandLog } from '../../run/observe/slowlog-ring.ts';
@@ -77,4 +78,13 @@ export function slowlogMetrics(slowlog: CommandLog): Metric[] {
     single('redis_slowlog_last_id', 'gauge', last?.id ?? 0),
     single('redis_last_slow_execution_duration_seconds', 'gauge', (last?.amount ?? 0) / 1e6),
   ];
+}
+
+export function longTickMetric({ totalUs }: LongTicks): Metric {
+  return {
+    name: 'kvorum_long_ticks_seconds_total',
+    type: 'counter',
+    help: 'time in ticks of the event loop that took 10 ms or more',
+    samples: [...totalUs].map(([cause, us]) => ({ value: us / 1e6, labels: { cause } })),
+  };
 }

@@ -22,7 +22,7 @@ import {
   serverFields,
   statFields,
 } from '../info-sections.ts';
-import { commandMetrics, slowlogMetrics } from './command-metrics.ts';
+import { commandMetrics, longTickMetric, slowlogMetrics } from './command-metrics.ts';
 import { type Metric, single } from './exposition.ts';
 import { followMetrics } from './follow-metrics.ts';
 import { kvorumMetrics } from './kvorum-metrics.ts';
@@ -72,6 +72,7 @@ export function metricsOf(server: Server, loopDelay: LoopDelay): Metric[] {
     single('redis_config_io_threads', 'gauge', 1),
     ...commandMetrics(server.stats.commands.all(), config.get('latency-tracking-info-percentiles')),
     ...slowlogMetrics(server.slowlog),
+    longTickMetric(server.longTicks),
     ...kvorumMetrics(own, members),
     single('kvorum_event_loop_delay_seconds', 'gauge', loopDelay.highSeconds, '99th percentile since the last scrape'),
     single('kvorum_event_loop_longest_delay_seconds', 'gauge', loopDelay.longestSeconds, 'since the last scrape'),
