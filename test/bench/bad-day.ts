@@ -20,6 +20,7 @@ const HELP = `npm run bench -- bad-day [options]
   --systems LIST   of kvorum,sentinel,etcd (default all); the last two get only pause and kill, and etcd only the plain load
   --nodes N        of Kvorum (default 3)
   --victim N       the node that fails (default 0)
+  --other MAIN     also measures this build of Kvorum, for example a release
   --rate N         requests a second (default 600)
   --keys N         (default 50000)
   --warm-up N      seconds (default 15)
@@ -38,6 +39,7 @@ class Row {
   readonly waitsMs: number[] = [];
   readonly errors = new Map<string, number>();
   seconds = 0;
+  longestTick = '';
   unanswered = 0;
 
   constructor(name: string) {
@@ -68,6 +70,7 @@ export async function run(words: readonly string[]): Promise<void> {
         load: { type: 'string' },
         only: { type: 'string' },
         systems: { type: 'string' },
+        other: { type: 'string' },
         nodes: { type: 'string', default: '3' },
         victim: { type: 'string', default: '0' },
         rate: { type: 'string', default: '600' },
@@ -83,13 +86,16 @@ export async function run(words: readonly string[]): Promise<void> {
     refuse('the victim must be one of at least three nodes');
   const events = withPrerequisites(listOf(values.only, EVENTS));
   const pace = { perSecond: Number(values.rate), warmUpMs: 1000 * Number(values['warm-up']) };
-  const starters = { kvorum: startKvorumSubject, sentinel: startSentinelSubject, etcd: startEtcdSubject };
-  const programs = { kvorum: [], sentinel: ['redis-server'], etcd: ['etcd'] } as const;
+  const other: typeof startKvorumSubject = (load) => startKvorumSubject(load, { ...shape, main: values.other });
+  const starters = { kvorum: startKvorumSubject, other, sentinel: startSentinelSubject, etcd: startEtcdSubject };
+  const programs = { kvorum: [], other: [], sentinel: ['redis-server'], etcd: ['etcd'] } as const;
   const hitsLeader = events.includes('pause') || events.includes('kill');
   console.log(`${await machine()}; ${pace.perSecond} requests a second`);
   for (const name of listOf(values.load, ['plain', 'jobs'])) {
-    for (const system of listOf(values.systems, ['kvorum', 'sentinel', 'etcd'])) {
-      if ((system !== 'kvorum' && !hitsLeader) || (system === 'etcd' && name === 'jobs')) continue;
+    const systems = listOf(values.systems, ['kvorum', 'sentinel', 'etcd']);
+    for (const system of values.other === undefined ? systems : [...systems, 'other' as const]) {
+      if (((system === 'sentinel' || system === 'etcd') && !hitsLeader) || (system === 'etcd' && name === 'jobs'))
+        continue;
       const missing = describeMissing(programs[system]);
       console.log(`\n${system}, ${name} load${missing === undefined ? '' : `: needs ${missing}`}\n`);
       if (missing !== undefined) continue;
@@ -134,7 +140,9 @@ async function measure(
       const event = events[name];
       if (event === undefined) continue;
       await subject.prepare?.();
+      if (name !== 'quiet') await subject.preparations?.[name]?.();
       await sleep(REST_MS);
+      await subject.longestTick?.();
       const row = (current = new Row(name));
       const startMs = performance.now();
       await event();
@@ -142,6 +150,7 @@ async function measure(
       row.seconds = (performance.now() - startMs) / 1000;
       current = unmeasured;
       rows.push(row);
+      row.longestTick = (await subject.longestTick?.()) ?? '';
       await until(`the requests during ${name} are answered`, () => row.unanswered === 0);
     }
   } finally {
@@ -156,9 +165,12 @@ function report(rows: readonly Row[], wrongData: string | undefined, longestMs: 
   const cells = rows.map((row) => [
     row.name,
     ...[row.seconds, row.msAt(0.5), row.msAt(0.99), row.msAt(1)].map((figure) => fixed(figure, 1)),
+    row.longestTick,
     errorText(row.errors),
   ]);
-  console.log(markdownTable(['event', 'seconds', 'p50 ms', 'p99 ms', 'longest ms', 'errors'], cells));
+  console.log(
+    markdownTable(['event', 'seconds', 'p50 ms', 'p99 ms', 'longest ms', 'longest tick ms', 'errors'], cells),
+  );
   const limitMs = Math.max(10, 3 * (rows[0] as Row).msAt(0.99));
   const noticed = rows
     .filter((row) => row.errors.size > 0 || row.msAt(0.99) > limitMs || row.msAt(1) > longestMs)

@@ -2,16 +2,14 @@
 
 import { readdirSync } from 'node:fs';
 import { getPriority, setPriority } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { startCluster } from '../../support/cluster-process.ts';
 import { freePort } from '../../support/free-port.ts';
-import { succeeds } from '../../support/run-tool.ts';
-import { scratch } from '../../support/scratch.ts';
-import type { Address, ServerProcess } from '../../support/server-process.ts';
+import { type Address, KVORUM_MAIN, type ServerProcess } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 import { kill, type Load, pause, RespRequests, type Subject } from './subject.ts';
+import { tool, upkeepOf } from './upkeep.ts';
 
 const CONNECTIONS = 300;
 
@@ -47,11 +45,12 @@ class ConnectionPool {
 
 export async function startKvorumSubject(
   load: Load,
-  { nodes, victim }: { nodes: number; victim: number },
+  { nodes, victim, main = KVORUM_MAIN }: { nodes: number; victim: number; main?: string | undefined },
 ): Promise<Subject> {
   const metricsPort = await freePort();
   const cluster = await startCluster({
     nodes,
+    main,
     each: (i) => (i === victim ? { flags: ['--metrics-port', String(metricsPort)] } : i === nodes ? NICELY : {}),
   });
   const [first, second] = cluster.nodes.filter((_, i) => i !== victim) as [ServerProcess, ServerProcess];
@@ -66,7 +65,11 @@ export async function startKvorumSubject(
     await until('the node is ready', async () => (await fetch(`http://127.0.0.1:${metricsPort}/ready`)).ok);
     await sleep(2_000);
   };
+  const operator = { main, admin, address: first.address, ...NICELY };
+  const upkeep = upkeepOf(operator, load);
   return {
+    preparations: upkeep.preparations ?? {},
+    longestTick: () => longestTickOf(cluster.nodes.filter(({ running }) => running)),
     events: {
       pause: () => pause(cluster.node(victim)),
       async stutter() {
@@ -78,17 +81,13 @@ export async function startKvorumSubject(
       kill: () => kill(cluster.node(victim)),
       return: restart,
       restart,
-      backup: () => succeeds('backup', '--server', first.address, join(scratch(), 'backup')),
-      async index() {
-        await admin.call('FT.CREATE', 'users', 'PREFIX', 1, 'user:', 'SCHEMA', 'city', 'TAG');
-        await sleep(6_000);
-      },
+      ...upkeep.events,
       async join() {
         restorePriority(await cluster.add());
         await cluster.settleAll();
       },
       async remove() {
-        await succeeds('cluster', 'remove', cluster.node(nodes).address, '--server', first.address);
+        await tool(operator, 'cluster', 'remove', cluster.node(nodes).address, '--server', first.address);
         await cluster.node(nodes).stop();
       },
     },
@@ -99,6 +98,28 @@ export async function startKvorumSubject(
       return cluster.destroy();
     },
   };
+}
+
+/** Reads and clears the nodes' logs of long ticks, which earlier releases do not have. */
+async function longestTickOf(nodes: readonly Address[]): Promise<string> {
+  let longest = { ms: 0, work: '' };
+  for (const node of nodes) {
+    const client = clientOf(node);
+    try {
+      for (const tick of (await client.call('LATENCY', 'TICKS', -1)) as unknown[][]) {
+        const field = (name: string): unknown => tick[tick.indexOf(name) + 1];
+        const ms = (Number(field('microseconds')) - Number(field('processor-wait'))) / 1000;
+        const isCollection = 2 * Number(field('garbage-collection')) > 1000 * ms;
+        if (ms > longest.ms) longest = { ms, work: isCollection ? 'garbage collection' : String(field('work')) };
+      }
+      await client.call('LATENCY', 'RESET');
+    } catch {
+      return '';
+    } finally {
+      client.disconnect();
+    }
+  }
+  return longest.ms < 10 ? 'below 10' : `${longest.ms.toFixed(0)} (${longest.work})`;
 }
 
 /** It does not reconnect, so that a closed connection shows as an error. */

@@ -5,12 +5,30 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Redis } from 'ioredis';
 import type { ServerProcess } from '../../support/server-process.ts';
 
-export const EVENTS = ['pause', 'stutter', 'kill', 'return', 'restart', 'backup', 'index', 'join', 'remove'] as const;
+export const EVENTS = [
+  'pause',
+  'stutter',
+  'kill',
+  'return',
+  'restart',
+  'backup',
+  'index',
+  'repair',
+  'delprefix',
+  'expiry',
+  'archive',
+  'join',
+  'remove',
+] as const;
 export type EventName = (typeof EVENTS)[number];
 
 export interface Subject {
   /** The events that apply to this system. */
   readonly events: Partial<Record<EventName, () => Promise<unknown>>>;
+  /** What some events need beforehand. It is not measured. */
+  readonly preparations?: Partial<Record<EventName, () => Promise<unknown>>>;
+  /** Returns the longest time in ms for which a node has held its processor since the last call, and the cause. */
+  longestTick?(): Promise<string>;
   /** Runs before each event, and is not measured. */
   prepare?(): Promise<void>;
   /** Sends one request. A system without a leader has clients at two nodes, between which `side` chooses. */
