@@ -7,9 +7,9 @@
  * address of the module, not that of the bundle.
  */
 
-import { rename, rm } from 'node:fs/promises';
+import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, isAbsolute, join, relative, sep } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'rolldown';
 
 const dist = join(dirname(fileURLToPath(import.meta.url)), '../dist');
@@ -58,6 +58,38 @@ const youngClosures = {
   },
 };
 
+/**
+ * Turns a bundle into a function in a file of its own, whose bytecode can be cached (src/env/cached-script.ts). What stays in the
+ * module are the imports, which it passes to that function, and the one export.
+ */
+async function cacheBytecode(entry, exported) {
+  const file = join(outdir, entry);
+  const bodyName = entry.replace(/\.js$/, '.body.js');
+  const importLine = /^import (.+) from ".+";$/gm;
+  const text = await readFile(file, 'utf8');
+  const imports = [...text.matchAll(importLine)];
+  const names = imports.flatMap(([, clause]) => clause.replaceAll(/[\w$*]+ as /g, '').match(/[\w$]+/g)).join(', ');
+  const body = text
+    .replaceAll(importLine, '')
+    .replaceAll('import.meta.url', 'moduleUrl$')
+    .replaceAll('await import(', 'await importModule$(')
+    .replace(`\nexport { ${exported} };`, `\nreturn ${exported};`);
+  await writeFile(
+    join(outdir, bodyName),
+    `(function (moduleUrl$, importModule$, ${names}) { 'use strict'; ${body}})\n`,
+  );
+  const shell = [
+    ...imports.map(([line]) => line),
+    "import { runCachedScript } from '../src/env/cached-script.js';",
+    `const imports = [import.meta.url, (name) => import(name), ${names}];`,
+    `export const script = runCachedScript(new URL('${bodyName}', import.meta.url), imports);`,
+    `export const ${exported} = script.exports;`,
+  ];
+  await writeFile(file, `${shell.join('\n')}\n`);
+  const { script } = await import(pathToFileURL(file).href);
+  script.saveCache();
+}
+
 await rm(outdir, { recursive: true, force: true });
 for (const entry of entries) {
   await build({
@@ -68,5 +100,6 @@ for (const entry of entries) {
     output: { file: join(outdir, entry), format: 'esm', topLevelVar: false, comments: false, intro: GLOBALS },
   });
 }
+await cacheBytecode('serve.js', 'serve');
 await rm(bundle, { recursive: true, force: true });
 await rename(outdir, bundle);

@@ -284,7 +284,8 @@ void test('every file under src/ is reached from main.ts or the client module, o
   }
   const reached = new Set<string>();
   const threads = sources.filter(({ path }) => threadEntry.test(path)).map(({ path }) => path);
-  const queue = ['main.ts', 'client/index.ts', ...threads];
+  // scripts/bundle.js writes the module that imports cached-script.ts.
+  const queue = ['main.ts', 'client/index.ts', 'env/cached-script.ts', ...threads];
   for (let path = queue.pop(); path !== undefined; path = queue.pop()) {
     const file = byPath.get(path);
     if (file === undefined || reached.has(path)) continue;
