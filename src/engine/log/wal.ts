@@ -161,8 +161,10 @@ export class Wal {
     const { disk, directory } = this.#options;
     if (this.#free.length === 0) this.#createFree();
     const current = this.#live.at(-1);
-    if (current !== undefined && this.#isIdle(current))
+    if (current !== undefined && this.#isIdle(current)) {
+      this.#free.sort((a, b) => b.size() - a.size());
       this.#shorten(must(this.#free.at(-1), 'a free WAL file must exist'));
+    }
     if (this.#newFile !== undefined) disk.syncDirectory(directory);
     this.#newFile = undefined;
   }
@@ -219,8 +221,8 @@ export class Wal {
     const file = walFile.file;
     try {
       if (this.#isIdle(walFile)) {
-        for (const spare of this.#free.splice(0)) this.#removeInBackground(spare);
-        this.#shorten(file);
+        this.#keepShortest(file);
+        return;
       }
       if (this.#free.length < MAX_FREE_FILES) {
         if (walFile.secured > fileBytes + this.#zeros.length) file.truncate(fileBytes);
@@ -232,6 +234,15 @@ export class Wal {
       // The file remains, without live records; the next open finds and reuses it.
       log.warn('failed to recycle or remove an obsolete WAL file', { path: file.path, cause: String(error) });
     }
+  }
+
+  /** Keeps one free file. Cutting a long one would hold up the event loop, and removing it does not. */
+  #keepShortest(released: DiskFile): void {
+    const files = [released, ...this.#free.splice(0)].sort((a, b) => a.size() - b.size());
+    const shortest = must(files.shift(), 'there is at least the released file');
+    this.#free.push(shortest);
+    for (const file of files) this.#removeInBackground(file);
+    this.#shorten(shortest);
   }
 
   #isIdle({ arena }: WalFile): boolean {
