@@ -1,13 +1,15 @@
 /**
  * Remembers the versions before and after each of this replica's latest writes. A replica that lacks a flush marker still
  * accepts the writes that are built on it. It can later tell from this log what it had before that flush
- * (repl/forwarding/flush-gaps.ts).
+ * (repl/forwarding/flush-gaps.ts). So can a replica that has already freed the space of the flushed rows.
  *
  * ```
  * entry   u32 length | row name | before: version, modification version | after: version, modification version
  * ```
  *
- * Invariant: nothing is logged for a slot in which this replica may have forgotten what it had accepted.
+ * Invariants:
+ * - Nothing is logged for a slot in which this replica may have forgotten what it had accepted.
+ * - Every version that this replica has stored is in the log, or its stamp is at most `unloggedStamp`.
  */
 
 import { readU16, readU32, writeU32 } from '../../cluster/big-endian.ts';
@@ -17,6 +19,7 @@ import type { RowListener } from '../rows/keyspace-state.ts';
 import { writeStamp } from '../rows/row-key.ts';
 import type { RowName } from '../rows/row-name.ts';
 import {
+  ceilingVersion,
   compareVersions,
   equalVersions,
   readVersion,
@@ -37,11 +40,12 @@ const HEAD_BYTES = 2 * VERSION_BYTES;
 class Generation {
   bytes = EMPTY;
   end = 0;
+  highestStamp = 0;
   /** The notes that were made of its entries, by their offsets. A note must last as long as its entry. */
   readonly notes = new Map<number, FlushNote>();
 
   clear(): void {
-    this.end = 0;
+    this.end = this.highestStamp = 0;
     this.notes.clear();
   }
 }
@@ -52,6 +56,7 @@ export class RecentWrites implements RowListener {
   private readonly isRecovering: (slot: number) => boolean;
   private young = new Generation();
   private old = new Generation();
+  private unloggedStamp = Infinity;
 
   constructor(slotMarks: Pick<SlotMarks, 'of'>, isRecovering: (slot: number) => boolean) {
     this.slotMarks = slotMarks;
@@ -61,7 +66,10 @@ export class RecentWrites implements RowListener {
   wrote(key: Bytes, start: number, end: number, before: Head | undefined, after: Head): void {
     const slot = readU16(key, start);
     const length = LENGTH_BYTES + end - start + 2 * HEAD_BYTES;
-    if (length > GENERATION_BYTES || this.isRecovering(slot)) return;
+    if (length > GENERATION_BYTES || this.isRecovering(slot)) {
+      this.unloggedStamp = Math.max(this.unloggedStamp, after.stamp);
+      return;
+    }
     if (this.young.end + length > this.young.bytes.length) this.turn();
     const { young } = this;
     const { bytes } = young;
@@ -74,9 +82,11 @@ export class RecentWrites implements RowListener {
     } else putHead(bytes, at, before);
     putHead(bytes, at + HEAD_BYTES, after);
     young.end += length;
+    if (after.stamp > young.highestStamp) young.highestStamp = after.stamp;
   }
 
   private turn(): void {
+    this.unloggedStamp = Math.max(this.unloggedStamp, this.old.highestStamp);
     [this.old, this.young] = [this.young, this.old];
     this.young.clear();
     if (this.young.bytes === EMPTY) this.young.bytes = new Uint8Array(GENERATION_BYTES);
@@ -94,7 +104,8 @@ export class RecentWrites implements RowListener {
         if (at - start !== name.length || !isAt(bytes, start, name)) continue;
         const found = headAt(bytes, at);
         // The row cache does not keep the modification version, but the entry of the previous write has it.
-        const head = written !== undefined && equalVersions(written.version, found.version) ? written : found;
+        let head = written !== undefined && equalVersions(written.version, found.version) ? written : found;
+        if (compareVersions(head.version, mark) >= 0) head = this.beforeFlushed(written);
         written = headAt(bytes, at + HEAD_BYTES);
         if (compareVersions(head.version, mark) >= 0) return undefined;
         if (compareVersions(written.version, mark) < 0) continue;
@@ -105,7 +116,19 @@ export class RecentWrites implements RowListener {
     return undefined;
   }
 
-  clear(): void {
+  /**
+   * Returns what a flush has deleted, given the row's last entry before it. If that is not known, it returns a ceiling. A
+   * search for a later write then ends there, and any other search fails, since no write has such a version.
+   */
+  private beforeFlushed(written: FlushedHead | undefined): FlushedHead {
+    if (written !== undefined && written.version.stamp > this.unloggedStamp) return written;
+    const ceiling = ceilingVersion(this.unloggedStamp);
+    return { version: ceiling, modified: ceiling };
+  }
+
+  /** `newestStamp` is an upper bound of all versions that this replica has stored so far. */
+  clear(newestStamp: number): void {
+    this.unloggedStamp = newestStamp;
     this.young.clear();
     this.old.clear();
   }

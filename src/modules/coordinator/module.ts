@@ -40,7 +40,7 @@ export const coordinatorModule = defineClusterModule({
     outcomes.serve(peers);
     const writes = new RecentWrites(state.slotMarks, (slot) => replica.recall.isSlotRecovering(slot));
     state.listen(writes);
-    serveFlushGaps(peers, keeper, state.flushedHeads, writes);
+    serveFlushGaps({ peers, view: keeper, hlc }, state.flushedHeads, writes);
     const coordinator: Coordinator = new Coordinator({
       ...common,
       hlc,

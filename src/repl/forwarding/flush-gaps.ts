@@ -18,6 +18,7 @@ import { wire } from '../../cluster/wire.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { FlushedHeads } from '../../keyspace/state/flushed-heads.ts';
 import type { RecentWrites } from '../../keyspace/state/recent-writes.ts';
+import type { Hlc } from '../../keyspace/versions/hlc.ts';
 import { compareVersions, equalVersions, type Version, versionText } from '../../keyspace/versions/version.ts';
 import { wireVersion } from '../../keyspace/versions/version-codec.ts';
 import { type Tally, tallyOf } from '../register/quorum.ts';
@@ -39,11 +40,15 @@ export const BEFORE_FLUSH = method({
   }),
 });
 
-export function serveFlushGaps(peers: Peers, view: ClusterView, heads: FlushedHeads, writes: RecentWrites): void {
+export function serveFlushGaps(
+  { peers, view, hlc }: { readonly peers: Peers; readonly view: ClusterView; readonly hlc: Pick<Hlc, 'newest'> },
+  heads: FlushedHeads,
+  writes: RecentWrites,
+): void {
   const reset = (): void => {
     // A new replica of a slot has not seen what was flushed.
     heads.clear();
-    writes.clear();
+    writes.clear(hlc.newest);
     writes.isListening = (view.topology?.replicas ?? 1) > 1;
   };
   reset();

@@ -178,6 +178,31 @@ for (const isMade of [true, false]) {
   });
 }
 
+for (const isMade of [true, false]) {
+  for (const isOld of [true, false]) {
+    const what = `a write of ${isOld ? 'an old' : 'a recent'} key that was ${isMade ? '' : 'not '}made`;
+    scenario(`${what} is found out behind a flush whose space is freed`, async (seed) => {
+      const { stage, first, second, third, origin, machine, cut } = await cast(seed);
+      await stage.ask(origin, 'SET', 'k', '5');
+      // A new topology clears the logs of the latest writes.
+      if (isOld) assert.equal(await stage.ask(origin, 'KV.POLICY', 'SET', 'other:', 'ORDERED'), '+OK');
+      await stage.loop.advance(2_000);
+      if (isMade) cut(first, origin);
+      else cut(origin, first);
+      const reply = stage.begin(origin, 'INCR', 'k');
+      await stage.loop.advance(3 * ROUND_TRIP_MS);
+      machine(origin).pause();
+      await flushSlot(stage, machine(first));
+      await stage.loop.advance(ROUND_TRIP_MS);
+      for (const each of [second, third])
+        machine(each).node?.storage.state.flushedHeads.dropping(slotOfRow(rowOf('k')));
+      machine(first).end('killed');
+      machine(origin).resume();
+      assert.equal(await stage.loop.settle(reply), isMade ? ':6' : ':1');
+    });
+  }
+}
+
 scenario(
   'a write is found at the replica that has missed the flush, if the other has missed the write',
   async (seed) => {
