@@ -12,7 +12,7 @@ import { isCorruption } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
-import { DocumentReader, DocumentScan, type TaskOf } from './document-reader.ts';
+import { DocumentReader, DocumentScan, type ScanOptions, type TaskOf } from './document-reader.ts';
 import { IndexBatch, type IndexChange } from './index-batch.ts';
 import { RECORD_KEY_AT, recordKey, recordKind } from './index-keys.ts';
 import { changeOf, readTerms } from './index-writer.ts';
@@ -27,6 +27,9 @@ const COST_PER_MS = 1_000;
 
 /** The cost of deriving and writing one entry. */
 const ENTRY_COST = 4;
+
+/** Slots without a document are passed without a pause, and this many take less than a millisecond. */
+const SLOTS_PER_SCAN = 64;
 
 export class BackfillStep {
   /** Set if a pending key could not be read. The step then goes on with other work. */
@@ -106,8 +109,27 @@ export class BackfillStep {
       if (this.isFull || !(yield* this.buildSlot({ slot, phase: 'records' }))) return;
     }
     while (this.frontier < SLOT_COUNT && !this.isFull) {
-      if (!(yield* this.buildSlot({ slot: this.frontier, phase: 'records' }))) return;
+      const slot = this.frontier;
+      const end = this.endOfNewSlots();
+      if (!(yield* end > slot ? this.buildNewSlots(end) : this.buildSlot({ slot, phase: 'records' }))) return;
     }
+  }
+
+  /** Returns the end of the slots from the frontier on that have no terms records, if the first of them has rows. */
+  private endOfNewSlots(): number {
+    const { frontier, index } = this;
+    if (this.state.counts.inSlot(this.reader.options.database, frontier) === 0) return frontier;
+    const last = Math.min(SLOT_COUNT, frontier + SLOTS_PER_SCAN);
+    let end = frontier;
+    while (end < last && index.totals.of(end, total.RECORDS) === 0) end++;
+    return end;
+  }
+
+  /** Like `buildSlot`, with one cursor for all slots up to `end`. Opening one costs more than a few rows. */
+  private *buildNewSlots(end: number): Sliced<boolean> {
+    this.position = yield* this.checkRows({ firstSlot: this.frontier, endSlot: end }, false);
+    while (this.frontier < (this.position?.slot ?? end)) this.finishedSlots.push(this.frontier++);
+    return this.position === undefined;
   }
 
   /** Returns false if the step became full before the end of the slot. */
@@ -118,7 +140,8 @@ export class BackfillStep {
     const hasRecords = index.totals.of(slot, total.RECORDS) > 0;
     this.position = hasRecords && from.phase === 'records' ? yield* this.checkRecords(slot, from.after) : undefined;
     if (this.position === undefined && state.counts.inSlot(reader.options.database, slot) > 0) {
-      this.position = yield* this.checkRows(slot, from.phase === 'rows' ? from.after : undefined, hasRecords);
+      const after = from.phase === 'rows' ? from.after : undefined;
+      this.position = yield* this.checkRows({ firstSlot: slot, endSlot: slot + 1, after }, hasRecords);
     }
     if (this.position !== undefined) return false;
     if (index.stale.has(slot)) this.reading.spend(cost.STEP);
@@ -141,12 +164,12 @@ export class BackfillStep {
     return undefined;
   }
 
-  private *checkRows(slot: number, after: ByteText | undefined, hasRecords: boolean): Sliced<Position | undefined> {
+  private *checkRows(range: ScanOptions, hasRecords: boolean): Sliced<Position | undefined> {
     const { reading } = this;
-    const scan = new DocumentScan(this.reader, this.terms, { firstSlot: slot, endSlot: slot + 1, after });
+    const scan = new DocumentScan(this.reader, this.terms, range);
     const next = (): boolean => scan.next();
     while (yield* reading.run(next)) {
-      const { key } = scan;
+      const { key, slot } = scan;
       const read = this.kept(scan.read);
       if (hasRecords) yield* reading.run(() => this.compare(slot, key, read));
       else this.stage(slot, key, undefined, read);

@@ -15,6 +15,9 @@ const RETRY_MS = 1_000;
 /** While a backfill waits for its rate limit, it looks for pending keys this often. */
 const PENDING_POLL_MS = 10;
 
+/** Timers have this resolution, so a backfill may be this much ahead of its rate. */
+const MIN_SLEEP_MS = 1;
+
 const BUILD_JOB = { name: 'backfill', isTransient: isExceeded } as const;
 const PENDING_JOB = { name: 'index-update', priority: 'high' } as const;
 
@@ -58,7 +61,7 @@ export class Backfill {
     this.job ??= this.options.env.jobs.job(BUILD_JOB, async ({ sleep }) => {
       // The caller may be in the middle of a write, so even the first round waits.
       for (let delayMs: number | undefined = 1; delayMs !== undefined;) {
-        await sleep(delayMs);
+        if (delayMs > 0) await sleep(delayMs);
         // Timers fire before sockets are read. Clients that have waited for a large write go first.
         await tickEnd(this.options.env.timers);
         this.isWoken = false;
@@ -85,7 +88,10 @@ export class Backfill {
     }
     const unbuilt = indexes.stored.filter((index) => !index.isComplete);
     if (unbuilt.length === 0) return isCaughtUp && isSound ? undefined : RETRY_MS;
-    if (monotonicMs(clock) >= this.nextBuildMs) await this.build(unbuilt[this.turn++ % unbuilt.length] as StoredIndex);
+    const isDue = (): boolean => this.nextBuildMs - monotonicMs(clock) < MIN_SLEEP_MS;
+    const isBuilt = isDue() && (await this.build(unbuilt[this.turn++ % unbuilt.length] as StoredIndex));
+    // The step has waited for the budget already.
+    if (isBuilt && isDue()) return 0;
     return Math.max(1, Math.min(PENDING_POLL_MS, this.nextBuildMs - monotonicMs(clock)));
   }
 
@@ -93,13 +99,14 @@ export class Backfill {
     return this.job?.signal.aborted !== true && !index.isGone && index.segments?.isBehind !== true;
   }
 
-  private async build(index: StoredIndex): Promise<void> {
+  /** Returns whether it has indexed any key. */
+  private async build(index: StoredIndex): Promise<boolean> {
     const { clock, log } = this.options.env;
-    if (!this.mayRun(index)) return;
+    if (!this.mayRun(index)) return false;
     const beganMs = monotonicMs(clock);
     const { frontier } = index;
     const { keys } = await this.step(index, true);
-    this.nextBuildMs = beganMs + (1000 * keys) / this.options.keysPerSecond();
+    this.nextBuildMs = Math.max(this.nextBuildMs, beganMs) + (1000 * keys) / this.options.keysPerSecond();
     if (index.isFilled && index.frontier !== frontier) {
       this.indexes.review();
       log.info('finished building an index', {
@@ -107,6 +114,7 @@ export class Backfill {
         documents: index.totals.sum(total.DOCUMENTS),
       });
     }
+    return keys > 0;
   }
 
   private async step(index: StoredIndex, builds: boolean): Promise<{ keys: number; damage: unknown }> {
