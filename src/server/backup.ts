@@ -22,6 +22,8 @@ const MAX_HOLD_MS = 5_000;
 
 const MAX_READ_BYTES = 16 << 20;
 
+const SENT_BYTES_PER_MS = 1 << 20;
+
 const NOT_THERE = 'ERR no such backup on this node; it may have expired';
 export const NOT_NUMBER = 'ERR value is not an integer or out of range';
 
@@ -84,6 +86,11 @@ async function tables(_view: View, args: Args, context: ServerContext): Promise<
   ]);
 }
 
+/** Waits for the background budget. The reply is copied and sent later, so its cost is estimated. */
+export function paceSending({ env }: Server, job: string, bytes: number): Promise<void> {
+  return env.jobs.pace({ name: job }, bytes / SENT_BYTES_PER_MS);
+}
+
 /** KV.BACKUP READ name table offset length */
 async function read(_view: View, args: Args, context: ServerContext): Promise<Reply> {
   const name = args.text(2);
@@ -94,6 +101,7 @@ async function read(_view: View, args: Args, context: ServerContext): Promise<Re
   if (!taken.placed.some(({ table }) => table.number === number)) throw new CommandError('ERR there is no such table');
   const bytes = await taken.read(number, offset, length);
   context.server.backups.countRead(name, bytes.length);
+  await paceSending(context.server, 'backup', bytes.length);
   return bytes;
 }
 

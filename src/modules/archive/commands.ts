@@ -6,7 +6,7 @@ import { OK, type Reply } from '../../commands/reply.ts';
 import { syncStore } from '../../engine/store.ts';
 import { DiskError } from '../../env/env.ts';
 import type { Kernel } from '../../kernel/kernel.ts';
-import { NOT_NUMBER, subcommand } from '../../server/backup.ts';
+import { NOT_NUMBER, paceSending, subcommand } from '../../server/backup.ts';
 import type { ServerCommand } from '../../server/server-command.ts';
 import { container, integerOf } from '../../server/server-row.ts';
 import type { ArchiverSeat } from './archiver-seat.ts';
@@ -71,7 +71,9 @@ async function read({ kernel, recorder, seat }: ArchiveParts, args: Args, client
   try {
     const chunk = await engine.retention.read(position, skip, CHUNK_BYTES);
     if (chunk === undefined) return null;
-    return [chunk.wal, Number(chunk.hasMore), env.clock.wallMs(), server.backups.clockCeiling, chunk.bytes];
+    const reply = [chunk.wal, Number(chunk.hasMore), env.clock.wallMs(), server.backups.clockCeiling, chunk.bytes];
+    await paceSending(server, 'archive', chunk.bytes.length);
+    return reply;
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
     if (error.code === 'EMFILE') throw new CommandError(`TRYAGAIN ${error.message}`);

@@ -19,6 +19,7 @@
  *   because a hint for it could not be stored.
  */
 
+import { PacedQueue } from '../../util/paced-queue.ts';
 import { latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -55,7 +56,7 @@ const NAME_AT = HINT_PREFIX.length + 4;
 const VALUE_HEADER = VERSION_BYTES + 1;
 
 export interface HintsOptions {
-  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly store: Store;
   /** If given, hints are written through this function instead of `store.write`. */
   readonly write?: (batch: Batch) => void;
@@ -92,6 +93,7 @@ export class Hints {
   private readonly settle: (row: RowName) => void;
   private readonly bring: HintsOptions['bring'];
   private readonly core: HintCore;
+  private readonly deliveries: PacedQueue;
   private readonly batch: Batch;
   private readonly found = new Found();
   private readonly targets = new Map<MemberId, boolean>();
@@ -115,6 +117,7 @@ export class Hints {
     this.settle = (row) => options.settle(row);
     this.bring = (target, hint, done) => options.bring(target, hint, done);
     this.core = new HintCore(options.limits);
+    this.deliveries = new PacedQueue(options.env, { name: 'hints', priority: 'high' });
     this.batch = options.store.newBatch();
     this.stop = options.view.onTopology(() => this.follow());
   }
@@ -242,6 +245,7 @@ export class Hints {
   /** Stops delivery. The hints stay on disk for the next start. */
   close(): void {
     this.isClosed = true;
+    this.deliveries.clear();
     this.stop();
     this.timer?.cancel();
   }
@@ -286,7 +290,7 @@ export class Hints {
   private carryOut(effect: HintEffect): void {
     switch (effect.kind) {
       case 'deliver':
-        this.deliver(effect.target, effect.row, effect.version);
+        this.deliveries.add(() => this.deliver(effect.target, effect.row, effect.version));
         break;
       case 'redirect':
         this.redirect(effect.target, effect.row, effect.version);

@@ -12,6 +12,7 @@
  * collection is copied in parts (replica/row-copies.ts).
  */
 
+import { PacedQueue } from '../../util/paced-queue.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
 import { type Env, monotonicMs } from '../../env/env.ts';
@@ -20,7 +21,7 @@ import { compareVersions, type Version } from '../../keyspace/versions/version.t
 import { type LackingRow, LackingRows } from './lacking-rows.ts';
 
 export interface RowRepairDeps {
-  readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   /** Reads a replica's version of a row. Reports undefined if the replica does not answer. */
   versionAt(replica: MemberId, row: RowName, done: (version: Version | undefined) => void): void;
   /** Makes a no-op write of the row. Calls `done` once, whatever the outcome. */
@@ -39,12 +40,14 @@ export class RowRepair {
   rowsRepaired = 0;
   private readonly deps: RowRepairDeps;
   private readonly timer: WakeTimer;
+  private readonly repairs: PacedQueue;
   private isClosed = false;
   /** Whether the log has reported the start of a repair, but not yet its end. */
   private isStartLogged = false;
 
   constructor(deps: RowRepairDeps) {
     this.deps = deps;
+    this.repairs = new PacedQueue(deps.env, { name: 'repair', priority: 'high' });
     this.timer = new WakeTimer(deps.env, () => this.repairDue());
   }
 
@@ -66,6 +69,7 @@ export class RowRepair {
 
   close(): void {
     this.isClosed = true;
+    this.repairs.clear();
     this.timer.cancel();
     for (const replica of this.lacking.replicas) this.abandon(replica);
   }
@@ -82,7 +86,7 @@ export class RowRepair {
     for (;;) {
       const row = this.lacking.next(monotonicMs(this.deps.env.clock));
       if (row === undefined) break;
-      this.repair(row);
+      this.repairs.add(() => this.repair(row));
     }
     this.timer.wakeAt(this.lacking.wakeAtMs);
   }
@@ -105,12 +109,12 @@ export class RowRepair {
       if (!this.isStartLogged)
         deps.env.log.info('anti-entropy found missing or stale keys at a replica; repairing them', { event: 'repair' });
       this.isStartLogged = true;
-      deps.writeNoOp(row, () => {
+      const check = (): void =>
         deps.versionAt(to, row, (after) => {
           if (isNewEnough(after)) this.rowsRepaired++;
           end(after);
         });
-      });
+      this.repairs.add(() => deps.writeNoOp(row, check));
     });
   }
 }

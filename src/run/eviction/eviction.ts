@@ -350,6 +350,7 @@ export class Eviction implements ClusterEvictionHost, RowListener {
           if (isShared()) this.cluster?.remove(victims, done);
           else void local.remove(victims).then(() => done(victims));
         },
+        isAwaited: () => 2 * (this.storedBytes - this.pressure.targetBytes) > this.pressure.headroomBytes,
         progressed: () => this.reviewSoon(),
       },
       this.rule,

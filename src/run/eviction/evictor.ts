@@ -28,14 +28,18 @@ const MAX_IN_FLIGHT = 1_024;
 /** Victims that were not needed for this long are dropped, since better ones may exist by then. */
 const VICTIM_LIFETIME_MS = 1_000;
 
+const JOB = { name: 'eviction', priority: 'high' } as const;
+
 export interface EvictorDeps extends SamplerDeps {
-  readonly env: Pick<Env, 'clock' | 'random'>;
+  readonly env: Pick<Env, 'clock' | 'random' | 'jobs'>;
   readonly config: Config;
   readonly uses: KeyUses;
   /** Returns the bytes that should be freed now, including those of deletions in flight. It may be negative. */
   wantedBytes(): number;
   /** Starts to delete the rows. Passes each victim to `done` once, whatever the outcome. */
   remove<V extends Victim>(victims: readonly V[], done: (victims: readonly V[]) => void): void;
+  /** Whether writes wait for eviction, or soon will. It then ignores the background budget. */
+  isAwaited(): boolean;
   /** Called when the loop has deleted rows, or has found that it cannot. */
   progressed(): void;
 }
@@ -50,6 +54,8 @@ export class Evictor {
   private readonly inFlight = new Set<RowName>();
   private inFlightBytes = 0;
   private isRunning = false;
+  /** Ends the loop's wait for the budget. */
+  private hurry: (() => void) | undefined = undefined;
   private loop = Promise.resolve();
 
   constructor(deps: EvictorDeps, rule: Evictable) {
@@ -67,6 +73,7 @@ export class Evictor {
 
   /** Starts the loop if it has work. */
   wake(): void {
+    if (this.isRunning && this.deps.isAwaited()) this.hurry?.();
     if (this.isRunning || !this.hasWork) return;
     this.isRunning = true;
     this.loop = this.run();
@@ -85,15 +92,25 @@ export class Evictor {
   private async run(): Promise<void> {
     const { deps } = this;
     do {
+      const beganMs = monotonicMs(deps.env.clock);
       if (this.victims.length === 0 || monotonicMs(deps.env.clock) - this.sampledAtMs > VICTIM_LIFETIME_MS) {
         await this.sample();
       }
       // Without new victims the loop ends, and the end of a deletion in flight wakes it again.
       if (!this.removeBatch() && this.inFlight.size > 0) break;
       deps.progressed();
-      await tickEnd(deps.timers);
+      await this.rest(monotonicMs(deps.env.clock) - beganMs);
     } while (this.hasWork);
     this.isRunning = false;
+  }
+
+  private rest(workedMs: number): Promise<void> {
+    const { deps } = this;
+    if (deps.isAwaited()) return tickEnd(deps.timers);
+    return new Promise((resolve) => {
+      this.hurry = resolve;
+      void deps.env.jobs.pace(JOB, workedMs).then(resolve);
+    });
   }
 
   private async sample(): Promise<void> {

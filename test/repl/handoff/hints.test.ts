@@ -1,5 +1,6 @@
 /** Hints over a store in memory: kept, found again, delivered when the target is back, newest only, and what ends them. */
 
+import { withJobs } from '../../../src/util/scheduler.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Timers } from '../../../src/env/env.ts';
@@ -59,7 +60,7 @@ class Bench {
       },
     };
     this.hints = new Hints({
-      env: { clock: { wallMs: () => 0, monotonicUs: () => this.nowMs * 1000 }, timers, log: silent },
+      env: withJobs({ clock: { wallMs: () => 0, monotonicUs: () => this.nowMs * 1000 }, timers, log: silent }),
       store,
       view: this.view,
       send: (_to, request, answered) => {
