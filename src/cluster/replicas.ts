@@ -24,7 +24,7 @@ export function sameReplicas(a: Replicas, b: Replicas): boolean {
 }
 
 export function sameList(a: readonly MemberId[], b: readonly MemberId[]): boolean {
-  return a.length === b.length && a.every((id, i) => id === b[i]);
+  return a === b || (a.length === b.length && a.every((id, i) => id === b[i]));
 }
 
 /** Whether both have the same members, in any order. */

@@ -41,6 +41,21 @@ export function stretchesOf(slots: readonly SlotEntry[]): readonly SlotStretch[]
   return stretches;
 }
 
+/** Returns the entry of each slot. Requires: the stretches follow one another from slot 0, and neighbours differ. */
+export function slotsOf(stretches: readonly SlotStretch[]): readonly SlotEntry[] {
+  const slots = Array<SlotEntry>(stretches.at(-1)?.end ?? 0);
+  for (const { from, end, entry } of stretches) slots.fill(entry, from, end);
+  knownStretches.set(slots, stretches);
+  return slots;
+}
+
+export function countSlots(slots: readonly SlotEntry[], isCounted: (replicas: Replicas) => boolean): number {
+  return stretchesOf(slots).reduce(
+    (count, { from, end, entry }) => (isCounted(entry.replicas) ? count + end - from : count),
+    0,
+  );
+}
+
 /** Returns the parts of the stretches that lie in the ranges. Requires: the ranges ascend and do not overlap. */
 export function stretchesIn(slots: readonly SlotEntry[], ranges: readonly Omit<SlotStretch, 'entry'>[]): SlotStretch[] {
   const stretches = stretchesOf(slots);

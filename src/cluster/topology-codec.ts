@@ -29,13 +29,14 @@
 import { crc32c } from '@node-rs/crc32';
 import { AssertionError } from '../util/assert.ts';
 import { copyOf, textOf, utf8 } from '../util/bytes.ts';
-import { readU32, writeU32 } from './big-endian.ts';
+import { readU16, readU32, writeU16, writeU32 } from './big-endian.ts';
 import { ByteReader, ByteWriter, DamagedError } from './byte-cursor.ts';
 import { type Feature, isFeature } from './capabilities.ts';
 import type { Member, MemberId } from './member.ts';
 import type { Replicas } from './replicas.ts';
 import type { Policy } from './policy.ts';
 import { SLOT_COUNT } from './slot.ts';
+import { slotsOf, type SlotStretch, stretchesOf } from './slot-stretches.ts';
 import { NOT_STEERED, readSteering, readWeight, writeSteering } from './steering.ts';
 import { checkTopology, type LostMember, MAX_MEMBERS, type SlotEntry, type Topology } from './topology.ts';
 
@@ -78,19 +79,15 @@ export function encodeTopology(topology: Topology): Uint8Array {
 /** Encodes the slots, and numbers their distinct sets of replicas in `sets`. */
 function encodeSlots({ slots, epoch }: Topology, sets: Map<Replicas, number>): Uint8Array {
   const bytes = new Uint8Array(SLOT_BYTES * slots.length);
-  let last: Replicas | undefined;
-  let index = 0;
-  for (let slot = 0; slot < slots.length; slot++) {
-    const { replicas, since } = slots[slot] as SlotEntry;
-    if (replicas !== last) {
-      last = replicas;
-      index = sets.get(replicas) ?? sets.size;
-      sets.set(replicas, index);
-    }
-    const at = SLOT_BYTES * slot;
-    bytes[at] = index >>> 8;
-    bytes[at + 1] = index;
-    writeU32(bytes, at + 2, Math.min(0xffff_ffff, epoch - since));
+  for (const { from, end, entry } of stretchesOf(slots)) {
+    const index = sets.get(entry.replicas) ?? sets.size;
+    sets.set(entry.replicas, index);
+    const at = SLOT_BYTES * from;
+    writeU16(bytes, at, index);
+    writeU32(bytes, at + 2, Math.min(0xffff_ffff, epoch - entry.since));
+    const length = SLOT_BYTES * (end - from);
+    for (let done = SLOT_BYTES; done < length; done *= 2)
+      bytes.copyWithin(at + done, at, at + Math.min(done, length - done));
   }
   return bytes;
 }
@@ -167,28 +164,30 @@ function readFeature(body: ByteReader): Feature {
 }
 
 /** Slots with the same replicas since the same epoch share one entry. */
-function readSlots(bytes: Uint8Array, sets: readonly Replicas[], epoch: number): SlotEntry[] {
-  const slots: SlotEntry[] = [];
+function readSlots(bytes: Uint8Array, sets: readonly Replicas[], epoch: number): readonly SlotEntry[] {
+  const stretches: SlotStretch[] = [];
   const shared = new Map<number, SlotEntry>();
-  /** The last entry for each replica set. Most sets have only one. */
-  const last: (SlotEntry | undefined)[] = sets.map(() => undefined);
-  for (let at = 0; at < bytes.length; at += SLOT_BYTES) {
-    const index = ((bytes[at] as number) << 8) | (bytes[at + 1] as number);
+  for (let at = 0; at < bytes.length;) {
+    const index = readU16(bytes, at);
     const age = readU32(bytes, at + 2);
     const replicas = sets[index];
     if (replicas === undefined || age > epoch)
       throw new DamagedError('a slot has an unknown replica set or an invalid epoch');
-    const since = epoch - age;
-    let entry = last[index];
-    if (entry === undefined || entry.since !== since) {
-      const name = index * 0x1_0000_0000 + age;
-      entry = shared.get(name) ?? { replicas, since };
-      shared.set(name, entry);
-      last[index] = entry;
-    }
-    slots.push(entry);
+    const name = index * 0x1_0000_0000 + age;
+    const entry = shared.get(name) ?? { replicas, since: epoch - age };
+    shared.set(name, entry);
+    const end = Math.floor(firstChange(bytes, at + SLOT_BYTES) / SLOT_BYTES);
+    stretches.push({ from: at / SLOT_BYTES, end, entry });
+    at = end * SLOT_BYTES;
   }
-  return slots;
+  return slotsOf(stretches);
+}
+
+/** Returns the first byte from `from` on that differs from the same byte of the slot before. */
+function firstChange(bytes: Uint8Array, from: number): number {
+  let at = from;
+  while (at < bytes.length && bytes[at] === bytes[at - SLOT_BYTES]) at++;
+  return at;
 }
 
 function writeMember(body: ByteWriter, member: Member): void {

@@ -28,11 +28,11 @@ import {
   sameReplicas,
   type Replicas,
 } from './replicas.ts';
-import { planTable, planTableInSteps, type SlotTable, type Steps } from './placement.ts';
+import { planTableInSteps, type SlotTable, type Steps } from './placement.ts';
 import type { Policy } from './policy.ts';
 import { rackName } from './share.ts';
 import { SLOT_COUNT } from './slot.ts';
-import { changedStretches, type SlotEntry } from './slot-stretches.ts';
+import { changedStretches, type SlotEntry, slotsOf, stretchesOf } from './slot-stretches.ts';
 import { layoutText, NOT_STEERED, positionOf, type Steering } from './steering.ts';
 
 /** Far more than any intended cluster. The limit bounds the memory that a document from a peer can use. */
@@ -45,6 +45,8 @@ const MAX_LOST_MEMBERS = 2 * MAX_MEMBERS;
 const MACHINES_FOR_FIVE_VOTERS = 7;
 
 const SECOND_ID = 2;
+
+const PLANNED_PER_STEP = 1_024;
 
 export type { SlotEntry };
 
@@ -114,7 +116,7 @@ export function foundTopology(clusterId: string, founder: Omit<Member, 'id'>, re
     features: [],
     lost: [],
     steering: NOT_STEERED,
-    slots: Array.from({ length: SLOT_COUNT }, () => entry),
+    slots: slotsOf([{ from: 0, end: SLOT_COUNT, entry }]),
   };
 }
 
@@ -289,21 +291,32 @@ function endMoves(
 
 /** Returns the replicas that each slot will have once the current moves are done. */
 export function tableOf(topology: Topology): SlotTable {
-  return topology.slots.map(({ replicas }) => (replicas.incoming.length > 0 ? replicas.incoming : replicas.current));
+  const table = Array<readonly MemberId[]>(SLOT_COUNT);
+  for (const { from, end, entry } of stretchesOf(topology.slots)) {
+    const { current, incoming } = entry.replicas;
+    table.fill(incoming.length > 0 ? incoming : current, from, end);
+  }
+  return table;
 }
 
 /** Returns the moves that give each member its share. Slots that are already moving are left alone. */
 export function planMoves(topology: Topology): Move[] {
-  return movesTo(planTable(topology.members, topology.replicas, tableOf(topology)), topology);
+  const steps = planMovesInSteps(topology);
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+  }
 }
 
+/** Neighbours that move to the same replicas share one list of them, so that later comparisons are quick. */
 export function* planMovesInSteps(topology: Topology): Steps<Move[]> {
-  return movesTo(yield* planTableInSteps(topology.members, topology.replicas, tableOf(topology)), topology);
-}
-
-function movesTo(table: SlotTable, topology: Topology): Move[] {
+  const table = yield* planTableInSteps(topology.members, topology.replicas, tableOf(topology));
   const moves: Move[] = [];
-  for (const [slot, to] of table.entries()) {
+  let to: readonly MemberId[] = [];
+  for (let slot = 0; slot < SLOT_COUNT; slot++) {
+    if (slot % PLANNED_PER_STEP === 0) yield;
+    const wanted = table[slot] as readonly MemberId[];
+    if (!sameList(to, wanted)) to = wanted;
     const { replicas } = topology.slots[slot] as SlotEntry;
     if (replicas.incoming.length === 0 && !sameList(replicas.current, to)) moves.push({ slot, to });
   }
@@ -391,10 +404,7 @@ export function checkTopology(topology: Topology): void {
   assert(new Set(members.map((member) => member.identity)).size === members.length, 'identities are distinct');
   checkReplicas(topology.voters, ids);
   const checked = new Set<Replicas>();
-  let last: SlotEntry | undefined;
-  for (const entry of slots) {
-    if (entry === last) continue;
-    last = entry;
+  for (const { entry } of stretchesOf(slots)) {
     assert(entry.since <= topology.epoch, 'no slot changed after the epoch of the document');
     if (checked.has(entry.replicas)) continue;
     checked.add(entry.replicas);

@@ -1,5 +1,6 @@
 /** What all connections share: the state that commands, the dispatcher and INFO see. */
 
+import { countSlots } from '../cluster/slot-stretches.ts';
 import { REDIS_VERSION } from '../config/option-table.ts';
 import { Config } from '../config/config.ts';
 import type { Env } from '../env/env.ts';
@@ -160,7 +161,7 @@ export class Server extends NodeServices {
       machine: this.machine,
       hasAll: () => {
         const { topology, self = 0 } = this.cluster ?? {};
-        return topology === undefined || topology.slots.every(({ replicas }) => replicas.current.includes(self));
+        return topology === undefined || countSlots(topology.slots, ({ current }) => !current.includes(self)) === 0;
       },
     });
     const values = options.values ?? new PassingValues();

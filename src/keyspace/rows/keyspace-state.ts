@@ -75,6 +75,8 @@ export interface RowListener {
   wrote(key: Bytes, start: number, end: number, before: Head | undefined, after: Head): void;
   /** Reports that rows of the slot were flushed or dropped without a call of `wrote`. */
   changedInBulk?(slot: number): void;
+  /** Reports that the slot has no record, because it was emptied for a move to this node. */
+  emptied?(slot: number): void;
 }
 
 /** Pass `hooks` to the store before it opens, so that this state follows the replay of the WAL. */
@@ -144,6 +146,10 @@ export class KeyspaceState {
   /** Notifies the listeners that rows of the slot have changed without a call of `wrote`. */
   changedInBulk(slot: number): void {
     for (const listener of this.listeners) listener.changedInBulk?.(slot);
+  }
+
+  emptied(slot: number): void {
+    for (const listener of this.listeners) listener.emptied?.(slot);
   }
 
   /** Counts a row that was just written, and notifies the listeners. The arguments are those of `RowListener.wrote`. */

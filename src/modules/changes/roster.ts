@@ -1,5 +1,6 @@
 /** What the change feed needs to know of a topology. A standalone node counts as the founder of a cluster. */
 
+import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import { crc32 } from 'node:zlib';
 import { machineOf } from '../../cluster/machines.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -47,7 +48,8 @@ export function rosterOf(topology: Topology): Roster {
   const known = rosters.get(topology);
   if (known !== undefined) return known;
   const { clusterId, epoch, nextId, members, slots } = topology;
-  const sets = [...new Set(slots.map(({ replicas }) => replicas))];
+  const entries = stretchesOf(slots).map(({ entry }) => entry);
+  const sets = [...new Set(entries.map(({ replicas }) => replicas))];
   const owners = new Set(sets.flatMap(({ current, incoming }) => [...current, ...incoming]));
   const roster: Roster = {
     origins: [
@@ -56,7 +58,7 @@ export function rosterOf(topology: Topology): Roster {
     ],
     epoch,
     nextId,
-    movedIn: slots.reduce((newest, { since }) => Math.max(newest, since), 0),
+    movedIn: entries.reduce((newest, { since }) => Math.max(newest, since), 0),
     members: members.map((member) => ({
       id: member.id,
       name: member.identity,

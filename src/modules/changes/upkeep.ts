@@ -1,5 +1,6 @@
 /** Keeps this node's change log in step with the policies and its limits. It sets no timer while the feed is off. */
 
+import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Kernel } from '../../kernel/kernel.ts';
@@ -135,7 +136,7 @@ export class Upkeep {
     if (this.owned?.topology !== topology)
       this.owned = {
         topology,
-        slots: topology.slots.flatMap((_, from) => (isOwned(from) ? [{ from, end: from + 1 }] : [])),
+        slots: stretchesOf(topology.slots).filter(({ from }) => isOwned(from)),
       };
     replica.journals.whenEntriesWritten(this.owned.slots)?.catch((error: unknown) => {
       if (!(error instanceof EngineError)) throw error;

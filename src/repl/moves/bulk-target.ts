@@ -39,7 +39,7 @@ export interface BulkTargetOptions {
   readonly ingestion: Ingestion;
   readonly keyspace: Pick<Keyspace, 'cellsAhead' | 'endCellsAhead' | 'features'>;
   readonly replica: Pick<Replica, 'loader' | 'journals' | 'isThere' | 'votesOn' | 'whenAllDurable'>;
-  readonly trees: Pick<HashTrees, 'isKnown'>;
+  readonly trees: Pick<HashTrees, 'isKnown' | 'isUntouched'>;
   /** Builds the slot's Merkle tree, if it is missing. */
   know(slot: number): Promise<void>;
 }

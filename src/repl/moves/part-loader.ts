@@ -5,6 +5,7 @@
  * (cells-ahead.ts).
  */
 
+import type { HashTrees } from '../replica/hash-trees.ts';
 import { must } from '../../util/assert.ts';
 import { type Bytes, copyOf } from '../../util/bytes.ts';
 import { ByteReader, DamagedError } from '../../cluster/byte-cursor.ts';
@@ -26,6 +27,7 @@ export interface PartLoaderOptions {
   readonly replica: Pick<Replica, 'loader' | 'journals'>;
   /** Throws unless rows of the slot may be stored in this tick. */
   checkSlot(slot: number): void;
+  readonly trees?: Pick<HashTrees, 'isUntouched'>;
   /** Builds the slot's Merkle tree, or returns undefined if it has one. */
   buildTree?(slot: number): Promise<void> | undefined;
   /** Is awaited between the steps of a part. Without it, a part is stored in one step. */
@@ -185,7 +187,7 @@ export class PartLoader {
     if (slot !== this.fill?.slot) {
       this.options.checkSlot(slot);
       if (this.fill !== undefined) replica.loader.leave(this.fill);
-      this.fill = replica.loader.enter(slot);
+      this.fill = replica.loader.enter(slot, this.options.trees?.isUntouched(slot));
     }
     // The tree is built while the slot is still empty, and then follows the rows. A flush marker would discard it.
     if (slot === this.treeSlot || databaseOfHead(name) === SYSTEM_DATABASE) return undefined;

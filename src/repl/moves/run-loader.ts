@@ -6,6 +6,7 @@
  * Invariant: a run is committed in a tick in which all its slots may be written, and all its conflicts have been merged.
  */
 
+import type { HashTrees } from '../replica/hash-trees.ts';
 import type { Bytes } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { sameReplicas } from '../../cluster/replicas.ts';
@@ -33,6 +34,7 @@ export interface RunLoaderOptions {
   readonly ingestion: Pick<Ingestion, 'takeRun' | 'giveBack' | 'prepare'>;
   readonly keyspace: Pick<Keyspace, 'features'>;
   readonly replica: Pick<Replica, 'loader' | 'journals'>;
+  readonly trees?: Pick<HashTrees, 'isUntouched'>;
   /** Throws unless rows of the slot may be stored in this tick. */
   checkSlot(slot: number): void;
   /** Is awaited between two steps. */
@@ -161,7 +163,7 @@ export class RunLoader {
         if (slot !== fill?.slot) {
           loader.write();
           if (fill !== undefined) loader.leave(fill);
-          fill = loader.enter(slot);
+          fill = loader.enter(slot, this.options.trees?.isUntouched(slot));
         }
         const wait = this.mayWrite(slot) ? loader.add(fill, row) : journals.load(slot);
         if (wait === undefined && ++done % ROWS_PER_STEP !== 0) continue;

@@ -31,7 +31,7 @@
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { Env, Timer } from '../../env/env.ts';
 
 /**
@@ -220,12 +220,11 @@ export class RollCall {
     if (recall.unconfirmedSlots === 0 || view.topology === undefined) return;
     const verdicts = new Map<Replicas, boolean>();
     const heard: number[] = [];
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (!recall.isUnconfirmed(slot)) continue;
-      const replicas = view.replicas(slot);
+    for (const { from, end, entry } of stretchesOf(view.topology.slots)) {
+      const { replicas } = entry;
       let verdict = verdicts.get(replicas);
       if (verdict === undefined) verdicts.set(replicas, (verdict = this.mayVote(replicas)));
-      if (verdict) heard.push(slot);
+      if (verdict) for (let slot = from; slot < end; slot++) if (recall.isUnconfirmed(slot)) heard.push(slot);
     }
     recall.heard(heard);
   }

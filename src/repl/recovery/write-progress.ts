@@ -23,6 +23,7 @@
  * Invariant: a sequence number is reported only once it would survive a restart of the process.
  */
 
+import { changedStretches, stretchesOf } from '../../cluster/slot-stretches.ts';
 import { type Bytes, pooledCopy } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -163,10 +164,9 @@ export class WriteProgress implements RowListener {
   topologyChanged(next: Topology, previous: Topology | undefined): void {
     const { self } = this.options.view;
     if (!isFullMesh(next.members.length) && this.hasWritten && next.slots !== previous?.slots) {
-      next.slots.forEach(({ replicas }, slot) => {
-        if (replicas !== previous?.slots[slot]?.replicas && distinctReplicas(replicas).includes(self))
-          this.touched.add(replicas);
-      });
+      const changed = previous === undefined ? stretchesOf(next.slots) : changedStretches(next.slots, previous.slots);
+      for (const { entry } of changed)
+        if (distinctReplicas(entry.replicas).includes(self)) this.touched.add(entry.replicas);
     }
     this.membersChanged();
   }

@@ -27,7 +27,7 @@ import { monotonicMs } from '../../env/env.ts';
 import { minOf } from '../../util/arrays.ts';
 import { assert, must } from '../../util/assert.ts';
 import { EMPTY } from '../../util/bytes.ts';
-import type { SlotRange } from '../replica/slot-list.ts';
+import { type SlotRange, slotRanges } from '../replica/slot-list.ts';
 import type { JobDeps } from './job-deps.ts';
 import { runListJob } from './list-job.ts';
 import { OpenSlots } from './open-slots.ts';
@@ -312,10 +312,10 @@ export class AntiEntropy {
   get unverifiedSlots(): readonly number[] {
     const { view } = this.options;
     const { topology, self } = view;
-    const open = this.open.slots((id) => view.isHealthy(id)).concat(this.core.pair?.slots ?? []);
+    const open = this.open.ranges((id) => view.isHealthy(id)).concat(slotRanges(this.core.pair?.slots ?? []));
     if (topology === undefined || (!this.isGaining && open.length === 0)) return [];
     const pending = new Uint8Array(topology.slots.length);
-    for (const slot of open) pending[slot] = 1;
+    for (const { from, end } of open) pending.fill(1, from, end);
     const unverified: number[] = [];
     for (const { from, end, entry } of stretchesOf(topology.slots)) {
       const isCurrent = entry.replicas.current.includes(self);

@@ -25,7 +25,7 @@ import { distinctReplicas } from '../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { changedStretches, stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { SlotEntry, Topology } from '../../cluster/topology.ts';
-import { readSlots, slotRanges, writeSlots } from '../replica/slot-list.ts';
+import { readSlots, slotCount, type SlotRange, writeSlots } from '../replica/slot-list.ts';
 
 const VERSION = 1;
 
@@ -45,7 +45,7 @@ export class OpenSlots {
   /** The number of slots that await a comparison, summed over all members. */
   get size(): number {
     let size = 0;
-    for (const slots of this.byMember.values()) size += sumOf(slots);
+    for (const slots of this.byMember.values()) size += slotCount(rangesOf(slots));
     return size;
   }
 
@@ -57,12 +57,9 @@ export class OpenSlots {
     return [...this.byMember.keys()];
   }
 
-  /**
-   * Returns the slots that await a comparison of any member for which `isThere` is true. A slot may appear several
-   * times.
-   */
-  slots(isThere: (member: MemberId) => boolean): number[] {
-    return [...this.byMember].flatMap(([member, open]) => (isThere(member) ? slotsOf(open) : []));
+  /** Returns the slots that await a comparison of any member for which `isThere` is true. The ranges may overlap. */
+  ranges(isThere: (member: MemberId) => boolean): SlotRange[] {
+    return [...this.byMember].flatMap(([member, open]) => (isThere(member) ? rangesOf(open) : []));
   }
 
   has(member: MemberId): boolean {
@@ -88,9 +85,9 @@ export class OpenSlots {
 
   /** Marks all slots that this node stores as needing a comparison with each of their other replicas. */
   openAll({ slots }: Topology, self: MemberId): void {
-    for (const [slot, { replicas }] of slots.entries()) {
-      if (!replicas.current.includes(self)) continue;
-      for (const id of replicas.current) if (id !== self) this.open(id, slot);
+    for (const { from, end, entry } of stretchesOf(slots)) {
+      const { current } = entry.replicas;
+      if (current.includes(self)) for (const id of current) if (id !== self) this.open(id, from, end);
     }
   }
 
@@ -172,7 +169,7 @@ export class OpenSlots {
     const writer = new ByteWriter().u8(VERSION);
     for (const [member, open] of this.byMember) {
       writer.u32(member);
-      writeSlots(writer, slotRanges(slotsOf(open)));
+      writeSlots(writer, rangesOf(open));
     }
     return writer.finish();
   }
@@ -186,9 +183,7 @@ export class OpenSlots {
       const reader = new ByteReader(value.subarray(1));
       while (reader.left > 0) {
         const member = reader.u32();
-        for (const { from, end } of readSlots(reader)) {
-          for (let slot = from; slot < end; slot++) this.open(member, slot);
-        }
+        for (const { from, end } of readSlots(reader)) this.open(member, from, end);
       }
       return true;
     } catch (thrown) {
@@ -203,14 +198,13 @@ export interface PairView {
   isHealthy(id: MemberId): boolean;
 }
 
-function slotsOf(open: Uint8Array): number[] {
-  const slots: number[] = [];
-  for (let slot = open.indexOf(1); slot >= 0; slot = open.indexOf(1, slot + 1)) slots.push(slot);
-  return slots;
-}
-
-function sumOf(slots: Uint8Array): number {
-  let sum = 0;
-  for (const one of slots) sum += one;
-  return sum;
+function rangesOf(open: Uint8Array): SlotRange[] {
+  const ranges: SlotRange[] = [];
+  for (let from = open.indexOf(1); from >= 0;) {
+    const closed = open.indexOf(0, from);
+    const end = closed < 0 ? open.length : closed;
+    ranges.push({ from, end });
+    from = open.indexOf(1, end);
+  }
+  return ranges;
 }

@@ -13,6 +13,9 @@ import type { Jobs } from '../../util/jobs.ts';
 const TICK_MS = 1_000;
 const TIMEOUT_MS = 900;
 
+/** Counting more slots at once would hold up the clients of both nodes. */
+const SLOTS_AT_ONCE = 2_048;
+
 export interface RowDeficitOptions {
   readonly jobs: Pick<Jobs, 'every'>;
   readonly view: Pick<ClusterView, 'topology' | 'self' | 'isHealthy'>;
@@ -61,6 +64,13 @@ export class RowDeficit {
   }
 
   private async lackingOf(replica: MemberId, slots: readonly number[]): Promise<number> {
+    let lacking = 0;
+    for (let at = 0; at < slots.length; at += SLOTS_AT_ONCE)
+      lacking += await this.lackingIn(replica, slots.slice(at, at + SLOTS_AT_ONCE));
+    return lacking;
+  }
+
+  private async lackingIn(replica: MemberId, slots: readonly number[]): Promise<number> {
     const [there, here] = await Promise.all([this.ask(replica, slots), this.ask(this.options.view.self, slots)]);
     if (there === undefined) return 0;
     // `here` is undefined while this node is still deleting rows from an earlier time when it owned one of the slots.

@@ -3,6 +3,8 @@
  * reads the head of every row in a slot, and skips the elements of large collections.
  */
 
+import { distinctReplicas } from '../../cluster/replicas.ts';
+import { type SlotStretch, stretchesOf } from '../../cluster/slot-stretches.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { Emitter } from '../../util/emitter.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -22,7 +24,7 @@ const CHECK_MS = 500;
 
 export interface TreeBuilderOptions {
   readonly jobs: Jobs;
-  readonly view: Pick<ClusterView, 'topology'>;
+  readonly view: Pick<ClusterView, 'topology' | 'self'>;
   readonly walk: WalkDeps;
   readonly trees: HashTrees;
   /** Whether this node stores the slot, even if some of its rows are missing. */
@@ -49,8 +51,18 @@ export class TreeBuilder {
   /** The number of slots that this node stores but has no Merkle tree for yet. */
   get missing(): number {
     let missing = 0;
-    for (let slot = 0; slot < SLOT_COUNT; slot++) missing += Number(this.isMissing(slot));
+    for (const { from, end } of this.doubtful())
+      for (let slot = from; slot < end; slot++) missing += Number(this.isMissing(slot));
     return missing;
+  }
+
+  /** Returns the stretches of this node's slots in which a tree may be missing. */
+  private doubtful(): SlotStretch[] {
+    const { view, trees } = this.options;
+    if (view.topology === undefined || !trees.isListening) return [];
+    return stretchesOf(view.topology.slots).filter(
+      ({ from, end, entry }) => distinctReplicas(entry.replicas).includes(view.self) && !trees.areKnown(from, end),
+    );
   }
 
   private isMissing(slot: number): boolean {
@@ -59,7 +71,7 @@ export class TreeBuilder {
   }
 
   private async buildMissing({ rest, sleep }: JobContext): Promise<void> {
-    if (this.options.view.topology === undefined) return;
+    if (this.doubtful().length === 0) return;
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!this.isMissing(slot)) continue;
       const filled = this.buildEmpty(slot);

@@ -53,7 +53,8 @@ const CHUNK_BYTES = DELETED_AT + SLOTS_IN_CHUNK * 4;
 /** Leaf updates are buffered and applied this many at a time, so that their CPU cache misses overlap. */
 const BUFFERED_CHANGES = 128;
 
-const slotState = { UNKNOWN: 0, BUILDING: 1, KNOWN: 2 } as const;
+/** An untouched slot is known, and has had no write since it was emptied. */
+const slotState = { UNKNOWN: 0, BUILDING: 1, KNOWN: 2, UNTOUCHED: 3 } as const;
 
 /**
  * Maintains the Merkle leaves for a set of rows. A leaf is the XOR of its rows' hashes, so adding a row and removing it
@@ -173,6 +174,7 @@ export class HashTrees implements RowListener {
       if (this.touched !== undefined) this.touched[slot] = 1;
       return;
     }
+    if (this.states[slot] === slotState.UNTOUCHED) this.states[slot] = slotState.KNOWN;
     this.revisions.raise(slot);
     const base = slot * SLOT_WORDS;
     const wasDeleted = before?.type === rowType.DELETED && before.stamp !== 0;
@@ -221,7 +223,18 @@ export class HashTrees implements RowListener {
   }
 
   isKnown(slot: number): boolean {
-    return this.states[slot] === slotState.KNOWN;
+    return (this.states[slot] as number) >= slotState.KNOWN;
+  }
+
+  /** Whether the slot is sure to have no row, not even a flushed one. */
+  isUntouched(slot: number): boolean {
+    return this.states[slot] === slotState.UNTOUCHED;
+  }
+
+  /** Whether the leaves of all slots in [from, end) are known. This is much quicker than asking for each. */
+  areKnown(from: number, end: number): boolean {
+    const states = this.states.subarray(from, end);
+    return !states.includes(slotState.UNKNOWN) && !states.includes(slotState.BUILDING);
   }
 
   /**
@@ -252,6 +265,13 @@ export class HashTrees implements RowListener {
   foundEmpty(slot: number): void {
     this.begin(slot);
     this.enter(slot, slotState.KNOWN);
+  }
+
+  emptied(slot: number): void {
+    if (!this.isListening) return;
+    this.begin(slot);
+    this.enter(slot, slotState.UNTOUCHED);
+    if (this.touched !== undefined) this.touched[slot] = 1;
   }
 
   /** Returns a copy of the slot's leaves, two words each. */

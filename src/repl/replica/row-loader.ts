@@ -81,8 +81,9 @@ export class RowLoader implements RowListener {
   }
 
   /** Begins to fill a slot. The caller must add each of its rows at most once, and then call `leave`. */
-  enter(slot: number): SlotFill {
+  enter(slot: number, isEmpty = false): SlotFill {
     const fill = new SlotFill(slot);
+    if (isEmpty) fill.beginEmpty();
     this.fills = [...this.fills, fill];
     return fill;
   }

@@ -105,6 +105,7 @@ export class SlotDrop {
     this.count--;
     if (this.urgent[slot] === 0) return;
     this.urgent[slot] = 0;
+    this.state.emptied(slot);
     if (--this.urgentCount === 0) this.endUrgent();
   }
 

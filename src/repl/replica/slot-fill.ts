@@ -43,6 +43,12 @@ export class SlotFill {
     }
   }
 
+  /** Takes the place of `scan` for a slot that is known to have no row. */
+  beginEmpty(): void {
+    this.isScanned = true;
+    this.names = new Set();
+  }
+
   /** Notes that something other than this copy has written the row key[start, end). */
   note(key: Bytes, start: number, end: number): void {
     if (this.names?.add(hashKey(key, start, end)).size === MAX_NAMES) this.forget();

@@ -6,6 +6,7 @@
  * just those slots. A set of replicas that stores none of those slots has no wide span.
  */
 
+import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { sameMembers } from '../../cluster/replicas.ts';
@@ -97,16 +98,14 @@ export class WideSpans {
 }
 
 function spansOf({ slots }: Topology): readonly Span[] {
-  const byReplicas = new Map<readonly MemberId[], string>();
   const slotsBy = new Map<string, number[]>();
-  for (const [slot, { replicas }] of slots.entries()) {
-    const { current, incoming } = replicas;
-    if (incoming.length > 0) continue;
-    let name = byReplicas.get(current);
-    if (name === undefined) byReplicas.set(current, (name = current.toSorted((a, b) => a - b).join()));
-    const span = slotsBy.get(name);
-    if (span !== undefined) span.push(slot);
-    else if (slot < HOMES) slotsBy.set(name, [slot]);
+  for (const { from, end, entry } of stretchesOf(slots)) {
+    const { current, incoming } = entry.replicas;
+    const name = current.toSorted((a, b) => a - b).join();
+    if (incoming.length > 0 || (from >= HOMES && !slotsBy.has(name))) continue;
+    const span = slotsBy.get(name) ?? [];
+    slotsBy.set(name, span);
+    for (let slot = from; slot < end; slot++) span.push(slot);
   }
   return [...slotsBy.values()].map((span) => wideSpan(span[0] as number, span));
 }

@@ -1,7 +1,7 @@
 /** Plans the moves for a topology document without holding up clients, and estimates how much they will copy. */
 
 import type { MemberId } from '../../cluster/member.ts';
-import { hasQuorumWithout, sameList, sameMembers } from '../../cluster/replicas.ts';
+import { hasQuorumWithout, type Replicas, sameList, sameMembers } from '../../cluster/replicas.ts';
 import { isAnyMoving, stretchesOf } from '../../cluster/slot-stretches.ts';
 import { type Move, planMovesInSteps, type SlotEntry, type Topology } from '../../cluster/topology.ts';
 import { type Env, monotonicMs } from '../../env/env.ts';
@@ -55,9 +55,12 @@ export function transfersLeft({ slots }: Topology, planned: readonly Move[]): Tr
     const { current, incoming } = entry.replicas;
     if (incoming.length > 0) for (let slot = from; slot < end; slot++) add(slot, current, incoming);
   }
+  let last: { replicas: Replicas; to: readonly MemberId[]; isLeft: boolean } | undefined;
   for (const { slot, to } of planned) {
-    const { current, incoming } = (slots[slot] as SlotEntry).replicas;
-    if (incoming.length === 0 && !sameMembers(current, to)) add(slot, current, to);
+    const { replicas } = slots[slot] as SlotEntry;
+    if (last?.replicas !== replicas || last.to !== to)
+      last = { replicas, to, isLeft: replicas.incoming.length === 0 && !sameMembers(replicas.current, to) };
+    if (last.isLeft) add(slot, replicas.current, to);
   }
   return transfers;
 }

@@ -40,7 +40,7 @@ export interface RebalancerLimits {
   readonly movingSlots: number;
   /**
    * The number of slots that move at the same time doubles if the last batch of moves took less than this time. It
-   * halves if the batch took over four times as long.
+   * halves if the batch took over three times as long.
    */
   readonly batchTimeMs: number;
   /** How many moves this node runs at once. Moves that start in the same tick share their messages (slot-moves.ts). */
@@ -88,8 +88,8 @@ export interface RebalancerView {
   readonly movesFor?: (topology: Topology) => readonly Move[] | undefined;
   /** The size of the first batch of the moves that `movesFor` has returned, judged by their data. */
   readonly firstSlots?: number | undefined;
-  /** A limit on the slots that move at once, for the sake of clients. A refill ignores it. */
-  readonly maxSlots?: number;
+  /** Replaces the limit `batchTimeMs`, for the sake of clients. A refill ignores it. */
+  readonly batchTimeMs?: number | undefined;
 }
 
 export type RebalancerEvent =
@@ -297,8 +297,7 @@ export class RebalancerCore {
     const finishes = isEnded || isPaused || 2 * this.finished.size >= this.batch;
     const finish = finishes ? new Map(this.finished) : new Map<number, number>();
     if (isMoved && !finishes) return;
-    if (finish.size > 0) this.pace(nowMs - this.begunMs);
-    if (!this.isRefilling(view)) this.batch = Math.min(this.batch, view.maxSlots ?? Infinity);
+    if (finish.size > 0) this.pace(view, nowMs - this.begunMs);
     const room = isPaused ? 0 : this.batch - this.moving + finish.size;
     // Start new moves only when there is room for half a batch, because each start costs a new topology document.
     const start = finishes || 2 * room >= this.batch ? this.nextMoves(view, room) : [];
@@ -317,7 +316,12 @@ export class RebalancerCore {
   private isRefilling({ topology, isHealthy }: RebalancerView): boolean {
     const current = (slot: number): readonly MemberId[] => topology.slots[slot]?.replicas.current ?? [];
     const next = this.planned?.slice(0, this.batch) ?? [];
-    return next.some(({ slot, to }) => addsRedundancy({ current: current(slot), incoming: to }, isHealthy));
+    const isLikeLast = ({ slot, to }: Move, last: Move | undefined): boolean =>
+      last?.to === to && current(last.slot) === current(slot);
+    return next.some(
+      (move, i) =>
+        !isLikeLast(move, next[i - 1]) && addsRedundancy({ current: current(move.slot), incoming: move.to }, isHealthy),
+    );
   }
 
   private dropPlan(): void {
@@ -325,10 +329,11 @@ export class RebalancerCore {
     this.plannedFor = '';
   }
 
-  private pace(tookMs: number): void {
-    const { batchTimeMs, movingSlots } = this.limits;
+  private pace(view: RebalancerView, tookMs: number): void {
+    const { movingSlots } = this.limits;
+    const batchTimeMs = (this.isRefilling(view) ? undefined : view.batchTimeMs) ?? this.limits.batchTimeMs;
     if (tookMs < batchTimeMs) this.batch = Math.min(movingSlots, 2 * this.batch);
-    else if (tookMs > 4 * batchTimeMs) this.batch = Math.max(MIN_BATCH_SLOTS, this.batch >>> 1);
+    else if (tookMs > 3 * batchTimeMs) this.batch = Math.max(MIN_BATCH_SLOTS, this.batch >>> 1);
   }
 
   /** Returns up to `room` planned moves that can start now, and all that only reorder a slot's replicas. */
@@ -340,17 +345,15 @@ export class RebalancerCore {
     let transfers = 0;
     const isClear = (from: readonly MemberId[], to: readonly MemberId[]): boolean =>
       this.unhealthySinceMs.size === 0 || obstaclesTo(from, to, view.isHealthy).length === 0;
+    let last: { replicas: Replicas; to: readonly MemberId[]; kind: MoveKind } | undefined;
     for (const move of planned) {
-      const entry = view.topology.slots[move.slot];
-      const replicas = entry?.replicas;
+      const { to } = move;
+      const replicas = view.topology.slots[move.slot]?.replicas;
       if (replicas === undefined) continue;
-      // Skip a move that the topology document already lists, or that has become unnecessary.
-      if (sameList(replicas.incoming.length > 0 ? replicas.incoming : replicas.current, move.to)) continue;
-      const reorders = sameMembers(replicas.current, move.to);
-      const canBegin =
-        replicas.incoming.length === 0 && (reorders || (transfers < room && isClear(replicas.current, move.to)));
-      if (canBegin) taken.push(move);
-      if (canBegin && !reorders) transfers++;
+      // Most slots move like the one before them.
+      if (last?.replicas !== replicas || last.to !== to) last = { replicas, to, kind: kindOf(replicas, to, isClear) };
+      if (last.kind === 'needless') continue;
+      if (last.kind === 'reorder' || (last.kind === 'transfer' && transfers++ < room)) taken.push(move);
       left.push(move);
     }
     // Moves that are about to start stay in `planned` until the topology document lists them, because the change that
@@ -373,10 +376,10 @@ export class RebalancerCore {
     if (this.moving === 0 || (gone.length === 0 && !steering.isPaused)) return cancel;
     const isStuck = ({ current, incoming }: Replicas): boolean =>
       !hasQuorumWithout(incoming, (id) => gone.includes(id)) && hasQuorumWithout(current, (id) => !view.isHealthy(id));
-    slots.forEach(({ replicas, since }, slot) => {
-      if (replicas.incoming.length === 0 || this.finished.has(slot)) return;
-      if (steering.isPaused || isStuck(replicas)) cancel.set(slot, since);
-    });
+    for (const { from, end, entry } of stretchesOf(slots)) {
+      if (entry.replicas.incoming.length === 0 || !(steering.isPaused || isStuck(entry.replicas))) continue;
+      for (let slot = from; slot < end; slot++) if (!this.finished.has(slot)) cancel.set(slot, entry.since);
+    }
     return cancel;
   }
 
@@ -405,6 +408,20 @@ export class RebalancerCore {
   }
 }
 
+/** A move is `needless` if the document lists it already, or the slot has arrived. */
+type MoveKind = 'needless' | 'blocked' | 'reorder' | 'transfer';
+
+function kindOf(
+  { current, incoming }: Replicas,
+  to: readonly MemberId[],
+  isClear: (from: readonly MemberId[], to: readonly MemberId[]) => boolean,
+): MoveKind {
+  if (sameList(incoming.length > 0 ? incoming : current, to)) return 'needless';
+  if (incoming.length > 0) return 'blocked';
+  if (sameMembers(current, to)) return 'reorder';
+  return isClear(current, to) ? 'transfer' : 'blocked';
+}
+
 /**
  * Whether the cluster looks balanced: no slot is moving, and the members that own slots are exactly those with a
  * positive weight. A plan would then change little, so a process that has just started delays planning and serves its
@@ -412,7 +429,8 @@ export class RebalancerCore {
  */
 function isInPlace({ members, slots }: Topology): boolean {
   const owning = new Set<MemberId>();
-  for (const { replicas } of slots) {
+  for (const { entry } of stretchesOf(slots)) {
+    const { replicas } = entry;
     if (replicas.incoming.length > 0) return false;
     for (const id of replicas.current) owning.add(id);
   }

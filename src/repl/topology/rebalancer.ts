@@ -30,11 +30,11 @@ const FIRST_BATCH_SECONDS = 10;
 const SLOW_BYTES_PER_SECOND = 1024 * 1024;
 
 /**
- * While clients are served, only so many slots move at once, because commands on a moving slot cannot join a pipeline's
- * batch. With less data than `FEW_BYTES`, moving everything at once disturbs them less.
+ * Commands on a moving slot have no fast path, batch or lease. So while clients are served, the first batch is smaller,
+ * and all are sized to take about this long.
  */
-const SLOTS_WHILE_SERVING = 256;
-const FEW_BYTES = 4 * 1024 * 1024;
+const SERVING_BATCH_MS = 1_000;
+const SERVING_FIRST_BATCH_SECONDS = 4;
 
 export interface RebalancerOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
@@ -64,7 +64,6 @@ export class Rebalancer {
   /** The document that the core last wanted a plan for. `moves` is undefined until that plan is ready. */
   private latest: { readonly topology: Topology; moves: readonly Move[] | undefined } | undefined = undefined;
   private slotBytes: SlotBytes = [];
-  private storedBytes = 0;
   private firstSlots: number | undefined = undefined;
   private readonly timer: Timer;
   private readonly stopListening: () => void;
@@ -106,8 +105,8 @@ export class Rebalancer {
     }
     const { core, slotBytes, firstSlots } = this;
     const isHealthy = (id: MemberId): boolean => this.keeper.isHealthy(id);
-    const maxSlots = this.storedBytes >= FEW_BYTES && this.env.jobs.isServing ? SLOTS_WHILE_SERVING : Infinity;
-    const view = { topology, self, isHealthy, movesFor: this.movesFor, firstSlots, maxSlots };
+    const batchTimeMs = this.env.jobs.isServing ? SERVING_BATCH_MS : undefined;
+    const view = { topology, self, isHealthy, movesFor: this.movesFor, firstSlots, batchTimeMs };
     this.carryOut(core.step({ kind: 'look', view }, this.nowMs()));
     const plan = core.plannedMoves && { moves: core.plannedMoves, slotBytes };
     const isRebalancer = rebalancerOf(topology, isHealthy) === self;
@@ -130,8 +129,8 @@ export class Rebalancer {
     if (this.latest !== wanted) return;
     wanted.moves = moves;
     this.slotBytes = slotBytes;
-    this.storedBytes = Array.from(slotBytes).reduce((sum, bytes) => sum + bytes, 0);
-    this.firstSlots = firstBatchOf(topology, { moves, slotBytes });
+    const seconds = this.env.jobs.isServing ? SERVING_FIRST_BATCH_SECONDS : FIRST_BATCH_SECONDS;
+    this.firstSlots = firstBatchOf(topology, { moves, slotBytes }, seconds);
     this.look();
   }
 
@@ -170,11 +169,15 @@ export class Rebalancer {
   }
 }
 
-function firstBatchOf(topology: Topology, { moves, slotBytes }: RebalancePlan): number | undefined {
+function firstBatchOf(
+  topology: Topology,
+  { moves, slotBytes }: RebalancePlan,
+  batchSeconds: number,
+): number | undefined {
   if (slotBytes.length === 0) return undefined;
   const transfers = transfersLeft(topology, moves);
   const read = transfers.reduce((sum, { slot }) => sum + (slotBytes[slot] ?? 0), 0);
   const sent = bytesToCopy(transfers, slotBytes);
   const seconds = Math.max(read / SLOW_BYTES_PER_SECOND, sent / (topology.steering.limit || Infinity));
-  return seconds === 0 ? Infinity : Math.ceil((transfers.length * FIRST_BATCH_SECONDS) / seconds);
+  return seconds === 0 ? Infinity : Math.ceil((transfers.length * batchSeconds) / seconds);
 }

@@ -11,6 +11,7 @@
  * A chained batch (pipeline/chain-part.ts) runs its commands under the same conditions.
  */
 
+import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { SLOT_COUNT, slotOf } from '../../cluster/slot.ts';
 import type { Topology } from '../../cluster/topology.ts';
@@ -142,9 +143,10 @@ export class SoleReplica {
     const { self } = this.options.view;
     if (topology?.slots !== this.seen?.slots) {
       this.isSole.fill(0);
-      topology?.slots.forEach(({ replicas: { current, incoming } }, slot) => {
-        if (current.length === 1 && current[0] === self && incoming.length === 0) this.isSole[slot] = 1;
-      });
+      for (const { from, end, entry } of topology === undefined ? [] : stretchesOf(topology.slots)) {
+        const { current, incoming } = entry.replicas;
+        if (current.length === 1 && current[0] === self && incoming.length === 0) this.isSole.fill(1, from, end);
+      }
       this.hasAny = this.isSole.includes(1);
     }
     this.seen = topology;

@@ -162,7 +162,7 @@ void test('a member that missed writes while it lost a slot is compared if the m
   const here = { self: 1, isHealthy: () => true };
   assert.equal(open.next(3, begun, here, 10), undefined, 'not before it is known who owns the slot');
   assert.deepEqual(
-    open.slots((id) => id !== 3),
+    open.ranges((id) => id !== 3),
     [],
     'nobody counts rows for a member out of reach',
   );

@@ -134,14 +134,13 @@ void test("an operator's weight and rack outlast a restart, until the configurat
 });
 
 /** Returns the change with which a rebalancer would start these moves. */
-function startOf(topology: Topology, moves: readonly Move[], down = 0, maxSlots = Infinity): TopologyPlan {
+function startOf(topology: Topology, moves: readonly Move[], down = 0): TopologyPlan {
   const view = {
     topology,
     self: 1,
     isHealthy: (id: number) => id !== down,
     movesFor: () => moves,
     firstSlots: 5,
-    maxSlots,
   };
   const [effect] = new RebalancerCore({ planDelayMs: 0, balancedDelayMs: 0 }).step({ kind: 'look', view }, 0);
   return effect?.kind === 'change' ? effect.plan : () => [];
@@ -154,14 +153,31 @@ void test('a rebalancer that has not heard of a CANCEL starts no move of its old
   assert.equal(movingIn(after(joined, cancelling(joined), start)), 0);
 });
 
-void test('no more slots move at once than the clients can bear', () => {
-  const joined = after(STEERED, joining(4));
-  assert.equal(movingIn(after(joined, startOf(joined, movesTo([1, 2, 4], 0, 10), 0, 3))), 3);
+/** Returns the size of the second batch, after a first one of 16 slots has taken `tookMs`, where clients bear 100 ms. */
+function secondBatch(tookMs: number, down = 0): number {
+  const moves = movesTo([1, 2, 4], 0, 100);
+  const core = new RebalancerCore({ planDelayMs: 0, balancedDelayMs: 0 });
+  let topology = after(STEERED, joining(4));
+  const look = (nowMs: number): RebalancerEffect[] => {
+    const view = { topology, self: 1, isHealthy: (id: number) => id !== down, movesFor: () => moves, firstSlots: 16 };
+    return core.step({ kind: 'look', view: { ...view, batchTimeMs: 100 } }, nowMs);
+  };
+  const apply = (effects: readonly RebalancerEffect[]): void => {
+    for (const effect of effects) if (effect.kind === 'change') topology = after(topology, effect.plan);
+  };
+  apply(look(0));
+  const runs = look(0).flatMap((effect) => (effect.kind === 'run' ? [effect] : []));
+  for (const { slot, since } of runs) core.step({ kind: 'moved', slot, since, done: true }, tookMs);
+  apply(core.step({ kind: 'changed' }, tookMs));
+  return movingIn(topology);
+}
+
+void test('slots move in batches that take about as long as the clients can bear', () => {
+  assert.deepEqual([secondBatch(50), secondBatch(200), secondBatch(500)], [32, 16, 8]);
 });
 
 void test('that limit does not slow down the replacement of a replica that is down', () => {
-  const joined = after(STEERED, joining(4));
-  assert.equal(movingIn(after(joined, startOf(joined, movesTo([1, 2, 4], 0, 10), 3, 3))), 5);
+  assert.equal(secondBatch(500, 3), 32);
 });
 
 void test('a slot does not shrink to replicas that lack a healthy majority', () => {

@@ -11,8 +11,7 @@
 
 import { copiesOf } from '../../../cluster/machines.ts';
 import type { Member, MemberId } from '../../../cluster/member.ts';
-import type { Replicas } from '../../../cluster/replicas.ts';
-import { stretchesOf } from '../../../cluster/slot-stretches.ts';
+import { countSlots, stretchesOf } from '../../../cluster/slot-stretches.ts';
 import type { Topology } from '../../../cluster/topology.ts';
 
 export interface SlotRange {
@@ -52,7 +51,7 @@ export function rangesByMaster(ranges: readonly SlotRange[]): ReadonlyMap<Member
 /** Counts the slots that are available at level `quorum`, because a majority of their replicas is reachable. */
 export function slotsInReach(topology: Topology, isHealthy: Reach): number {
   return countSlots(
-    topology,
+    topology.slots,
     ({ current, incoming }) => isMajority(current, isHealthy) && isMajority(incoming, isHealthy),
   );
 }
@@ -60,14 +59,7 @@ export function slotsInReach(topology: Topology, isHealthy: Reach): number {
 /** Counts the under-replicated slots: those with fewer reachable replicas than the cluster could give them. */
 export function slotsShortOfReplicas(topology: Topology, isHealthy: Reach): number {
   const copies = copiesOf(topology);
-  return countSlots(topology, ({ current }) => current.filter((id) => isHealthy(id)).length < copies);
-}
-
-function countSlots({ slots }: Topology, isCounted: (replicas: Replicas) => boolean): number {
-  return stretchesOf(slots).reduce(
-    (count, { from, end, entry }) => (isCounted(entry.replicas) ? count + end - from : count),
-    0,
-  );
+  return countSlots(topology.slots, ({ current }) => current.filter((id) => isHealthy(id)).length < copies);
 }
 
 /** Counts the slots of which each member is a replica. */
