@@ -7,7 +7,7 @@
  * - Corrupt data closes the connection, because the start of the next frame is then unknown.
  */
 
-import { activity } from '../env/activity.ts';
+import { activity } from '../util/activity.ts';
 import { causeOf } from './message-causes.ts';
 import type { Connection, ConnectionEvents } from '../env/env.ts';
 import type { BusCounters } from './bus-counters.ts';

@@ -1,6 +1,6 @@
-/** The causes under which the messages of other nodes appear in long ticks (env/activity.ts). */
+/** The causes under which the messages of other nodes appear in long ticks (util/activity.ts). */
 
-import { Cause } from '../env/activity.ts';
+import { Cause } from '../util/activity.ts';
 import { type Message, messageType } from './frame.ts';
 import type { AnyMethod } from './rpc.ts';
 

@@ -5,7 +5,7 @@
  */
 
 import type { Jobs } from '../util/jobs.ts';
-import { activity, type CauseKind } from './activity.ts';
+import { activity, type CauseKind } from '../util/activity.ts';
 
 export interface Clock {
   /** Wall clock in milliseconds since 1970, a safe integer. May jump in both directions. */

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 // The global `performance` is a getter, which takes as long as reading the clock.
 import { performance } from 'node:perf_hooks';
 import type { Clock, Env, Log, Random, Timer, Timers } from './env.ts';
-import { activity, type Cause } from './activity.ts';
+import { activity, type Cause } from '../util/activity.ts';
 import { NodeDisk } from './disk.ts';
 import { NodeNetwork } from './network.ts';
 import { NodeThreads } from './threads.ts';

@@ -1,8 +1,8 @@
-/** Measures the ticks of the real event loop, and reports the long ones with their causes (activity.ts). */
+/** Measures the ticks of the real event loop, and reports the long ones with their causes (util/activity.ts). */
 
 import { openSync, readSync } from 'node:fs';
 import { performance, PerformanceObserver } from 'node:perf_hooks';
-import { activity, type Cause } from './activity.ts';
+import { activity, type Cause } from '../util/activity.ts';
 import type { LongTick, LoopTimes, LoopWatch } from './env.ts';
 
 /** A tick of commands alone may take twice the budget of admission control (resp/admission.ts), which is less. */

@@ -19,7 +19,7 @@ import { AfterPending, PendingReply } from '../run/pending-reply.ts';
 import { ErrorReply, ownBytes, PushReply, Replies, type Reply } from '../commands/reply.ts';
 import { discardStreams } from '../commands/streamed-bulk.ts';
 import { assert } from '../util/assert.ts';
-import { activity, COMMANDS } from '../env/activity.ts';
+import { activity, COMMANDS } from '../util/activity.ts';
 import type { Connection, ConnectionEvents } from '../env/env.ts';
 import type { Flow, FlowEvents } from './admission.ts';
 import type { ClientConnection, ConnectionCounters, PortKind, ReplyMode } from '../run/client-connection.ts';

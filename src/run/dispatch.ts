@@ -16,6 +16,7 @@ import { EngineError } from '../engine/engine-error.ts';
 import { type Store, whenDurable } from '../engine/store.ts';
 import { tickEnd } from '../env/env.ts';
 import { LongChange, LongRun, type LongWork } from '../keyspace/cells/long-change.ts';
+import { activity } from '../util/activity.ts';
 import { budget } from '../util/budget.ts';
 import { Miss } from '../keyspace/rows/miss.ts';
 import type { View } from '../keyspace/rows/view.ts';
@@ -563,6 +564,7 @@ export class Dispatcher {
 
   /** Throws `Miss`, `Resting`. */
   private runOnce(client: Client, command: AnyCommand, args: Args, view: View): Done {
+    activity.begin(this.server.stats.commands.of(command).cause);
     const reply = this.runHandler(view, command, args, client.context);
     this.commit(view, client, command);
     const parked = this.park(view, client, command, args, reply);

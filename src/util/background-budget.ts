@@ -41,7 +41,9 @@ export interface Level {
 }
 
 const IDLE: Level = { name: 'idle', share: MAX_SHARE, sliceMs: 3 };
-const SERVING_SLICE_MS = 0.5;
+/** Beside clients, a slice grows with the share. */
+const MIN_SLICE_MS = 0.5;
+const SLICE_MS_PER_SHARE = 2;
 /** An overloaded node has few, long ticks. */
 const OVERLOADED: Level = { name: 'overloaded', share: MIN_SHARE, sliceMs: 3 };
 
@@ -136,7 +138,9 @@ export class BackgroundBudget {
     });
     this.haveJobsWorked = this.waiters.length > 0;
     const isServing = (1000 * (now.requests - before.requests)) / ms >= IDLE_REQUESTS_PER_SECOND;
-    this.serving = isServing ? { name: 'serving', share: control.share, sliceMs: SERVING_SLICE_MS } : undefined;
+    const { share } = control;
+    const sliceMs = Math.max(MIN_SLICE_MS, SLICE_MS_PER_SHARE * share);
+    this.serving = isServing ? { name: 'serving', share, sliceMs } : undefined;
   }
 
   /** Charges a step, and calls `resume` when the job may take its next one. */
@@ -153,7 +157,7 @@ export class BackgroundBudget {
     account.workedMs += chargedMs;
     // A job saves nothing up while it sleeps, and even an empty step counts, so that no job can shut out the others.
     account.virtualMs =
-      Math.max(account.virtualMs, this.virtualMs) + Math.max(chargedMs, SERVING_SLICE_MS) / WEIGHTS[priority];
+      Math.max(account.virtualMs, this.virtualMs) + Math.max(chargedMs, MIN_SLICE_MS) / WEIGHTS[priority];
     const { virtualMs } = account;
     const waiter = {
       virtualMs,

@@ -4,7 +4,7 @@
  * Invariants: a job never overlaps itself, and a cancelled job never begins another run.
  */
 
-import { activity, Cause } from '../env/activity.ts';
+import { activity, Cause } from './activity.ts';
 import { type Env, messageOf, monotonicMs, tickEnd, type Timer } from '../env/env.ts';
 import { AssertionError } from './assert.ts';
 import { type Account, BackgroundBudget, type Load, NO_LOAD } from './background-budget.ts';

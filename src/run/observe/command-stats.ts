@@ -8,7 +8,7 @@
  */
 
 import type { Command } from '../../commands/command.ts';
-import { Cause } from '../../env/activity.ts';
+import { Cause } from '../../util/activity.ts';
 import { EVENT_KINDS } from './command-events.ts';
 
 const SUB_BUCKETS = 8;

@@ -1,6 +1,6 @@
 /** The latest long ticks of the event loop, for LATENCY TICKS. Every request that arrives during one waits for its end. */
 
-import type { CauseKind } from '../../env/activity.ts';
+import type { CauseKind } from '../../util/activity.ts';
 import type { LongTick } from '../../env/env.ts';
 
 const KEPT_TICKS = 128;

@@ -4,7 +4,7 @@
  */
 
 import type { Config } from '../../config/config.ts';
-import { activity } from '../../env/activity.ts';
+import { activity } from '../../util/activity.ts';
 import { type Env, sleep } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { UseTracker } from '../eviction/use-tracker.ts';

@@ -2,7 +2,7 @@
  * Tells what the event loop spends the present tick on. Each source of work names itself when it begins, and is charged
  * until the next one does. That costs one reading of the clock for each change.
  *
- * There is one instance because there is one event loop. It does nothing until tick-watch.ts attaches itself, so tools and
+ * There is one instance because there is one event loop. It does nothing until env/tick-watch.ts attaches itself, so tools and
  * simulations do not pay for it.
  */
 
