@@ -571,10 +571,15 @@ export class Transactions {
    * transaction has used the record.
    */
   private async unlock(names: readonly RowName[], lock: RowLock, record: TransactionRecord): Promise<void> {
-    const deadlineMs = this.deps.nowMs() + BACKGROUND_MS;
-    await onAll(this.deps, names, (row) =>
-      this.deps.change(row, { kind: 'apply', lock, write: undefined }, deadlineMs),
-    );
+    const { deps } = this;
+    const deadlineMs = deps.nowMs() + BACKGROUND_MS;
+    await onAll(deps, names, async (row) => {
+      // A removal that another proposer has overtaken would leave the lock, and its waiters, until it expires.
+      const remove = (): Promise<ChangeOutcome<RowOpResult>> =>
+        deps.change(row, { kind: 'apply', lock, write: undefined }, deadlineMs);
+      while ((await remove()).kind === 'uncertain' && !this.isClosed && deps.nowMs() < deadlineMs)
+        await deps.sleep(this.waitMs());
+    });
     this.records.release(record, this.deps.acknowledged?.(lock));
   }
 
