@@ -43,6 +43,8 @@ export class PeerTiming {
   private sentMs = 0;
   /** How long this node has listened for an answer in the current phase. */
   private waitedMs = 0;
+  /** When an overdue PING was last answered. The requests behind it were not answered promptly either. */
+  private overdueUntilMs = Number.NEGATIVE_INFINITY;
   /** When the peer became late, if it has not been prompt since. */
   private alarmMs = Number.NEGATIVE_INFINITY;
 
@@ -104,7 +106,7 @@ export class PeerTiming {
   answered(requestId: number): void {
     if (requestId >= this.nextId) this.nextId = 0;
     if (this.phase !== 'asked' || requestId !== this.requestId) return;
-    this.promptAtMs = this.sentMs;
+    if (this.sentMs >= this.overdueUntilMs) this.promptAtMs = this.sentMs;
     this.timeNext();
   }
 
@@ -112,7 +114,8 @@ export class PeerTiming {
   ponged(nowMs: number): void {
     const tookMs = nowMs - this.sentMs;
     const { isOverdue } = this;
-    if (!isOverdue) this.promptAtMs = this.sentMs;
+    if (isOverdue) this.overdueUntilMs = nowMs;
+    else this.promptAtMs = this.sentMs;
     this.measured(tookMs, nowMs);
     // The peer was prompt again too soon for a failover to pay, so the next delay of that kind is waited out.
     if (!isOverdue && nowMs - this.alarmMs < UNHEALTHY_MS) this.penaltyMs += this.patienceMs;

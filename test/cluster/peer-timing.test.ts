@@ -29,6 +29,19 @@ void test('the answer to a later request does not excuse an earlier one', () => 
   assert.ok(timing.needsPing);
 });
 
+void test('a request that has waited behind an overdue PING is no evidence against other peers', () => {
+  const timing = measured();
+  timing.pinged(0);
+  timing.asked(1, 5);
+  timing.age(800, 800);
+  timing.ponged(800);
+  timing.answered(1);
+  assert.ok(timing.promptAtMs < 0);
+  timing.asked(2, 801);
+  timing.answered(2);
+  assert.equal(timing.promptAtMs, 801);
+});
+
 void test('only the time in which this node has listened makes a peer overdue', () => {
   const timing = measured();
   timing.pinged(0);
