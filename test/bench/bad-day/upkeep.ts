@@ -15,8 +15,10 @@ const POLL_MS = 200;
 
 /** So many keys expire at once, for each key of the load. */
 const EXPIRING_PER_KEY = 2;
-/** The time that is allowed for writing one of them before they all expire. */
-const WRITE_MS = 0.25;
+/** The time for writing them is estimated from this part of them, and doubled. */
+const TRIAL_PART = 0.1;
+/** bad-day.ts rests for a little less than this before each event. */
+const LEAD_MS = 3_500;
 const ARCHIVED_MS = 5_000;
 
 export interface Operator {
@@ -48,10 +50,12 @@ export function upkeepOf(operator: Operator, load: Load): Pick<Subject, 'events'
       delprefix: () => forAllKeys(load, (key) => admin.set(`gone:${key}`, 'x')),
       async expiry() {
         const keys = EXPIRING_PER_KEY * load.keys;
-        expiry = { atMs: Math.ceil(Date.now() + WRITE_MS * keys), keysBefore: await admin.dbsize() };
+        const [keysBefore, beganMs] = [await admin.dbsize(), Date.now()];
+        await forAllKeys({ ...load, keys: TRIAL_PART * keys }, (key) => admin.set(`brief:${key}`, 'x'));
+        expiry = { atMs: Math.ceil(Date.now() + (2 * (Date.now() - beganMs)) / TRIAL_PART + LEAD_MS), keysBefore };
         await forAllKeys({ ...load, keys }, (key) => admin.set(`brief:${key}`, 'x', 'PXAT', expiry.atMs));
         if (Date.now() > expiry.atMs) throw new Error('the keys have expired before all were written');
-        await sleep(Math.max(0, expiry.atMs - Date.now() - 3_500));
+        await sleep(Math.max(0, expiry.atMs - Date.now() - LEAD_MS));
       },
     },
     events: {
@@ -97,6 +101,8 @@ async function archive(operator: Operator): Promise<void> {
   } finally {
     if (child.kill()) await once(child, 'exit');
   }
+  // A node that is archived cannot be removed without its archiver.
+  await tool(operator, 'backup', '--stop', '--server', address);
 }
 
 /** It asks rarely, because the questions are load too. */
