@@ -83,7 +83,8 @@ interface Place {
 }
 
 class Plan {
-  readonly table: MemberId[][];
+  /** `keepAll` adds the row of each slot. */
+  readonly table: MemberId[][] = [];
   private readonly shares: Shares;
   private readonly places = new Map<MemberId, Place>();
   private readonly ring: Ring;
@@ -109,7 +110,6 @@ class Plan {
         });
       }
     }
-    this.table = Array.from({ length: SLOT_COUNT }, () => []);
   }
 
   /** Counts one more slot that was looked at, and returns whether it ends a step. */
@@ -120,6 +120,7 @@ class Plan {
   *keepAll(previous: SlotTable): Steps {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (this.isStepOver()) yield;
+      this.table.push([]);
       this.keep(slot, previous[slot] ?? []);
     }
   }

@@ -604,7 +604,7 @@ export class RegisterCore<V, C, R> {
     if (this.deps.looks !== undefined) requeueNoOps(work, this.deps.looks);
     // A doubt is best resolved before the row changes again. But two proposers that are each one of the only two prompt
     // replicas would outbid each other's ACCEPTs in turn for ever, unless they pause.
-    if (attempt.conflictSeen && ++work.outbid > PROMPT_RETRIES) this.backOff(work, nowMs, work.outbid);
+    if (attempt.conflictSeen && ++work.outbid > PROMPT_RETRIES) this.backOffBy(work, nowMs, work.outbid);
     else this.begin(work, nowMs);
   }
 
@@ -625,7 +625,11 @@ export class RegisterCore<V, C, R> {
   }
 
   /** Backs off exponentially and with jitter, so that one of several competing proposers succeeds. */
-  private backOff(work: RowWork<V, C, R>, nowMs: number, tries = work.tries++): void {
+  private backOff(work: RowWork<V, C, R>, nowMs: number): void {
+    this.backOffBy(work, nowMs, work.tries++);
+  }
+
+  private backOffBy(work: RowWork<V, C, R>, nowMs: number, tries: number): void {
     this.attempts.end(work);
     work.dueMs = nowMs + backoffMs(tries, this.deps.random(), this.deps.remoteRttMs?.());
   }
