@@ -17,8 +17,10 @@ export function isRemote({ before, witnesses, replicas }: BatchRow, self: Member
 /** Adds a remote row to the next run, and adapts its state to that. Returns false if it cannot be fetched in parts. */
 export function giveRemote(remote: RemoteCollections, row: BatchRow): boolean {
   const before = row.before as Uint8Array;
-  if (remote.give({ row: row.row, id: ZERO_VERSION, lockedAt: row.version as Version }, before) === undefined)
-    return false;
+  const { tally } = row.replicas;
+  const witnesses = tally.members.filter((member) => (row.witnesses & tally.bitOf(member)) !== 0);
+  const locked = { row: row.row, id: ZERO_VERSION, lockedAt: row.version as Version };
+  if (remote.give(locked, before, witnesses) === undefined) return false;
   // The state keeps the changes of a committed transaction, which the replica's cells lack.
   const decoded = decodeRowState(before);
   const cells = decoded.cells && { ...decoded.cells, generation: NO_GENERATION };

@@ -38,6 +38,8 @@ interface Remote {
   readonly locked: LockedCollection;
   readonly cells: FetchedCells;
   bytesLeft: number;
+  /** The replicas that are known to have the version. They are asked first, because each refusal costs a round trip. */
+  holders: readonly MemberId[];
 }
 
 export class RemoteCollections implements GivenCells {
@@ -55,12 +57,13 @@ export class RemoteCollections implements GivenCells {
   }
 
   /** Adds a collection to the run, and returns its state for the handlers. Returns undefined if it has been given up. */
-  give(locked: LockedCollection, state: Uint8Array): Uint8Array | undefined {
+  give(locked: LockedCollection, state: Uint8Array, holders: readonly MemberId[] = []): Uint8Array | undefined {
     const { row, lockedAt } = locked;
     const remote = this.known.get(row) ?? {
       locked,
       cells: new FetchedCells(this.deps.store, this.deps.random),
       bytesLeft: Math.min(MAX_BYTES, Math.max(MIN_BYTES, MAX_SHARE * wholeLength(state))),
+      holders,
     };
     if (remote === 'given-up') return undefined;
     this.known.set(row, remote);
@@ -90,15 +93,16 @@ export class RemoteCollections implements GivenCells {
   }
 
   private async fetchOne(remote: Remote): Promise<boolean> {
-    const { locked, cells } = remote;
+    const { locked, cells, holders } = remote;
     const { questions } = cells;
     const isTooLong = sum(questions.map(({ lower, upper }) => lower.length + upper.length)) > MAX_CELLS_BYTES;
     if (cells.needsAll || cells.rounds >= MAX_ROUNDS || remote.bytesLeft <= 0 || isTooLong) return false;
-    const sources = this.deps.sourcesOf(locked.row);
+    const sources = this.deps.sourcesOf(locked.row).toSorted((a, b) => +holders.includes(b) - +holders.includes(a));
     for (const source of sources) {
       const untilLate = source !== sources.at(-1);
       const answers = await this.deps.peers.ask(source, CELLS, { ...locked, questions }, { untilLate });
       if (answers === undefined) continue;
+      remote.holders = [source];
       cells.learn(answers);
       remote.bytesLeft -= sum(answers.map(pageBytes));
       return answers.length > 0;
