@@ -76,7 +76,7 @@ async function cacheBytecode(entry, exported) {
     .replace(`\nexport { ${exported} };`, `\nreturn ${exported};`);
   await writeFile(
     join(outdir, bodyName),
-    `(function (moduleUrl$, importModule$, ${names}) { 'use strict'; ${body}})\n`,
+    `(function (imports$) { 'use strict'; const [moduleUrl$, importModule$, ${names}] = imports$; ${body}})\n`,
   );
   const shell = [
     ...imports.map(([line]) => line),

@@ -18,9 +18,9 @@ export function runCachedScript(file: URL, imports: readonly unknown[]): CachedS
   const cache = new URL(file.href.replace(/\.js$/, '.cache'));
   const cached = existsSync(cache) ? { cachedData: readFileSync(cache) } : {};
   const script = new Script(readFileSync(file, 'utf8'), { filename: file.href, ...cached });
-  const body = script.runInThisContext() as (...imported: readonly unknown[]) => unknown;
+  const body = script.runInThisContext() as (imported: readonly unknown[]) => unknown;
   return {
-    exports: body(...imports),
+    exports: body(imports),
     usesCache: script.cachedDataRejected === false,
     saveCache: () => writeFileSync(cache, script.createCachedData()),
   };

@@ -9,6 +9,7 @@ import { SUITES } from './suites.ts';
 const ALWAYS_QUICK = [
   'test/tour/tour.test',
   'test/house-rules.test',
+  'test/call-spreads.test',
   'test/docs/commands.test',
   'test/engine/engine.test',
   'test/cluster/bus.test',
