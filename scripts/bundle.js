@@ -11,6 +11,7 @@ import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, isAbsolute, join, relative, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'rolldown';
+import { saveBytecode } from '../dist/src/env/cached-script.js';
 
 const dist = join(dirname(fileURLToPath(import.meta.url)), '../dist');
 const bundle = join(dist, 'bundle');
@@ -86,8 +87,7 @@ async function cacheBytecode(entry, exported) {
     `export const ${exported} = script.exports;`,
   ];
   await writeFile(file, `${shell.join('\n')}\n`);
-  const { script } = await import(pathToFileURL(file).href);
-  script.saveCache();
+  saveBytecode(pathToFileURL(join(outdir, bodyName)));
 }
 
 await rm(outdir, { recursive: true, force: true });

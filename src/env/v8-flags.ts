@@ -36,6 +36,8 @@ export function tuneV8(budgetBytes: number): void {
   // them in the old generation from then on. There they keep whatever they refer to alive: each later collection takes
   // four times as long.
   setFlagsFromString('--no-allocation-site-pretenuring');
+  // The code for a failover runs too rarely for V8 to keep it, and clients would wait while it is compiled again.
+  if (budgetBytes >= SMALL_BUDGET_BYTES) setFlagsFromString('--no-flush-bytecode');
   // Later versions of V8 have a tier for that.
   if (process.versions.node.startsWith('20.')) optimizeEarly();
   // They also keep 4 kB of each script that was compiled, and some clients send a new one with every request.
