@@ -60,7 +60,7 @@ export function countSlots(slots: readonly SlotEntry[], isCounted: (replicas: Re
 export function stretchesIn(slots: readonly SlotEntry[], ranges: readonly Omit<SlotStretch, 'entry'>[]): SlotStretch[] {
   const stretches = stretchesOf(slots);
   const parts: SlotStretch[] = [];
-  let at = 0;
+  let at = indexOfStretch(stretches, ranges[0]?.from ?? 0);
   for (const range of ranges) {
     for (let { from } = range; from < range.end;) {
       while ((stretches[at] as SlotStretch).end <= from) at++;
@@ -71,6 +71,16 @@ export function stretchesIn(slots: readonly SlotEntry[], ranges: readonly Omit<S
     }
   }
   return parts;
+}
+
+function indexOfStretch(stretches: readonly SlotStretch[], slot: number): number {
+  let low = 0;
+  for (let high = stretches.length - 1; low < high;) {
+    const middle = (low + high) >>> 1;
+    if ((stretches[middle] as SlotStretch).end <= slot) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }
 
 /** Returns the stretches in which two documents of a cluster differ. Each has a single entry in both documents. */

@@ -43,7 +43,7 @@ export const batchesModule = defineClusterModule({
       coordinator,
       replica: batchReplica,
       edges: outcomes.edges,
-      giveUp: (target, slot) => needs.repair.entropy.suspect(target, [slot]),
+      giveUp: (target, slot) => needs.repair.entropy.suspect(target, [{ from: slot, end: slot + 1 }]),
     });
     peers.serveBytes(CLAIM, ({ message }, answer) => batchReplica.serve(message.payload, message.epoch, answer));
     peers.serveBytes(COMMIT, ({ message }, answer) => batchReplica.commit(decodeCommit(message.payload), answer));

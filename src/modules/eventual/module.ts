@@ -36,7 +36,8 @@ export const eventualModule = defineClusterModule({
     const { coordinator } = needs.coordinator;
     const { hints, pending, conflicts, leaving, ledger, hasMajority } = needs.handoff;
     const { floors, weakWrites } = needs.purge;
-    const giveUp = (target: MemberId, slot: number): void => needs.repair.entropy.suspect(target, [slot]);
+    const giveUp = (target: MemberId, slot: number): void =>
+      needs.repair.entropy.suspect(target, [{ from: slot, end: slot + 1 }]);
     const keepHint: KeepHint = (target, row, version, state, loose) => {
       const slot = slotOfRow(row);
       if (isJournalRow(row)) {

@@ -48,7 +48,7 @@ export type LeaseState =
 const TRANSITIONS: Readonly<Record<LeaseState, readonly LeaseState[]>> = {
   closed: ['acquiring', 'holding'],
   holding: ['closed'],
-  acquiring: ['opening', 'closed'],
+  acquiring: ['holding', 'opening', 'closed'],
   opening: ['comparing', 'closed'],
   comparing: ['open', 'closing'],
   open: ['opening', 'stopping', 'closed'],
@@ -74,6 +74,8 @@ export type LeaseEvent =
    * node to hold its writes back meanwhile.
    */
   | { readonly kind: 'acquire' | 'hold' }
+  /** A candidate with precedence has asked for a hold while this node is acquiring the same lease. */
+  | { readonly kind: 'give-way' }
   /** The node that asked this node to hold its writes back (HOLD) has ended the hold (RELEASE). */
   | { readonly kind: 'release' }
   /** The lease has to end. */
@@ -314,6 +316,9 @@ export class LeaseCore {
       case 'hold':
         this.start(event.kind === 'acquire' ? 'acquiring' : 'holding', nowMs);
         break;
+      case 'give-way':
+        this.giveWay(nowMs);
+        break;
       case 'release':
         if (this.current === 'holding') this.endHold();
         break;
@@ -420,6 +425,15 @@ export class LeaseCore {
     this.deadlineMs = nowMs + this.limits.drainMs;
     if (state === 'acquiring') this.effects.push({ kind: 'request-holds' });
     this.effects.push({ kind: 'drain' });
+  }
+
+  /** The holds that this node has been granted now serve the other candidate, whose RELEASE ends them. */
+  private giveWay(nowMs: number): void {
+    this.enter('holding');
+    this.startedMs = nowMs;
+    this.deadlineMs = nowMs + this.limits.drainMs;
+    if (this.drain === 'done') this.onDrained(nowMs);
+    else if (this.drain === 'timed-out') this.endHold();
   }
 
   private onDrained(nowMs: number): void {

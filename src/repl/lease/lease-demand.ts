@@ -146,12 +146,6 @@ export class LeaseDemand {
     this.backOff(span, wasBrief ? Math.min(backoffMs, maxBackoffMs) : minBackoffMs, nowMs);
   }
 
-  /** Leaves the next attempts to another node, because candidates refuse each other's holds. */
-  giveWay(span: SpanKey, nowMs: number): void {
-    const demand = this.demandOf(span, nowMs);
-    demand.backoffUntilMs = Math.max(demand.backoffUntilMs, nowMs + LEASE_LIMITS.giveWayMs);
-  }
-
   backOff(span: SpanKey, backoffMs: number, nowMs: number): void {
     const demand = this.demandOf(span, nowMs);
     demand.backoffMs = backoffMs;

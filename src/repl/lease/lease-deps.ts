@@ -19,6 +19,7 @@ import { LEASE_LIMITS, PATIENCES } from './lease-limits.ts';
 import { type LeaseMessage, LEASE, LEASE_NEWS } from './lease-message.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import type { Hooks } from '../../util/hooks.ts';
+import type { SlotRange } from '../replica/slot-list.ts';
 
 export interface LeaseDeps {
   readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
@@ -38,7 +39,7 @@ export interface LeaseDeps {
   readonly hooks: Hooks;
   readonly peers: Pick<Peers, 'ask' | 'tell'>;
   /** Reports to anti-entropy that the member may lack rows of these slots. */
-  suspect(member: MemberId, slots: readonly number[]): void;
+  suspect(member: MemberId, slots: readonly SlotRange[]): void;
   /** Wraps a write so that clients that are blocked on the row are notified of the write (feeds/row-interest.ts). */
   watched(row: RowName, task: RowTask): RowTask;
   /** Reports a row's new state to the clients that wait for it in a blocking command such as BLPOP. */

@@ -23,8 +23,6 @@ export const LEASE_LIMITS = {
   minBackoffMs: 100,
   /** The longest pause between two attempts to acquire a lease. A lease that lasts this long resets the backoff. */
   maxBackoffMs: 10_000,
-  /** If two nodes try for the same lease at once, the one with the higher member id leaves the other this much time. */
-  giveWayMs: 1_000,
 
   // --- opening (lease-core.ts) ---
 

@@ -64,13 +64,10 @@ export class Lease {
   readonly holder: Leaseholder;
   private readonly deps: LeaseDeps;
   private readonly table: LeaseTable;
-  /**
-   * Answers the HOLD request for which this node holds its writes back. It is undefined if this node wants the lease
-   * itself.
-   */
-  private answerHold: ((answer: Uint8Array) => void) | undefined = undefined;
-  /** Ends a hold if the node that has asked for it is late. */
-  private candidateWatch: Timer | undefined = undefined;
+  /** The HOLD requests that wait for this node's writes in flight. */
+  private readonly holdAnswers: ((answer: Uint8Array) => void)[] = [];
+  /** Ends a hold if a node that has asked for it is late. */
+  private readonly candidateWatches: Timer[] = [];
   /** The earlier journals that this lease's entries must still list. */
   private past: readonly PastJournal[] = [];
   private hasServed = false;
@@ -97,11 +94,21 @@ export class Lease {
     this.holder = new Leaseholder(this.holderDeps());
   }
 
-  /** Holds this node's writes back for another node, and answers its HOLD request. */
+  /**
+   * Holds this node's writes back for another node, and answers its HOLD request. Replicas often want a lease at the same
+   * moment, as after its holder has failed. Then the one with the lower id gets it, and a hold serves either.
+   */
   hold(candidate: MemberId, answer: (bytes: Uint8Array) => void): void {
-    this.candidateWatch = this.deps.late.watch(candidate, () => this.step({ kind: 'release' }));
-    this.answerHold = answer;
-    this.step({ kind: 'hold' });
+    const { state, awaitsDrain } = this.core;
+    const givesWay = state === 'acquiring' && candidate < this.deps.view.self;
+    if (state !== 'closed' && state !== 'holding' && !givesWay) {
+      answer(this.encodeHoldAnswer(false));
+      return;
+    }
+    this.candidateWatches.push(this.deps.late.watch(candidate, () => this.step({ kind: 'release' })));
+    if (state === 'holding' && !awaitsDrain) answer(this.encodeHoldAnswer(true));
+    else this.holdAnswers.push(answer);
+    if (state !== 'holding') this.step({ kind: givesWay ? 'give-way' : 'hold' });
   }
 
   /**
@@ -142,7 +149,7 @@ export class Lease {
         void this.requestHolds();
         break;
       case 'answer-hold':
-        must(this.answerHold, 'a hold has a request to answer')(this.encodeHoldAnswer(effect.isHolding));
+        for (const answer of this.holdAnswers.splice(0)) answer(this.encodeHoldAnswer(effect.isHolding));
         break;
       case 'release-holds':
         notifyReplicas(deps, this.replicas, { kind: kind.RELEASE, slot: span.home, version: ZERO_VERSION });
@@ -172,7 +179,7 @@ export class Lease {
         table.backOff(this);
         break;
       case 'end':
-        this.candidateWatch?.cancel();
+        for (const watch of this.candidateWatches) watch.cancel();
         table.ended(this);
         holder.end();
         this.whenEnded?.();
@@ -211,7 +218,7 @@ export class Lease {
   }
 
   private async openJournal(): Promise<void> {
-    const { home, slots } = this.span;
+    const { home, ranges } = this.span;
     const proposed: Journal[] = [];
     let opened: Journal | undefined;
     const open: JournalChange = (state, ballot) => {
@@ -227,7 +234,7 @@ export class Lease {
     for (let writes = 1; outcome.kind === 'uncertain' && writes < MAX_OPENING_WRITES; writes++)
       outcome = await writeJournal(this.deps, home, open);
     const id = outcome.kind === 'done' ? opened?.id : undefined;
-    if (id !== undefined) this.table.past.note(home, id, slots);
+    if (id !== undefined) this.table.past.note(home, id, ranges);
     this.past = opened?.past ?? [];
     this.step({ kind: 'journal-opened', id });
   }
@@ -251,7 +258,7 @@ export class Lease {
     // A replica that has this journal open has no pending entry of an earlier one.
     if (answers.length === others.length && this.core.id === id && this.core.state === 'open') this.past = [];
     for (const member of others) {
-      if (!answers.some((each) => each.member === member && each.hasSameRows)) deps.suspect(member, span.slots);
+      if (!answers.some((each) => each.member === member && each.hasSameRows)) deps.suspect(member, span.ranges);
     }
   }
 

@@ -15,7 +15,7 @@ import { compareVersions, equalVersions, memberWithActor, type Version } from '.
 import { assert } from '../../util/assert.ts';
 import type { RowLeases } from '../coordinator/coordinator-deps.ts';
 import type { RowTask } from '../coordinator/row-tasks.ts';
-import { type Span, spanOfSlot, type WideSpans } from '../replica/span.ts';
+import { type Span, spanOfSlot, type WideSpans, withSlots } from '../replica/span.ts';
 import type { TransactionRun } from '../transactions/transaction-run.ts';
 import type { JournalOutcome } from './journal-round.ts';
 import { LeaseDemand } from './lease-demand.ts';
@@ -29,6 +29,8 @@ import { PastJournals } from './past-journals.ts';
 import { Lease, type LeaseTable, type LeaseTerms } from './lease.ts';
 import { answerComparison, computeHashes, hasHashes } from './same-rows.ts';
 import { JOURNAL_WATCHER } from '../replica/replica-journals.ts';
+import { slotCount } from '../replica/slot-list.ts';
+import { surveyJournals } from './journal-survey.ts';
 
 /** A node with this many leases does not try to acquire another. */
 const MAX_LEASES = 256;
@@ -69,7 +71,7 @@ export class Leases implements RowLeases {
       drain: (lease) => this.drain(lease),
       opened: ({ isTransfer, span }) => {
         if (span.isWide && !isTransfer)
-          env.log.debug('this node took a wide lease', { event: 'lease', slots: span.slots.length });
+          env.log.debug('this node took a wide lease', { event: 'lease', slots: slotCount(span.ranges) });
         this.counts.journalsOpened++;
         if (isTransfer) this.counts.journalsBorrowed++;
       },
@@ -88,10 +90,14 @@ export class Leases implements RowLeases {
       onUpdated: (home) => this.onJournalUpdated(home),
       // When a wide lease ends, schedule anti-entropy repair of its slots with every other replica. Only the
       // leaseholder knows which entries a replica has missed, and it may be gone.
-      onWideClosed: (home, slots) => {
+      onWideClosed: (home, id, slots) => {
+        // The transactions that a failed holder has counted go on, so the next one starts a lease here.
+        if (id.actor !== coordinator.actor && this.follower.promptHolderOf(id) === undefined)
+          this.demand.noteEnded({ home, isWide: true }, this.nowMs());
         for (const member of view.replicas(home).current) if (member !== view.self) deps.suspect(member, slots);
       },
     });
+    surveyJournals(deps);
     coordinator.onChangeEnded.listen(() => this.changeEnded());
     this.unsubscribe = view.onTopology((next, previous) => {
       this.closeWhere(({ replicas, span }) => view.replicas(span.home) !== replicas || !this.spans.isInForce(span));
@@ -301,7 +307,7 @@ export class Leases implements RowLeases {
     }
     if (!this.canFollow(replicas) || !(await computeHashes(this.deps, span))) return;
     if (span.isWide) await this.closeSlotLeases(span);
-    this.add({ span, replicas, isTransfer })?.step({ kind: 'acquire' });
+    if (this.mayOpen(span, replicas)) this.add({ span, replicas, isTransfer })?.step({ kind: 'acquire' });
   }
 
   /** Whether a majority of the replicas can follow a lease now, and none is known to run a release without leases. */
@@ -321,22 +327,26 @@ export class Leases implements RowLeases {
     let lease: Lease | undefined;
     if (span !== undefined && isPrompt(this.deps.view, from)) {
       const replicas = this.deps.view.replicas(span.home);
-      if (from < this.deps.view.self && this.leases.get(span.home)?.core.state === 'acquiring')
-        this.demand.giveWay(span, this.nowMs());
-      if (this.mayOpen(span, replicas) && (this.deps.view.supports(from, 'rejoining') || hasHashes(this.deps, span))) {
+      if (this.mayHold(span, replicas) && (this.deps.view.supports(from, 'rejoining') || hasHashes(this.deps, span))) {
         await this.closeSlotLeases(span);
-        lease = this.add({ span, replicas, isTransfer: false });
+        const own = this.leases.get(span.home);
+        lease = own?.span === span ? own : this.add({ span, replicas, isTransfer: false });
       }
     }
     if (lease === undefined) answer(Uint8Array.of(0));
     else lease.hold(from, answer);
   }
 
-  private mayOpen(span: Span, { incoming }: Replicas): boolean {
-    const { replica, view, coordinator } = this.deps;
-    const { home } = span;
-    if (this.isFinishing || incoming.length > 0 || !replica.owns(home) || !view.isShared) return false;
-    return this.deps.isAllowed(span) && coordinator.mayCoordinate(home) && !view.isLate(view.self);
+  /** A node that is unfit to lead must still let another lead, which may not know that it is unfit. */
+  private mayHold(span: Span, { incoming }: Replicas): boolean {
+    const { replica, view } = this.deps;
+    if (this.isFinishing || incoming.length > 0 || !replica.owns(span.home) || !view.isShared) return false;
+    return this.deps.isAllowed(span);
+  }
+
+  private mayOpen(span: Span, replicas: Replicas): boolean {
+    const { view, coordinator } = this.deps;
+    return this.mayHold(span, replicas) && coordinator.mayCoordinate(span.home) && !view.isLate(view.self);
   }
 
   /** Closes this node's single-slot leases inside the span, to make room for a lease that will cover them. */
@@ -351,7 +361,7 @@ export class Leases implements RowLeases {
    */
   private add(terms: LeaseTerms): Lease | undefined {
     const { span, replicas } = terms;
-    if (!this.mayOpen(span, replicas)) return undefined;
+    if (!this.mayHold(span, replicas)) return undefined;
     for (const { span: other } of this.leases.values()) {
       if (span.has(other.home) || other.has(span.home)) return undefined;
     }
@@ -441,7 +451,7 @@ export class Leases implements RowLeases {
     const entry = journals.pendingAt(home);
     // A revocation is a journal of its own, whose id is the new version of its only entry.
     if (entry !== undefined && entry.was.length > 0)
-      this.table.past.note(home, entry.version, Array.from(entry.writes.keys(), slotOfRow));
+      this.table.past.note(home, entry.version, withSlots([], Array.from(entry.writes.keys(), slotOfRow)));
     // The local replica calls this in the middle of storing the journal's new state. So the lease, which will apply the
     // entry to the rows, is told only at the end of the tick.
     if (lease?.core.awaitsReplica === true) env.timers.atTickEnd(() => lease.step({ kind: 'replica-updated' }));

@@ -9,11 +9,12 @@
 
 import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
 import { MAX_PAST, type PastJournal } from '../replica/journal-state.ts';
-import { HOMES, type Span } from '../replica/span.ts';
+import { coversAll, HOMES, type Span } from '../replica/span.ts';
+import type { SlotRange } from '../replica/slot-list.ts';
 
 interface Known {
   readonly id: Version;
-  readonly slots: readonly number[];
+  readonly slots: readonly SlotRange[];
 }
 
 export class PastJournals {
@@ -21,14 +22,17 @@ export class PastJournals {
   private readonly known = new Map<number, readonly Known[]>();
 
   /** Records that all entries of the journal `id` lie in these slots. */
-  note(home: number, id: Version, slots: readonly number[]): void {
+  note(home: number, id: Version, slots: readonly SlotRange[]): void {
     if (home < HOMES) this.known.set(home, [...(this.known.get(home) ?? []).slice(-MAX_PAST), { id, slots }]);
   }
 
   /** Returns the journals that may have entries outside the span. */
-  beyond({ home, has }: Span, past: readonly PastJournal[]): readonly PastJournal[] {
-    if (home >= HOMES) return [];
-    const known = this.known.get(home) ?? [];
-    return past.filter(({ id }) => known.find((each) => equalVersions(each.id, id))?.slots.every(has) !== true);
+  beyond(span: Span, past: readonly PastJournal[]): readonly PastJournal[] {
+    if (span.home >= HOMES) return [];
+    const known = this.known.get(span.home) ?? [];
+    return past.filter(({ id }) => {
+      const slots = known.find((each) => equalVersions(each.id, id))?.slots;
+      return slots === undefined || !coversAll(span, slots);
+    });
   }
 }

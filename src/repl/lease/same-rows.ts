@@ -26,14 +26,18 @@ import { kind, type LeaseMessage } from './lease-message.ts';
  */
 const MAX_UNKNOWN = 256;
 
-export function hasHashes({ trees }: LeaseDeps, { slots }: Span): boolean {
-  return slots.every((slot) => trees.isKnown(slot));
+export function hasHashes({ trees }: LeaseDeps, { ranges }: Span): boolean {
+  return ranges.every(({ from, end }) => trees.areKnown(from, end));
 }
 
 /** Computes the missing Merkle hashes of a lease's slots. Returns false if too many are missing, or on a failure. */
-export async function computeHashes(deps: LeaseDeps, { slots }: Span): Promise<boolean> {
-  const unknown = slots.filter((slot) => !deps.trees.isKnown(slot));
-  if (unknown.length > MAX_UNKNOWN) return false;
+export async function computeHashes(deps: LeaseDeps, { ranges }: Span): Promise<boolean> {
+  const unknown: number[] = [];
+  for (const { from, end } of ranges) {
+    if (deps.trees.areKnown(from, end)) continue;
+    for (let slot = from; slot < end; slot++)
+      if (!deps.trees.isKnown(slot) && unknown.push(slot) > MAX_UNKNOWN) return false;
+  }
   for (const slot of unknown) await deps.know(slot);
   return unknown.every((slot) => deps.trees.isKnown(slot));
 }
@@ -57,7 +61,7 @@ export function compareRows(
   let same = tally.bitOf(deps.view.self);
   /** This node's digest stays as it was when a majority agreed, because rounds change the rows from then on. */
   let own: Uint8Array = EMPTY;
-  const compareWith = async (member: MemberId): Promise<void> => {
+  const compareWith = async (member: MemberId, isLast = false): Promise<void> => {
     const request = { kind: kind.SAME, slot: span.home, version: id };
     let answer = await askReplica(deps, member, request);
     // The request may have overtaken the opening, if that had to wait at the replica.
@@ -65,7 +69,9 @@ export function compareRows(
     if (answer?.[0] !== 1 || !hasHashes(deps, span)) return;
     if (!tally.isQuorum(same)) own = digestOf(deps, span);
     const hasSameRows = Buffer.compare(answer.subarray(1), own) === 0;
-    results.push({ member, hasSameRows });
+    // Transaction records are not leased, so one of the two may have had a write of one in flight.
+    if (!hasSameRows && !isLast && !tally.isQuorum(same)) await compareWith(member, true);
+    else results.push({ member, hasSameRows });
     if (hasSameRows) same |= tally.bitOf(member);
   };
   const asked = otherReplicas(deps, replicas).map((member) => ({ member, ended: compareWith(member) }));
@@ -100,17 +106,19 @@ export async function answerComparison(
   replica.whenAllDurable(() => answer(digest));
 }
 
-function digestOf({ trees }: LeaseDeps, { slots }: Span): Uint8Array {
-  const digest = new Uint32Array(2);
-  const all = new Uint32Array(2);
-  for (const slot of slots) {
-    trees.digest(slot, digest, 0);
+function digestOf({ trees }: LeaseDeps, { ranges }: Span): Uint8Array {
+  let one = 0;
+  let other = 0;
+  for (const { from, end } of ranges) {
+    const digests = trees.digestsOf(from, end);
     // The sum depends on the order of the slots, so that a difference in one slot cannot cancel one in another.
-    all[0] = Math.imul(all[0] as number, 31) + (digest[0] as number);
-    all[1] = Math.imul(all[1] as number, 37) + (digest[1] as number);
+    for (let at = 0; at < 2 * (end - from); at += 2) {
+      one = (one * 31 + (digests[at] as number)) | 0;
+      other = (other * 37 + (digests[at + 1] as number)) | 0;
+    }
   }
   return new ByteWriter()
-    .u32(all[0] as number)
-    .u32(all[1] as number)
+    .u32(one >>> 0)
+    .u32(other >>> 0)
     .finish();
 }

@@ -189,6 +189,15 @@ export class PromiseTable {
     return maxVersion(this.promisedBefore, highest);
   }
 
+  /** Whether `highestOfRows` is above the ballot in any of the slots [from, end). */
+  isAnyRowAbove(from: number, end: number, ballot: Version): boolean {
+    const { slots } = this;
+    const { stamp } = ballot;
+    for (let at = from * SLOT_FIELDS + slotField.HIGHEST; at < end * SLOT_FIELDS; at += SLOT_FIELDS)
+      if ((slots[at] as number) >= stamp && isHigherAt(slots, at, ballot)) return true;
+    return compareVersions(this.promisedBefore, ballot) > 0;
+  }
+
   /** Promises to refuse ballots below `ballot` for every row of the slot. */
   raiseSlot(slot: number, ballot: Version): void {
     this.highestFloor = Math.max(this.highestFloor, ballot.stamp);

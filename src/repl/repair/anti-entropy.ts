@@ -113,7 +113,8 @@ export class AntiEntropy {
     this.repair = new RowRepair({
       ...options,
       isWritable: (replica) => this.isWritable(replica),
-      abandoned: (replica, slots) => this.open.openOwned(replica, slots, view.topology),
+      abandoned: (replica, slots) =>
+        this.open.openOwned(replica, slotRanges([...new Set(slots)].sort((a, b) => a - b)), view.topology),
     });
     const { topology } = view;
     const hasCrashed = !this.open.load(values.getValue(OPEN_SLOTS)) && topology !== undefined;
@@ -146,7 +147,7 @@ export class AntiEntropy {
     this.stopFollowing();
     this.timer.cancel();
     this.repair.close();
-    if (pair !== undefined) this.open.openOwned(pair.member, pair.slots, view.topology);
+    if (pair !== undefined) this.open.openOwned(pair.member, slotRanges(pair.slots), view.topology);
     // If storing the list fails or is too slow, the next start assumes a crash and compares every slot.
     await new Promise<void>((resolve) => {
       const timer = env.timers.after(STOP_WAIT_MS, resolve);
@@ -166,7 +167,7 @@ export class AntiEntropy {
    * Schedules a comparison of `member` with another replica, because it may have missed writes in `slots`, for example
    * when a hint was dropped.
    */
-  suspect(member: MemberId, slots: readonly number[]): void {
+  suspect(member: MemberId, slots: readonly SlotRange[]): void {
     const wasEmpty = this.open.isEmpty;
     this.open.openOwned(member, slots, this.options.view.topology);
     if (wasEmpty) this.wake();

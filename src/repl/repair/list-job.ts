@@ -17,7 +17,7 @@ import { ANY_DATABASE, slotRanges, LIST } from '../replica/slot-list.ts';
 import { type JobDeps, PAGE_ROWS } from './job-deps.ts';
 import { compareLists } from './list-comparison.ts';
 import type { Pair } from './open-slots.ts';
-import { isUnknownAt, unequalSlots } from './tree-answers.ts';
+import { unequalSlots, unknownCount } from './tree-answers.ts';
 
 const LIST_TIMEOUT_MS = 5_000;
 
@@ -56,9 +56,7 @@ async function digestsOf(
   for (let fewest = Infinity, fruitless = 0; ;) {
     const answers = await Promise.all(replicas.map((replica) => deps.askTrees(replica, request)));
     if (answers.includes(undefined)) return answers;
-    const unbuilt = answers.flatMap((answer) =>
-      slots.filter((_, i) => isUnknownAt(answer as Uint8Array, 8 * i)),
-    ).length;
+    const unbuilt = answers.reduce((sum, answer) => sum + unknownCount(answer as Uint8Array), 0);
     fruitless = unbuilt < fewest ? 0 : fruitless + 1;
     fewest = Math.min(fewest, unbuilt);
     if (unbuilt === 0 || fruitless >= MAX_FRUITLESS_POLLS) return answers;

@@ -23,8 +23,8 @@ import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas } from '../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { changedStretches, stretchesOf } from '../../cluster/slot-stretches.ts';
-import type { SlotEntry, Topology } from '../../cluster/topology.ts';
+import { changedStretches, stretchesIn, stretchesOf } from '../../cluster/slot-stretches.ts';
+import type { Topology } from '../../cluster/topology.ts';
 import { readSlots, slotCount, type SlotRange, writeSlots } from '../replica/slot-list.ts';
 
 const VERSION = 1;
@@ -76,11 +76,10 @@ export class OpenSlots {
    * Marks `slots` as awaiting a comparison of `member`. A slot that the member neither owns nor is gaining is skipped,
    * because it could never be compared.
    */
-  openOwned(member: MemberId, slots: Iterable<number>, topology: Topology | undefined): void {
-    for (const slot of slots) {
-      const replicas = topology?.slots[slot]?.replicas;
-      if (replicas !== undefined && distinctReplicas(replicas).includes(member)) this.open(member, slot);
-    }
+  openOwned(member: MemberId, slots: readonly SlotRange[], topology: Topology | undefined): void {
+    if (topology === undefined) return;
+    for (const { from, end, entry } of stretchesIn(topology.slots, slots))
+      if (distinctReplicas(entry.replicas).includes(member)) this.open(member, from, end);
   }
 
   /** Marks all slots that this node stores as needing a comparison with each of their other replicas. */
@@ -150,15 +149,16 @@ export class OpenSlots {
     if (open === undefined) return undefined;
     let against: MemberId | undefined;
     const slots: number[] = [];
-    for (let slot = open.indexOf(1); slot >= 0 && slots.length < limit; slot = open.indexOf(1, slot + 1)) {
-      const { current, incoming } = (topology.slots[slot] as SlotEntry).replicas;
+    for (const { from, end, entry } of stretchesIn(topology.slots, rangesOf(open))) {
+      const { current, incoming } = entry.replicas;
+      if (slots.length === limit) break;
       if (incoming.length > 0 || !current.includes(member)) continue;
       const others = current.filter((id) => id !== member);
-      if (others.length === 0) open[slot] = 0;
+      if (others.length === 0) open.fill(0, from, end);
       const other = others.includes(view.self) ? view.self : others.find((id) => view.isHealthy(id));
-      if (other === undefined) continue;
       against ??= other;
-      if (other === against) slots.push(slot);
+      if (other === undefined || other !== against) continue;
+      for (let slot = from; slot < end && slots.length < limit; slot++) slots.push(slot);
     }
     this.close(member, []);
     return against === undefined ? undefined : { member, against, slots };

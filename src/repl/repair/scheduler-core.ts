@@ -30,6 +30,7 @@ import type { Topology } from '../../cluster/topology.ts';
 import { assert, must } from '../../util/assert.ts';
 import type { OpenSlots, Pair } from './open-slots.ts';
 import type { RangeOutcome, RangeTable, SharedRange } from './range-table.ts';
+import { slotRanges } from '../replica/slot-list.ts';
 
 /** The priorities, from the highest to the lowest. */
 export const PRIORITIES = ['event', 'manual', 'periodic'] as const;
@@ -193,7 +194,7 @@ export class SchedulerCore {
           this.slotsCompared += slots.length;
           if (!this.open.has(member)) effects.push({ kind: 'caught-up', member });
         } else {
-          this.open.openOwned(member, slots, view.topology);
+          this.open.openOwned(member, slotRanges(slots), view.topology);
           this.eventsAtMs = nowMs + this.limits.eventRetryMs;
         }
         break;

@@ -14,7 +14,7 @@
  */
 
 import { latin1 } from '../../util/bytes.ts';
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU32 } from '../../cluster/big-endian.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import {
@@ -108,19 +108,17 @@ export class TreeAnswers {
     if (request.kind === 'rows') return await this.rows(request);
     const { trees } = this;
     const words = request.kind === 'digests' ? 2 : SLOT_WORDS;
-    const hashes = new Uint8Array(slotCount(request.slots) * words * 4).fill(0xff);
-    const digest = new Uint32Array(2);
+    const hashes = new Int32Array(slotCount(request.slots) * words);
     let at = 0;
     for (const { from, end } of request.slots) {
-      for (let slot = from; slot < end; slot++, at += words * 4) {
-        if (!trees.isKnown(slot)) continue;
-        let found: Uint32Array = digest;
-        if (request.kind === 'digests') trees.digest(slot, digest, 0);
-        else found = trees.leaves(slot);
-        for (let word = 0; word < words; word++) writeU32(hashes, at + 4 * word, found[word] as number);
-      }
+      hashes.set(request.kind === 'digests' ? trees.digestsOf(from, end) : trees.leaves(from, end), at);
+      for (let slot = trees.areKnown(from, end) ? end : from; slot < end; slot++)
+        if (!trees.isKnown(slot)) hashes.fill(-1, at + (slot - from) * words, at + (slot + 1 - from) * words);
+      at += (end - from) * words;
     }
-    return hashes;
+    const answer = new DataView(hashes.buffer);
+    for (let word = 0; word < at; word++) answer.setInt32(4 * word, hashes[word] as number);
+    return new Uint8Array(hashes.buffer);
   }
 
   private async rows({ slot, leaves, limit, after }: Extract<TreeRequest, { kind: 'rows' }>): Promise<Uint8Array> {
@@ -147,6 +145,7 @@ export function unequalSlots(
   there: Uint8Array | undefined,
 ): number[] | undefined {
   if (here === undefined || there?.length !== here.length) return undefined;
+  if (Buffer.compare(here, there) === 0 && unknownCount(here) === 0) return [];
   return slots.filter((_, i) => isUnknownAt(here, 8 * i) || !isSameAt(here, there, 8 * i));
 }
 
@@ -156,6 +155,14 @@ export function unequalSlots(
  */
 export function isUnknownAt(answer: Uint8Array, at: number): boolean {
   return readU32(answer, at) === 0xffffffff && readU32(answer, at + 4) === 0xffffffff;
+}
+
+/** Returns how many digests of a TREE answer belong to trees that are not built yet. */
+export function unknownCount(digests: Uint8Array): number {
+  let count = 0;
+  for (let at = digests.indexOf(0xff); at >= 0; at = digests.indexOf(0xff, (at | 7) + 1))
+    if (at % 8 === 0 && isUnknownAt(digests, at)) count++;
+  return count;
 }
 
 export function isSameAt(one: Uint8Array, other: Uint8Array, at: number): boolean {

@@ -207,9 +207,13 @@ export class ClaimTable {
   }
 
   anyIn(slot: number): Claim | undefined {
-    if (this.isQuiet(slot)) return undefined;
+    return this.isQuiet(slot) ? undefined : this.anyWhere((each) => each === slot);
+  }
+
+  /** Returns a granted claim in one of the slots for which `has` is true. */
+  anyWhere(has: (slot: number) => boolean): Claim | undefined {
     for (const { claims } of this.sets)
-      for (const claim of claims) if (claim && isGranted(claim) && slotOfRow(claim.row) === slot) return claim;
+      for (const claim of claims) if (claim && isGranted(claim) && has(slotOfRow(claim.row))) return claim;
     return undefined;
   }
 

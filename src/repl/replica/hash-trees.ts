@@ -53,8 +53,8 @@ const CHUNK_BYTES = DELETED_AT + SLOTS_IN_CHUNK * 4;
 /** Leaf updates are buffered and applied this many at a time, so that their CPU cache misses overlap. */
 const BUFFERED_CHANGES = 128;
 
-/** An untouched slot is known, and has had no write since it was emptied. */
-const slotState = { UNKNOWN: 0, BUILDING: 1, KNOWN: 2, UNTOUCHED: 3 } as const;
+/** The last two are known too: their digest is cached. An untouched slot has had no write since it was emptied. */
+const slotState = { UNKNOWN: 0, BUILDING: 1, KNOWN: 2, DIGESTED: 3, UNTOUCHED: 4 } as const;
 
 /**
  * Maintains the Merkle leaves for a set of rows. A leaf is the XOR of its rows' hashes, so adding a row and removing it
@@ -149,7 +149,8 @@ export class HashTrees implements RowListener {
   isListening = false;
   /** Shows where `shortDigest` may have changed. */
   readonly revisions = new BlockRevisions();
-  private readonly digested = new Uint32Array(2);
+  /** Two words for each slot. They are signed, because unoptimized code allocates an unsigned word to read it. */
+  private readonly digests = new Int32Array(2 * SLOT_COUNT);
   private readonly hasher = new RowHasher(new Uint32Array(SLOT_COUNT * SLOT_WORDS));
   private readonly states = new Uint8Array(SLOT_COUNT);
   private readonly deleted = new Int32Array(SLOT_COUNT);
@@ -174,7 +175,7 @@ export class HashTrees implements RowListener {
       if (this.touched !== undefined) this.touched[slot] = 1;
       return;
     }
-    if (this.states[slot] === slotState.UNTOUCHED) this.states[slot] = slotState.KNOWN;
+    if ((this.states[slot] as number) > slotState.KNOWN) this.states[slot] = slotState.KNOWN;
     this.revisions.raise(slot);
     const base = slot * SLOT_WORDS;
     const wasDeleted = before?.type === rowType.DELETED && before.stamp !== 0;
@@ -244,6 +245,7 @@ export class HashTrees implements RowListener {
   begin(slot: number): void {
     this.enter(slot, slotState.BUILDING);
     this.words.fill(0, slot * SLOT_WORDS, (slot + 1) * SLOT_WORDS);
+    this.digests[2 * slot] = this.digests[2 * slot + 1] = 0;
     this.deleted[slot] = 0;
   }
 
@@ -258,13 +260,14 @@ export class HashTrees implements RowListener {
     const { words } = this;
     for (let i = 0; i < SLOT_WORDS; i++) words[base + i] = (words[base + i] as number) ^ (found[i] as number);
     this.enter(slot, slotState.KNOWN);
+    this.cacheDigest(slot);
     return true;
   }
 
   /** Makes the leaves of a slot valid in which the caller has found no row, in this tick. */
   foundEmpty(slot: number): void {
     this.begin(slot);
-    this.enter(slot, slotState.KNOWN);
+    this.enter(slot, slotState.DIGESTED);
   }
 
   emptied(slot: number): void {
@@ -274,13 +277,27 @@ export class HashTrees implements RowListener {
     if (this.touched !== undefined) this.touched[slot] = 1;
   }
 
-  /** Returns a copy of the slot's leaves, two words each. */
-  leaves(slot: number): Uint32Array {
-    return this.words.slice(slot * SLOT_WORDS, (slot + 1) * SLOT_WORDS);
+  /** Returns a copy of the leaves of the slots [from, end), two words each. */
+  leaves(from: number, end = from + 1): Uint32Array {
+    return this.words.slice(from * SLOT_WORDS, end * SLOT_WORDS);
   }
 
   /** Puts the digest of the slot's leaves into target[at, at + 2). */
   digest(slot: number, target: Uint32Array, at: number): void {
+    if ((this.states[slot] as number) < slotState.DIGESTED) this.cacheDigest(slot);
+    target[at] = this.digests[2 * slot] as number;
+    target[at + 1] = this.digests[2 * slot + 1] as number;
+  }
+
+  /** Returns the digests of the slots [from, end), two words each. They are valid until the next write, for known slots. */
+  digestsOf(from: number, end: number): Int32Array {
+    const states = this.states.subarray(from, end);
+    for (let at = states.indexOf(slotState.KNOWN); at >= 0; at = states.indexOf(slotState.KNOWN, at))
+      this.cacheDigest(from + at);
+    return this.digests.subarray(2 * from, 2 * end);
+  }
+
+  private cacheDigest(slot: number): void {
     const { words } = this;
     let one = 0;
     let other = 0;
@@ -289,15 +306,16 @@ export class HashTrees implements RowListener {
       one = Math.imul(one ^ (words[i] as number), 0x01000193);
       other = Math.imul(other ^ (words[i + 1] as number), 0x01000193);
     }
-    target[at] = one;
-    target[at + 1] = other;
+    this.digests[2 * slot] = one;
+    this.digests[2 * slot + 1] = other;
+    if (this.states[slot] === slotState.KNOWN) this.states[slot] = slotState.DIGESTED;
   }
 
   /** Returns 32 bits of the slot's digest. They are 0 if and only if its leaves are not known. */
   shortDigest(slot: number): number {
     if (!this.isKnown(slot)) return 0;
-    this.digest(slot, this.digested, 0);
-    return Math.max(1, this.digested[0] as number);
+    if (this.states[slot] === slotState.KNOWN) this.cacheDigest(slot);
+    return Math.max(1, (this.digests[2 * slot] as number) >>> 0);
   }
 
   // --- saving and loading ------------------------------------------------------------------------------------------

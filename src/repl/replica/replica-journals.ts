@@ -42,13 +42,13 @@ import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { EntryRows, type EntryRowsDeps, type Blocker } from './entry-rows.ts';
 import { asChosen, decodeEntry, decodeJournal, type Entry, type Journal, versionOfEntry } from './journal-state.ts';
-import { HOMES, type Span, spanOfSlot, WideSpans } from './span.ts';
+import { HOMES, type Span, spanOfSlot, WideSpans, withSlots } from './span.ts';
 import { type Waiter, WaitingLine } from './waiting-line.ts';
 import type { ClaimTable } from './claim-table.ts';
 import { type Hooks, hook, type Hooked } from '../../util/hooks.ts';
 
 /** The most slots whose journal is looked up in one tick of the event loop. */
-const LOOKUPS_PER_TICK = 1_024;
+const LOOKUPS_PER_TICK = 256;
 
 const slotState = { UNKNOWN: 0, FREE: 1, OPEN: 2 } as const;
 
@@ -59,7 +59,7 @@ interface Open {
    * The slots that a wide lease covers; they do not change while its journal is open. Empty for a lease on a single
    * slot.
    */
-  readonly slots: readonly number[];
+  readonly slots: readonly SlotRange[];
   pending: Entry | undefined;
   /** The last pending entry that was known to be chosen, but could not be written to the rows. */
   unwritable?: Entry;
@@ -76,7 +76,7 @@ interface Open {
   readonly others: WaitingLine;
 }
 
-const NO_SLOTS: readonly number[] = [];
+const NO_SLOTS: readonly SlotRange[] = [];
 
 export interface ReplicaJournalsDeps extends EntryRowsDeps {
   readonly hooks: Hooks;
@@ -101,8 +101,8 @@ export interface JournalWatcher {
    * rows.
    */
   onUpdated(home: number): void;
-  /** Called when the wide journal that covered these slots has been closed, or replaced by another node's. */
-  onWideClosed(home: number, slots: readonly number[]): void;
+  /** Called when the wide journal `id`, which covered these slots, has been closed, or replaced by another node's. */
+  onWideClosed(home: number, id: Version, slots: readonly SlotRange[]): void;
 }
 
 export const JOURNAL_WATCHER = hook<JournalWatcher>('journal watcher', 'cluster');
@@ -162,6 +162,35 @@ export class ReplicaJournals implements RowListener {
     if (!this.learnHomes()) return false;
     if (this.covers[slot] !== 0) this.states[slot] = slotState.OPEN;
     return this.states[slot] !== slotState.UNKNOWN || this.learnOwn(slot);
+  }
+
+  /** Looks up the journals of all these slots, and awaits `rest` between its steps. Rejects with an `EngineError`. */
+  async learnAll(slots: readonly SlotRange[], rest = () => tickEnd(this.deps.timers)): Promise<void> {
+    do {
+      await rest();
+      const slot = this.firstUnknown(slots);
+      if (slot >= 0 && !this.learn(slot)) await this.load(slot);
+    } while (!this.learnSome(slots));
+  }
+
+  /** Makes the lookups that fit into one tick and need no disk read. Returns true if none is left. */
+  private learnSome(slots: readonly SlotRange[]): boolean {
+    let left = LOOKUPS_PER_TICK;
+    for (const { from, end } of slots) {
+      const states = this.states.subarray(from, end);
+      for (let at = states.indexOf(slotState.UNKNOWN); at >= 0; at = states.indexOf(slotState.UNKNOWN, at))
+        if (left-- === 0 || !this.learn(from + at)) return false;
+    }
+    return true;
+  }
+
+  /** Returns the first of these slots whose journal has not been looked up, or -1. */
+  private firstUnknown(slots: readonly SlotRange[]): number {
+    for (const { from, end } of slots) {
+      const slot = this.states.indexOf(slotState.UNKNOWN, from);
+      if (slot < end) return slot;
+    }
+    return -1;
   }
 
   private learnHomes(): boolean {
@@ -309,10 +338,7 @@ export class ReplicaJournals implements RowListener {
   /** Whether the journals of these slots have been read, and no journal at all has a pending entry up to `upTo`. */
   private isStill(slots: readonly SlotRange[], upTo: number): boolean {
     for (const open of this.open.values()) if (isPendingUpTo(open, upTo)) return false;
-    return slots.every(({ from, end }) => {
-      const unknown = this.states.indexOf(slotState.UNKNOWN, from);
-      return unknown < 0 || unknown >= end;
-    });
+    return this.firstUnknown(slots) < 0;
   }
 
   /**
@@ -456,7 +482,7 @@ export class ReplicaJournals implements RowListener {
     // An entry that is in the rows already breaks no promise that was made since, for example for a transaction record.
     if (!isNew && entry !== undefined && equalVersions(open.written, entry.version)) return undefined;
     const span = this.spanOf(slot, journal, entry);
-    const blocker = isNew ? this.canOpen(slot, journal.id, span?.slots) : undefined;
+    const blocker = isNew ? this.canOpen(slot, journal.id, span) : undefined;
     if (blocker !== undefined || entry === undefined || isHeld) return blocker;
     for (const row of entry.writes.keys()) {
       const each = slotOfRow(row);
@@ -503,19 +529,28 @@ export class ReplicaJournals implements RowListener {
    * Checks whether this replica can accept the journal of a lease that it has not seen before. Returns undefined if it
    * can.
    */
-  private canOpen(home: number, id: Version, slots: readonly number[] | undefined): Blocker | undefined {
+  private canOpen(home: number, id: Version, span: Span | undefined): Blocker | undefined {
     const { promises, claims } = this.deps;
-    if (slots === undefined) return 'lacking';
-    for (const slot of slots) {
-      if (compareVersions(id, promises.highestOfRows(slot)) < 0) return 'lacking';
-      const claim = claims.anyIn(slot);
-      if (claim !== undefined) return new Promise((resolve) => claims.wait(claim, resolve));
-      if (slot === home) continue;
-      if (!this.learn(slot)) return this.load(slot);
-      // Another open journal covers this slot, and has to be closed before the new journal can cover it.
-      if (!this.isFree(slot) && this.openFor(slot)?.home !== home) {
+    if (span === undefined || span.ranges.some(({ from, end }) => promises.isAnyRowAbove(from, end, id)))
+      return 'lacking';
+    const claim = claims.anyWhere(span.has);
+    if (claim !== undefined) return new Promise((resolve) => claims.wait(claim, resolve));
+    if (!span.isWide) return undefined;
+    if (!this.learnSome(span.ranges)) return this.learnAll(span.ranges);
+    for (const other of this.open.values()) {
+      // Another open journal has to be closed before the new one can cover its slots.
+      const slot = other.home === home ? undefined : this.slotCoveredBy(other, span);
+      if (slot !== undefined)
         return new Promise((resolve) => this.waitForEnd(slot, { again: resolve, giveUp: resolve }, false));
-      }
+    }
+    return undefined;
+  }
+
+  /** Returns a slot of the span, other than its home, that the journal covers. */
+  private slotCoveredBy(open: Open, { home, has }: Span): number | undefined {
+    for (const { from, end } of withSlots(open.slots, [open.home])) {
+      for (let slot = from; slot < end; slot++)
+        if (slot !== home && has(slot) && this.openFor(slot) === open) return slot;
     }
     return undefined;
   }
@@ -547,9 +582,9 @@ export class ReplicaJournals implements RowListener {
           this.watcher.provider?.onCloseWanted(slot, id),
         );
         this.open.set(slot, { home: slot, id, slots, pending, written: ZERO_VERSION, isLeft: false, readers, others });
-        for (const each of slots) {
-          this.covers[each] = slot + 1;
-          this.states[each] = slotState.OPEN;
+        for (const { from, end } of slots) {
+          this.covers.fill(slot + 1, from, end);
+          this.states.fill(slotState.OPEN, from, end);
         }
         this.states[slot] = slotState.OPEN;
       }
@@ -557,7 +592,7 @@ export class ReplicaJournals implements RowListener {
     this.watcher.provider?.onUpdated(slot);
     if (before === undefined) return;
     if (before.slots !== NO_SLOTS && this.open.get(slot)?.id.actor !== before.id.actor)
-      this.watcher.provider?.onWideClosed(slot, before.slots);
+      this.watcher.provider?.onWideClosed(slot, before.id, before.slots);
     takeUp(before);
   }
 
@@ -565,10 +600,8 @@ export class ReplicaJournals implements RowListener {
    * Returns the slots that a wide journal covers. They include the slots that its pending entry writes, even if those
    * slots have different replicas by now.
    */
-  private slotsFor(home: number, entry: Entry | undefined): readonly number[] {
-    const slots = new Set(this.spans.at(home)?.slots);
-    for (const row of entry?.writes.keys() ?? []) slots.add(slotOfRow(row));
-    return [...slots];
+  private slotsFor(home: number, entry: Entry | undefined): readonly SlotRange[] {
+    return withSlots(this.spans.at(home)?.ranges ?? [], Array.from(entry?.writes.keys() ?? [], slotOfRow));
   }
 
   /**
@@ -580,14 +613,18 @@ export class ReplicaJournals implements RowListener {
     if (open === undefined) return undefined;
     this.open.delete(slot);
     stopTimers(open);
+    // When a data centre is declared lost, slots that had different replicas can end up with the same ones, while
+    // their leases are still open. A wide journal that is read from disk afterwards then seems to cover slots that
+    // have an open journal of their own. So the journals of these slots must be read again.
     const mayHide = open.slots !== NO_SLOTS && (this.deps.view.topology?.lost.length ?? 0) > 0;
-    for (const each of open.slots) {
-      if (this.covers[each] !== slot + 1) continue;
-      this.covers[each] = 0;
-      // When a data centre is declared lost, slots that had different replicas can end up with the same ones, while
-      // their leases are still open. A wide journal that is read from disk afterwards then seems to cover slots that
-      // have an open journal of their own. So the journals of these slots must be read again.
-      this.states[each] = mayHide ? slotState.UNKNOWN : state;
+    const uncovered = mayHide ? slotState.UNKNOWN : state;
+    const { covers, states } = this;
+    for (const { from, end } of open.slots) {
+      for (let each = from; each < end; each++) {
+        if (covers[each] !== slot + 1) continue;
+        covers[each] = 0;
+        states[each] = uncovered;
+      }
     }
     if (mayHide) this.homesKnown = 0;
     return open;

@@ -4,14 +4,17 @@
  *
  * Only the first `HOMES` slots can be the home of a wide span, so a starting node finds all wide journals by reading
  * just those slots. A set of replicas that stores none of those slots has no wide span.
+ *
+ * A span is kept as ranges. All its writes wait while a lease opens or closes, and a node that stopped to visit 16,384 slots
+ * would be found late and lose the lease again.
  */
 
 import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { sameMembers } from '../../cluster/replicas.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Topology } from '../../cluster/topology.ts';
+import { hasSlot, joinedRanges, type SlotRange, slotRanges } from './slot-list.ts';
 
 /** Only slots below this number can be the home slot of a wide lease. */
 export const HOMES = 64;
@@ -19,19 +22,33 @@ export const HOMES = 64;
 export interface Span {
   readonly home: number;
   readonly isWide: boolean;
-  /** The slots in ascending order. */
-  readonly slots: readonly number[];
+  /** They ascend, and do not touch. */
+  readonly ranges: readonly SlotRange[];
   has(slot: number): boolean;
 }
 
 export function spanOfSlot(slot: number): Span {
-  return { home: slot, isWide: false, slots: [slot], has: (each) => each === slot };
+  return { home: slot, isWide: false, ranges: slotRanges([slot]), has: (each) => each === slot };
 }
 
-function wideSpan(home: number, slots: readonly number[]): Span {
-  const members = new Uint8Array(SLOT_COUNT);
-  for (const slot of slots) members[slot] = 1;
-  return { home, isWide: true, slots, has: (slot) => members[slot] === 1 };
+function wideSpan(home: number, ranges: readonly SlotRange[]): Span {
+  return { home, isWide: true, ranges, has: (slot) => hasSlot(ranges, slot) };
+}
+
+/** Returns the ranges of a span together with further slots, which may come in any order. */
+export function withSlots(ranges: readonly SlotRange[], slots: Iterable<number>): readonly SlotRange[] {
+  const added = [...new Set(slots)].filter((slot) => !hasSlot(ranges, slot));
+  if (added.length === 0) return ranges;
+  return joinedRanges([...ranges, ...added.map((from) => ({ from, end: from + 1 }))].sort((a, b) => a.from - b.from));
+}
+
+/** Whether the span has all slots of these ascending ranges. */
+export function coversAll(span: Span, ranges: readonly SlotRange[]): boolean {
+  let at = 0;
+  return ranges.every(({ from, end }) => {
+    while ((span.ranges[at]?.end ?? end) < end) at++;
+    return (span.ranges[at]?.from ?? end) <= from;
+  });
 }
 
 /**
@@ -72,21 +89,17 @@ export class WideSpans {
   including(home: number, slots: readonly number[]): Span | undefined {
     const replicasOf = (slot: number): readonly MemberId[] => this.view.topology?.slots[slot]?.replicas.current ?? [];
     if (!slots.every((slot) => sameMembers(replicasOf(slot), replicasOf(home)))) return undefined;
-    const all = new Set([home, ...slots, ...(this.at(home)?.slots ?? [])]);
-    return wideSpan(
-      home,
-      [...all].sort((a, b) => a - b),
-    );
+    return wideSpan(home, withSlots(this.at(home)?.ranges ?? [], [home, ...slots]));
   }
 
   /** Whether a lease on this span would still cover the same slots in the current topology. */
-  isInForce({ home, isWide, slots }: Span): boolean {
-    if (!isWide) return true;
-    const now = this.at(home)?.slots;
-    return now === slots || (now?.length === slots.length && now.every((slot, i) => slot === slots[i]));
+  isInForce(span: Span): boolean {
+    if (!span.isWide) return true;
+    const now = this.at(span.home);
+    return now !== undefined && coversAll(now, span.ranges) && coversAll(span, now.ranges);
   }
 
-  private all(): readonly Span[] {
+  all(): readonly Span[] {
     const { view } = this;
     const { topology } = view;
     if (topology !== this.topology) {
@@ -98,14 +111,14 @@ export class WideSpans {
 }
 
 function spansOf({ slots }: Topology): readonly Span[] {
-  const slotsBy = new Map<string, number[]>();
+  const slotsBy = new Map<string, SlotRange[]>();
   for (const { from, end, entry } of stretchesOf(slots)) {
     const { current, incoming } = entry.replicas;
     const name = current.toSorted((a, b) => a - b).join();
     if (incoming.length > 0 || (from >= HOMES && !slotsBy.has(name))) continue;
     const span = slotsBy.get(name) ?? [];
     slotsBy.set(name, span);
-    for (let slot = from; slot < end; slot++) span.push(slot);
+    span.push({ from, end });
   }
-  return [...slotsBy.values()].map((span) => wideSpan(span[0] as number, span));
+  return [...slotsBy.values()].map((span) => wideSpan((span[0] as SlotRange).from, joinedRanges(span)));
 }

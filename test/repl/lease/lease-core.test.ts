@@ -61,12 +61,15 @@ class Model {
 
   run(): void {
     const { core, random, due } = this;
-    const isHold = random.chance(0.15);
+    let isHold = random.chance(0.15);
     this.step({ kind: isHold ? 'hold' : 'acquire' });
     for (let i = 0; i < STEPS; i++) {
       this.nowMs += random.below(3);
       if (core.wakeAtMs <= this.nowMs) this.step({ kind: 'wake' });
-      else if (due.length > 0 && random.chance(0.7)) this.reportOne();
+      else if (core.state === 'acquiring' && random.chance(0.05)) {
+        isHold = true;
+        this.step({ kind: 'give-way' });
+      } else if (due.length > 0 && random.chance(0.7)) this.reportOne();
       else if (core.mayStartRound && random.chance(0.8)) this.startRound();
       else if (random.chance(0.05)) this.step({ kind: 'close' });
       else if (random.chance(0.02)) this.step({ kind: 'revoked' });

@@ -6,17 +6,18 @@ import { type Version, ZERO_VERSION } from '../../../src/keyspace/versions/versi
 import { PastJournals } from '../../../src/repl/lease/past-journals.ts';
 import { discardedIn, outcomeOfEntry } from '../../../src/repl/replica/journal-state.ts';
 import { HOMES, spanOfSlot } from '../../../src/repl/replica/span.ts';
+import { slotRanges } from '../../../src/repl/replica/slot-list.ts';
 
 const at = (stamp: number): Version => ({ stamp, actor: 1 });
 const PAST = [10, 20, 30].map((stamp) => ({ id: at(stamp), chosen: at(stamp + 5) }));
 
 void test('a lease drops only the journals whose slots it is known to have compared', () => {
   const past = new PastJournals();
-  past.note(0, at(10), [0]);
-  past.note(0, at(20), [0, 7]);
+  past.note(0, at(10), slotRanges([0]));
+  past.note(0, at(20), slotRanges([0, 7]));
   assert.deepEqual(past.beyond(spanOfSlot(0), PAST), PAST.slice(1));
   assert.deepEqual(
-    past.beyond({ home: 0, isWide: true, slots: [0, 7], has: (slot) => slot % 7 === 0 }, PAST),
+    past.beyond({ home: 0, isWide: true, ranges: slotRanges([0, 7]), has: (slot) => slot % 7 === 0 }, PAST),
     PAST.slice(2),
   );
   assert.deepEqual(past.beyond(spanOfSlot(1), PAST), PAST);

@@ -15,6 +15,7 @@ import {
 } from '../../../src/repl/repair/scheduler-core.ts';
 import { must } from '../../../src/util/assert.ts';
 import { Prng } from '../../sim/prng.ts';
+import { slotRanges } from '../../../src/repl/replica/slot-list.ts';
 
 const limits = { ...SCHEDULER_LIMITS, batchSlots: 2 };
 
@@ -65,7 +66,7 @@ class Simulation {
   }
 
   suspect(member: number, slots = SHARED): void {
-    this.open.openOwned(member, slots, topology);
+    this.open.openOwned(member, slotRanges(slots), topology);
     for (const slot of slots) this.compared.delete(`${member}:${slot}`);
   }
 
