@@ -127,6 +127,15 @@ export class BusConnection implements ConnectionEvents {
     return true;
   }
 
+  /** Leaves further input to the operating system until `resume`. */
+  pause(): void {
+    this.socket.pause();
+  }
+
+  resume(): void {
+    this.socket.resume();
+  }
+
   /** Closes the connection at once, discarding unsent data. */
   close(reason: string): void {
     if (this.isClosed) return;

@@ -46,19 +46,13 @@ import {
   smoothed,
   UNHEALTHY_MS,
 } from './bus-silence.ts';
-import { type Capability, type CapabilitySet, inferCapabilities, RELEASE_PROBE } from './capabilities.ts';
+import { type CapabilitySet, inferCapabilities, RELEASE_PROBE } from './capabilities.ts';
 import { MESSAGE_HEADER_BYTES, messageType, priority, type FrameWriter, type Message } from './frame.ts';
 import type { PeerDelays, TimedPeer } from './peer-delays.ts';
 import { PeerTiming } from './peer-timing.ts';
 import { decodePingNews, encodePingNews, NO_NEWS } from './ping-news.ts';
 import type { NodeName } from './swim-message.ts';
-
-/** A notice that each peer with the capability gets once on a connection, ahead of the next message. */
-export interface Preface {
-  readonly method: number;
-  readonly needs: Capability;
-  readonly payload: Uint8Array;
-}
+import { type Preface, Prefaces } from './bus-prefaces.ts';
 
 /** The part of the bus that a peer uses. */
 export interface PeerHost {
@@ -178,7 +172,9 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
   private readonly probes = new Set<Probe>();
   private isIdentifying = false;
   private backlog = new Backlog();
-  private sentPreface: Preface | undefined = undefined;
+  readonly prefaces = new Prefaces();
+  /** How many callers of `suspendInput` have not resumed it. */
+  private suspensions = 0;
 
   constructor(options: { name: NodeName; address: string; contact: Contact | undefined; host: PeerHost }) {
     const { contact } = options;
@@ -413,12 +409,20 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
     this.pingedMs = Number.NEGATIVE_INFINITY;
     this.doubtedMs = Number.POSITIVE_INFINITY;
     this.open = { count: 0 };
-    this.sentPreface = undefined;
+    this.prefaces.repeatStanding();
     connection.give(this);
+    if (this.suspensions > 0) connection.pause();
     this.core.connected();
     this.host.listPeer(this);
     if (this.isWatched || this.rttMs === Number.POSITIVE_INFINITY) this.ping();
     this.updateForeign(own);
+  }
+
+  suspendInput(): () => void {
+    if (this.suspensions++ === 0) this.connection?.pause();
+    return () => {
+      if (--this.suspensions === 0) this.connection?.resume();
+    };
   }
 
   /** Whether the link leads to the process that this node has presumed to be there, and not to a restarted one. */
@@ -527,7 +531,7 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
   updateForeign(own: string | undefined): void {
     this.isForeign = own !== undefined && this.clusterId !== undefined && own !== this.clusterId;
     // The peer has ignored the preface if it was foreign.
-    this.sentPreface = undefined;
+    this.prefaces.repeatStanding();
     this.identifyRelease();
     this.updateHealth();
   }
@@ -691,7 +695,7 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
   }
 
   addToFrame(out: Outbound<Ended | Bundle>, timeLeftMs: number): void {
-    if (this.sentPreface !== this.host.preface) this.addPreface();
+    if (this.prefaces.isDue(this.host.preface)) this.addPrefaces();
     this.host.counters.messagesOut++;
     this.linger.use(out.priority);
     this.host.writer.add(out, timeLeftMs);
@@ -700,12 +704,13 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
     this.host.delays.watch();
   }
 
-  private addPreface(): void {
+  private addPrefaces(): void {
     const { preface, counters, writer } = this.host;
-    this.sentPreface = preface;
-    if (preface === undefined || this.capabilities?.has(preface.needs) !== true) return;
-    counters.messagesOut++;
-    writer.add({ ...control(preface.method, preface.payload), type: messageType.NOTICE, requestId: 0 }, 0);
+    for (const { method, needs, payload } of this.prefaces.take(preface)) {
+      if (this.capabilities?.has(needs) !== true) continue;
+      counters.messagesOut++;
+      writer.add({ ...control(method, payload), type: messageType.NOTICE, requestId: 0 }, 0);
+    }
   }
 
   sendFrame(): boolean {

@@ -36,7 +36,8 @@ import {
   type DuplicateNode,
 } from './bus-meeting.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from './bus-method.ts';
-import { BusPeer, type PeerHost, type Preface } from './bus-peer.ts';
+import { BusPeer, type PeerHost } from './bus-peer.ts';
+import type { Preface } from './bus-prefaces.ts';
 import { BusQueue } from './bus-queue.ts';
 import { ListeningClock, ROUND_MS } from './bus-silence.ts';
 import { type CapabilitySet, type Feature, OWN_CAPABILITIES } from './capabilities.ts';
@@ -374,6 +375,16 @@ export class Bus {
   /** Sets the notice that precedes everything that is written from now on. It causes no frame of its own. */
   setPreface(preface: Preface | undefined): void {
     this.shared.preface = preface;
+  }
+
+  /** Has a notice precede whatever is next written to this node. Its payload may be joined to others of its method. */
+  addPreface(to: NodeName, preface: Preface): void {
+    this.peers.get(to)?.prefaces.add(preface);
+  }
+
+  /** Reads nothing from the node until the returned function is called, once. To all protocols that is a slow network. */
+  suspendInput(from: NodeName): () => void {
+    return this.peers.get(from)?.suspendInput() ?? (() => undefined);
   }
 
   /** Smoothed round trip in milliseconds; Infinity before the first measurement. */

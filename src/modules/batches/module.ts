@@ -4,7 +4,7 @@ import { defineClusterModule } from '../../kernel/module.ts';
 import { CLAIM, COMMIT, decodeCommit } from '../../repl/batch/batch-message.ts';
 import { BatchProposer } from '../../repl/batch/batch-proposer.ts';
 import { BatchReplica } from '../../repl/batch/batch-replica.ts';
-import { OFFER_TAKEN } from '../../repl/batch/served-offers.ts';
+import { OFFER_SETTLED, OFFER_TAKEN, OFFERS_STORED } from '../../repl/batch/served-offers.ts';
 import { WriteMarks } from '../../repl/batch/write-marks.ts';
 import { readU32 } from '../../cluster/big-endian.ts';
 import { coordinatorModule } from '../coordinator/module.ts';
@@ -17,7 +17,7 @@ import { TAKE_OVER } from '../../repl/batch/take-over.ts';
 export const batchesModule = defineClusterModule({
   name: 'batches',
   needs: { replica: replicaModule, coordinator: coordinatorModule, repair: repairModule, feeds: feedsModule },
-  methods: [CLAIM, COMMIT, TAKE_OVER, OFFER_TAKEN],
+  methods: [CLAIM, COMMIT, TAKE_OVER, OFFER_TAKEN, OFFERS_STORED, OFFER_SETTLED],
   create({ env, identity, state, peers, bus, keeper: view }, needs) {
     const { replica } = needs.replica;
     const { coordinator, outcomes } = needs.coordinator;
@@ -28,6 +28,7 @@ export const batchesModule = defineClusterModule({
       timers: env.timers,
       view,
       peers,
+      bus,
       replica,
       hlc: identity.hlc,
       marks,
@@ -49,6 +50,8 @@ export const batchesModule = defineClusterModule({
     peers.serveBytes(COMMIT, ({ message }, answer) => batchReplica.commit(decodeCommit(message.payload), answer));
     peers.serve(TAKE_OVER, ({ id, step }) => batchReplica.takeOvers.answer(id, step));
     peers.serve(OFFER_TAKEN, ({ id, replica: asked }) => batchReplica.offers.answer(asked, id));
+    peers.hear(OFFERS_STORED, (ids, from) => batchReplica.offers.hear(ids, from));
+    peers.hear(OFFER_SETTLED, (id) => batchReplica.offers.resume(id));
     return { batches, stop: () => batches.close() };
   },
 });

@@ -77,7 +77,8 @@ export interface BatchTask {
   readonly rows: readonly BatchRow[];
   /** Runs the commands on the valid rows, and then calls `ran`. With `lingers`, the task must later call `release`. */
   run(ran: (lingers: boolean) => void): void;
-  end(release: () => void): void;
+  /** The task calls `settled` when it has looked for the outcome of every write whose fate is unknown. */
+  end(release: () => void, settled: () => void): void;
 }
 
 type Answered = (answer: Uint8Array | 'unsent' | 'unknown') => void;
@@ -279,11 +280,22 @@ class Proposal {
         this.proposer.pending--;
         this.proposer.running.delete(this);
         this.count();
-        task.end(() => {
-          const request = { id: task.id, lingers: false, isInDoubt: false, writes: [] };
-          for (const { member } of this.core.parts.all) this.commit(member, request, () => undefined);
-        });
+        task.end(
+          () => this.release(),
+          () => this.settled(),
+        );
     }
+  }
+
+  private release(): void {
+    const request = { id: this.task.id, lingers: false, isInDoubt: false, writes: [] };
+    for (const { member } of this.core.parts.all) this.commit(member, request, () => undefined);
+  }
+
+  private settled(): void {
+    if (this.askedAbout === undefined) return;
+    const others = this.core.parts.others.map(({ member }) => member);
+    this.deps.replica.offers.settle(this.task.id, others);
   }
 
   private claim(members: readonly MemberId[], request: ClaimRequest): void {

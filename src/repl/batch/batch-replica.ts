@@ -8,7 +8,7 @@ import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import { ClaimSet } from '../replica/claim-table.ts';
 import { type ClaimAnswer, type ClaimRequest, type CommitRequest, decodeClaim, encodeGrants } from './batch-message.ts';
 import { ServedBatch } from './served-batch.ts';
-import { ServedOffers } from './served-offers.ts';
+import { ServedOffers, type ServedOffersDeps } from './served-offers.ts';
 import { ServedRead } from './served-read.ts';
 import type { ServedBatchDeps, ServedRows } from './served-rows.ts';
 import { type ClusterView, isPrompt } from '../../cluster/cluster-view.ts';
@@ -34,7 +34,7 @@ export class BatchReplica {
   private timer: Timer | undefined = undefined;
   private isClosed = false;
 
-  constructor(deps: ServedBatchDeps & { readonly view: ClusterView; readonly peers: Peers }) {
+  constructor(deps: ServedBatchDeps & ServedOffersDeps & { readonly view: ClusterView; readonly peers: Peers }) {
     this.deps = deps;
     this.view = deps.view;
     this.takeOvers = new TakeOvers({ ...deps, abandon: (id) => this.abort(id) });
@@ -48,7 +48,7 @@ export class BatchReplica {
   serve(payload: Uint8Array, epoch: number, answer: Answer): void {
     const request = decodeClaim(payload);
     if (request.style === 'direct')
-      this.offers.admit(request.id, (done) => this.open(ServedBatch, request, epoch)?.offer(done), answer);
+      this.offers.admit(request, (done) => this.open(ServedBatch, request, epoch)?.offer(done), answer);
     else this.claim(request, epoch, (granted) => answer(encodeGrants(granted)));
   }
 

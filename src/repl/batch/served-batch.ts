@@ -131,6 +131,7 @@ export class ServedBatch extends ServedRows {
     let left = writes.length + 1;
     const countDown = (): void => {
       if (--left > 0) return;
+      if (this.request.style === 'direct' && confirmed.length > 1) replica.noteOffer(this.sequence);
       this.written();
       replica.whenDurable(this.sequence, () => answer(confirmed));
     };

@@ -127,6 +127,7 @@ export class Replica {
   readonly promises: PromiseTable;
   private readonly acceptor: Acceptor;
   private readonly marks: MarkApply;
+  private offerSequence = 0;
   private readonly answers = new DurableAnswers<Answer>();
   private readonly slots: ReplicaSlots;
   readonly recall: ReplicaRecall;
@@ -525,11 +526,20 @@ export class Replica {
     if (!this.takesWritesWithin(MAX_WRITE_DELAY_MS) || !this.owns(slot)) return undefined;
     try {
       const isFree = this.journals.learn(slot) && this.journals.isFree(slot) && this.claims.hiding(row) === undefined;
-      return isFree ? this.proposals.baseForDirect(row, ballot, wanted) : undefined;
+      const base = isFree ? this.proposals.baseForDirect(row, ballot, wanted) : undefined;
+      return this.rows.sequence > this.offerSequence || this.isDurable(this.rows.sequence) ? base : undefined;
     } catch (error) {
       this.unableFor(error);
       return undefined;
     }
+  }
+
+  /**
+   * Keeps the fast path from building on a direct batch until its writes, which end at this sequence number, are durable.
+   * Only then does this replica report the batch (batch/served-offers.ts).
+   */
+  noteOffer(sequence: number): void {
+    this.offerSequence = Math.max(this.offerSequence, sequence);
   }
 
   /**

@@ -330,14 +330,15 @@ export class ClaimedBatch implements BatchTask {
 
   // --- answering -----------------------------------------------------------------------------------------------------
 
-  end(release: () => void): void {
+  end(release: () => void, settled: () => void): void {
     const { deps, shares } = this;
     const isClear = ({ ran }: Share): boolean => ran.every(({ rows }) => rows.every(isOrdered));
     deps.released(this);
     const doubtful = shares.filter((share) => !isClear(share));
     if (this.hasNotes) this.publish((share) => !doubtful.includes(share), this.lingers ? release : undefined);
     for (const share of shares) if (!doubtful.includes(share)) this.answer(share, share.ran.length);
-    if (doubtful.length > 0) void this.resolve(doubtful);
+    if (doubtful.length > 0) void this.resolve(doubtful).then(settled);
+    else settled();
   }
 
   /**
