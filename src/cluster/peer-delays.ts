@@ -22,6 +22,13 @@ const CHECK_MS = 4;
 /** At most this much of the time between two checks counts, because this node may not have listened for the rest. */
 const MAX_LISTENED_MS = 2 * CHECK_MS;
 
+/**
+ * This node's *strain* is how long its own ticks have lately held it up, and it allows its peers as much. Busy nodes stall in
+ * turn, and each failover would add to their load. One stall counts only up to a limit, and the sum halves in this time.
+ */
+const MAX_STALL_MS = 50;
+const STRAIN_HALF_LIFE_MS = 250;
+
 /** How often a late peer is pinged. */
 const LATE_PING_MS = 20;
 
@@ -70,6 +77,8 @@ export class PeerDelays {
   private timer: Timer | undefined = undefined;
   private checkedMs = 0;
   private firedMs = 0;
+  private strainMs = 0;
+  private strainedMs = 0;
   private isClosed = false;
 
   constructor(options: PeerDelaysOptions) {
@@ -144,13 +153,14 @@ export class PeerDelays {
     if (this.isClosed) return;
     const nowMs = this.firedMs;
     const listenedMs = Math.min(nowMs - this.checkedMs, MAX_LISTENED_MS);
+    this.noteStall(nowMs - this.checkedMs - listenedMs, nowMs);
     this.checkLog(listenedMs, nowMs);
     let isAwaiting = this.log.isAwaited || this.log.isSuspect;
     let isAnyAccused = this.late.length > 0 || this.log.isLagging;
     for (const peer of this.options.peers.values()) {
       if (!peer.isUp || !peer.isHealthy) continue;
       const { timing } = peer;
-      timing.age(listenedMs, nowMs);
+      timing.age(listenedMs, nowMs, this.strainMs);
       const isSlow = timing.isAccused || timing.news.isLogLagging;
       if (timing.needsPing || (isSlow && nowMs - timing.sinceMs >= LATE_PING_MS)) peer.pingTimed();
       if (timing.isSuspect && !timing.isAccused) this.compare(peer, nowMs);
@@ -161,6 +171,12 @@ export class PeerDelays {
     if (isAwaiting || isAnyAccused) this.watch();
     if (isAnyAccused) this.choose();
   };
+
+  private noteStall(stalledMs: number, nowMs: number): void {
+    this.strainMs *= 0.5 ** ((nowMs - this.strainedMs) / STRAIN_HALF_LIFE_MS);
+    this.strainMs += Math.min(stalledMs, MAX_STALL_MS);
+    this.strainedMs = nowMs;
+  }
 
   private checkLog(listenedMs: number, nowMs: number): void {
     const { log } = this;

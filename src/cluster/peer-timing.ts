@@ -33,6 +33,7 @@ export class PeerTiming {
   private usualMs = Number.POSITIVE_INFINITY;
   private sampledMs = 0;
   private penaltyMs = 0;
+  private strainMs = 0;
   private decayedMs = 0;
   /** The id of the request that is being timed, or 0. */
   private requestId = 0;
@@ -55,7 +56,7 @@ export class PeerTiming {
 
   private patienceWith(penaltyMs: number): number {
     const rttMs = Number.isFinite(this.usualMs) ? this.usualMs : FIRST_RTT_MS;
-    const ms = MIN_PATIENCE_MS + PATIENCE_ROUND_TRIPS * rttMs + penaltyMs;
+    const ms = MIN_PATIENCE_MS + PATIENCE_ROUND_TRIPS * rttMs + this.strainMs + penaltyMs;
     return Math.min(ms, UNHEALTHY_MS + allowanceMs(rttMs));
   }
 
@@ -138,8 +139,9 @@ export class PeerTiming {
     this.nextId = 0;
   }
 
-  /** Lets time pass, of which this node has listened for `listenedMs`. */
-  age(listenedMs: number, nowMs: number): void {
+  /** Lets time pass, of which this node has listened for `listenedMs`. Its own ticks have lately taken `strainMs`. */
+  age(listenedMs: number, nowMs: number, strainMs = 0): void {
+    this.strainMs = strainMs;
     this.waitedMs += Math.max(0, Math.min(listenedMs, nowMs - this.sentMs));
     if (this.penaltyMs > 0) this.penaltyMs *= 0.5 ** ((nowMs - this.decayedMs) / HALF_LIFE_MS);
     this.decayedMs = nowMs;

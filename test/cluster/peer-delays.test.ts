@@ -11,11 +11,13 @@ import { must } from '../../src/util/assert.ts';
 function fiveNodes() {
   const told = new Map<string, boolean>();
   const peers = new Map<string, TimedPeer>();
+  let nowMs = 0;
+  let timeUp: (() => void) | undefined;
   const delays = new PeerDelays({
     self: 'self',
     peers,
-    timers: { after: () => ({ cancel: () => {} }), atTickEnd: () => {} },
-    nowMs: () => 0,
+    timers: { after: (_ms, run) => ((timeUp = run), { cancel: () => {} }), atTickEnd: (run) => run() },
+    nowMs: () => nowMs,
     spareNodes: () => 2,
   });
   for (const name of ['a', 'b', 'c', 'd']) {
@@ -25,7 +27,14 @@ function fiveNodes() {
   }
   const timingOf = (name: string): PeerTiming => must(peers.get(name), 'a peer').timing;
   const late = (): string[] => ['self', ...peers.keys()].filter((name) => delays.isLate(name));
-  return { delays, told, timingOf, late };
+  const tick = (ms: number, times: number): void => {
+    for (let i = 0; i < times; i++) {
+      delays.watch();
+      nowMs += ms;
+      timeUp?.();
+    }
+  };
+  return { delays, told, timingOf, late, tick };
 }
 
 void test('a peer hears at once that it is no longer late, although a PING is in flight', () => {
@@ -53,4 +62,18 @@ void test('a peer whose log lags is late, and is not told so in return', () => {
   timingOf('c').news = { ...NO_NEWS, isLogLagging: true };
   delays.choose();
   assert.deepEqual([late(), told.get('c')], [['c'], false]);
+});
+
+void test('a node is more patient while its own ticks are long, but hardly so after one long pause', () => {
+  const { delays, tick } = fiveNodes();
+  const usualMs = delays.patienceMs('a');
+  const addedMs = (): number => Math.round(delays.patienceMs('a') - usualMs);
+  tick(4, 10);
+  assert.equal(addedMs(), 0);
+  tick(40, 10);
+  assert.ok(addedMs() > 4 * 40);
+  tick(4, 600);
+  assert.equal(addedMs(), 0);
+  tick(10_000, 1);
+  assert.equal(addedMs(), 50);
 });
