@@ -10,6 +10,7 @@ import { coordinatorModule } from '../coordinator/module.ts';
 import { feedsModule } from '../feeds/module.ts';
 import { repairModule } from '../repair/module.ts';
 import { replicaModule } from '../replica/module.ts';
+import { fewDifferences } from '../../repl/repair/few-differences.ts';
 
 export const leasesModule = defineClusterModule({
   name: 'leases',
@@ -34,6 +35,7 @@ export const leasesModule = defineClusterModule({
       isAllowed: ({ isWide }) =>
         config.get('cluster-journals') !== 'no' && (!isWide || config.get('cluster-journals') === 'all'),
       coordinates: (slot) => forwarder.coordinatorOf(slot) === keeper.self,
+      differences: (member, slots, timeoutMs) => fewDifferences({ env, view: keeper, peers }, member, slots, timeoutMs),
       suspect: (member, slots) => entropy.suspect(member, slots),
       watched: interest.watched,
       changed: (row, state) => interest.noteChange(row, state),

@@ -7,7 +7,7 @@
  * ```
  *
  * An open lease goes back to `opening` when it is *renewed* for a replica that has missed the opening.
- * `TRANSITIONS` has the remaining arrows, which are those of failures. In every state but `closed`, writes to the
+ * If the rows differ, it goes there once by way of `repairing`. `TRANSITIONS` has the remaining arrows, which are those of failures. In every state but `closed`, writes to the
  * lease's slots queue at this node (leaseholder.ts). The writes leave the queue in rounds while the lease is open. When
  * the lease ends, the remaining writes go back to this node's `Coordinator`, which proposes them without a lease.
  *
@@ -38,6 +38,8 @@ export type LeaseState =
   | 'opening'
   /** The journal is open. The replicas compare their rows, to prove that this node has the newest version of each. */
   | 'comparing'
+  /** The rows differ. This node finds out which, closes the journal and repairs them, while all writes are held back. */
+  | 'repairing'
   /** This node is the leaseholder and runs rounds. */
   | 'open'
   /** The lease has to end, but the leaseholder's last journal entry is still in flight. */
@@ -50,11 +52,14 @@ const TRANSITIONS: Readonly<Record<LeaseState, readonly LeaseState[]>> = {
   holding: ['closed'],
   acquiring: ['holding', 'opening', 'closed'],
   opening: ['comparing', 'closed'],
-  comparing: ['open', 'closing'],
+  comparing: ['open', 'repairing', 'closing'],
+  repairing: ['opening', 'closed'],
   open: ['opening', 'stopping', 'closed'],
   stopping: ['closing', 'closed'],
   closing: ['closed'],
 };
+
+const BEFORE_OPEN: ReadonlySet<LeaseState> = new Set(['acquiring', 'opening', 'comparing', 'repairing']);
 
 /**
  * The progress of the leaseholder's current round. In `applying` and `awaiting-replica`, the round's entry is chosen
@@ -99,6 +104,8 @@ export type LeaseEvent =
    */
   | { readonly kind: 'journal-opened'; readonly id: Version | undefined }
   | { readonly kind: 'compared'; readonly answers: readonly Comparison[] }
+  /** `isClosedHere` is as in `journal-closed`. `isRepaired` is false if the rows were too many, or could not be found. */
+  | { readonly kind: 'repaired'; readonly isClosedHere: boolean; readonly isRepaired: boolean }
   | { readonly kind: 'round-started' }
   /** The round's write to the journal is chosen. `entry` is the entry's version, or zero if the round wrote no row. */
   | { readonly kind: 'round-chosen'; readonly entry: Version }
@@ -134,6 +141,8 @@ export type LeaseEffect =
   | { readonly kind: 'open-journal' }
   /** Ask the other replicas for a digest of their rows (the SAME request), and report `compared`. */
   | { readonly kind: 'compare'; readonly id: Version }
+  /** Send HOLD, close the journal, repair the rows in which these replicas differ, and report `repaired`. */
+  | { readonly kind: 'repair'; readonly members: readonly MemberId[] }
   /** The lease is acquired or renewed: start committing the queued writes. */
   | { readonly kind: 'serve' }
   /** Write the chosen entry to this node's rows, and report `applied`. */
@@ -175,6 +184,8 @@ export interface LeaseCoreOptions {
   readonly isTransfer: boolean;
   /** Whether this node may open a journal for the slots now. Must have no side effects. */
   mayOpen(): boolean;
+  /** Whether a repair of differing rows is worth trying now. Must have no side effects. */
+  mayRepair(): boolean;
   /** Whether the topology still gives the lease the same slots and replicas. Must have no side effects. */
   isTopologyUnchanged(): boolean;
   readonly limits?: Partial<LeaseCoreLimits>;
@@ -197,6 +208,8 @@ export class LeaseCore {
    * have compared their rows, and the journal is closed at that point.
    */
   private isCancelled = false;
+  /** Whether the rows were repaired since the lease was last open. */
+  private hasRepaired = false;
   private isRenewalDue = false;
   private renewedMs = Number.NEGATIVE_INFINITY;
   private renewalPauseMs = 0;
@@ -246,7 +259,12 @@ export class LeaseCore {
   get acceptsTransactions(): boolean {
     const { current } = this;
     if (current === 'open') return true;
-    return !this.isCancelled && (current === 'acquiring' || current === 'opening' || current === 'comparing');
+    return !this.isCancelled && BEFORE_OPEN.has(current);
+  }
+
+  /** Whether the write that opens the journal must replace this lease's open one. */
+  get isRenewing(): boolean {
+    return this.journalId !== undefined && !this.hasRepaired;
   }
 
   get mayStartRound(): boolean {
@@ -349,6 +367,9 @@ export class LeaseCore {
         break;
       case 'compared':
         this.onCompared(event.answers);
+        break;
+      case 'repaired':
+        this.onRepaired(event.isClosedHere, event.isRepaired);
         break;
       case 'round-started':
         assert(this.mayStartRound, 'a round starts only in an open lease, after the previous round has ended');
@@ -453,8 +474,11 @@ export class LeaseCore {
   }
 
   private openOrGiveUp(): void {
-    const isQuiet = this.drain === 'done' && (this.holds === 'granted' || !this.needsHolds);
-    if (isQuiet && this.options.mayOpen()) {
+    this.openIf(this.drain === 'done' && (this.holds === 'granted' || !this.needsHolds));
+  }
+
+  private openIf(isReady: boolean): void {
+    if (isReady && this.options.mayOpen()) {
       this.enter('opening');
       this.effects.push({ kind: 'open-journal' });
     } else {
@@ -468,7 +492,7 @@ export class LeaseCore {
       this.current === 'opening' && this.drain === 'done',
       'a journal is opened only after the writes have drained',
     );
-    const isRenewal = this.journalId !== undefined;
+    const isRenewal = this.isRenewing;
     if (!isRenewal) this.effects.push({ kind: 'release-holds' });
     if (id === undefined) {
       this.end();
@@ -482,8 +506,8 @@ export class LeaseCore {
   }
 
   /**
-   * Completes the acquisition if a majority of the replicas has the same rows as this node, and otherwise closes the
-   * journal. This proves that this node has all chosen writes: every chosen write is stored by a majority, and no
+   * Completes the acquisition if a majority of the replicas has the same rows as this node, and otherwise repairs
+   * them or closes the journal. This proves that this node has all chosen writes: every chosen write is stored by a majority, and no
    * earlier write can still be chosen once the journal is open.
    */
   private onCompared(answers: readonly Comparison[]): void {
@@ -493,10 +517,23 @@ export class LeaseCore {
     for (const { member, hasSameRows } of answers) if (hasSameRows) same |= tally.bitOf(member);
     if (this.current !== 'comparing') return;
     const hasNewestRows = tally.isQuorum(same);
-    if (hasNewestRows && !this.isCancelled && options.isTopologyUnchanged()) {
+    const members = answers.filter(({ hasSameRows }) => !hasSameRows).map(({ member }) => member);
+    if (this.isCancelled || !options.isTopologyUnchanged()) this.closeJournal();
+    else if (hasNewestRows) {
+      this.hasRepaired = false;
       this.enter('open');
       this.effects.push({ kind: 'serve' });
+    } else if (!this.hasRepaired && tally.isQuorum(same | tally.maskOf(members)) && options.mayRepair()) {
+      this.hasRepaired = true;
+      this.enter('repairing');
+      this.effects.push({ kind: 'repair', members });
     } else this.closeJournal();
+  }
+
+  private onRepaired(isClosedHere: boolean, isRepaired: boolean): void {
+    assert(this.current === 'repairing', 'only a lease whose rows differ repairs them');
+    this.openIf(isClosedHere && isRepaired && !this.isCancelled);
+    if (!isClosedHere) this.effects.push({ kind: 'revoke' });
   }
 
   /** A replica may be unable to follow even the renewed journal, so the pause between renewals doubles. */
@@ -579,6 +616,7 @@ export class LeaseCore {
         break;
       case 'acquiring':
       case 'opening':
+      case 'repairing':
         this.isCancelled = true;
         break;
       case 'comparing':

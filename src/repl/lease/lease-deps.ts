@@ -38,6 +38,8 @@ export interface LeaseDeps {
   coordinates(slot: number): boolean;
   readonly hooks: Hooks;
   readonly peers: Pick<Peers, 'ask' | 'tell'>;
+  /** Resolves to the rows in which the member differs from this node, or to undefined unless they are few. */
+  differences(member: MemberId, slots: readonly SlotRange[], timeoutMs: number): Promise<RowName[] | undefined>;
   /** Reports to anti-entropy that the member may lack rows of these slots. */
   suspect(member: MemberId, slots: readonly SlotRange[]): void;
   /** Wraps a write so that clients that are blocked on the row are notified of the write (feeds/row-interest.ts). */

@@ -46,6 +46,10 @@ export const LEASE_LIMITS = {
    * little above the 400 ms after which a silent peer counts as unhealthy.
    */
   requestTimeoutMs: 500,
+  /** How long each step may take that repairs differing rows (opening-repair.ts). Writes queue meanwhile. */
+  repairMs: 100,
+  /** After a repair that has not led to a lease, the node attempts none for this long. */
+  repairPauseMs: 1_000,
   /** The deadline of a write that opens or closes a journal. It leaves room for retries after ballot conflicts. */
   journalWriteMs: 2_000,
 
@@ -136,6 +140,8 @@ export const PATIENCES = {
   revokeAfterMs: 3,
   /** A write needs a PREPARE and an ACCEPT, and its first ballot is often too low. */
   revocationWriteMs: 3,
+  /** A no-op write needs a PREPARE and an ACCEPT, and may have to send a whole collection. */
+  repairMs: 3,
   /** The leaseholder needs the votes, and its notice must arrive. */
   entryWaitMs: 1,
 } as const;

@@ -32,6 +32,8 @@ import { kind } from './lease-message.ts';
 import { Leaseholder, type LeaseholderDeps } from './leaseholder.ts';
 import type { PastJournals } from './past-journals.ts';
 import { compareRows, hasHashes } from './same-rows.ts';
+import { repairRows, rowsToRepair } from './opening-repair.ts';
+import { LEASE_LIMITS } from './lease-limits.ts';
 
 /** How often the write that opens a journal is made, while other proposers leave its outcome unknown. */
 const MAX_OPENING_WRITES = 3;
@@ -39,6 +41,8 @@ const MAX_OPENING_WRITES = 3;
 /** What one lease needs from `Leases` (leases.ts), which manages all leases of the node. */
 export interface LeaseTable {
   readonly past: PastJournals;
+  /** No lease begins to repair rows before this time. */
+  nextRepairMs: number;
   mayOpen(span: Span, replicas: Replicas): boolean;
   /** Sends the event `drained` to the lease once this node has no write to the lease's slots in flight. */
   drain(lease: Lease): void;
@@ -88,6 +92,7 @@ export class Lease {
       isWide: span.isWide,
       isTransfer,
       mayOpen: () => table.mayOpen(span, replicas),
+      mayRepair: () => this.nowMs() >= table.nextRepairMs,
       isTopologyUnchanged: () => view.replicas(span.home) === replicas && replica.journals.spans.isInForce(span),
       limits: { drainMs: limitMs(deps, span.home, 'drainMs'), holdMs: limitMs(deps, span.home, 'holdMs') },
     });
@@ -118,7 +123,12 @@ export class Lease {
   close(): Promise<void> {
     const { state, id } = this.core;
     return new Promise((resolve) => {
-      if (state === 'open' || state === 'comparing' || (state === 'opening' && id !== undefined))
+      if (
+        state === 'open' ||
+        state === 'comparing' ||
+        state === 'repairing' ||
+        (state === 'opening' && id !== undefined)
+      )
         this.whenEnded = resolve;
       else resolve();
       this.step({ kind: 'close' });
@@ -146,7 +156,7 @@ export class Lease {
         table.drain(this);
         break;
       case 'request-holds':
-        void this.requestHolds();
+        void this.requestHolds().then((areAllHolding) => this.step({ kind: 'holds-answered', areAllHolding }));
         break;
       case 'answer-hold':
         for (const answer of this.holdAnswers.splice(0)) answer(this.encodeHoldAnswer(effect.isHolding));
@@ -160,7 +170,11 @@ export class Lease {
       case 'compare':
         void this.compare(effect.id);
         break;
+      case 'repair':
+        void this.repair(effect.members);
+        break;
       case 'serve':
+        table.nextRepairMs = 0;
         if (!this.hasServed) table.opened(this);
         this.hasServed = true;
         this.past = table.past.beyond(span, this.past);
@@ -173,7 +187,7 @@ export class Lease {
         holder.answerRound();
         break;
       case 'close-journal':
-        void this.closeJournal();
+        void this.closeJournal().then((isClosedHere) => this.step({ kind: 'journal-closed', isClosedHere }));
         break;
       case 'back-off':
         table.backOff(this);
@@ -190,7 +204,8 @@ export class Lease {
     }
   }
 
-  private async requestHolds(): Promise<void> {
+  /** Resolves to whether all replicas that could write are holding their writes back. */
+  private async requestHolds(): Promise<boolean> {
     const { deps, span } = this;
     const request = { kind: span.isWide ? kind.HOLD : kind.HOLD_SLOT, slot: span.home, version: ZERO_VERSION };
     const tally = tallyOf(this.replicas);
@@ -208,7 +223,7 @@ export class Lease {
       return deps.coordinator.observe(stamp);
     };
     const answers = await Promise.all(otherReplicas(deps, this.replicas).map(isOutOfTheWay));
-    this.step({ kind: 'holds-answered', areAllHolding: !answers.includes(false) && tally.isQuorum(comparable) });
+    return !answers.includes(false) && tally.isQuorum(comparable);
   }
 
   private encodeHoldAnswer(isHolding: boolean): Uint8Array {
@@ -223,9 +238,9 @@ export class Lease {
     let opened: Journal | undefined;
     const open: JournalChange = (state, ballot) => {
       const found = decodeJournal(state);
-      opened = proposed.find(({ id }) => isJournalOf(found, id));
-      if (opened !== undefined) return state;
-      opened = this.successorOf(found, ballot);
+      // The replicas may have promised too much by now to accept an earlier attempt, which has no entry, under its id.
+      const earlier = proposed.find(({ id }) => isJournalOf(found, id));
+      opened = earlier === undefined ? this.successorOf(found, ballot) : { ...earlier, id: ballot };
       if (opened === undefined) return state;
       proposed.push(opened);
       return encodeJournal(opened, ballot);
@@ -241,7 +256,7 @@ export class Lease {
 
   /** Returns the open journal `id` that follows `found`, or undefined if this lease may not replace that. */
   private successorOf(found: Journal | undefined, id: Version): Journal | undefined {
-    const isRenewal = this.core.id !== undefined;
+    const isRenewal = this.core.isRenewing;
     const closed = isRenewal ? this.core.closedJournal(found) : found;
     if (closed === undefined ? isRenewal : closed.isOpen) return undefined;
     const discarded = closed?.discarded ?? [];
@@ -262,6 +277,16 @@ export class Lease {
     }
   }
 
+  /** The rows are found while the journal keeps them still. From its end on, only the holds keep other writes away. */
+  private async repair(members: readonly MemberId[]): Promise<void> {
+    const { deps, span, table } = this;
+    table.nextRepairMs = this.nowMs() + LEASE_LIMITS.repairPauseMs;
+    const rows = await rowsToRepair(deps, span, members);
+    const [, isClosedHere] = await Promise.all([rows && this.requestHolds(), this.closeJournal()]);
+    if (rows !== undefined && isClosedHere) await repairRows(deps, span, rows);
+    this.step({ kind: 'repaired', isClosedHere, isRepaired: rows !== undefined });
+  }
+
   private apply(entry: Version): void {
     const written = this.deps.replica.journals.chosen(this.span.home, entry);
     if (typeof written === 'boolean') {
@@ -278,14 +303,15 @@ export class Lease {
     return held === undefined || compareVersions(held.version, entry) < 0;
   }
 
-  private async closeJournal(): Promise<void> {
+  /** Resolves to whether this node's own copy of the journal is closed. */
+  private async closeJournal(): Promise<boolean> {
     const { home } = this.span;
     await writeJournal(this.deps, home, (state, ballot) => {
       const closed = this.core.closedJournal(decodeJournal(state));
       return closed === undefined ? state : encodeJournal(closed, ballot);
     });
     const journal = decodeJournal(this.deps.replica.held(journalRowOf(home))?.value);
-    this.step({ kind: 'journal-closed', isClosedHere: journal?.isOpen === false });
+    return journal?.isOpen === false;
   }
 
   private wakeInTime(): void {

@@ -31,6 +31,7 @@ import { answerComparison, computeHashes, hasHashes } from './same-rows.ts';
 import { JOURNAL_WATCHER } from '../replica/replica-journals.ts';
 import { slotCount } from '../replica/slot-list.ts';
 import { surveyJournals } from './journal-survey.ts';
+import { OpeningRepair } from './opening-repair.ts';
 
 /** A node with this many leases does not try to acquire another. */
 const MAX_LEASES = 256;
@@ -67,6 +68,7 @@ export class Leases implements RowLeases {
     this.spans = replica.journals.spans;
     this.table = {
       past: new PastJournals(),
+      nextRepairMs: 0,
       mayOpen: (span, replicas) => this.mayOpen(span, replicas),
       drain: (lease) => this.drain(lease),
       opened: ({ isTransfer, span }) => {
@@ -206,6 +208,7 @@ export class Leases implements RowLeases {
     if (isInSystem(row)) return false;
     const slot = slotOfRow(row);
     const lease = this.leases.size === 0 ? undefined : this.leaseAt(slot);
+    if (lease?.core.state === 'repairing' && task instanceof OpeningRepair) return false;
     if (lease !== undefined) {
       lease.holder.change(row, task, deadlineMs);
       return true;

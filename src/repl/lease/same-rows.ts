@@ -61,7 +61,7 @@ export function compareRows(
   let same = tally.bitOf(deps.view.self);
   /** This node's digest stays as it was when a majority agreed, because rounds change the rows from then on. */
   let own: Uint8Array = EMPTY;
-  const compareWith = async (member: MemberId, isLast = false): Promise<void> => {
+  const compareWith = async (member: MemberId): Promise<void> => {
     const request = { kind: kind.SAME, slot: span.home, version: id };
     let answer = await askReplica(deps, member, request);
     // The request may have overtaken the opening, if that had to wait at the replica.
@@ -69,9 +69,7 @@ export function compareRows(
     if (answer?.[0] !== 1 || !hasHashes(deps, span)) return;
     if (!tally.isQuorum(same)) own = digestOf(deps, span);
     const hasSameRows = Buffer.compare(answer.subarray(1), own) === 0;
-    // Transaction records are not leased, so one of the two may have had a write of one in flight.
-    if (!hasSameRows && !isLast && !tally.isQuorum(same)) await compareWith(member, true);
-    else results.push({ member, hasSameRows });
+    results.push({ member, hasSameRows });
     if (hasSameRows) same |= tally.bitOf(member);
   };
   const asked = otherReplicas(deps, replicas).map((member) => ({ member, ended: compareWith(member) }));

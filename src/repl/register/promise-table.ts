@@ -13,7 +13,7 @@
  */
 
 import { LOCAL_PREFIX } from '../../keyspace/rows/row-key.ts';
-import { speaksForSlot, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
+import { isSystemRow, speaksForSlot, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { FIRST_FIELD, RowRecords } from './row-records.ts';
 import { compareVersions, maxVersion, type Version } from '../../keyspace/versions/version.ts';
 
@@ -36,7 +36,7 @@ const FIELDS = 6;
 
 /**
  * The offsets of the two ballots that are kept for each slot. `FLOOR` is a promise that applies to all rows of the
- * slot. `HIGHEST` is the highest promise made for any single row. Each takes two numbers: a timestamp and a node id.
+ * slot. `HIGHEST` is the highest promise made for any client's key. Each takes two numbers: a timestamp and a node id.
  */
 const slotField = { FLOOR: 0, HIGHEST: 2 } as const;
 const SLOT_FIELDS = 4;
@@ -56,6 +56,8 @@ export class PromiseTable {
    * cluster's topology is stored as a register.
    */
   private readonly slots = new Float64Array((LOCAL_PREFIX + 1) * SLOT_FIELDS);
+  /** For each slot, the highest promise of a row such as a transaction record. It is kept apart because no lease covers those. */
+  private readonly ofSystem = new Float64Array((LOCAL_PREFIX + 1) * 2);
   private promisedBefore: Version;
   /**
    * The highest timestamp of any promise that applies to a whole slot. Nearly all ballots are newer than this, which
@@ -125,17 +127,18 @@ export class PromiseTable {
       return;
     }
     const at = this.rows.find(row);
-    this.raiseAt(at < 0 ? this.add(row) : at, slotOfRow(row), ballot);
+    this.raiseAt(at < 0 ? this.add(row) : at, slotOfRow(row), ballot, isSystemRow(row));
   }
 
   /**
    * Raises the promise of the row whose record is at offset `at`. Requires: the row is not a slot-wide register (a
    * flush marker or a journal).
    */
-  raiseAt(at: number, slot: number, ballot: Version): void {
+  raiseAt(at: number, slot: number, ballot: Version, isSystem = false): void {
     this.rows.use(at);
     raiseTo(this.rows.numbers, at + PROMISE_FIELD, ballot);
-    raiseTo(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST, ballot);
+    if (isSystem) raiseTo(this.ofSystem, 2 * slot, ballot);
+    else raiseTo(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST, ballot);
   }
 
   /** Keeps `highestOfRows` above a version that is stored or claimed without a promise for its row. */
@@ -186,11 +189,11 @@ export class PromiseTable {
    */
   highestOfRows(slot: number): Version {
     const highest = versionAt(this.slots, slot * SLOT_FIELDS + slotField.HIGHEST);
-    return maxVersion(this.promisedBefore, highest);
+    return maxVersion(this.promisedBefore, maxVersion(highest, versionAt(this.ofSystem, 2 * slot)));
   }
 
-  /** Whether `highestOfRows` is above the ballot in any of the slots [from, end). */
-  isAnyRowAbove(from: number, end: number, ballot: Version): boolean {
+  /** Whether a client's key in one of the slots [from, end) may have been promised more than the ballot. */
+  isAnyKeyAbove(from: number, end: number, ballot: Version): boolean {
     const { slots } = this;
     const { stamp } = ballot;
     for (let at = from * SLOT_FIELDS + slotField.HIGHEST; at < end * SLOT_FIELDS; at += SLOT_FIELDS)

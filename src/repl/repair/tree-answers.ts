@@ -38,6 +38,8 @@ const DIGESTS = 1;
 const LEAVES_OF = 2;
 const ROWS = 3;
 
+const IS_LITTLE_ENDIAN = new Uint8Array(Uint16Array.of(1).buffer)[0] === 1;
+
 /** The most slots whose Merkle leaves one TREE request may ask for. */
 export const MAX_LEAF_SLOTS = 1_024;
 
@@ -116,9 +118,8 @@ export class TreeAnswers {
         if (!trees.isKnown(slot)) hashes.fill(-1, at + (slot - from) * words, at + (slot + 1 - from) * words);
       at += (end - from) * words;
     }
-    const answer = new DataView(hashes.buffer);
-    for (let word = 0; word < at; word++) answer.setInt32(4 * word, hashes[word] as number);
-    return new Uint8Array(hashes.buffer);
+    const answer = Buffer.from(hashes.buffer);
+    return IS_LITTLE_ENDIAN ? answer.swap32() : answer;
   }
 
   private async rows({ slot, leaves, limit, after }: Extract<TreeRequest, { kind: 'rows' }>): Promise<Uint8Array> {

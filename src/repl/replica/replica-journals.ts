@@ -531,7 +531,7 @@ export class ReplicaJournals implements RowListener {
    */
   private canOpen(home: number, id: Version, span: Span | undefined): Blocker | undefined {
     const { promises, claims } = this.deps;
-    if (span === undefined || span.ranges.some(({ from, end }) => promises.isAnyRowAbove(from, end, id)))
+    if (span === undefined || span.ranges.some(({ from, end }) => promises.isAnyKeyAbove(from, end, id)))
       return 'lacking';
     const claim = claims.anyWhere(span.has);
     if (claim !== undefined) return new Promise((resolve) => claims.wait(claim, resolve));

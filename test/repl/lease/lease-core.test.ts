@@ -54,6 +54,7 @@ class Model {
       isWide,
       isTransfer,
       mayOpen: () => random.chance(0.95),
+      mayRepair: () => random.chance(0.8),
       isTopologyUnchanged: () => random.chance(0.95),
       limits: LIMITS,
     });
@@ -87,7 +88,7 @@ class Model {
     assert.equal(core.state, 'closed');
     assert.equal(this.count('end'), 1);
     assert.equal(this.count('answer-hold'), isHold ? 1 : 0);
-    assert.equal(this.count('release-holds'), isHold ? 0 : 1);
+    assert.equal(this.count('release-holds'), isHold ? 0 : 1 + this.count('repair'));
   }
 
   private count(kind: LeaseEffect['kind']): number {
@@ -100,7 +101,11 @@ class Model {
 
   private startRound(): void {
     const { random } = this;
-    assert.equal(this.count('serve'), this.count('open-journal'), 'the rows were compared after each opening');
+    assert.equal(
+      this.count('serve') + this.count('repair'),
+      this.count('open-journal'),
+      'the rows were compared after each opening',
+    );
     assert.ok(this.round === 'none' && this.isEntryInRows && !this.mustStop, 'a round may start');
     assert.equal(this.core.standingOf(journalWith(this.entry)), 'ours');
     assert.equal(this.core.standingOf(journalWith({ stamp: 1e6, actor: 1 })), 'behind');
@@ -148,7 +153,7 @@ class Model {
         break;
       case 'open-journal':
         assert.ok(this.isDrained && (this.areAllHolding || !this.needsHolds), 'no write is in flight');
-        assert.equal(this.count('release-holds'), Math.min(1, this.count('serve')));
+        assert.equal(this.count('release-holds'), this.count('repair') + Number(this.core.isRenewing));
         assert.ok(this.round === 'none' && this.isEntryInRows, 'a renewal finds all entries in the rows');
         due.push({ kind: 'journal-opened', id: random.chance(0.9) ? ID : undefined });
         break;
@@ -161,6 +166,10 @@ class Model {
         due.push({ kind: 'compared', answers });
         break;
       }
+      case 'repair':
+        assert.ok(this.count('repair') <= this.count('serve') + 1, 'one repair is tried for each opening or renewal');
+        due.push({ kind: 'repaired', isClosedHere: random.chance(0.9), isRepaired: random.chance(0.8) });
+        break;
       case 'serve':
         assert.ok(2 * this.sameReplicas > others.length + 1 && !this.mustStop, 'a majority has the same rows');
         break;
@@ -213,6 +222,7 @@ function openLease(): LeaseCore {
     isWide: true,
     isTransfer: false,
     mayOpen: () => true,
+    mayRepair: () => true,
     isTopologyUnchanged: () => true,
     limits: LIMITS,
   });
@@ -236,7 +246,7 @@ void test('random events keep the invariants, reach every state, and every lease
     }
     for (const state of model.states) states.add(state);
   }
-  assert.equal(states.size, 8);
+  assert.equal(states.size, 9);
 });
 
 void test('a second round, or a result that nothing has asked for, fails an assertion', () => {

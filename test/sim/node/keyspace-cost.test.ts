@@ -14,6 +14,7 @@ import { must } from '../../../src/util/assert.ts';
 import { clusterOf } from './inside-repair.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
+import { thresholds } from '../../../src/repl/lease/lease-demand.ts';
 
 const KEYS = 200;
 
@@ -30,6 +31,7 @@ async function costOf(ask: () => Promise<string | undefined>): Promise<Cost> {
   const lookups = [
     mock.method(RowCounts.prototype, 'inSlot'),
     mock.method(ReplicaJournals.prototype, 'isFree'),
+    mock.method(ReplicaJournals.prototype, 'follow'),
     mock.method(Replica.prototype, 'owns'),
   ];
   const rounds = (['sums', 'counts', 'lists'] as const).map((name) => mock.method(SlotQuorums.prototype, name));
@@ -41,7 +43,9 @@ async function costOf(ask: () => Promise<string | undefined>): Promise<Cost> {
       reply: await ask(),
       lookups: lookups.reduce((sum, spy) => sum + spy.mock.callCount(), listed()),
       rounds: rounds.reduce((sum, spy) => sum + spy.mock.callCount(), 0),
-      bytes: answers.flatMap((spy) => spy.mock.calls.map(({ result }) => result?.length ?? 0)).reduce((a, b) => a + b),
+      bytes: answers
+        .flatMap((spy) => spy.mock.calls.map(({ result }) => result?.length ?? 0))
+        .reduce((a, b) => a + b, 0),
     };
   } finally {
     mock.reset();
@@ -101,4 +105,14 @@ scenario('members that cannot sum up their counts are asked for each slot', asyn
   assert.equal(await stage.ask(0, 'DBSIZE'), `:${KEYS}`);
   assert.equal(await stage.ask(0, 'FLUSHALL'), '+OK');
   assert.equal(await stage.ask(1, 'DBSIZE'), ':0');
+});
+
+scenario('a wide lease opens without looking up each slot', async (seed) => {
+  const stage = await filled({ nodes: 3, replicas: 3, seed });
+  await stage.loop.advance(5_000);
+  const cost = await costOf(async () => {
+    for (let i = 0; i < thresholds.wide + 4; i++) await stage.ask(0, 'MSET', 'a', '1', 'b', '2');
+    return await stage.ask(0, 'INFO', 'everything');
+  });
+  assertCheap(cost, /journals_opened:1\b/, 0);
 });

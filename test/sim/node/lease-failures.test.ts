@@ -86,7 +86,8 @@ scenario('two replicas start more leases than a journal can list, and the third 
 
 scenario('a replica that is still building its Merkle trees after a crash prevents no lease', async (seed) => {
   const load = await LeaseLoad.open(seed);
-  mock.method(clusterOf(machineAt(load.stage, VICTIM)).trees, 'isKnown', () => false);
+  const { trees } = clusterOf(machineAt(load.stage, VICTIM));
+  for (const method of ['isKnown', 'areKnown'] as const) mock.method(trees, method, () => false);
   await load.lease(1);
 });
 

@@ -1,0 +1,63 @@
+/** What a busy cluster puts in the way of a wide lease. The first attempt at it must succeed all the same. */
+
+import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { thresholds } from '../../../src/repl/lease/lease-demand.ts';
+import { must } from '../../../src/util/assert.ts';
+import { clusterOf } from './inside-repair.ts';
+import { rowOf } from './inside.ts';
+import { LeaseLoad } from './lease-load.ts';
+import { scenario } from './scenario.ts';
+
+const partsAt = ({ stage }: LeaseLoad, node: number) => clusterOf(must(stage.machines[node], 'a machine'));
+
+/** Runs transactions at these nodes in step, and returns how many leases each has opened. */
+async function leasesAfter(load: LeaseLoad, transactions: number, nodes: readonly number[]): Promise<number[]> {
+  const { stage } = load;
+  for (let i = 0; i < transactions; i++) {
+    const replies = nodes.map((node) => stage.begin(node, 'MSET', `a${node}`, 'x', `b${node}`, 'x'));
+    for (const reply of await stage.loop.settle(Promise.all(replies))) assert.equal(reply, '+OK');
+  }
+  await stage.loop.advance(80);
+  const opened = [];
+  for (const node of nodes) opened.push(await load.info(node, 'journals_opened'));
+  return opened;
+}
+
+scenario('a lease opens although no two replicas have the same rows, and reads the newest of each', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  const nodes = [0, 1, 2];
+  await stage.ask(0, 'SET', 'model', '41');
+  const { value } = must(partsAt(load, 0).replica.held(rowOf('model')), 'the row');
+  for (const lacking of nodes) {
+    const ballot = partsAt(load, 0).coordinator.newVersion();
+    const request = { kind: 'accept', row: rowOf(`n${lacking}`), ballot, next: ballot, value } as const;
+    for (const node of nodes.filter((each) => each !== lacking))
+      await stage.loop.settle(new Promise((done) => partsAt(load, node).replica.ask(request, Infinity, done)));
+  }
+  assert.deepEqual(await leasesAfter(load, thresholds.wide, [1]), [1]);
+  for (const node of nodes) assert.equal(await stage.ask(1, 'INCR', `n${node}`), ':42');
+  assert.equal(stage.openJournals(1), 1);
+  await load.finish();
+});
+
+scenario('a replica that thinks itself late lets a node that finds it prompt have a lease', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { keeper } = partsAt(load, 0);
+  mock.method(keeper, 'isLate', (member: number) => member === keeper.self);
+  assert.deepEqual(await leasesAfter(load, thresholds.wide, [1]), [1]);
+});
+
+scenario('of three candidates at one moment, one gets the lease at once', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const opened = await leasesAfter(load, thresholds.wide, [0, 1, 2]);
+  assert.deepEqual(opened.filter(Boolean), [1]);
+});
+
+scenario('the transactions of a failed leaseholder need not be counted again', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  await load.lease(0);
+  must(load.stage.machines[0], 'a machine').pause();
+  assert.deepEqual(await leasesAfter(load, 3, [1]), [1]);
+});
