@@ -100,6 +100,10 @@ export function changedStretches(next: readonly SlotEntry[], previous: readonly 
   return changed;
 }
 
+export function countMoving(slots: readonly SlotEntry[]): number {
+  return countSlots(slots, ({ incoming }) => incoming.length > 0);
+}
+
 export function isAnyMoving(slots: readonly SlotEntry[]): boolean {
   return stretchesOf(slots).some(({ entry }) => entry.replicas.incoming.length > 0);
 }

@@ -3,7 +3,7 @@
  * so they are kept until the topology or the reach of a member changes.
  */
 
-import { countSlots } from '../cluster/slot-stretches.ts';
+import { countMoving } from '../cluster/slot-stretches.ts';
 import type { MemberId } from '../cluster/member.ts';
 import type { Topology } from '../cluster/topology.ts';
 import type { ClusterFacade } from '../run/cluster/layout/cluster-facade.ts';
@@ -32,7 +32,7 @@ export function slotCountsOf(cluster: Pick<ClusterFacade, 'isShown' | 'isRecover
   const counts = {
     byReplica: slotsByReplica(topology),
     served: slotsInReach(topology, (id) => voting.has(id)),
-    moving: countSlots(topology.slots, ({ incoming }) => incoming.length > 0),
+    moving: countMoving(topology.slots),
     shortOfReplicas: slotsShortOfReplicas(topology, isShown),
   };
   kept.set(topology, { reach, counts });

@@ -9,7 +9,7 @@
 import type { MemberId } from '../../cluster/member.ts';
 import { sameMembers } from '../../cluster/replicas.ts';
 import { layoutText } from '../../cluster/steering.ts';
-import { changedStretches, countSlots } from '../../cluster/slot-stretches.ts';
+import { changedStretches, countMoving } from '../../cluster/slot-stretches.ts';
 import type { SlotEntry, Topology } from '../../cluster/topology.ts';
 import { bytesToCopy, obstaclesTo, type RebalancePlan, type SlotBytes, transfersLeft } from './rebalance-plan.ts';
 import type { RebalanceReport, RebalanceState } from './rebalance-report.ts';
@@ -135,7 +135,7 @@ export class ProgressCore {
     const obstacles = down.length === 0 ? [] : transfers.map((move) => obstaclesTo(move.from, move.to, isHealthy));
     const remainder = {
       slots: transfers.length,
-      moving: countSlots(topology.slots, ({ incoming }) => incoming.length > 0),
+      moving: countMoving(topology.slots),
       blocked: obstacles.filter((members) => members.length > 0).length,
       waitsFor: down.filter((id) => obstacles.some((members) => members.includes(id))),
       bytes: bytesToCopy(transfers, this.slotBytes),
