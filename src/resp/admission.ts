@@ -18,6 +18,7 @@
 
 import type { Clock, Timer, Timers } from '../env/env.ts';
 import { assert } from '../util/assert.ts';
+import { ExemptTurns } from './exempt-turns.ts';
 
 /** How long a tick starts commands as they are read, and then again how long it serves the queue. */
 export const TICK_BUDGET_US = 4_000;
@@ -129,6 +130,7 @@ export class Admission {
   waiting = 0;
   /** The number of commands that have started and not ended. */
   inFlight = 0;
+  readonly exempt: ExemptTurns;
   private readonly deps: AdmissionDeps;
   /** The flows that are open or still have commands in flight. */
   private readonly flows = new Set<Flow>();
@@ -157,6 +159,7 @@ export class Admission {
 
   constructor(deps: AdmissionDeps) {
     this.deps = deps;
+    this.exempt = new ExemptTurns(deps.clock, deps.timers, TICK_BUDGET_US);
   }
 
   /** The current period counts too, so the window doubles with each round trip when load arrives. */

@@ -364,9 +364,13 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
       const isLate = this.lateBytes > 0 && this.bytesIn - parser.heldBytes <= this.lateBytes;
       // A client that has switched its replies off would never learn of a refusal.
       if (isLate && this.replyMode === 'on') this.shed(args);
-      else if (this.host.admission.admits(this.flow, started) || this.isExempt(args, started))
-        this.dispatchRequest(args, started++ > 0);
-      else this.awaitAdmission(args);
+      else if (this.host.admission.admits(this.flow, started)) this.dispatchRequest(args, started++ > 0);
+      else if (!this.isExempt(args, started)) this.awaitAdmission(args);
+      else if (started > 0 || this.host.admission.exempt.admits()) this.dispatchRequest(args, started++ > 0);
+      else {
+        this.holdBack(args);
+        this.host.admission.exempt.wait(() => this.onTurn());
+      }
     }
     this.isRunning = false;
     if (this.isEnded) return;
@@ -401,10 +405,14 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     return started < EXEMPT_COMMANDS && !this.port.isLoad(this.client as Client, args);
   }
 
-  private awaitAdmission(args: Args): void {
+  private holdBack(args: Args): void {
     this.unstarted = args === this.parser.args ? args.copy() : args;
     this.unstartedSinceMs = this.host.nowMs();
     this.halted |= halt.NOT_ADMITTED;
+  }
+
+  private awaitAdmission(args: Args): void {
+    this.holdBack(args);
     this.host.stats.admissionWaits++;
     this.host.admission.enqueue(this.flow, this.parser.heldBytes > LIGHT_INPUT_BYTES);
   }

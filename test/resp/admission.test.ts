@@ -186,3 +186,18 @@ test('with max-queue-wait, ten times the capacity is served at full rate, and no
   for (const each of connections) assert.equal(repliesOf(each), 1 + 300 * 50);
   assert.equal(rig.completed + rig.resp.server.stats.commandsShed, 10 * 300 * 50);
 });
+
+test('a burst of exempt commands is spread over ticks, and answered in order', async () => {
+  const costUs = 1_000;
+  const resp: FakeRespServer = await FakeRespServer.open(() => ((resp.nowUs += costUs), OK));
+  const pool = Array.from({ length: 300 }, () => resp.newConnection());
+  let startUs = resp.nowUs;
+  for (const connection of pool) connection.send('ping\r\n');
+  for (let ticks = 0; ticks < pool.length; ticks++) {
+    assert.ok(resp.nowUs - startUs <= 2 * (TICK_BUDGET_US + costUs));
+    assert.match(pool.map(repliesOf).join(''), /^1*0*$/);
+    startUs = resp.nowUs;
+    resp.endOneTurn();
+  }
+  assert.ok(pool.every((each) => each.received === '+OK\r\n'));
+});
