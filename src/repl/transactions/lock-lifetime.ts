@@ -25,6 +25,15 @@ export function firstLifetimeMs(remoteRttMs: number): number {
 const MAX_YIELDING_MS = 12 * LOCK_MS;
 
 /**
+ * Returns the lifetime of the attempt after an aborted one. A node that stalls again and again loses four attempts within a
+ * second, and would then hold up the clients of the others. So its locks yield until half of the request's time is spent.
+ */
+export function nextLifetimeMs(lifetimeMs: number, spentMs: number, leftMs: number): number {
+  const doubledMs = Math.min(2 * lifetimeMs, MAX_LOCK_MS);
+  return doubledMs < MAX_YIELDING_MS || spentMs >= Math.min(leftMs, lifetimeMs) ? doubledMs : lifetimeMs;
+}
+
+/**
  * Whether the transaction may be aborted merely because its node is late. A long script makes its own node late, so after
  * a few attempts it is left to finish. An upload has the longest lifetime from the start.
  */

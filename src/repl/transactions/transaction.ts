@@ -70,7 +70,7 @@ import type { RowMark } from '../../keyspace/rows/row.ts';
 import type { Lacking, TransactionOutcome, TransactionRun } from './transaction-run.ts';
 import type { GivenCells } from '../../keyspace/rows/row-source.ts';
 import { runReading, type StillRows } from './reading-transaction.ts';
-import { firstLifetimeMs, MAX_LOCK_MS, STEP_ROUND_TRIPS } from './lock-lifetime.ts';
+import { firstLifetimeMs, MAX_LOCK_MS, nextLifetimeMs, STEP_ROUND_TRIPS } from './lock-lifetime.ts';
 
 /**
  * The backoff between retries of a step that must eventually succeed, such as applying a committed write. It doubles up
@@ -252,6 +252,7 @@ export class Transactions {
     const { deps } = this;
     const rows = new Map(transaction.rows);
     let lockMs = transaction.inParts === undefined ? this.firstLockMs() : MAX_LOCK_MS;
+    const beganMs = deps.nowMs();
     let ticket = entered;
     let inherited = ahead;
     let mayScout = ahead === undefined && (transaction.scouts === true || rows.size === 0);
@@ -278,7 +279,7 @@ export class Transactions {
         ticket.leave();
         return 'no-quorum';
       } else {
-        lockMs = Math.min(2 * lockMs, MAX_LOCK_MS);
+        lockMs = nextLifetimeMs(lockMs, deps.nowMs() - beganMs, transaction.deadlineMs - deps.nowMs());
         await deps.sleep(this.waitMs());
       }
     }
