@@ -320,7 +320,10 @@ export class Leaseholder {
     // A no-op write is meant to repair replicas that disagree, so its row goes into the entry even if it is unchanged.
     // A large collection (a delta) is left out while any replica is unhealthy. A replica with an outdated copy of the
     // collection would refuse the whole entry, and without the unhealthy replica there might be no majority.
-    const isRepair = tasks.some((task) => task.looks === true) && (!isDelta(after) || deps.areAllHealthy());
+    // A fence takes that risk as a client's write does, because a client waits for the row's new version.
+    const isRepair = tasks.some(
+      ({ looks, isFence }) => looks === true && (isFence === true || !isDelta(after) || deps.areAllHealthy()),
+    );
     if (after !== before || isRepair) writes.set(row, after);
     const version = writes.has(row) ? ballot : held.version;
     for (const change of changes) change.version = version;

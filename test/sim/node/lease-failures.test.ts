@@ -8,7 +8,7 @@ import { kind } from '../../../src/repl/lease/lease-message.ts';
 import { MAX_PAST } from '../../../src/repl/replica/journal-state.ts';
 import { journalRowOf } from '../../../src/keyspace/rows/row-name.ts';
 import { clusterOf } from './inside-repair.ts';
-import { partsOf } from './inside.ts';
+import { partsOf, rowOf } from './inside.ts';
 import { LeaseLoad, LISTS } from './lease-load.ts';
 import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
@@ -149,4 +149,20 @@ scenario('the clients of a leaseholder that is revoked by mistake get their true
   );
   await load.caughtUp(0, 1, 2);
   await load.finish();
+});
+
+scenario('a fence gives a large collection a new version under a lease, although a replica is down', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  await load.lease(1);
+  machineAt(stage, VICTIM).end('killed');
+  await stage.loop.advance(100);
+  const before = await stage.versionAt(1, LISTS[1]);
+  const { coordinator } = clusterOf(machineAt(stage, 1));
+  const fence = { elements: 'none', looks: true, isFence: true, nextState: <T>(state: T) => state } as const;
+  await stage.loop.settle(
+    new Promise((done) => coordinator.submit(rowOf(LISTS[1]), { ...fence, done }, coordinator.nowMs() + 1_000)),
+  );
+  assert.notEqual(await stage.versionAt(1, LISTS[1]), before);
+  assert.equal(stage.openJournals(1), 1);
 });
