@@ -305,8 +305,15 @@ export class ReadCore<V> {
 
   private shortenWait(work: ReadWork<V>, nowMs: number): void {
     if (work.phase !== 'quorum' && work.phase !== 'others') return;
-    const awaited = work.ranked.filter((member) => (work.tally.bitOf(member) & work.awaited) !== 0);
-    work.dueMs = Math.min(work.dueMs, nowMs + this.deps.hedgeAfterMs(work.phase === 'quorum' ? awaited : work.ranked));
+    work.dueMs = Math.min(work.dueMs, nowMs + this.waitMs(work));
+  }
+
+  /** Only a replica asks others again. Any other reader gains nothing from those that have answered, however slow they are. */
+  private waitMs({ phase, own, ranked, tally, awaited }: ReadWork<V>): number {
+    const asksAgain = phase === 'others' && own !== undefined;
+    return this.deps.hedgeAfterMs(
+      asksAgain ? ranked : ranked.filter((member) => (tally.bitOf(member) & awaited) !== 0),
+    );
   }
 
   private wake(nowMs: number): void {
@@ -402,7 +409,7 @@ export class ReadCore<V> {
   private awaitOthers(work: ReadWork<V>, nowMs: number): void {
     work.waits++;
     work.phase = 'others';
-    work.dueMs = Math.min(work.deadlineMs, nowMs + this.deps.hedgeAfterMs(work.ranked));
+    work.dueMs = Math.min(work.deadlineMs, nowMs + this.waitMs(work));
   }
 
   /** Completes the read with the state of a chosen version, and repairs replicas that have an older one. */

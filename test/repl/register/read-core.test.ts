@@ -12,6 +12,7 @@ const HEDGE_MS = 7;
 class Script {
   readonly core: ReadCore<string>;
   nowMs = 0;
+  hedgeAfterMs: (members: readonly number[]) => number = () => HEDGE_MS;
   private attempt = 0;
 
   constructor(replicas: Replicas, maxReads?: number) {
@@ -19,7 +20,7 @@ class Script {
       deps: {
         replicas: () => replicas,
         rank: (members) => members,
-        hedgeAfterMs: () => HEDGE_MS,
+        hedgeAfterMs: (members) => this.hedgeAfterMs(members),
         isReference: (value) => value === 'reference',
       },
       tickMs: 1,
@@ -217,4 +218,14 @@ void test('a write that has stopped at one replica is settled after a bounded nu
   for (let steps = 0; steps < 20 && effects[0] !== 'settle'; steps++)
     effects = effects.length === 0 ? script.wake() : script.held(1, 5);
   assert.deepEqual(effects, ['settle']);
+});
+
+void test('a reader that is no replica waits for the last one by its latency, and not by that of the others', () => {
+  const script = new Script(THREE);
+  script.hedgeAfterMs = (members) => (members.includes(0) ? 10 * HEDGE_MS : HEDGE_MS);
+  script.start();
+  script.held(0, 1, 'old');
+  script.held(1, 2);
+  script.held(1, 2, 'new');
+  assert.deepEqual([script.wake(), script.nowMs], [['settle'], HEDGE_MS]);
 });
