@@ -93,6 +93,8 @@ export const ROW_LEASES = hook<RowLeases>('row leases', 'cluster');
 /** What the coordinator needs from the layer of transactions. */
 export interface RowLocks {
   endLock(row: RowName, lock: RowLock): void;
+  /** Has the lock resolved unless its transaction removes it soon. */
+  watchLock(row: RowName, lock: RowLock): void;
   readonly lookElsewhere: LookElsewhere;
 }
 
@@ -483,6 +485,10 @@ export class Coordinator {
   /** Resolves a transaction's lock on a row in the background. */
   endLock(row: RowName, lock: RowLock): void {
     this.locks.provider?.endLock(row, lock);
+  }
+
+  watchLock(row: RowName, lock: RowLock): void {
+    this.locks.provider?.watchLock(row, lock);
   }
 
   /**

@@ -69,8 +69,7 @@ export const LEASE_LIMITS = {
   ownReplicaMs: 100,
   /**
    * How long a transaction waits in the leaseholder's queue for a locked key. After that it falls back to two-phase
-   * commit, which, unlike the leaseholder, can remove the locks of a dead node. The wait is short because removing such
-   * locks takes most of a transaction's timeout.
+   * commit, which queues for the lock. The locks of a late or dead node are resolved earlier.
    */
   lockWaitMs: 100,
   /**

@@ -340,6 +340,7 @@ export class Lease {
       past: () => this.past,
       isSuperseded: () => this.isSuperseded,
       areAllHealthy: () => view.replicas(home).current.every((member) => view.isHealthy(member)),
+      watchLock: (row, lock) => coordinator.watchLock(row, lock),
       held: (row) => replica.held(row),
       load: (row) => replica.load(row),
       whole: (row, state) => replica.whole(row, state),

@@ -22,7 +22,7 @@ import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
 import { runTasks } from '../coordinator/row-tasks.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import type { ProposedRun } from '../lineage/edge-recorder.ts';
-import { isDelta, isLockedState, modifiedOfState, modifiedState } from '../../keyspace/state/row-state.ts';
+import { isDelta, isLockedState, lockOfState, modifiedOfState, modifiedState } from '../../keyspace/state/row-state.ts';
 import { journalRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome, Held } from '../register/register-deps.ts';
 import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
@@ -53,6 +53,7 @@ import {
 import type { LeaseCore, LeaseEvent } from './lease-core.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 import { RoundGate } from '../replica/round-gate.ts';
+import type { RowLock } from '../../keyspace/state/row-lock.ts';
 
 /** The most transactions, and the most single-key writes, in one round. */
 const MAX_TRANSACTIONS = 128;
@@ -91,6 +92,8 @@ export interface LeaseholderDeps extends NoticeDeps {
   /** Returns this node's copy of the row, or undefined if it must be loaded from disk first. */
   held(row: RowName): Held<Uint8Array> | undefined;
   load(row: RowName): Promise<void>;
+  /** Has a two-phase commit's lock resolved if its node is late, or does not remove it soon. */
+  watchLock(row: RowName, lock: RowLock): void;
   /** Expands a delta of a large collection into the row's full state. */
   whole(row: RowName, state: Uint8Array): Uint8Array;
   /** Gives a write to this node's `Coordinator`, which proposes it. */
@@ -379,8 +382,10 @@ export class Leaseholder {
       }
       const held = this.deps.held(row);
       if (held === undefined) blockers.rows.add(row);
-      else if (isLockedState(held.value)) blockers.isLocked = true;
-      else return held;
+      else if (isLockedState(held.value)) {
+        blockers.isLocked = true;
+        this.deps.watchLock(row, lockOfState(held.value));
+      } else return held;
       return undefined;
     };
   }

@@ -22,6 +22,12 @@ const PATIENCES = {
   write: 2,
 } as const;
 
+/**
+ * A lock of this age, in patiences, is waited for only for one. It is probably the late effect of a hedged request, whose
+ * transaction has ended and will never remove it.
+ */
+const LEFTOVER_PATIENCES = 8;
+
 /** How much longer a request waits if this node has begun to remove the lock. That write normally wakes it far earlier. */
 const RELEASE_MS = 500;
 
@@ -37,6 +43,8 @@ export interface Holders {
   isGone(lock: RowLock): boolean;
   /** Begins to find out whether that node is late. */
   probe(lock: RowLock): void;
+  /** Returns how long ago the lock's attempt began, if the clocks agree. */
+  ageMs(lock: RowLock): number;
 }
 
 /** Is told of each wait as it begins. */
@@ -74,6 +82,7 @@ export class LockWaiters {
     const patienceMs = Math.ceil(
       Math.max(MIN_PATIENCE_MS, Math.min(worthWaitingMs(view, members), leftMs / 2 / PATIENCES[awaited])),
     );
+    const isLeftover = lock !== undefined && this.holders.ageMs(lock) > LEFTOVER_PATIENCES * patienceMs;
     const ended = new Promise<boolean>((resolve) => {
       const waiter: Waiter = { lock, ended: resolve, timer: undefined };
       const waiters = this.rows.get(row);
@@ -89,7 +98,7 @@ export class LockWaiters {
       };
       waiter.timer = timers.after(patienceMs, () => {
         if (lock !== undefined) this.holders.probe(lock);
-        waiter.timer = timers.after((PATIENCES[awaited] - 1) * patienceMs, timeOut);
+        waiter.timer = timers.after(isLeftover ? 0 : (PATIENCES[awaited] - 1) * patienceMs, timeOut);
       });
     });
     this.observe(row, ended);

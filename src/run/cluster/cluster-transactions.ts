@@ -76,6 +76,8 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   private readonly forwarder: Forwarder;
   private readonly view: ClusterView;
   private readonly batches: BatchProposer | undefined;
+  /** The rows whose locks hold up transactions under a lease of this node. */
+  private readonly watchedLocks = new Set<RowName>();
 
   constructor(options: ClusterTransactionsOptions) {
     this.env = options.env;
@@ -86,7 +88,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     this.peers = options.peers;
     this.affinity = options.affinity;
     this.routeView = options.routeView;
-    this.holders = new LockHolders(options.view, options.coordinator);
+    this.holders = new LockHolders(options.view, options.coordinator, options.env.clock);
     this.waiters = new LockWaiters(options.env.timers, options.view, this.holders, (row, ended) =>
       options.waits.during('lock', keyText(bytesOf(row), row.length), ended),
     );
@@ -98,7 +100,20 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     options.hooks.provide(ROW_LOCKS, {
       lookElsewhere: this.look,
       endLock: (row, lock) => void this.protocol.resolveLock(row, lock, this.nowMs() + END_LOCK_MS),
+      watchLock: (row, lock) => void this.watchLock(row, lock),
     });
+  }
+
+  /** Waits for the lock as a write would, and resolves it if that is in vain. */
+  private async watchLock(row: RowName, lock: RowLock): Promise<void> {
+    if (this.watchedLocks.has(row)) return;
+    this.watchedLocks.add(row);
+    try {
+      if (!(await this.waiters.wait(row, 'transaction', END_LOCK_MS, lock)))
+        await this.protocol.resolveLock(row, lock, this.nowMs() + END_LOCK_MS);
+    } finally {
+      this.watchedLocks.delete(row);
+    }
   }
 
   // --- TransactionDeps ---------------------------------------------------------------------------------------------

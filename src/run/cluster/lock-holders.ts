@@ -13,14 +13,17 @@ import { actorOf, memberWithActor } from '../../keyspace/versions/version.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import { yieldsWhenLate } from '../../repl/transactions/lock-lifetime.ts';
 import type { Holders } from '../../repl/transactions/lock-waiters.ts';
+import type { Clock } from '../../env/env.ts';
 
 export class LockHolders implements Holders {
   private readonly view: Pick<ClusterView, 'topology' | 'isHealthy' | 'isLate' | 'probe'>;
   private readonly own: Pick<Coordinator, 'actor' | 'earlierStamp'>;
+  private readonly clock: Pick<Clock, 'wallMs'>;
   /** The wall-clock time at which each node last became reachable, keyed by the node id that its versions carry. */
   private readonly reachedMs = new Map<number, number>();
 
-  constructor(view: LockHolders['view'], own: LockHolders['own']) {
+  constructor(view: LockHolders['view'], own: LockHolders['own'], clock: Pick<Clock, 'wallMs'>) {
+    this.clock = clock;
     this.view = view;
     this.own = own;
   }
@@ -44,6 +47,10 @@ export class LockHolders implements Holders {
     const node = this.nodeOf(lock);
     if (node === undefined || !this.view.isHealthy(node)) return true;
     return (this.view.isLate(node) && yieldsWhenLate(lock)) || msOfStamp(stamp) < (this.reachedMs.get(actor) ?? 0);
+  }
+
+  ageMs({ id }: RowLock): number {
+    return this.clock.wallMs() - msOfStamp(id.stamp);
   }
 
   probe(lock: RowLock): void {

@@ -11,6 +11,9 @@ import { rowOf, transactionsOf } from './inside.ts';
 import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
+import { LeaseLoad } from './lease-load.ts';
+import { MIN_PATIENCE_MS } from '../../../src/cluster/peer-timing.ts';
+import { LEASE_LIMITS } from '../../../src/repl/lease/lease-limits.ts';
 
 /** Half of what the failure detector needs. */
 const SOON_MS = 200;
@@ -30,6 +33,39 @@ async function timed(stage: Stage, index: number, ...words: string[]): Promise<{
   return { reply, isSoon: stage.loop.nowUs - startUs < SOON_MS * 1000 };
 }
 
+/** Has the node lock the key `k` for a transaction that goes no further. */
+async function leaveLock(stage: Stage, holder: number, lifetimeMs: number): Promise<void> {
+  const world = transactionsAt(stage, holder);
+  const row = rowOf('k');
+  const lock = { id: world.newId(), slot: slotOfRow(row), lane: 0, deadlineMs: Math.ceil(world.wallMs() + lifetimeMs) };
+  await stage.loop.settle(world.change(row, { kind: 'lock', lock, marks: [], waits: false }, world.nowMs() + 1_000));
+}
+
+scenario('a transaction under a lease does not wait for the lock of a late node', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  await load.lease(1);
+  await leaveLock(stage, 0, LOCK_MS);
+  machineOf(stage, 0).pause();
+  const startMs = stage.nowMs;
+  assert.equal(await stage.ask(1, 'MSET', 'k', '1', 'b', '2'), '+OK');
+  assert.ok(stage.nowMs - startMs < LEASE_LIMITS.lockWaitMs, `it took ${stage.nowMs - startMs} ms`);
+});
+
+scenario('an old lock is resolved after a shorter wait than a new one', async (seed) => {
+  const { stage } = await LeaseLoad.open(seed);
+  const [coordinator, holder] = stage.replicasOf('k') as [number, number];
+  const msAfter = async (ageMs: number): Promise<number> => {
+    await leaveLock(stage, holder, 0);
+    await stage.loop.advance(ageMs);
+    const startMs = stage.nowMs;
+    assert.match((await stage.ask(coordinator, 'INCR', 'k')) ?? '', /^:/);
+    return stage.nowMs - startMs;
+  };
+  const [newMs, oldMs] = [await msAfter(10), await msAfter(400)];
+  assert.ok(oldMs < newMs - 2 * MIN_PATIENCE_MS, `${oldMs} ms against ${newMs}`);
+});
+
 for (const [what, lifetimeMs, isSoon] of [
   ['loses the lock of a first attempt', LOCK_MS, true],
   ['keeps the lock of a transaction that has often been aborted', MAX_LOCK_MS, false],
@@ -37,15 +73,7 @@ for (const [what, lifetimeMs, isSoon] of [
   scenario(`a late node ${what}`, async (seed) => {
     const stage = await calmStage(seed);
     const [coordinator, holder] = stage.replicasOf('k') as [number, number];
-    const world = transactionsAt(stage, holder);
-    const row = rowOf('k');
-    const lock = {
-      id: world.newId(),
-      slot: slotOfRow(row),
-      lane: 0,
-      deadlineMs: Math.ceil(world.wallMs() + lifetimeMs),
-    };
-    await stage.loop.settle(world.change(row, { kind: 'lock', lock, marks: [], waits: false }, world.nowMs() + 1_000));
+    await leaveLock(stage, holder, lifetimeMs);
     machineOf(stage, holder).pause();
     assert.deepEqual(await timed(stage, coordinator, 'INCR', 'k'), { reply: ':1', isSoon });
   });
