@@ -413,11 +413,11 @@ export class Coordinator {
   }
 
   /**
-   * Whether this node has writes in progress in any slot for which `has` returns true. Writes of internal rows, such as
-   * transaction records and journals, do not count.
+   * Whether this node has writes in progress in any slot for which `has` returns true. Writes of internal rows other than
+   * journals, such as transaction records, do not count.
    */
   isAtWork(has: (slot: number) => boolean): boolean {
-    const isSuch = (row: RowName): boolean => has(slotOfRow(row)) && !isSystemRow(row);
+    const isSuch = (row: RowName): boolean => has(slotOfRow(row)) && (!isSystemRow(row) || isJournalRow(row));
     return this.fastPath.hasWork(isSuch) || this.register.hasWork(isSuch);
   }
 

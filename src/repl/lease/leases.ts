@@ -10,7 +10,7 @@ import { isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
-import { isInSystem, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { isInSystem, isJournalRow, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, equalVersions, memberWithActor, type Version } from '../../keyspace/versions/version.ts';
 import { assert } from '../../util/assert.ts';
 import type { RowLeases } from '../coordinator/coordinator-deps.ts';
@@ -205,7 +205,7 @@ export class Leases implements RowLeases {
   take(row: RowName, task: RowTask, deadlineMs: number): boolean {
     // Internal rows, such as transaction records and flush markers, are never written through a lease. A flush is still
     // ordered with the lease's writes, because the PREPARE of its marker makes the replicas close the journal.
-    if (isInSystem(row)) return false;
+    if (isInSystem(row) && !this.wouldOutbid(row, task)) return false;
     const slot = slotOfRow(row);
     const lease = this.leases.size === 0 ? undefined : this.leaseAt(slot);
     if (lease?.core.state === 'repairing' && task instanceof OpeningRepair) return false;
@@ -223,6 +223,13 @@ export class Leases implements RowLeases {
       else task.done({ kind: 'no-quorum' });
     });
     return true;
+  }
+
+  /** A fence of a journal must wait for another node's opening and then go to that node, or the two would outbid each other. */
+  private wouldOutbid(row: RowName, { isFence }: RowTask): boolean {
+    if (isFence !== true || !isJournalRow(row)) return false;
+    const lease = this.leaseAt(slotOfRow(row));
+    return lease === undefined || lease.core.state === 'holding';
   }
 
   /**

@@ -5,9 +5,11 @@ import { mock } from 'node:test';
 import { thresholds } from '../../../src/repl/lease/lease-demand.ts';
 import { must } from '../../../src/util/assert.ts';
 import { clusterOf } from './inside-repair.ts';
-import { rowOf } from './inside.ts';
+import { partsOf, rowOf, transactionsOf } from './inside.ts';
 import { LeaseLoad } from './lease-load.ts';
 import { scenario } from './scenario.ts';
+import { journalRowOf } from '../../../src/keyspace/rows/row-name.ts';
+import { leasesModule } from '../../../src/modules/leases/module.ts';
 
 const partsAt = ({ stage }: LeaseLoad, node: number) => clusterOf(must(stage.machines[node], 'a machine'));
 
@@ -60,4 +62,19 @@ scenario('the transactions of a failed leaseholder need not be counted again', a
   await load.lease(0);
   must(load.stage.machines[0], 'a machine').pause();
   assert.deepEqual(await leasesAfter(load, 3, [1]), [1]);
+});
+
+scenario('a fence of the journal that begins during the opening is made by the new leaseholder', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  const { keeper } = partsAt(load, 0);
+  const coordinator = [0, 1, 2].findIndex((each) => partsAt(load, each).keeper.self === keeper.replicas(0).current[0]);
+  const candidate = (coordinator + 1) % 3;
+  const node = must(stage.machines[coordinator]?.node, 'it serves');
+  await leasesAfter(load, thresholds.wide - 1, [candidate]);
+  void stage.begin(candidate, 'MSET', 'a', '1', 'b', '2');
+  await stage.until(() => partsOf(node, leasesModule).leases.keeps(0), 'the coordinator holds its writes back');
+  const world = transactionsOf(node);
+  const fence = await stage.loop.settle(world.writeNothing(journalRowOf(0), world.nowMs() + 1_000));
+  assert.equal(fence?.version.actor, partsAt(load, candidate).coordinator.actor);
 });
