@@ -9,6 +9,7 @@ import { MIN_PATIENCE_MS } from '../../cluster/peer-timing.ts';
 import type { Timer, Timers } from '../../env/env.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
+import { Emitter } from '../../util/emitter.ts';
 
 /**
  * How long a request waits, in patiences with the farthest member (cluster/peer-delays.ts). After that, the lock's
@@ -23,8 +24,8 @@ const PATIENCES = {
 } as const;
 
 /**
- * A lock of this age, in patiences, is waited for only for one. It is probably the late effect of a hedged request, whose
- * transaction has ended and will never remove it.
+ * A lock of this age, in patiences, may be the late effect of a hedged request, whose transaction has ended and will never
+ * remove it. That is looked into at once, while the request keeps its place in the queue.
  */
 const LEFTOVER_PATIENCES = 8;
 
@@ -51,6 +52,7 @@ export interface Holders {
 type Observe = (row: RowName, ended: Promise<boolean>) => unknown;
 
 export class LockWaiters {
+  readonly onOldLock = new Emitter<[row: RowName, lock: RowLock]>();
   private readonly timers: Timers;
   private readonly view: Pick<ClusterView, 'topology' | 'isHealthy' | 'isLate' | 'patienceMs' | 'onLateness'>;
   private readonly holders: Holders;
@@ -82,7 +84,8 @@ export class LockWaiters {
     const patienceMs = Math.ceil(
       Math.max(MIN_PATIENCE_MS, Math.min(worthWaitingMs(view, members), leftMs / 2 / PATIENCES[awaited])),
     );
-    const isLeftover = lock !== undefined && this.holders.ageMs(lock) > LEFTOVER_PATIENCES * patienceMs;
+    if (lock !== undefined && !this.has(row) && this.holders.ageMs(lock) > LEFTOVER_PATIENCES * patienceMs)
+      this.onOldLock.emit(row, lock);
     const ended = new Promise<boolean>((resolve) => {
       const waiter: Waiter = { lock, ended: resolve, timer: undefined };
       const waiters = this.rows.get(row);
@@ -98,7 +101,7 @@ export class LockWaiters {
       };
       waiter.timer = timers.after(patienceMs, () => {
         if (lock !== undefined) this.holders.probe(lock);
-        waiter.timer = timers.after(isLeftover ? 0 : (PATIENCES[awaited] - 1) * patienceMs, timeOut);
+        waiter.timer = timers.after((PATIENCES[awaited] - 1) * patienceMs, timeOut);
       });
     });
     this.observe(row, ended);

@@ -96,12 +96,22 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     const { store, peers } = options;
     this.remote = { store, peers, random: () => this.random(), sourcesOf: (row) => this.sourcesOf(row) };
     this.protocol = new Transactions(this);
+    this.waiters.onOldLock.listen((row, lock) => void this.endIfLeftOver(row, lock));
     options.hooks.provide(OUTCOME_REGISTERS, this);
     options.hooks.provide(ROW_LOCKS, {
       lookElsewhere: this.look,
       endLock: (row, lock) => void this.protocol.resolveLock(row, lock, this.nowMs() + END_LOCK_MS),
       watchLock: (row, lock) => void this.watchLock(row, lock),
     });
+  }
+
+  /** Unlike `resolveLock` alone, this never aborts a transaction that is still running. */
+  private async endIfLeftOver(row: RowName, lock: RowLock): Promise<void> {
+    const deadlineMs = this.nowMs() + END_LOCK_MS;
+    // The caller may be in the middle of a write.
+    await Promise.resolve();
+    const decision = await this.protocol.decisionOf(lock, deadlineMs);
+    if (typeof decision === 'object') await this.protocol.resolveLock(row, lock, deadlineMs);
   }
 
   /** Waits for the lock as a write would, and resolves it if that is in vain. */

@@ -14,6 +14,7 @@ import { Stage } from './stage.ts';
 import { LeaseLoad } from './lease-load.ts';
 import { MIN_PATIENCE_MS } from '../../../src/cluster/peer-timing.ts';
 import { LEASE_LIMITS } from '../../../src/repl/lease/lease-limits.ts';
+import type { RowLock } from '../../../src/keyspace/state/row-lock.ts';
 
 /** Half of what the failure detector needs. */
 const SOON_MS = 200;
@@ -34,11 +35,12 @@ async function timed(stage: Stage, index: number, ...words: string[]): Promise<{
 }
 
 /** Has the node lock the key `k` for a transaction that goes no further. */
-async function leaveLock(stage: Stage, holder: number, lifetimeMs: number): Promise<void> {
+async function leaveLock(stage: Stage, holder: number, lifetimeMs: number): Promise<RowLock> {
   const world = transactionsAt(stage, holder);
   const row = rowOf('k');
   const lock = { id: world.newId(), slot: slotOfRow(row), lane: 0, deadlineMs: Math.ceil(world.wallMs() + lifetimeMs) };
   await stage.loop.settle(world.change(row, { kind: 'lock', lock, marks: [], waits: false }, world.nowMs() + 1_000));
+  return lock;
 }
 
 scenario('a transaction under a lease does not wait for the lock of a late node', async (seed) => {
@@ -52,11 +54,12 @@ scenario('a transaction under a lease does not wait for the lock of a late node'
   assert.ok(stage.nowMs - startMs < LEASE_LIMITS.lockWaitMs, `it took ${stage.nowMs - startMs} ms`);
 });
 
-scenario('an old lock is resolved after a shorter wait than a new one', async (seed) => {
+scenario('an old lock of a transaction that has ended is resolved sooner than a new one', async (seed) => {
   const { stage } = await LeaseLoad.open(seed);
   const [coordinator, holder] = stage.replicasOf('k') as [number, number];
   const msAfter = async (ageMs: number): Promise<number> => {
-    await leaveLock(stage, holder, 0);
+    const world = transactionsAt(stage, holder);
+    await stage.loop.settle(world.protocol.decidedBy(await leaveLock(stage, holder, LOCK_MS), world.nowMs() + 1_000));
     await stage.loop.advance(ageMs);
     const startMs = stage.nowMs;
     assert.match((await stage.ask(coordinator, 'INCR', 'k')) ?? '', /^:/);
