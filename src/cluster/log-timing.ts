@@ -14,6 +14,9 @@ const SLOW_WRITE_MS = 20;
 /** The time lost to slow writes from which the log may be lagging. One long fsync can reach it, or several in a row. */
 const MIN_STALLED_MS = 100;
 
+/** A failover takes about this many round trips, so waiting for the log is cheaper until it has lost as much. */
+const FAILOVER_ROUND_TRIPS = 10;
+
 /** The lost time is limited to this, and halves in `HALF_LIFE_MS` without a slow write. */
 const MAX_STALLED_MS = 1_000;
 const HALF_LIFE_MS = 200;
@@ -101,9 +104,10 @@ export class LogTiming {
     else this.probation.serve(listenedMs, nowMs);
   }
 
-  /** Takes the peers' answers to `report` since the log became suspect. */
-  compare(reports: readonly number[], nowMs: number): void {
-    if (!this.isSlow || this.stalledMs < MIN_STALLED_MS) return;
+  /** Takes the peers' answers to `report` since the log became suspect, and the round trip to the nearest peer. */
+  compare(reports: readonly number[], rttMs: number, nowMs: number): void {
+    const failoverMs = Math.min(FAILOVER_ROUND_TRIPS * rttMs, MAX_STALLED_MS);
+    if (!this.isSlow || this.stalledMs < Math.max(MIN_STALLED_MS, failoverMs)) return;
     const prompt = reports.filter((ms) => ms <= PROMPT_SHARE * this.stalledMs).length;
     if (prompt < MIN_PROMPT_PEERS || 2 * prompt <= reports.length) return;
     if (this.isLagging) this.probation.renew();

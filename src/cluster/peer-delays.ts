@@ -184,13 +184,15 @@ export class PeerDelays {
     log.age(listenedMs, nowMs);
     if (log.isSuspect) {
       const reports: number[] = [];
+      let nearestMs = Number.POSITIVE_INFINITY;
       for (const peer of this.connected()) {
-        const { news, newsAtMs, patienceMs } = peer.timing;
+        const { news, newsAtMs, patienceMs, rttMs } = peer.timing;
+        nearestMs = Math.min(nearestMs, rttMs);
         if (nowMs - newsAtMs >= LOG_NEWS_MS) peer.pingTimed();
         if (news.logStalledMs !== undefined && nowMs - newsAtMs < LOG_NEWS_MS + patienceMs)
           reports.push(news.logStalledMs);
       }
-      log.compare(reports, nowMs);
+      log.compare(reports, nearestMs, nowMs);
     }
     if (log.isLagging === wasLagging) return;
     if (log.isLagging) this.alarms++;

@@ -54,8 +54,12 @@ export class PeerTiming {
     return this.patienceWith(this.penaltyMs);
   }
 
+  get rttMs(): number {
+    return Number.isFinite(this.usualMs) ? this.usualMs : FIRST_RTT_MS;
+  }
+
   private patienceWith(penaltyMs: number): number {
-    const rttMs = Number.isFinite(this.usualMs) ? this.usualMs : FIRST_RTT_MS;
+    const { rttMs } = this;
     const ms = MIN_PATIENCE_MS + PATIENCE_ROUND_TRIPS * rttMs + this.strainMs + penaltyMs;
     return Math.min(ms, UNHEALTHY_MS + allowanceMs(rttMs));
   }

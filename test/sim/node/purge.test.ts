@@ -138,8 +138,12 @@ for (const [where, prefix] of [
   ['all slots', 'queue:'],
 ] as const) {
   scenario(`the jobs that a queue in ${where} has deleted are removed while it never rests`, async (seed) => {
-    const stage = await Stage.open({ nodes: 3, seed });
+    // A leaseholder whose disk stalls hands its lease over, which would hide whether the purge has closed the journal.
+    const stage = (await Stage.open({ nodes: 3, seed })).withFastDisks();
     const { loop, machines } = stage;
+    // The delay limits the number of jobs that are simulated during the purge.
+    for (const from of machines)
+      for (const to of machines) if (from !== to) stage.network.lag(from.name, to.name, 3_000);
     const queue = { isOpen: true };
     let jobs = 0;
     const work = async (index: number): Promise<void> => {
