@@ -13,6 +13,7 @@ import { repairModule } from '../repair/module.ts';
 import { replicaModule } from '../replica/module.ts';
 import { PackedRows } from '../../repl/batch/packed-rows.ts';
 import { TAKE_OVER } from '../../repl/batch/take-over.ts';
+import { slotRanges } from '../../repl/replica/slot-list.ts';
 
 export const batchesModule = defineClusterModule({
   name: 'batches',
@@ -44,7 +45,7 @@ export const batchesModule = defineClusterModule({
       coordinator,
       replica: batchReplica,
       edges: outcomes.edges,
-      giveUp: (target, slot) => needs.repair.entropy.suspect(target, [{ from: slot, end: slot + 1 }]),
+      giveUp: (target, slot) => needs.repair.entropy.suspect(target, slotRanges([slot])),
     });
     peers.serveBytes(CLAIM, ({ message }, answer) => batchReplica.serve(message.payload, message.epoch, answer));
     peers.serveBytes(COMMIT, ({ message }, answer) => batchReplica.commit(decodeCommit(message.payload), answer));

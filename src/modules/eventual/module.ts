@@ -18,6 +18,7 @@ import { repairModule } from '../repair/module.ts';
 import { replicaModule } from '../replica/module.ts';
 import type { Deliver } from '../../repl/eventual/run-deps.ts';
 import { topologyModule } from '../topology/module.ts';
+import { slotRanges } from '../../repl/replica/slot-list.ts';
 
 export const eventualModule = defineClusterModule({
   name: 'eventual',
@@ -36,8 +37,7 @@ export const eventualModule = defineClusterModule({
     const { coordinator } = needs.coordinator;
     const { hints, pending, conflicts, leaving, ledger, hasMajority } = needs.handoff;
     const { floors, weakWrites } = needs.purge;
-    const giveUp = (target: MemberId, slot: number): void =>
-      needs.repair.entropy.suspect(target, [{ from: slot, end: slot + 1 }]);
+    const giveUp = (target: MemberId, slot: number): void => needs.repair.entropy.suspect(target, slotRanges([slot]));
     const keepHint: KeepHint = (target, row, version, state, loose) => {
       const slot = slotOfRow(row);
       if (isJournalRow(row)) {

@@ -14,6 +14,7 @@ import { coordinatorModule } from '../coordinator/module.ts';
 import { handoffModule, PURGE_FACTS } from '../handoff/module.ts';
 import { repairModule } from '../repair/module.ts';
 import { replicaModule } from '../replica/module.ts';
+import { slotRanges } from '../../repl/replica/slot-list.ts';
 
 export const purgeModule = defineClusterModule({
   name: 'purge',
@@ -37,7 +38,7 @@ export const purgeModule = defineClusterModule({
       endLock: (row, lock) => coordinator.endLock(row, lock),
     });
     // A crash or a recovery can leave such tombstones at this replica alone, where the driver does not see them.
-    needs.repair.builder.onGoneRows.listen((slot) => gone.add([{ from: slot, end: slot + 1 }]));
+    needs.repair.builder.onGoneRows.listen((slot) => gone.add(slotRanges([slot])));
     const floors = new PurgeWatermarks({ inForce: state.floors, values: engine });
     const steps = new PurgeSteps({
       env,

@@ -39,9 +39,7 @@ import { RemoteCollections, type RemoteDeps } from '../../repl/transactions/remo
 import type { BatchProposer } from '../../repl/batch/batch-proposer.ts';
 import { HeldKeys } from '../../repl/reads/held-keys.ts';
 import { LockedValues } from '../../repl/reads/locked-values.ts';
-
-/** The timeout for removing a lock in the background. */
-const END_LOCK_MS = 2_000;
+import { MetLocks } from './met-locks.ts';
 
 /**
  * How many slots `homeSlot` tries when it looks for a slot that this node coordinates, to hold a transaction record.
@@ -76,8 +74,6 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   private readonly forwarder: Forwarder;
   private readonly view: ClusterView;
   private readonly batches: BatchProposer | undefined;
-  /** The rows whose locks hold up transactions under a lease of this node. */
-  private readonly watchedLocks = new Set<RowName>();
 
   constructor(options: ClusterTransactionsOptions) {
     this.env = options.env;
@@ -96,34 +92,13 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     const { store, peers } = options;
     this.remote = { store, peers, random: () => this.random(), sourcesOf: (row) => this.sourcesOf(row) };
     this.protocol = new Transactions(this);
-    this.waiters.onOldLock.listen((row, lock) => void this.endIfLeftOver(row, lock));
+    const met = new MetLocks(this.protocol, this.waiters, () => this.nowMs());
     options.hooks.provide(OUTCOME_REGISTERS, this);
     options.hooks.provide(ROW_LOCKS, {
       lookElsewhere: this.look,
-      endLock: (row, lock) => void this.protocol.resolveLock(row, lock, this.nowMs() + END_LOCK_MS),
-      watchLock: (row, lock) => void this.watchLock(row, lock),
+      endLock: (row, lock) => void met.end(row, lock),
+      watchLock: (row, lock) => void met.watch(row, lock),
     });
-  }
-
-  /** Unlike `resolveLock` alone, this never aborts a transaction that is still running. */
-  private async endIfLeftOver(row: RowName, lock: RowLock): Promise<void> {
-    const deadlineMs = this.nowMs() + END_LOCK_MS;
-    // The caller may be in the middle of a write.
-    await Promise.resolve();
-    const decision = await this.protocol.decisionOf(lock, deadlineMs);
-    if (typeof decision === 'object') await this.protocol.resolveLock(row, lock, deadlineMs);
-  }
-
-  /** Waits for the lock as a write would, and resolves it if that is in vain. */
-  private async watchLock(row: RowName, lock: RowLock): Promise<void> {
-    if (this.watchedLocks.has(row)) return;
-    this.watchedLocks.add(row);
-    try {
-      if (!(await this.waiters.wait(row, 'transaction', END_LOCK_MS, lock)))
-        await this.protocol.resolveLock(row, lock, this.nowMs() + END_LOCK_MS);
-    } finally {
-      this.watchedLocks.delete(row);
-    }
   }
 
   // --- TransactionDeps ---------------------------------------------------------------------------------------------
