@@ -1,5 +1,5 @@
 /**
- * Builds the missing Merkle trees, one slot after another, as a background job. The builder
+ * Builds the missing Merkle trees, some slots at a time, as a background job. The builder
  * reads the head of every row in a slot, and skips the elements of large collections.
  */
 
@@ -10,7 +10,8 @@ import { Emitter } from '../../util/emitter.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { lookup } from '../../engine/store.ts';
-import { visitRows, type WalkDeps } from '../replica/slot-walk.ts';
+import type { SlotRange } from '../replica/slot-list.ts';
+import { visitRange, type WalkDeps } from '../replica/slot-walk.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { databaseStart, slotOfHead } from '../../keyspace/rows/row-key.ts';
 import { type HashTrees, RowHasher, SLOT_WORDS } from '../replica/hash-trees.ts';
@@ -18,6 +19,9 @@ import type { JobContext, Jobs } from '../../util/jobs.ts';
 
 /** The number of slots that one seek checks for being empty. */
 const SLOTS_AHEAD = 128;
+
+/** Small slots are read together, until they have this many live rows. */
+const STEP_ROWS = 128;
 
 /** The time between two searches for slots without a tree. */
 const CHECK_MS = 500;
@@ -39,7 +43,8 @@ export class TreeBuilder {
 
   constructor(options: TreeBuilderOptions) {
     this.options = options;
-    options.jobs.job({ name: 'tree-build', priority: 'low' }, async (job) => {
+    // Repair after a crash waits for the trees, and the node is not ready before that ends.
+    options.jobs.job({ name: 'tree-build', priority: 'high' }, async (job) => {
       // The first search does not wait, because no wide lease opens without the trees.
       for (let delayMs = 1; ; delayMs = CHECK_MS) {
         await job.sleep(delayMs);
@@ -76,7 +81,8 @@ export class TreeBuilder {
       if (!this.isMissing(slot)) continue;
       const filled = this.buildEmpty(slot);
       if (filled > slot) slot = filled - 1;
-      else if (!(await this.build(slot))) await sleep(CHECK_MS);
+      // One unreadable slot must not keep the others of its step without trees.
+      else if (!(await this.buildRange(this.stepFrom(slot))) && !(await this.build(slot))) await sleep(CHECK_MS);
       await rest();
     }
   }
@@ -110,37 +116,56 @@ export class TreeBuilder {
     return filled;
   }
 
-  /** Builds the slot's Merkle tree now. Resolves to false if the slot cannot be read. */
-  build(slot: number): Promise<boolean> {
-    let building = this.building.get(slot);
-    if (building === undefined) {
-      building = this.walk(slot).finally(() => this.building.delete(slot));
-      this.building.set(slot, building);
+  /** Returns the slots that are read together with `from`. */
+  private stepFrom(from: number): SlotRange {
+    const { counts } = this.options.walk.state;
+    const limit = Math.min(from + SLOTS_AHEAD, SLOT_COUNT);
+    let end = from + 1;
+    for (let rows = counts.ofSlot(from); end < limit && this.isMissing(end) && !this.building.has(end); end++) {
+      rows += counts.ofSlot(end);
+      if (rows > STEP_ROWS) break;
     }
-    return building;
+    return { from, end };
   }
 
-  private async walk(slot: number): Promise<boolean> {
+  /** Builds the slot's Merkle tree now. Resolves to false if the slot cannot be read. */
+  build(slot: number): Promise<boolean> {
+    return this.buildRange({ from: slot, end: slot + 1 });
+  }
+
+  /** If the first slot is being built already, this only waits for that. Requires: no other is. */
+  private buildRange({ from, end }: SlotRange): Promise<boolean> {
+    const { building } = this;
+    let built = building.get(from);
+    if (built !== undefined) return built;
+    built = this.walk({ from, end }).finally(() => {
+      for (let slot = from; slot < end; slot++) building.delete(slot);
+    });
+    for (let slot = from; slot < end; slot++) building.set(slot, built);
+    return built;
+  }
+
+  private async walk({ from, end }: SlotRange): Promise<boolean> {
     const { trees, walk } = this.options;
-    const found = new RowHasher(new Uint32Array(SLOT_WORDS));
-    const { state } = walk;
-    let deleted = 0;
-    let gone = 0;
-    trees.begin(slot);
+    const found = new RowHasher(new Uint32Array((end - from) * SLOT_WORDS));
+    const deleted = new Uint32Array(end - from);
+    const withGoneRows = new Set<number>();
+    for (let slot = from; slot < end; slot++) trees.begin(slot);
     try {
-      await visitRows(walk, slot, (key, head) => {
-        if (head.type === rowType.DELETED) deleted++;
-        if (state.isGone(slot, head)) gone++;
-        else found.toggle(key, 0, key.length, head, 0);
+      await visitRange(walk, { from, end }, (key, head) => {
+        const slot = slotOfHead(key);
+        if (head.type === rowType.DELETED) deleted[slot - from] = (deleted[slot - from] as number) + 1;
+        if (walk.state.isGone(slot, head)) withGoneRows.add(slot);
+        else found.toggle(key, 0, key.length, head, (slot - from) * SLOT_WORDS);
         return true;
       });
     } catch (error) {
-      trees.changedInBulk(slot);
+      for (let slot = from; slot < end; slot++) trees.changedInBulk(slot);
       if (!(error instanceof EngineError)) throw error;
       return false;
     }
-    trees.built(slot, found.words, deleted);
-    if (gone > 0) this.onGoneRows.emit(slot);
+    deleted.forEach((count, i) => trees.built(from + i, found.words.subarray(i * SLOT_WORDS), count));
+    for (const slot of withGoneRows) this.onGoneRows.emit(slot);
     return true;
   }
 }

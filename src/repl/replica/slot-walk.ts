@@ -21,7 +21,7 @@ import {
 } from '../../keyspace/rows/row-key.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { DEAD_ROWS_STEPPED } from '../../keyspace/rows/row-scan.ts';
-import { ANY_DATABASE, type ListedRow, type ListRequest, type RowList } from './slot-list.ts';
+import { ANY_DATABASE, type ListedRow, type ListRequest, type RowList, type SlotRange } from './slot-list.ts';
 
 /** The number of records that are examined in one tick, which takes about a millisecond. */
 const CELLS_PER_TICK = 1_000;
@@ -52,9 +52,13 @@ export async function listRows(deps: WalkDeps, request: ListRequest): Promise<Ro
  * Calls `visit` with the head of each row of the slot after `after`, until `visit` returns false. Tombstones are
  * included, even those that are already due to be purged. Rejects with an `EngineError`.
  */
-export async function visitRows(deps: WalkDeps, slot: number, visit: RowVisitor, after?: RowName): Promise<void> {
-  const slots = [{ from: slot, end: slot + 1 }];
-  const request = { slots, database: ANY_DATABASE, deleted: true, limit: Infinity, after };
+export function visitRows(deps: WalkDeps, slot: number, visit: RowVisitor, after?: RowName): Promise<void> {
+  return visitRange(deps, { from: slot, end: slot + 1 }, visit, after);
+}
+
+/** The same for consecutive slots. Opening a cursor costs more than reading a small slot. */
+export async function visitRange(deps: WalkDeps, range: SlotRange, visit: RowVisitor, after?: RowName): Promise<void> {
+  const request = { slots: [range], database: ANY_DATABASE, deleted: true, limit: Infinity, after };
   const walk = new Walk(deps, request, visit);
   try {
     await walk.run();

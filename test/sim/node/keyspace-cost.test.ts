@@ -11,10 +11,11 @@ import { Replica } from '../../../src/repl/replica/replica.ts';
 import { slotCount } from '../../../src/repl/replica/slot-list.ts';
 import { SlotQueries } from '../../../src/repl/replica/slot-queries.ts';
 import { must } from '../../../src/util/assert.ts';
-import { clusterOf } from './inside-repair.ts';
+import { built, clusterOf, repairOf } from './inside-repair.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 import { thresholds } from '../../../src/repl/lease/lease-demand.ts';
+import { Engine } from '../../../src/engine/engine.ts';
 
 const KEYS = 200;
 
@@ -115,4 +116,30 @@ scenario('a wide lease opens without looking up each slot', async (seed) => {
     return await stage.ask(0, 'INFO', 'everything');
   });
   assertCheap(cost, /journals_opened:1\b/, 0);
+});
+
+scenario('after a crash, a node builds the trees of small slots together', async (seed) => {
+  const stage = await filled({ nodes: 3, replicas: 3, seed });
+  const keys = 4_000;
+  await stage.askAll(
+    0,
+    Array.from({ length: keys }, (_, i) => (i < KEYS ? ['DEL', `k${i}`] : ['SET', `k${i}`, 'v'])),
+  );
+  await stage.loop.advance(2_000);
+  const [witness, crashed] = [must(stage.machines[0], 'a machine'), must(stage.machines[1], 'a machine')];
+  crashed.end('killed');
+  const cursors = mock.method(Engine.prototype, 'cursor');
+  try {
+    crashed.start();
+    await stage.until(() => crashed.node !== undefined, 'the node serves');
+    await built(stage);
+    assert.ok(cursors.mock.callCount() < keys / 4, `${cursors.mock.callCount()} cursors`);
+  } finally {
+    mock.reset();
+  }
+  const [kept, rebuilt] = [witness, crashed].map((machine) => {
+    const { trees } = repairOf(machine);
+    return Array.from({ length: SLOT_COUNT }, (_, slot) => `${trees.shortDigest(slot)} ${trees.deletedIn(slot)}`);
+  });
+  assert.deepEqual(rebuilt, kept);
 });
