@@ -24,8 +24,11 @@ export interface PeriodicSpec extends JobSpec {
 
 /** Once the job is cancelled, `rest` and `sleep` reject with an error that ends it quietly. */
 export interface JobContext {
-  /** To be called between small steps. It waits for the budget if the job has used up its slice of time. */
-  rest(): Promise<void>;
+  /**
+   * To be called between small steps. It waits for the budget if the job has used up its slice of time. Steps that only
+   * start their work are charged `factor` times their own time.
+   */
+  rest(factor?: number): Promise<void>;
   sleep(ms: number): Promise<void>;
   readonly signal: { readonly aborted: boolean };
 }

@@ -7,7 +7,7 @@ import { type Clock, monotonicMs } from '../env/env.ts';
 import type { Jobs, JobSpec } from './jobs.ts';
 
 /** Only the start of a task is timed. Its answers, and the work of the node that it asks, take about three times as much. */
-const WHOLE_COST = 4;
+export const WHOLE_COST = 4;
 
 export interface PacedEnv {
   readonly clock: Pick<Clock, 'monotonicUs'>;

@@ -195,9 +195,9 @@ class ScheduledJob implements Job, JobContext {
     if (this.running === undefined) this.definition.onEnd();
   }
 
-  readonly rest = (): Promise<void> => {
+  readonly rest = (factor = 1): Promise<void> => {
     const { budget, env } = this.scheduler;
-    const workedMs = monotonicMs(env.clock) - this.resumedMs;
+    const workedMs = factor * (monotonicMs(env.clock) - this.resumedMs);
     const { priority = 'normal' } = this.definition.spec;
     if (!this.signal.aborted && workedMs < budget.level(priority).sliceMs) return Promise.resolve();
     return this.suspend((resume) => {

@@ -17,6 +17,8 @@ class Rig {
   readonly warnings: string[] = [];
   readonly jobs: JobGroup;
   readonly share: () => number;
+  /** What the jobs pass to `rest`. */
+  factor = 1;
   /** Work takes no virtual time, so the jobs add theirs to the clock. */
   private workedUs = 0;
 
@@ -37,7 +39,7 @@ class Rig {
         for (;;) {
           own.us += 1_000;
           this.workedUs += 1_000;
-          await job.rest();
+          await job.rest(this.factor);
         }
       });
       return own;
@@ -158,4 +160,10 @@ void test('a held job begins on release, and a stop interrupts sleeps and awaits
   jobs.every({ name: 'late', intervalMs: 1 }, () => events.push('late'));
   await loop.advance(2_000);
   assert.deepEqual(events, ['released', 'wrote', 'stopped']);
+});
+
+void test('a job that only starts its work pays for all of it', async () => {
+  const rig = new Rig(OVERLOADED);
+  rig.factor = 4;
+  assertNear(await rig.shares('normal'), [MIN_SHARE / 4]);
 });

@@ -178,7 +178,7 @@ export class DueWalk {
   /** The last entry that was processed. If undefined, the sweep starts at the first. */
   private after: Uint8Array | undefined = undefined;
 
-  /** `most` is the maximum number of entries that one `sweep` looks at. */
+  /** `most` is the maximum number of entries that one `sweep` looks at by default. */
   constructor(options: { store: Store; state: DueState; index: DeadlineIndex; most: number }) {
     this.store = options.store;
     this.state = options.state;
@@ -192,9 +192,9 @@ export class DueWalk {
    * SSTable are skipped until the next pass. `mayWrite` is checked in the same tick as each write. Rejects with an
    * `EngineError`.
    */
-  async sweep(nowMs: number, mayWrite: () => boolean, end: DueEnding): Promise<boolean> {
-    const { store, index, most, found, head } = this;
-    const entries = await this.dueEntries(nowMs);
+  async sweep(nowMs: number, mayWrite: () => boolean, end: DueEnding, most = this.most): Promise<boolean> {
+    const { store, index, found, head } = this;
+    const entries = await this.dueEntries(nowMs, most);
     for (const entry of entries) {
       const key = entry.subarray(index.prefix.length + 8);
       if (await this.isReadable(key)) {
@@ -213,8 +213,8 @@ export class DueWalk {
     return false;
   }
 
-  private async dueEntries(nowMs: number): Promise<Uint8Array[]> {
-    const { store, index, after, most } = this;
+  private async dueEntries(nowMs: number, most: number): Promise<Uint8Array[]> {
+    const { store, index, after } = this;
     const upper = indexEntry(index, nowMs + 1, EMPTY);
     // If the clock was set back, the sweep may already be past `upper`.
     if (after !== undefined && compareBytes(after, upper) < 0) {

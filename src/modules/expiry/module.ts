@@ -22,7 +22,7 @@ export const expiryModule = defineModule({
     const { jobs, config, server, cluster } = kernel;
     const replicated = cluster && needs.coordinator && newClusterExpiry(kernel, cluster.keeper, needs.coordinator);
     const sweeper = new Sweeper(server, () => (cluster?.keeper.isShared === true ? replicated : undefined));
-    jobs.every({ name: 'expiry', priority: 'high', intervalMs: hzInterval(config) }, (job) => sweeper.sweep(job));
+    jobs.every({ name: 'expiry', priority: 'high', intervalMs: hzInterval(config) }, (job) => sweeper.sweep(jobs, job));
     return {};
   },
 });

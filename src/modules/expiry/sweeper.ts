@@ -3,7 +3,8 @@
 import { tickEnd } from '../../env/env.ts';
 import type { Server } from '../../run/server-state.ts';
 import type { ClusterExpiry } from '../../repl/replica/cluster-expiry.ts';
-import type { JobContext } from '../../util/jobs.ts';
+import type { JobContext, Jobs } from '../../util/jobs.ts';
+import { WHOLE_COST } from '../../util/paced-queue.ts';
 
 export class Sweeper {
   private readonly server: Server;
@@ -22,19 +23,19 @@ export class Sweeper {
     return keyspace.store.refusal === undefined && sweepsExpired && pause.mode === 'none' && !busy.isOn;
   }
 
-  async sweep({ rest }: JobContext): Promise<void> {
+  async sweep(jobs: Jobs, { rest }: JobContext): Promise<void> {
     const { clock, timers } = this.server.env;
     const { keyspace } = this.server;
     while (this.maySweep) {
       const beganUs = clock.monotonicUs();
-      const shared = this.server.following.isOn ? Promise.resolve(false) : this.replicated()?.sweep();
+      const shared = this.server.following.isOn ? Promise.resolve(false) : this.replicated()?.sweep(jobs.sliceMs);
       const mayBeMore = await (shared ?? keyspace.sweepExpired(clock.wallMs(), this.mayWrite));
       const mayBeMoreFields = shared === undefined && (await keyspace.sweepFields(clock.wallMs(), this.mayWrite));
       keyspace.sweptUs += clock.monotonicUs() - beganUs;
       const mayBeMoreCuts = await this.server.linkedRows.sweeper.sweep();
       if (!mayBeMore && !mayBeMoreFields && !mayBeMoreCuts && !(await keyspace.collectGarbage())) return;
       await tickEnd(timers);
-      await rest();
+      await rest(shared === undefined ? 1 : WHOLE_COST);
     }
   }
 }

@@ -17,7 +17,13 @@ import { packCollection, PackedElements, readCollectionHead } from '../../keyspa
 import { Elements } from '../../keyspace/cells/elements.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
-import { DueWalk, type Ended, fieldDeadlines, rowDeadlines } from '../../keyspace/rows/deadline-index.ts';
+import {
+  type DueEnding,
+  DueWalk,
+  type Ended,
+  fieldDeadlines,
+  rowDeadlines,
+} from '../../keyspace/rows/deadline-index.ts';
 import { earliestDeadline, removeDueFields, tidyDeadlines } from '../../keyspace/rows/field-deadlines.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
@@ -25,8 +31,9 @@ import { Row } from '../../keyspace/rows/row.ts';
 import { decodeRowState, deletedRowState, encodeRowState } from '../../keyspace/state/row-state.ts';
 import { tombstoneOf } from '../../keyspace/state/given-rows.ts';
 
-/** How many entries one expiry sweep examines in each of the two expiry indexes (for keys and for hash fields). */
+/** How many entries a sweep examines in each of the two expiry indexes: at most, and for each millisecond of its slice. */
 const SWEPT_ROWS = 200;
+const ROWS_PER_MS = 64;
 
 /** Limits concurrent expiries, so that they leave capacity for clients. */
 const MAX_IN_FLIGHT = 256;
@@ -84,20 +91,22 @@ export class ClusterExpiry {
   }
 
   /** Starts expiring some keys and fields that are due. Returns true if more are due. Rejects with an `EngineError`. */
-  async sweep(): Promise<boolean> {
+  async sweep(sliceMs = Infinity): Promise<boolean> {
     const { options } = this;
     const mayWrite = (): boolean => true;
-    const more = await this.rows.sweep(options.nowMs(), mayWrite, (key) =>
-      this.expire(latin1(key), options.changeHead, tombstoneIfExpired, (row) => options.onExpired(row)),
-    );
-    const moreFields = await this.hashes.sweep(options.nowMs(), mayWrite, (key) => {
+    const most = Math.min(SWEPT_ROWS, Math.ceil(ROWS_PER_MS * sliceMs));
+    const endRow: DueEnding = (key) =>
+      this.expire(latin1(key), options.changeHead, tombstoneIfExpired, (row) => options.onExpired(row));
+    const endFields: DueEnding = (key) => {
       // The replicated write calls `expire` once for each attempt. `left` holds the result of the last attempt.
       let left: WithoutDueFields | undefined;
       const expire: Expire = (state, nowMs) => (left = withoutDueFields(state, nowMs))?.state;
       return this.expire(latin1(key), options.change, expire, (row) => {
         if (left !== undefined && left.removed > 0) options.onExpiredFields(row, left.removed, left.isGone);
       });
-    });
+    };
+    const more = await this.rows.sweep(options.nowMs(), mayWrite, endRow, most);
+    const moreFields = await this.hashes.sweep(options.nowMs(), mayWrite, endFields, most);
     return more || moreFields;
   }
 

@@ -87,6 +87,8 @@ void test('the first healthy replica ends rows whose deadline has passed', async
   );
   await cluster.run(600);
   const before = cluster.node(1).replica.held(rows[2] as string);
+  for (const expiry of expiries) assert.equal(await expiry.sweep(0.5), true);
+  assert.equal(submitted, 32, 'a short slice begins few writes');
   for (let i = 0; i < 4; i++) await sweepAll();
   assert.equal(submitted, rows.length - 2);
   assert.deepEqual([...ended], [[2, rows.length - 2]]);
