@@ -56,6 +56,11 @@ class Row {
     this.unanswered--;
   }
 
+  cells(): string[] {
+    const figures = [this.seconds, this.msAt(0.5), this.msAt(0.99), this.msAt(1)];
+    return [this.name, ...figures.map((figure) => fixed(figure, 1)), this.longestTick, errorText(this.errors)];
+  }
+
   msAt(share: number): number {
     return quantile(Float64Array.from(this.waitsMs).sort(), share);
   }
@@ -152,6 +157,7 @@ async function measure(
       rows.push(row);
       row.longestTick = (await subject.longestTick?.()) ?? '';
       await until(`the requests during ${name} are answered`, () => row.unanswered === 0);
+      console.error(`… ${row.cells().join('  ')}`);
     }
   } finally {
     clearInterval(timer);
@@ -162,12 +168,7 @@ async function measure(
 
 /** Prints the rows, and returns whether clients have noticed anything. */
 function report(rows: readonly Row[], wrongData: string | undefined, longestMs: number): boolean {
-  const cells = rows.map((row) => [
-    row.name,
-    ...[row.seconds, row.msAt(0.5), row.msAt(0.99), row.msAt(1)].map((figure) => fixed(figure, 1)),
-    row.longestTick,
-    errorText(row.errors),
-  ]);
+  const cells = rows.map((row) => row.cells());
   console.log(
     markdownTable(['event', 'seconds', 'p50 ms', 'p99 ms', 'longest ms', 'longest tick ms', 'errors'], cells),
   );
