@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
   rangesByMaster,
+  lostRanges,
   rangesOf,
   slotsByReplica,
   slotsInReach,
@@ -134,4 +135,15 @@ void test('slots are short of replicas when a replica is down, or when there are
   assert.equal(slotsShortOfReplicas(topology, all), short);
   assert.equal(slotsShortOfReplicas(topology, without(1)), short + 100);
   assert.equal(slotsShortOfReplicas(topology, without(2)), SLOT_COUNT);
+});
+
+void test('two layouts differ where a range has lost its master', () => {
+  const range = (from: number, to: number, master: number) => ({ from, to, master });
+  const earlier = [range(0, 9, 1), range(10, 19, 2), range(20, 29, 3)];
+  assert.deepEqual(lostRanges(earlier, earlier), []);
+  assert.deepEqual(lostRanges(earlier, [range(0, 4, 1), range(5, 20, 2), range(21, 28, 3), range(29, 29, 1)]), [
+    range(5, 9, 1),
+    range(20, 20, 3),
+    range(29, 29, 3),
+  ]);
 });

@@ -16,7 +16,7 @@
 
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { readSlots, slotRanges, writeSlots } from '../replica/slot-list.ts';
+import { readSlots, slotRanges, slotsIn, writeSlots } from '../replica/slot-list.ts';
 import { priority } from '../../cluster/frame.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
@@ -89,7 +89,7 @@ function readRequest(reader: ByteReader): BulkRequest {
 }
 
 function readEachSlot(reader: ByteReader): number[] {
-  return readSlots(reader).flatMap(({ from, end }) => Array.from({ length: end - from }, (_, i) => from + i));
+  return slotsIn(readSlots(reader));
 }
 
 export function encodeDigests(digests: readonly SlotDigest[], writer = new ByteWriter()): Uint8Array {

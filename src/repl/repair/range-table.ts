@@ -5,12 +5,11 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
-import { sameList } from '../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { minOf } from '../../util/arrays.ts';
-import type { SlotRange } from '../replica/slot-list.ts';
+import { joinedRanges, sameRanges, type SlotRange } from '../replica/slot-list.ts';
 
 /** Anti-entropy compares slots in ranges of this many consecutive slots. */
 export const RANGE_SLOTS = 1_024;
@@ -39,7 +38,7 @@ export interface SharedRange {
   /** The first slot of the range. */
   readonly from: number;
   /** The slots of which both nodes are replicas, in ascending order. */
-  readonly slots: readonly number[];
+  readonly slots: readonly SlotRange[];
   /** When the last complete comparison began. */
   comparedMs: number;
   triedMs: number;
@@ -77,7 +76,7 @@ export class RangeTable {
   follow(topology: Topology | undefined, self: MemberId): void {
     if (topology?.slots === this.topology?.slots) return;
     this.topology = topology;
-    const shared = new Map<number, { member: MemberId; from: number; slots: number[] }>();
+    const shared = new Map<number, { member: MemberId; from: number; slots: SlotRange[] }>();
     for (const stretch of stretchesOf(topology?.slots ?? [])) {
       const { current } = stretch.entry.replicas;
       if (!current.includes(self)) continue;
@@ -87,7 +86,7 @@ export class RangeTable {
           if (member === self) continue;
           const range = shared.get(keyOf(member, from)) ?? { member, from, slots: [] };
           shared.set(keyOf(member, from), range);
-          for (let slot = Math.max(from, stretch.from); slot < end; slot++) range.slots.push(slot);
+          range.slots.push({ from: Math.max(from, stretch.from), end });
         }
       }
     }
@@ -97,7 +96,8 @@ export class RangeTable {
       .sort(([a], [b]) => a - b)
       .map(([key, range]) => {
         const known = before.get(key);
-        return known !== undefined && sameList(known.slots, range.slots) ? known : { ...range, ...fresh };
+        const slots = joinedRanges(range.slots);
+        return known !== undefined && sameRanges(known.slots, slots) ? known : { ...range, slots, ...fresh };
       });
     this.endRequestIfDone();
   }

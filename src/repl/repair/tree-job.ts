@@ -15,7 +15,7 @@
 
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_WORDS } from '../replica/hash-trees.ts';
-import { listOf, slotRanges } from '../replica/slot-list.ts';
+import { listOf, slotCount, slotRanges, slotsIn } from '../replica/slot-list.ts';
 import { type JobDeps, PAGE_ROWS } from './job-deps.ts';
 import { compareLists } from './list-comparison.ts';
 import type { RangeBlocker, RangeOutcome, SharedRange } from './range-table.ts';
@@ -26,7 +26,7 @@ const IN_FLIGHT_MS = 300;
 
 export async function runTreeJob({ member, slots }: SharedRange, deps: JobDeps): Promise<RangeOutcome> {
   const { topology } = deps.view;
-  const stable = slots.filter((slot) => topology?.slots[slot]?.replicas.incoming.length === 0);
+  const stable = slotsIn(slots).filter((slot) => topology?.slots[slot]?.replicas.incoming.length === 0);
   const digests = await differingHashes(member, stable, 'digests', deps);
   if (typeof digests === 'string') return { blocker: digests };
   let rowsDiffered = 0;
@@ -40,7 +40,7 @@ export async function runTreeJob({ member, slots }: SharedRange, deps: JobDeps):
       rowsDiffered += rows;
     }
   }
-  return stable.length < slots.length ? { blocker: 'moving', rowsDiffered } : { rowsDiffered };
+  return stable.length < slotCount(slots) ? { blocker: 'moving', rowsDiffered } : { rowsDiffered };
 }
 
 /**

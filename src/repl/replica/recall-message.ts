@@ -23,7 +23,7 @@ import { latin1 } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../../keyspace/versions/version.ts';
-import { readSlots, slotRanges, writeSlots, type SlotRange } from './slot-list.ts';
+import { readSlots, slotRanges, slotsIn, writeSlots, type SlotRange } from './slot-list.ts';
 import { priority } from '../../cluster/frame.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
@@ -128,9 +128,7 @@ export function encodeHomes(homes: readonly number[]): Uint8Array {
 
 /** Throws `DamagedError`. */
 export function decodeHomes(answer: Uint8Array): number[] {
-  return readSlots(new ByteReader(answer)).flatMap(({ from, end }) =>
-    Array.from({ length: end - from }, (_, i) => from + i),
-  );
+  return slotsIn(readSlots(new ByteReader(answer)));
 }
 
 export const RECALL = method({

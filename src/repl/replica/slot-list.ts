@@ -86,6 +86,16 @@ export function slotRanges(slots: Iterable<number>): SlotRange[] {
   return ranges;
 }
 
+export function slotsIn(ranges: readonly SlotRange[]): number[] {
+  const slots: number[] = [];
+  for (const { from, end } of ranges) for (let slot = from; slot < end; slot++) slots.push(slot);
+  return slots;
+}
+
+export function sameRanges(a: readonly SlotRange[], b: readonly SlotRange[]): boolean {
+  return a.length === b.length && a.every(({ from, end }, i) => b[i]?.from === from && b[i].end === end);
+}
+
 /** Joins the ranges that touch. Requires: they ascend and do not overlap. */
 export function joinedRanges(ranges: readonly SlotRange[]): SlotRange[] {
   const joined: { from: number; end: number }[] = [];

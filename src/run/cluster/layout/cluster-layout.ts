@@ -37,6 +37,20 @@ export function rangesOf(topology: Topology, isHealthy: Reach): SlotRange[] {
   return ranges;
 }
 
+/** Returns the parts of the earlier ranges that now have another master. Requires: both cover all slots. */
+export function lostRanges(earlier: readonly SlotRange[], now: readonly SlotRange[]): SlotRange[] {
+  const lost: SlotRange[] = [];
+  for (let i = 0, j = 0; i < earlier.length;) {
+    const was = earlier[i] as SlotRange;
+    const is = now[j] as SlotRange;
+    const to = Math.min(was.to, is.to);
+    if (was.master !== is.master) lost.push({ from: Math.max(was.from, is.from), to, master: was.master });
+    if (was.to === to) i++;
+    if (is.to === to) j++;
+  }
+  return lost;
+}
+
 /** The ranges of each master, ordered by first slot. */
 export function rangesByMaster(ranges: readonly SlotRange[]): ReadonlyMap<MemberId, readonly SlotRange[]> {
   const byMaster = new Map<MemberId, SlotRange[]>();

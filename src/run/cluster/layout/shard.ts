@@ -29,7 +29,7 @@ import { SLOT_COUNT } from '../../../cluster/slot.ts';
 import type { Topology } from '../../../cluster/topology.ts';
 import type { Client } from '../../client.ts';
 import type { ClusterFacade } from './cluster-facade.ts';
-import { rangesOf, type SlotRange } from './cluster-layout.ts';
+import { lostRanges, rangesOf, type SlotRange } from './cluster-layout.ts';
 
 /**
  * How long a slot must have had the same master before this node redirects clients there with MOVED. Nodes go on
@@ -91,13 +91,9 @@ export function layoutOf(cluster: ClusterFacade, topology: Topology): Layout {
   const layout = { topology, reach, ranges, masters };
   const leftMs = before?.leftMs ?? new Float64Array(SLOT_COUNT).fill(Number.NEGATIVE_INFINITY);
   const givenMs = before?.givenMs ?? new Float64Array(SLOT_COUNT).fill(atMs);
-  if (before !== undefined && (before.layout.topology.slots !== topology.slots || before.layout.reach !== reach)) {
-    const earlier = before.layout.masters;
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (earlier[slot] === masters[slot]) continue;
-      givenMs[slot] = atMs;
-      if (earlier[slot] === cluster.self) leftMs[slot] = atMs;
-    }
+  for (const { from, to, master } of lostRanges(before?.layout.ranges ?? ranges, ranges)) {
+    givenMs.fill(atMs, from, to + 1);
+    if (master === cluster.self) leftMs.fill(atMs, from, to + 1);
   }
   seen.set(cluster, { layout, leftMs, givenMs, atMs });
   return layout;
