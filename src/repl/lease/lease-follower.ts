@@ -19,6 +19,7 @@ import { type LeaseDeps, limitMs, writeJournal } from './lease-deps.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 import { kind, LEASE_NEWS } from './lease-message.ts';
 import { LeaseRevoker } from './lease-revoker.ts';
+import { isAnyMoving } from '../../cluster/slot-stretches.ts';
 
 /** A wait for another node to close the journal `id`. */
 interface Closing {
@@ -110,15 +111,19 @@ export class LeaseFollower {
   }
 
   private askToClose(member: MemberId, home: number, id: Version, otherwise: () => void): void {
-    const { env, peers, replica, late } = this.deps;
+    const { env, view, peers, replica, late } = this.deps;
     const giveUp = (): void => {
       this.endClosing(home);
       if (replica.journals.has(home, id)) otherwise();
     };
     const waitMs = limitMs(this.deps, home, 'revokeAfterMs');
     this.endClosing(home);
-    this.closings.set(home, { id, timers: [late.watch(member, giveUp), env.timers.after(waitMs, giveUp)] });
-    peers.tell(member, LEASE_NEWS, { kind: kind.WANTED, slot: home, version: id });
+    const ask = (): void => void peers.tell(member, LEASE_NEWS, { kind: kind.WANTED, slot: home, version: id });
+    const timers = [late.watch(member, giveUp), env.timers.after(waitMs, giveUp)];
+    // The holder may close the journal in the epoch before the move, which this replica refuses. It repeats that if asked again.
+    if (isAnyMoving(view.topology?.slots ?? [])) timers.push(env.timers.after(view.patienceMs(member), ask));
+    this.closings.set(home, { id, timers });
+    ask();
   }
 
   private endClosing(home: number): void {
