@@ -101,6 +101,8 @@ const FIRST_RELEASE = {
   'fetched-cells': 'next',
   /** Serves batches that only read in the style `share`, and takes a MULTI in a batch: repl/batch/served-read.ts. */
   'shared-reads': 'next',
+  /** The fence of a move does not wait for claims that were made under the move's joint quorum. */
+  'moving-claims': 'next',
   /** Records an edge for every write, and answers PASS_STAMP, so that writes can be hedged: repl/forwarding/. */
   hedging: 'next',
 } as const satisfies Record<string, Release>;

@@ -388,6 +388,7 @@ function askedOf(sets: readonly ReplicaSet[]): MemberId[] {
 function mayBeDirect(sets: readonly ReplicaSet[], self: MemberId): boolean {
   const first = sets[0]?.asked ?? [];
   return sets.every(({ tally, asked }) => {
+    if (tally.isJoint) return false;
     const isSame = asked.length === first.length && asked.every((member) => first.includes(member));
     return isSame && asked[0] === self && asked.length > 1 && tally.isQuorum(tally.maskOf(asked.slice(0, 2)));
   });

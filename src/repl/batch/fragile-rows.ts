@@ -5,6 +5,7 @@
 
 import type { MemberId } from '../../cluster/member.ts';
 import type { BatchRow } from './batch-row.ts';
+import { isDelta } from '../../keyspace/state/row-state.ts';
 
 /** A node that has granted nothing to this many batches in a row is itself the one failure that a cluster must bear. */
 const FAILING_BATCHES = 8;
@@ -21,10 +22,12 @@ export class FragileRows {
     for (const row of rows) {
       const { tally, asked } = row.replicas;
       const { holders } = row;
+      // A new replica grants the claim on a large collection that it lacks, but cannot take the delta.
+      row.isFragile = tally.isJoint && isDelta(row.before) && !tally.isAll(row.witnesses);
       if (!row.isValid || (misses.size === 0 && tally.isAll(holders))) continue;
       const lacking = asked.filter((member) => (tally.bitOf(member) & holders) === 0);
       for (const member of asked) (lacking.includes(member) ? missing : holding).add(member);
-      row.isFragile =
+      row.isFragile ||=
         lacking.some((member) => (misses.get(member) ?? 0) < FAILING_BATCHES) &&
         asked.some((member) => member !== self && !tally.isQuorum(holders & ~tally.bitOf(member)));
     }

@@ -49,9 +49,26 @@ export class ReplicaChoice {
     const tally = tallyOf(replicas);
     const late = lateOf(view, tally);
     const asked = this.ranked.filter((id) => (tally.bitOf(id) & ~late) !== 0 && view.isHealthy(id));
-    if (replicas.incoming.length > 0 || !tally.isQuorum(tally.maskOf(asked))) return null;
+    if (replicas.incoming.length > 0) return this.chooseForMove(replicas, asked);
+    if (!tally.isQuorum(tally.maskOf(asked))) return null;
     if (!asked.every((member) => view.supports(member, 'claims'))) return null;
     return { all: { tally, asked }, majority: { tally, asked: asked.slice(0, (replicas.current.length >> 1) + 1) } };
+  }
+
+  /**
+   * A new replica may lack the rows, so the current ones must be a joint quorum without it. It is still asked for claims, so
+   * that the batch can afford to lose another. At a node of an earlier release, these claims would keep the move's fence waiting.
+   */
+  private chooseForMove(replicas: Replicas, prompt: readonly MemberId[]): ChosenReplicas | null {
+    const { view } = this;
+    const tally = tallyOf(replicas);
+    const current = prompt.filter((member) => replicas.current.includes(member));
+    if (!tally.isQuorum(tally.maskOf(current)) || !prompt.every((member) => view.supports(member, 'moving-claims')))
+      return null;
+    // The first replica supplies the states, unless it is this node.
+    const isLast = (member: MemberId): number => Number(member !== view.self && !current.includes(member));
+    const asked = prompt.toSorted((a, b) => isLast(a) - isLast(b));
+    return { all: { tally, asked }, majority: { tally, asked: current } };
   }
 
   private conditionOf(member: MemberId): string {

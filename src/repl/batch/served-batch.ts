@@ -151,8 +151,8 @@ export class ServedBatch extends ServedRows {
   }
 
   /**
-   * The epoch is not checked again. The claim has kept the row as it was, and has held up the fence of a move, so the
-   * write counts as made when the claim was granted.
+   * The epoch is not checked again. The claim has kept the row as it was, and has held up the fence of any later move, so
+   * the write counts as made when the claim was granted.
    */
   private write(item: number, value: Uint8Array, done: (item: number, isAccepted: boolean) => void): void {
     const { deps } = this;

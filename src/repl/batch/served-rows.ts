@@ -56,7 +56,6 @@ export abstract class ServedRows implements DurableGroup {
   protected readonly grants: (Grant | undefined)[] = [];
   protected readonly reserved: number[] = [];
   protected granted: ((answer: ClaimAnswer) => void) | undefined = undefined;
-  private readonly epoch: number;
   private readonly ended: () => void;
   /** The items that wait for the disk or for a journal. */
   private loading: Set<number> | undefined = undefined;
@@ -67,10 +66,9 @@ export abstract class ServedRows implements DurableGroup {
   constructor(deps: ServedBatchDeps, request: ClaimRequest, epoch: number, ended: () => void) {
     this.deps = deps;
     this.request = request;
-    this.epoch = epoch;
     this.ended = ended;
     this.id = request.id;
-    this.set = new ClaimSet(request.reading?.rank ?? request.id, request.lifetimeMs, request.style === 'share');
+    this.set = new ClaimSet(request.reading?.rank ?? request.id, request.lifetimeMs, request.style === 'share', epoch);
     if (request.style !== 'look') deps.replica.claims.open(this.set);
   }
 
@@ -120,7 +118,7 @@ export abstract class ServedRows implements DurableGroup {
 
   protected votesOn(slot: number): boolean {
     const { replica } = this.deps;
-    return replica.isThere(slot) && replica.votesOn(slot, this.epoch);
+    return replica.isThere(slot) && replica.votesOn(slot, this.set.epoch);
   }
 
   protected conclude(): void {

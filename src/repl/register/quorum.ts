@@ -32,6 +32,10 @@ export class Tally {
     this.all = this.currentMask | this.incomingMask;
   }
 
+  get isJoint(): boolean {
+    return this.incomingMask !== 0;
+  }
+
   /** Returns the member's bit, or 0 if it is not a replica. */
   bitOf(member: MemberId): number {
     const place = this.placeOf(member);

@@ -62,8 +62,11 @@ export class ClaimSet {
   requests: (() => void)[] = [];
   batches: (() => void)[] = [];
   readonly onlyReads: boolean;
+  /** The epoch in which the batch has chosen its replicas. */
+  readonly epoch: number;
 
-  constructor(id: Version, lifetimeMs: number, onlyReads = false) {
+  constructor(id: Version, lifetimeMs: number, onlyReads = false, epoch = 0) {
+    this.epoch = epoch;
     this.onlyReads = onlyReads;
     this.id = id;
     this.lifetimeMs = lifetimeMs;
@@ -210,10 +213,10 @@ export class ClaimTable {
     return this.isQuiet(slot) ? undefined : this.anyWhere((each) => each === slot);
   }
 
-  /** Returns a granted claim in one of the slots for which `has` is true. */
-  anyWhere(has: (slot: number) => boolean): Claim | undefined {
+  /** Returns a granted claim for which `has` is true. */
+  anyWhere(has: (slot: number, claim: Claim) => boolean): Claim | undefined {
     for (const { claims } of this.sets)
-      for (const claim of claims) if (claim && isGranted(claim) && has(slotOfRow(claim.row))) return claim;
+      for (const claim of claims) if (claim && isGranted(claim) && has(slotOfRow(claim.row), claim)) return claim;
     return undefined;
   }
 

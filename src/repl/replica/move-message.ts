@@ -12,14 +12,15 @@
 
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import {
+  compareVersions,
   readVersion,
   type Version,
   VERSION_BYTES,
   writeVersion,
   ZERO_VERSION,
 } from '../../keyspace/versions/version.ts';
-import { readSlots, type SlotRange, writeSlots } from './slot-list.ts';
-import type { ClaimTable } from './claim-table.ts';
+import { hasSlot, readSlots, type SlotRange, writeSlots } from './slot-list.ts';
+import type { Claim, ClaimTable } from './claim-table.ts';
 import { priority } from '../../cluster/frame.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
@@ -62,7 +63,7 @@ export interface MoveReplica {
   /** `votes` is false for a slot in which this replica may have lost writes. */
   readonly recall: { votes(slot: number): boolean };
   readonly journals: { endWide(): boolean };
-  readonly claims: Pick<ClaimTable, 'anyIn'>;
+  readonly claims: Pick<ClaimTable, 'anyWhere'>;
   /**
    * Whether a transaction uploaded a large value to one of these slots before `epoch` (uploads.ts), and may still need
    * it.
@@ -89,7 +90,11 @@ export function answerMove(
   replica: MoveReplica,
 ): Uint8Array | Promise<Uint8Array> {
   if (epochInForce < epoch) return NOT_YET;
+  const hasClaim = (isMeant: (claim: Claim) => boolean): boolean =>
+    replica.claims.anyWhere((slot, claim) => isMeant(claim) && hasSlot(request.slots, slot)) !== undefined;
   if (request.kind === 'raise') {
+    // The new promise would refuse a part of such a batch's writes.
+    if (hasClaim(({ ballot }) => ballot !== undefined && compareVersions(ballot, request.version) <= 0)) return NOT_YET;
     if (!replica.raisePromises(request.slots, request.version)) return NOT_YET;
     if (!replica.isInherited(request.slots)) return Uint8Array.of(YES);
     // All former replicas delete their rows next. Under `appendfsync everysec`, a power failure would then cost keys of
@@ -107,8 +112,8 @@ export function answerMove(
   // The move waits for transactions that have uploaded a large value here ahead of their commit. A move copies only
   // rows, so the incoming replicas would lack the value and could not finish such a transaction.
   if (replica.hasUploadBefore(request.slots, epoch)) return NOT_YET;
-  // A batch that has claimed a row in an earlier epoch may still write it.
-  if (!everySlot(request.slots, (slot) => replica.claims.anyIn(slot) === undefined)) return NOT_YET;
+  // A batch that has claimed a row in an earlier epoch may still write it without the incoming replicas.
+  if (hasClaim(({ set }) => set.epoch < epoch)) return NOT_YET;
   const answer = new Uint8Array(1 + VERSION_BYTES);
   answer[0] = YES;
   writeVersion(answer, 1, replica.highestPromise(request.slots));
@@ -116,12 +121,8 @@ export function answerMove(
 }
 
 function votesOnAll({ recall }: MoveReplica, slots: readonly SlotRange[]): boolean {
-  return everySlot(slots, (slot) => recall.votes(slot));
-}
-
-function everySlot(slots: readonly SlotRange[], holds: (slot: number) => boolean): boolean {
   for (const { from, end } of slots) {
-    for (let slot = from; slot < end; slot++) if (!holds(slot)) return false;
+    for (let slot = from; slot < end; slot++) if (!recall.votes(slot)) return false;
   }
   return true;
 }

@@ -30,7 +30,7 @@ const FIRST_BATCH_SECONDS = 10;
 const SLOW_BYTES_PER_SECOND = 1024 * 1024;
 
 /**
- * Commands on a moving slot have no fast path, batch or lease. So while clients are served, the first batch is smaller,
+ * Commands on a moving slot have no fast path or lease. So while clients are served, the first batch is smaller,
  * and all are sized to take about this long.
  */
 const SERVING_BATCH_MS = 1_000;

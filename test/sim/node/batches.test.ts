@@ -7,7 +7,7 @@ import { ColdCache } from './cold-cache.ts';
 import type { ReplyText } from './operation.ts';
 import { threeShards } from './pipeline-chains.ts';
 import { sendPipeline } from './pipeline-schedules.ts';
-import { distantNodes, msOf, repliesTo, ROUND_TRIP_MS, tenfold } from './round-trips.ts';
+import { distantNodes, keepBusy, msOf, repliesTo, ROUND_TRIP_MS, tenfold } from './round-trips.ts';
 import { longScenario, scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 import { infoCounter } from '../../support/counters.ts';
@@ -21,29 +21,6 @@ const MIXED = tenfold(`SET s# ${LONG}`, 'GET s#', 'INCR hot', 'HSET h# f v', 'MG
   '1',
   'n#',
 ]);
-
-/** Keeps a pipeline in flight at the node until the result is called, which returns all replies. */
-function keepBusy(stage: Stage, index: number, next: () => readonly string[][]): () => Promise<ReplyText[]> {
-  const replies: ReplyText[] = [];
-  let sent = 0;
-  let isOn = true;
-  const send = (): void => {
-    if (!isOn || replies.length < sent) return;
-    const commands = next();
-    sent += commands.length;
-    client.send(commands);
-  };
-  const onReply = (reply: ReplyText): void => {
-    replies.push(reply);
-    send();
-  };
-  const client = stage.connect(index, { onOpen: send, onReply, onBroken: () => {} });
-  return async () => {
-    isOn = false;
-    await stage.until(() => replies.length === sent, 'all commands are answered');
-    return replies;
-  };
-}
 
 const ANY_FORMS = `SET # 1|SET # ${LONG}|APPEND # x|INCR #|GET #|GETDEL #|DEL #|DEL # #|MSET # 2 # 3|MGET # # #|EXISTS # #|RENAME # #|RPUSH # ${LONG}|RPUSH # a|LPOP #|LRANGE # 0 1|SADD # ${LONG}|SINTERCARD 2 # #|PEXPIREAT # 1|SET # 1 BAD`;
 

@@ -9,16 +9,13 @@ import { MAX_PAST } from '../../../src/repl/replica/journal-state.ts';
 import { journalRowOf } from '../../../src/keyspace/rows/row-name.ts';
 import { clusterOf } from './inside-repair.ts';
 import { partsOf, rowOf } from './inside.ts';
-import { LeaseLoad, LISTS } from './lease-load.ts';
+import { LeaseLoad, LISTS, MAX_WAIT_MS } from './lease-load.ts';
 import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
 import { machineName } from './setting.ts';
 import type { Stage } from './stage.ts';
 
 const VICTIM = 0;
-
-/** Fifty round trips, and the two in which a client connects and is answered. */
-const MAX_WAIT_MS = 52 * 2.1;
 
 const machineAt = (stage: Stage, node: number): Machine => must(stage.machines[node], 'a machine');
 

@@ -16,6 +16,9 @@ const STEP = `redis.call('RPUSH', KEYS[2], ARGV[1]) redis.call('SET', KEYS[3], A
 export const LISTS = ['hot', 'cold'] as const;
 const THINK_MS = 30;
 
+/** Fifty round trips, and the two in which a client connects and is answered. */
+export const MAX_WAIT_MS = 52 * 2.1;
+
 export class LeaseLoad {
   readonly stage: Stage;
   /** The longest wait for a reply, in virtual time. */
@@ -28,9 +31,9 @@ export class LeaseLoad {
     this.stage = stage;
   }
 
-  /** Starts three nodes, with a round trip of about 2 ms between them. */
-  static async open(seed: number): Promise<LeaseLoad> {
-    const options = { nodes: 3, seed, appendfsync: 'everysec', copyThreshold: 4_096, requestTimeoutMs: 5_000 };
+  /** Starts three nodes, with a round trip of about 2 ms between them. `later` more can join. */
+  static async open(seed: number, later = 0): Promise<LeaseLoad> {
+    const options = { nodes: 3, later, seed, appendfsync: 'everysec', copyThreshold: 4_096, requestTimeoutMs: 5_000 };
     const stage = (await Stage.open(options)).withFastDisks();
     stage.network.faults.baseUs = 1_000;
     for (const list of LISTS)

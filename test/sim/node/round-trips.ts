@@ -7,8 +7,8 @@ import { Stage } from './stage.ts';
 
 export const ROUND_TRIP_MS = 20;
 
-export async function distantNodes(nodes: number, seed: number, replicas = 3): Promise<Stage> {
-  const stage = (await Stage.open({ nodes, seed, replicas, appendfsync: 'everysec' })).withFastDisks();
+export async function distantNodes(nodes: number, seed: number, replicas = 3, later = 0): Promise<Stage> {
+  const stage = (await Stage.open({ nodes, seed, replicas, later, appendfsync: 'everysec' })).withFastDisks();
   const { machines, network } = stage;
   for (const from of machines) for (const to of machines) network.lag(from.name, to.name, ROUND_TRIP_MS * 500);
   await stage.loop.advance(3_000);
@@ -34,4 +34,27 @@ export function tenfold(...commands: (string | string[])[]): string[][] {
   return Array.from({ length: 10 }, (_, i) =>
     words.map((each) => each.map((word) => word.replace('#', `${i}`))),
   ).flat();
+}
+
+/** Keeps a pipeline in flight at the node until the result is called, which returns all replies. */
+export function keepBusy(stage: Stage, index: number, next: () => readonly string[][]): () => Promise<ReplyText[]> {
+  const replies: ReplyText[] = [];
+  let sent = 0;
+  let isOn = true;
+  const send = (): void => {
+    if (!isOn || replies.length < sent) return;
+    const commands = next();
+    sent += commands.length;
+    client.send(commands);
+  };
+  const onReply = (reply: ReplyText): void => {
+    replies.push(reply);
+    send();
+  };
+  const client = stage.connect(index, { onOpen: send, onReply, onBroken: () => {} });
+  return async () => {
+    isOn = false;
+    await stage.until(() => replies.length === sent, 'all commands are answered');
+    return replies;
+  };
 }
