@@ -118,7 +118,7 @@ export class LeaseFollower {
     };
     const waitMs = limitMs(this.deps, home, 'revokeAfterMs');
     this.endClosing(home);
-    const ask = (): void => void peers.tell(member, LEASE_NEWS, { kind: kind.WANTED, slot: home, version: id });
+    const ask = (): void => peers.tell(member, LEASE_NEWS, { kind: kind.WANTED, slot: home, version: id });
     const timers = [late.watch(member, giveUp), env.timers.after(waitMs, giveUp)];
     // The holder may close the journal in the epoch before the move, which this replica refuses. It repeats that if asked again.
     if (isAnyMoving(view.topology?.slots ?? [])) timers.push(env.timers.after(view.patienceMs(member), ask));
