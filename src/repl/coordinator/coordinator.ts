@@ -212,6 +212,7 @@ export class Coordinator {
         isInDoubt: (task) => task.isInDoubt === true,
         needsNewStamp: (row, ballot, value) => edges?.needsNewStamp(row, ballot, value) === true,
         lateOf: (tally) => lateOf(view, tally),
+        downOf: (tally) => tally.maskOf(tally.members.filter((member) => !view.isHealthy(member))),
         remoteRttMs: () => view.remoteRttMs(),
         transferMs: (value) => transferMs(value?.length ?? 0),
         maxBatchOn,

@@ -47,6 +47,7 @@ import type { MissedWrites } from './missed-writes.ts';
 import { type AnsweredChange, type AskedChange, REFUSED, UNSENT } from './replica-asks.ts';
 import { type DirectTask, learnersOf, type RowTask, type Whole } from './row-tasks.ts';
 import { NO_ATTEMPT, BatchRoute, Proposal, ProposalBatch, BatchBundle, type BatchListener } from './proposal-batch.ts';
+import { isPrompt } from '../../cluster/cluster-view.ts';
 
 const ACCEPTED = { kind: 'accepted' } as const;
 
@@ -405,7 +406,7 @@ export class FastPath implements BatchListener {
   private skipLateReplica(proposal: Proposal): void {
     const { tally, bundles } = proposal.route;
     const awaited = bundles.find(({ replica }) => (tally.bitOf(replica) & (proposal.refused | proposal.unable)) === 0);
-    if (awaited !== undefined && this.options.view.isLate(awaited.replica))
+    if (awaited !== undefined && !isPrompt(this.options.view, awaited.replica))
       this.notAccepted(proposal, awaited.replica, undefined);
   }
 

@@ -261,16 +261,17 @@ export function leftOutOf<V, C, R>(
   return late === 0 || wantsAll(work, attempt, deps) ? 0 : late;
 }
 
-/** Whether only late replicas have yet to answer the row's attempt, and it is better ended than waited for. */
+/** Whether only late or unhealthy replicas have yet to answer the row's attempt, and it is better ended than waited for. */
 export function awaitsOnlyLate<V, C, R>(
   work: RowWork<V, C, R>,
-  { lateOf, isInDoubt }: Pick<RegisterDeps<V, C, R>, 'lateOf' | 'isInDoubt'>,
+  { lateOf, downOf, isInDoubt }: Pick<RegisterDeps<V, C, R>, 'lateOf' | 'downOf' | 'isInDoubt'>,
 ): boolean {
   const { attempt, tries } = work;
   if (attempt === undefined || lateOf === undefined || tries >= MAX_HASTY_TRIES) return false;
   const { tally, yes, refused, unable } = attempt;
   if (tally.isQuorum(yes) || !tally.isQuorum(yes | refused | unable)) return false;
-  if (!tally.isAll(yes | refused | unable | lateOf(tally))) return false;
+  // A silent replica stops being late when it is found unhealthy, but the requests that it was sent stay open.
+  if (!tally.isAll(yes | refused | unable | lateOf(tally) | (downOf?.(tally) ?? 0))) return false;
   if (tally.isQuorum(yes | refused)) return true;
   // A replica may never be able to accept a journal entry that is proposed a second time, because it has promised a
   // higher ballot for a row since. All writes of the lease wait meanwhile, and revoking the lease needs no late replica.

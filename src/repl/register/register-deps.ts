@@ -62,6 +62,8 @@ export interface RegisterDeps<V, C, R> {
   maxBatchOn?(row: RowName, value: V | undefined): number;
   /** Returns the other replicas that are late, as a mask, provided that the prompt ones are a majority. The default is 0. */
   lateOf?(tally: Tally): number;
+  /** Returns the unhealthy replicas, as a mask. The default is 0. */
+  downOf?(tally: Tally): number;
   /** Returns the round trip to the farthest data centre. The default is 0. */
   remoteRttMs?(): number;
   /**

@@ -28,3 +28,12 @@ void test('a repeated journal entry that a prompt replica cannot accept does not
 void test('a new entry and a write of a key do wait, because the late replica may be the only one to accept them', () => {
   assert.deepEqual([isEnded(journalRowOf(0), false), isEnded(ROW, true)], [false, false]);
 });
+
+void test('a refused proposal does not wait for a replica that has been found unhealthy since it was sent', () => {
+  const work = new RowWork<number, number, number>(ROW, { change: 0, deadlineMs: 1_000 });
+  const attempt = new Attempt<number, number>(1, BALLOT, { current: [1, 2, 3], incoming: [] }, undefined);
+  attempt.refused = attempt.tally.maskOf([1, 2]);
+  work.attempt = attempt;
+  assert.equal(awaitsOnlyLate(work, { lateOf: () => 0, downOf: () => 0 }), false);
+  assert.equal(awaitsOnlyLate(work, { lateOf: () => 0, downOf: (tally) => tally.bitOf(3) }), true);
+});
