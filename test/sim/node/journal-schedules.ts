@@ -145,7 +145,7 @@ export async function twoClosers(seed: number): Promise<string | undefined> {
   network.mend(machineName(third), machineName(closer));
   await stage.until(() => journalAt(stage, closer)?.id.actor !== opener, 'the closer takes the entry again');
   stage.isolate(closer, 'both');
-  if (journalAt(stage, writer)?.isOpen !== false) return 'the writer has not closed its journal';
+  await stage.until(() => journalAt(stage, writer)?.isOpen === false, 'the writer closes its journal');
 
   // The writer's next try, its hints or a comparison might find the majority that the closer is to find.
   const restarted = machineAt(writer);
