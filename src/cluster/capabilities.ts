@@ -103,6 +103,8 @@ const FIRST_RELEASE = {
   'shared-reads': 'next',
   /** The fence of a move does not wait for claims that were made under the move's joint quorum. */
   'moving-claims': 'next',
+  /** Prefers a replica that stays as the coordinator of a moving slot, and lets it take a lease: cluster/staying-replicas.ts. */
+  'moving-leases': 'next',
   /** Records an edge for every write, and answers PASS_STAMP, so that writes can be hedged: repl/forwarding/. */
   hedging: 'next',
 } as const satisfies Record<string, Release>;

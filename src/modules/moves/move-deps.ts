@@ -10,6 +10,7 @@ import type { Replica } from '../../repl/replica/replica.ts';
 import type { SlotMoveDeps } from '../../repl/moves/slot-move.ts';
 import type { TopologyKeeper } from '../../repl/topology/topology-keeper.ts';
 import type { Peers } from '../../cluster/peers.ts';
+import { hasMovingLeases } from '../../cluster/staying-replicas.ts';
 
 /** The timeout of a no-op write of a row in a moving slot. The move retries it afterwards. */
 const SETTLE_TIMEOUT_MS = 5_000;
@@ -49,15 +50,23 @@ export function moveDeps(options: {
       }
       // A no-op write, which brings the row to a majority of the incoming replicas.
       const deadlineMs = coordinator.nowMs() + SETTLE_TIMEOUT_MS;
-      const same = (state: Uint8Array | undefined): { state: typeof state; reply: number } => ({
-        state,
-        reply: movedBytes(row, state),
-      });
       const { current, incoming } = keeper.replicas(slotOfRow(row));
-      coordinator.changeHead(row, same, deadlineMs, (outcome) => {
-        if (outcome.kind === 'done') sent(row, outcome.reply * incoming.filter((id) => !current.includes(id)).length);
-        done(outcome.kind === 'done');
-      });
+      const written = (state: Uint8Array | undefined): void => {
+        sent(row, movedBytes(row, state) * incoming.filter((id) => !current.includes(id)).length);
+        done(true);
+      };
+      if (hasMovingLeases(keeper))
+        coordinator.rewrite(row, deadlineMs, (outcome) =>
+          outcome.kind === 'done' ? written(outcome.state) : done(false),
+        );
+      // A leaseholder of an earlier release may leave a large collection out of its entry, so it is not asked.
+      else
+        coordinator.changeHead(
+          row,
+          (state) => ({ state, reply: state }),
+          deadlineMs,
+          (outcome) => (outcome.kind === 'done' ? written(outcome.reply) : done(false)),
+        );
     },
   };
 }

@@ -36,6 +36,8 @@ import { RowCatchUp } from './row-catch-up.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import {
   ChangeOf,
+  type NoOpDone,
+  NoOpWrite,
   type DirectTask,
   type ElementsSent,
   learnersOf,
@@ -48,7 +50,7 @@ import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import { FastPath } from './fast-path.ts';
 import { hook, type Hooked, Hooks } from '../../util/hooks.ts';
 import { Emitter } from '../../util/emitter.ts';
-import { lateOf } from '../register/quorum.ts';
+import { lateOf, downOf } from '../register/quorum.ts';
 
 export type { ReadFailure, ReadOutcome, RowChange, RowTask, Whole } from './row-tasks.ts';
 
@@ -212,7 +214,7 @@ export class Coordinator {
         isInDoubt: (task) => task.isInDoubt === true,
         needsNewStamp: (row, ballot, value) => edges?.needsNewStamp(row, ballot, value) === true,
         lateOf: (tally) => lateOf(view, tally),
-        downOf: (tally) => tally.maskOf(tally.members.filter((member) => !view.isHealthy(member))),
+        downOf: (tally) => downOf(view, tally),
         remoteRttMs: () => view.remoteRttMs(),
         transferMs: (value) => transferMs(value?.length ?? 0),
         maxBatchOn,
@@ -473,6 +475,12 @@ export class Coordinator {
    */
   repairByNoOpWrite(row: RowName, done: () => void = ignored): void {
     this.reads.settle(row, { elements: 'none', done }, this.nowMs() + PHASE_TIMEOUT_MS);
+  }
+
+  /** Like `repairByNoOpWrite`, but the outcome is `done` only if that very write was chosen. */
+  rewrite(row: RowName, deadlineMs: number, done: NoOpDone): void {
+    if (this.locks.provider?.lookElsewhere(row, 'none', deadlineMs, done) === true) return;
+    this.submit(row, new NoOpWrite(done, () => this.rewrite(row, deadlineMs, done)), deadlineMs);
   }
 
   /**

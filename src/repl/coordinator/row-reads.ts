@@ -15,7 +15,7 @@ import { ReadCore, type ReadEffect } from '../register/read-core.ts';
 import type { ReplicaAsks } from './replica-asks.ts';
 import { ReplicaRanking } from './replica-ranking.ts';
 import { type Asked, type Read, ReadGroups, type ReadGroupsOptions } from './read-groups.ts';
-import { type ElementsSent, type ReadDone, readOutcome, type RowTask, NoOpWrite } from './row-tasks.ts';
+import { type ElementsSent, type ReadDone, readOutcome, type RowTask, type NoOpDone, NoOpWrite } from './row-tasks.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import { tallyOf } from '../register/quorum.ts';
@@ -244,7 +244,14 @@ export class RowReads {
       else if (outcome.kind === 'overloaded' || !again()) done(outcome);
     });
     const passOn = (): void => this.settle(row, { elements, done }, deadlineMs);
-    if (!isElsewhere) this.options.change(row, new NoOpWrite(done, again, passOn), deadlineMs);
+    const ended: NoOpDone = (outcome) => {
+      // For a large collection, the state holds no elements, only a reference to a stored copy that may have changed by
+      // now. The read is repeated in that case. It should succeed, because the no-op write has made the replicas agree.
+      if (outcome.kind === 'done' && !isDelta(outcome.state)) done(outcome);
+      else if ((outcome.kind !== 'uncertain' && outcome.kind !== 'done') || !again())
+        done({ kind: outcome.kind === 'overloaded' ? 'overloaded' : 'no-quorum' });
+    };
+    if (!isElsewhere) this.options.change(row, new NoOpWrite(ended, passOn), deadlineMs);
   }
 
   private readerOf(id: number): CoreRead {

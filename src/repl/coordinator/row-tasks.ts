@@ -165,13 +165,13 @@ function runTask(task: RowTask, state: Uint8Array | undefined, ballot: Version, 
   return after === given ? state : after;
 }
 
-/** A no-op write that completes a read whose replicas disagreed. */
+export type NoOpDone = (outcome: Parameters<ReadDone>[0] | { readonly kind: 'uncertain' }) => void;
+
+/** A no-op write, which brings a row to a quorum. */
 export class NoOpWrite implements RowTask {
   readonly elements = 'none';
   readonly looks = true;
-  private readonly reader: ReadDone;
-  /** Repeats the read. Returns false if the deadline has passed. */
-  private readonly again: () => boolean;
+  private readonly ended: NoOpDone;
   /**
    * Called if another node should make this no-op write, and sends it to the row's current coordinator. That node may
    * now hold a lease on the slot, which a proposal from this node would revoke.
@@ -179,9 +179,8 @@ export class NoOpWrite implements RowTask {
   readonly passOn: () => void;
   private state: Uint8Array | undefined = undefined;
 
-  constructor(reader: ReadDone, again: () => boolean, passOn: () => void) {
-    this.reader = reader;
-    this.again = again;
+  constructor(ended: NoOpDone, passOn: () => void) {
+    this.ended = ended;
     this.passOn = passOn;
   }
 
@@ -191,12 +190,8 @@ export class NoOpWrite implements RowTask {
   }
 
   done(outcome: ChangeOutcome<undefined>): void {
-    // For a large collection, the state holds no elements, only a reference to a stored copy that may have changed by
-    // now. The read is repeated in that case. It should succeed, because the no-op write has made the replicas agree.
-    const isTold = outcome.kind === 'done' && !isDelta(this.state);
-    if (isTold) this.reader({ kind: 'done', version: outcome.version, state: this.state });
-    else if ((outcome.kind !== 'uncertain' && outcome.kind !== 'done') || !this.again())
-      this.reader({ kind: outcome.kind === 'overloaded' ? 'overloaded' : 'no-quorum' });
+    const { state } = this;
+    this.ended(outcome.kind === 'done' ? { kind: 'done', version: outcome.version, state } : outcome);
   }
 }
 

@@ -27,7 +27,7 @@ import { busMethod, METHOD_ANSWERED, METHOD_BUSY } from '../../cluster/bus-metho
 import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { CoordinatorBus, CoordinatorView, RowLeases } from '../coordinator/coordinator-deps.ts';
+import type { CoordinatorBus, RowLeases } from '../coordinator/coordinator-deps.ts';
 import {
   decodeLearnerReply,
   encodeQuestion,
@@ -47,6 +47,8 @@ import { hook, type Hooked, type Hooks } from '../../util/hooks.ts';
 import { assert } from '../../util/assert.ts';
 import { lateOf, tallyOf } from '../register/quorum.ts';
 import { type ForwardTask, type Learned, Underway } from './underway.ts';
+import { coordinatorOrder } from '../../cluster/staying-replicas.ts';
+import type { ClusterView } from '../../cluster/cluster-view.ts';
 
 export type { ForwardFailure, ForwardTask } from './underway.ts';
 
@@ -111,7 +113,7 @@ export const LEASEHOLDERS = hook<ForwarderLeases>('leaseholders', 'cluster');
 
 export class Forwarder implements Asker<Underway> {
   private readonly env: Pick<Env, 'clock' | 'timers'>;
-  private readonly view: CoordinatorView;
+  private readonly view: ClusterView;
   private readonly bus: CoordinatorBus;
   private readonly replica: ForwarderReplica;
   private readonly mayCoordinate: (slot: number) => boolean;
@@ -138,7 +140,7 @@ export class Forwarder implements Asker<Underway> {
   /** `mayCoordinate` returns whether this node is ready to coordinate writes in a slot. */
   constructor(options: {
     env: Pick<Env, 'clock' | 'timers'>;
-    view: CoordinatorView;
+    view: ClusterView;
     bus: CoordinatorBus;
     replica: ForwarderReplica;
     mayCoordinate(slot: number): boolean;
@@ -171,10 +173,10 @@ export class Forwarder implements Asker<Underway> {
     const { view } = this;
     const writer = this.leases?.leaseholderOf(slot);
     if (writer !== undefined && declined?.includes(writer) !== true) return writer;
-    const { current } = view.replicas(slot);
+    const order = coordinatorOrder(view, view.replicas(slot));
     let late: MemberId | undefined;
-    for (let i = 0; i < current.length; i++) {
-      const replica = current[i] as MemberId;
+    for (let i = 0; i < order.length; i++) {
+      const replica = order[i] as MemberId;
       if (declined?.includes(replica) === true) continue;
       if (!(replica === view.self ? this.mayCoordinate(slot) : view.isHealthy(replica))) continue;
       if (!view.isLate(replica)) return replica;

@@ -517,7 +517,10 @@ export class LeaseCore {
     for (const { member, hasSameRows } of answers) if (hasSameRows) same |= tally.bitOf(member);
     if (this.current !== 'comparing') return;
     const hasNewestRows = tally.isQuorum(same);
-    const members = answers.filter(({ hasSameRows }) => !hasSameRows).map(({ member }) => member);
+    // A new replica gets its rows from the move.
+    const members = answers
+      .filter(({ member, hasSameRows }) => !hasSameRows && options.replicas.current.includes(member))
+      .map(({ member }) => member);
     if (this.isCancelled || !options.isTopologyUnchanged()) this.closeJournal();
     else if (hasNewestRows) {
       this.hasRepaired = false;

@@ -339,7 +339,10 @@ export class Lease {
       covers: has,
       past: () => this.past,
       isSuperseded: () => this.isSuperseded,
-      areAllHealthy: () => view.replicas(home).current.every((member) => view.isHealthy(member)),
+      mayPutOffRepair: (slot) => {
+        const { current, incoming } = view.replicas(slot);
+        return incoming.length === 0 && !current.every((member) => view.isHealthy(member));
+      },
       watchLock: (row, lock) => coordinator.watchLock(row, lock),
       held: (row) => replica.held(row),
       load: (row) => replica.load(row),

@@ -87,8 +87,8 @@ export interface LeaseholderDeps extends NoticeDeps {
   past(): readonly PastJournal[];
   /** Whether this node's replica has seen the lease's journal closed or replaced. */
   isSuperseded(): boolean;
-  /** Whether all replicas of the lease's slots are healthy. */
-  areAllHealthy(): boolean;
+  /** Whether a replica of the slot is unhealthy, and no move relies on the slot's no-op writes. */
+  mayPutOffRepair(slot: number): boolean;
   /** Returns this node's copy of the row, or undefined if it must be loaded from disk first. */
   held(row: RowName): Held<Uint8Array> | undefined;
   load(row: RowName): Promise<void>;
@@ -325,7 +325,8 @@ export class Leaseholder {
     // collection would refuse the whole entry, and without the unhealthy replica there might be no majority.
     // A fence takes that risk as a client's write does, because a client waits for the row's new version.
     const isRepair = tasks.some(
-      ({ looks, isFence }) => looks === true && (isFence === true || !isDelta(after) || deps.areAllHealthy()),
+      ({ looks, isFence }) =>
+        looks === true && (isFence === true || !isDelta(after) || !deps.mayPutOffRepair(slotOfRow(row))),
     );
     if (after !== before || isRepair) writes.set(row, after);
     const version = writes.has(row) ? ballot : held.version;

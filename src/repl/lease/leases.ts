@@ -32,6 +32,7 @@ import { JOURNAL_WATCHER } from '../replica/replica-journals.ts';
 import { slotCount } from '../replica/slot-list.ts';
 import { surveyJournals } from './journal-survey.ts';
 import { OpeningRepair } from './opening-repair.ts';
+import { hasMovingLeases, stayingReplicas } from '../../cluster/staying-replicas.ts';
 
 /** A node with this many leases does not try to acquire another. */
 const MAX_LEASES = 256;
@@ -299,6 +300,7 @@ export class Leases implements RowLeases {
     const { view } = this.deps;
     const nowMs = this.nowMs();
     if (!this.demand.noteOrigin(span, origin, nowMs) || origin === view.self || id === undefined) return;
+    if (replicas.incoming.length > 0) return;
     this.demand.noteTransfer(span, nowMs);
     const isPromptReplica = (member: MemberId): boolean => replicas.current.includes(member) && isPrompt(view, member);
     if (view.topology?.members.every((member) => isPromptReplica(member.id)) === true) {
@@ -325,9 +327,9 @@ export class Leases implements RowLeases {
     const { view } = this.deps;
     const tally = tallyOf(replicas);
     const hasLeases = (id: MemberId): boolean => (view.isHealthy(id) ? this.knows(id) : this.deps.hadLeases(id));
-    return (
-      tally.members.every(hasLeases) && tally.isQuorum(tally.maskOf(tally.members.filter((id) => isPrompt(view, id))))
-    );
+    // The new replica of a move does not count, since it may lack rows.
+    const prompt = replicas.current.filter((id) => isPrompt(view, id));
+    return tally.members.every(hasLeases) && tally.isQuorum(tally.maskOf(prompt));
   }
 
   /**
@@ -350,12 +352,14 @@ export class Leases implements RowLeases {
   /** A node that is unfit to lead must still let another lead, which may not know that it is unfit. */
   private mayHold(span: Span, { incoming }: Replicas): boolean {
     const { replica, view } = this.deps;
-    if (this.isFinishing || incoming.length > 0 || !replica.owns(span.home) || !view.isShared) return false;
+    if (this.isFinishing || !replica.owns(span.home) || !view.isShared) return false;
+    if (incoming.length > 0 && (span.isWide || !hasMovingLeases(view))) return false;
     return this.deps.isAllowed(span);
   }
 
   private mayOpen(span: Span, replicas: Replicas): boolean {
     const { view, coordinator } = this.deps;
+    if (!stayingReplicas(replicas).includes(view.self)) return false;
     return this.mayHold(span, replicas) && coordinator.mayCoordinate(span.home) && !view.isLate(view.self);
   }
 

@@ -14,7 +14,7 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { tickEnd } from '../../env/env.ts';
 import type { Replica } from '../replica/replica.ts';
-import { ANY_DATABASE, slotRanges, wireSlots, type SlotRange } from '../replica/slot-list.ts';
+import { ANY_DATABASE, slotRanges, wireSlots, type SlotRange, slotsIn } from '../replica/slot-list.ts';
 import { listRows, type WalkDeps } from '../replica/slot-walk.ts';
 import { heldAfterLoad, movedBytes } from './chosen-copies.ts';
 import { priority } from '../../cluster/frame.ts';
@@ -73,8 +73,7 @@ export class SlotSizes {
 
   /** Answers SLOT_SIZES. Never rejects. */
   async answer(ranges: readonly SlotRange[]): Promise<{ meanKeyBytes: number; counts: number[] }> {
-    const slots: number[] = [];
-    for (const { from, end } of ranges) for (let slot = from; slot < end; slot++) slots.push(slot);
+    const slots = slotsIn(ranges);
     const counts = slots.map((slot) => this.options.state.counts.ofSlot(slot));
     return { meanKeyBytes: await this.meanKeyBytes(slots, counts), counts };
   }

@@ -116,9 +116,14 @@ export function bitCount(mask: number): number {
 /** Whether a majority of the slot's replicas is healthy. This node always counts as healthy. */
 export function hasHealthyMajority(view: Pick<ClusterView, 'replicas' | 'isHealthy'>, slot: number): boolean {
   const tally = tallyOf(view.replicas(slot));
-  let healthy = 0;
-  for (const member of tally.members) if (view.isHealthy(member)) healthy |= tally.bitOf(member);
-  return tally.isQuorum(healthy);
+  return !tally.isHopeless(downOf(view, tally));
+}
+
+/** Returns the unhealthy replicas, as a mask. */
+export function downOf(view: Pick<ClusterView, 'isHealthy'>, tally: Tally): number {
+  let down = 0;
+  for (const member of tally.members) if (!view.isHealthy(member)) down |= tally.bitOf(member);
+  return down;
 }
 
 /** Returns the late replicas other than this node, as a mask. Returns 0 if there is no majority without them. */

@@ -14,7 +14,7 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { sameMembers } from '../../cluster/replicas.ts';
 import type { Topology } from '../../cluster/topology.ts';
-import { hasSlot, joinedRanges, type SlotRange, slotRanges } from './slot-list.ts';
+import { hasSlot, joinedRanges, sameRanges, type SlotRange, slotRanges } from './slot-list.ts';
 
 /** Only slots below this number can be the home slot of a wide lease. */
 export const HOMES = 64;
@@ -96,7 +96,7 @@ export class WideSpans {
   isInForce(span: Span): boolean {
     if (!span.isWide) return true;
     const now = this.at(span.home);
-    return now !== undefined && coversAll(now, span.ranges) && coversAll(span, now.ranges);
+    return now !== undefined && sameRanges(now.ranges, span.ranges);
   }
 
   all(): readonly Span[] {

@@ -19,6 +19,10 @@ const THINK_MS = 30;
 /** Fifty round trips, and the two in which a client connects and is answered. */
 export const MAX_WAIT_MS = 52 * 2.1;
 
+export async function fillList(stage: Stage, list: string): Promise<void> {
+  await stage.ask(0, 'RPUSH', list, ...Array.from({ length: 900 }, (_, i) => `element ${i}`));
+}
+
 export class LeaseLoad {
   readonly stage: Stage;
   /** The longest wait for a reply, in virtual time. */
@@ -26,6 +30,9 @@ export class LeaseLoad {
   private readonly clients: Promise<void>[] = [];
   private readonly wrong: string[] = [];
   private isStopped = false;
+
+  /** A hash tag puts the keys of further clients into one slot. */
+  tag = '';
 
   private constructor(stage: Stage) {
     this.stage = stage;
@@ -36,8 +43,7 @@ export class LeaseLoad {
     const options = { nodes: 3, later, seed, appendfsync: 'everysec', copyThreshold: 4_096, requestTimeoutMs: 5_000 };
     const stage = (await Stage.open(options)).withFastDisks();
     stage.network.faults.baseUs = 1_000;
-    for (const list of LISTS)
-      await stage.ask(0, 'RPUSH', list, ...Array.from({ length: 900 }, (_, i) => `element ${i}`));
+    for (const list of LISTS) await fillList(stage, list);
     await stage.loop.advance(8_000);
     return new LeaseLoad(stage);
   }
@@ -57,7 +63,7 @@ export class LeaseLoad {
   }
 
   addClients(...nodes: number[]): void {
-    for (const node of nodes) this.clients.push(this.run(node, `count${this.clients.length}`));
+    for (const node of nodes) this.clients.push(this.run(node, `${this.tag}count${this.clients.length}`));
   }
 
   /** Waits until no node finds these nodes late, or has rows to bring them. */
@@ -88,6 +94,7 @@ export class LeaseLoad {
   private async run(node: number, counter: string): Promise<void> {
     const { stage } = this;
     const timers = stage.loop.life();
+    const list = this.tag + LISTS[0];
     const expect = async (expected: string, ...words: string[]): Promise<void> => {
       const sinceMs = stage.nowMs;
       const reply = await stage.begin(node, ...words);
@@ -95,7 +102,7 @@ export class LeaseLoad {
       if (reply !== expected) this.wrong.push(`${words[0]} at node ${node}: ${reply} instead of ${expected}`);
     };
     for (let count = 0; !this.isStopped && this.wrong.length === 0;) {
-      await expect(`:${++count}`, 'EVAL', STEP, '3', counter, LISTS[0], `${counter}:${count}`, 'x');
+      await expect(`:${++count}`, 'EVAL', STEP, '3', counter, list, `${counter}:${count}`, 'x');
       await expect(`$${count}`, 'GET', counter);
       await expect(`:${++count}`, 'INCR', counter);
       await new Promise<void>((resolve) => void timers.after(THINK_MS, resolve));
