@@ -42,6 +42,11 @@ class Activity {
     return this.host !== undefined;
   }
 
+  /** The real time. It stands still until a host is attached. */
+  nowMs(): number {
+    return this.host?.nowMs() ?? 0;
+  }
+
   attach(host: ActivityHost): void {
     this.host = host;
   }

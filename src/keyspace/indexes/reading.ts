@@ -4,6 +4,7 @@ import { type Bytes, Viewer } from '../../util/bytes.ts';
 import { type Cursor, Found, type Lookup, lookup, type Snapshot, type Store } from '../../engine/store.ts';
 import { Miss } from '../rows/miss.ts';
 import { Pacer } from '../../util/budget.ts';
+import { SliceTimer } from '../../util/slice-timer.ts';
 
 /** Work in slices, as in commands/sliced.ts: it yields a promise to wait for the disk, and undefined to let others run. */
 export type Sliced<T> = Generator<Promise<void> | undefined, T>;
@@ -64,6 +65,7 @@ export class Reading extends StoredRecords {
   private left = SLICE_COST;
   /** Counts the work on documents, which the costs above leave out. */
   private readonly pacer = new Pacer();
+  private readonly timer = new SliceTimer();
   /** The work done so far. */
   spent = 0;
 
@@ -79,7 +81,7 @@ export class Reading extends StoredRecords {
 
   /** Whether the slice is over. */
   get isDue(): boolean {
-    return this.left <= 0 || this.pacer.isDue;
+    return this.left <= 0 || this.pacer.isDue || this.timer.step();
   }
 
   get openCursors(): number {
@@ -145,6 +147,7 @@ export class Reading extends StoredRecords {
     yield undefined;
     this.left = SLICE_COST;
     this.pacer.resume();
+    this.timer.restart();
   }
 
   /** Returns the value, after a rest if one is due. */

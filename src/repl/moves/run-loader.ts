@@ -22,8 +22,8 @@ import type { Replica } from '../replica/replica.ts';
 import { type LoadedRow, RowRun } from '../replica/row-run.ts';
 import type { SlotFill } from '../replica/slot-fill.ts';
 
-/** This many small rows take a few tenths of a millisecond to store. */
-export const ROWS_PER_STEP = 64;
+/** This many small rows take a tenth of a millisecond to store, but some milliseconds in a process that has just started. */
+export const ROWS_PER_STEP = 16;
 
 /** Rows that are held back have to be sent again after a failure, so a slow copy does not wait for a full run. */
 const MAX_HOLD_MS = 5_000;

@@ -22,6 +22,7 @@ import {
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { DEAD_ROWS_STEPPED } from '../../keyspace/rows/row-scan.ts';
 import { ANY_DATABASE, type ListedRow, type ListRequest, type RowList, type SlotRange } from './slot-list.ts';
+import { SliceTimer } from '../../util/slice-timer.ts';
 
 /** The number of records that are examined in one tick, which takes about a millisecond. */
 const CELLS_PER_TICK = 1_000;
@@ -117,6 +118,7 @@ class Walk {
   }
 
   async run(): Promise<RowList> {
+    const timer = new SliceTimer();
     for (let cells = 1; this.rows.length < this.limit; cells++) {
       const step = this.target === undefined ? this.cursor.next() : this.cursor.seek(this.target);
       if (step === lookup.MISS) {
@@ -127,9 +129,10 @@ class Walk {
       if (step === lookup.ABSENT || !this.look(this.cursor.key) || this.isStopped) {
         return { rows: this.rows, complete: true };
       }
-      if (cells % CELLS_PER_TICK === 0) {
+      if (cells % CELLS_PER_TICK === 0 || timer.step()) {
         // Yield to the event loop. The cursor's key and value are valid only within a tick, so they are not kept.
         await tickEnd(this.deps.timers);
+        timer.restart();
       }
     }
     return { rows: this.rows, complete: false };
