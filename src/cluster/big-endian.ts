@@ -36,5 +36,8 @@ export function writeU64(target: Uint8Array, at: number, value: number): void {
 
 /** Reads a u64; above 2^53 the result is inexact, and not a safe integer. */
 export function readU64(bytes: Uint8Array, at: number): number {
-  return readU32(bytes, at) * 0x1_0000_0000 + readU32(bytes, at + 4);
+  const high = readU32(bytes, at);
+  const low = readU32(bytes, at + 4);
+  // V8 would keep even a small sum as a float, and with it every field that it reaches.
+  return high === 0 ? low : high * 0x1_0000_0000 + low;
 }

@@ -158,7 +158,7 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
   /** When the last frame was written, on the monotonic clock. */
   private wroteMs = 0;
   /** The longest time without input since the last message, if it was at least DELAYED_MS, and otherwise 0. */
-  private gapMs = 0;
+  private gapMs = Number.NEGATIVE_INFINITY;
   private heardMs = 0;
   /** When something was last read from the connection, on the monotonic clock. */
   private readMs = 0;
@@ -402,7 +402,7 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
     this.heardMs = nowMs;
     this.readMs = this.host.clockMs();
     this.wroteMs = this.readMs;
-    this.gapMs = 0;
+    this.gapMs = Number.NEGATIVE_INFINITY;
     this.delayedMs = undefined;
     this.sentMs = nowMs;
     this.linger.extend(nowMs);
@@ -565,7 +565,7 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
   private catchUp(): void {
     const { nowMs } = this.host;
     const delayMs = this.gapMs - (this.connection?.quietMs ?? 0);
-    this.gapMs = 0;
+    this.gapMs = Number.NEGATIVE_INFINITY;
     if (delayMs < DELAYED_MS) return;
     this.delayedMs = nowMs;
     this.request(this.newPing(), () => {

@@ -6,7 +6,7 @@
 import { assert } from '../util/assert.ts';
 import { type Bytes, copyInto, pooledBytes, textOf, utf8, writeLatin1 } from '../util/bytes.ts';
 import { recurringText } from '../util/recurring-text.ts';
-import { readU16, readU32, writeU16, writeU32 } from './big-endian.ts';
+import { readU16, readU32, writeU16, writeU32, readU64 } from './big-endian.ts';
 
 /** The bytes do not follow their format: they are corrupt, or their sender speaks another protocol. */
 export class DamagedError extends Error {
@@ -168,7 +168,7 @@ export class ByteReader {
 
   /** A u64, which must be a safe integer. */
   u64(): number {
-    const value = this.u32() * 0x1_0000_0000 + this.u32();
+    const value = readU64(this.bytes, this.take(8));
     if (!Number.isSafeInteger(value)) throw new DamagedError('a number above 2^53');
     return value;
   }

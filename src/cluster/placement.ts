@@ -120,8 +120,13 @@ class Plan {
   *keepAll(previous: SlotTable): Steps {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (this.isStepOver()) yield;
-      this.table.push([]);
-      this.keep(slot, previous[slot] ?? []);
+      const replicas = previous[slot] ?? [];
+      // Most slots have the replicas of the one before. Only a choice among too many depends on the loads.
+      const isAlike = replicas === previous[slot - 1] && replicas.length <= this.shares.n;
+      const row = isAlike ? (this.table[slot - 1] as MemberId[]).slice() : [];
+      this.table.push(row);
+      if (isAlike) for (const id of row) this.placeOf(id).load++;
+      else this.keep(slot, replicas);
     }
   }
 
@@ -303,8 +308,12 @@ class Plan {
    * possible, because longer ranges make the slot map for cluster-aware clients smaller.
    */
   *order(): Steps {
-    for (const row of this.table) if (row[0] !== undefined) this.placeOf(row[0]).firsts++;
-    for (let round = 0; round < ORDER_ROUNDS; round++) {
+    for (const row of this.table) {
+      if (this.isStepOver()) yield;
+      if (row[0] !== undefined) this.placeOf(row[0]).firsts++;
+    }
+    const isUneven = (): boolean => [...this.places.values()].some((place) => this.leadership(place) > PUSH_ABOVE);
+    for (let round = 0; round < ORDER_ROUNDS && isUneven(); round++) {
       let last: Place | undefined;
       for (const row of this.table) {
         if (this.isStepOver()) yield;

@@ -49,6 +49,21 @@ export function slotsOf(stretches: readonly SlotStretch[]): readonly SlotEntry[]
   return slots;
 }
 
+/** Returns the slots with these stretches replaced. Requires: they ascend and do not overlap. */
+export function withStretches(slots: readonly SlotEntry[], changed: readonly SlotStretch[]): readonly SlotEntry[] {
+  const gaps = [0, ...changed.map(({ end }) => end)].map((from, i) => ({
+    from,
+    end: changed[i]?.from ?? slots.length,
+  }));
+  const joined: SlotStretch[] = [];
+  for (const { from, end, entry } of [...stretchesIn(slots, gaps), ...changed].sort((a, b) => a.from - b.from)) {
+    const last = joined.at(-1);
+    if (last !== undefined && isSame(last.entry, entry)) joined[joined.length - 1] = { from: last.from, end, entry };
+    else joined.push({ from, end, entry });
+  }
+  return slotsOf(joined);
+}
+
 export function countSlots(slots: readonly SlotEntry[], isCounted: (replicas: Replicas) => boolean): number {
   return stretchesOf(slots).reduce(
     (count, { from, end, entry }) => (isCounted(entry.replicas) ? count + end - from : count),

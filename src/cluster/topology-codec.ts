@@ -201,7 +201,8 @@ function readMember(body: ByteReader): Member {
   const port = body.u16();
   const busPort = body.u16();
   const weight = readWeight(body);
-  return { id, identity, port, busPort, weight, host: body.text(), rack: body.text(), dataCentre: body.text() };
+  // The id must not come first (docs/design/performance.md#stable-shapes).
+  return { identity, id, port, busPort, weight, host: body.text(), rack: body.text(), dataCentre: body.text() };
 }
 
 function writeMachine(body: ByteWriter, { machine }: Member): void {

@@ -32,7 +32,7 @@ import { planTableInSteps, type SlotTable, type Steps } from './placement.ts';
 import type { Policy } from './policy.ts';
 import { rackName } from './share.ts';
 import { SLOT_COUNT } from './slot.ts';
-import { changedStretches, type SlotEntry, slotsOf, stretchesOf } from './slot-stretches.ts';
+import { changedStretches, type SlotEntry, slotsOf, stretchesOf, withStretches } from './slot-stretches.ts';
 import { layoutText, NOT_STEERED, positionOf, type Steering } from './steering.ts';
 
 /** Far more than any intended cluster. The limit bounds the memory that a document from a peer can use. */
@@ -381,10 +381,11 @@ export function adoptTopology(previous: Topology | undefined, next: Topology): T
   const changed = changedStretches(next.slots, previous.slots).filter(
     ({ entry, before }) => entry.since !== before.since || !sameReplicas(entry.replicas, before.replicas),
   );
-  const slots = changed.length === 0 ? undefined : [...previous.slots];
-  for (const { from, end, entry } of changed) slots?.fill(entry, from, end);
+  const slots = changed.length === 0 ? previous.slots : withStretches(previous.slots, changed);
   const voters = sameReplicas(previous.voters, next.voters) ? previous.voters : next.voters;
-  return { ...next, slots: slots ?? previous.slots, voters };
+  // A spread would not have the shape of a decoded document (docs/design/performance.md#stable-shapes).
+  const { clusterId, epoch, replicas, members, nextId, policies, features, lost, steering } = next;
+  return { clusterId, epoch, replicas, members, nextId, voters, policies, features, lost, steering, slots };
 }
 
 /** Throws if the document violates an invariant. */

@@ -16,7 +16,8 @@ const WARM_SECONDS = 10;
 /** Node.js 20 starts its threads in this order: the main thread, a timer thread, and V8's helpers. */
 const FIRST_HELPER = 2;
 const USUAL_HELPERS = 4;
-const HELPERS_NICER = 10;
+/** The event loop sometimes waits for a helper, as before a garbage collection. So their priority must not be much lower. */
+const HELPERS_NICER = 5;
 
 /**
  * Shards run one to a core, so there is no core for further helpers. With four each, the compilers would keep the event

@@ -40,16 +40,18 @@ function setOf(holds: (code: number) => boolean): ByteSet {
 
 const ANY: ByteSet = setOf(() => true);
 
+const singles: readonly ByteSet[] = Array.from({ length: 256 }, (_, code) =>
+  new Uint8Array(256).fill(1, code, code + 1),
+);
+
 /** For each character after a `%` the bytes that it stands for. */
-const classes: readonly ByteSet[] = Array.from({ length: 256 }, (_, code) => {
+const classes: readonly ByteSet[] = singles.map((single, code) => {
   const letter = String.fromCharCode(code);
   const lower = letter.toLowerCase();
   const matches = code < 128 ? CLASSES[lower] : undefined;
-  if (matches === undefined) return setOf((each) => each === code);
+  if (matches === undefined) return single;
   return setOf((each) => matches.test(String.fromCharCode(each)) === (letter === lower));
 });
-
-const singles: readonly ByteSet[] = Array.from({ length: 256 }, (_, code) => setOf((each) => each === code));
 
 /** What a part of a pattern does. Numbers, since the matcher goes by them at each step. */
 const kind = {

@@ -41,7 +41,7 @@ export const NO_CONNECTION: ClientConnection = {
 
 /** Stands in for a client of another node. */
 export function standInFor(server: DataServer, { isResp3, database }: { isResp3: boolean; database: number }): Client {
-  const client = new Client({ id: 0, server, connection: NO_CONNECTION, nowMs: 0, authenticated: true });
+  const client = new Client({ server, id: 0, connection: NO_CONNECTION, nowMs: 0, authenticated: true });
   client.protocol = isResp3 ? 3 : 2;
   client.database = database;
   return client;

@@ -23,8 +23,8 @@ export function admit(server: Server, connection: ClientConnection): Client | Er
     return new ErrorReply(PROTECTED_MODE);
   }
   const client = new Client({
-    id: newClientId(server),
     server,
+    id: newClientId(server),
     connection,
     nowMs: server.env.clock.wallMs(),
     authenticated: !needsPassword,

@@ -42,7 +42,7 @@ export class LocalStream implements CommandStream {
     this.dispatcher = dispatcher;
     // A connection of its own: without one a client stands in for one of another node.
     const connection = { ...NO_CONNECTION };
-    this.client = new Client({ id: 0, server, connection, nowMs: server.env.clock.wallMs(), authenticated: true });
+    this.client = new Client({ server, id: 0, connection, nowMs: server.env.clock.wallMs(), authenticated: true });
     // Copying has to keep up with its source, and needs only the order of each key.
     this.client.cluster.order = 'slot';
   }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { changedStretches, stretchesOf } from '../../src/cluster/slot-stretches.ts';
+import { changedStretches, stretchesOf, withStretches } from '../../src/cluster/slot-stretches.ts';
 import type { SlotEntry } from '../../src/cluster/topology.ts';
 
 const SLOTS = 40;
@@ -42,6 +42,15 @@ test('the changed runs have exactly the slots that differ, with both their entri
         isSame(entry, previous[slot]) ? [] : [[slot, entry, previous[slot]]],
       );
       assert.deepEqual(found, differing);
+    }),
+  );
+});
+
+test('the changed stretches turn the earlier slots into the later ones', () => {
+  fc.assert(
+    fc.property(anySlots, anySlots, (next, previous) => {
+      const slots = withStretches(previous, changedStretches(next, previous));
+      assert.deepEqual([slots, stretchesOf(slots)], [next, stretchesOf(next)]);
     }),
   );
 });

@@ -197,17 +197,25 @@ export class RowCounts implements CountedRows {
   }
 
   encode(): Uint8Array {
-    let entries = 0;
-    this.forEach(() => entries++);
+    const entries = this.bySlot.reduce(
+      (sum, slots, database) =>
+        slots === undefined ? sum : (this.occupied[database] as Uint8Array).reduce((a, b) => a + b, sum),
+      0,
+    );
     const bytes = new Uint8Array(entries * ENTRY_LENGTH);
     let at = 0;
-    this.forEach((database, slot, count) => {
-      bytes[at] = database;
-      bytes[at + 1] = slot >>> 8;
-      bytes[at + 2] = slot & 0xff;
-      writeU32(bytes, at + 3, count);
-      at += ENTRY_LENGTH;
-    });
+    for (const [database, slots] of this.bySlot.entries()) {
+      for (let slot = 0; slots !== undefined && slot < SLOT_COUNT; slot++) {
+        const count = slots[slot] as number;
+        if (count === 0) continue;
+        bytes[at++] = database;
+        bytes[at++] = slot >>> 8;
+        bytes[at++] = slot;
+        writeU32(bytes, at, count);
+        at += 4;
+      }
+    }
+    assert(at === bytes.length, 'the blocks count every slot that has rows');
     return bytes;
   }
 
@@ -229,14 +237,6 @@ export class RowCounts implements CountedRows {
       added.set(database, (added.get(database) ?? 0) + count);
     }
     return new Map([...added].map(([database, count]) => [database, count / (written.get(database) as number)]));
-  }
-
-  private forEach(visit: (database: number, slot: number, count: number) => void): void {
-    this.bySlot.forEach((slots, database) => {
-      slots?.forEach((count, slot) => {
-        if (count !== 0) visit(database, slot, count);
-      });
-    });
   }
 }
 

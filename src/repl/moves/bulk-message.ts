@@ -118,7 +118,8 @@ export function encodeOpenedSnapshot({ id, digests }: OpenedSnapshot): Uint8Arra
 }
 
 export function readOpenedSnapshot(reader: ByteReader): OpenedSnapshot {
-  return { id: reader.u64(), digests: readDigests(reader) };
+  const id = reader.u64();
+  return { digests: readDigests(reader), id };
 }
 
 export function encodeSendReport({ nextSlot, sent }: SendReport): Uint8Array {

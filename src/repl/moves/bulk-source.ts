@@ -158,9 +158,9 @@ export class BulkSource implements RowListener {
   private open(slots: readonly number[]): number {
     const { env, store } = this.options;
     const open: OpenSnapshot = {
+      slots: new Set(slots),
       id: this.options.newId(),
       snapshot: store.snapshot(),
-      slots: new Set(slots),
       reader: undefined,
       buffers: new PartBuffers(),
       nextPart: 0,

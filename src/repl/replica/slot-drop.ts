@@ -2,7 +2,7 @@
  * Deletes the rows of slots that this node no longer owns, in small steps.
  *
  * A slot with few records is emptied by point deletes, because a range delete slows every lookup until its memtable is
- * flushed. A range of larger slots gets one range delete. Entries in the expiry index are left to the expiry sweep,
+ * flushed. A range with many rows gets one range delete. Entries in the expiry index are left to the expiry sweep,
  * which drops those whose row is gone. Each batch also lists the dropped slots (`DROPPED_KEY`), so that WAL replay gets
  * the key counts right.
  *
@@ -25,6 +25,9 @@ import { slotMarkKey } from '../../keyspace/state/slot-marks.ts';
 
 /** A slot with up to this many records is emptied by point deletes. */
 const FEW_CELLS = 64;
+
+/** Neighbouring slots with this many rows in all get a range delete. */
+const MANY_ROWS = 256;
 
 /** The most slots whose records are removed by point deletes in one write batch. */
 const SLOTS_IN_BATCH = 64;
@@ -160,7 +163,7 @@ export class SlotDrop {
         for (let empty = target; empty < slot; empty++) if (!dropped.includes(empty)) this.emptied(wanted, empty);
         if (slot === SLOT_COUNT) break;
         if (wanted[slot] === 1) {
-          const few = await fewCells(cursor, slot);
+          const few = this.hasManyRows(wanted, slot) ? undefined : await fewCells(cursor, slot);
           if (few === undefined) {
             dropStretch(batch, wanted, slot, dropped);
             break;
@@ -177,6 +180,14 @@ export class SlotDrop {
     this.write(batch, dropped);
     // Clients wait for urgent slots.
     await (this.urgentCount > 0 ? tickEnd(timers) : jobs.pace({ name: 'slot-drop' }, monotonicMs(clock) - beganMs));
+  }
+
+  /** Whether the stretch of wanted slots that begins with `from` is worth a range delete, however small each of them is. */
+  private hasManyRows(wanted: Uint8Array, from: number): boolean {
+    let rows = 0;
+    for (let slot = from; wanted[slot] === 1 && slot < from + MANY_ROWS && rows < MANY_ROWS; slot++)
+      rows += this.state.counts.ofSlot(slot);
+    return rows >= MANY_ROWS;
   }
 
   /** Takes a slot that was found empty off the list of slots to delete, provided that `wanted` has a 1 for it. */

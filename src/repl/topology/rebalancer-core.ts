@@ -95,8 +95,14 @@ export interface RebalancerView {
 export type RebalancerEvent =
   /** The topology document or a member's health may have changed, or time has passed. */
   | { readonly kind: 'look'; readonly view: RebalancerView }
-  /** The slot move that a `run` effect started has ended. `done` is false if the move failed. */
-  | { readonly kind: 'moved'; readonly slot: number; readonly since: number; readonly done: boolean }
+  /** The slot move that a `run` effect started has ended. `done` is false if the move failed. With `hasMore`, another such event follows at once. */
+  | {
+      readonly kind: 'moved';
+      readonly slot: number;
+      readonly since: number;
+      readonly done: boolean;
+      readonly hasMore?: boolean;
+    }
   /** The attempt to change the topology document has ended. Only the document itself shows whether it succeeded. */
   | { readonly kind: 'changed' };
 
@@ -190,6 +196,7 @@ export class RebalancerCore {
         this.cancelling = false;
         break;
     }
+    if (event.kind === 'moved' && event.hasMore === true) return [];
     if (this.view !== undefined) this.goOn(this.view, event.kind === 'moved', nowMs);
     const effects = this.effects;
     this.effects = [];

@@ -30,7 +30,7 @@ const FIRST_BATCH_SECONDS = 10;
 const SLOW_BYTES_PER_SECOND = 1024 * 1024;
 
 /**
- * Commands on a moving slot have no fast path or lease. So while clients are served, the first batch is smaller,
+ * A moving slot has no direct writes and no wide lease. So while clients are served, the first batch is smaller,
  * and all are sized to take about this long.
  */
 const SERVING_BATCH_MS = 1_000;
@@ -65,6 +65,7 @@ export class Rebalancer {
   private latest: { readonly topology: Topology; moves: readonly Move[] | undefined } | undefined = undefined;
   private slotBytes: SlotBytes = [];
   private firstSlots: number | undefined = undefined;
+  private readonly ended: { slot: number; since: number; done: boolean }[] = [];
   private readonly timer: Timer;
   private readonly stopListening: () => void;
   private retry: Timer | undefined = undefined;
@@ -144,7 +145,7 @@ export class Rebalancer {
 
   private run(slot: number, since: number): void {
     const moved = (done: boolean): void => {
-      this.carryOut(this.core.step({ kind: 'moved', slot, since, done }, this.nowMs()));
+      if (this.ended.push({ slot, since, done }) === 1) this.env.timers.atTickEnd(() => this.reportEnded());
     };
     this.runMove(slot).then(
       () => moved(true),
@@ -153,6 +154,15 @@ export class Rebalancer {
         moved(false);
       },
     );
+  }
+
+  /** The slots of a batch end together, and the core decides once for all of them. */
+  private reportEnded(): void {
+    const ended = this.ended.splice(0);
+    const nowMs = this.nowMs();
+    ended.forEach(({ slot, since, done }, i) => {
+      this.carryOut(this.core.step({ kind: 'moved', slot, since, done, hasMore: i + 1 < ended.length }, nowMs));
+    });
   }
 
   private change({ plan }: Extract<RebalancerEffect, { kind: 'change' }>): void {

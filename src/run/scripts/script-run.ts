@@ -106,7 +106,7 @@ export class ScriptRunner {
     const { view, context } = call;
     const { server } = context;
     this.commands ??= new ScriptCommands(server);
-    this.client ??= new Client({ id: 0, server, connection: NO_CONNECTION, nowMs: 0, authenticated: true });
+    this.client ??= new Client({ server, id: 0, connection: NO_CONNECTION, nowMs: 0, authenticated: true });
     this.client.database = view.database;
     this.client.noTouch = context.client.noTouch;
     const isScript = 'sha' in what;
