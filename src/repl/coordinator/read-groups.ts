@@ -219,7 +219,7 @@ export class ReadGroups {
     const tally = tallyOf(replicas);
     const own = tally.bitOf(view.self);
     if (own === 0 || tally.isQuorum(own)) return undefined;
-    const other = ranking.rank(tally.members)[1] as MemberId;
+    const other = ranking.rank(tally.members, tally.changingMask)[1] as MemberId;
     return tally.isQuorum(own | tally.bitOf(other)) ? other : undefined;
   }
 

@@ -109,8 +109,8 @@ export class ReplicaRanking {
     return longest < MAX_HEDGE_MS ? longest : Math.min(longest, MAX_HEDGE_MS + this.view.remoteRttMs());
   }
 
-  /** Returns `members` in order of preference. The result for the same array is cached for `RANK_MS`. */
-  rank(members: readonly MemberId[]): readonly MemberId[] {
+  /** Returns `members` in order of preference. `changingMask` is that of their `Tally`. The result for the same array is cached for `RANK_MS`. */
+  rank(members: readonly MemberId[], changingMask = 0): readonly MemberId[] {
     const nowUs = this.clock.monotonicUs();
     if (nowUs >= this.ranksUntilUs || this.ranks.size >= MAX_RANKS) {
       this.ranks.clear();
@@ -118,7 +118,7 @@ export class ReplicaRanking {
     }
     let ranked = this.ranks.get(members);
     if (ranked === undefined) {
-      ranked = this.order(members);
+      ranked = this.order(members, changingMask);
       this.ranks.set(members, ranked);
     }
     return ranked;
@@ -129,18 +129,19 @@ export class ReplicaRanking {
     this.ranksUntilUs = 0;
   }
 
-  private order(members: readonly MemberId[]): readonly MemberId[] {
-    const scored = members.map((member) => ({ member, cost: this.cost(member) }));
+  private order(members: readonly MemberId[], changingMask: number): readonly MemberId[] {
+    const scored = members.map((member, i) => ({ member, cost: this.cost(member, (changingMask & (1 << i)) !== 0) }));
     scored.sort((a, b) => a.cost - b.cost);
     return scored.map((each) => each.member);
   }
 
-  private cost(member: MemberId): number {
+  private cost(member: MemberId, isChanging: boolean): number {
     const { view } = this;
     if (member === view.self) return -1;
     const rttMs = Math.min(Math.max(view.rttMs(member), MIN_RTT_MS), MAX_HEDGE_MS);
     const rung = Math.floor(Math.log(rttMs / MIN_RTT_MS) / Math.log(NEAR));
     const penalty = view.isHealthy(member) ? Number(view.isLate(member)) * LATE_COST : UNHEALTHY_COST;
-    return penalty + rung + this.random.next() / 2;
+    // The replicas that stay in a move are the smallest joint quorum, and a new one may lack the key.
+    return penalty + (isChanging ? LATE_COST / 2 : 0) + rung + this.random.next() / 2;
   }
 }

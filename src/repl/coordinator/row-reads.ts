@@ -83,7 +83,7 @@ export class RowReads {
     this.core = new ReadCore<Uint8Array>({
       deps: {
         replicas: (slot) => view.replicas(slot),
-        rank: (members) => this.ranking.rank(members),
+        rank: (members, changingMask) => this.ranking.rank(members, changingMask),
         hedgeAfterMs: (members) => this.ranking.hedgeAfterMs(members),
         isReference: isDelta,
       },

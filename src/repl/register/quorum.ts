@@ -36,6 +36,11 @@ export class Tally {
     return this.incomingMask !== 0;
   }
 
+  /** The replicas that a move adds or removes. */
+  get changingMask(): number {
+    return this.isJoint ? this.currentMask ^ this.incomingMask : 0;
+  }
+
   /** Returns the member's bit, or 0 if it is not a replica. */
   bitOf(member: MemberId): number {
     const place = this.placeOf(member);

@@ -60,7 +60,7 @@ export const MAX_READ_VERSIONS = 256;
 export interface ReadDeps<V> {
   replicas(slot: number): Replicas;
   /** Orders a slot's replicas by preference: this node first, then the healthy ones, fastest first. */
-  rank(members: readonly MemberId[]): readonly MemberId[];
+  rank(members: readonly MemberId[], changingMask: number): readonly MemberId[];
   /** How long to wait for these replicas before asking others too: about the 99th percentile of their latency. */
   hedgeAfterMs(members: readonly MemberId[]): number;
   /** Whether the state only refers to stored elements. A read then prefers a version that this node has had. */
@@ -345,7 +345,7 @@ export class ReadCore<V> {
     this.attempts.set(work.attempt, work);
     const tally = tallyOf(this.deps.replicas(slotOfRow(work.row)));
     work.tally = tally;
-    work.ranked = this.deps.rank(tally.members);
+    work.ranked = this.deps.rank(tally.members, tally.changingMask);
     for (let place = 0; place < tally.members.length; place++) work.seen[place] = undefined;
     work.seen.length = tally.members.length;
     work.seenMask = 0;

@@ -50,6 +50,17 @@ scenario('a pipeline on moving slots takes a constant number of round trips at e
   assert.ok(stage.movingSlots(0) > 0);
 });
 
+scenario('a read on a moving slot takes one round trip, although the new replica lacks the key', async (seed) => {
+  const stage = await stuckMove(seed);
+  for (const node of ALL) {
+    for (const command of tenfold('GET a#')) {
+      const startMs = stage.nowMs;
+      assert.deepEqual(await repliesTo(stage, node, [command]), ['$1']);
+      assert.ok(stage.nowMs - startMs < 1.5 * ROUND_TRIP_MS, `${stage.nowMs - startMs} ms at node ${node}`);
+    }
+  }
+});
+
 /** Keeps counting at the first node, until the result is called. That checks the replies, and returns the count. */
 function keepCounting(stage: Stage, from: number): () => Promise<number> {
   const stop = keepBusy(stage, 0, () => COUNTS);
