@@ -157,7 +157,7 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
   private framesSincePing = 0;
   /** When the last frame was written, on the monotonic clock. */
   private wroteMs = 0;
-  /** The longest time without input since the last message, if it was at least DELAYED_MS, and otherwise 0. */
+  /** The longest time without input since the last message, if it was at least DELAYED_MS. */
   private gapMs = Number.NEGATIVE_INFINITY;
   private heardMs = 0;
   /** When something was last read from the connection, on the monotonic clock. */

@@ -36,6 +36,7 @@
  *     repair             how copies heal: equal and differing replicas, a damaged table, a lost disk
  *     background         clients' latency during a move, a backfill and a purge at once
  *     bad-day            what clients notice when a node pauses, dies or restarts, beside Redis with Sentinel and etcd
+ *     settling           how soon five empty nodes balance, and a backfill beside one light client
  *     refill             how fast new replicas are filled, without a limit and with one
  *     trees              what keeping the hash trees costs a SET
  *     console            how soon the web console opens, and what an open page costs a node
@@ -82,6 +83,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   repair: () => import('./repair.ts'),
   background: () => import('./background.ts'),
   'bad-day': () => import('./bad-day.ts'),
+  settling: () => import('./settling.ts'),
   refill: () => import('./refill.ts'),
   trees: () => import('./trees.ts'),
   console: () => import('./console.ts'),

@@ -157,6 +157,7 @@ export class BulkSource implements RowListener {
 
   private open(slots: readonly number[]): number {
     const { env, store } = this.options;
+    // The id must not come first (docs/design/performance.md#stable-shapes).
     const open: OpenSnapshot = {
       slots: new Set(slots),
       id: this.options.newId(),

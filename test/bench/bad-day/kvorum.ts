@@ -9,7 +9,7 @@ import { freePort } from '../../support/free-port.ts';
 import { type Address, KVORUM_MAIN, type ServerProcess } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 import { kill, type Load, pause, RespRequests, type Subject } from './subject.ts';
-import { tool, upkeepOf } from './upkeep.ts';
+import { TIMEOUT_MS, tool, upkeepOf } from './upkeep.ts';
 
 const CONNECTIONS = 300;
 
@@ -84,7 +84,7 @@ export async function startKvorumSubject(
       ...upkeep.events,
       async join() {
         restorePriority(await cluster.add());
-        await cluster.settleAll();
+        await cluster.settleAll(TIMEOUT_MS);
       },
       async remove() {
         await tool(operator, 'cluster', 'remove', cluster.node(nodes).address, '--server', first.address);

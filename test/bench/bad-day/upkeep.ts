@@ -10,7 +10,7 @@ import { scratch } from '../../support/scratch.ts';
 import { until } from '../../support/until.ts';
 import { forAllKeys, type Load, type Subject } from './subject.ts';
 
-const TIMEOUT_MS = 900_000;
+export const TIMEOUT_MS = 900_000;
 const POLL_MS = 200;
 
 /** So many keys expire at once, for each key of the load. */
