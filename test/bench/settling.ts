@@ -81,10 +81,12 @@ async function backfill(server: ServerProcess, client: Redis, hasClient: boolean
   const loggedBefore = server.output.length;
   const isBuilt = (): boolean => server.output.includes('finished building an index', loggedBefore);
   const read = async (): Promise<void> => {
-    while (hasClient && !isBuilt()) await client.get('page').then(() => sleep(THINK_MS));
+    while (!isBuilt()) await client.get('page').then(() => sleep(THINK_MS));
   };
   await client.call('FT.CREATE', 'users', 'PREFIX', 1, 'user:', 'SCHEMA', 'city', 'TAG');
-  const seconds = await secondsOf(() => Promise.all([read(), until('the index is built', isBuilt, TIMEOUT_MS)]));
+  const seconds = await secondsOf(() =>
+    Promise.all([hasClient ? read() : undefined, until('the index is built', isBuilt, TIMEOUT_MS)]),
+  );
   await client.call('FT.DROPINDEX', 'users');
   return seconds;
 }

@@ -205,7 +205,8 @@ export class RowCounts implements CountedRows {
     const bytes = new Uint8Array(entries * ENTRY_LENGTH);
     let at = 0;
     for (const [database, slots] of this.bySlot.entries()) {
-      for (let slot = 0; slots !== undefined && slot < SLOT_COUNT; slot++) {
+      if (slots === undefined) continue;
+      for (let slot = 0; slot < SLOT_COUNT; slot++) {
         const count = slots[slot] as number;
         if (count === 0) continue;
         bytes[at++] = database;
