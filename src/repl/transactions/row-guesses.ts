@@ -60,6 +60,9 @@ export class RowGuesses {
   }
 
   readonly at: Guess = (row) => {
+    // Only one guess of a row is checked, so all transactions of a batch must get the same. A second lookup could find a
+    // copy that the first has missed in the cache.
+    if (this.guessed.has(row)) return { value: this.guessed.get(row) };
     const copy = this.deps.hasCopy(row) ? this.deps.copyOf(row) : this.recent.get(row);
     if (copy === undefined) {
       if (this.blindLeft-- <= 0) return undefined;

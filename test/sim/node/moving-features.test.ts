@@ -10,11 +10,14 @@ import { Prng } from '../prng.ts';
 import { drawCombination } from './combination.ts';
 import { scenario } from './scenario.ts';
 import { runScene } from './scene.ts';
+import { formationOf } from './formation.ts';
 
 scenario(
   'all features keep their guarantees on slots that move slowly',
   async (seed) => {
     const random = new Prng(seed).split('slow moves');
+    // The formation is kept for other tests, so its own moves must not be slow.
+    await formationOf({ nodes: 3, replicas: 3 });
     const held = mock.method(SlotMove.prototype, 'start', function (this: SlotMove) {
       this['deps'].env.timers.after(random.between(300, 2_000), () => this['step']({ kind: 'start' }));
     });
