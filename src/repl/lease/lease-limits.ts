@@ -143,4 +143,9 @@ export const PATIENCES = {
   repairMs: 3,
   /** The leaseholder needs the votes, and its notice must arrive. */
   entryWaitMs: 1,
+  /**
+   * The two-phase commits that were queued when the lease opened must all end: a batch, the next, and its locks in advance. Each
+   * transaction that gives up earlier joins them, and keeps the key locked for the others.
+   */
+  lockWaitMs: 8,
 } as const;

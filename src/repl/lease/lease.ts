@@ -344,6 +344,7 @@ export class Lease {
         return incoming.length === 0 && !current.every((member) => view.isHealthy(member));
       },
       watchLock: (row, lock) => coordinator.watchLock(row, lock),
+      lockWaitMs: () => limitMs(deps, home, 'lockWaitMs'),
       held: (row) => replica.held(row),
       load: (row) => replica.load(row),
       whole: (row, state) => replica.whole(row, state),

@@ -51,7 +51,6 @@ import {
   versionOfEntry,
 } from '../replica/journal-state.ts';
 import type { LeaseCore, LeaseEvent } from './lease-core.ts';
-import { LEASE_LIMITS } from './lease-limits.ts';
 import { RoundGate } from '../replica/round-gate.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
 
@@ -94,6 +93,7 @@ export interface LeaseholderDeps extends NoticeDeps {
   load(row: RowName): Promise<void>;
   /** Has a two-phase commit's lock resolved if its node is late, or does not remove it soon. */
   watchLock(row: RowName, lock: RowLock): void;
+  lockWaitMs(): number;
   /** Expands a delta of a large collection into the row's full state. */
   whole(row: RowName, state: Uint8Array): Uint8Array;
   /** Gives a write to this node's `Coordinator`, which proposes it. */
@@ -488,8 +488,10 @@ export class Leaseholder {
       this.locked.push(transaction);
     } else if (batch !== undefined) {
       const fate = batch.fateOf(run, 'committed');
+      // A round for each transaction, only to find that it needs locks, would limit the lease to one transaction per round trip.
+      const needsLocks = hasMarks(run) || blockers.isElsewhere || blockers.isLocked;
       if (fate !== 'next' && fate !== 'alone') answers.push(() => end(fate));
-      else if (fate === 'alone' && hasMarks(run)) answers.push(() => end('elsewhere'));
+      else if (fate === 'alone' && needsLocks) answers.push(() => end('elsewhere'));
       else {
         transaction.isAlone ||= fate === 'alone';
         this.transactions.push(transaction);
@@ -509,7 +511,7 @@ export class Leaseholder {
     const nowMs = this.deps.nowMs();
     if (transaction.lockedUntilMs === 0) {
       const shareMs = LOCK_WAIT_SHARE * (transaction.run.deadlineMs - nowMs);
-      transaction.lockedUntilMs = nowMs + Math.min(LEASE_LIMITS.lockWaitMs, shareMs);
+      transaction.lockedUntilMs = nowMs + Math.min(this.deps.lockWaitMs(), shareMs);
     }
     return nowMs < transaction.lockedUntilMs;
   }
