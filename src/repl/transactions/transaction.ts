@@ -106,6 +106,9 @@ const READS_BEFORE_APPLY = 4;
 /** The maximum number of rows in a transaction. More would block the event loop and the bus for too long. */
 export const MAX_ROWS = 100_000;
 
+/** Larger writes are not left in a transaction record. Its next user would have to read them, and they would keep their space until then. */
+const MAX_KEPT_BYTES = 4_096;
+
 const NO_MARKS: readonly RowMark[] = [];
 const NO_STATES: States = new Map();
 
@@ -563,7 +566,20 @@ export class Transactions {
     decision: Decision,
   ): Promise<void> {
     await onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision));
-    if (!this.isClosed) this.records.release(record, this.deps.acknowledged?.(lock));
+    if (this.isClosed) return;
+    const acknowledged = this.deps.acknowledged?.(lock);
+    this.records.release(record, bytesOf(decision) > MAX_KEPT_BYTES ? this.empty(lock, acknowledged) : acknowledged);
+  }
+
+  /**
+   * Replaces the writes in a finished transaction's record, as a later transaction would that aborts. The id is taken at once, so
+   * that it is below that of the record's next user, whose decision this write can then never replace.
+   */
+  private async empty(lock: RowLock, acknowledged: Promise<unknown> | undefined): Promise<void> {
+    const id = this.newId();
+    await acknowledged;
+    if (id !== undefined && !this.isClosed)
+      await this.abortIfUndecided({ ...lock, id }, this.deps.nowMs() + BACKGROUND_MS);
   }
 
   /**
@@ -710,6 +726,12 @@ export class Transactions {
   private remoteMs(roundTrips: number): number {
     return roundTrips * (this.deps.remoteRttMs?.() ?? 0);
   }
+}
+
+function bytesOf(decision: Decision): number {
+  let bytes = 0;
+  if (decision.kind === 'committed') for (const state of decision.writes.values()) bytes += state?.length ?? 0;
+  return bytes;
 }
 
 /** The order in which rows are locked. */
