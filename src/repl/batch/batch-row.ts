@@ -24,6 +24,8 @@ export interface ReplicaSet {
   readonly tally: Tally;
   /** Those that are asked, this node first and then the fastest. */
   readonly asked: readonly MemberId[];
+  /** The order in which they are preferred as coordinator, if it is not that of the tally. */
+  readonly order?: readonly MemberId[];
 }
 
 /** A version of a row, with its state and the replicas that have reported it. */
@@ -84,8 +86,8 @@ export class BatchRow {
    */
   get isClaimed(): boolean {
     if (!this.isReserved) return this.hasQuorum;
-    const { tally, asked } = this.replicas;
-    const coordinator = tally.members.find((member) => asked.includes(member)) as MemberId;
+    const { tally, asked, order = tally.members } = this.replicas;
+    const coordinator = order.find((member) => asked.includes(member)) as MemberId;
     return this.hasQuorum && (this.granted & tally.bitOf(coordinator)) !== 0;
   }
 

@@ -5,6 +5,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import { lateOf, tallyOf } from '../register/quorum.ts';
 import type { ReplicaSet } from './batch-row.ts';
+import { coordinatorOrder } from '../../cluster/staying-replicas.ts';
 
 /** How long a ranking by round trips is kept. A change of a member's health ends it at once. */
 const RANKING_MS = 200;
@@ -68,7 +69,8 @@ export class ReplicaChoice {
     // The first replica supplies the states, unless it is this node.
     const isLast = (member: MemberId): number => Number(member !== view.self && !current.includes(member));
     const asked = prompt.toSorted((a, b) => isLast(a) - isLast(b));
-    return { all: { tally, asked }, majority: { tally, asked: current } };
+    const order = coordinatorOrder(view, replicas);
+    return { all: { tally, asked, order }, majority: { tally, asked: current, order } };
   }
 
   private conditionOf(member: MemberId): string {

@@ -319,8 +319,8 @@ export class Coordinator {
   }
 
   /** Returns the replicas in the order in which a read should ask them. */
-  rank(members: readonly MemberId[]): readonly MemberId[] {
-    return this.reads.ranking.rank(members);
+  rank(members: readonly MemberId[], changingMask = 0): readonly MemberId[] {
+    return this.reads.ranking.rank(members, changingMask);
   }
 
   /** Returns how long a read waits for these replicas before it asks others too. */

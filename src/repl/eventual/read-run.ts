@@ -85,7 +85,7 @@ export class ReadRun implements Run {
     // A replica to which the slot is still moving may lack rows. It is asked only if the current replicas are not
     // enough for the consistency level.
     const isEnough = this.level.isEnoughToRead(tally, tally.currentMask, levels.centres);
-    this.ranked = levels.coordinator.rank(isEnough ? replicas.current : tally.members);
+    this.ranked = levels.coordinator.rank(isEnough ? replicas.current : tally.members, tally.changingMask);
     this.nearby = this.level.name === 'local-quorum' ? this.rankNearbyFirst() : 0;
     this.spared = isEnough ? ~tally.currentMask : 0;
     this.asked = this.answered = this.failed = 0;

@@ -30,6 +30,7 @@ import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { Row } from '../../keyspace/rows/row.ts';
 import { decodeRowState, deletedRowState, encodeRowState } from '../../keyspace/state/row-state.ts';
 import { tombstoneOf } from '../../keyspace/state/given-rows.ts';
+import { coordinatorOrder } from '../../cluster/staying-replicas.ts';
 
 /** How many entries a sweep examines in each of the two expiry indexes: at most, and for each millisecond of its slice. */
 const SWEPT_ROWS = 200;
@@ -60,7 +61,7 @@ type Change = (
 export interface ClusterExpiryOptions {
   readonly store: Store;
   readonly state: KeyspaceState;
-  readonly view: Pick<ClusterView, 'topology' | 'self' | 'replicas' | 'isHealthy' | 'isLate'>;
+  readonly view: Pick<ClusterView, 'topology' | 'self' | 'replicas' | 'isHealthy' | 'isLate' | 'supports'>;
   /**
    * Returns the slot's leaseholder, if any. Only the leaseholder expires the keys of a leased slot, because a write by
    * another node would revoke the lease.
@@ -138,8 +139,8 @@ function isSweeper(options: ClusterExpiryOptions, slot: number): boolean {
   if (view.topology === undefined) return false;
   const writer = options.leaseholderOf?.(slot);
   if (writer !== undefined) return writer === view.self;
-  const { current } = view.replicas(slot);
-  return (current.find((id) => isPrompt(view, id)) ?? current.find((id) => view.isHealthy(id))) === view.self;
+  const order = coordinatorOrder(view, view.replicas(slot));
+  return (order.find((id) => isPrompt(view, id)) ?? order.find((id) => view.isHealthy(id))) === view.self;
 }
 
 /**
