@@ -141,7 +141,7 @@ export interface CoordinatorOptions {
    */
   readonly copies?: Pick<
     RowCopies,
-    'counts' | 'lacking' | 'isCopied' | 'isFarBehind' | 'isFilling' | 'at' | 'missed' | 'want'
+    'counts' | 'lacking' | 'isCopied' | 'isFarBehind' | 'lacksSpace' | 'isFilling' | 'at' | 'missed' | 'want'
   >;
   /** Whether the member's current process is known to support the fast path. By default no member is. */
   readonly takesDirect?: (member: MemberId) => boolean;

@@ -102,6 +102,9 @@ export interface RowLocks {
 
 export const ROW_LOCKS = hook<RowLocks>('row locks', 'cluster');
 
+/** With so many replicas, the others are a majority without this node. */
+const MIN_REPLICAS_WITH_SPARE = 3;
+
 export class Coordinator {
   private readonly env: CoordinatorOptions['env'];
   private readonly view: CoordinatorView;
@@ -330,10 +333,12 @@ export class Coordinator {
 
   /**
    * Whether this node is fit to coordinate writes to the slot: its clock is ready, and it is not far behind in copying the
-   * slot's large collections.
+   * slot's large collections. With a full disk it cannot copy them at all, and their commands would wait for that in vain.
    */
   mayCoordinate(slot: number): boolean {
-    return this.isReady && this.copies?.isFarBehind(slot) !== true;
+    const { copies } = this;
+    if (copies?.lacksSpace === true && this.view.replicas(slot).current.length >= MIN_REPLICAS_WITH_SPARE) return false;
+    return this.isReady && copies?.isFarBehind(slot) !== true;
   }
 
   /**

@@ -196,6 +196,10 @@ export class RowCopies {
     return this.longInSlot.size > 0 && this.longInSlot.has(slot);
   }
 
+  get lacksSpace(): boolean {
+    return this.options.store.refusal?.code === 'disk-full';
+  }
+
   get uploads(): CopiesOptions['uploads'] {
     return this.options.uploads;
   }

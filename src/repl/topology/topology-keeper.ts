@@ -365,14 +365,14 @@ export class TopologyKeeper implements ClusterView {
     void this.persist();
   }
 
-  private async persist(): Promise<void> {
+  private async persist(isRetry = false): Promise<void> {
     while (!this.isClosed && this.newest !== undefined && this.newest !== this.topology) {
       const { newest } = this;
       try {
         await this.values.setValue(TOPOLOGY_KNOWN, this.bytesOf(newest));
       } catch (error) {
-        this.env.log.error('failed to store the topology document; retrying', { reason: String(error) });
-        this.later(() => void this.persist());
+        if (!isRetry) this.env.log.error('failed to store the topology document; retrying', { reason: String(error) });
+        this.later(() => void this.persist(true));
         return;
       }
       if (!this.isClosed) this.enforce(newest);

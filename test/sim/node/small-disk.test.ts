@@ -8,6 +8,7 @@ import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 import { counterOf, infoCounter } from '../../support/counters.ts';
+import { fillList } from './lease-load.ts';
 
 /** Enough for its first files, less than the reserve for flushes. */
 const SPACE_BYTES = 3_000_000;
@@ -53,3 +54,28 @@ scenario('rows that a full disk lacks are copied once it has space, and nobody t
   assert.deepEqual(await stage.loop.settle(differingRows(nodes)), []);
   assert.deepEqual(stage.violations, []);
 });
+
+for (const hasNewEpoch of [false, true]) {
+  scenario(
+    `a large list stays available while its coordinator's disk is full${hasNewEpoch ? ', and the topology changes' : ''}`,
+    async (seed) => {
+      const stage = await Stage.open({ nodes: 4, seed, appendfsync: 'everysec' });
+      for (let i = 0; i < 10; i++) await fillList(stage, 'list');
+      await stage.loop.advance(3_000);
+      const [full = 0, other = 0] = stage.replicasOf('list');
+      must(stage.machines[full], 'a machine').disk.capacityBytes = 0;
+      await stage.loop.advance(3_000);
+      if (hasNewEpoch) assert.equal(await stage.ask(other, 'KV.POLICY', 'SET', 'cache:', 'LEVEL', 'one'), '+OK');
+      const replies: unknown[] = [];
+      const expected: string[] = [];
+      for (let i = 0; i < 12; i++) {
+        const node = (full + i) % 4;
+        await stage.ask(node, 'RPUSH', 'list', `added ${i}`);
+        replies.push(await stage.ask(node, 'LINDEX', 'list', '-1'));
+        expected.push(`$added ${i}`);
+      }
+      assert.deepEqual(replies, expected);
+      assert.equal(stage.events.filter((line) => line.includes('store the topology')).length, Number(hasNewEpoch));
+    },
+  );
+}
