@@ -277,12 +277,12 @@ export class BlockedClients {
     }
   }
 
-  /** Ends a waiter with its element, or with an error. `workUs`: the time it took to get it. */
-  end(waiter: Waiter, reply: Reply, workUs = 0, sequence = 0): void {
+  /** Ends a waiter with its element, or with an error. `workUs`: the time it took to get it, of which `blockedUs` held up other clients. */
+  end(waiter: Waiter, reply: Reply, workUs = 0, sequence = 0, blockedUs = workUs): void {
     if (!this.table.remove(waiter)) return;
     const { client, command, args } = waiter;
     const { server } = this;
-    server.observer.after(client, command, args, server.env.clock.monotonicUs() - workUs, reply, workUs);
+    server.observer.after(client, command, args, server.env.clock.monotonicUs() - workUs, reply, workUs, blockedUs);
     this.forget(waiter);
     if (sequence === 0) waiter.answer(reply);
     else void this.host?.whenDurable(sequence).then(() => waiter.answer(reply));

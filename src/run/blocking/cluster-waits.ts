@@ -372,7 +372,8 @@ export class ClusterWaits implements SharedWaits {
     const workUs = this.server.env.clock.monotonicUs() - startUs;
     const told = !isFirst && reply instanceof ErrorReply ? await this.toldOf(waiter, at, reply) : reply;
     this.handedOutMs = monotonicMs(this.server.env.clock);
-    if (this.isWaiting(waiter)) this.blocked.end(waiter, told, workUs);
+    // That time was spent waiting for other nodes.
+    if (this.isWaiting(waiter)) this.blocked.end(waiter, told, workUs, 0, 0);
     else if (!(reply instanceof ErrorReply)) void this.tracked(this.putBack(waiter, at, reply));
     return true;
   }

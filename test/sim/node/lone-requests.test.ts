@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { countOf, trafficDuring } from '../scale/traffic.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
+import { distantNodes } from './round-trips.ts';
 
 async function quietStage(seed: number): Promise<Stage> {
   const stage = (await Stage.open({ seed, nodes: 3 })).withFastDisks();
@@ -72,4 +73,12 @@ scenario('an intersection of cached sets sees the writes of other nodes and of i
   }
   const reply = await stage.askAll(0, [['MULTI'], ['SADD', 'a', 'b:0'], ['SREM', 'a', 'a:0'], count, ['EXEC']]);
   assert.match(reply ?? '', /:31\b/);
+});
+
+scenario('a pop that waits for distant replicas is slow, but is not said to block other clients', async (seed) => {
+  const stage = await distantNodes(3, seed);
+  await stage.ask(0, 'RPUSH', 'jobs', 'one');
+  assert.equal(await stage.ask(0, 'BLPOP', 'jobs', '1'), '[$jobs $one]');
+  assert.match((await stage.ask(0, 'SLOWLOG', 'GET')) ?? '', /BLPOP/);
+  assert.equal(await stage.ask(0, 'SLOWLOG', 'GET', '10', 'BLOCKING'), '[]');
 });
