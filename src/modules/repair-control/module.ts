@@ -11,10 +11,17 @@ import { handoffModule } from '../handoff/module.ts';
 import { purgeModule } from '../purge/module.ts';
 import { recoveryModule } from '../recovery/module.ts';
 import { repairModule } from '../repair/module.ts';
+import { replicaModule } from '../replica/module.ts';
 
 export const repairControlModule = defineClusterModule({
   name: 'repair-control',
-  needs: { handoff: handoffModule, repair: repairModule, purge: purgeModule, recovery: recoveryModule },
+  needs: {
+    replica: replicaModule,
+    handoff: handoffModule,
+    repair: repairModule,
+    purge: purgeModule,
+    recovery: recoveryModule,
+  },
   create(kernel, needs) {
     const { entropy, builder, rowsToCopy } = needs.repair;
     const { gone, purge } = needs.purge;
@@ -32,6 +39,7 @@ export const repairControlModule = defineClusterModule({
         rowsDiffered: entropy.ranges.counts.rowsDiffered,
         rowsPurged: gone.removedRows,
         treesToBuild: builder.missing,
+        tombstones: needs.replica.trees.deletedRows,
         tablesHealed: needs.recovery.damage.healed,
         // 0 means that the purge waits for no member.
         purgeWaitsForMember: purge.waitsFor[0]?.member ?? 0,

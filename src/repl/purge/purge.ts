@@ -78,8 +78,8 @@ const CHECK_MS = 30_000;
 
 /**
  * A slot is purged once it has this many tombstones per live row, because a purge is costly: it reads the head of every
- * row in the slot. A slot with fewer tombstones is purged when `MAX_DELAY_MS` have passed since the last purge of slots
- * with the same replicas.
+ * row in the slot. A slot with fewer tombstones is purged when `MAX_DELAY_MS` have passed since all slots with the
+ * same replicas were last purged.
  */
 const DELETED_PART = 0.1;
 const MAX_DELAY_MS = 6 * 3_600_000;
@@ -203,7 +203,7 @@ const BUSY = 'cannot yet';
 export class Purge {
   private readonly options: PurgeOptions;
   private readonly job: Job;
-  /** For each replica set, when its slots were last purged. */
+  /** For each replica set, when all its slots were last due. A purge of only its busy slots must not put off the others. */
   private readonly purgedMs = new Map<string, number>();
   /**
    * For each slot, the time since which it has had enough tombstones for a purge, or NaN if it has too few. The purge
@@ -233,7 +233,8 @@ export class Purge {
     const { env, view, weakWrites } = this.options;
     const { topology } = view;
     if (topology === undefined) return;
-    const due = [...this.groups(topology, atOnce)];
+    const nowMs = monotonicMs(env.clock);
+    const due = [...this.groups(topology, atOnce, nowMs)];
     const all = topology.members.map(({ id }) => id);
     const absent = all.filter((id) => !view.isHealthy(id));
     const members = all.filter((id) => !absent.includes(id));
@@ -246,7 +247,8 @@ export class Purge {
         for (const id of absent) this.blockers.set(id, AWAY);
         return;
       }
-      for (const { replicas } of some) this.purgedMs.set(replicas.join(), monotonicMs(env.clock));
+      for (const name of some.map(({ replicas }) => replicas.join()))
+        if (this.isOverdue(name, nowMs)) this.purgedMs.set(name, nowMs);
       await this.purge({ members, floor, epoch: topology.epoch }, some);
     }
   }
@@ -268,9 +270,8 @@ export class Purge {
    * Returns the slots that are due for a purge and whose first replica is this node, grouped by replica set. If `all`
    * is true, every slot that has a tombstone is due.
    */
-  private groups(topology: Topology, all: boolean): Iterable<Group> {
-    const { env, view, trees, rowsIn } = this.options;
-    const nowMs = monotonicMs(env.clock);
+  private groups(topology: Topology, all: boolean, nowMs: number): Iterable<Group> {
+    const { view, trees, rowsIn } = this.options;
     const groups = new Map<string, Group>();
     for (let slot = 0; slot < topology.slots.length; slot++) {
       const sinceMs = this.worthSinceMs[slot] as number;
@@ -281,15 +282,19 @@ export class Purge {
       if (current[0] !== view.self || incoming.length > 0) continue;
       const name = current.join();
       if (!this.purgedMs.has(name)) this.purgedMs.set(name, nowMs);
-      const isRecent = nowMs - (this.purgedMs.get(name) as number) < MAX_DELAY_MS;
-      if (!all && isRecent && deleted < DELETED_PART * rowsIn(slot)) continue;
+      const isForced = all || this.isOverdue(name, nowMs);
+      if (!isForced && deleted < DELETED_PART * rowsIn(slot)) continue;
       this.worthSinceMs[slot] = Number.isNaN(sinceMs) ? nowMs : sinceMs;
-      if (!all && !(nowMs - sinceMs >= this.marginMs)) continue;
+      if (!isForced && !(nowMs - sinceMs >= this.marginMs)) continue;
       const group = groups.get(name);
       if (group === undefined) groups.set(name, { replicas: current, slots: [slot] });
       else group.slots.push(slot);
     }
     return groups.values();
+  }
+
+  private isOverdue(replicas: string, nowMs: number): boolean {
+    return nowMs - (this.purgedMs.get(replicas) ?? nowMs) >= MAX_DELAY_MS;
   }
 
   private async purge(round: Round, groups: readonly Group[]): Promise<void> {

@@ -34,6 +34,7 @@ const FIELDS: Readonly<Record<string, Described>> = {
     type: 'counter',
     help: 'merges of such writes into their keys',
   },
+  tombstones: { type: 'gauge', help: 'tombstones that are not purged yet' },
   rows_purged: { name: 'rows_purged_total', type: 'counter', help: 'tombstones purged' },
   purge_waits_for_member: {
     type: 'gauge',
