@@ -52,6 +52,12 @@ export const MAX_UNANSWERED = 16_384;
 /** The maximum number of unfinished requests to a peer; further ones are `unsent`. Must be a power of two. */
 export const MAX_IN_FLIGHT = 65_536;
 
+/**
+ * A connection is replaced after this many requests, which takes a month at 50,000 a second, because their ids must ascend and
+ * stay below 2^53. The margin is for the requests until the next answer.
+ */
+const MAX_SEQUENCE = 2 ** 53 / MAX_IN_FLIGHT - 2 ** 30;
+
 /** Deadlines are checked when the earliest is due, but not more often than this, since a check looks at all requests. */
 const BUS_TICK_MS = 10;
 
@@ -419,6 +425,7 @@ export class BusCore<T> {
       case messageType.ANSWER: {
         const out = this.takeSent(message.requestId);
         if (out !== undefined) this.endOutbound(out, { kind: 'answered', message });
+        if (this.lastSequence > MAX_SEQUENCE) this.port.close('the connection has used up its request ids');
         return;
       }
       case messageType.PARTS: {
