@@ -11,6 +11,9 @@ import { NodeThreads } from './threads.ts';
 import { TickWatch } from './tick-watch.ts';
 import { withJobs } from '../util/scheduler.ts';
 
+/** Node.js fires a timer with a longer delay at once. */
+const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+
 class NodeClock implements Clock {
   wallMs(): number {
     return Date.now();
@@ -45,6 +48,10 @@ class NodeTimers implements Timers {
   };
 
   after(delayMs: number, callback: () => void): Timer {
+    if (delayMs > MAX_TIMEOUT_MS) {
+      let part = this.after(MAX_TIMEOUT_MS, () => (part = this.after(delayMs - MAX_TIMEOUT_MS, callback)));
+      return { cancel: () => part.cancel() };
+    }
     const timeout = setTimeout(callback, delayMs);
     return { cancel: () => clearTimeout(timeout) };
   }

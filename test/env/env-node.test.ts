@@ -77,6 +77,15 @@ void test('timers: callbacks of a turn run together at its end, what they add wa
   assert.deepEqual(seen, ['microtask', 'first', 'second', 'next turn']);
 });
 
+void test('timers: a delay above 2^31 ms does not end at once', async () => {
+  const { timers } = newEnv();
+  const done = gate();
+  const distant = timers.after(2 ** 31, () => assert.fail('it has fired 25 days early'));
+  timers.after(20, () => done.open());
+  await done.opened;
+  distant.cancel();
+});
+
 void test('timers: after and every fire, and not once cancelled', async () => {
   const { timers } = newEnv();
   let ticks = 0;
