@@ -96,6 +96,7 @@ export class SimDisk {
     openLimit: 0,
   };
 
+  isCorrupted = false;
   readonly loop: EventLoop;
   readonly #random: Prng;
   #platter = new Platter();
@@ -176,6 +177,7 @@ export class SimDisk {
   corrupt(path: string, position: number, mask: number): void {
     const inode = must(this.#platter.names.get(posix.normalize(path)), `${path} exists`);
     assert(position < inode.seen.length, 'a byte of the file');
+    this.isCorrupted = true;
     for (const content of [inode.seen, inode.durable]) {
       if (position < content.length) content.write(position, Uint8Array.of((content.bytes[position] as number) ^ mask));
     }

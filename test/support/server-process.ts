@@ -5,8 +5,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { freePort } from './free-port.ts';
+import { isErrorLine, noteLogError } from './log-errors.ts';
 
 const START_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 20_000;
@@ -40,6 +42,8 @@ export interface StartOptions {
   readonly ownsDirectory?: boolean;
   /** Kills the server that long after its spawn, ready or not. */
   readonly killAfterMs?: number;
+  /** Gets each line that the server prints, and then has to judge the errors among them (log-errors.ts). */
+  readonly onLine?: (line: string) => void;
 }
 
 /** A test that fails must not leave its servers behind. */
@@ -169,6 +173,7 @@ export async function startServer(command: string, words: readonly string[], opt
     directory,
     options.ownsDirectory ?? options.directory === undefined,
   );
+  for (const input of [child.stdout, child.stderr]) createInterface({ input }).on('line', options.onLine ?? judgeLine);
   if (options.killAfterMs !== undefined) setTimeout(() => child.kill('SIGKILL'), options.killAfterMs).unref();
   while (!(await answersPing(host, port))) {
     if (!server.running) throw new Error(`${command} ended at its start:\n${server.output}`);
@@ -180,6 +185,10 @@ export async function startServer(command: string, words: readonly string[], opt
   }
   server.startMs = performance.now() - started;
   return server;
+}
+
+function judgeLine(line: string): void {
+  if (isErrorLine(line)) noteLogError(line);
 }
 
 /** True for any answer but -LOADING: a server with a password says NOAUTH. */

@@ -22,6 +22,7 @@ import { ColdCache } from './cold-cache.ts';
 import { withJobs } from '../../../src/util/scheduler.ts';
 import type { Module } from '../../../src/kernel/module.ts';
 import { MODULES } from '../../../src/node/modules.ts';
+import { DISK_ERRORS, noteLogError } from '../../support/log-errors.ts';
 
 const FLUSH_INTERVAL_MS = 700;
 
@@ -55,6 +56,8 @@ const RESTART_AFTER_FATAL_MS = 50;
 
 /** A node does so when it finds that its directory is an older copy. */
 const ENDED_BY_ITSELF = 'has ended by itself';
+
+const OLDER_COPY = /this node is shutting down/;
 
 export class Machine {
   readonly name: string;
@@ -307,8 +310,7 @@ export class Machine {
     if (!life.alive) return;
     this.fatals++;
     this.world.note(`${this.name} ${why}`);
-    const isExpected = this.hasRotted || (this.isRestored && why === ENDED_BY_ITSELF);
-    if (!isExpected && Object.values(this.disk.injected).every((count) => count === 0)) {
+    if (!this.hasHadDiskFaults && !(this.isRestored && why === ENDED_BY_ITSELF)) {
       this.world.violation(`${this.name} failed without a reason: ${why}`);
     }
     this.world.loop.post(0, () => {
@@ -337,9 +339,24 @@ export class Machine {
     });
   }
 
+  private get hasHadDiskFaults(): boolean {
+    return this.hasRotted || Object.values(this.disk.injected).some((count) => count > 0);
+  }
+
+  /** Whether a fault of this machine explains the error. */
+  private explains(message: string): boolean {
+    return (
+      ((this.hasHadDiskFaults || this.disk.isCorrupted) && DISK_ERRORS.test(message)) ||
+      (this.isRestored && OLDER_COPY.test(message))
+    );
+  }
+
   private log(): Log {
     const line = (level: string) => (message: string, fields?: LogFields) => {
-      if (level !== 'debug') this.world.note(`${this.name} ${level}: ${message} ${JSON.stringify(fields ?? {})}`);
+      if (level === 'debug') return;
+      const text = `${this.name} ${level}: ${message} ${JSON.stringify(fields ?? {})}`;
+      this.world.note(text);
+      if (level === 'error' && !this.explains(message) && !noteLogError(text)) this.world.violation(text);
     };
     return { debug: line('debug'), info: line('info'), warn: line('warn'), error: line('error') };
   }
