@@ -18,7 +18,7 @@ const files = ['fuzz', 'resp', 'json', 'search'].flatMap((folder) =>
   readdirSync(join(tests, folder))
     .filter((name) => name.endsWith('.test.js'))
     .map((name) => join(tests, folder, name))
-    .filter((file) => /fuzz-options|KVORUM_FUZZ_RUNS/.test(readFileSync(file, 'utf8'))),
+    .filter((file) => /fuzz-options|damage\.js|KVORUM_FUZZ_RUNS/.test(readFileSync(file, 'utf8'))),
 );
 const { status } = spawnSync(process.execPath, ['--test', ...files], {
   stdio: 'inherit',

@@ -13,7 +13,7 @@
  */
 
 import { readU16 } from '../../cluster/big-endian.ts';
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { budget } from '../../util/budget.ts';
 import { pooledBytes } from '../../util/bytes.ts';
 import { Gorilla, MAX_SAMPLE_BYTES } from './gorilla.ts';
@@ -58,6 +58,7 @@ export function decodeChunk(chunk: Uint8Array, { from, to } = ALL_TIME): Samples
   const scale = header.u16() || 1;
   budget.spend(count * SAMPLE_COST);
   const coder = new Gorilla(chunk.subarray(HEADER_BYTES), readTime(header), header.f64());
+  if (!Number.isInteger(Number(coder.time))) throw new DamagedError('a chunk of a time series has no valid start');
   const samples = new Samples();
   // Comparing each ordinary timestamp with a wide end would be slow.
   const end = minTime(to, readTime(header));

@@ -3,6 +3,7 @@
 import { MAX_VARINT_BYTES, varintAt, varintEnd, writeVarint } from '../../engine/varint.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { copyInto, latin1, writeLatin1 } from '../../util/bytes.ts';
+import { EngineError } from '../../engine/engine-error.ts';
 
 /** Doubles are little-endian, like every supported platform. */
 const double = new Float64Array(1);
@@ -12,6 +13,11 @@ const FIRST_BYTES = 64;
 
 /** `clear` gives up a larger buffer. */
 const KEPT_BYTES = 256 * 1024;
+
+/** Throws `EngineError` unless stored bytes are as they must be. The engine's checksums do not cover damage in memory. */
+export function requireIntact(isIntact: boolean): asserts isIntact {
+  if (!isIntact) throw new EngineError('corruption', 'a part of a search index is damaged');
+}
 
 export class Encoder {
   bytes = new Uint8Array(FIRST_BYTES);
@@ -41,6 +47,7 @@ export class Encoder {
   }
 
   raw(source: Uint8Array, start = 0, end = source.length): this {
+    requireIntact(start <= end && end <= source.length);
     this.reserve(end - start);
     this.length = copyInto(this.bytes, this.length, source, start, end);
     return this;
@@ -53,7 +60,8 @@ export class Encoder {
     const from = source.bytes;
     let { length } = this;
     let { at } = source;
-    for (let left = count; left > 0;) if ((bytes[length++] = from[at++] as number) < 0x80) left--;
+    for (let left = count; left > 0; left--) while ((bytes[length++] = from[at++] as number) >= 0x80);
+    requireIntact(count === 0 || at <= from.length);
     this.length = length;
     source.at = at;
   }
@@ -74,7 +82,7 @@ export class Encoder {
   }
 }
 
-/** It checks no bounds, since the engine has verified the checksum of what it reads. */
+/** Throws `EngineError` if a number or text does not end within the bytes. */
 export class Decoder {
   bytes: Uint8Array;
   at: number;
@@ -96,8 +104,14 @@ export class Decoder {
       return first;
     }
     const second = bytes[at + 1] as number;
-    this.at = second < 0x80 ? at + 2 : varintEnd(bytes, at);
-    return second < 0x80 ? (first & 0x7f) | (second << 7) : varintAt(bytes, at);
+    if (second < 0x80) {
+      this.at = at + 2;
+      return (first & 0x7f) | (second << 7);
+    }
+    const value = varintAt(bytes, at);
+    requireIntact(value >= 0);
+    this.at = varintEnd(bytes, at);
+    return value;
   }
 
   skipVarints(count: number): void {
@@ -114,6 +128,7 @@ export class Decoder {
 
   text(): ByteText {
     const length = this.varint();
+    requireIntact(this.at + length <= this.bytes.length);
     return latin1(this.bytes, this.at, (this.at += length));
   }
 }

@@ -13,7 +13,7 @@
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
 import type { Attribute, IndexDefinition, VectorAttribute } from '../../search/definition.ts';
 import { isApproximate } from '../../search/vectors.ts';
-import { bytesIn, Decoder, Encoder, grown } from './coding.ts';
+import { bytesIn, Decoder, Encoder, grown, requireIntact } from './coding.ts';
 
 /** The blobs of a segment are grouped into files. These numbers are stored. */
 export const file = {
@@ -124,8 +124,11 @@ export function encodeNumbers(values: Float64Array): Uint8Array {
 
 export function decodeNumbers(bytes: Uint8Array): { values: Float64Array; heldBytes: number } {
   const input = new Decoder(bytes);
-  const values = new Float64Array(input.varint());
+  const count = input.varint();
   const form = input.varint();
+  requireIntact(count <= NUMBER_PAGE_DOCS);
+  const values = new Float64Array(count);
+  requireIntact(form !== numberForm.DOUBLES || input.at + values.byteLength === bytes.length);
   if (form === numberForm.SAME) values.fill(input.double());
   else if (form === numberForm.DOUBLES) bytesIn(values).set(bytes.subarray(input.at));
   else for (let i = 0, least = input.double(); i < values.length; i++) values[i] = least + input.varint();
@@ -173,6 +176,7 @@ export class Cells {
 export function decodeCells(bytes: Uint8Array): CellPage {
   const end = bytes.length - TRAILER_BYTES;
   const input = new Decoder(bytes, readU32(bytes, end));
+  requireIntact(input.at <= end);
   const starts = new Int32Array(1 + end - input.at);
   for (let i = 0; input.at < end; i++) starts[i + 1] = (starts[i] as number) + input.varint();
   return { bytes, starts, heldBytes: bytes.length + starts.byteLength };

@@ -11,7 +11,7 @@
 import { joinBytes } from '../../util/bytes.ts';
 import { Centroids } from '../../vectors/centroids.ts';
 import type { Decoded } from './blob-cache.ts';
-import { bytesIn } from './coding.ts';
+import { bytesIn, requireIntact } from './coding.ts';
 import type { Docs } from './docs.ts';
 
 export const DIRECTORY_BLOB = 0;
@@ -43,6 +43,7 @@ export function decodePartitions({ buffer, byteOffset, length }: Uint8Array, wid
   const integers = new Int32Array(buffer, byteOffset, length / 4);
   const floats = new Float32Array(buffer, byteOffset, length / 4);
   const [count = 0, lists = 0] = integers;
+  requireIntact(count > 0 && lists >= 0 && 2 + count * (width + 1) + lists <= integers.length);
   let at = 2;
   const centroids = new Centroids(floats.subarray(at, (at += count * width)), width);
   const radii = floats.subarray(at, (at += count));

@@ -13,7 +13,7 @@
  */
 
 import { EMPTY } from '../../util/bytes.ts';
-import { Decoder, Encoder } from './coding.ts';
+import { Decoder, Encoder, requireIntact } from './coding.ts';
 import { type Docs, seek } from './docs.ts';
 import { BLOCK_POSTINGS, hits, keepWanted } from './hits.ts';
 
@@ -233,6 +233,7 @@ export class PostingReader {
       places[count] = doc += code >> 2;
       frequencies[count++] = frequency;
       if (doc >= last) return count;
+      requireIntact(count < BLOCK_POSTINGS);
     }
   }
 

@@ -12,13 +12,14 @@ import type { IndexDefinition } from '../../search/definition.ts';
 import { joinBytes, EMPTY } from '../../util/bytes.ts';
 import { cost, type Reading, type Sliced } from '../indexes/reading.ts';
 import type { BlobCache, Decoded, Shelf } from './blob-cache.ts';
-import { bytesIn, Decoder, Encoder } from './coding.ts';
+import { bytesIn, Decoder, Encoder, requireIntact } from './coding.ts';
 import { type CellColumn, type CellPage, decodeCells, decodeNumbers, file, NUMBER_PAGE_DOCS } from './columns.ts';
 import type { Dictionary } from './dictionary.ts';
 import type { Deletions, Part } from './part.ts';
 import type { PostingList } from './postings.ts';
 import { CHUNK_BYTES, chunkKey } from './segment-keys.ts';
 import { decodeBounds, decodeTerms } from './stored-terms.ts';
+import { parseShaped } from '../../util/json-shape.ts';
 
 /** What the segments of one index share. */
 export interface SegmentOwner {
@@ -79,9 +80,11 @@ export class Segment implements Part {
 
   static decode(owner: SegmentOwner, record: Uint8Array): Segment {
     const input = new Decoder(record);
-    const summary = JSON.parse(input.text()) as Summary;
+    const summary = summaryIn(input.text());
     const count = input.varint();
-    const bits = new Int32Array(input.varint());
+    const words = input.varint();
+    requireIntact(input.at + words * Int32Array.BYTES_PER_ELEMENT <= record.length);
+    const bits = new Int32Array(words);
     bytesIn(bits).set(record.subarray(input.at, (input.at += bits.byteLength)));
     const serials: number[] = [];
     while (!input.isAtEnd) serials.push(input.varint());
@@ -184,6 +187,12 @@ export class Segment implements Part {
     sharedPage.set(chunk);
     return decodeCells(sharedPage.subarray(0, chunk.length));
   }
+}
+
+function summaryIn(json: string): Summary {
+  const summary = parseShaped(json, { id: 0, size: 0, firstSerial: 0, endSerial: 0, traits: [''] });
+  requireIntact(summary !== undefined);
+  return summary as Summary;
 }
 
 function asIs(bytes: Uint8Array): { bytes: Uint8Array; heldBytes: number } {

@@ -12,7 +12,7 @@
 
 import type { ByteText } from '../../search/byte-text.ts';
 import { latin1 } from '../../util/bytes.ts';
-import { Decoder, Encoder } from './coding.ts';
+import { Decoder, Encoder, requireIntact } from './coding.ts';
 import { file } from './columns.ts';
 import { BLOCK_TERMS, type TermBlock, type TermEntry } from './dictionary.ts';
 import type { PostingWriter } from './postings.ts';
@@ -98,7 +98,9 @@ class StoredTerms implements TermBlock {
     const term = new Encoder();
     this.heldBytes = bytes.length;
     while (!input.isAtEnd) {
-      term.length = input.varint();
+      const shared = input.varint();
+      requireIntact(shared <= term.length);
+      term.length = shared;
       const rest = input.varint();
       term.raw(bytes, input.at, (input.at += rest));
       this.terms.push(latin1(term.bytes, 0, term.length));

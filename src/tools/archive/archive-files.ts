@@ -21,6 +21,8 @@ import type { ListedTable } from '../backup/backup-list.ts';
 import { type BackupPlace, CATALOG, DamagedFile, readIfListed } from '../backup/place.ts';
 import { archivePlace } from './archive-place.ts';
 import { type Catalog, parseCatalog } from './catalog.ts';
+import { parseShaped } from '../../util/json-shape.ts';
+import { DamagedError } from '../../cluster/byte-cursor.ts';
 
 export const LOG = 'log';
 export const SETTINGS = 'settings';
@@ -31,6 +33,10 @@ const CATALOG_FILE = `${CATALOG}/${CATALOG}`;
 const MAGIC = 'KVARCH';
 const VERSION = 1;
 const HEADER_BYTES = 12;
+
+/** An LZ4 block begins with the length of its content, which the library allocates unchecked. */
+const LENGTH_BYTES = 4;
+const MAX_LZ4_RATIO = 255;
 
 /** A bucket has a long round trip, so this many segments are requested at once. */
 const READ_AHEAD = 8;
@@ -69,7 +75,9 @@ export class ArchiveFiles {
 
   async readTaggedCatalog(): Promise<TaggedCatalog | undefined> {
     const found = await readIfListed(this.place, CATALOG_FILE).catch(explaining(CATALOG_FILE));
-    return found && { catalog: parseCatalog(textOf(unpack(CATALOG_FILE, found.bytes, found.tag))), tag: found.tag };
+    if (found === undefined) return undefined;
+    const { bytes, tag } = found;
+    return { catalog: parseCatalog(textOf(unpack(CATALOG_FILE, bytes, tag))) ?? refuse(CATALOG_FILE, tag), tag };
   }
 
   /** The tag and the result are those of `BackupPlace.writeIf`. */
@@ -78,7 +86,9 @@ export class ArchiveFiles {
   }
 
   async readTables(list: string): Promise<ListedTable[]> {
-    return JSON.parse(textOf(await this.read(`${BASES}/${list}`))) as ListedTable[];
+    const name = `${BASES}/${list}`;
+    const tables = parseShaped(textOf(await this.read(name)), [{ file: '', bytes: 0, record: '' }]);
+    return (tables as ListedTable[] | undefined) ?? refuse(name);
   }
 
   writeTables(list: string, tables: readonly ListedTable[]): Promise<void> {
@@ -91,10 +101,19 @@ export class ArchiveFiles {
       const names = Array.from({ length: Math.min(READ_AHEAD, end - number) }, (_, i) =>
         segmentName(catalog, number + i),
       );
-      for (const each of await Promise.allSettled(names.map((name) => this.read(name)))) {
+      for (const each of await Promise.allSettled(names.map((name) => this.readSegment(name)))) {
         if (each.status === 'rejected') throw each.reason;
-        yield SEGMENT.decode(each.value);
+        yield each.value;
       }
+    }
+  }
+
+  private async readSegment(name: string): Promise<readonly Piece[]> {
+    try {
+      return SEGMENT.decode(await this.read(name));
+    } catch (error) {
+      if (error instanceof DamagedError) refuse(name);
+      throw error;
     }
   }
 
@@ -129,14 +148,22 @@ function pack(name: string, content: Uint8Array): Uint8Array {
 }
 
 function unpack(name: string, stored: Uint8Array, tag?: string): Uint8Array {
-  const what = `the file ${name} of the archive`;
   const bytes = bufferOf(stored);
   const packed = bytes.subarray(HEADER_BYTES);
-  const hasHeader = packed.length > 0 && bytes.toString('latin1', 0, 6) === MAGIC;
-  if (hasHeader && bytes.readUInt16BE(6) !== VERSION) throw new Error(`${what} was made by a newer release`);
-  if (!hasHeader || bytes.readUInt32BE(8) !== checksumOf(name, packed))
-    throw new DamagedFile(`${what} is damaged`, tag);
-  return uncompressSync(packed);
+  const hasHeader = packed.length >= LENGTH_BYTES && bytes.toString('latin1', 0, 6) === MAGIC;
+  if (hasHeader && bytes.readUInt16BE(6) !== VERSION)
+    throw new Error(`the file ${name} of the archive was made by a newer release`);
+  if (!hasHeader || bytes.readUInt32BE(8) !== checksumOf(name, packed)) refuse(name, tag);
+  if (packed.readUInt32LE(0) > MAX_LZ4_RATIO * packed.length) refuse(name, tag);
+  try {
+    return uncompressSync(packed);
+  } catch {
+    return refuse(name, tag);
+  }
+}
+
+function refuse(name: string, tag?: string): never {
+  throw new DamagedFile(`the file ${name} of the archive is damaged`, tag);
 }
 
 function checksumOf(name: string, packed: Uint8Array): number {

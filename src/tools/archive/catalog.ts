@@ -2,6 +2,7 @@
 
 import type { WalPosition } from '../../engine/log/retention.ts';
 import type { CutMark } from '../../keyspace/rows/cut-mark.ts';
+import { parseShaped } from '../../util/json-shape.ts';
 
 /** The cuts from `from` to `to`, both included. */
 export interface CutRange {
@@ -87,9 +88,24 @@ export function newCatalog(id: number): Catalog {
   };
 }
 
-/** Release 53a3ffc2 neither writes nor updates the fields of checks. */
-export function parseCatalog(json: string): Catalog {
-  const catalog = { ...newCatalog(0), ...(JSON.parse(json) as Partial<Catalog>) };
+const RANGE = { from: 0, to: 0 };
+const BASE = { cut: 0, wal: 0, sequence: 0, firstSegment: 0 };
+const TRACK = { id: 0, node: '', sequence: 0, endSegment: 0, bases: [BASE], spans: [{ ...RANGE, settings: '' }] };
+const SHAPE = {
+  id: 0,
+  nextTrack: 0,
+  nextSegment: 0,
+  horizon: 0,
+  writers: [{ name: '', firstSegment: 0 }],
+  tracks: [TRACK],
+  windows: [RANGE],
+};
+
+/** Returns undefined if the text is no catalog. Release 53a3ffc2 neither writes nor updates the fields of checks. */
+export function parseCatalog(json: string): Catalog | undefined {
+  const stored = parseShaped(json, SHAPE) as Partial<Catalog> | undefined;
+  if (stored === undefined) return undefined;
+  const catalog = { ...newCatalog(0), ...stored };
   return { ...catalog, newestCut: Math.max(catalog.newestCut, catalog.windows.at(-1)?.to ?? 0) };
 }
 
