@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs';
 import { register } from 'node:module';
 import type { Patch } from './mutant-loader.ts';
 import { ROOT, SIMULATION_FLAGS } from '../../check/steps.ts';
+import { STEP_VARIABLE } from '../../adequacy/measured.ts';
 
 /** Breaks the product in one place. Must be called before anything of `src/` is loaded. */
 export function applyMutant(name: string, among: Readonly<Record<string, Patch>>): void {
@@ -12,7 +13,14 @@ export function applyMutant(name: string, among: Readonly<Record<string, Patch>>
   if (mutant === undefined) throw new Error(`no mutant ${name}; there are ${Object.keys(among).join(', ')}`);
   const { file, find, replace, also } = mutant;
   const data: Patch = { file, find, replace, ...(also === undefined ? {} : { also }) };
-  registerPatch('mutant-loader.js', data);
+  applyPatches([data]);
+}
+
+/** Must be called at most once, before anything of `src/` is loaded. */
+export function applyPatches(patches: readonly Patch[]): void {
+  patches.forEach((patch, i) => registerPatch(`mutant-loader.js?patch=${i}`, patch));
+  // What only a broken product reaches is not covered, and the patch shifts the positions in its file.
+  Reflect.deleteProperty(process.env, STEP_VARIABLE);
 }
 
 /** The loader sees only the files that are loaded, so it would not notice that the file of a patch is gone. */
