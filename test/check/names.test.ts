@@ -10,6 +10,7 @@ import { mutants } from '../sim/node/mutants.ts';
 import { countOf } from '../sim/scale/traffic.ts';
 import { counterOf, infoCounter } from '../support/counters.ts';
 import { ROOT } from './steps.ts';
+import { PLANTS } from '../soak/package.ts';
 
 /** Returns the patches in a module's exports, at any depth. */
 function patchesIn(value: unknown): Patch[] {
@@ -22,7 +23,7 @@ void test('every mutant fits the compiled product', async () => {
   const tables = readdirSync(`${ROOT}test/sim`, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('mutants.ts'))
     .map((path): Promise<unknown> => import(`../sim/${path.replace(/ts$/, 'js')}`));
-  const patches = patchesIn(await Promise.all(tables));
+  const patches = patchesIn([await Promise.all(tables), PLANTS]);
   assert.ok(patches.length > Object.keys(mutants).length);
   for (const patch of patches) {
     // The compiler leaves the output of a file that has moved.

@@ -202,6 +202,32 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     lane: 'alone',
     runs: ['--seconds 20 --faults kill,stop,cut'],
   }),
+  soak: program({
+    about: 'a real cluster under everyday load, an operator and faults',
+    path: 'test/soak/main',
+    lane: 'alone',
+    runs: ['--minutes 10 --seed 1 --reshaping 0.8'],
+    needs: ['network namespaces', 'tar'],
+  }),
+  coverage: program({
+    about: 'the branches of the core that a check runs',
+    path: 'test/adequacy/coverage-main',
+    lane: 'alone',
+    runs: [],
+  }),
+  mutants: program({
+    about: 'how many mechanical faults in the core the test files catch',
+    path: 'test/adequacy/mutants-main',
+    lane: 'alone',
+    runs: [],
+  }),
+  power: program({
+    about: 'power cuts of a node on ext4, in an emulated machine',
+    path: 'test/power/main',
+    lane: 'alone',
+    runs: ['--cuts 1'],
+    needs: ['network namespaces', 'qemu', 'busybox', 'cloud kernel'],
+  }),
   absence: program({
     about: 'a node that was down catches up',
     path: 'test/nemesis/absence',

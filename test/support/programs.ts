@@ -45,6 +45,13 @@ const PROBES = {
     isForSuites: true,
   },
   etcd: { command: ['etcd', '--version'], debianPackage: 'etcd-server', isForSuites: true },
+  qemu: { command: ['qemu-system-x86_64', '--version'], debianPackage: 'qemu-system-x86', isForSuites: true },
+  busybox: { command: ['dpkg', '--status', 'busybox-static'], debianPackage: 'busybox-static', isForSuites: true },
+  'cloud kernel': {
+    command: ['dpkg', '--status', 'linux-image-cloud-amd64'],
+    debianPackage: 'linux-image-cloud-amd64',
+    isForSuites: true,
+  },
   helm: { command: ['helm', 'version'], isForSuites: true },
   /** Stores that speak S3, from conda-forge's packages rclone and seaweedfs. Debian's rclone cannot serve it. */
   rclone: { command: ['rclone', 'serve', '--help'], output: /^ +s3 /m, isForSuites: true },

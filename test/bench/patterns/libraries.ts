@@ -100,7 +100,9 @@ export const LIBRARIES = {
     async step({ redis, any }) {
       const added = `rq:job:${any(1e9)}`;
       await redis.pipeline(multi(['HSET', added, 'status', 'queued', 'data', text(300)], ['RPUSH', 'rq:queue', added]));
-      const [, job] = (await redis.call('BLPOP', 'rq:queue', 5)) as [string, string];
+      const popped = await redis.call('BLPOP', 'rq:queue', 5);
+      if (!Array.isArray(popped)) return;
+      const job = popped[1] as string;
       await redis.call('HGETALL', job);
       await redis.pipeline(multi(['HSET', job, 'status', 'started'], ['ZADD', 'rq:started', any(1e9), job]));
       await redis.pipeline(

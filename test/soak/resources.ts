@@ -1,0 +1,90 @@
+/** Samples the clients' latency and the veteran's resources. */
+
+import { readdirSync, readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { cpuUs, residentBytes } from '../bench/process-cpu.ts';
+import { markdownTable, quantile } from '../bench/statistics.ts';
+import type { Application } from './application.ts';
+import { type Allowance, type Point, trendOf } from './trend.ts';
+
+const INTERVAL_MS = 5_000;
+const MIB = 2 ** 20;
+
+/** A shorter time does not cover enough cycles of compaction and purge to tell them from growth. */
+export const MIN_STEADY_MS = 7 * 60_000;
+
+const ALLOWANCES = {
+  'heap, MiB': { amount: 3, share: 0 },
+  'resident memory, MiB': { amount: 0, share: 0.2 },
+  descriptors: { amount: 15, share: 0 },
+  files: { amount: 15, share: 0 },
+  'disk, MiB': { amount: 16, share: 0.25 },
+  tombstones: { amount: 300, share: 0.5 },
+  'CPU for a command, µs': { amount: 0, share: 0.4 },
+} as const satisfies Record<string, Allowance>;
+
+type Sample = Record<keyof typeof ALLOWANCES | 'p50, ms' | 'p99, ms', number>;
+
+export class Resources {
+  readonly series = new Map<string, Point[]>();
+  private readonly application: Application;
+  private readonly heapFile: string;
+  private last = { usedUs: NaN, commands: NaN };
+
+  /** The heap is measured from the veteran's next start on. */
+  constructor(application: Application) {
+    const { site } = application;
+    this.application = application;
+    this.heapFile = site.file('heap', 'NaN');
+    const probe = new URL(`heap-probe.js?file=${this.heapFile}`, import.meta.url);
+    site.veteran.nodeFlags = ['--expose-gc', '--import', probe.href];
+  }
+
+  async watch(): Promise<never> {
+    for (; ; await sleep(INTERVAL_MS)) {
+      const sample = await this.sample();
+      const atMs = Math.round(performance.now());
+      this.application.site.timeline.append('samples', JSON.stringify({ atMs, ...sample }));
+      for (const [name, value] of Object.entries(sample)) {
+        if (!this.series.has(name)) this.series.set(name, []);
+        if (Number.isFinite(value)) this.series.get(name)?.push({ atMs, value });
+      }
+    }
+  }
+
+  /** Returns a table of the trends between these times, and the names of the resources that are not flat. */
+  judge(fromMs: number, untilMs: number): { table: string; growing: string[] } {
+    const trends = Object.entries(ALLOWANCES).map(([name, allowance]) => {
+      const points = (this.series.get(name) ?? []).filter(({ atMs }) => fromMs <= atMs && atMs <= untilMs);
+      return { name, ...trendOf(points, allowance) };
+    });
+    const rows = trends.map(({ name, usual, perHour, growth, limit }) =>
+      [name].concat([usual, perHour, growth, limit].map((figure) => figure.toFixed(1))),
+    );
+    return {
+      table: markdownTable(['resource', 'median', 'slope per hour', 'growth', 'allowed'], rows),
+      // A resource without samples has no trend, and fails too.
+      growing: trends.filter(({ growth, limit }) => !(growth <= limit)).map(({ name }) => name),
+    };
+  }
+
+  private async sample(): Promise<Sample> {
+    const { site } = this.application;
+    const { veteran } = site;
+    const tombstones = await site.info(veteran, 'tombstones');
+    const waitsMs = this.application.takeWaitsMs();
+    const before = this.last;
+    this.last = { usedUs: cpuUs(veteran.pid), commands: site.timeline.counts.get('commands') ?? 0 };
+    return {
+      'p50, ms': quantile(waitsMs, 0.5),
+      'p99, ms': quantile(waitsMs, 0.99),
+      'heap, MiB': Number(readFileSync(this.heapFile, 'latin1')) / MIB,
+      'resident memory, MiB': residentBytes(veteran.pid) / MIB,
+      descriptors: readdirSync(`/proc/${veteran.pid}/fd`).length,
+      files: veteran.usedInodes,
+      'disk, MiB': veteran.usedBytes / MIB,
+      tombstones,
+      'CPU for a command, µs': (this.last.usedUs - before.usedUs) / (this.last.commands - before.commands),
+    };
+  }
+}

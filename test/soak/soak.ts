@@ -1,0 +1,101 @@
+/** The course of a soak, from a cluster of the last release to the final checks. */
+
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { LAST_RELEASE, releasedMain } from '../released/release.ts';
+import { Prng } from '../sim/prng.ts';
+import { Application } from './application.ts';
+import { Backups } from './backups.ts';
+import { soakChart } from './chart.ts';
+import { Documents } from './documents.ts';
+import { startEveryday } from './everyday.ts';
+import { Operator } from './operator.ts';
+import { Payments } from './payments.ts';
+import { Registers } from './registers.ts';
+import { MIN_STEADY_MS, Resources } from './resources.ts';
+import type { Site } from './site.ts';
+
+/** After a restore or a move, this is how long the first purge takes to come. */
+const SETTLING_MS = 120_000;
+
+export interface Plan {
+  readonly seed: number;
+  readonly lengthMs: number;
+  /** The share of the time in which the operator changes the cluster's shape. */
+  readonly reshaping: number;
+}
+
+export class Soak {
+  private readonly site: Site;
+  private readonly plan: Plan;
+  private resources: Resources | undefined;
+
+  constructor(site: Site, plan: Plan) {
+    this.site = site;
+    this.plan = plan;
+  }
+
+  async run(): Promise<void> {
+    const { site, plan } = this;
+    const random = new Prng(plan.seed);
+    await this.found();
+    const application = new Application(site, random.split('application'));
+    await application.createUsers();
+    await startEveryday(application);
+    const payments = new Payments(application);
+    const checked = [payments, new Registers(application), await Documents.start(application)];
+    const backups = new Backups(site, payments);
+    await backups.start();
+    const operator = new Operator(application, backups);
+    const resources = (this.resources = new Resources(application));
+    await operator.upgrade();
+    resources.watch().catch((error: unknown) => site.timeline.violate(error));
+
+    const [reshapedMs] = await Promise.all([
+      operator.reshape(random.split('shape'), plan.reshaping * plan.lengthMs).then(() => performance.now()),
+      operator.doChores(random.split('chores'), plan.lengthMs),
+      operator.injectFaults(random.split('faults'), plan.lengthMs),
+    ]);
+
+    const endMs = performance.now();
+    await application.stop();
+    for (const each of checked) await each.check(application.newClient());
+    await backups.restoreMoment(random.next());
+    await site.healed();
+    this.judge(resources, reshapedMs + SETTLING_MS, endMs);
+  }
+
+  report(): void {
+    const { timeline } = this.site;
+    const counts = [...timeline.counts].sort(([a], [b]) => a.localeCompare(b));
+    timeline.note(`totals:\n${counts.map(([name, count]) => `${String(count).padStart(9)} ${name}`).join('\n')}`);
+    const chart = soakChart(
+      `Soak with seed ${this.plan.seed}`,
+      timeline.periods,
+      this.resources?.series ?? new Map(),
+      performance.now(),
+    );
+    writeFileSync(join(timeline.directory, 'chart.svg'), chart);
+  }
+
+  private async found(): Promise<void> {
+    const { site } = this;
+    const main = releasedMain(LAST_RELEASE, `soak-${this.plan.seed}`);
+    for (const host of await Promise.all([0, 1, 2].map(() => site.startHost(main)))) site.hosts.push(host);
+    await site.tool(['cluster', 'add', ...site.others.map(({ address }) => address), ...site.server]);
+  }
+
+  private judge(resources: Resources, fromMs: number, untilMs: number): void {
+    const { timeline } = this.site;
+    if (untilMs - fromMs < MIN_STEADY_MS) {
+      timeline.note(
+        `the resources are not judged: that takes ${(SETTLING_MS + MIN_STEADY_MS) / 60_000} minutes in one shape`,
+      );
+      return;
+    }
+    const { table, growing } = resources.judge(fromMs, untilMs);
+    timeline.note(`resources in the last ${((untilMs - fromMs) / 60_000).toFixed(1)} minutes:\n${table}`);
+    assert.ok(growing.length === 0, `these resources are not flat: ${growing.join('; ')}`);
+  }
+}
