@@ -59,8 +59,8 @@ export class OwnRows {
   /** Deletes all tombstones and flush markers, and undoes any SWAPDB. */
   async clear(): Promise<void> {
     const { engine, state } = this;
-    // A flush would delay the join of a new node by the start of a thread.
-    if (engine.lastSequence === 0) return;
+    // A flush would delay the join of a new node by the start of a thread. A node that refuses writes must fail here, and not join.
+    if (engine.lastSequence === 0 && engine.refusal === undefined) return;
     const batch = engine.newBatch();
     batch.deleteRange(Uint8Array.of(0, 0), localKey(''));
     batch.delete(FLUSH_KEY);
