@@ -1,6 +1,8 @@
 /** A node whose disk takes no writes does not become a replica, and does not keep the others busy. */
 
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { handoffModule } from '../../../src/modules/handoff/module.ts';
 import { must } from '../../../src/util/assert.ts';
 import { differingRows, rowsToCopy } from './equality.ts';
@@ -9,6 +11,9 @@ import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 import { counterOf, infoCounter } from '../../support/counters.ts';
 import { fillList } from './lease-load.ts';
+import { purgeModule } from '../../../src/modules/purge/module.ts';
+import { partsOf } from './inside.ts';
+import { DiskError } from '../../../src/env/env.ts';
 
 /** Enough for its first files, less than the reserve for flushes. */
 const SPACE_BYTES = 3_000_000;
@@ -79,3 +84,22 @@ for (const hasNewEpoch of [false, true]) {
     },
   );
 }
+
+scenario('a node survives if its disk fills up before the flush that follows a purge', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
+  await stage.askAll(0, [
+    ['SET', 'gone', '1'],
+    ['DEL', 'gone'],
+  ]);
+  const { node } = must(stage.machines[0], 'a machine');
+  const { gone } = partsOf(must(node, 'it serves'), purgeModule);
+  assert.ok(await stage.reaches(() => gone.removedRows > 0, { withinMs: 200_000, stepMs: 1_000 }));
+  // A simulated disk without space would already refuse the next WAL, for which a real one has a spare file.
+  const flush = mock.method(must(node, 'it serves').storage.engine, 'flush', () =>
+    Promise.reject(new DiskError('ENOSPC', '/data', 'no space left')),
+  );
+  await stage.until(() => flush.mock.callCount() > 0, 'the flush fails', 500);
+  // An unhandled rejection fails the test in the next real tick.
+  await setImmediate();
+  assert.equal(await stage.ask(0, 'SET', 'key', '1'), '+OK');
+});
