@@ -37,7 +37,7 @@ export class Guest {
 
   async boot(): Promise<void> {
     this.emulator = startProgram(['qemu-system-x86_64', ...this.words], { directory: tmpdir() });
-    await this.logged(/ready to accept connections/i);
+    await this.logged(/"ready: /);
   }
 
   logged(pattern: RegExp): Promise<void> {

@@ -12,7 +12,7 @@ export const GUEST_HOST = '10.0.2.15';
 
 /** In the order in which they depend on each other. The cloud kernel has ext4 built in. */
 const MODULES =
-  'virtio virtio_ring virtio_pci_modern_dev virtio_pci_legacy_dev virtio_pci virtio_blk failover net_failover virtio_net';
+  'virtio_ring virtio virtio_pci_modern_dev virtio_pci_legacy_dev virtio_pci virtio_blk failover net_failover virtio_net';
 
 /** The kernel hands it the words after `--` on its command line. */
 const INIT = `#!/busybox sh

@@ -42,7 +42,9 @@ const { values } = commandLine(
 );
 const kinds = listOf(values.only, KINDS);
 enterNamespaces('qemu', 'busybox');
-for (const host of [GUEST_HOST, PEERS_HOST]) execFileSync('ip', ['addr', 'add', `${host}/32`, 'dev', 'lo']);
+execFileSync('ip', ['addr', 'add', `${PEERS_HOST}/32`, 'dev', 'lo']);
+// The guest could not answer a connection that comes from its own address.
+execFileSync('ip', ['route', 'add', 'local', GUEST_HOST, 'dev', 'lo', 'src', PEERS_HOST]);
 const images = buildImages(values.kernel);
 const random = new Prng(Number(values.seed));
 

@@ -37,7 +37,13 @@ export class Resources {
     this.application = application;
     this.heapFile = site.file('heap', 'NaN');
     const probe = new URL(`heap-probe.js?file=${this.heapFile}`, import.meta.url);
-    site.veteran.nodeFlags = ['--expose-gc', '--import', probe.href];
+    site.veteran.nodeFlags = [
+      '--expose-gc',
+      '--import',
+      probe.href,
+      '--heapsnapshot-signal=SIGUSR2',
+      `--diagnostic-dir=${site.timeline.directory}`,
+    ];
   }
 
   async watch(): Promise<never> {

@@ -82,6 +82,7 @@ export class Machine {
   private readonly world: MachineWorld;
   private readonly options: MachineOptions;
   private readonly random: Prng;
+  private readonly firstDisk: SimDisk;
   private isOn = false;
   /** Bits of its tables have rotted. */
   private hasRotted = false;
@@ -100,6 +101,7 @@ export class Machine {
     this.clock = new MachineClock(world.loop, { offsetMs: options.skewMs ?? 0, drift: options.drift ?? 0 });
     this.host = world.network.addHost(options.name, true);
     this.disk = new SimDisk({ loop: world.loop, random: this.random.split('disk'), image: options.image });
+    this.firstDisk = this.disk;
     this.life = world.loop.life();
   }
 
@@ -347,7 +349,7 @@ export class Machine {
   private explains(message: string): boolean {
     return (
       ((this.hasHadDiskFaults || this.disk.isCorrupted) && DISK_ERRORS.test(message)) ||
-      (this.isRestored && OLDER_COPY.test(message))
+      (this.disk !== this.firstDisk && OLDER_COPY.test(message))
     );
   }
 
