@@ -6,6 +6,9 @@ import { versionsOf } from '../support/sibling-history.ts';
 import { until } from '../support/until.ts';
 import type { Run } from './faults.ts';
 import { centreName, type World } from './world.ts';
+import { expectLogErrors } from '../support/log-errors.ts';
+
+expectLogErrors(/declared this node's data centre lost/);
 
 const KEYS = Array.from({ length: 200 }, (_, i) => `key:${i}`);
 const SERVING_WITHIN_MS = 60_000;

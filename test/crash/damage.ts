@@ -23,6 +23,9 @@ import { TestConnection } from '../../redis-compat-tests/harness/connection.ts';
 import { leafBytes, show, type Tree } from '../../redis-compat-tests/harness/tree.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { SeededRandom } from './seeded-random.ts';
+import { DISK_ERRORS, expectLogErrors } from '../support/log-errors.ts';
+
+expectLogErrors(DISK_ERRORS);
 
 const KEYS = 3_000;
 const PAGE_BYTES = 4_096;

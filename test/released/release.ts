@@ -18,6 +18,7 @@ import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
 import { long } from '../support/long-tests.ts';
 import { needs } from '../support/programs.ts';
+import { expectLogErrors } from '../support/log-errors.ts';
 
 export const RELEASES: readonly string[] = ['967697f', 'f7e18b6', '9acbb08', '53a3ffc2'];
 export const LAST_RELEASE = RELEASES.at(-1) as string;
@@ -59,6 +60,8 @@ export function unpack(release: string, name: string, directory: string): void {
  * different copies.
  */
 export function releasedMain(release: string, copy = ''): string {
+  // The purge of the releases names its slots in the wrong order beside a busy key.
+  expectLogErrors(/"method":"(?:TREE|DIGESTS|SAME)\w*".*malformed message/);
   const directory = join(PROGRAMS, release, copy);
   const name = readdirSync(pathOf(release, '')).find((file) => file.endsWith('.tgz'));
   if (name === undefined) throw new Error(`${release} has no package`);

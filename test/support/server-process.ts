@@ -187,8 +187,9 @@ export async function startServer(command: string, words: readonly string[], opt
   return server;
 }
 
+/** The test learns of a failed start from the rejection. */
 function judgeLine(line: string): void {
-  if (isErrorLine(line)) noteLogError(line);
+  if (isErrorLine(line) && !line.includes('the node could not start')) noteLogError(line);
 }
 
 /** True for any answer but -LOADING: a server with a password says NOAUTH. */

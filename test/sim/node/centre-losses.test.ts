@@ -4,6 +4,9 @@ import assert from 'node:assert/strict';
 import { Centres, incrementAll, machineOf, topologyAt, Transfers } from './centres.ts';
 import { longScenario } from './scenario.ts';
 import type { Stage } from './stage.ts';
+import { expectLogErrors } from '../../support/log-errors.ts';
+
+expectLogErrors(/declared this node's data centre lost/);
 
 const DONE = /^\[\$dry-run :0/;
 

@@ -5,6 +5,9 @@ import { must } from '../../../src/util/assert.ts';
 import { Centres, incrementAll, KEYS, machineOf, together, topologyAt, TRANSFER, Transfers } from './centres.ts';
 import { clusterOf, idOf } from './inside.ts';
 import { scenario } from './scenario.ts';
+import { expectLogErrors } from '../../support/log-errors.ts';
+
+expectLogErrors(/declared this node's data centre lost/);
 
 const THREE_COPIES = { centres: ['east', 'east', 'west', 'west'], replicas: 3 };
 const SIX_COPIES = { centres: ['east', 'east', 'east', 'west', 'west', 'west'], replicas: 6 };
