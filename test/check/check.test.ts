@@ -14,6 +14,9 @@ import { stepsOf } from './selection.ts';
 const STARTED_ELSEWHERE =
   /^test\/(?:bench|check)\/|^test\/sim\/(?:engine-|node\/|transaction\/|link\/)main$|manifest-full/;
 
+/** These programs run the other checks and report figures, as the benchmarks do. */
+const MEASURES_CHECKS = 'test/adequacy/';
+
 void test('every program with checks is a step of full', () => {
   const programs = readdirSync(`${ROOT}test`, { recursive: true })
     .map((name) => `test/${String(name)}`)
@@ -22,7 +25,7 @@ void test('every program with checks is a step of full', () => {
   const started = new Set(stepsOf('full').map(({ name }) => name.split(' ')[0]));
   assert.ok(programs.length > 10);
   assert.deepEqual(
-    programs.filter((path) => !started.has(path) && !STARTED_ELSEWHERE.test(path)),
+    programs.filter((path) => !started.has(path) && !STARTED_ELSEWHERE.test(path) && !path.startsWith(MEASURES_CHECKS)),
     [],
   );
 });

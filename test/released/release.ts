@@ -61,7 +61,7 @@ export function unpack(release: string, name: string, directory: string): void {
  */
 export function releasedMain(release: string, copy = ''): string {
   // The purge of the releases names its slots in the wrong order beside a busy key.
-  expectLogErrors(/"method":"(?:TREE|DIGESTS|SAME)\w*".*malformed message/);
+  expectLogErrors(/"method":"TREE".*malformed message/);
   const directory = join(PROGRAMS, release, copy);
   const name = readdirSync(pathOf(release, '')).find((file) => file.endsWith('.tgz'));
   if (name === undefined) throw new Error(`${release} has no package`);

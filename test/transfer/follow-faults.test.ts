@@ -21,6 +21,9 @@ import {
   untilCaughtUp,
   untilField,
 } from './replication-support.ts';
+import { expectLogErrors } from '../support/log-errors.ts';
+
+expectLogErrors(/stopped following the source/);
 
 function startBoth(context: TestContext, flags: readonly string[] = []): Promise<[ServerProcess, ServerProcess]> {
   return Promise.all([owned(context, startSource({ flags })), owned(context, startKvorum())]);

@@ -151,7 +151,8 @@ export class WalRetention {
       await this.#write(this.#pathOf(wal, start), arena.bytes.subarray(start, end));
       this.#saved.set(wal, { start, end, isComplete: true });
     } catch (error) {
-      this.#report(error);
+      // Turning the retention off removes the directory, also under a write.
+      if (this.isOn || !(error instanceof DiskError)) this.#report(error);
       this.dropAll();
     }
     if (!this.isOn) this.dropAll();
