@@ -11,6 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { deserialize, serialize } from 'node:v8';
 import { imageOf, type DiskImage } from '../disk.ts';
 import type { Formation } from './formation.ts';
+import { appliedPatches } from './mutant-run.ts';
 
 /** What stands in the file. */
 interface Kept {
@@ -40,7 +41,7 @@ const SIMULATION = [
   'node/stream',
 ];
 
-/** Of all compiled files under src/, and those of the simulation. */
+/** Of all compiled files under src/, the patches of this process, and the files of the simulation. */
 function digestOfProduct(): string {
   if (productDigest !== undefined) return productDigest;
   const source = fileURLToPath(new URL('../../../src', import.meta.url));
@@ -49,7 +50,7 @@ function digestOfProduct(): string {
     .map(String)
     .filter((name) => name.endsWith('.js'))
     .sort();
-  const hash = createHash('sha256');
+  const hash = createHash('sha256').update(JSON.stringify(appliedPatches()));
   for (const name of product) hash.update(name).update(readFileSync(join(source, name)));
   for (const name of SIMULATION) hash.update(name).update(readFileSync(join(simulation, `${name}.js`)));
   productDigest = hash.digest('hex').slice(0, 16);

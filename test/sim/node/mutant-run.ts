@@ -7,6 +7,13 @@ import type { Patch } from './mutant-loader.ts';
 import { ROOT, SIMULATION_FLAGS } from '../../check/steps.ts';
 import { STEP_VARIABLE } from '../../adequacy/measured.ts';
 
+let applied: readonly Patch[] = [];
+
+/** How the product of this process differs from the compiled files, apart from its number of slots. */
+export function appliedPatches(): readonly Patch[] {
+  return applied;
+}
+
 /** Breaks the product in one place. Must be called before anything of `src/` is loaded. */
 export function applyMutant(name: string, among: Readonly<Record<string, Patch>>): void {
   const mutant = among[name];
@@ -18,6 +25,7 @@ export function applyMutant(name: string, among: Readonly<Record<string, Patch>>
 
 /** Must be called at most once, before anything of `src/` is loaded. */
 export function applyPatches(patches: readonly Patch[]): void {
+  applied = patches;
   patches.forEach((patch, i) => registerPatch(`mutant-loader.js?patch=${i}`, patch));
   // What only a broken product reaches is not covered, and the patch shifts the positions in its file.
   Reflect.deleteProperty(process.env, STEP_VARIABLE);
