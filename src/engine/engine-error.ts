@@ -1,3 +1,5 @@
+import { DiskError } from '../env/env.ts';
+
 /**
  * What the engine refuses or gives up with. `code` is stable:
  *
@@ -18,4 +20,9 @@ export class EngineError extends Error {
 
 export function isCorruption(error: unknown): error is EngineError {
   return error instanceof EngineError && error.code === 'corruption';
+}
+
+/** Whether the engine or its disk has failed, which is no bug. Any read or flush can end with either, so callers catch both. */
+export function isStorageError(error: unknown): error is EngineError | DiskError {
+  return error instanceof EngineError || error instanceof DiskError;
 }

@@ -2,9 +2,9 @@
 
 import { CommandError } from '../commands/errors.ts';
 import { formatHostPort, type HostPort } from '../config/cluster-options.ts';
-import { EngineError } from '../engine/engine-error.ts';
+import { isStorageError } from '../engine/engine-error.ts';
 import { syncStore } from '../engine/store.ts';
-import { DiskError, messageOf, monotonicMs, sleep, type Timer, type TlsIdentity } from '../env/env.ts';
+import { messageOf, monotonicMs, sleep, type Timer, type TlsIdentity } from '../env/env.ts';
 import { readUnsentKey } from '../keyspace/linked/link-index.ts';
 import { type CentreId, CENTRE_LOADER } from '../keyspace/rows/centre.ts';
 import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
@@ -340,7 +340,7 @@ export class Links implements LinkControl {
   /** Logs each reason once. The next tick tries again. */
   private noteFailure(error: unknown): void {
     if (this.isStopped) return;
-    if (!(error instanceof CommandError || error instanceof EngineError || error instanceof DiskError)) throw error;
+    if (!(error instanceof CommandError || isStorageError(error))) throw error;
     if (error.message === this.lastFailure) return;
     this.lastFailure = error.message;
     this.deps.server.env.log.warn("failed to read or update the record of this centre's links", {

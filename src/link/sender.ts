@@ -11,8 +11,8 @@
  * Invariant: a row is in at most one batch at a time. Sending it twice would be harmless, but wasteful.
  */
 
-import { EngineError } from '../engine/engine-error.ts';
-import { DiskError, type Timer, tickEnd } from '../env/env.ts';
+import { isStorageError } from '../engine/engine-error.ts';
+import { type Timer, tickEnd } from '../env/env.ts';
 import { WHOLE } from '../keyspace/linked/link-header.ts';
 import { readUnsentKey } from '../keyspace/linked/link-index.ts';
 import type { CentreId } from '../keyspace/rows/centre.ts';
@@ -272,5 +272,5 @@ export class Sender {
 
 /** The engine reports its own failures, and the next check reads the index again. */
 function ignoreReadError(error: unknown): undefined {
-  if (!(error instanceof EngineError || error instanceof DiskError)) throw error;
+  if (!isStorageError(error)) throw error;
 }

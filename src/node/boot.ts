@@ -20,9 +20,9 @@
 
 import type { DurableValues } from '../cluster/durable-values.ts';
 import type { Engine } from '../engine/engine.ts';
-import { EngineError } from '../engine/engine-error.ts';
+import { isStorageError } from '../engine/engine-error.ts';
 import type { FsyncPolicy } from '../engine/store.ts';
-import { DiskError, type Env } from '../env/env.ts';
+import type { Env } from '../env/env.ts';
 import { localKey } from '../keyspace/rows/row-key.ts';
 import { BOOT, LOST_RECORDS } from '../repl/recovery/slot-recovery.ts';
 import { HEALING } from '../repl/recovery/damaged-tables.ts';
@@ -128,7 +128,7 @@ export class BootMark {
       if (await isDurable(engine, sequence, timers)) await this.write('');
     } catch (error) {
       // The mark remains, so after a reboot the next run assumes that writes were lost.
-      if (!(error instanceof EngineError || error instanceof DiskError)) throw error;
+      if (!isStorageError(error)) throw error;
     }
   }
 

@@ -12,7 +12,7 @@
  */
 
 import { pushAll } from '../util/arrays.ts';
-import { EngineError } from '../engine/engine-error.ts';
+import { isStorageError } from '../engine/engine-error.ts';
 import { type Store, whenDurable } from '../engine/store.ts';
 import { tickEnd } from '../env/env.ts';
 import { LongChange, LongRun, type LongWork } from '../keyspace/cells/long-change.ts';
@@ -374,7 +374,7 @@ export class Dispatcher {
       if (command.access === 'read') countHits(server.stats, view);
       else written = this.keyspace.commit(view);
     } catch (thrown) {
-      if (thrown instanceof EngineError) return undefined;
+      if (isStorageError(thrown)) return undefined;
       throw thrown;
     }
     sole.committed(client, view, written > 0);

@@ -1,6 +1,6 @@
 /** What a read leaves behind: its hits and misses are counted, and rows of this node alone that it found past their deadline end. */
 
-import { EngineError } from '../engine/engine-error.ts';
+import { isStorageError } from '../engine/engine-error.ts';
 import type { Row } from '../keyspace/rows/row.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { Server } from './server-state.ts';
@@ -34,6 +34,6 @@ export function endExpired({ keyspace, pause, following }: Server, { rows, rowCo
     }
   } catch (thrown) {
     // A store that takes no writes must not make a read fail; the sweep tries again.
-    if (!(thrown instanceof EngineError)) throw thrown;
+    if (!isStorageError(thrown)) throw thrown;
   }
 }

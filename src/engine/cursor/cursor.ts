@@ -9,10 +9,10 @@
  * those of the present leg.
  */
 
-import { DiskError, tickEnd } from '../../env/env.ts';
+import { tickEnd } from '../../env/env.ts';
 import { assert } from '../../util/assert.ts';
 import { type Bytes, EMPTY, equalBytes, pooledCopy, Viewer } from '../../util/bytes.ts';
-import { EngineError } from '../engine-error.ts';
+import { isStorageError } from '../engine-error.ts';
 import type { ArenaPlace } from '../log/arena.ts';
 import { type Cursor, type CursorOptions, Found, lookup, type Lookup } from '../store.ts';
 import type { CursorState } from './cursor-state.ts';
@@ -319,7 +319,7 @@ export class StoreCursor implements Cursor {
       }
     } catch (error) {
       // The reader that needs the unreadable block gets the error.
-      if (!(error instanceof EngineError || error instanceof DiskError)) throw error;
+      if (!isStorageError(error)) throw error;
     }
   }
 }

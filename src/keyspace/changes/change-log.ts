@@ -8,7 +8,7 @@
  */
 
 import { wire } from '../../cluster/wire.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { type Batch, lookup, type Store } from '../../engine/store.ts';
 import { minOf } from '../../util/arrays.ts';
 import { type Bytes, latin1 } from '../../util/bytes.ts';
@@ -153,7 +153,7 @@ export class ChangeLog implements ChangeHook {
       this.store.write(batch);
     } catch (error) {
       // The deletion has its own entries, and this one only names the cause.
-      if (!(error instanceof EngineError)) throw error;
+      if (!isStorageError(error)) throw error;
     }
   }
 

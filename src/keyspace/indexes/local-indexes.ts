@@ -8,7 +8,7 @@
 
 import { textOf, utf8 } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { type Batch, lookup, type Store } from '../../engine/store.ts';
 import type { Search, Statistics } from '../../search/search.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
@@ -131,7 +131,7 @@ export class LocalIndexes implements IndexHook {
     try {
       this.store.write(batch);
     } catch (error) {
-      if (error instanceof EngineError) return;
+      if (isStorageError(error)) return;
       throw error;
     }
     this.install([...stored, index]);
@@ -170,7 +170,7 @@ export class LocalIndexes implements IndexHook {
     try {
       if (batch.count > 0) this.store.write(batch, taken.size === stored.length);
     } catch (error) {
-      if (error instanceof EngineError) return false;
+      if (isStorageError(error)) return false;
       throw error;
     }
     this.isCaughtUp = true;

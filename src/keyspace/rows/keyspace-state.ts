@@ -20,7 +20,7 @@
 
 import { type Bytes, copyOf, EMPTY } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Batch, type Store, type StoreHooks } from '../../engine/store.ts';
 import { type FirstDue, rowDeadlines } from './deadline-index.ts';
 import { countExpiring } from './expiring-counts.ts';
@@ -372,7 +372,7 @@ function placeOf(store: Store, key: Uint8Array): 'memtable' | 'table' | undefine
     // A miss means that the record is in an SSTable. A record that is found in one has sequence 0.
     return outcome === lookup.MISS || found.sequence === 0 ? 'table' : 'memtable';
   } catch (error) {
-    if (error instanceof EngineError) return undefined;
+    if (isStorageError(error)) return undefined;
     throw error;
   }
 }

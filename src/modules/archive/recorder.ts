@@ -9,7 +9,7 @@ import { notice } from '../../cluster/rpc.ts';
 import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { wire } from '../../cluster/wire.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import type { Kernel } from '../../kernel/kernel.ts';
 import { CUT_KEY, CUT_MARK, CUT_MS, MAX_SKEW_MS, NODE_SETTINGS } from '../../keyspace/rows/cut-mark.ts';
 import { readNow } from '../../keyspace/rows/read-now.ts';
@@ -141,7 +141,7 @@ export class Recorder {
     try {
       this.mark(false);
     } catch (error) {
-      if (!(error instanceof EngineError)) throw error;
+      if (!isStorageError(error)) throw error;
     }
   }
 

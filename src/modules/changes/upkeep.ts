@@ -2,7 +2,7 @@
 
 import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { Topology } from '../../cluster/topology.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import type { Kernel } from '../../kernel/kernel.ts';
 import type { StoredEntry } from '../../keyspace/changes/change-entry.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
@@ -79,7 +79,7 @@ export class Upkeep {
       changeLog.follow(prefixes, prefixes.length > 0 && this.deps.roster()?.isSole === true);
       return true;
     } catch (error) {
-      if (error instanceof EngineError) return false;
+      if (isStorageError(error)) return false;
       throw error;
     }
   }
@@ -139,7 +139,7 @@ export class Upkeep {
         slots: stretchesOf(topology.slots).filter(({ from }) => isOwned(from)),
       };
     replica.journals.whenEntriesWritten(this.owned.slots)?.catch((error: unknown) => {
-      if (!(error instanceof EngineError)) throw error;
+      if (!isStorageError(error)) throw error;
     });
   }
 }

@@ -7,8 +7,8 @@ import { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { slotOfCursor } from '../../commands/keys/scan-tokens.ts';
 import type { Reply } from '../../commands/reply.ts';
-import { EngineError } from '../../engine/engine-error.ts';
-import { DiskError, monotonicMs } from '../../env/env.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
+import { monotonicMs } from '../../env/env.ts';
 import type { Client } from '../../run/client.ts';
 import { READ_ONLY } from '../../run/following.ts';
 import { standInFor } from '../../run/no-connection.ts';
@@ -111,7 +111,7 @@ export class Deleter {
       } while (monotonicMs(server.env.clock) < endMs);
       return progress('running');
     } catch (error) {
-      if (!(error instanceof CommandError || error instanceof EngineError || error instanceof DiskError)) throw error;
+      if (!(error instanceof CommandError || isStorageError(error))) throw error;
       return progress('running', error.message);
     }
   }

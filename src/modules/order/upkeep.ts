@@ -1,6 +1,6 @@
 /** Keeps this node's key order in step with the policies. It sets no timer while there is nothing to do. */
 
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { type Env, monotonicMs } from '../../env/env.ts';
 import { backfillStep } from '../../keyspace/order/order-backfill.ts';
 import { sweepStaleSlots } from '../../keyspace/order/order-sweep.ts';
@@ -61,7 +61,7 @@ export class Upkeep {
       keyspace.order.follow(prefixes);
       return true;
     } catch (error) {
-      if (error instanceof EngineError) return false;
+      if (isStorageError(error)) return false;
       throw error;
     }
   }

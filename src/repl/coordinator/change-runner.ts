@@ -6,7 +6,7 @@
 
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import type { Env } from '../../env/env.ts';
 import { isSendable } from '../../keyspace/state/row-delta.ts';
 import { baseOf, isDelta } from '../../keyspace/state/row-state.ts';
@@ -123,7 +123,7 @@ export class ChangeRunner {
       // A `Miss` means that the handler must wait and run again. It can occur even if the write reads nothing from
       // disk, because a handler may wait for a cluster-wide feature to be enabled (keyspace/rows/features.ts).
       const readsCells = isDelta(value) || isJournalRow(row);
-      if (!(thrown instanceof Miss) && !(thrown instanceof EngineError && readsCells)) throw thrown;
+      if (!(thrown instanceof Miss) && !(isStorageError(thrown) && readsCells)) throw thrown;
       const loaded = (): void => this.options.loaded(row);
       // After a failed disk read, the writes are retried until they time out. No error is reported here, because
       // commands report their own storage errors.

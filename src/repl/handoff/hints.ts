@@ -24,7 +24,7 @@ import { latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas } from '../../cluster/replicas.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Batch, type Store } from '../../engine/store.ts';
 import { monotonicMs, tickEnd, type Env, type Timer } from '../../env/env.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
@@ -281,7 +281,7 @@ export class Hints {
       this.writeBatch(this.batch);
       return true;
     } catch (error) {
-      if (!(error instanceof EngineError)) throw error;
+      if (!isStorageError(error)) throw error;
       this.counts.dropped++;
       return false;
     }
@@ -372,7 +372,7 @@ export class Hints {
     try {
       outcome = this.store.get(key, key.length, found);
     } catch (error) {
-      if (!(error instanceof EngineError)) throw error;
+      if (!isStorageError(error)) throw error;
       then('refused');
       return;
     }

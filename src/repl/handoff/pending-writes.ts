@@ -11,7 +11,7 @@
  */
 
 import { type Batch, lookup, type Store } from '../../engine/store.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { type Env, messageOf, monotonicMs, type Timer } from '../../env/env.ts';
 import { localKey } from '../../keyspace/rows/row-key.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
@@ -210,7 +210,7 @@ export class PendingWrites {
       this.options.write(batch);
       return true;
     } catch (error) {
-      if (!(error instanceof EngineError)) throw error;
+      if (!isStorageError(error)) throw error;
       return false;
     }
   }

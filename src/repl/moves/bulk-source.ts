@@ -14,9 +14,9 @@ import type { ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import type { Snapshot, Store } from '../../engine/store.ts';
-import { DiskError, type Env, monotonicMs, type Timer } from '../../env/env.ts';
+import { type Env, monotonicMs, type Timer } from '../../env/env.ts';
 import type { KeyspaceState, RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import type { HashTrees } from '../replica/hash-trees.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -99,7 +99,7 @@ export class BulkSource implements RowListener {
       this.release(open);
       return EMPTY;
     } catch (error) {
-      if (!(error instanceof EngineError || error instanceof DiskError)) throw error;
+      if (!isStorageError(error)) throw error;
       this.options.env.log.warn('failed to read slots for a new replica', { cause: error.message });
       return undefined;
     }

@@ -12,11 +12,11 @@ import { ByteReader, DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { JobSpec } from '../../util/jobs.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { EngineError, isStorageError } from '../../engine/engine-error.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { Ingestion } from '../../engine/ingest/ingestion.ts';
 import type { Store } from '../../engine/store.ts';
-import { DiskError, type Env, monotonicMs, sleep, type Timer, tickEnd } from '../../env/env.ts';
+import { type Env, monotonicMs, sleep, type Timer, tickEnd } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { HashTrees } from '../replica/hash-trees.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -157,7 +157,7 @@ class ArrivingCopy {
       else await this.rest();
       return heldSlot;
     } catch (error) {
-      if (!(error instanceof EngineError || error instanceof DiskError || error instanceof DamagedError)) throw error;
+      if (!(isStorageError(error) || error instanceof DamagedError)) throw error;
       const level = error instanceof EngineError && error.code === 'refused' ? 'debug' : 'warn';
       env.log[level]('failed to store the keys of a slot that is moving to this node', { cause: error.message });
       this.end();

@@ -11,9 +11,9 @@ import type { Bytes } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { sameReplicas } from '../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { EngineError, isStorageError } from '../../engine/engine-error.ts';
 import type { Ingestion, PreparedRun } from '../../engine/ingest/ingestion.ts';
-import { type Clock, DiskError, monotonicMs } from '../../env/env.ts';
+import { type Clock, monotonicMs } from '../../env/env.ts';
 import { LARGE_STORE } from '../../engine/manifest/manifest.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import { Head } from '../../keyspace/rows/head.ts';
@@ -98,7 +98,7 @@ export class RunLoader {
     this.runSlot = SLOT_COUNT;
     // The next call reports a failure, unless the copy has ended by then.
     done.catch((error: unknown) => {
-      if (!(error instanceof EngineError || error instanceof DiskError)) throw error;
+      if (!isStorageError(error)) throw error;
     });
   }
 

@@ -11,7 +11,7 @@
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { tickEnd } from '../../env/env.ts';
 import type { Replica } from '../replica/replica.ts';
 import { ANY_DATABASE, slotRanges, wireSlots, type SlotRange, slotsIn } from '../replica/slot-list.ts';
@@ -108,7 +108,7 @@ export class SlotSizes {
       try {
         await this.sampleSlot(slots[i] as number, sample);
       } catch (error) {
-        if (!(error instanceof EngineError)) throw error;
+        if (!isStorageError(error)) throw error;
         break;
       }
       await tickEnd(this.options.timers);

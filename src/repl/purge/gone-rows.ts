@@ -9,9 +9,9 @@
 
 import { type Bytes, copyOf, latin1 } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
-import { DiskError, type Env } from '../../env/env.ts';
+import type { Env } from '../../env/env.ts';
 import { visitRows } from '../replica/slot-walk.ts';
 import type { SlotRange } from '../replica/slot-list.ts';
 import { Head, readHead } from '../../keyspace/rows/head.ts';
@@ -105,7 +105,7 @@ export class GoneRows implements RowListener {
     try {
       await this.options.flush();
     } catch (error) {
-      if (!(error instanceof EngineError || error instanceof DiskError)) throw error;
+      if (!isStorageError(error)) throw error;
     }
   }
 

@@ -4,7 +4,7 @@
  */
 
 import { priority } from '../../cluster/frame.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
@@ -127,7 +127,7 @@ export class HeldKeys implements StillRows {
     try {
       return this.proposer.deps.coordinator.newVersion();
     } catch (thrown) {
-      if (thrown instanceof EngineError) return undefined;
+      if (isStorageError(thrown)) return undefined;
       throw thrown;
     }
   }

@@ -9,7 +9,7 @@
 
 import { copyOf, EMPTY, equalBytes } from '../../util/bytes.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import type { Batch, Store } from '../../engine/store.ts';
 import type { Timer, Timers } from '../../env/env.ts';
 import { readNow } from '../../keyspace/rows/read-now.ts';
@@ -128,9 +128,9 @@ export class PeerProgress {
       this.options.write(batch);
       unstored.clear();
     } catch (error) {
-      // An `EngineError` means that the engine refuses writes, as on a full disk. The reports stay in memory, and are
+      // The engine refuses writes, as on a full disk. The reports stay in memory, and are
       // stored later.
-      if (!(error instanceof EngineError)) throw error;
+      if (!isStorageError(error)) throw error;
     }
     return true;
   }

@@ -5,7 +5,7 @@
 
 import { distinctReplicas } from '../../cluster/replicas.ts';
 import { type SlotStretch, stretchesOf } from '../../cluster/slot-stretches.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { Emitter } from '../../util/emitter.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
@@ -108,7 +108,7 @@ export class TreeBuilder {
     } catch (error) {
       // Ignore a read error here. The caller then calls `build` for this slot, which reads it again and handles the
       // error.
-      if (!(error instanceof EngineError)) throw error;
+      if (!isStorageError(error)) throw error;
     } finally {
       cursor.close();
     }
@@ -161,7 +161,7 @@ export class TreeBuilder {
       });
     } catch (error) {
       for (let slot = from; slot < end; slot++) trees.changedInBulk(slot);
-      if (!(error instanceof EngineError)) throw error;
+      if (!isStorageError(error)) throw error;
       return false;
     }
     deleted.forEach((count, i) => trees.built(from + i, found.words.subarray(i * SLOT_WORDS), count));

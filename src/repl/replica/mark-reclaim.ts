@@ -16,7 +16,7 @@
 import { pushAll } from '../../util/arrays.ts';
 import { copyOf, equalBytes } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Batch, type Cursor, type Store } from '../../engine/store.ts';
 import { tickEnd, type Timer, type Timers } from '../../env/env.ts';
 import { markRowOf } from '../../keyspace/rows/row-name.ts';
@@ -92,7 +92,7 @@ export class MarkReclaim {
       for (const run of stretchesOf(candidates.filter((slot) => this.isDead(slot)))) this.empty(batch, run, cells);
       if (batch.count > 0) store.write(batch);
     } catch (error) {
-      if (!(error instanceof EngineError)) throw error;
+      if (!isStorageError(error)) throw error;
     }
   }
 

@@ -15,7 +15,7 @@
 
 import { Copier, copyInto, latin1, writeLatin1 } from '../../util/bytes.ts';
 import { readU16 } from '../../cluster/big-endian.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { type Batch, Found, lookup, type Store } from '../../engine/store.ts';
 import { type BallotClock, takesDirect } from '../register/acceptor.ts';
 import {
@@ -141,7 +141,7 @@ export class PlainRequests {
       stored.reset();
       if (outcome === lookup.FOUND) readHead(stored, found.bytes, found.start, found.end + found.omitted);
     } catch (thrown) {
-      if (!(thrown instanceof EngineError)) throw thrown;
+      if (!isStorageError(thrown)) throw thrown;
       return undefined;
     }
     return isSelfContained(stored) ? stored : undefined;
@@ -212,7 +212,7 @@ export class PlainRequests {
       state.changes?.putString(this.batch, bytes, nameStart, nameEnd, before, head);
       this.sequence = this.store.write(this.batch);
     } catch (thrown) {
-      if (!(thrown instanceof EngineError)) throw thrown;
+      if (!isStorageError(thrown)) throw thrown;
       return false;
     }
     state.counts.sizes?.replace(bytes[nameStart + 2] as number, slot, nameEnd - nameStart, before, head);

@@ -22,7 +22,7 @@ import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { isCurrent, type Topology } from '../../cluster/topology.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
 import type { Env } from '../../env/env.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
@@ -178,7 +178,7 @@ export class ReplicaEndpoint {
 
   /** Answers a malformed request or an engine error with METHOD_FAILED. Rethrows any other error, which is a bug. */
   private fail(arrival: Arrival, answer: Answer, error: unknown): void {
-    if (!(error instanceof DamagedError) && !(error instanceof EngineError)) throw error;
+    if (!(error instanceof DamagedError) && !isStorageError(error)) throw error;
     if (error instanceof DamagedError) {
       this.env.log.error('malformed request from peer', { from: arrival.from, cause: error.message });
     }

@@ -31,9 +31,9 @@ import { must } from '../../util/assert.ts';
 import { type Bytes, latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { lookup } from '../../engine/store.ts';
-import { DiskError, type Timers, tickEnd } from '../../env/env.ts';
+import { type Timers, tickEnd } from '../../env/env.ts';
 import type { SlotRange } from './slot-list.ts';
 import { isJournalRow, journalRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
@@ -710,7 +710,7 @@ function isPendingUpTo(open: Open | undefined, stamp: number): boolean {
 
 /** Returns false for an error of the disk or the engine, and rethrows any other error, which is a bug. */
 function failedOnDisk(thrown: unknown): false {
-  if (thrown instanceof EngineError || thrown instanceof DiskError) return false;
+  if (isStorageError(thrown)) return false;
   throw thrown;
 }
 

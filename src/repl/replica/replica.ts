@@ -31,7 +31,7 @@ import { assert } from '../../util/assert.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { isCurrent, type SlotEntry } from '../../cluster/topology.ts';
-import { EngineError, isCorruption } from '../../engine/engine-error.ts';
+import { isCorruption, isStorageError } from '../../engine/engine-error.ts';
 import { lookup, type Store, syncStore } from '../../engine/store.ts';
 import type { Env } from '../../env/env.ts';
 import { Acceptor } from '../register/acceptor.ts';
@@ -703,7 +703,7 @@ export class Replica {
       this.counts.amnesia++;
       return AMNESIA;
     }
-    if (error instanceof EngineError || error instanceof DamagedError) {
+    if (isStorageError(error) || error instanceof DamagedError) {
       this.counts.refused++;
       return REFUSED;
     }

@@ -27,7 +27,7 @@
 import { assert } from '../../util/assert.ts';
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
 import { sleep, tickEnd, type Env, type Timer } from '../../env/env.ts';
 import type { CellMemory } from '../../keyspace/cells/cell-memory.ts';
@@ -431,7 +431,7 @@ export class RowCopies {
           copy.isFilled = true;
         }
       } catch (error) {
-        if (!(error instanceof DamagedError) && !(error instanceof EngineError)) throw error;
+        if (!(error instanceof DamagedError) && !isStorageError(error)) throw error;
         env.log.error('failed to copy a large collection from another replica', { from, cause: error.message });
         if (error instanceof DamagedError) damaged++;
       }

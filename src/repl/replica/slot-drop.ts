@@ -16,7 +16,7 @@
 
 import { copyOf } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { lookup, type Batch, type Cursor, type Store } from '../../engine/store.ts';
 import { monotonicMs, sleep, tickEnd, type Env } from '../../env/env.ts';
 import { DROPPED_KEY, FLUSH_KEY, type KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
@@ -134,7 +134,7 @@ export class SlotDrop {
         if (this.isWhole && (await this.holdsAnything())) this.dropAll();
         else await this.walk();
       } catch (error) {
-        if (!(error instanceof EngineError)) throw error;
+        if (!isStorageError(error)) throw error;
         this.env.log.warn('failed to delete the keys of slots that moved to other nodes; retrying', {
           cause: error.message,
         });

@@ -23,7 +23,7 @@
 
 import { copyOf, EMPTY } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { lookup, type Store, whenDurable } from '../../engine/store.ts';
 import { type Env, sleep, type Timer } from '../../env/env.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
@@ -187,7 +187,7 @@ export class Uploads {
     try {
       failed = this.store(part, epoch);
     } catch (thrown) {
-      if (!(thrown instanceof EngineError)) throw thrown;
+      if (!isStorageError(thrown)) throw thrown;
       failed = thrown.message;
     }
     if (failed !== undefined) {
@@ -268,7 +268,7 @@ export class Uploads {
     try {
       store.write(batch, true);
     } catch (thrown) {
-      if (!(thrown instanceof EngineError)) throw thrown;
+      if (!isStorageError(thrown)) throw thrown;
       // The delete has failed. The upload is kept, and the next periodic check tries again.
       return;
     }

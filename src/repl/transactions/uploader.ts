@@ -13,8 +13,8 @@
 import { ByteWriter } from '../../cluster/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { EngineError } from '../../engine/engine-error.ts';
-import { DiskError, type Env, tickEnd } from '../../env/env.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
+import { type Env, tickEnd } from '../../env/env.ts';
 import { elementLength } from '../../keyspace/cells/element-pack.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
@@ -68,7 +68,7 @@ export async function upload(
   try {
     return await run.send(state, scan);
   } catch (thrown) {
-    if (!(thrown instanceof EngineError || thrown instanceof DiskError)) throw thrown;
+    if (!isStorageError(thrown)) throw thrown;
     options.env.log.error('failed to read a large value while uploading it to its replicas', { cause: thrown.message });
     return undefined;
   } finally {

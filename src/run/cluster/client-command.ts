@@ -12,8 +12,7 @@
  * Invariant: the command ends exactly once, in `finish`, which hands the reply to the connection.
  */
 
-import { EngineError, isCorruption } from '../../engine/engine-error.ts';
-import { DiskError } from '../../env/env.ts';
+import { isCorruption, isStorageError } from '../../engine/engine-error.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { FoundHere, RowRead, RowReader } from '../../repl/reads/row-reader.ts';
 import type { DirectTask } from '../../repl/coordinator/row-tasks.ts';
@@ -463,7 +462,7 @@ export class ClientCommand
       isDamaged = isCorruption(thrown);
       if (thrown instanceof Miss) await thrown.load().catch(() => undefined);
       // After a local disk error the read is retried, since another replica may have the data.
-      else if (reply === undefined && !(thrown instanceof EngineError || thrown instanceof DiskError)) throw thrown;
+      else if (reply === undefined && !isStorageError(thrown)) throw thrown;
     } finally {
       snapshot?.release();
     }

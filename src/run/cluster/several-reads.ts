@@ -10,8 +10,7 @@
  * fetch, several-rows.ts reads the keys in a transaction.
  */
 
-import { EngineError } from '../../engine/engine-error.ts';
-import { DiskError } from '../../env/env.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { isPast, modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { endsExpired, type Level, QUORUM } from '../../repl/coordinator/level.ts';
 import type { ReadOptions, RowRead } from '../../repl/reads/row-reader.ts';
@@ -130,7 +129,7 @@ export class SeveralReads {
         if (mayLoad && (await isLoaded(thrown)) && isInTime) continue;
         // After a local disk error, fetch the collections whole from other replicas.
         next = [...states.keys()].filter((row) => isDelta(states.get(row)));
-        const isOfDisk = thrown instanceof Miss || thrown instanceof EngineError || thrown instanceof DiskError;
+        const isOfDisk = thrown instanceof Miss || isStorageError(thrown);
         if (!isOfDisk || next.length === 0) throw thrown;
         tries = MAX_TRIES;
       }

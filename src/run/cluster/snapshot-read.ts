@@ -4,8 +4,7 @@
  */
 
 import type { Reply } from '../../commands/reply.ts';
-import { EngineError } from '../../engine/engine-error.ts';
-import { DiskError } from '../../env/env.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import type { SnapshotCells } from '../../keyspace/cells/snapshot-cells.ts';
 import { isLoaded, Miss } from '../../keyspace/rows/miss.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -80,7 +79,7 @@ export class SnapshotRead {
         return reply;
       } catch (thrown) {
         const error = errorOf(thrown);
-        if (error !== undefined || thrown instanceof EngineError || thrown instanceof DiskError) return error;
+        if (error !== undefined || isStorageError(thrown)) return error;
         if (!(thrown instanceof Miss)) throw thrown;
         if (!(await isLoaded(thrown)) || runs.coordinator.nowMs() >= terms.deadlineMs) return undefined;
       }

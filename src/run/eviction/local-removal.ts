@@ -1,6 +1,6 @@
 /** Deletes victims on a standalone node. In a cluster that is a replicated write (cluster-eviction.ts). */
 
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { type Env, sleep } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
@@ -42,7 +42,7 @@ export class LocalRemoval {
       await Promise.all(missed.map(({ row }) => this.keyspace.store.fetch(Buffer.from(row, 'latin1'))));
       if (missed.every((victim) => this.tryToRemove(victim))) return;
     } catch (error) {
-      if (!(error instanceof EngineError)) throw error;
+      if (!isStorageError(error)) throw error;
     }
     await sleep(this.env.timers, FAILURE_PAUSE_MS);
   }

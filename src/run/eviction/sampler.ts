@@ -8,7 +8,7 @@
 
 import { type Bytes, copyOf, latin1 } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { type Cursor, lookup, type Store } from '../../engine/store.ts';
 import { type Timers, tickEnd } from '../../env/env.ts';
 import { Head, readHead, rowType } from '../../keyspace/rows/head.ts';
@@ -138,7 +138,7 @@ export class Sampler {
     try {
       return await this.scan(visit);
     } catch (error) {
-      if (!(error instanceof EngineError)) throw error;
+      if (!isStorageError(error)) throw error;
       this.closeCursor();
       return true;
     }

@@ -5,7 +5,7 @@
  */
 
 import { copyOf } from '../../util/bytes.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
 import { type Env, tickEnd } from '../../env/env.ts';
 import { withEstimate } from '../../keyspace/cells/collection-size.ts';
@@ -75,7 +75,7 @@ export class SizeScan {
       try {
         await this.scan(slot);
       } catch (error) {
-        if (!(error instanceof EngineError)) throw error;
+        if (!isStorageError(error)) throw error;
         if (error.message !== this.lastFailure) {
           env.log.warn('failed to count some stored data, which maxmemory will not bound', { reason: error.message });
         }

@@ -9,7 +9,7 @@ import { RELEASED } from '../../commands/linked/link-commands.ts';
 import { sealLinkedRow } from '../../commands/linked/local-changes.ts';
 import type { Part } from '../../commands/linked/parts.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { Found, lookup } from '../../engine/store.ts';
 import type { Env } from '../../env/env.ts';
 import { linkHeaderOf } from '../../keyspace/linked/link-header.ts';
@@ -122,7 +122,7 @@ export class LinkedRows {
       store.write(batch);
       return true;
     } catch (thrown) {
-      if (thrown instanceof EngineError) return false;
+      if (isStorageError(thrown)) return false;
       throw thrown;
     }
   }

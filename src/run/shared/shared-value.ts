@@ -7,9 +7,9 @@
 
 import { CommandError } from '../../commands/errors.ts';
 import { overTicks } from '../../commands/sliced.ts';
-import { EngineError } from '../../engine/engine-error.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
 import { syncStore } from '../../engine/store.ts';
-import { type Env, monotonicMs, DiskError } from '../../env/env.ts';
+import { type Env, monotonicMs } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { SYSTEM_DATABASE, CLUSTER_STATE_KEYS } from '../../keyspace/rows/row-key.ts';
@@ -121,7 +121,7 @@ export class SharedValue<T> {
       await this.read();
       return true;
     } catch (thrown) {
-      if (thrown instanceof CommandError || thrown instanceof EngineError || thrown instanceof DiskError) return false;
+      if (thrown instanceof CommandError || isStorageError(thrown)) return false;
       throw thrown;
     }
   }

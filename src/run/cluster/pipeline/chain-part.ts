@@ -12,8 +12,7 @@
 
 import { NO_QUORUM } from '../../../commands/errors-cluster.ts';
 import { ErrorReply, ownBytes, type Reply } from '../../../commands/reply.ts';
-import { EngineError } from '../../../engine/engine-error.ts';
-import { DiskError } from '../../../env/env.ts';
+import { isStorageError } from '../../../engine/engine-error.ts';
 import { lookup } from '../../../engine/store.ts';
 import { MAX_INLINE_BYTES } from '../../../keyspace/rows/head.ts';
 import { Miss } from '../../../keyspace/rows/miss.ts';
@@ -183,7 +182,7 @@ export class ChainPart {
       if (++this.loads <= MAX_LOADS) return;
       item.reply = new ErrorReply(NO_QUORUM);
     } catch (error) {
-      const isOfDisk = error instanceof EngineError || error instanceof DiskError;
+      const isOfDisk = isStorageError(error);
       if (isOfDisk) this.deps.replica.unableFor(error);
       item.reply = isOfDisk
         ? new ErrorReply(NO_QUORUM)

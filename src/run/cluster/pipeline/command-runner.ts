@@ -3,8 +3,7 @@
 import { IN_PARTS, OTHER_ROWS } from '../../../commands/errors-cluster.ts';
 import { ErrorReply, OK, ownBytes, type Reply } from '../../../commands/reply.ts';
 import { discardStreams, hasStreams } from '../../../commands/streamed-bulk.ts';
-import { EngineError } from '../../../engine/engine-error.ts';
-import { DiskError } from '../../../env/env.ts';
+import { isStorageError } from '../../../engine/engine-error.ts';
 import { isLoaded, Miss } from '../../../keyspace/rows/miss.ts';
 import type { Row } from '../../../keyspace/rows/row.ts';
 import type { RowName } from '../../../keyspace/rows/row-name.ts';
@@ -79,7 +78,7 @@ export class CommandRunner {
     try {
       return call.isRead ? this.read(run, context) : this.write(run, context);
     } catch (thrown) {
-      if (thrown instanceof DamagedCopy || thrown instanceof EngineError || thrown instanceof DiskError) return 'alone';
+      if (thrown instanceof DamagedCopy || isStorageError(thrown)) return 'alone';
       if (!(thrown instanceof Miss)) throw thrown;
       return isLoaded(thrown);
     } finally {

@@ -8,7 +8,7 @@
 import type { ClusterView } from '../../../cluster/cluster-view.ts';
 import type { Member, MemberId } from '../../../cluster/member.ts';
 import type { Reply } from '../../../commands/reply.ts';
-import { EngineError } from '../../../engine/engine-error.ts';
+import { isStorageError } from '../../../engine/engine-error.ts';
 import { type RowName, slotOfRow } from '../../../keyspace/rows/row-name.ts';
 import type { BatchStyle } from '../../../repl/batch/batch-message.ts';
 import type { BatchProposer } from '../../../repl/batch/batch-proposer.ts';
@@ -239,7 +239,7 @@ export class LineScheduler implements Lines, PlanView {
       batch = open ?? new ClaimedBatch(this.batchDeps as ClaimedBatchDeps, style, isThorough);
       batch.add(line, count, (row) => this.replicasOf(row)?.[choice] as ReplicaSet);
     } catch (thrown) {
-      if (!(thrown instanceof EngineError)) throw thrown;
+      if (!isStorageError(thrown)) throw thrown;
       return false;
     }
     if (open === undefined) this.filling.push(batch);

@@ -9,8 +9,7 @@
 import type { ClusterView } from '../../../cluster/cluster-view.ts';
 import { readFailureText } from '../../../commands/errors-cluster.ts';
 import { CommandError } from '../../../commands/errors.ts';
-import { EngineError } from '../../../engine/engine-error.ts';
-import { DiskError } from '../../../env/env.ts';
+import { isStorageError } from '../../../engine/engine-error.ts';
 import type { Keyspace } from '../../../keyspace/rows/keyspace.ts';
 import { isLoaded, Miss } from '../../../keyspace/rows/miss.ts';
 import { type RowName, slotOfRow } from '../../../keyspace/rows/row-name.ts';
@@ -117,7 +116,7 @@ export class KeyReads {
           deadlineMs = this.deps.deadlineMs();
           continue;
         }
-        const isOfDisk = thrown instanceof Miss || thrown instanceof EngineError || thrown instanceof DiskError;
+        const isOfDisk = thrown instanceof Miss || isStorageError(thrown);
         if (!isOfDisk || !usesOwnCopy) throw thrown;
         usesOwnCopy = thrown instanceof Miss && (await isLoaded(thrown)) && loads < MAX_LOADS;
       }

@@ -10,8 +10,8 @@
 import type { ClusterView } from '../../../cluster/cluster-view.ts';
 import { CommandError } from '../../../commands/errors.ts';
 import { overTicks, type Sliced } from '../../../commands/sliced.ts';
-import { EngineError } from '../../../engine/engine-error.ts';
-import { DiskError, monotonicMs } from '../../../env/env.ts';
+import { isStorageError } from '../../../engine/engine-error.ts';
+import { monotonicMs } from '../../../env/env.ts';
 import { NOT_ASKED, type StatisticsRequest } from '../../../keyspace/indexes/local-search.ts';
 import type { LockedRows } from '../../../keyspace/rows/locked-rows.ts';
 import { keyOfHead } from '../../../keyspace/rows/row-key.ts';
@@ -91,7 +91,7 @@ export class ReplicaSearch {
       const first = slices.next();
       return first.done === true ? first.value : await overTicks(slices, first.value, timers);
     } catch (thrown) {
-      if (thrown instanceof EngineError || thrown instanceof DiskError) return this.refusal();
+      if (isStorageError(thrown)) return this.refusal();
       const fault = thrown instanceof SearchError ? thrown : asFault(thrown, 'a query of another node', log);
       if (fault instanceof SearchError || fault instanceof CommandError)
         return { kind: 'failed', error: fault.message };
