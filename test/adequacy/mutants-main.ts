@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { ROOT, testStep } from '../check/steps.ts';
 import { Prng } from '../sim/prng.ts';
 import { commandLine, refuse } from '../support/command-line.ts';
@@ -55,6 +55,8 @@ let caught = 0;
 /** Returns a checkout with a build of its own. It has no bundle, which would hide the mutant. */
 function newCheckout(): string {
   const root = `${scratch()}/`;
+  // A test that is killed leaves its files behind.
+  mkdirSync(`${root}tmp`);
   for (const name of readdirSync(ROOT)) if (name !== 'dist') symlinkSync(ROOT + name, root + name);
   cpSync(`${ROOT}dist`, `${root}dist`, {
     recursive: true,
@@ -68,7 +70,7 @@ async function outcomeOf({ step, seconds }: Reaching, root: string): Promise<'pa
   const child = spawn(program, words, {
     cwd: root,
     stdio: ['ignore', 'pipe', 'ignore'],
-    env: { ...process.env, TMPDIR: scratch() },
+    env: { ...process.env, TMPDIR: `${root}tmp` },
   });
   let early: 'fails' | 'hangs' | undefined;
   const stop = (why: typeof early): void => {

@@ -10,12 +10,9 @@ import { countsIn, runSteps } from './run-steps.ts';
 import { ROOT, type Step, testFiles } from './steps.ts';
 import { stepsOf } from './selection.ts';
 
-/** Programs that another program or a test starts, or that judge speed instead of correctness. */
+/** Programs that another program or a test starts, or that report figures instead of a verdict. */
 const STARTED_ELSEWHERE =
-  /^test\/(?:bench|check)\/|^test\/sim\/(?:engine-|node\/|transaction\/|link\/)main$|manifest-full/;
-
-/** These programs run the other checks and report figures, as the benchmarks do. */
-const MEASURES_CHECKS = 'test/adequacy/';
+  /^test\/(?:adequacy|bench|check)\/|^test\/sim\/(?:engine-|node\/|transaction\/|link\/)main$|manifest-full/;
 
 void test('every program with checks is a step of full', () => {
   const programs = readdirSync(`${ROOT}test`, { recursive: true })
@@ -25,7 +22,7 @@ void test('every program with checks is a step of full', () => {
   const started = new Set(stepsOf('full').map(({ name }) => name.split(' ')[0]));
   assert.ok(programs.length > 10);
   assert.deepEqual(
-    programs.filter((path) => !started.has(path) && !STARTED_ELSEWHERE.test(path) && !path.startsWith(MEASURES_CHECKS)),
+    programs.filter((path) => !started.has(path) && !STARTED_ELSEWHERE.test(path)),
     [],
   );
 });

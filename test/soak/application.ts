@@ -13,12 +13,14 @@ const USERS = { app: ['+@all', '-@admin'], batch: ['+@all'] };
 export class Application {
   readonly site: Site;
   readonly random: Prng;
+  readonly pace: number;
   private waitsMs: number[] = [];
   private clients = 0;
   private running = 0;
   private isStopped = false;
 
-  constructor(site: Site, random: Prng) {
+  constructor(site: Site, random: Prng, pace: number) {
+    this.pace = pace;
     this.site = site;
     this.random = random;
   }
@@ -48,7 +50,7 @@ export class Application {
     const client = this.newClient();
     const loop = async (): Promise<never> => {
       for (;;) {
-        await sleep(pauseMs * (0.5 + this.random.next()));
+        await sleep((pauseMs / this.pace) * (0.5 + this.random.next()));
         if (this.isStopped) continue;
         this.running++;
         client.recycle();

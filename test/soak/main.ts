@@ -13,6 +13,7 @@ const HELP = `npm run suite -- soak [options]
   --minutes N        after this time no step or fault begins (default 20)
   --seed N           repeats the choices, but not the timing
   --reshaping SHARE  the part of the time in which nodes, shards and replicas change (default 0.4)
+  --pace SHARE       divides the pauses of clients, chores and faults; below 1, several soaks fit one machine (default 1)
   --plant NAME       runs a package with a planted fault, which must fail: ${Object.keys(PLANTS).join(', ')}
 It needs root. The steps, the logs and a chart are left in .check/soak/SEED. The exit code is 1 after a violation.`;
 
@@ -23,11 +24,13 @@ const { values } = commandLine(
       minutes: { type: 'string', default: '20' },
       seed: { type: 'string', default: String(Math.floor(Math.random() * 1e9)) },
       reshaping: { type: 'string', default: '0.4' },
+      pace: { type: 'string', default: '1' },
       plant: { type: 'string' },
     },
   },
-  ['minutes', 'seed', 'reshaping'],
+  ['minutes', 'seed', 'reshaping', 'pace'],
 );
+if (!(Number(values.pace) > 0)) refuse('--pace must be above 0');
 const plant =
   values.plant === undefined ? undefined : (PLANTS[values.plant] ?? refuse(`there is no plant ${values.plant}`));
 
@@ -37,11 +40,14 @@ async function soak(): Promise<number> {
   mkdirSync(directory, { recursive: true });
   const timeline = new Timeline(directory);
   process.on('uncaughtException', (error) => timeline.violate(error));
-  timeline.note(`soak --minutes ${values.minutes} --seed ${values.seed} --reshaping ${values.reshaping}`);
+  timeline.note(
+    `soak --minutes ${values.minutes} --seed ${values.seed} --reshaping ${values.reshaping} --pace ${values.pace}`,
+  );
   const plan = {
     seed: Number(values.seed),
     lengthMs: 60_000 * Number(values.minutes),
     reshaping: Number(values.reshaping),
+    pace: Number(values.pace),
   };
   const run = new Soak(new Site(timeline, installPackage(plant)), plan);
   const failure = await Promise.race([run.run(), timeline.violated]).then(

@@ -65,7 +65,7 @@ export class Operator {
     const { backups, site } = this;
     const chore = (name: string, work: () => Promise<unknown>) => () =>
       this.chores.take(() => this.step(name, '', work));
-    return deal(random, REST_MS.chores, untilMs, [
+    return deal(random, REST_MS.chores / this.application.pace, untilMs, [
       chore('snapshot', () => backups.snapshot()),
       chore('moment', () => backups.restoreMoment(random.next())),
       chore('verify', () => backups.verify()),
@@ -99,7 +99,7 @@ export class Operator {
       cuts = random.pick([outwards, inwards, [...outwards, ...inwards]]);
       for (const [from, to] of cuts) site.bridge.cut(from, to);
     };
-    return deal(random, REST_MS.faults, untilMs, [
+    return deal(random, REST_MS.faults / this.application.pace, untilMs, [
       fault(
         'kill',
         (host) => host.kill(),

@@ -24,6 +24,8 @@ export interface Plan {
   readonly lengthMs: number;
   /** The share of the time in which the operator changes the cluster's shape. */
   readonly reshaping: number;
+  /** The pauses of clients, chores and faults are divided by this. */
+  readonly pace: number;
 }
 
 export class Soak {
@@ -40,7 +42,7 @@ export class Soak {
     const { site, plan } = this;
     const random = new Prng(plan.seed);
     await this.found();
-    const application = new Application(site, random.split('application'));
+    const application = new Application(site, random.split('application'), plan.pace);
     await application.createUsers();
     await startEveryday(application);
     const payments = new Payments(application);

@@ -57,7 +57,7 @@ const RESTART_AFTER_FATAL_MS = 50;
 /** A node does so when it finds that its directory is an older copy. */
 const ENDED_BY_ITSELF = 'has ended by itself';
 
-const OLDER_COPY = /this node is shutting down/;
+const OLDER_COPY = /this node is shutting down.*is an older copy/;
 
 export class Machine {
   readonly name: string;
@@ -346,10 +346,10 @@ export class Machine {
   }
 
   /** Whether a fault of this machine explains the error. */
-  private explains(message: string): boolean {
+  private explains(message: string, line: string): boolean {
     return (
       ((this.hasHadDiskFaults || this.disk.isCorrupted) && DISK_ERRORS.test(message)) ||
-      (this.disk !== this.firstDisk && OLDER_COPY.test(message))
+      (this.disk !== this.firstDisk && OLDER_COPY.test(line))
     );
   }
 
@@ -358,7 +358,7 @@ export class Machine {
       if (level === 'debug') return;
       const text = `${this.name} ${level}: ${message} ${JSON.stringify(fields ?? {})}`;
       this.world.note(text);
-      if (level === 'error' && !this.explains(message) && !noteLogError(text)) this.world.violation(text);
+      if (level === 'error' && !this.explains(message, text) && !noteLogError(text)) this.world.violation(text);
     };
     return { debug: line('debug'), info: line('info'), warn: line('warn'), error: line('error') };
   }
