@@ -49,7 +49,8 @@ export async function startEveryday(application: Application): Promise<void> {
   });
   for (const line of CREATIONS.split('; ')) await site.ask(site.veteran, ...line.split(' '));
   const filler = application.newClient();
-  for (const { fill } of PATTERNS.values()) await fill?.(playerOn(filler, 0));
+  // The last release lets these long pipelines time out on a busy machine.
+  for (const { fill } of PATTERNS.values()) if (fill !== undefined) await insist(() => fill(playerOn(filler, 0)));
   // The first use of a type switches its feature on, which needs the voters of the topology.
   for (const lines of OTHER_TYPES) await insist(() => actionOf(lines)(playerOn(filler, 0)));
   filler.close();

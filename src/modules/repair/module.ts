@@ -4,6 +4,7 @@ import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Handler } from '../../cluster/peers.ts';
 import { Failed, STARTING } from '../../cluster/rpc.ts';
+import { isAnyMoving } from '../../cluster/slot-stretches.ts';
 import type { ClusterKernel } from '../../kernel/kernel.ts';
 import { defineClusterModule } from '../../kernel/module.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -14,6 +15,7 @@ import { RETURNED, ReturningMembers } from '../../repl/repair/returning-members.
 import { RowDeficit } from '../../repl/repair/row-deficit.ts';
 import { TREE, type TreeRequest, TreeAnswers } from '../../repl/repair/tree-answers.ts';
 import { TreeBuilder } from '../../repl/repair/tree-builder.ts';
+import { AGING_MS } from '../../repl/replica/delta-log.ts';
 import { ownsAll } from '../../repl/replica/replica-endpoint.ts';
 import type { Replica } from '../../repl/replica/replica.ts';
 import { coordinatorModule } from '../coordinator/module.ts';
@@ -66,6 +68,12 @@ export const repairModule = defineClusterModule({
       owes: (member) => owedTo(member) > 0,
       isFit: () => coordinator.isReady && !needs.replica.isRecovering() && copies.lacking === 0,
       setBehind: (names) => bus.delays.setBehind(names),
+    });
+    const isCaughtUp = ({ id }: { readonly id: MemberId }): boolean =>
+      id === view.self ? copies.lacking === 0 : view.isHealthy(id) && owedTo(id) === 0;
+    jobs.every({ name: 'delta-aging', intervalMs: AGING_MS }, () => {
+      const { members = [], slots = [] } = view.topology ?? {};
+      if (members.every(isCaughtUp) && !isAnyMoving(slots)) copies.deltas.age();
     });
     bus.onHealth((name, isHealthy) => returning.healthChanged(name, isHealthy));
     peers.serve(RETURNED, (owes, { from }) => returning.answer(from, owes));

@@ -49,6 +49,13 @@ export const MAX_CHANGES = 5_000;
 /** The estimated memory of a logged delta in addition to its bytes. */
 const DELTA_OVERHEAD = 200;
 
+/** While no replica lacks anything, `age` is called this often. A delta survives `KEPT_PERIODS` of these calls. */
+export const AGING_MS = 10_000;
+const KEPT_PERIODS = 6;
+
+/** The most rows and deltas that one call of `age` visits, which takes a few milliseconds. */
+const AGING_STEPS = 20_000;
+
 /** The capacity of the on-disk ring buffer of deltas. A delta longer than `MAX_STORED_BYTES` is not stored there. */
 const PLACES = 4_096;
 const MAX_STORED_BYTES = 4 * 1024;
@@ -63,7 +70,7 @@ export interface KeptDelta {
 
 interface RowDeltas {
   /** The deltas by version, in order of arrival. */
-  readonly deltas: Map<string, KeptDelta>;
+  readonly deltas: Map<string, KeptDelta & { readonly period: number }>;
   newestBase: Version;
   bytes: number;
 }
@@ -72,9 +79,11 @@ export class DeltaLog {
   maxBytes = DEFAULT_MAX_BYTES;
   /** Ordered from the least to the most recently changed row. */
   private readonly rows = new Map<RowName, RowDeltas>();
-  private bytes = 0;
+  /** The estimated memory of the log. */
+  bytes = 0;
   /** The position in the ring buffer at which the next delta is stored. */
   private place = 0;
+  private period = 0;
 
   /** Loads the deltas that this node stored before it restarted. Rejects with an `EngineError`. */
   async load(store: Store): Promise<void> {
@@ -141,13 +150,9 @@ export class DeltaLog {
     else this.rows.delete(row);
     this.rows.set(row, kept);
     kept.newestBase = maxVersion(kept.newestBase, base);
-    kept.deltas.set(name, { base, version, state: copyOf(state) });
+    kept.deltas.set(name, { base, version, state: copyOf(state), period: this.period });
     this.grow(kept, state.length + DELTA_OVERHEAD);
-    for (const [oldest, delta] of kept.deltas) {
-      if (kept.bytes <= MAX_ROW_BYTES) break;
-      kept.deltas.delete(oldest);
-      this.grow(kept, -delta.state.length - DELTA_OVERHEAD);
-    }
+    if (kept.bytes > MAX_ROW_BYTES) this.dropOldest(kept, () => kept.bytes > MAX_ROW_BYTES);
     for (const other of this.rows.keys()) {
       if (this.bytes <= this.maxBytes || other === row) break;
       this.forget(other);
@@ -178,7 +183,26 @@ export class DeltaLog {
     return this.rows.get(row)?.newestBase ?? ZERO_VERSION;
   }
 
-  forget(row: RowName): void {
+  /** Begins a period, and drops the deltas of old ones. Without that, the log of a healthy cluster would grow for hours, up to its limit. */
+  age(): void {
+    const oldest = ++this.period - KEPT_PERIODS;
+    let steps = 0;
+    for (const [row, kept] of this.rows) {
+      this.dropOldest(kept, (period) => steps++ < AGING_STEPS && period < oldest);
+      if (kept.deltas.size === 0) this.forget(row);
+      if (steps >= AGING_STEPS) return;
+    }
+  }
+
+  private dropOldest(kept: RowDeltas, isDue: (period: number) => boolean): void {
+    for (const [name, { period, state }] of kept.deltas) {
+      if (!isDue(period)) return;
+      kept.deltas.delete(name);
+      this.grow(kept, -state.length - DELTA_OVERHEAD);
+    }
+  }
+
+  private forget(row: RowName): void {
     const kept = this.rows.get(row);
     if (kept === undefined) return;
     this.rows.delete(row);
