@@ -1,7 +1,7 @@
 /** The everyday patterns, and some for the other types. Their keys are bounded, so the live data soon stops growing. */
 
 import { PATTERNS } from '../bench/patterns/all-patterns.ts';
-import { type Action, type Player, text } from '../bench/patterns/pattern.ts';
+import { type Action, type Player, text, times } from '../bench/patterns/pattern.ts';
 import type { Application } from './application.ts';
 import { type Client, insist, unavailable } from './client.ts';
 
@@ -30,6 +30,15 @@ const OTHER_TYPES = [
   'SET brief:@ 1 PX 500; SET brief:@:# 1 PX 2000; SET gone:@ 1; DEL gone:@',
 ];
 
+/** Now and then some slots with tombstones are so busy that their replicas are never equal, which the purge must cope with. */
+const BURST = { pauseMs: 4_000, lengthMs: 3_000, tags: times(9, (i) => `{busy${i}}`) };
+
+async function burst(client: Client): Promise<void> {
+  await client.pipeline(BURST.tags.map((tag) => ['SET', tag + Date.now(), 1, 'PX', 500]));
+  const untilMs = performance.now() + BURST.lengthMs;
+  while (performance.now() < untilMs) await client.pipeline(BURST.tags.map((tag) => ['INCR', tag]));
+}
+
 /** Cuts back what the patterns only add to. */
 const TRIMMING = 'XTRIM events MAXLEN 100; LTRIM sk:backlog 0 1999';
 
@@ -56,6 +65,7 @@ export async function startEveryday(application: Application): Promise<void> {
   filler.close();
   const patterns = [...PATTERNS.values()];
   for (const lines of [...OTHER_TYPES, TRIMMING]) patterns.push({ step: actionOf(lines) });
+  application.repeat(BURST.pauseMs, burst);
   for (let me = 0; me < PLAYERS; me++) {
     application.repeat(PAUSE_MS, async (client) => {
       const { fill, step, writer } = random.pick(patterns);

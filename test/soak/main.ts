@@ -14,6 +14,7 @@ const HELP = `npm run suite -- soak [options]
   --seed N           repeats the choices, but not the timing
   --reshaping SHARE  the part of the time in which nodes, shards and replicas change (default 0.4)
   --pace SHARE       divides the pauses of clients, chores and faults; below 1, several soaks fit one machine (default 1)
+  --no-upgrade       founds the cluster with this build, which leaves a short run more time for faults
   --plant NAME       runs a package with a planted fault, which must fail: ${Object.keys(PLANTS).join(', ')}
 It needs root. The steps, the logs and a chart are left in .check/soak/SEED. The exit code is 1 after a violation.`;
 
@@ -25,6 +26,7 @@ const { values } = commandLine(
       seed: { type: 'string', default: String(Math.floor(Math.random() * 1e9)) },
       reshaping: { type: 'string', default: '0.4' },
       pace: { type: 'string', default: '1' },
+      'no-upgrade': { type: 'boolean', default: false },
       plant: { type: 'string' },
     },
   },
@@ -48,6 +50,7 @@ async function soak(): Promise<number> {
     lengthMs: 60_000 * Number(values.minutes),
     reshaping: Number(values.reshaping),
     pace: Number(values.pace),
+    upgrades: !values['no-upgrade'],
   };
   const run = new Soak(new Site(timeline, installPackage(plant)), plan);
   const failure = await Promise.race([run.run(), timeline.violated]).then(

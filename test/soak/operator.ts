@@ -42,8 +42,8 @@ export class Operator {
     this.backups = backups;
   }
 
-  async upgrade(): Promise<void> {
-    for (const host of this.site.hosts)
+  async upgrade(hosts: readonly Host[]): Promise<void> {
+    for (const host of hosts)
       await this.restart(
         'upgrade',
         () => host,

@@ -26,6 +26,8 @@ export interface Plan {
   readonly reshaping: number;
   /** The pauses of clients, chores and faults are divided by this. */
   readonly pace: number;
+  /** Whether the cluster is founded with the last release. */
+  readonly upgrades: boolean;
 }
 
 export class Soak {
@@ -51,7 +53,8 @@ export class Soak {
     await backups.start();
     const operator = new Operator(application, backups);
     const resources = (this.resources = new Resources(application));
-    await operator.upgrade();
+    // The veteran restarts in any case, to load the probe of its heap.
+    await operator.upgrade(plan.upgrades ? site.hosts : [site.veteran]);
     resources.watch().catch((error: unknown) => site.timeline.violate(error));
 
     const [reshapedMs] = await Promise.all([
@@ -83,7 +86,7 @@ export class Soak {
 
   private async found(): Promise<void> {
     const { site } = this;
-    const main = releasedMain(LAST_RELEASE, `soak-${this.plan.seed}`);
+    const main = this.plan.upgrades ? releasedMain(LAST_RELEASE, `soak-${this.plan.seed}`) : site.main;
     for (const host of await Promise.all([0, 1, 2].map(() => site.startHost(main)))) site.hosts.push(host);
     await site.tool(['cluster', 'add', ...site.others.map(({ address }) => address), ...site.server]);
   }
