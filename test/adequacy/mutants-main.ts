@@ -15,11 +15,10 @@ import { type Reaching, reachOf } from './reach.ts';
 const HELP = `npm run suite -- mutants [options]
   --count N    mutants (default 100)
   --seed N     chooses them (default 1)
-  --seconds N  a mutant survives if the test files that fit into this time pass (default 300)
+  --seconds N  a mutant survives if the test files that took this time under coverage pass (default 300)
+  --jobs N     mutants at a time (default 2)
   --only LIST  the numbers of the mutants to run
 Run the suite coverage first, on the same sources. All its test files must have passed.`;
-
-const AT_ONCE = 2;
 
 const { values } = commandLine(
   HELP,
@@ -28,10 +27,11 @@ const { values } = commandLine(
       count: { type: 'string', default: '100' },
       seed: { type: 'string', default: '1' },
       seconds: { type: 'string', default: '300' },
+      jobs: { type: 'string', default: '2' },
       only: { type: 'string' },
     },
   },
-  ['count', 'seed', 'seconds'],
+  ['count', 'seed', 'seconds', 'jobs'],
 );
 if (!existsSync(COUNTS)) refuse('run the suite coverage first');
 
@@ -85,10 +85,11 @@ async function outcomeOf({ step, seconds }: Reaching, root: string): Promise<'pa
 }
 
 async function verdictOf(steps: readonly Reaching[], root: string): Promise<string> {
-  const untilMs = performance.now() + 1000 * Number(values.seconds);
+  let leftSeconds = Number(values.seconds);
   let tried = 0;
   for (const each of steps) {
-    if (performance.now() + 1000 * each.seconds > untilMs) continue;
+    if (each.seconds > leftSeconds) continue;
+    leftSeconds -= each.seconds;
     const outcome = await outcomeOf(each, root);
     tried++;
     if (outcome === 'passes') continue;
@@ -113,5 +114,5 @@ async function work(): Promise<void> {
   }
 }
 
-await Promise.all(Array.from({ length: AT_ONCE }, work));
+await Promise.all(Array.from({ length: Number(values.jobs) }, work));
 console.log(`${caught} of ${total} mutants were caught; they were drawn from ${all.length}`);

@@ -542,3 +542,19 @@ void test('close ends everything: requests, calls, connections, the port', async
   await town.pass(3_000);
   assert.ok(b.bus.isHealthy('a'));
 });
+
+void test('input that is suspended stays so on a new connection', async () => {
+  const town = new Town(26);
+  const [a, b] = await town.pair();
+  const resume = a.bus.suspendInput('b');
+  b.machine.kill();
+  const reborn = await town.start('b');
+  reborn.bus.know('a', `a:${PORT}`);
+  for (let ms = 0; ms < 5_000 && !reborn.bus.isHealthy('a'); ms += 10) await town.pass(10);
+  reborn.ask('a', 'held');
+  await town.pass(20);
+  assert.deepEqual(a.came, []);
+  resume();
+  await town.pass(20);
+  assert.deepEqual(a.came, ['16 b held']);
+});

@@ -248,6 +248,8 @@ class Side implements Connection {
   private underWay: { bytes: Uint8Array; at: number }[] = [];
   private underWayBytes = 0;
   private isDelivering = false;
+  /** What has arrived since `pause`. */
+  private unread: Uint8Array[] | undefined = undefined;
   private wantsDrain = false;
 
   constructor(machine: FakeMachine, peer: string) {
@@ -278,11 +280,13 @@ class Side implements Connection {
   }
 
   pause(): void {
-    throw new Error('the bus never stops reading');
+    this.unread ??= [];
   }
 
   resume(): void {
-    throw new Error('the bus never stops reading');
+    const { unread = [] } = this;
+    this.unread = undefined;
+    for (const piece of unread) this.take(piece);
   }
 
   end(): void {
@@ -360,6 +364,10 @@ class Side implements Connection {
 
   private take(piece: Uint8Array): void {
     if (!this.isOpen) return;
+    if (this.unread !== undefined) {
+      this.unread.push(piece);
+      return;
+    }
     // The real one reads into a Buffer that all connections share.
     const shared = Buffer.from(piece);
     this.events?.onData(shared, shared.length);

@@ -176,3 +176,16 @@ void test('large values are reclaimed too, although a survey reads only some of 
   await bench.assertShrinks(before, 0.3);
   assert.equal(await bench.liveKeys(), 12);
 });
+
+test('reclaiming gives up while the disk has no room for a compaction, and goes on afterwards', async () => {
+  const bench = await Bench.filled();
+  const before = bench.bytes;
+  await bench.each((i) => i % 5 < 3, remove);
+  await bench.loop.settle(bench.engine.flush());
+  bench.disk.capacityBytes = bench.disk.usedBytes;
+  await bench.rest();
+  assert.ok(bench.bytes >= before);
+  bench.disk.capacityBytes = Infinity;
+  await bench.loop.advance(120_000);
+  await bench.assertShrinks(before, 0.5);
+});

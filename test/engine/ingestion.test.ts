@@ -83,6 +83,7 @@ void test('a run that meets a full disk, is abandoned, or is never committed lea
   const { sim } = store.on;
   sim.capacityBytes = sim.usedBytes + 500_000;
   await assert.rejects(prepare(store), { code: 'ENOSPC' });
+  assert.equal(store.engine.refusal?.code, 'disk-full');
   sim.capacityBytes = Infinity;
   await store.rest();
   must(await prepare(store), 'a prepared run').close();

@@ -50,3 +50,13 @@ test('a file whose first write never came is free', async () => {
   assert.equal(wals.length, 0);
   assert.equal(free.length, 1);
 });
+
+test('an arena that one group has filled has room for the group that closes it', () => {
+  const whole = walOfOneGroup();
+  const arena = new Arena(whole.length, 1, 12_345, 1);
+  arena.bytes.set(whole);
+  arena.end = whole.length;
+  arena.openGroup();
+  assert.ok(arena.end > whole.length && arena.end <= arena.bytes.length);
+  assert.deepEqual(arena.bytes.slice(0, whole.length), whole);
+});

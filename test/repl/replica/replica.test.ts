@@ -11,7 +11,7 @@ import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
 import { indexEntry, rowDeadlines } from '../../../src/keyspace/rows/deadline-index.ts';
 import { headKey, slotOfHead } from '../../../src/keyspace/rows/row-key.ts';
 import { encodeJournal } from '../../../src/repl/replica/journal-state.ts';
-import { journalRowOf } from '../../../src/keyspace/rows/row-name.ts';
+import { journalRowOf, markRowOf } from '../../../src/keyspace/rows/row-name.ts';
 import { decodeRowState, deletedRowState } from '../../../src/keyspace/state/row-state.ts';
 import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
@@ -336,4 +336,29 @@ void test('a node that joins a cluster brings nothing along, not even its tombst
   assert.equal(state.flushMarks[0], 0);
   const key = headKey(0, Buffer.from('key'));
   assert.equal(store.get(key, key.length, new Found()), lookup.ABSENT);
+});
+
+void test("a PREPARE waits for this node's own proposal, and is answered when that is decided", () => {
+  const replica = benchReplica(new MemoryStore(), new BenchView(threeMembers()));
+  const answers: string[] = [];
+  replica.proposals.promise(ROW, ballot(1, 1));
+  replica.ask({ kind: 'prepare', row: ROW, ballot: ballot(2), have: ZERO_VERSION }, 1_000, ({ kind }) =>
+    answers.push(kind),
+  );
+  assert.equal(answers.length, 0);
+  replica.proposals.conclude(SLOT);
+  assert.deepEqual(answers, ['promised']);
+});
+
+void test("writes wait for their slot's flush marker only until it is stored", () => {
+  const replica = benchReplica(new MemoryStore(), new BenchView(threeMembers()));
+  const mark = markRowOf(SLOT);
+  const answers: string[] = [];
+  askNow(replica, { kind: 'prepare', row: mark, ballot: ballot(1), have: ZERO_VERSION });
+  replica.ask({ kind: 'prepare', row: ROW, ballot: ballot(2), have: ZERO_VERSION }, 1_000, ({ kind }) =>
+    answers.push(kind),
+  );
+  assert.equal(answers.length, 0);
+  assert.equal(askNow(replica, accept(1, deletedRowState(ballot(1)), mark)).kind, 'accepted');
+  assert.deepEqual(answers, ['promised']);
 });

@@ -78,3 +78,14 @@ scenario('a fence of the journal that begins during the opening is made by the n
   const fence = await stage.loop.settle(world.writeNothing(journalRowOf(0), world.nowMs() + 1_000));
   assert.equal(fence?.version.actor, partsAt(load, candidate).coordinator.actor);
 });
+
+scenario('a lease opens as soon as the writes in progress at a replica have ended', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { coordinator } = partsAt(load, 0);
+  const write = (): void => {
+    if (load.stage.openJournals(0) === 0) coordinator.repairByNoOpWrite(rowOf('busy'), write);
+  };
+  await load.stage.ask(0, 'SET', 'busy', '1');
+  write();
+  assert.deepEqual(await leasesAfter(load, thresholds.wide, [1]), [1]);
+});

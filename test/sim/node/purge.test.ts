@@ -3,6 +3,9 @@
  */
 
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
+import { visitRows } from '../../../src/repl/replica/slot-walk.ts';
 import { must } from '../../../src/util/assert.ts';
 import { lockedState } from '../../../src/keyspace/state/row-state.ts';
 import { Prng } from '../prng.ts';
@@ -172,3 +175,31 @@ for (const [where, prefix] of [
     assert.deepEqual(stage.violations, []);
   });
 }
+
+scenario('a slot with nothing but many tombstones is emptied, and the other slots keep their rows', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
+  const keys = Array.from({ length: 100 }, (_, i) => `{gone}${i}`);
+  const slot = slotOfRow(rowOf('{gone}'));
+  const candidates = Array.from({ length: 3_000 }, (_, i) => `kept${i}`);
+  const neighbours = candidates.filter((key) => Math.abs(slotOfRow(rowOf(key)) - slot) === 1).concat('kept');
+  await setAll(stage, [...keys, ...neighbours]);
+  await deleteAll(stage, 0, keys);
+  await purge(stage);
+  for (const { node } of stage.machines) {
+    const { storage, server } = must(node, 'it serves');
+    const walk = { store: storage.engine, state: storage.state, timers: server.env.timers };
+    await stage.loop.settle(visitRows(walk, slot, () => assert.fail('a tombstone is left')));
+  }
+  assert.equal(await stage.ask(1, 'EXISTS', ...neighbours), `:${neighbours.length}`);
+});
+
+scenario('no tombstone is removed while a replica cannot make its rows durable', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed, appendfsync: 'everysec' });
+  await setAll(stage, KEYS);
+  await deleteAll(stage, 0, KEYS);
+  const before = stage.machines.map(deletedRows);
+  const { flushes } = repairOf(must(stage.machines[2], 'a machine'));
+  mock.method(flushes, 'flush', () => Promise.reject(new Error('the disk has failed')));
+  await purge(stage);
+  assert.deepEqual(stage.machines.map(deletedRows), before);
+});

@@ -1,6 +1,7 @@
 /** Transactions over several slots, which change together in the journal of all slots with the same replicas. */
 
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { priority } from '../../../src/cluster/frame.ts';
 import { must } from '../../../src/util/assert.ts';
 import { differingRows } from './equality.ts';
@@ -8,6 +9,7 @@ import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 import { clusterOf, idOf, memberOf, rowOf } from './inside.ts';
 import { infoCounter } from '../../support/counters.ts';
+import { repairOf } from './inside-repair.ts';
 
 const LEFT = 'left';
 const RIGHT = 'right';
@@ -193,4 +195,16 @@ scenario('the sender of an outdated hint learns that the replica is up to date, 
   );
   assert.deepEqual(await stage.loop.settle(Promise.all(answers)), ['conflict', 'accepted']);
   assert.equal(stage.openJournals(0), 1);
+});
+
+scenario('the replicas compare their slots after a wide lease whose holder has died', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
+  const { moved, writer } = await withJournal(stage);
+  await move(stage, writer);
+  const suspect = mock.method(repairOf(must(stage.machines[0], 'a machine')).entropy, 'suspect');
+  stage.machines[writer]?.end('killed');
+  await stage.loop.advance(1_000);
+  assert.equal(await move(stage, 0), `:${moved + 2}`);
+  const other = memberOf(must(stage.machines[2]?.node, 'it serves'));
+  assert.ok(suspect.mock.calls.some(({ arguments: [member] }) => member === other));
 });
