@@ -160,3 +160,16 @@ test('a cache that is full of pinned blocks does not search them again for each 
   for (let slot = 1; slot < 100; slot++) cache.insert(slots, slot, new Uint8Array(100));
   assert.equal(looks, 1);
 });
+
+test('a cache that never fills up keeps nothing of the tables that are gone', () => {
+  const { cache, slots, read } = rig(100);
+  for (let table = 1; table <= 20; table++) {
+    read(0);
+    cache.insert(new Map(), 0, new Uint8Array(BLOCK_BYTES));
+    read(1);
+    cache.drop(slots);
+    assert.equal(cache.count, table);
+  }
+  for (let slot = 0; slot < 200; slot++) read(slot);
+  assert.deepEqual([cache.count, cache.evictions], [100, 120]);
+});

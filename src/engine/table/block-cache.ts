@@ -68,6 +68,7 @@ export class CachedBlock {
   /** Number of readers that are positioned in this block, or will need it once they have loaded other data. */
   holds = 0;
   next: CachedBlock | undefined = undefined;
+  previous: CachedBlock | undefined = undefined;
   slots: Slots;
   slot: number;
 
@@ -107,7 +108,7 @@ export class CachedBlock {
   }
 }
 
-/** First in, first out, linked through the blocks. Blocks of closed tables stay until they come to the head. */
+/** First in, first out, linked through the blocks. */
 class Queue {
   bytes = 0;
   count = 0;
@@ -115,7 +116,7 @@ class Queue {
   #tail: CachedBlock | undefined;
 
   push(block: CachedBlock): void {
-    block.next = undefined;
+    block.previous = this.#tail;
     if (this.#tail === undefined) this.#head = block;
     else this.#tail.next = block;
     this.#tail = block;
@@ -125,13 +126,19 @@ class Queue {
 
   shift(): CachedBlock | undefined {
     const block = this.#head;
-    if (block === undefined) return undefined;
-    this.#head = block.next;
-    if (this.#head === undefined) this.#tail = undefined;
-    block.next = undefined;
+    if (block !== undefined) this.remove(block);
+    return block;
+  }
+
+  remove(block: CachedBlock): void {
+    const { previous, next } = block;
+    if (previous === undefined) this.#head = next;
+    else previous.next = next;
+    if (next === undefined) this.#tail = previous;
+    else next.previous = previous;
+    block.previous = block.next = undefined;
     this.bytes -= block.size;
     this.count--;
-    return block;
   }
 }
 
@@ -241,7 +248,7 @@ export class BlockCache {
     for (const block of slots.values()) {
       if (block.isEmpty) continue;
       const queue = block.place === place.SMALL ? this.#small : this.#main;
-      queue.bytes -= block.size;
+      queue.remove(block);
       this.#empty(block);
       block.place = place.NOWHERE;
     }
@@ -274,7 +281,7 @@ export class BlockCache {
   /** Takes the oldest block of the small queue. Returns true if it stayed because it is pinned. */
   #shiftSmall(): boolean {
     const block = this.#small.shift();
-    if (block === undefined || block.isEmpty) return false;
+    if (block === undefined) return false;
     if (this.#isPinned(block)) {
       this.#small.push(block);
       return true;
@@ -292,7 +299,7 @@ export class BlockCache {
 
   #shiftMain(): boolean {
     const block = this.#main.shift();
-    if (block === undefined || block.isEmpty) return false;
+    if (block === undefined) return false;
     const pinned = this.#isPinned(block);
     if (pinned || block.frequency > 0) {
       if (!pinned) block.frequency--;
