@@ -31,12 +31,18 @@ const OTHER_TYPES = [
 ];
 
 /** Now and then some slots with tombstones are so busy that their replicas are never equal, which the purge must cope with. */
-const BURST = { pauseMs: 4_000, lengthMs: 3_000, tags: times(9, (i) => `{busy${i}}`) };
+const BURST = { pauseMs: 4_000, lengthMs: 3_000, writers: 2, tags: times(6, (i) => `{busy${i}}`) };
 
-async function burst(client: Client): Promise<void> {
+async function burst(client: Client, writers: readonly Client[]): Promise<void> {
   await client.pipeline(BURST.tags.map((tag) => ['SET', tag + Date.now(), 1, 'PX', 500]));
   const untilMs = performance.now() + BURST.lengthMs;
-  while (performance.now() < untilMs) await client.pipeline(BURST.tags.map((tag) => ['INCR', tag]));
+  const write = async (writer: Client, me: number): Promise<void> => {
+    writer.recycle();
+    // At this level, the writes follow one another faster than they reach the other replicas.
+    while (performance.now() < untilMs)
+      await writer.pipeline(BURST.tags.map((tag) => ['KV.WITH', 'one', 'SET', tag + me, 1]));
+  };
+  await Promise.all(writers.map((writer, me) => write(writer, me).catch(unavailable)));
 }
 
 /** Cuts back what the patterns only add to. */
@@ -65,7 +71,8 @@ export async function startEveryday(application: Application): Promise<void> {
   filler.close();
   const patterns = [...PATTERNS.values()];
   for (const lines of [...OTHER_TYPES, TRIMMING]) patterns.push({ step: actionOf(lines) });
-  application.repeat(BURST.pauseMs, burst);
+  const writers = times(BURST.writers, () => application.newClient());
+  application.repeat(BURST.pauseMs, (client) => burst(client, writers));
   for (let me = 0; me < PLAYERS; me++) {
     application.repeat(PAUSE_MS, async (client) => {
       const { fill, step, writer } = random.pick(patterns);

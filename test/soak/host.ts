@@ -22,6 +22,9 @@ const FILLER_BYTES = 32 * 2 ** 20;
 /** A node may report a failed write some time after it was tried. */
 const DISK_ERROR_DELAY_MS = 5_000;
 
+/** A stuttering machine runs in one of so many steps. */
+const STUTTER = { steps: 3, stepMs: 50 };
+
 export interface HostOptions {
   readonly number: number;
   readonly timeline: Timeline;
@@ -41,6 +44,7 @@ export class Host {
   nodeFlags: readonly string[] = [];
   private readonly options: HostOptions;
   private server: ServerProcess | undefined;
+  private stuttering: NodeJS.Timeout | undefined;
   private fullUntilMs = 0;
 
   constructor(options: HostOptions) {
@@ -107,6 +111,20 @@ export class Host {
   /** Signals the shards too. */
   signal(name: 'SIGSTOP' | 'SIGCONT'): void {
     for (const pid of [this.pid, ...childrenOf(this.pid)]) process.kill(pid, name);
+  }
+
+  /** The machine runs for only a part of the time, as under a CPU quota. */
+  stutter(): void {
+    let step = 0;
+    this.stuttering = setInterval(
+      () => this.signal(++step % STUTTER.steps === 0 ? 'SIGCONT' : 'SIGSTOP'),
+      STUTTER.stepMs,
+    );
+  }
+
+  endStutter(): void {
+    clearInterval(this.stuttering);
+    this.signal('SIGCONT');
   }
 
   /** Another program takes every free block. The file system shrinks first, to spare the memory. */

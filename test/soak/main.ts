@@ -13,7 +13,7 @@ const HELP = `npm run suite -- soak [options]
   --minutes N        after this time no step or fault begins (default 20)
   --seed N           repeats the choices, but not the timing
   --reshaping SHARE  the part of the time in which nodes, shards and replicas change (default 0.4)
-  --pace SHARE       divides the pauses of clients, chores and faults; below 1, several soaks fit one machine (default 1)
+  --pace SHARE       divides the pauses of clients, chores and faults (default 1)
   --no-upgrade       founds the cluster with this build, which leaves a short run more time for faults
   --plant NAME       runs a package with a planted fault, which must fail: ${Object.keys(PLANTS).join(', ')}
 It needs root. The steps, the logs and a chart are left in .check/soak/SEED. The exit code is 1 after a violation.`;
@@ -42,9 +42,7 @@ async function soak(): Promise<number> {
   mkdirSync(directory, { recursive: true });
   const timeline = new Timeline(directory);
   process.on('uncaughtException', (error) => timeline.violate(error));
-  timeline.note(
-    `soak --minutes ${values.minutes} --seed ${values.seed} --reshaping ${values.reshaping} --pace ${values.pace}`,
-  );
+  timeline.note(`soak with seed ${values.seed}: ${process.argv.slice(2).join(' ')}`);
   const plan = {
     seed: Number(values.seed),
     lengthMs: 60_000 * Number(values.minutes),

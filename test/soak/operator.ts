@@ -110,6 +110,11 @@ export class Operator {
         (host) => host.signal('SIGSTOP'),
         (host) => host.signal('SIGCONT'),
       ),
+      fault(
+        'stutter',
+        (host) => host.stutter(),
+        (host) => host.endStutter(),
+      ),
       fault('cut', cut, () => cuts.forEach(([from, to]) => site.bridge.mend(from, to))),
       fault(
         'full disk',

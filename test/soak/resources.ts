@@ -2,8 +2,10 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { defaultCollectorOptions } from '../../src/engine/blob/collector.ts';
 import { cpuUs, residentBytes } from '../bench/process-cpu.ts';
 import { markdownTable, quantile } from '../bench/statistics.ts';
+import { infoCounter } from '../support/counters.ts';
 import type { Application } from './application.ts';
 import { type Allowance, type Point, trendOf } from './trend.ts';
 
@@ -16,8 +18,10 @@ export const MIN_STEADY_MS = 7 * 60_000;
 const ALLOWANCES = {
   'heap, MiB': { amount: 3, share: 0 },
   'resident memory, MiB': { amount: 0, share: 0.2 },
-  descriptors: { amount: 15, share: 0 },
-  files: { amount: 15, share: 0 },
+  // Each flush makes a blob file, and the engine merges small ones only when it has this many.
+  'blob files': { amount: defaultCollectorOptions.smallFiles, share: 0 },
+  'other descriptors': { amount: 15, share: 0 },
+  'other files': { amount: 15, share: 0 },
   'disk, MiB': { amount: 16, share: 0.25 },
   tombstones: { amount: 300, share: 0.5 },
   'CPU for a command, µs': { amount: 0, share: 0.4 },
@@ -77,7 +81,8 @@ export class Resources {
   private async sample(): Promise<Sample> {
     const { site } = this.application;
     const { veteran } = site;
-    const tombstones = await site.info(veteran, 'tombstones');
+    const info = String(await site.ask(veteran, 'INFO', 'everything'));
+    const blobFiles = infoCounter(info, 'blob_files');
     const waitsMs = this.application.takeWaitsMs();
     const before = this.last;
     this.last = { usedUs: cpuUs(veteran.pid), commands: site.timeline.counts.get('commands') ?? 0 };
@@ -86,10 +91,11 @@ export class Resources {
       'p99, ms': quantile(waitsMs, 0.99),
       'heap, MiB': Number(readFileSync(this.heapFile, 'latin1')) / MIB,
       'resident memory, MiB': residentBytes(veteran.pid) / MIB,
-      descriptors: readdirSync(`/proc/${veteran.pid}/fd`).length,
-      files: veteran.usedInodes,
+      'blob files': blobFiles,
+      'other descriptors': readdirSync(`/proc/${veteran.pid}/fd`).length - blobFiles,
+      'other files': veteran.usedInodes - blobFiles,
       'disk, MiB': veteran.usedBytes / MIB,
-      tombstones,
+      tombstones: infoCounter(info, 'tombstones'),
       'CPU for a command, µs': (this.last.usedUs - before.usedUs) / (this.last.commands - before.commands),
     };
   }
