@@ -10,6 +10,9 @@ import { HANDSHAKE_MS, Handshakes } from '../../src/env/accept-guard.ts';
 import { memoryLimit } from '../../src/env/cores.ts';
 import { send } from '../budget/measure.ts';
 import { startKvorum } from '../support/server-process.ts';
+import { expectLogErrors } from '../support/log-errors.ts';
+
+expectLogErrors(/EMFILE|too many open files/);
 
 void test('the oldest handshake makes room for a new one, and each has a deadline', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });

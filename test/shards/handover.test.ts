@@ -8,6 +8,9 @@ import { RawClient } from '../support/raw-client.ts';
 import { RespSimple } from '../support/resp-decoder.ts';
 import { until } from '../support/until.ts';
 import { call, machineFor } from './support.ts';
+import { expectLogErrors } from '../support/log-errors.ts';
+
+expectLogErrors(/SIGKILL.*a shard has ended/);
 
 test('clients are served or disconnected when their shard is killed', { timeout: 180_000 }, async (context) => {
   const otherPort = await freePort();

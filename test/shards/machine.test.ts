@@ -10,6 +10,9 @@ import { RawClient } from '../support/raw-client.ts';
 import { scratch } from '../support/scratch.ts';
 import { until } from '../support/until.ts';
 import { call, checkKeys, machineFor, OK, SHARD_PORTS, storedKeys, untilSettled, writeKeys } from './support.ts';
+import { expectLogErrors } from '../support/log-errors.ts';
+
+expectLogErrors(/SIGKILL.*a shard has ended/);
 
 const KEYS = 200;
 

@@ -28,6 +28,9 @@ import {
   untilField,
 } from './replication-support.ts';
 import { long } from '../support/long-tests.ts';
+import { expectLogErrors } from '../support/log-errors.ts';
+
+expectLogErrors(/SWAPDB is not allowed in cluster mode/);
 
 /** The slot of the tag {b}, which the first of two masters has. The second one has that of {a}. */
 const SLOT = slotOf(Buffer.from('b'), 0, 1);

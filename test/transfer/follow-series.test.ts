@@ -10,6 +10,9 @@ import { startKvorum } from '../support/server-process.ts';
 import { eventually } from '../support/until.ts';
 import { commands, mockSource } from './mock-source.ts';
 import { ask, type At, follow, infoOf, owned, untilField } from './replication-support.ts';
+import { expectLogErrors } from '../support/log-errors.ts';
+
+expectLogErrors(/wide-timestamps cannot be switched on/);
 
 const fileOf = (...keys: Buffer[]): Buffer => bytes('REDIS0009', ...keys, [0xff], Buffer.alloc(8));
 

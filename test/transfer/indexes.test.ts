@@ -25,6 +25,9 @@ import { startKvorum } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
 import { commands, mockSource } from './mock-source.ts';
 import { ask, askAll, type At, follow, infoOf, owned } from './replication-support.ts';
+import { expectLogErrors } from '../support/log-errors.ts';
+
+expectLogErrors(/GEOSHAPE is not supported/);
 
 const root = mkdtempSync(join(tmpdir(), 'kvorum-indexes-'));
 after(() => rmSync(root, { recursive: true, force: true }));
