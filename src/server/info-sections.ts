@@ -61,7 +61,7 @@ export function clientFields(server: Server): InfoFields {
     ['maxclients', server.config.get('maxclients')],
     ['client_recent_max_input_buffer', longestInput],
     ['client_recent_max_output_buffer', longestOutput],
-    ['blocked_clients', server.pause.waiting + server.blocked.count],
+    ['blocked_clients', server.pause.waiting + server.blocked.blockedCount],
     ['tracking_clients', server.tracking.clients.size],
     ['pubsub_clients', pubsub],
     ['clients_in_timeout_table', server.blocked.timed],

@@ -67,6 +67,8 @@ interface WaitingServer {
 /** Tries rows that are shared with other nodes (cluster-waits.ts). */
 export interface SharedWaits {
   readonly isShared: boolean;
+  /** The waiters that are still in their first try. They have no fixed place among the others yet, so they do not count as blocked. */
+  readonly starting: ReadonlySet<Waiter>;
   /** Parks the command and tries its rows. Returns undefined if these arguments do not wait, or are invalid. */
   start(client: Client, command: AnyCommand, args: Args): Promise<Reply> | undefined;
   /** Returns a promise if the command has to wait for a blocking read that arrived before it. */
@@ -179,6 +181,11 @@ export class BlockedClients {
 
   get count(): number {
     return this.table.count;
+  }
+
+  /** Number of waiters that have found nothing, and have their place in the order. */
+  get blockedCount(): number {
+    return this.count - [...(this.shared?.starting ?? [])].filter((waiter) => this.table.waits(waiter)).length;
   }
 
   /** Number of waiters with a timeout. */

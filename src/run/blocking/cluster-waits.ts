@@ -11,7 +11,8 @@
  * pushers are not disturbed (a read that found their write half done would have to complete it). Guarantees:
  * - No wake-up is lost: a row is polled whenever it may have changed without a notice (repl/feeds/row-watch.ts), and
  *   again after a poll or a try that failed. While nothing changes, a row is not polled regularly.
- * - At one node the waiters of a row are tried in order of arrival; there is no order between nodes.
+ * - At one node the waiters of a row are tried in order of arrival; there is no order between nodes. A new command
+ *   first tries its rows out of turn, like one that does not block.
  * - An element is taken only for a client that was connected when it was asked for. If the client has gone when the
  *   element arrives, a second change puts it back at the end where it was. It is lost only if this node ends in
  *   between or, which is logged, if the outcome of the second change is uncertain.
@@ -82,6 +83,7 @@ interface BlockingCommand {
 }
 
 export class ClusterWaits implements SharedWaits {
+  readonly starting = new Set<Waiter>();
   private readonly server: Server;
   private readonly blocked: BlockedClients;
   private readonly rows: ClusterRunner;
@@ -176,7 +178,11 @@ export class ClusterWaits implements SharedWaits {
       this.blocked.add(waiter, timeoutMs);
       const rows = this.blocked.namesOf(waiter);
       this.watch.add(rows);
-      void this.tracked(this.firstPass(waiter, rows)).finally(() => this.rest(waiter));
+      this.starting.add(waiter);
+      void this.tracked(this.firstPass(waiter, rows)).finally(() => {
+        this.starting.delete(waiter);
+        this.rest(waiter);
+      });
     });
   }
 

@@ -1,4 +1,4 @@
-/** `XREAD BLOCK … $` in a cluster returns every entry that is added after it, however soon. */
+/** `XREAD BLOCK … $` in a cluster returns every entry that is added after it, however soon. A pop that counts as blocked keeps its place. */
 
 import assert from 'node:assert/strict';
 import { together } from './company.ts';
@@ -85,4 +85,17 @@ scenario('XREAD looks once more when its time is up, in case a notice is late', 
   await stage.loop.advance(30);
   assert.equal(await stage.ask(writer, ...adding('s', '2-2')), '$2-2');
   assert.match(await firstOf(stage, replies), /2-2/);
+});
+
+scenario('a pop that counts as blocked is not overtaken by a later one', async (seed) => {
+  const stage = await open(3, seed);
+  const [first, second]: [ReplyText[], ReplyText[]] = [[], []];
+  // The first client takes several round trips to look at these.
+  const empty = Array.from({ length: 3_000 }, (_, i) => `empty${i}`);
+  (await connected(stage, 0, first)).send([['BLPOP', 'jobs', ...empty, '0']]);
+  while (!(await stage.ask(0, 'INFO', 'clients'))?.includes('blocked_clients:1')) continue;
+  (await connected(stage, 0, second)).send([['BLPOP', 'jobs', '0']]);
+  while (!(await stage.ask(0, 'INFO', 'clients'))?.includes('blocked_clients:2')) continue;
+  await stage.ask(0, 'RPUSH', 'jobs', 'a', 'b');
+  assert.deepEqual([await firstOf(stage, first), await firstOf(stage, second)], ['[$jobs $a]', '[$jobs $b]']);
 });
